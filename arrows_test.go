@@ -86,8 +86,11 @@ var parts = map[string]map[string][]string{
 		"netio/door/wire":      {},
 		"netio/door/listen":    {},
 		"netio/door/rpcserver": {"netio/door/listen"},
-		"netio/door/services":  {"netio/door/wire", "netio/door/listen", "netio/door/rpcserver"},
-		"netio/door/web":       {"netio/door/listen", "netio/door/web/inspectgw"},
+		"netio/door/services": {"netio/door/wire", "netio/door/listen", "netio/door/rpcserver",
+			"netio/door/internal/delivery"},
+		"netio/door/web": {"netio/door/listen", "netio/door/web/inspectgw",
+			"netio/door/internal/delivery"},
+		"netio/door/internal/delivery": {},
 	},
 	"netio/server": {
 		"netio/server/secrets":  {},

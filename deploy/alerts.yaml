@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit.
-          description: At 90% it rejects large reads and new watches. Compact, delete keys, or raise the limit. See docs/sizing.md.
+          description: At 90% it rejects very large reads and new watches. Compact, delete keys, or raise the limit. See docs/sizing.md.
 
       - alert: DetcdDiskLow
         expr: detcd_disk_free_bytes{job="detcd"} < on (job, instance) group_left () (2 * etcd_mvcc_db_total_size_in_bytes{job="detcd"} + 268435456)

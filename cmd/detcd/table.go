@@ -338,8 +338,8 @@ var table = []spec{
 		help: "Promote a learner automatically once it has kept up with the leader for 5 s. Set " +
 			"it on all members, because the leader's setting applies."},
 	{group: groupOwn, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
-		help: "Memory limit, such as 2GiB. Near it, the member rejects large reads and new " +
-			"watches. It refuses to start if its data does not fit. 0 uses the cgroup limit or " +
+		help: "Memory limit, such as 2GiB. Requests in flight share a third of it. The member " +
+			"refuses to start if its data does not fit. 0 uses the cgroup limit or " +
 			"GOMEMLIMIT, and a negative value disables the limit. See docs/sizing.md."},
 	{group: groupOwn, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +

@@ -96,7 +96,7 @@ type Member struct {
 	// QuotaBytes bounds the stored data; 0: etcd's 2 GiB, negative: none.
 	QuotaBytes int64
 	// MemoryLimit is how many bytes of memory the process may take. Data that can't fit is not loaded
-	// (ErrMemory), and near the limit large reads and new watches are refused. 0: as GOMEMLIMIT and the
+	// (ErrMemory), and requests in flight share a third of the limit. 0: as GOMEMLIMIT and the
 	// control groups say; negative: no limit.
 	MemoryLimit int64
 	// MemoryBudget is how many bytes of memory keys, small values and their history may take before small

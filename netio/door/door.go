@@ -89,7 +89,7 @@ func New(c Config, b Backend) (*Door, error) {
 	d.web, err = web.New(web.Config{
 		Member: c.Member, Astray: c.Astray, Registry: c.Registry,
 		MessageBytes: services.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
-		HealthTimeout: c.HealthTimeout, Starting: c.Starting,
+		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: d.services.Budget(),
 	}, b, d.services.Inside())
 	if err != nil {
 		return nil, err

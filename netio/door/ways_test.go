@@ -78,7 +78,14 @@ var kinds = []kind{
 	}, false},
 }
 
-// wayIn makes a call, and returns its first answer as a text, or its error.
+// onlyCreated reports whether an answer just confirms a watch, which takes no turn.
+func (k kind) onlyCreated(answer string) bool {
+	return k.route == "watch" && len(answer) < 250 && !strings.Contains(answer, "etcdserver") &&
+		!strings.Contains(answer, "grpc:")
+}
+
+// wayIn makes a call, and returns its first answer as a text, or its error. For a watch that is the
+// first after its creation.
 type wayIn func(t *testing.T, ctx context.Context, address string, k kind, request proto.Message) string
 
 func byGRPC(options ...grpc.CallOption) wayIn {
@@ -92,6 +99,9 @@ func byGRPC(options ...grpc.CallOption) wayIn {
 		answer := new(emptypb.Empty)
 		if err == nil {
 			_ = s.SendMsg(request) // RecvMsg says what is wrong
+			err = s.RecvMsg(answer)
+		}
+		if err == nil && k.onlyCreated(string(answer.ProtoReflect().GetUnknown())) {
 			err = s.RecvMsg(answer)
 		}
 		return fmt.Sprintf("%s%s", status.Convert(err).Message(), answer.ProtoReflect().GetUnknown())
@@ -108,6 +118,9 @@ func byJSON(t *testing.T, ctx context.Context, address string, k kind, request p
 	defer resp.Body.Close()
 	first := make([]byte, 1<<10)
 	n, _ := io.ReadAtLeast(resp.Body, first, 1)
+	if k.onlyCreated(string(first[:n])) {
+		n, _ = io.ReadAtLeast(resp.Body, first, 1)
+	}
 	return string(first[:n])
 }
 
@@ -120,6 +133,9 @@ func byWebsocket(t *testing.T, _ context.Context, address string, k kind, reques
 	b, _ := protojson.Marshal(request)
 	_ = c.WriteMessage(1, b) // the answer says what is wrong
 	_, answer, err := c.ReadMessage()
+	if err == nil && k.onlyCreated(string(answer)) {
+		_, answer, err = c.ReadMessage()
+	}
 	return fmt.Sprintf("%s %v", answer, err)
 }
 

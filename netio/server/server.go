@@ -301,13 +301,13 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 		},
 	})
 	gate := call.Gate{
-		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost), Memory: s.memory,
+		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost),
 		Astray: s.files.unwritable, Recorder: s.recorder, Admit: s.admit,
 	}
 	s.door, err = door.New(door.Config{
 		Config: services.Config{
 			Member: *c, Gate: gate, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
-			MemoryLimit: func() int64 { return s.memory.Limit().Bytes },
+			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
 		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.starting,
 	}, s.driver)

@@ -29,7 +29,7 @@ type Limits struct {
 	// members that may cost the cluster its majority (etcd's --strict-reconfig-check).
 	MaxLearners    int
 	StrictReconfig bool
-	// LargeAnswer is from how many bytes on an answer may be refused for want of memory, 1 MiB if 0.
+	// LargeAnswer is the size from which a list stays compressed until it is sent, 1 MiB if 0.
 	LargeAnswer int
 	// LongWork is from how many bytes on work takes turns with that of others, 256 KiB if 0.
 	LongWork int64
@@ -78,9 +78,10 @@ type Outcome struct {
 	Limits   Limits
 	Tokens   Tokens
 	Secrets  Secrets
-	Memory   Memory
+	Memory   Memory // Gate.Memory
 	Recorder Recorder
 	pace     Pace
+	grant    *grant
 }
 
 // Unary is one call of the API: a request, and an answer.

@@ -33,3 +33,59 @@ func withPace[Req, Resp any](u Unary[Req, Resp], pace Pace) Unary[Req, Resp] {
 	}
 	return u
 }
+
+// Memory can refuse large responses and new watch streams. Any goroutine may call it.
+//
+// Deprecated: Use serve.Budget, with which calls wait instead. A Gate still consults its Memory.
+type Memory interface {
+	// Take reports whether so many more bytes may be used.
+	Take(bytes int64) bool
+	// Return reports that a response is sent for which so many bytes were taken.
+	Return(bytes int64)
+}
+
+// memoryHook consults Gate.Memory for one call.
+type memoryHook struct {
+	memory Memory
+	from   int64 // the smallest response that it is asked about
+	taken  int64
+}
+
+func (h *memoryHook) take(size, copies int64) bool {
+	if h.memory == nil || size < h.from {
+		return true
+	}
+	h.end()
+	if copies > 0 { // nothing is returned: the copies may outlive the call
+		return h.memory.Take(copies * size)
+	}
+	if !h.memory.Take(size) {
+		return false
+	}
+	h.taken = size
+	return true
+}
+
+func (h *memoryHook) end() {
+	if h.taken > 0 {
+		h.memory.Return(h.taken)
+		h.taken = 0
+	}
+}
+
+// RoomForRevision reports whether Gate.Memory lets a watcher be sent a large revision in one
+// message. It is true if there is none.
+func (g *Gate) RoomForRevision(who *Caller, bytes int) bool {
+	return who.Copies == 0 || g.Memory == nil || g.Memory.Take(who.Copies*int64(bytes))
+}
+
+// streamBytes is what Gate.Memory is asked for a watch stream.
+const streamBytes = 16 << 10
+
+// roomForStream consults Gate.Memory about a stream.
+func (g *Gate) roomForStream(s *Stream) error {
+	if g.Memory == nil || s.Bytes == 0 || g.Memory.Take(s.Bytes) {
+		return nil
+	}
+	return ErrStreamMemory
+}

@@ -35,7 +35,7 @@ func (p *Pending[Req, Resp]) work() Need {
 	if n.Effort == Brief && (p.step.Kind != Propose || p.step.heavy) {
 		n.Effort = p.effort()
 	}
-	// Nothing else bounds how many reads are at work aside, each with values from the disk.
+	// Such a read may block a thread on the disk, so their number needs a bound.
 	if p.step.Kind != Propose && n.Effort == Aside && p.method.Weigh != nil {
 		n.Bytes = largeAnswer
 	}

@@ -30,8 +30,8 @@ type Caller struct {
 	Patience node.Patience
 	// Pace lets others go on during a search; nil: it goes on without a break.
 	Pace Pace
-	// Copies is how many times its size an answer takes of the memory where it has to be made in
-	// one piece, as for JSON. 0: it leaves as it is made.
+	// Copies is how many more times its encoded size a response takes if the transport buffers it
+	// whole, as for JSON. 0 means that it leaves as it is encoded.
 	Copies int64
 	// known: it has been found out already whose the token is; unproved is why nobody's, or nil.
 	known    bool
@@ -94,7 +94,7 @@ type Gate struct {
 	Tokens Tokens
 	// Secrets is needed by the calls that change passwords, check them, and switch authentication on.
 	Secrets Secrets
-	// Memory refuses large reads and new watches where there is none left. Nil: it is not looked at.
+	// Memory, unless nil, can refuse large responses and new watches. detcd uses serve.Budget.
 	Memory Memory
 	// Recorder tells how this member does. Nil: nobody can say.
 	Recorder Recorder

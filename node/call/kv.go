@@ -34,9 +34,6 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 	Finish: func(r *pb.RangeRequest, o Outcome) (RangeAnswer, error) {
 		result, err := o.View.Range(r)
 		if err == nil {
-			err = o.roomFor(result)
-		}
-		if err == nil {
 			err = o.load(result)
 		}
 		if err != nil {
@@ -48,7 +45,11 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 
 // load brings the values of an answer. Those of a large list stay compressed until they are sent.
 func (o *Outcome) load(answer *statemachine.RangeResult) error {
-	if answer.Len() > 1 && answer.Size() >= o.Limits.largeAnswer() {
+	packed := answer.Len() > 1 && answer.Size() >= o.Limits.largeAnswer()
+	if err := o.grant.reserveRange(answer, true, packed); err != nil {
+		return err
+	}
+	if packed {
 		return answer.LoadPacked()
 	}
 	return answer.Load()
@@ -109,7 +110,7 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 			complete(resp.GetHeader(), o.Status)
 			return resp, nil
 		}
-		resp, err := o.View.TxnIfRoom(r, o.roomForMessage)
+		resp, err := o.View.TxnIfRoom(r, o.grant.reserveMessage)
 		if err != nil {
 			return nil, err
 		}

@@ -1,48 +1,29 @@
 package call
 
 import (
+	"errors"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Memory knows how much there is for the process. Without it, a few clients that read everything at once have the system kill the member (etcd-io/etcd 21513). Any goroutine
-// may call it, and does not wait.
-type Memory interface {
-	// Take says whether so many bytes more may be used for an answer, or a stream, that is about to be made.
-	Take(bytes int64) bool
-	// Return says that the answer is sent for which so many bytes were taken. What is not returned
-	// counts until it shows in what the process uses.
-	Return(bytes int64)
+// Reserver holds the memory for one call's response. Package serve implements it with its budget.
+type Reserver interface {
+	// Reserve replaces what the call holds. It is called before the response is made, and before a
+	// write is proposed. Its error is ErrMemoryWait, or a refusal for the client.
+	Reserve(bytes int64, write bool) error
+	// Release returns what the call holds.
+	Release()
 }
 
-// grant is the memory that one call has taken last.
-type grant struct {
-	Memory
-	bytes int64
-}
+// ErrMemoryWait reports that a Reserver has queued the call. The step that needed the memory has
+// had no effect, and is repeated after the wait. Clients never see this error.
+var ErrMemoryWait = errors.New("call: waiting for memory")
 
-// Take implements Memory.
-func (g *grant) Take(bytes int64) bool {
-	granted := g.Memory.Take(bytes)
-	if granted {
-		g.bytes = bytes
-	}
-	return granted
-}
-
-// End is Release for when the answer is sent, or never will be. It returns the answer's memory:
-// else a client that reads page after page is refused for the pages that it has read.
-func (p *Pending[Req, Resp]) End() {
-	if p.Release(); p.grant.bytes > 0 {
-		p.grant.Return(p.grant.bytes)
-		p.grant.bytes = 0
-	}
-}
-
-// ErrMemory refuses what would take more memory than there is. Nothing has happened.
+// ErrMemory refuses a request whose response cannot fit into memory. It has had no effect.
 var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is short of memory: "+
 	"read fewer keys at a time (limit, or RangeStream), or use another member")
 
@@ -51,89 +32,117 @@ var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is sho
 var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no memory for "+
 	"another stream: retry, or use another member")
 
-// copied is the memory for answers that are made in one piece: see Caller.Copies.
-type copied struct {
-	Memory
-	copies int64
-}
-
-// Take implements Memory.
-func (c copied) Take(bytes int64) bool { return c.Memory.Take(c.copies * bytes) }
-
-// memoryFor is the memory for a caller's answers; nil: it is not looked at.
-func (g *Gate) memoryFor(who *Caller, last *grant) Memory {
-	switch {
-	case g.Memory == nil:
-		return nil
-	case who.Copies > 0: // nothing is returned: the copies may outlive the call
-		return copied{g.Memory, who.Copies}
-	}
-	last.Memory = g.Memory
-	return last
-}
-
-// RoomForRevision says whether a watcher can be told a large revision in one message
-// (watch.Options.Whole).
-func (g *Gate) RoomForRevision(who *Caller, bytes int) bool {
-	return who.Copies == 0 || g.Memory == nil || g.Memory.Take(who.Copies*int64(bytes))
-}
+// How key-values are encoded for gRPC. That determines the memory which a response takes.
+const (
+	// SharedFrom is the mean size from which key-values are sent as they are stored. Copying
+	// smaller ones is cheaper than tracking them.
+	SharedFrom = 512
+	// PiecewiseFrom is the size from which a list of smaller ones is encoded while it is sent, in
+	// pieces of about PieceBytes.
+	PiecewiseFrom, PieceBytes = 4 << 20, 128 << 10
+	// sharedBytes tracks one key-value that is sent as it is stored.
+	sharedBytes = 88
+	// compressorBytes is the state of gzip, which a response of several pieces holds between them.
+	compressorBytes = 1 << 20
+)
 
 const (
-	// largeAnswer is from how many bytes on an answer may be refused for want of memory. Smaller ones are what a member is there for.
+	// largeAnswer is the default of Limits.LargeAnswer.
 	largeAnswer = 1 << 20
-	// sharedValue is from what mean size on key-values leave as they were read: there is no second copy of
-	// them, for which Memory has room.
-	sharedValue = 1 << 10
 	// lightValues is how many stored values a write may bring for that to be brief work.
 	lightValues = 2
-	// streamBytes is what a stream of watches takes whose client reads.
-	streamBytes = 16 << 10
 )
 
-var (
-	markLargeRefused  = mark.New("a large read is refused for want of memory")
-	markStreamRefused = mark.New("a stream of watches is refused for want of memory")
-)
-
-// roomFor refuses an answer if there is no memory for it.
-func (o *Outcome) roomFor(answer *statemachine.RangeResult) error {
-	if o.Memory == nil {
-		return nil
-	}
-	bytes := answer.Size()
-	if bytes < o.Limits.largeAnswer() {
-		return nil
-	}
-	if n := answer.Len(); bytes/n >= sharedValue {
-		bytes /= 2
-	}
-	if o.Memory.Take(int64(bytes)) {
-		return nil
-	}
-	markLargeRefused.Hit()
-	return ErrMemory
+// grant is the memory of one call's response. A nil grant allows everything.
+type grant struct {
+	reserver Reserver
+	copies   int64 // Caller.Copies
+	// reserved reports that the current attempt at the response has asked for memory.
+	reserved bool
+	hook     memoryHook
 }
 
-// roomForMessage is roomFor for an answer that is made as a message, and then encoded.
-func (o *Outcome) roomForMessage(bytes int64) error {
-	if o.Memory == nil || bytes < int64(o.Limits.largeAnswer()) || o.Memory.Take(bytes) {
-		return nil
-	}
-	markLargeRefused.Hit()
-	return ErrMemory
+// ReserveFrom has the call reserve its response's memory. It must be called before Begin.
+func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.grant.reserver = r }
+
+// End is Release for when the response is sent, or never will be.
+func (p *Pending[Req, Resp]) End() {
+	p.Release()
+	p.grant.hook.end()
 }
 
-var markWriteRefused = mark.Rare("a write is refused for want of memory for its answer")
+func (g *grant) metered() bool { return g != nil && (g.reserver != nil || g.hook.memory != nil) }
 
-// weigh refuses a write if there is no memory for the values that it brings. Once it is applied it
-// is too late for that.
+// reserve asks for a response of an encoded size, which takes so many bytes if it is not copied.
+func (g *grant) reserve(size, bytes int64, write bool) error {
+	if !g.metered() {
+		return nil
+	}
+	g.reserved = true
+	if !g.hook.take(size, g.copies) {
+		return ErrMemory
+	}
+	if g.reserver == nil {
+		return nil
+	}
+	if g.copies > 0 && size > PieceBytes {
+		bytes += compressorBytes
+	}
+	return g.reserver.Reserve(bytes+g.copies*size, write)
+}
+
+func (g *grant) release() {
+	if g != nil && g.reserver != nil {
+		g.reserver.Release()
+	}
+}
+
+// reserveMessage is for a response that is built as a message, and then encoded.
+func (g *grant) reserveMessage(size int64) error { return g.reserve(size, 2*size, false) }
+
+// reserveRange is for key-values that have not been loaded yet. A list may be encoded in pieces,
+// and packed if so; a chunk of a RangeStream is neither.
+func (g *grant) reserveRange(r *statemachine.RangeResult, list, packed bool) error {
+	if !g.metered() {
+		return nil
+	}
+	size, n := int64(r.Size()), int64(r.Len())
+	f := r.Footprint(packed)
+	switch shared := f.Stored && n > 0 && size/n >= SharedFrom; {
+	case f.Packed || list && !shared && size >= PiecewiseFrom:
+		f.Bytes += 2*PieceBytes + f.Largest
+	case shared && size > PieceBytes/4:
+		f.Bytes += n * sharedBytes
+	default:
+		f.Bytes += size
+	}
+	return g.reserve(size, f.Bytes, false)
+}
+
+// reserveAnswer covers the reads whose responses are small as a rule, and so are made first.
+func (p *Pending[Req, Resp]) reserveAnswer() error {
+	k := p.step.Kind
+	if !p.grant.metered() || p.grant.reserved || k != Work && k != Linearize && k != TimeToLive {
+		return nil
+	}
+	m, ok := any(p.answer).(proto.Message)
+	if !ok {
+		return nil
+	}
+	err := p.grant.reserveMessage(int64(proto.Size(m)))
+	if err != nil {
+		var none Resp
+		p.answer = none
+	}
+	return err
+}
+
+// weigh reserves memory for the values that a write brings. Once it is applied it is too late.
 func (p *Pending[Req, Resp]) weigh() (bytes int64, _ error) {
 	v := p.at.AcquireView()
 	defer v.Release()
 	bytes = v.Weigh(p.step.Request)
-	err := p.outcome.roomForMessage(bytes)
-	markWriteRefused.HitIf(err != nil)
-	return bytes, err
+	return bytes, p.grant.reserve(bytes, 2*bytes, true)
 }
 
 // largeAnswer is largeAnswer, unless the limits say otherwise.
@@ -142,13 +151,4 @@ func (l *Limits) largeAnswer() int {
 		return l.LargeAnswer
 	}
 	return largeAnswer
-}
-
-// roomForStream refuses a stream if there is no memory for it.
-func (g *Gate) roomForStream(s *Stream) error {
-	if g.Memory == nil || s.Bytes == 0 || g.Memory.Take(s.Bytes) {
-		return nil
-	}
-	markStreamRefused.Hit()
-	return ErrStreamMemory
 }

@@ -52,7 +52,7 @@ type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
 	Effort  Effort                  // with Work
-	Bytes   int64                   // with Propose or Work: what the answer counts for until it is made
+	Bytes   int64                   // with Propose: the values that it reads; with Work: not 0 if it may read the disk
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew
 	Change  *statemachine.MemberChange
@@ -207,7 +207,10 @@ const (
 func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, Resp], r Req) {
 	p.gate, p.at, p.method, p.request = g, at, u, r
 	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
-	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.memoryFor(&who, &p.grant), g.Recorder, who.Pace
+	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.Memory, g.Recorder, who.Pace
+	p.grant.copies = who.Copies
+	p.grant.hook = memoryHook{memory: g.Memory, from: int64(g.Limits.largeAnswer())}
+	p.outcome.grant = &p.grant
 	p.who = who
 	s := at.Status()
 	p.shadow = s.Follow.Phase.Follows()
@@ -255,7 +258,7 @@ func (p *Pending[Req, Resp]) waitFor(s stage, kind Kind) {
 // goOn takes a call on whose caller is known.
 func (p *Pending[Req, Resp]) goOn() {
 	p.first = p.first || p.who.administers(p.at)
-	if p.step.ranged && p.gate.Memory != nil || p.mustBeJudged() {
+	if p.step.ranged && p.grant.metered() || p.mustBeJudged() {
 		p.waitFor(isJudged, Linearize)
 		return
 	}
@@ -301,7 +304,7 @@ func (p *Pending[Req, Resp]) complete() {
 	if p.err = p.gate.refuseWrite(p.step.Kind, p.at); p.err != nil {
 		return
 	}
-	if p.step.brings && p.gate.Memory != nil && !p.weighed {
+	if p.step.brings && p.grant.metered() && !p.weighed {
 		p.weighed = true
 		p.stage, p.need = isWeighed, p.work()
 		p.step.Effort = p.need.Effort // for the answer, too: by then a delete has left nothing to weigh
@@ -347,6 +350,7 @@ func (p *Pending[Req, Resp]) advance(r Result) {
 		if p.step.Bytes, p.err = p.weigh(); p.err == nil {
 			p.complete()
 		}
+		p.repeatAfterWait()
 	case isPrepared:
 		if p.err = p.step.Prepare(p.gate.Secrets); p.err == nil {
 			p.complete()
@@ -436,6 +440,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 	}
 	if p.err == nil {
 		p.finish()
+		p.repeatAfterWait()
 	}
 	if p.err != nil && o.View != nil {
 		p.awaitValue()
@@ -444,12 +449,24 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 
 // finish makes the answer.
 func (p *Pending[Req, Resp]) finish() {
+	p.grant.reserved = false
 	if p.method.Tell != nil {
 		a := p.outcome.View.Access(p.who.Caller)
 		p.answer, p.err = p.method.Tell(a, p.request, p.outcome)
-		return
+	} else {
+		p.answer, p.err = p.method.Finish(p.request, p.outcome)
 	}
-	p.answer, p.err = p.method.Finish(p.request, p.outcome)
+	if p.err == nil {
+		p.err = p.reserveAnswer()
+	}
+}
+
+// repeatAfterWait schedules the work again if it has lacked memory.
+func (p *Pending[Req, Resp]) repeatAfterWait() {
+	if p.err == ErrMemoryWait {
+		p.need = p.work()
+		p.err = nil
+	}
 }
 
 // awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.

@@ -38,8 +38,7 @@ type RangeStream struct {
 	first       Chunk // read with the view that the call waited for
 	ahead       bool  // first was not taken yet
 	awaited     awaited
-	// room refuses what is sorted, if there is no memory for it; nil: there is.
-	room func(*statemachine.RangeResult) error
+	grant       *grant // of the call that has opened the stream, or nil
 }
 
 // OpenRangeStream begins a stream (KV.RangeStream): its answer has read the first chunk, and Read reads on. A learner refuses it, as etcd's does, also where it
@@ -57,14 +56,15 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 		if s, _, err = NewRangeStream(o.Limits, r); err != nil {
 			return nil, err
 		}
-		s.room = o.roomFor
+		s.grant = o.grant
 		s.first, err = s.Next(o.View)
-		s.ahead, s.room = true, nil
+		s.ahead = true
 		return s, err
 	},
 }
 
 // Read returns the next chunk: the one that OpenRangeStream has read, or one from the newest view at hand.
+// After ErrMemoryWait it can be called again.
 func (s *RangeStream) Read(at Local) (Chunk, error) {
 	if s.ahead {
 		c := s.first
@@ -74,6 +74,13 @@ func (s *RangeStream) Read(at Local) (Chunk, error) {
 	v := at.AcquireView()
 	defer v.Release()
 	return s.Next(v)
+}
+
+// Sent releases the memory of a chunk. A sorted stream keeps that of the whole range.
+func (s *RangeStream) Sent() {
+	if s.sorted == nil {
+		s.grant.release()
+	}
 }
 
 // Await says whether an error of Read is about a damaged value that is to be waited for. After that
@@ -131,7 +138,7 @@ func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 	}
 	c, err := s.read(v)
 	markStreamCompacted.HitIf(err != nil && s.sent > 0)
-	s.done = c.Last || err != nil
+	s.done = c.Last || err != nil && err != ErrMemoryWait
 	return c, err
 }
 
@@ -150,6 +157,9 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 // readOn reads the next chunk in the order of keys.
 func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 	part, err := v.RangePart(&s.next, 2*s.targetBytes)
+	if err == nil {
+		err = s.grant.reserveRange(part, false, false)
+	}
 	if err == nil {
 		err = part.Load()
 	}
@@ -186,8 +196,8 @@ func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
-		if err == nil && s.room != nil {
-			err = s.room(all)
+		if err == nil {
+			err = s.grant.reserveRange(all, true, false)
 		}
 		if err == nil {
 			err = all.Load() // the next chunks come when the view is gone

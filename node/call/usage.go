@@ -45,16 +45,13 @@ func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*in
 		Revision: o.View.Revision(), Total: amount(&u.Total), PartsInAll: u.PartsInAll,
 		RecentSeconds: int64(o.Status.Lately.For / time.Second),
 	}
-	bytes := 0
 	for i := range u.Parts {
-		bytes += len(u.Parts[i].Prefix)
 		resp.Parts = append(resp.Parts, &inspectpb.Part{Prefix: u.Parts[i].Prefix, Amount: amount(&u.Parts[i].Amount)})
 	}
 	for _, k := range u.Largest {
-		bytes += len(k.Key)
 		resp.Largest = append(resp.Largest, &inspectpb.KeySize{Key: k.Key, Bytes: k.Bytes})
 	}
-	return resp, o.roomForNames(bytes)
+	return resp, nil
 }
 
 // PrepareUsage adds up the sizes of all keys if the next Usage would else take long: see
@@ -75,14 +72,6 @@ func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQue
 		q.Separator = []byte("/")
 	}
 	return q
-}
-
-// roomForNames refuses an answer if there is no memory for the keys that it names: they may be long.
-func (o *Outcome) roomForNames(bytes int) error {
-	if o.Memory == nil || bytes < o.Limits.largeAnswer() || o.Memory.Take(int64(bytes)) {
-		return nil
-	}
-	return ErrMemory
 }
 
 // everywhere says that learners serve a call, too.

@@ -25,6 +25,12 @@ func (c *Conn) Room(name Stream) int {
 	return max(room, 0)
 }
 
+// SetMaxOutput changes Config.MaxOutput, for an owner that has no memory for a large buffer.
+func (c *Conn) SetMaxOutput(bytes int) { c.config.MaxOutput = bytes }
+
+// MaxOutput returns Config.MaxOutput, or its default.
+func (c *Conn) MaxOutput() int { return c.config.MaxOutput }
+
 // room is how much data the connection's window and the output take now. It may be negative.
 func (c *Conn) room() int { return min(c.out.window, c.config.MaxOutput-len(c.out.ready)) }
 

@@ -19,9 +19,18 @@ type Config struct {
 	Find func(path string) (m *Method, missing string)
 	// Plain says that requests which are no gRPC are served as well.
 	Plain bool
-	// Refusal, unless nil, is asked whenever a single message that comes in pieces takes more memory.
-	// It is told what all such messages take. If it returns a status, that call ends with it.
-	Refusal func(gathered int) *status.Status
+	// Gatherer accounts for single messages that come in pieces. Nil means that any may come.
+	Gatherer Gatherer
+}
+
+// A Gatherer decides on the memory of single messages that come in pieces. Its methods may be
+// called within Receive, and must not call the Conn.
+type Gatherer interface {
+	// Gather is called before each piece, with the bytes that the message has and will have. Until
+	// reserved is true, the message gets no more room than it needs. A refusal ends the call.
+	Gather(r *Request, have, size int) (reserved bool, refusal *status.Status)
+	// Forget is called when a request ends for which Gather was called.
+	Forget(r *Request)
 }
 
 // Method is a method that is served.
@@ -48,8 +57,6 @@ type Conn struct {
 	// due is when the first deadline may be over. A request that has ended may have set it.
 	due port.Instant
 	in  *Batch // what Receive was given, while it runs
-	// gathered is the memory of single messages that are not whole yet.
-	gathered int
 	// Room for an answer.
 	parts  [][]byte
 	prefix [prefixBytes]byte
@@ -220,6 +227,14 @@ func (c *Conn) Output(empty []byte) []byte {
 	return b
 }
 
+// Discard drops what has come and will come of a request that the owner was not told of. The owner
+// ends it later, by Finish.
+func (c *Conn) Discard(r *Request) {
+	c.consume(r)
+	r.reading.over = true
+	r.reading.message = nil
+}
+
 // refuse answers a request that is not served.
 func (c *Conn) refuse(r *Request, httpStatus string, code codes.Code, text string) {
 	c.finish(r, httpStatus, status.New(code, text), nil)
@@ -233,7 +248,9 @@ func (c *Conn) Forget(r *Request) {
 		return
 	}
 	c.Conn.Consumed(r.Stream, r.reading.held+r.reading.owed)
-	c.count(r, 0)
+	if r.reading.gathered {
+		c.config.Gatherer.Forget(r)
+	}
 	if c.find(r.Stream) == r {
 		c.requests[r.Slot] = nil
 	}

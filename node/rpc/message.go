@@ -22,12 +22,12 @@ type reading struct {
 	// windows were not opened again. That is done at once, or no message could be larger than a
 	// window, and many that come side by side could wait for each other. But a client is not to send
 	// more messages than the owner deals with. So it waits while the owner owes something.
-	held    int
-	counted int // in Conn.gathered
-	owed    int // bytes of messages that the owner knows of, and has not consumed
+	held int
+	owed int // bytes of messages that the owner knows of, and has not consumed
 	// A single message is there, and waits for the end of the body.
 	whole, compressed bool
 	over              bool // nothing more is read
+	gathered          bool // Config.Gatherer knows the request
 }
 
 // read takes in a piece of a gRPC request's body. A message that comes in one piece is not copied.
@@ -55,12 +55,12 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 			continue
 		}
 		n := min(missing, len(b))
-		if m.add(b[:n]); r.Method.Single && cap(m.message) > m.counted && c.config.Refusal != nil {
-			if why := c.config.Refusal(c.count(r, cap(m.message))); why != nil {
-				c.broken(r, why)
-				return
-			}
+		reserved, refusal := c.gather(r)
+		if refusal != nil {
+			c.broken(r, refusal)
+			return
 		}
+		m.add(b[:n], reserved)
 		if b = b[n:]; len(m.message) == m.size {
 			c.complete(r, m.message, len(b), end)
 		}
@@ -75,10 +75,12 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 	}
 }
 
-// count notes how much memory a request's message takes, and returns that of all.
-func (c *Conn) count(r *Request, bytes int) int {
-	c.gathered, r.reading.counted = c.gathered+bytes-r.reading.counted, bytes
-	return c.gathered
+func (c *Conn) gather(r *Request) (reserved bool, refusal *status.Status) {
+	if !r.Method.Single || c.config.Gatherer == nil {
+		return true, nil
+	}
+	r.reading.gathered = true
+	return c.config.Gatherer.Gather(r, len(r.reading.message), r.reading.size)
 }
 
 // growth is the factor by which the room for a message grows. A client that only announces a large
@@ -87,8 +89,8 @@ const growth = 4
 
 // add appends a piece of the message. The last room fits it exactly, and those before it take a
 // third of that in all.
-func (m *reading) add(piece []byte) {
-	if need := len(m.message) + len(piece); need > cap(m.message) {
+func (m *reading) add(piece []byte, reserved bool) {
+	if need := len(m.message) + len(piece); reserved && need > cap(m.message) {
 		room := m.size
 		for room/growth >= need {
 			room /= growth
@@ -140,7 +142,6 @@ func (c *Conn) complete(r *Request, message []byte, more int, end bool) {
 // call tells the owner of a request with one message.
 func (c *Conn) call(r *Request, message []byte) {
 	c.consume(r)
-	c.count(r, 0)
 	r.told, r.reading.over = true, true
 	c.tell(Event{Kind: Call, Request: r, Data: message, Compressed: r.reading.compressed})
 }

@@ -14,7 +14,7 @@ func TestReading_TakesRoomOnlyForWhatHasCome(t *testing.T) {
 		m, taken := reading{size: size}, 0
 		for rest := want; len(rest) > 0; {
 			before, n := cap(m.message), min(len(rest), 1+len(m.message)/2)
-			m.add(rest[:n])
+			m.add(rest[:n], true)
 			if rest = rest[n:]; cap(m.message) != before {
 				taken += cap(m.message)
 			}

@@ -33,7 +33,13 @@ type Call struct {
 	aside bool
 	// effort is that of what the call does now. It is Brief while the call waits for its member.
 	effort call.Effort
-	ticket ticket
+	// effect reports that the call may have changed something, so its response is never dropped.
+	effect bool
+	// stalled reports that the call holds memory while it waits for its client. See Evict.
+	stalled bool
+	evicted atomic.Bool
+	ticket  ticket
+	memory  memory
 	// sending: the link has an answer that is not sent yet. last: the job has no more to do.
 	sending, last bool
 	writes        bool // see Writes
@@ -164,6 +170,10 @@ func (c *Call) move() (over bool, err error) {
 			markInterrupted.HitIf(c.effort > call.Brief || c.sending)
 			return true, c.interrupted(why)
 		}
+		if c.stalled && c.evicted.Load() {
+			c.carrier.Budget.Evicted.Add(1)
+			return true, ErrStalled
+		}
 		if steps == briefSteps && !c.aside {
 			c.aside = true
 			return false, nil
@@ -172,7 +182,7 @@ func (c *Call) move() (over bool, err error) {
 		if !c.sending {
 			c.effort = call.Brief
 			n, err = c.job.step(c)
-		} else if c.may(c.effort) {
+		} else if c.maySend(c.effort) {
 			n, err = c.push()
 		}
 		if err != nil || n == pause {
@@ -193,6 +203,7 @@ func (c *Call) interrupted(why error) error {
 func (c *Call) finish(err error) {
 	c.ticket.leave()
 	c.job.release(c)
+	c.memory.release()
 	c.job = nil
 	c.link.Finish(err)
 }
@@ -201,21 +212,27 @@ var markQueued = mark.New("a call waits for its turn at long work")
 
 // may says whether work of some effort can be done here and now. If not, the step is to pause: it
 // is taken again aside, or when it is the client's turn.
-func (c *Call) may(e call.Effort) bool {
+func (c *Call) may(e call.Effort) bool { return c.mayAt(e, c.carrier.placesFor(e)) }
+
+// maySend is may for a response that is ready.
+func (c *Call) maySend(e call.Effort) bool {
+	if e == call.Long {
+		return c.mayAt(e, &c.carrier.sending)
+	}
+	return c.may(e)
+}
+
+// mayAt is may with the permits to take, or nil for none.
+func (c *Call) mayAt(e call.Effort, at *places) bool {
 	if c.effort = e; e > call.Brief && !c.aside {
 		c.aside = true
 		return false
 	}
-	k := c.carrier
-	at := &k.long
-	switch e {
-	case call.Brief, call.Aside:
-		c.ticket.leave()
+	if at == nil {
+		if c.ticket.works { // a watch stream that is queued keeps its turn while it sends events
+			c.ticket.leave()
+		}
 		return true
-	case call.Hashing:
-		at = &k.hashing
-	case call.Backup:
-		at = &k.backups
 	}
 	has := at.enter(&c.ticket, c)
 	markQueued.HitIf(!has)
@@ -232,8 +249,10 @@ func (c *Call) push() (next, error) {
 	progress, err := c.link.Push()
 	c.sending = progress != port.Sent
 	if progress == port.Stalled {
+		c.stall()
 		return pause, err
 	}
+	c.resume()
 	return goOn, err
 }
 

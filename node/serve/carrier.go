@@ -19,6 +19,8 @@ type Config struct {
 	Host   Host
 	// Places is how many calls may do each kind of long work at a time: see call.Effort.
 	Places int
+	// Budget bounds the memory of all calls. Nil means no bound.
+	Budget *Budget
 	// ElectionTimeout bounds a wait for a linearized view that a call can do without.
 	ElectionTimeout time.Duration
 	// Watch has the sizes and the shared encodings of watch streams. Its functions are set here.
@@ -39,7 +41,13 @@ type Carrier struct {
 	// Watches counts what all watch streams do.
 	Watches                WatchCounts
 	long, hashing, backups places
+	// sending is for large responses, which free memory and so must not wait behind long work.
+	// reading bounds the threads that small reads block on the disk.
+	sending, reading places
 }
+
+// readsPerPlace is how many small reads may wait for the disk, for each of Config.Places.
+const readsPerPlace = 128
 
 // WatchCounts are the numbers of watch streams that metrics show.
 type WatchCounts struct {
@@ -55,7 +63,22 @@ func New(c Config) *Carrier {
 	k.long.init(c.Host, c.Places)
 	k.hashing.init(c.Host, c.Places)
 	k.backups.init(c.Host, c.Places)
+	k.sending.init(c.Host, c.Places)
+	k.reading.init(c.Host, readsPerPlace*c.Places)
 	return k
+}
+
+// placesFor returns the permits for work of an effort, or nil if it needs none.
+func (k *Carrier) placesFor(e call.Effort) *places {
+	switch e {
+	case call.Long:
+		return &k.long
+	case call.Hashing:
+		return &k.hashing
+	case call.Backup:
+		return &k.backups
+	}
+	return nil
 }
 
 // Method is a method of the API, as it is carried.
@@ -114,12 +137,13 @@ func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
 // Waiting tells which clients wait for their turn at long work or with a backup. Who has waited
 // longest is first.
 func (k *Carrier) Waiting() []Queue {
-	all := k.backups.waiting(k.long.waiting(nil))
+	all := k.sending.waiting(k.backups.waiting(k.long.waiting(nil)))
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
 }
 
 // PlacesTaken is how many calls have a place, or wait for one.
 func (k *Carrier) PlacesTaken() int {
-	return k.long.taken() + k.hashing.taken() + k.backups.taken()
+	return k.long.taken() + k.hashing.taken() + k.backups.taken() + k.sending.taken() +
+		k.reading.taken()
 }

@@ -28,7 +28,8 @@ type scene struct {
 	s       *explore.Schedule
 	machine *statemachine.Machine
 	now     port.Instant
-	working int // calls that do long work
+	// working and sending count the calls that do long work of either kind.
+	working, sending int
 }
 
 func (h *scene) Now() port.Instant                        { h.now += port.Instant(slice / 2); return h.now }
@@ -51,13 +52,13 @@ func (h *scene) Ask(waits []call.Wait) {
 	}
 }
 
-// work is a piece of long work, for which there is one place.
-func (h *scene) work() {
-	if h.working++; h.working > 1 {
+// workAt is a piece of long work, for which there is one place.
+func (h *scene) workAt(working *int) {
+	if *working++; *working > 1 {
 		h.s.Errorf("two calls work at one place")
 	}
 	interleave.Point()
-	h.working--
+	*working--
 }
 
 // client takes an answer in some pieces, and stalls between them.
@@ -83,7 +84,7 @@ func (c *client) Receive(m proto.Message) (bool, error) {
 }
 
 func (c *client) Push() (port.Progress, error) {
-	c.h.work()
+	c.h.workAt(&c.h.sending)
 	switch c.pieces--; {
 	case c.finished > 0:
 		c.h.s.Errorf("a piece is sent after the end")
@@ -106,19 +107,25 @@ func (c *client) Awaits(call.Need)                   {}
 func (c *client) Resumed(uint64)                     {}
 func (c *client) Decided(*call.Outcome, error)       {}
 
-// Long reads wait for their member, their turn and their client, and one client leaves at any time.
+// Long reads wait for their member, their turn, memory and their client, and one client leaves at any time.
 // No wake-up is lost, each call ends once, and nothing stays held.
 func TestInterleave_CallsEndAndHoldNothing(t *testing.T) {
 	explore.Run(t, 3000, func(s *explore.Schedule) {
 		h := &scene{s: s, machine: statemachine.New()}
+		put := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 40)}}
+		origin := statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}
+		h.machine.Apply(1, 2, statemachine.NewBatch(origin, []*pb.InternalRaftRequest{put}), true)
 		h.machine.Publish()
 		list := call.Range
 		list.Weigh = func(*pb.RangeRequest, *statemachine.View) int64 { return 1 << 30 }
-		list.Finish = func(*pb.RangeRequest, call.Outcome) (call.RangeAnswer, error) {
-			h.work()
-			return call.RangeAnswer{}, nil
+		list.Finish = func(r *pb.RangeRequest, o call.Outcome) (call.RangeAnswer, error) {
+			h.workAt(&h.working)
+			return call.Range.Finish(r, o)
 		}
-		k := New(Config{Gate: &call.Gate{Limits: call.DefaultLimits()}, Member: h, Host: h, Places: 1})
+		// It holds one response at a time.
+		budget := NewBudget(BudgetConfig{Host: h, Bytes: 160, Small: 16})
+		k := New(Config{Gate: &call.Gate{Limits: call.DefaultLimits()}, Member: h, Host: h,
+			Places: 1, Budget: budget})
 		var clients [3]client
 		var calls []*Call
 		for i := range clients {
@@ -142,6 +149,11 @@ func TestInterleave_CallsEndAndHoldNothing(t *testing.T) {
 		}
 		if views, _ := h.machine.PinnedViews(); views != 0 || k.PlacesTaken() != 0 {
 			s.Errorf("%d views and %d places are held", views, k.PlacesTaken())
+		}
+		for share := Calls; share <= Buffers; share++ {
+			if used, _ := budget.Usage(share); used != 0 {
+				s.Errorf("%d bytes of share %d are held", used, share)
+			}
 		}
 	})
 }

@@ -46,7 +46,7 @@ type inTurns[M any, Req message[M]] struct {
 // prepare says whether the request has come, and its token is read: a turn has no time for that.
 func (t *inTurns[M, Req]) prepare(c *Call) (ready bool, err error) {
 	if t.request == nil {
-		if t.request, err = receiveOne[M, Req](c); t.request == nil {
+		if t.request, err = receiveOne[M, Req](c, nil); t.request == nil {
 			return false, err
 		}
 	}
@@ -98,6 +98,7 @@ func (w *waiting[M, Req, Resp]) step(c *Call) (next, error) {
 	case w.err != nil:
 		return done, w.err
 	}
+	c.effect = true
 	return c.send(w.resp, done)
 }
 

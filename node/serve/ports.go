@@ -35,7 +35,7 @@ type Host interface {
 	Aside(*Call)
 	// Yield lets others have the processor for a moment.
 	Yield()
-	// Lock and Unlock guard the places for long work, which calls share.
+	// Lock and Unlock guard what calls share: the places for long work, and the budget.
 	Lock()
 	Unlock()
 	// Panicked is told what a call has panicked with, while the stack is still there.
@@ -51,8 +51,7 @@ type Link interface {
 	// Receive reads the client's next message into m. False: none has come yet. After the last one
 	// the error is io.EOF.
 	Receive(m proto.Message) (came bool, err error)
-	// Ready says whether an answer may be made now. False: the client has too many to read. A call
-	// may name bytes for an answer that comes later. They count from then on, and it is always ready.
+	// Ready is no longer called: Config.Budget decides when a response may be made.
 	Ready(bytes int64) bool
 	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer or
 	// a *call.Chunk. The call keeps it as it is until it is sent.

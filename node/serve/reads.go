@@ -44,14 +44,19 @@ func (r *reading[M, Req, From]) ready(c *Call) (ready bool, err error) {
 		}
 		r.damaged = call.Need{}
 	}
-	return c.link.Ready(0) && c.may(r.effort), nil
+	return !c.memory.response.Waits() && c.may(r.effort), nil
 }
 
 type rangeStream struct {
 	reading[pb.RangeRequest, *pb.RangeRequest, call.RangeStream]
+	sent bool // the last step has sent a chunk
 }
 
 func (s *rangeStream) step(c *Call) (next, error) {
+	if s.sent {
+		s.sent = false
+		s.from.Sent()
+	}
 	if ready, err := s.ready(c); !ready {
 		return pause, err
 	}
@@ -60,7 +65,10 @@ func (s *rangeStream) step(c *Call) (next, error) {
 	case err == nil && s.from.Done():
 		return c.send(&chunk, done)
 	case err == nil:
+		s.sent = true
 		return c.send(&chunk, goOn)
+	case err == call.ErrMemoryWait:
+		return goOn, nil
 	}
 	var waits bool
 	if s.damaged, waits = s.from.Await(err); waits {

@@ -18,17 +18,21 @@ type message[M any] interface {
 
 var errNoRequest = status.Error(codes.Internal, "detcd: the stream ended without a request")
 
-// receiveOne returns the request of a call that has one; nil: the step is to pause.
-func receiveOne[M any, Req message[M]](c *Call) (Req, error) {
+// receiveOne returns the request of a call that has one; nil: the step is to pause. urgent, unless
+// nil, says which requests have priority.
+func receiveOne[M any, Req message[M]](c *Call, urgent func(Req) bool) (Req, error) {
 	r := Req(new(M))
 	came, err := c.link.Receive(r)
 	if err == io.EOF {
 		err = errNoRequest
 	}
-	if !came {
-		r = nil
+	if came {
+		err = c.admit(urgent != nil && urgent(r))
 	}
-	return r, err
+	if !came || err != nil {
+		return nil, err
+	}
+	return r, nil
 }
 
 // Unary is a method with one request and one answer.
@@ -86,8 +90,11 @@ func (o *opening[M, Req, Resp]) open(c *Call) (resp Resp, _ next, _ error) {
 }
 
 func (o *opening[M, Req, Resp]) begin(c *Call) error {
-	r, err := receiveOne[M, Req](c)
+	r, err := receiveOne(c, o.method.Mends)
 	if o.begun = r != nil; o.begun {
+		if c.carrier.Budget != nil {
+			o.pending.ReserveFrom((*responder)(c))
+		}
 		o.pending.Begin(c.carrier.Gate, c.carrier.Member, c.who, o.method, r)
 	}
 	return err
@@ -97,10 +104,16 @@ func (o *opening[M, Req, Resp]) begin(c *Call) error {
 func (o *opening[M, Req, Resp]) meet(c *Call, need call.Need) (got call.Result, there bool) {
 	if !o.wait.begun() {
 		c.client, c.writes = need.Client, c.writes || need.Kind == call.Propose
-		// What makes an answer waits while the client has too many to read. For a write that is
-		// applied it is too late: it has its values.
-		answers := need.Kind == call.Work && !c.writes || need.Bytes > 0
-		if answers && !c.link.Ready(need.Bytes) || !c.may(need.Effort) {
+		m := &c.memory
+		c.effect = c.effect || c.writes || need.Kind == call.ChangeMembers
+		if need.Kind == call.AwaitValue && !c.writes {
+			m.response.Release() // the read starts over afterwards
+		}
+		at := c.carrier.placesFor(need.Effort)
+		if at == nil && need.Kind == call.Work && need.Bytes > 0 {
+			at = &c.carrier.reading
+		}
+		if m.response.Waits() || !c.mayAt(need.Effort, at) {
 			o.pending.Unpin()
 			return got, false
 		}

@@ -15,18 +15,17 @@ import (
 )
 
 // Watch serves the watchers of one stream. A stream that nobody reads takes no requests and pins no
-// view, but for a while for a large revision. It is never ended: its client may be stopped, as by
-// a debugger, and go on later.
+// view, but for a while for a large revision. It is ended only if other calls need its memory: its
+// client may be stopped, as by a debugger, and go on later.
 var Watch = &Method{Path: call.WatchStream.Method, job: func() job { return new(watching) }}
 
 type watching struct {
 	endless
 	stream *watch.Stream
 	// news says that the stream has something to do.
-	news atomic.Bool
-	// effort is that of the stream's next step, and more says that there is one to take.
-	effort call.Effort
-	more   bool
+	news    atomic.Bool
+	pace    pace
+	backlog Reservation // memory.backlog
 
 	// out is what the last step has brought, of which sent responses are with the link. rest makes
 	// the messages of a large one that is being sent.
@@ -61,6 +60,9 @@ func (w *watching) step(c *Call) (next, error) {
 		if err := w.open(c, &call.WatchStream); err != nil {
 			return done, err
 		}
+		if err := c.admitStream(); err != nil {
+			return done, err
+		}
 		w.begin(c)
 	}
 	if w.sent < len(w.out) {
@@ -72,15 +74,11 @@ func (w *watching) step(c *Call) (next, error) {
 		return done, err
 	}
 	if w.takeProgress(c) || handled || w.news.Swap(false) {
-		w.more = true
+		w.pace.fresh = true
 	}
-	if w.effort == call.Brief && w.stream.Behind() > 0 { // a watch begins in the past, or goes on
-		w.effort = call.Long
-	}
-	if !w.more || !c.may(w.effort) {
+	if !w.advance(c) {
 		return pause, nil
 	}
-	w.gather(c)
 	return goOn, nil
 }
 
@@ -88,7 +86,11 @@ func (w *watching) begin(c *Call) {
 	k := c.carrier
 	o := k.Watch
 	o.May = k.Gate.MayWatch(c.who)
-	o.Whole = func(bytes int) bool { return k.Gate.RoomForRevision(&c.who, bytes) }
+	c.memory.backlog = &w.backlog
+	o.Buffered = c.who.Copies > 0
+	o.Whole = func(bytes int) bool {
+		return c.allowsWhole(bytes) && k.Gate.RoomForRevision(&c.who, bytes)
+	}
 	o.Await = func(v *statemachine.ValueError, done func()) {
 		k.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
 	}
@@ -103,20 +105,12 @@ func (w *watching) begin(c *Call) {
 	w.setTimer(c)
 }
 
-// gather takes a step of the stream. The first one after a rest is brief. Watchers that still have
-// more to tell after two steps catch up, which is long work.
-func (w *watching) gather(c *Call) {
-	if w.effort == call.Brief {
-		w.out, w.more = w.stream.StepBriefly()
-	} else {
-		w.out, w.more = w.stream.Step()
-	}
+// gathered takes over the responses of a step.
+func (w *watching) gathered(c *Call, step *watch.Step, effort call.Effort) {
+	w.out = step.Out
+	w.sentEffort = effort
 	if see := c.carrier.WatchStepped; see != nil {
-		see(w.stream, w.out, w.more)
-	}
-	w.sentEffort = w.effort
-	if w.effort = min(w.effort+1, call.Long); !w.more {
-		w.effort = call.Brief
+		see(w.stream, step.Out, step.More)
 	}
 	events := 0
 	for i := range w.out {
@@ -131,7 +125,7 @@ func (w *watching) gather(c *Call) {
 
 // tell sends the next messages of the last step.
 func (w *watching) tell(c *Call) (_ next, err error) {
-	if !c.may(w.sentEffort) {
+	if !c.maySend(w.sentEffort) {
 		return pause, nil
 	}
 	left, taken := w.out[w.sent:], 0
@@ -176,6 +170,7 @@ func (w *watching) forget(c *Call) {
 	}
 	clear(w.out)
 	w.out, w.sent = nil, 0
+	c.memory.response.Release()
 	w.unpin()
 }
 

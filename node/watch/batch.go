@@ -29,6 +29,8 @@ type batch struct {
 	revisions int // about how many the events are of
 	// large says that the one revision before next is too large for a pack. Then there are no events.
 	large bool
+	// memory is what the events take when they are encoded, or would have.
+	memory int
 }
 
 // limits bound a pack.
@@ -36,6 +38,7 @@ type limits struct {
 	cost   int // checked between two revisions, so a pack may cost somewhat more
 	bytes  int // an event that is larger by itself makes a larger pack
 	events int // checked between two revisions, so a pack may hold somewhat more
+	memory int // never exceeded
 	// costRevision is what a revision with events costs besides these: its responses.
 	costRevision int
 	// shared, if not nil, has the events from so many bytes on.
@@ -43,6 +46,9 @@ type limits struct {
 	sharedFrom int
 	atHand     bool // no value may come from the disk
 }
+
+// briefCostMax ends a brief step within a revision, whether or not its events match.
+const briefCostMax = 4 * briefBytes
 
 // errNotAtHand says that a value would have to come from the disk, or that a revision is large.
 var errNotAtHand = errors.New("a value is not in memory")
@@ -52,7 +58,7 @@ func (l *limits) apart(before, beforeBytes, event, size int) bool {
 	if before == 0 {
 		return false
 	}
-	return size > l.bytes || l.shared != nil && (event >= l.sharedFrom || before == 1 && beforeBytes >= l.sharedFrom)
+	return size > min(l.bytes, l.memory) || l.shared != nil && (event >= l.sharedFrom || before == 1 && beforeBytes >= l.sharedFrom)
 }
 
 var markPackFull = mark.New("a revision does not fit into a response with those before it")
@@ -79,6 +85,9 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 		}
 		b.looked++
 		b.cost += costScan
+		if most.atHand && b.looked*costScan > briefCostMax {
+			return errNotAtHand
+		}
 		if !c.wants(e) {
 			continue
 		}
@@ -100,13 +109,16 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 			break
 		}
 		b.events = append(b.events, e)
-		if most.atHand && e.InFile(c.kind.has(withPrevKV)) {
+		if most.atHand && (size > most.memory || e.InFile(c.kind.has(withPrevKV))) {
 			return errNotAtHand
 		}
 	}
+	b.memory = size
 	switch prevKV := c.kind.has(withPrevKV); {
 	case b.large && most.atHand:
 		err = errNotAtHand
+	case !b.large && size > most.memory: // all are of one revision
+		err = errNoMemory
 	case len(b.events) == 1 && most.shared != nil && size >= most.sharedFrom:
 		b.encoded, err = most.shared.field(&b.events[0], prevKV, size)
 		b.ends = append(b.ends, size)

@@ -25,6 +25,7 @@ type Large struct {
 	// hasPrev: the events are told with their previous values, as no compaction has taken these.
 	hasPrev       bool
 	events, bytes int
+	largest       int // of the events
 }
 
 // pieceBytes is about how much of a message is in memory at a time.
@@ -46,7 +47,9 @@ func (s *Stream) measure(c *cohort, v *statemachine.View, revision int64) (*Larg
 	for e, ok := events.Next(); ok && e.Revision().Main == revision; e, ok = events.Next() {
 		if c.wants(e) {
 			l.events++
-			l.bytes += sizeEventField(e, prevKV)
+			size := sizeEventField(e, prevKV)
+			l.bytes += size
+			l.largest = max(l.largest, size)
 			err = cmp.Or(err, e.Load(prevKV))
 		}
 	}

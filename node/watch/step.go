@@ -2,6 +2,7 @@ package watch
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/detcd/detcd/mark"
@@ -14,7 +15,10 @@ import (
 //
 // The list belongs to the caller until the next Step, which uses the list's memory again. The bytes that responses point at are never
 // overwritten by a Step. A caller that may rest for long clears the list, so that it keeps no events alive.
-func (s *Stream) Step() (out []Response, more bool) { return s.stepWithin(s.options.ChunkBytes, false) }
+func (s *Stream) Step() (out []Response, more bool) {
+	step := s.StepWithin(AllWatchers, math.MaxInt)
+	return step.Out, step.More
+}
 
 // briefBytes is about how much a brief step gathers.
 const briefBytes = 64 << 10
@@ -22,15 +26,23 @@ const briefBytes = 64 << 10
 // StepBriefly is Step for a caller that can't wait for the disk, and has little time. It leaves
 // what takes longer to Step: then there is more.
 func (s *Stream) StepBriefly() (out []Response, more bool) {
-	return s.stepWithin(min(briefBytes, s.options.ChunkBytes), true)
+	step := s.StepWithin(InMemory, math.MaxInt)
+	return step.Out, step.More
 }
 
-func (s *Stream) stepWithin(budget int, brief bool) (out []Response, more bool) {
+// StepWithin is Step for a part of the work, whose events take no more than so much memory.
+func (s *Stream) StepWithin(scope Scope, memory int) Step {
 	if s.closed {
-		return nil, false
+		return Step{}
+	}
+	budget := s.options.ChunkBytes
+	if scope == InMemory {
+		budget = min(budget, briefBytes)
+		memory = min(memory, briefBytes)
 	}
 	s.Unpin()
-	out, more = s.step(append(s.out[:0], s.answers...), budget, brief)
+	s.memory = memory
+	out, more := s.step(append(s.out[:0], s.answers...), budget, scope)
 	s.batch.shrink()
 	clear(s.answers)
 	s.answers = s.answers[:0]
@@ -38,7 +50,12 @@ func (s *Stream) stepWithin(budget int, brief bool) (out []Response, more bool) 
 	if cap(out) <= outKeptMin+outKeptPerWatcher*len(s.watchers) {
 		s.out = out
 	}
-	return out, more
+	step := s.result
+	s.result = Step{}
+	step.Out, step.More = out, more
+	step.Live, step.Behind = s.live.len() > 0, s.behind.len() > 0
+	step.Memory = memory - s.memory
+	return step
 }
 
 // The list of responses is used again by the next step unless it is longer than so many, and so
@@ -49,7 +66,7 @@ const (
 )
 
 // step appends to out.
-func (s *Stream) step(out []Response, budget int, brief bool) (_ []Response, more bool) {
+func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, more bool) {
 	// This order must be kept: first what the hub has seen, then the marks, then the view. See Interest.seenTo and Hub.Publish.
 	s.progress.observe(s.topics)
 	s.takeMarks()
@@ -64,13 +81,14 @@ func (s *Stream) step(out []Response, budget int, brief bool) (_ []Response, mor
 	if s.progress.pending() {
 		s.advanceForProgress(v)
 	}
+	s.resumeStarved(scope)
 	for budget > 0 {
-		c := s.pick(brief)
+		c := s.pick(scope != AllWatchers)
 		if c == nil {
 			break
 		}
 		var cost int
-		out, cost = s.run(c, v, budget, brief, out)
+		out, cost = s.run(c, v, budget, scope == InMemory, out)
 		budget -= cost
 	}
 	if s.live.len() == 0 {
@@ -167,9 +185,9 @@ func (s *Stream) extend(c *cohort, first, last int64) {
 	}
 }
 
-// pick lets live cohorts and those that catch up take turns. Those that catch up are not for a brief step.
-func (s *Stream) pick(brief bool) *cohort {
-	if brief {
+// pick lets live cohorts and those that catch up take turns.
+func (s *Stream) pick(liveOnly bool) *cohort {
+	if liveOnly {
 		return s.live.pop()
 	}
 	first, second := &s.live, &s.behind
@@ -208,12 +226,17 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 	if most.sharedFrom = cmp.Or(s.options.SharedBytes, sharedBytes); c.live {
 		most.sharedFrom = cmp.Or(s.options.SharedBytes, smallerBytes)
 	}
+	most.memory = s.memory
 	if s.backlog.singly(c) {
 		most.costRevision = costResponse * len(c.watchers)
 	}
 	var large *Large
 	if err = s.batch.gather(events, c, c.next, c.until, most); err == nil && s.batch.large {
 		large, err = s.measure(c, v, s.batch.next-1)
+		s.batch.memory = large.memory()
+		if err == nil && s.batch.memory > s.memory {
+			err = errNoMemory
+		}
 	}
 	if err != nil {
 		s.batch.forget()
@@ -221,8 +244,13 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 			s.live.push(c)
 			return out, budget
 		}
+		if err == errNoMemory {
+			s.postpone(c, s.batch.memory)
+			return out, budget
+		}
 		return s.unreadable(c, v, err, out), costRun
 	}
+	s.memory -= s.batch.memory
 	s.noteWalk(c, &events)
 	if large == nil {
 		out = s.put(c, out)

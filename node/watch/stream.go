@@ -60,6 +60,8 @@ type Options struct {
 	// Whole says whether a large response of so many bytes can be sent as one message. If not, its
 	// watch ends. Nil: it can.
 	Whole func(bytes int) bool
+	// Buffered reports that a large response is built whole, and not sent in pieces.
+	Buffered bool
 	// Later calls a function in a later turn of the member. A stream that has to wait for the hub is
 	// woken by that. Nil: it says that there is more, and is stepped until the hub has come so far.
 	Later func(func())
@@ -102,6 +104,11 @@ type Stream struct {
 	backlog      backlog
 	progress     progress
 	batch        batch
+	// result is that of the running step, and memory what it may still use.
+	result Step
+	memory int
+	// starved is the cohort that has lacked memory, or nil.
+	starved *cohort
 	// searchesInVain counts searches by keys that were given up.
 	searchesInVain int
 	closed         bool
@@ -185,6 +192,7 @@ func (s *Stream) Close() {
 		s.port.Detach(t.interest)
 	}
 	s.closed = true
+	s.starved = nil
 	s.Unpin()
 	s.watchers, s.topics, s.bySpan = nil, nil, nil
 	s.answers, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -63,8 +64,10 @@ type byteCall struct {
 	// parts is its own stream, if it is answered by several messages.
 	parts *byteStream
 
-	came    bool         // the member has taken the request
-	request *rpc.Request // while the member works on it
+	// turnedAway reports that the connection has refused the request for lack of memory.
+	turnedAway bool
+	came       bool         // the member has taken the request
+	request    *rpc.Request // while the member works on it
 	// What the member has answered, as it is, and as message or status.
 	given   *Reply
 	givenAt time.Duration
@@ -309,7 +312,7 @@ func (r *Reply) said() (proto.Message, error) {
 // isAnswered takes what has come to the client.
 func (p *byteCall) isAnswered(a rpcclient.Answer) {
 	switch {
-	case a.Refused && !p.came:
+	case a.Refused && !p.came, p.turnedAway && a.Code == uint32(codes.Unavailable):
 		p.End(Reply{Refused: true})
 	case a.Reset && p.isOver():
 		p.End(Reply{Lost: true})

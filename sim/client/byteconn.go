@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/rpcclient"
@@ -35,12 +36,13 @@ type byteConn struct {
 	up, down time.Duration
 
 	// The member's side. res is the life that has taken the connection; nil: none has yet.
-	res     *cluster.Process
-	server  *rpc.Conn
-	shut    bool // nobody is there who reads what comes
-	in      rpc.Batch
-	working []*byteCall // calls that the member has begun
-	serving []*byteStream
+	res      *cluster.Process
+	server   *rpc.Conn
+	shut     bool // nobody is there who reads what comes
+	in       rpc.Batch
+	gatherer gatherer
+	working  []*byteCall // calls that the member has begun
+	serving  []*byteStream
 	// leaving is called once the connection has ended, as its member stops; nil: it does not.
 	leaving func()
 	unread  []byte // what waits until the writer has room
@@ -144,6 +146,7 @@ func (w *byteConn) abandoned() {
 	for _, b := range slices.Clone(w.serving) {
 		b.abandoned()
 	}
+	w.gatherer.close()
 }
 
 func (w *byteConn) dropStream(b *byteStream) {
@@ -211,7 +214,12 @@ func (w *byteConn) arrive(b []byte) {
 		w.refuse()
 		return
 	case w.res == nil:
-		w.res, w.server = w.to.Process, rpc.New(w.to.Host.Clock().Now(), w.of.server)
+		config := w.of.server
+		if b := &lifeOf(w.to.Process).carrier.budget; b.Budget != nil {
+			w.gatherer = gatherer{wire: w, budget: b, held: map[*rpc.Request]*serve.Reservation{}}
+			config.Gatherer = &w.gatherer
+		}
+		w.res, w.server = w.to.Process, rpc.New(w.to.Host.Clock().Now(), config)
 	}
 	if len(w.unread) > 0 || w.server.Full() {
 		w.unread = append(w.unread, b...)
@@ -238,6 +246,7 @@ func (w *byteConn) take(e *rpc.Event) {
 	case e.Kind == rpc.Gone && errors.Is(w.server.Err(), http2.ErrShutdown):
 		return
 	case e.Kind == rpc.Call, e.Kind == rpc.Opened:
+		w.gatherer.Forget(e.Request) // the call reserves for itself
 		w.of.begin(w, e)
 		return
 	case e.Kind == rpc.Gone:

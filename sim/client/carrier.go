@@ -25,6 +25,7 @@ type carrier struct {
 	*node.Member
 	clients *Clients
 	calls   *serve.Carrier
+	budget  budget
 	res     *cluster.Process
 	chance  *prng.Source
 
@@ -57,8 +58,10 @@ func newCarrier(r *Clients, res *cluster.Process) *carrier {
 	s := res.Seat
 	k := &carrier{clients: r, Member: res.Member, res: res, links: make(map[*serve.Call]*Link), methods: map[string]*serve.Method{},
 		chance: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
+	k.newBudget()
 	k.calls = serve.New(serve.Config{
-		Gate: r.newGate(), Member: k, Host: k, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
+		Budget: k.budget.Budget,
+		Gate:   r.newGate(), Member: k, Host: k, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
 		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
 		ProgressInterval: func() time.Duration { return k.running.watches.progressInterval() },
 		WatchHandled:     func(w *watch.Stream, r *pb.WatchRequest) { k.running.watches.handled(w, r) },
@@ -207,6 +210,7 @@ func (k *carrier) run(l *Link, goOn func()) {
 	goOn()
 	if k.running = outer; outer == nil {
 		k.checkPlaces(l)
+		k.checkShares()
 	}
 	if l.due {
 		return
@@ -274,6 +278,9 @@ func (k *carrier) holds() string {
 		if !l.wanted() {
 			return fmt.Sprintf("the call %s of client %d, who has gone", l.method.Path, l.conn.ID)
 		}
+		if m := l.call.Memory(); m.Waits || m.Response > 0 {
+			return fmt.Sprintf("memory for the call %s of client %d: %+v", l.method.Path, l.conn.ID, m)
+		}
 		if l.watches != nil {
 			streams, watchers = streams+1, watchers+l.watches.standing()
 		}
@@ -285,6 +292,9 @@ func (k *carrier) holds() string {
 	got := [...]int64{n.Streams.Load(), n.Watchers.Load(), n.Behind.Load(), n.Pending.Load()}
 	if want := [...]int64{int64(streams), int64(watchers), 0, 0}; got != want {
 		return fmt.Sprintf("%v streams, watchers, watchers that are behind and unsent events by its own count, and clients have %v", got, want)
+	}
+	if k.budget.Budget != nil && k.holdsResponses() {
+		return "memory for responses"
 	}
 	if n := k.calls.PlacesTaken(); n > 0 {
 		return fmt.Sprintf("%d places for long work, or waits for one", n)

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/story"
@@ -190,6 +191,9 @@ func (c *Client) begin(e *Call, op int, msg proto.Message, shown proof) {
 		if a.Err = err; err != nil {
 			a.Response = nil
 		}
+		if errors.Is(err, serve.ErrStalled) {
+			a.index, a.Certain = 0, true // only reads end so
+		}
 		e.Answer(a)
 	}
 	if stream, ok := msg.(workload.Streamed); ok {
@@ -355,7 +359,7 @@ func (r *Clients) answerOf(s *cluster.Seat, o *call.Outcome, err error, reads bo
 	if full && o.Applied.Response != nil {
 		a.index, a.position = 0, 0 // what stands there is the alarm, in place of the request
 	}
-	if errors.Is(err, call.ErrMemory) {
+	if lacksMemory(err) {
 		a.index = 0 // it says nothing of the state
 	}
 	a.Certain = reads || refused || full || o.Applied.Index != 0 || node.CertainlyNotApplied(err)

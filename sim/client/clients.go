@@ -36,7 +36,7 @@ type Clients struct {
 	Checks *check.Checks
 	records
 
-	// Gate is that of all members, but for their tokens. MemoryShort has it refuse what is large.
+	// Gate is that of all members, but for their tokens. MemoryShort shrinks their budgets.
 	Gate        *call.Gate
 	MemoryShort bool
 

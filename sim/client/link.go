@@ -58,6 +58,10 @@ type Link struct {
 	sending bool
 	// The client reads nothing until stalled. alarm is when the call is woken for that.
 	stalled, alarm time.Duration
+	// stalledAt is since when Push has found the client stalled, or 0.
+	stalledAt    port.Instant
+	blocking     blocking
+	requestBytes int64
 	// quitsIn is after how many more steps the client goes away; 0: it does not.
 	quitsIn int
 }
@@ -119,6 +123,7 @@ func (l *Link) step() {
 		return
 	}
 	has, waits := l.call.Place()
+	waits = waits || l.call.Memory().Waits
 	if l.quitsIn--; l.quitsIn == 0 || (has || waits) && l.of.chance.Permille(l.conn.Run.Setup.Rough.Quits/2) {
 		l.Quit()
 		l.leave()
@@ -134,7 +139,7 @@ func (l *Link) works() {
 // idle says whether the call has nothing to do that it knows of.
 func (l *Link) idle() bool {
 	_, waits := l.call.Place()
-	return !l.due && !l.sending && !waits && len(l.inbox) == 0
+	return !l.due && !l.sending && !waits && !l.call.Memory().Waits && len(l.inbox) == 0
 }
 
 // StallFor has the client read nothing for a while.
@@ -179,6 +184,7 @@ func (l *Link) Receive(m proto.Message) (came bool, _ error) {
 		return false, nil
 	}
 	proto.Merge(m, l.inbox[0])
+	l.requestBytes = int64(proto.Size(m))
 	if l.inbox = l.inbox[1:]; l.taken != nil {
 		l.taken()
 	}
@@ -187,7 +193,7 @@ func (l *Link) Receive(m proto.Message) (came bool, _ error) {
 }
 
 // Ready implements serve.Link.
-func (l *Link) Ready(int64) bool { return !l.stalls() }
+func (l *Link) Ready(int64) bool { return true }
 
 // Send implements serve.Link.
 func (l *Link) Send(answer any) (err error) {
@@ -196,14 +202,19 @@ func (l *Link) Send(answer any) (err error) {
 	}
 	switch a := answer.(type) {
 	case call.RangeAnswer:
+		l.checkCharged(a.Result.Size())
 		if err = a.Result.Unpack(); err != nil {
 			return err
 		}
 		l.out = a.Response()
 	case *call.Chunk:
+		if a.Result != nil {
+			l.checkCharged(a.Result.Size())
+		}
 		l.out = new(pb.RangeStreamResponse)
 		err = proto.Unmarshal(a.Append(nil, l.of.Status()), l.out)
 	case *watch.Response:
+		l.checkCharged(len(a.Events))
 		l.out, l.rest = l.watches.message(a)
 	default:
 		l.out = answer.(proto.Message)
@@ -219,6 +230,16 @@ func (l *Link) Tell(out []watch.Response) (int, error) { return 1, l.Send(&out[0
 
 // Push implements serve.Link.
 func (l *Link) Push() (port.Progress, error) {
+	progress, err := l.push()
+	if progress != port.Stalled {
+		l.stalledAt = 0
+	} else if l.stalledAt == 0 {
+		l.stalledAt = l.of.Now()
+	}
+	return progress, err
+}
+
+func (l *Link) push() (port.Progress, error) {
 	if l.over || !l.sending {
 		l.of.fail(l, promiseLink, "it pushes, and has no answer. It is finished: %v", l.over)
 	}
@@ -253,6 +274,7 @@ func (l *Link) Finish(err error) {
 		l.of.fail(l, promiseLink, "it is finished with %v. It was before: %v", err, l.over)
 		return
 	}
+	l.checkEviction(err)
 	l.over = true
 	delete(l.of.links, &l.call)
 	l.Finished(err)
@@ -263,7 +285,8 @@ func (l *Link) Soon(c *serve.Call) { l.of.schedule(l.of.links[c], false) }
 
 // Awaits implements serve.Link.
 func (l *Link) Awaits(need call.Need) {
-	if has, _ := l.call.Place(); has != (need.Effort >= call.Long) || need.Effort > call.Brief && !l.aside {
+	needsPlace := need.Effort >= call.Long || need.Kind == call.Work && need.Bytes > 0
+	if has, _ := l.call.Place(); has != needsPlace || need.Effort > call.Brief && !l.aside {
 		l.of.fail(l, promisePlaces, "it begins work of effort %d. It has a place: %v. It runs aside: %v", need.Effort, has, l.aside)
 	}
 	l.noteWait(true)

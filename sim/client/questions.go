@@ -77,6 +77,7 @@ func (k *carrier) checkAnswers() {
 		return
 	}
 	k.nextLook = k.ran + tick
+	k.checkBudget()
 	for _, q := range k.unanswered() {
 		// A second is for ticks, and for a clock that is slow.
 		if waited := k.ran - q.at; q.within > 0 && waited > q.within+time.Second {

@@ -48,7 +48,7 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	l.Finished = func(err error) {
 		if a.Response = all; err != nil && pinned != nil {
 			*a = Answer{Certain: true, index: appliedBy(e.To.Process.Member), asked: pinned}
-			if run.isUnread(e.To, err) {
+			if run.isUnread(e.To, err) || lacksMemory(err) {
 				a.index = 0 // the answer says nothing of the state
 			}
 		}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 	"time"
 
@@ -169,10 +170,12 @@ func (s *watchStream) tell(m proto.Message) {
 // end is called as the member ends the stream. It needs a reason while the client is there.
 func (s *watchStream) end(err error) {
 	run, st := s.w.Run, s.Res.Member.Status()
-	refused := s.steppedAt == 0 && (run.MemoryShort || st.Learner || st.Corrupt)
+	noRoom := errors.Is(err, call.ErrStreamMemory) && run.Setup.Limits.LargeAnswer > 0
+	refused := s.steppedAt == 0 && (noRoom || st.Learner || st.Corrupt)
+	evicted := errors.Is(err, serve.ErrStalled) // see Link.checkEviction
 	cut := s.steppedAt != 0 && (run.World.Now()-s.steppedAt >= largePinned || s.To.ValuesDamaged) &&
 		strings.Contains(status.Convert(err).Message(), "cannot finish sending revision")
-	if !s.link.left && !refused && !cut {
+	if !s.link.left && !refused && !cut && !evicted {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.w.ID, err)
 	}
 	s.Finish(err, func() {})

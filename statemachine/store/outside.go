@@ -354,6 +354,21 @@ func (s *Store) InMemory(v *Version) bool {
 	return o == nil || s.values.at(o.slot).Load().kv != nil
 }
 
+// LoadedBytes returns the memory that Whole, or LoadPacked if packed is set, allocates for v.
+func (s *Store) LoadedBytes(v *Version, packed bool) int {
+	o := v.outline()
+	if o == nil {
+		return 0
+	}
+	switch h := s.values.at(o.slot).Load(); {
+	case h.kv != nil:
+		return 0
+	case packed && h.base == 0:
+		return int(min(h.piece.Bytes, h.size))
+	}
+	return v.Size()
+}
+
 // AllInMemory says whether every version is InMemory.
 func (s *Store) AllInMemory() bool { return s.values.absent == 0 }
 

@@ -278,7 +278,7 @@ func (a *answer) data(b []byte, end bool) error {
 			c.mu.Unlock()
 			return errAborted
 		}
-		n := min(len(b), c.rpc.Room(name), writtenAtOnce)
+		n := c.room(name, len(b))
 		all := n == len(b)
 		c.rpc.Data(name, end && all, b[:n])
 		b = b[n:]

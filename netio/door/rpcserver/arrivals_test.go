@@ -1,40 +1,103 @@
 package rpcserver
 
 import (
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/net/http2"
 
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/serve"
 )
 
-// A client sends its messages side by side, so none is whole until nearly all are.
-func TestArrivals_CountBeforeTheyAreWhole(t *testing.T) {
-	const size, fit = 1 << 20, askedLeast >> 20
-	_, d := listens(t, ways[0], Config{MemoryLimit: func() int64 { return 1 }}, &script{ask: repeat})
-	p, prefix, id := d.byHand(t), rpc.Prefix(size, false), uint32(1)
-	begin := func() {
-		id += 2
+// budgetHost is serve.Host as far as a budget needs it.
+type budgetHost struct {
+	serve.Host
+	mu sync.Mutex
+}
+
+var began = time.Now()
+
+func (h *budgetHost) Lock()           { h.mu.Lock() }
+func (h *budgetHost) Unlock()         { h.mu.Unlock() }
+func (*budgetHost) Now() port.Instant { return port.Instant(time.Since(began)) }
+
+func (*budgetHost) After(d time.Duration, fn func()) (stop func()) {
+	t := time.AfterFunc(d, fn)
+	return func() { t.Stop() }
+}
+
+// largeRequest is so large that the budget of withBudget holds one at a time.
+var largeRequest = framed(strings.Repeat("v", 300<<10))
+
+func withBudget(t *testing.T, stallTimeout time.Duration) (*serve.Budget, dialer) {
+	b := serve.NewBudget(serve.BudgetConfig{Host: new(budgetHost), Bytes: 4 << 20,
+		StallTimeout: stallTimeout})
+	return b, divertedWithin(t, ways[0], Config{Budget: b}, func(c *Call) { answerWith(c, nil) })
+}
+
+// upload sends the bytes [from, to) of largeRequest.
+func (p *byHand) upload(id uint32, from, to int) {
+	if from == 0 {
 		p.request(id, false)
-		p.WriteData(id, false, prefix[:])
-		for range size/4>>14 + 1 { // so much has it get all its memory
-			p.WriteData(id, false, make([]byte, 1<<14))
-		}
 	}
-	for range fit + 1 {
-		begin()
+	for frame := range slices.Chunk(largeRequest[from:to], 1<<14) {
+		p.WriteData(id, false, frame)
 	}
-	if got := p.ended(id); !strings.Contains(got, "too many requests in flight") {
-		t.Fatal(got)
+}
+
+func (p *byHand) expect(t *testing.T, id uint32, text string) {
+	t.Helper()
+	if got := p.ended(id); !strings.Contains(got, text) {
+		t.Errorf("stream %d: got %s, want %s", id, got, text)
 	}
-	p.WriteRSTStream(3, http2.ErrCodeCancel) // which makes room
-	p.request(id+2, false)
-	p.WriteData(id+2, false, framed("in pieces")[:7])
-	p.WriteData(id+2, true, framed("in pieces")[7:])
-	if got := p.ended(id + 2); !strings.Contains(got, "grpc-status=0") {
-		t.Error(got)
-	}
+}
+
+func reserved(b *serve.Budget) bool {
+	used, _ := b.Usage(serve.Writes)
+	return used > 0
+}
+
+func TestArrivals_WaitIfNothingElseNeedsTheConnection(t *testing.T) {
+	b, d := withBudget(t, time.Hour)
+	first, second := d.byHand(t), d.byHand(t)
+	first.upload(1, 0, 100)
+	eventually(t, func() bool { return reserved(b) })
+	second.upload(1, 0, 100)
+	eventually(t, func() bool { return len(b.Waiting()) == 1 })
+	first.upload(1, 100, len(largeRequest))
+	first.expect(t, 1, "grpc-status=0")
+	second.upload(1, 100, len(largeRequest))
+	second.expect(t, 1, "grpc-status=0")
+	eventually(t, func() bool { return !reserved(b) })
+}
+
+// The first request can become whole only if the reader goes on past the second.
+func TestArrivals_AreRefusedWhereWaitingWouldDeadlock(t *testing.T) {
+	b, d := withBudget(t, time.Hour)
+	p := d.byHand(t)
+	p.upload(1, 0, 100)
+	p.upload(3, 0, len(largeRequest))
+	p.upload(1, 100, len(largeRequest))
+	p.expect(t, 3, "there is no connection available")
+	p.expect(t, 1, "grpc-status=0")
+	p.upload(5, 0, 100)
+	eventually(t, func() bool { return reserved(b) })
+	p.WriteRSTStream(5, http2.ErrCodeCancel)
+	eventually(t, func() bool { return !reserved(b) })
+}
+
+func TestArrivals_ThatStallAreRefusedWhenOthersWait(t *testing.T) {
+	b, d := withBudget(t, 200*time.Millisecond)
+	stalled, other := d.byHand(t), d.byHand(t)
+	stalled.upload(1, 0, 100)
+	eventually(t, func() bool { return reserved(b) })
+	other.upload(1, 0, len(largeRequest))
+	other.expect(t, 1, "grpc-status=0")
+	stalled.expect(t, 1, "there is no connection available")
 }
 
 // As in etcd, a unary call needs no half-close, and whatever follows its message is ignored.

@@ -2,8 +2,8 @@ package rpcserver
 
 import (
 	"bytes"
-	"container/list"
 	"context"
+	"errors"
 	"io"
 	"sync/atomic"
 
@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // Call is the bytes of one gRPC call. None of its methods waits. Where one can't go on, the call's
@@ -34,10 +36,9 @@ type Call struct {
 	only    received
 	hasOnly bool
 	out     sending
-	// backlog is where its answers count. admitted is what Ready has said last.
-	backlog  *backlog
-	admitted bool
-	sent     int // bytes, since it last had to be admitted anew
+	// memory is reserved for that message, if it came in pieces.
+	memory serve.Reservation
+	sent   int64 // bytes of all answers
 
 	// The connection's lock guards the rest.
 	request *rpc.Request // nil: the call is over
@@ -47,9 +48,8 @@ type Call struct {
 	header, trailer []hpack.HeaderField
 	// A header that was set is sent by itself, even if nothing of it may be said.
 	headerSet, headed bool
-	// slot is its place in conn.calls. asked and unread are its part in conn.load.
-	slot, asked, unread int
-	deferred            *list.Element // in backlog.deferred
+	// slot is its place in conn.calls.
+	slot int
 }
 
 // Waker is told that something has changed. It must not block.
@@ -146,12 +146,16 @@ func (c *Call) Receive() (message []byte, came bool, err error) {
 		return nil, false, err
 	}
 	if got.compressed {
-		if got.data, err = c.decompress(got.data); c.method.Single && !c.grows(len(got.data)) {
-			err = tooMany.Err()
-		}
+		got.data, err = c.decompress(got.data)
 	}
 	return got.data, err == nil, err
 }
+
+// TakeMemory hands over what is reserved for the call's request. Otherwise Finish releases it.
+func (c *Call) TakeMemory() serve.Reservation { return c.memory.Take() }
+
+// Progress returns how many bytes of answers have entered the connection's output.
+func (c *Call) Progress() (sent int64, blocked bool) { return c.sent, true }
 
 func (c *Call) next() (got received, came bool, _ error) {
 	c.conn.mu.Lock()
@@ -191,8 +195,11 @@ func Unreadable(err error) error {
 
 // Finish ends the call with a status; nil is success. It gives back all that the call has here.
 func (c *Call) Finish(s *status.Status) {
+	// gRPC clients report a status within a message as an unexpected EOF, which they do not retry.
+	cut := c.out.message.left > 0 && errors.Is(s.Err(), serve.ErrStalled)
 	c.out.message.Free()
 	c.out = sending{}
+	c.memory.Release()
 	n := c.conn
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -201,7 +208,12 @@ func (c *Call) Finish(s *status.Status) {
 	}
 	delete(n.waiting, c.request.Stream)
 	c.request.Owner = nil
-	n.rpc.Finish(c.request, s, c.trailer)
+	if cut {
+		n.rpc.Drop(c.request, http2.RefusedStream)
+	} else {
+		n.rpc.Finish(c.request, s, c.trailer)
+	}
+	n.arrivals.refuseDue()
 	c.request, c.inbox, c.closed = nil, nil, io.EOF
 	n.forget(c)
 }

@@ -2,7 +2,6 @@ package rpcserver
 
 import (
 	"context"
-	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -48,10 +47,8 @@ func (a *answering) Run() {
 		case err != nil:
 		case a.made:
 			progress, err = a.call.Push()
-		case a.call.Ready(0):
-			a.made, err = true, a.call.Send(a.message())
 		default:
-			return
+			a.made, err = true, a.call.Send(a.message())
 		}
 		if a.over = err != nil || progress == port.Sent; a.over {
 			a.call.Finish(StatusOf(err))
@@ -185,164 +182,6 @@ func TestCalls_OfClientsThatHaveGone(t *testing.T) {
 		if <-woken; c.Err() != context.Canceled {
 			t.Errorf("woken with %v", c.Err())
 		}
-		c.Finish(nil)
-	}
-}
-
-// Calls wait while their client has too much to read, and each is answered once it reads.
-func TestCalls_WaitWhileTooMuchIsUnread(t *testing.T) {
-	const asked, size = 3 * unreadMost / unreadEach, unreadEach
-	var begun, made atomic.Int64
-	b := make([]byte, size)
-	p := diverted(t, ways[0], ours.Config{}, func(c *Call) {
-		own(c, func() Message {
-			made.Add(1)
-			return Whole(mem.BufferSlice{mem.SliceBuffer(b)})
-		}).Run()
-		begun.Add(1)
-	}).byHand(t)
-	for i := range uint32(asked) {
-		p.request(2*i+1, false)
-		p.WriteData(2*i+1, true, framed(""))
-	}
-	eventually(t, func() bool { return begun.Load() == asked })
-	if n := made.Load(); n > unreadMost/size+1 {
-		t.Errorf("%d answers were made for a client that reads nothing", n)
-	}
-	p.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 2 * size})
-	p.WriteWindowUpdate(0, 1<<30)
-	for ended := 0; ended < asked; {
-		f, err := p.ReadFrame()
-		if _, reset := f.(*http2.RSTStreamFrame); err != nil || reset {
-			t.Fatalf("after %d answers: %v, %v", ended, f, err)
-		}
-		if f.Header().Type == http2.FrameHeaders && f.Header().Flags.Has(http2.FlagHeadersEndStream) {
-			ended++
-		}
-	}
-	if made.Load() != asked {
-		t.Errorf("%d of %d answers were made", made.Load(), asked)
-	}
-}
-
-// What an answer will take counts before it is pushed, and that of a write before it is made.
-func TestCalls_CountAnswersThatHaveNotBegunToLeave(t *testing.T) {
-	for limit, fit := range map[int64]int{math.MaxInt64: 64, 256 << 20: 16, 1: 8} {
-		countAnswers(t, limit, fit)
-	}
-}
-
-func countAnswers(t *testing.T, limit int64, fit int) {
-	b := make([]byte, unreadEach)
-	for name, ready := range map[string]func(*Call) bool{
-		"made":     func(c *Call) bool { return c.Ready(0) && c.Send(Whole(mem.BufferSlice{mem.SliceBuffer(b)})) == nil },
-		"promised": func(c *Call) bool { return c.Ready(unreadEach) && c.Ready(0) },
-	} {
-		calls := make(chan *Call, fit+1)
-		p := divertedWithin(t, ways[0], Config{MemoryLimit: func() int64 { return limit }},
-			func(c *Call) { calls <- c }).byHand(t)
-		var all []*Call
-		for i := range uint32(fit + 1) {
-			p.request(2*i+1, false)
-			p.WriteData(2*i+1, true, framed(""))
-			if all = append(all, <-calls); ready(all[i]) != (int(i) < fit) {
-				t.Errorf("%s: call %d is ready: %v", name, i, int(i) >= fit)
-			}
-		}
-		woken := make(signal, 1)
-		all[fit].Own(woken)
-		for _, c := range all[:fit] {
-			c.Finish(nil)
-		}
-		if <-woken; !ready(all[fit]) {
-			t.Errorf("%s: the last one is not ready", name)
-		}
-		all[fit].Finish(nil)
-	}
-}
-
-// A list asks again when it has its place, and a backup for each piece. By then others have come.
-func TestCalls_OnceAdmittedHaveRoomForAnAnswer(t *testing.T) {
-	c := &conn{server: &Server{}}
-	single := new(method)
-	single.Single = true
-	call := func() *Call { return &Call{conn: c, method: single, backlog: &c.load.reads} }
-	first, second := call(), call()
-	if !first.Ready(0) || !second.Ready(0) {
-		t.Fatal("an idle connection is not ready")
-	}
-	for call().Ready(unreadEach) {
-	}
-	if call().Ready(0) || !first.Ready(0) || !first.Ready(0) {
-		t.Error("only an admitted call is to go on")
-	}
-	if _ = first.Send(Message{left: unreadEach}); second.Ready(0) {
-		t.Error("admitted calls have no bound")
-	}
-	if first.leaves(0); first.Ready(0) {
-		t.Error("a stream goes on for ever ahead of those that wait")
-	}
-}
-
-// A compressed request counts by what it takes once it is read.
-func TestCalls_TooManyBytesOfRequestsAreRefused(t *testing.T) {
-	refused := make(chan error, 2)
-	d := diverted(t, ways[0], ours.Config{}, func(c *Call) {
-		c.conn.mu.Lock()
-		c.conn.load.asked += askedMost // as if others had come meanwhile
-		c.conn.mu.Unlock()
-		_, _, err := c.Receive()
-		refused <- err
-		c.Finish(StatusOf(err))
-	})
-	c := d.connect(t)
-	for _, options := range [][]grpc.CallOption{{grpc.UseCompressor("gzip")}, nil} {
-		if _, err := ask(t.Context(), c, "x", options...); status.Code(err) != codes.Unavailable {
-			t.Errorf("error %v", err)
-		}
-	}
-	if len(refused) != 1 {
-		t.Error("the second call was begun")
-	}
-}
-
-// Under a memory limit, all connections together have a bound. Each can still get on.
-func TestCalls_OfManyConnectionsShareABound(t *testing.T) {
-	calls, limit := make(chan *Call), new(atomic.Int64)
-	d := divertedWithin(t, ways[0], Config{MemoryLimit: limit.Load}, func(c *Call) { calls <- c })
-	// fill makes calls on a new connection until one has to wait.
-	fill := func() (ready []*Call, waits *Call) {
-		limit.Store(math.MaxInt64) // the limit comes when the connection is open
-		p := d.byHand(t)
-		for stream := uint32(1); ; stream += 2 {
-			p.request(stream, false)
-			p.WriteData(stream, true, framed(""))
-			c := <-calls
-			if limit.Store(1); !c.Ready(unreadEach) {
-				return ready, c
-			}
-			ready = append(ready, c)
-		}
-	}
-	var others []*Call
-	for range crowdedAt {
-		ready, waits := fill()
-		waits.Finish(nil)
-		others = append(others, ready...)
-	}
-	ready, waits := fill()
-	if len(others) != crowdedAt*unreadLeast/unreadEach || len(ready) != 2 {
-		t.Errorf("%d answers fit on the first connections, %d on the last", len(others), len(ready))
-	}
-	woken := make(signal, 1)
-	waits.Own(woken)
-	for _, c := range others {
-		c.Finish(nil)
-	}
-	if <-woken; !waits.Ready(unreadEach) {
-		t.Error("a call still waits for connections that have read everything")
-	}
-	for _, c := range append(ready, waits) {
 		c.Finish(nil)
 	}
 }

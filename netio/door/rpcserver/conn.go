@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // restAfter is how long a connection without requests keeps its memory.
@@ -40,6 +41,8 @@ type conn struct {
 	end context.CancelFunc
 
 	tasks tasks
+	// resume wakes a reader that waits for memory.
+	resume signal
 
 	mu  sync.Mutex
 	rpc *rpc.Conn
@@ -51,11 +54,16 @@ type conn struct {
 	// waiting are those who have more to send than there is room for.
 	waiting map[http2.Stream]Waker
 	// calls are the gRPC calls under way, in no order.
-	calls  []*Call
-	load   load
-	timer  *time.Timer
-	wakeAt port.Instant // when timer goes off
-	used   port.Instant // when something last came
+	calls []*Call
+	// streams counts those of them that are not unary.
+	streams  int
+	arrivals arrivals
+	// buffers is held while the output is larger than narrowOutput.
+	buffers   serve.Reservation
+	maxOutput int // of the connection's configuration
+	timer     *time.Timer
+	wakeAt    port.Instant // when timer goes off
+	used      port.Instant // when something last came
 }
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
@@ -71,7 +79,12 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.ctx, c.end = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
-	config.Grower, config.Refusal = c, c.refusal
+	config.Grower = c
+	if s.budget != nil {
+		c.arrivals.conn = c
+		c.resume = make(signal, 1)
+		config.Gatherer = &c.arrivals
+	}
 	if c.peer.TLS != nil {
 		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
 	}
@@ -79,6 +92,7 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 		config.Find = s.find
 	}
 	c.rpc = rpc.New(s.now(), config)
+	c.maxOutput = c.rpc.MaxOutput()
 	return c
 }
 
@@ -91,7 +105,7 @@ func (c *conn) read() {
 		if i == nil {
 			return
 		}
-		ended := c.receive(i, i.buf[:n])
+		ended, waits := c.receive(i, i.buf[:n])
 		intakes.put(i)
 		if err != nil {
 			return
@@ -100,6 +114,8 @@ func (c *conn) read() {
 			c.mu.Lock()
 			c.endAll()
 			c.mu.Unlock()
+		} else if waits {
+			c.awaitMemory()
 		}
 	}
 }
@@ -117,6 +133,8 @@ func (c *conn) leave() {
 	for len(c.calls) > 0 {
 		c.drained.Wait()
 	}
+	c.arrivals.close()
+	c.buffers.Release()
 	c.mu.Unlock()
 	c.server.remove(c)
 }
@@ -131,8 +149,9 @@ func (c *conn) endAll() {
 	}
 }
 
-// receive deals with what has come. It returns whether the connection has ended.
-func (c *conn) receive(i *intake, b []byte) (ended bool) {
+// receive deals with what has come. It returns whether the connection has ended, and whether a
+// request waits for memory.
+func (c *conn) receive(i *intake, b []byte) (ended, waits bool) {
 	c.tasks.expect()
 	c.mu.Lock()
 	c.used = c.server.now()
@@ -140,19 +159,20 @@ func (c *conn) receive(i *intake, b []byte) (ended bool) {
 	for k := range i.in.Events {
 		c.handle(&i.in.Events[k], i)
 	}
+	c.arrivals.refuseDue()
 	c.wakeWaiting()
 	c.arm()
 	c.mu.Unlock()
 	if len(i.calls) > 0 {
 		c.server.config.Begin(i.calls)
 	}
-	c.attend(false) // the reader waits for no write: a renewal of a lease may be what comes next
+	c.attend() // the reader waits for no write: a renewal of a lease may be what comes next
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {
 		c.drained.Wait() // a client that does not read its answers can't ask for more
 	}
-	return c.rpc.Err() != nil
+	return c.rpc.Err() != nil, len(c.arrivals.waiting) > 0
 }
 
 // handle deals with an event, under the lock.
@@ -205,6 +225,7 @@ func (c *conn) tick() {
 	for k := range i.in.Events {
 		c.handle(&i.in.Events[k], i)
 	}
+	c.arrivals.refuseDue()
 	c.wakeWaiting()
 	rests := c.used.Add(restAfter) <= now
 	if rests {

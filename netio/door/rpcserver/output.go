@@ -1,25 +1,58 @@
 package rpcserver
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/serve"
+)
 
 // A connection has two buffers for its output: one is filled while the other is written. Its own
 // are small. For much output it borrows a wide one until that is written. So a hundred busy watch
-// streams share a few buffers, which stay in the processor's cache.
+// streams share a few buffers, which stay in the processor's cache. Wide buffers are charged to the
+// budget. Without room there, a connection writes less at a time.
 
 // Sizes of such buffers, in bytes.
 const (
 	// littleOutput is what a connection's own begins with, and ownOutput how far it is to grow.
 	littleOutput, ownOutput = 1 << 10, 8 << 10
+	// narrowOutput is http2.Config.MaxOutput without a wide buffer. It fits twice ownOutput.
+	narrowOutput = 15 << 10
 	// wideOutput has room for the default of http2.Config.MaxOutput, and for a frame that passes it.
 	wideOutput = 288 << 10
 )
 
 var wideOutputs = sync.Pool{New: func() any { return new([wideOutput]byte) }}
 
+// room returns how many of the bytes that a stream has left it may send now. The connection is
+// locked.
+func (c *conn) room(name http2.Stream, left int) int {
+	room := min(left, c.rpc.Room(name), writtenAtOnce)
+	budget := c.server.budget
+	if budget == nil || c.buffers.Held() || c.rpc.Pending()+room <= narrowOutput {
+		return room
+	}
+	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * wideOutput, Mode: serve.IfSpare}
+	if !c.broken && budget.Reserve(&c.buffers, claim) {
+		return room
+	}
+	c.rpc.SetMaxOutput(min(c.maxOutput, narrowOutput))
+	return min(room, c.rpc.Room(name))
+}
+
+// drainedOutput is called when all output is written. The connection is locked.
+func (c *conn) drainedOutput() {
+	c.buffers.Release()
+	c.rpc.SetMaxOutput(c.maxOutput)
+}
+
 // Grow implements http2.Grower. The connection is locked.
 func (c *conn) Grow(b []byte, n int) []byte {
-	if need := len(b) + n; need <= ownOutput || need > wideOutput {
+	switch need := len(b) + n; {
+	case need <= ownOutput || need > wideOutput:
 		return b
+	case c.server.budget != nil && !c.buffers.Held():
+		return append(make([]byte, 0, max(need, 2*ownOutput)), b...)
 	}
 	wide := append(wideOutputs.Get().(*[wideOutput]byte)[:0], b...)
 	c.reuse(b)

@@ -39,20 +39,8 @@ func (s *sending) begin(m Message, compressed bool) error {
 	return nil
 }
 
-// countedFrom is from how many bytes on an answer counts as unread before its first Push. That of a
-// large one may come much later.
-const countedFrom = 16 << 10
-
 // Send takes the next answer, once the last one is sent. Push moves it.
 func (c *Call) Send(m Message) (err error) {
-	if c.sent += m.left; c.sent >= unreadEach { // its next piece waits behind the others
-		c.admitted, c.sent = false, 0
-	}
-	if m.left >= countedFrom {
-		c.conn.mu.Lock()
-		c.leaves(m.left)
-		c.conn.mu.Unlock()
-	}
 	if err := c.out.begin(m, false); err != nil {
 		return err
 	}
@@ -95,8 +83,7 @@ func (c *Call) Push() (port.Progress, error) {
 	n := c.conn
 	n.mu.Lock()
 	progress := c.sendPart()
-	c.leaves(out.message.left)
-	due := n.rpc.Pending() >= writtenAtOnce
+	due := n.rpc.Pending() >= min(writtenAtOnce, n.rpc.MaxOutput())
 	n.mu.Unlock()
 	if progress == port.Sent {
 		out.message.Free()
@@ -115,7 +102,7 @@ func (c *Call) sendPart() port.Progress {
 		return port.Moving // the owner finds that out
 	}
 	c.beginAnswer()
-	for room := min(n.rpc.Room(name), writtenAtOnce); room > 0; {
+	for room := n.room(name, len(out.before)+out.message.left); room > 0; {
 		var parts [64][]byte
 		size := min(len(out.before), room)
 		parts[0], out.before = out.before[:size], out.before[size:]
@@ -127,6 +114,7 @@ func (c *Call) sendPart() port.Progress {
 			size += len(parts[count])
 		}
 		n.rpc.Data(name, false, parts[:count]...)
+		c.sent += int64(size)
 		if room -= size; count < len(parts) {
 			break
 		}

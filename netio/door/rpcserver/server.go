@@ -19,7 +19,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -28,6 +27,7 @@ import (
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // Config is what a Server is told.
@@ -36,7 +36,12 @@ type Config struct {
 	HTTP2 http2.Config
 	// MaxMessage bounds a message of a client, in bytes, also once it is decompressed.
 	MaxMessage int
-	// MemoryLimit is how many bytes the process may take now. Nil, or math.MaxInt64: any number.
+	// Budget is charged for requests that come in pieces, and for large output buffers. Nil means no
+	// bound.
+	Budget *serve.Budget
+	// MemoryLimit has no effect.
+	//
+	// Deprecated: Use Budget.
 	MemoryLimit func() int64
 	// Codec reads and writes the messages of handlers.
 	Codec encoding.CodecV2
@@ -57,8 +62,7 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
-	unread   atomic.Int64 // the sum of all backlogs
-	looks    atomic.Bool  // see lookLater
+	budget   *serve.Budget
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
@@ -81,7 +85,7 @@ type method struct {
 // New returns a server that serves nothing yet.
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
-		conns: map[*conn]struct{}{}, began: time.Now()}
+		conns: map[*conn]struct{}{}, began: time.Now(), budget: c.Budget}
 	s.writers.init()
 	return s
 }
@@ -209,6 +213,7 @@ func (s *Server) Close() {
 	s.closing = true
 	for c := range s.conns {
 		_ = c.socket.Close()
+		c.end() // its reader may be waiting for memory
 	}
 	s.mu.Unlock()
 	s.running.Wait()

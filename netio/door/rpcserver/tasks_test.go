@@ -3,6 +3,7 @@ package rpcserver
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,6 +53,34 @@ func eventually(t *testing.T, ok func() bool) {
 		if time.Now().After(end) {
 			t.Fatal("that does not come")
 		}
+	}
+}
+
+// slowTask takes longer than a helper may work.
+type slowTask struct{ ran *atomic.Int64 }
+
+func (t slowTask) Run() {
+	time.Sleep(attendSlice)
+	t.ran.Add(1)
+}
+
+// The helper may be the event loop, and the connection may have thousands of streams.
+func TestTasks_AHelperLeavesLongWorkToTheWriters(t *testing.T) {
+	c := &conn{server: &Server{began: time.Now()}, broken: true} // it has no writers
+	var ran atomic.Int64
+	for range 10 * tasksPerLook {
+		c.tasks.add(slowTask{&ran}, afterCalls)
+	}
+	c.server.writers.add(c, afterCalls)
+	c.server.Release(func() bool { return true })
+	if n := ran.Load(); n > 2*tasksPerLook {
+		t.Errorf("the helper has run %d tasks", n)
+	}
+	for c.server.writers.waiting() > 0 {
+		c.server.Release(func() bool { return true })
+	}
+	if n := ran.Load(); n != 10*tasksPerLook {
+		t.Errorf("%d tasks were run in all", n)
 	}
 }
 

@@ -1,10 +1,13 @@
 package rpcserver
 
 import (
+	"cmp"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/port"
 )
 
 // write sends what the connection has to say, unless another goroutine does so already. It may wait for
@@ -56,6 +59,7 @@ func (c *conn) writeOn(patient bool) {
 		c.written(b, err)
 	}
 	c.writing = false
+	c.drainedOutput()
 	if c.rpc.Err() != nil && !c.broken {
 		c.socket.endOutput()
 	}
@@ -88,6 +92,9 @@ func (c *conn) await(name http2.Stream, room Waker) {
 	}
 	c.waiting[name] = room
 	c.rpc.Await(name)
+	if len(c.arrivals.waiting) > 0 {
+		c.resume.Wake() // the reader must not miss a window update
+	}
 }
 
 // wakeWaiting tells those for whom there is room now. The connection is locked.
@@ -161,16 +168,42 @@ func (t *tasks) take(done []Task) []Task {
 // keptTasks bounds the memory that is kept for later ones.
 const keptTasks = 256
 
-// attend does what is left of calls, and sends what was answered. Only a patient caller waits for the
-// client.
-func (c *conn) attend(patient bool) {
+// putBack returns tasks that were taken, ahead of those that have come since.
+func (t *tasks) putBack(left []Task) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.due = append(left, t.due...)
+}
+
+const (
+	// attendSlice bounds the work for one connection at a time, and all that a helper does. A
+	// helper may be the event loop, and a connection may have thousands of streams.
+	attendSlice = time.Millisecond
+	// tasksPerLook is how many tasks run between two looks at the clock.
+	tasksPerLook = 8
+)
+
+// attend does what is left of calls, and sends what was answered. It leaves to the writers what
+// takes longer than attendSlice.
+func (c *conn) attend() {
+	defer c.send(false)
+	var until port.Instant
+	ran := 0
 	for due := c.tasks.take(nil); due != nil; due = c.tasks.take(due) {
 		for i, t := range due {
+			if ran++; ran%tasksPerLook == 0 {
+				now := c.server.now()
+				until = cmp.Or(until, now.Add(attendSlice))
+				if now > until {
+					c.tasks.putBack(due[i:])
+					c.server.writers.add(c, afterCalls)
+					return
+				}
+			}
 			due[i] = nil
 			t.Run()
 		}
 	}
-	c.send(patient)
 }
 
 // writers are goroutines that attend to connections for those who have no time, such as the member's
@@ -239,9 +272,12 @@ func (w *writers) help(free func() bool) {
 		return
 	}
 	w.awake++
-	for w.waiting() > 0 && free() {
+	for until := time.Now().Add(attendSlice); w.waiting() > 0 && free(); {
 		w.rouse()
 		w.attendNext()
+		if w.waiting() > 0 && time.Now().After(until) {
+			break
+		}
 	}
 	w.awake--
 	w.rouse()
@@ -259,7 +295,7 @@ func (w *writers) attendNext() {
 	c := w.due[now].pop()
 	w.next = other
 	w.mu.Unlock()
-	c.attend(false)
+	c.attend()
 	w.mu.Lock()
 }
 

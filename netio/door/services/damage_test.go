@@ -144,10 +144,6 @@ func (noMemory) Return(int64) {}
 
 func (noMemory) Take(int64) bool { return false }
 
-type anyMemory struct{ noMemory }
-
-func (anyMemory) Take(int64) bool { return true }
-
 // alone is a member whose peers do not answer. It says when a call begins to wait for them.
 type alone struct {
 	*doortest.Single
@@ -166,16 +162,16 @@ func (s alone) Ask(waits []call.Wait) {
 }
 
 func TestWrites_ThatWaitForAQuorumHoldUpNoReads(t *testing.T) {
-	const writes = 8 // so many fill the least bound
-	s, ctx := alone{doortest.NewSingle(), call.Propose, make(chan struct{}, writes)}, doortest.Bounded(t)
+	const writes = 3 // so many fill their share of the least budget
+	s, ctx := alone{doortest.NewSingle(), call.Propose, make(chan struct{}, writes+1)}, doortest.Bounded(t)
 	s.Put("k", string(make([]byte, 1<<20)))
 	kv := pb.NewKVClient(bare(t, opened(t, s, func(c *Config) {
-		c.Gate.Memory, c.MemoryLimit = anyMemory{}, func() int64 { return 1 }
+		c.MemoryLimit = func() int64 { return 1 }
 	})))
 	for range writes + 1 {
 		go kv.Put(ctx, &pb.PutRequest{Key: []byte("k"), PrevKv: true})
 	}
-	doortest.Until(t, ctx, "the writes wait", func() bool { return len(s.waits) == writes })
+	doortest.Until(t, ctx, "the writes wait", func() bool { return len(s.waits) >= writes })
 	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); err != nil {
 		t.Error(err)
 	}

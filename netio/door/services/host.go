@@ -29,6 +29,7 @@ func (srv *Server) newCarrier() *serve.Carrier {
 	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), progressIntervalMin)
 	return serve.New(serve.Config{
 		Gate: srv.gate, Member: srv.backend, Host: &srv.host, Places: max(1, runtime.GOMAXPROCS(0)/2),
+		Budget:          srv.budget,
 		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
 		Watch: watch.Options{FragmentBytes: MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
 		// Streams that began together are to be told at different times.

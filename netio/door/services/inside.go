@@ -10,8 +10,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -40,7 +42,13 @@ func (in *Inside) Invoke(ctx context.Context, path string, request, answer any, 
 	if err := in.begin(p); err != nil {
 		return err
 	}
-	<-p.over
+	select {
+	case <-p.over:
+	case <-p.begun:
+		if !p.unread.Load() {
+			<-p.over
+		}
+	}
 	for _, o := range options {
 		if o, asks := o.(grpc.HeaderCallOption); asks {
 			*o.HeaderAddr = answerHeader()
@@ -74,7 +82,7 @@ func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
 	}
 	header, _ := metadata.FromOutgoingContext(ctx)
 	return &pipe{
-		srv: in.srv, method: m, ctx: ctx, header: header,
+		srv: in.srv, method: m, ctx: ctx, header: header, delivery: delivery.From(ctx),
 		peer:     rpcserver.Peer{Addr: pipeAddress{}, Host: forwardedFor(header)},
 		requests: make(chan request, 1), answers: make(chan answer, 1),
 		begun: make(chan struct{}), over: make(chan struct{}),
@@ -90,6 +98,13 @@ func (in *Inside) begin(p *pipe) error {
 	in.mu.Unlock()
 	if err != nil {
 		return status.Error(codes.Unavailable, "grpc: the server has been stopped")
+	}
+	if p.delivery != nil {
+		var ok bool
+		if p.memory, ok = p.delivery.TakeRequest(); !ok {
+			in.running.Done()
+			return node.ErrElsewhere
+		}
 	}
 	c := in.srv.open(p, p.method, jsonCopies)
 	gone := context.AfterFunc(p.ctx, c.Wake)

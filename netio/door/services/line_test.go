@@ -55,8 +55,6 @@ type line struct {
 	owner   rpcserver.Waker
 	request []byte
 	ended   error
-	full    bool  // it is not Ready
-	counted int64 // what Ready was told
 	over    bool
 	status  *status.Status
 }
@@ -69,16 +67,12 @@ func (l *line) Field(name string) string     { return first(l.header, name) }
 func (l *line) Metadata() metadata.MD        { return l.header }
 func (l *line) Err() error                   { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
-func (l *line) ReadyToWrite(n int64) bool    { return l.Ready(n) }
-func (l *line) Forgo()                       { l.counted = 0 }
+func (l *line) Progress() (int64, bool)      { return 0, true }
 func (l *line) Flush()                       {}
 func (l *line) Soon(t rpcserver.Task)        { l.due <- t }
 func (l *line) Finish(s *status.Status)      { l.over, l.status = true, s }
 
-func (l *line) Ready(bytes int64) bool {
-	l.counted = max(l.counted, bytes)
-	return !l.full
-}
+func (l *line) TakeMemory() (none serve.Reservation) { return none }
 
 func (l *line) Receive() (b []byte, came bool, _ error) {
 	b, l.request = l.request, nil

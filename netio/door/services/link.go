@@ -31,9 +31,8 @@ type way interface {
 	Metadata() metadata.MD
 	Err() error
 	Receive() (message []byte, came bool, err error)
-	Ready(bytes int64) bool
-	ReadyToWrite(bytes int64) bool
-	Forgo()
+	TakeMemory() serve.Reservation
+	Progress() (sent int64, blocked bool)
 	Send(rpcserver.Message) error
 	Push() (port.Progress, error)
 	Flush()
@@ -54,14 +53,16 @@ type link struct {
 	counted bool
 	// plain: messages leave as the bytes that they are encoded to.
 	plain bool
-	// reserved: a read has named bytes for its answer.
-	reserved bool
-	watch    *wire.WatchEncoder
+	// requestBytes is the size of the last message that was received.
+	requestBytes int32
+	watch        *wire.WatchEncoder
 }
 
-// gzipCopies and jsonCopies are call.Caller.Copies. As JSON an answer takes about nine times its
-// size, and call.Memory counts each byte twice.
-const gzipCopies, jsonCopies = 1, 6
+var _ serve.Meter = (*link)(nil)
+
+// gzipCopies and jsonCopies are call.Caller.Copies. gzip's buffer grows by doubling. The gateway
+// gathers a response, decodes it, and writes its text twice, each into a growing buffer.
+const gzipCopies, jsonCopies = 2, 8
 
 // open makes a call of what has come by a way.
 func (srv *Server) open(w way, m *method, copies int64) *serve.Call {
@@ -124,17 +125,18 @@ func (l *link) Receive(m proto.Message) (bool, error) {
 	b, came, err := l.way.Receive()
 	if came {
 		l.method.received.Add(1)
+		l.requestBytes = int32(len(b))
 		err = rpcserver.Unreadable(l.srv.codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m))
 	}
 	return came && err == nil, err
 }
 
 // Ready implements serve.Link.
-func (l *link) Ready(bytes int64) bool {
-	if l.call.Writes() {
-		return l.ReadyToWrite(bytes)
-	}
-	return l.way.Ready(bytes)
+func (l *link) Ready(int64) bool { return true }
+
+// Request implements serve.Meter.
+func (l *link) Request() (size int64, reserved serve.Reservation) {
+	return int64(l.requestBytes), l.TakeMemory()
 }
 
 // Send implements serve.Link. What the state machine stores is written out as it is.
@@ -198,10 +200,6 @@ func (l *link) Soon(c *serve.Call) { l.way.Soon(c) }
 
 // Awaits implements serve.Link.
 func (l *link) Awaits(need call.Need) {
-	if l.reserved { // it has met a damaged value, and must not hold up others meanwhile
-		l.Forgo()
-	}
-	l.reserved = need.Kind == call.Work && need.Bytes > 0
 	if l.waits.begin(need); l.traced != nil && need.Kind == call.Propose {
 		l.traced.ID().Note(need.Request)
 	}

@@ -198,6 +198,11 @@ func (srv *Server) register(r *prometheus.Registry) {
 	t, w := &srv.traffic, &srv.carrier.Watches
 	r.MustRegister(
 		t.leaseTTL, t.hash, t.hashKV, t.rangeTimes, &t.clients, waitMetrics{srv},
+		budgetMetrics{srv.budget},
+		counter("detcd_request_memory_refused_total",
+			"Total number of requests that were refused for lack of memory.", &srv.budget.Refused),
+		counter("detcd_request_memory_evicted_total",
+			"Total number of stalled transfers that were ended to free memory.", &srv.budget.Evicted),
 		counter("etcd_debugging_mvcc_events_total", "Total number of events sent by this member.", &w.Sent),
 		counter("etcd_server_learner_promote_successes",
 			"The total number of successful learner promotions requested through this member.",

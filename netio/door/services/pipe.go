@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/door/wire"
 	"github.com/detcd/detcd/node/port"
@@ -29,14 +31,19 @@ type pipe struct {
 	peer   rpcserver.Peer
 	owner  rpcserver.Waker
 	leave  func()
+	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
+	delivery *delivery.Delivery
+	memory   serve.Reservation
 
 	requests chan request
 	answers  chan answer
 	// begun is closed with the first answer, and over once status is set.
 	begun, over chan struct{}
 	status      *status.Status
-	// unread says that the caller has not decoded the last answer yet.
-	unread atomic.Bool
+	// unread says that the caller still uses the last answer. decoded says that it has taken it, and
+	// belongs to the caller.
+	unread  atomic.Bool
+	decoded bool
 
 	// These belong to the call. gathered is what was made of an answer that comes in pieces.
 	out          rpcserver.Message
@@ -52,14 +59,22 @@ type request struct {
 
 type answer = mem.BufferSlice
 
-func (p *pipe) Own(w rpcserver.Waker)   { p.owner = w }
-func (p *pipe) Peer() *rpcserver.Peer   { return &p.peer }
-func (p *pipe) Metadata() metadata.MD   { return p.header }
-func (p *pipe) ReadyToWrite(int64) bool { return true }
-func (p *pipe) Forgo()                  {}
-func (p *pipe) Ready(int64) bool        { return true }
-func (p *pipe) Flush()                  {}
-func (p *pipe) Soon(t rpcserver.Task)   { go t.Run() }
+// heldFrom is the size up to which net/http buffers a response, so that its write cannot block.
+const heldFrom = 1 << 10
+
+func (p *pipe) Own(w rpcserver.Waker)         { p.owner = w }
+func (p *pipe) Peer() *rpcserver.Peer         { return &p.peer }
+func (p *pipe) Metadata() metadata.MD         { return p.header }
+func (p *pipe) Flush()                        {}
+func (p *pipe) Soon(t rpcserver.Task)         { go t.Run() }
+func (p *pipe) TakeMemory() serve.Reservation { return p.memory.Take() }
+
+func (p *pipe) Progress() (sent int64, blocked bool) {
+	if p.delivery == nil {
+		return 0, true
+	}
+	return p.delivery.Progress()
+}
 
 func (p *pipe) Field(name string) string { return first(p.header, name) }
 
@@ -85,7 +100,8 @@ func (p *pipe) Send(m rpcserver.Message) error {
 }
 
 // Push hands the answer over once it is whole. That of a stream is sent when the caller has decoded
-// it: its memory may be used for the next one.
+// it: its memory may be used for the next one. The gateway's is sent only when it is written, which
+// the next RecvMsg or the end of the request shows.
 func (p *pipe) Push() (port.Progress, error) {
 	if !p.handed {
 		data := p.out.Data()
@@ -97,7 +113,11 @@ func (p *pipe) Push() (port.Progress, error) {
 			data = answer{mem.SliceBuffer(p.gathered.Bytes())}
 		}
 		p.out, p.gathered, p.handed = rpcserver.Message{}, bytes.Buffer{}, true
-		p.unread.Store(p.method.kind != unaryKind)
+		size := data.Len()
+		p.unread.Store(p.method.kind != unaryKind || p.delivery != nil && size > heldFrom)
+		if p.delivery != nil && size >= delivery.Large {
+			p.delivery.Encode(p.owner.Wake)
+		}
 		if p.answers <- data; !p.said {
 			p.said = true
 			close(p.begun)
@@ -110,6 +130,10 @@ func (p *pipe) Push() (port.Progress, error) {
 }
 
 func (p *pipe) Finish(s *status.Status) {
+	p.memory.Release()
+	if p.delivery != nil && errors.Is(s.Err(), serve.ErrStalled) {
+		p.delivery.Abort()
+	}
 	p.status = s
 	close(p.over)
 	p.leave()
@@ -177,6 +201,9 @@ func (a asking) SendMsg(m any) error {
 
 // RecvMsg may share large values with other streams: they must not be changed.
 func (a asking) RecvMsg(m any) error {
+	if a.decoded {
+		a.giveBack()
+	}
 	var data answer
 	select {
 	case data = <-a.answers:
@@ -187,8 +214,17 @@ func (a asking) RecvMsg(m any) error {
 		data = <-a.answers
 	}
 	err := wire.DecodeAnswer(data, m.(proto.Message))
-	if data.Free(); a.unread.Swap(false) {
-		a.owner.Wake()
+	data.Free()
+	a.decoded = true
+	if a.delivery == nil {
+		a.giveBack()
 	}
 	return rpcserver.Unreadable(err)
+}
+
+func (a asking) giveBack() {
+	a.decoded = false
+	if a.unread.Swap(false) {
+		a.owner.Wake()
+	}
 }

@@ -54,11 +54,17 @@ type Config struct {
 	Tracer *tracing.Tracer
 	// Registry takes what the services measure.
 	Registry *prometheus.Registry
-	// MemoryLimit and ConnContext are rpcserver's.
+	// MemoryLimit returns how many bytes the process may take, which sizes the budget of its calls.
+	// Nil or math.MaxInt64 means no limit.
 	MemoryLimit func() int64
+	// MemoryFits is serve.BudgetConfig.Fits.
+	MemoryFits func(bytes int64) bool
+	// ConnContext is rpcserver's.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// largePinned is defaultLargePinned if 0. Only tests set it.
 	largePinned time.Duration
+	// stallTimeout is serve.BudgetConfig.StallTimeout. Only tests set it.
+	stallTimeout time.Duration
 }
 
 // Server is the services of one member.
@@ -73,6 +79,7 @@ type Server struct {
 	traffic traffic
 	host    host
 	carrier *serve.Carrier
+	budget  *serve.Budget
 
 	// clients serves those who come by the doors, inside the gateway.
 	clients *rpcserver.Server
@@ -95,6 +102,9 @@ func New(c Config, b Backend) *Server {
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
 	srv.slow.log, srv.host.log = c.Logger, c.Logger
+	srv.budget = serve.NewBudget(serve.BudgetConfig{
+		Host: &srv.host, Bytes: srv.budgetBytes(), Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
+	})
 	srv.carrier = srv.newCarrier()
 	srv.health = health.NewServer()
 	srv.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
@@ -178,7 +188,7 @@ func (srv *Server) newServer() {
 	s := rpcserver.New(rpcserver.Config{
 		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.codec,
 		Unary: srv.interceptUnary, Stream: srv.interceptStream, Begin: srv.begin, ConnContext: srv.config.ConnContext,
-		MemoryLimit: srv.config.MemoryLimit,
+		Budget: srv.budget,
 	})
 	for _, d := range described {
 		s.RegisterService(d, nil)

@@ -66,7 +66,8 @@ func (s *streams) endLeaderless() {
 	}
 }
 
-// watchLeader ends streams once there has been no leader for too long, until ctx ends.
+// watchLeader ends streams once there has been no leader for too long, until ctx ends. It also
+// follows the memory limit, which can change.
 func (srv *Server) watchLeader(ctx context.Context) {
 	tick := time.NewTicker(srv.config.ElectionTimeout)
 	defer tick.Stop()
@@ -76,6 +77,7 @@ func (srv *Server) watchLeader(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		srv.budget.Resize(srv.budgetBytes())
 		if s := srv.backend.Status(); s.Leader != 0 || s.ExpectsLeader {
 			leaderless = 0
 			continue

@@ -6,10 +6,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/serve"
 )
 
-// forTurn is what long reads and watches that catch up wait for: see package serve.
-const forTurn node.Cause = "turn"
+// What calls wait for in package serve: a turn at long work, or memory.
+const forTurn, forMemory node.Cause = "turn", "memory"
 
 const (
 	// waitFrom is how long a client must have waited for its turn to be told of, and waitTold how many
@@ -45,11 +46,17 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 // waiting are the clients that wait in the member, and those that wait for their turn here.
 func (srv *Server) waiting() (all []node.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
-	for i, q := range srv.carrier.Waiting() {
+	all = appendQueues(all, srv.carrier.Waiting(), forTurn)
+	return appendQueues(all, srv.budget.Waiting(), forMemory)
+}
+
+func appendQueues(all []node.Waiting, queues []serve.Queue, cause node.Cause) []node.Waiting {
+	for i, q := range queues {
 		if i == waitTold || q.Oldest < waitFrom {
 			break
 		}
-		all = append(all, node.Waiting{Client: q.Client, Requests: q.Requests, Oldest: q.Oldest, For: forTurn})
+		all = append(all,
+			node.Waiting{Client: q.Client, Requests: q.Requests, Oldest: q.Oldest, For: cause})
 	}
 	return all
 }

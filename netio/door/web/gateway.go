@@ -75,9 +75,13 @@ func token(r *http.Request) metadata.MD {
 func (s *Server) bounded(next http.Handler) http.Handler {
 	limit := jsonFactor * int64(s.config.MessageBytes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r, memory := s.newDelivery(w, r, limit)
+		defer memory.delivery.Close()
 		r, body := newRequestBody(w, r, limit)
 		defer body.cancel()
+		w = meteredAnswer{w, memory.delivery}
 		if !endless[r.URL.Path] {
+			body.memory = memory
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node"
 )
 
 // jsonFactor is how much larger a request may be as JSON than as a message: base64 makes bytes larger by a third, and names and white space come on top. A larger
@@ -29,6 +31,8 @@ type requestBody struct {
 	limit, left int64
 	// endless bodies bring message after message, and may be silent for as long as they like.
 	endless bool
+	// memory is that of a single message; nil otherwise.
+	memory  *bodyMemory
 	ended   atomic.Bool
 	cancel  context.CancelFunc
 	failure atomic.Pointer[status.Status]
@@ -69,11 +73,20 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.left < 0 {
 		return 0, b.tooLarge()
 	}
+	if b.memory != nil && !b.ended.Load() {
+		if refusal := b.memory.beforeRead(); refusal != nil {
+			b.fail(refusal)
+			return 0, refusal.Err()
+		}
+	}
 	if !b.endless && !b.ended.Load() {
 		b.expire(time.Now().Add(bodyTimeout))
 	}
 	n, err := b.body.Read(p)
 	b.left -= int64(n)
+	if b.memory != nil {
+		b.memory.read += int64(n)
+	}
 	switch {
 	case errors.Is(err, io.EOF):
 		b.ended.Store(true)
@@ -81,6 +94,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 			// The connection is read on, to notice when the client goes.
 			b.expire(time.Time{})
 		}
+	case err != nil && b.memory != nil && b.memory.delivery.Evicted():
+		b.fail(status.Convert(node.ErrElsewhere))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		b.fail(status.New(codes.DeadlineExceeded, "request body stalled"))
 	case err != nil:

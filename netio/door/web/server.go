@@ -20,6 +20,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // Checked is the member whose health and version are asked. Any goroutine may call it.
@@ -35,6 +36,8 @@ type Config struct {
 	config.Member
 	// MessageBytes bounds a message of a client, as gRPC does.
 	MessageBytes int
+	// Budget is charged for large requests while they are read. Nil means no bound.
+	Budget *serve.Budget
 	// HealthTimeout bounds the read that /health makes.
 	HealthTimeout time.Duration
 	// Astray says why the member can write nothing any more; nil: it can. Nil: it always can.

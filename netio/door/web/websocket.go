@@ -119,6 +119,11 @@ func (a *socketAnswer) Header() http.Header { return a.header }
 // WriteHeader implements http.ResponseWriter. The status has no place to go either: errors hold their code.
 func (a *socketAnswer) WriteHeader(int) {}
 
+// SetWriteDeadline is for http.ResponseController. Any goroutine may call it.
+func (a *socketAnswer) SetWriteDeadline(at time.Time) error {
+	return a.conn.NetConn().SetWriteDeadline(at)
+}
+
 // Flush implements http.Flusher: frames leave at once.
 func (a *socketAnswer) Flush() {}
 

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -21,13 +22,12 @@ type laterRange struct {
 }
 
 // pieceLeast is from how many bytes on a piece takes no further key-value.
-const pieceLeast = 128 << 10
+const pieceLeast = call.PieceBytes
 
 // manySmall says whether an answer is a long list of key-values that have to be copied. To copy
 // them all at once would take as much memory again.
 func manySmall(r *statemachine.RangeResult) bool {
-	const longLeast = 4 << 20 // bytes
-	return r.Size() >= longLeast && !canShare(r, r.Size())
+	return r.Size() >= call.PiecewiseFrom && !canShare(r, r.Size())
 }
 
 // InPieces returns the size of a message that is made while it is sent, and what makes its next

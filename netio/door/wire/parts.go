@@ -3,6 +3,7 @@ package wire
 import (
 	"google.golang.org/grpc/mem"
 
+	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -11,9 +12,6 @@ const (
 	// Larger ones go out in parts. The pool must not be asked for more: its next size is 1 MiB, so
 	// a waiting answer would take up to 32 times what it counts for.
 	pieceSize = 32 << 10
-	// shareLeast is the mean size of a key-value from which on the stored bytes are sent as they are. Smaller ones are copied, which is cheaper than to keep account of
-	// many parts.
-	shareLeast = 512
 )
 
 // inParts is an answer of about size bytes: what stands before the key-values, these, and what stands after them.
@@ -30,7 +28,7 @@ func canShare(r *statemachine.RangeResult, size int) bool {
 		return false
 	}
 	_, stored := r.EncodedKV(0)
-	return stored && size/r.Len() >= shareLeast
+	return stored && size/r.Len() >= call.SharedFrom
 }
 
 // headMax bounds the tag and length of a key-value.

@@ -8,15 +8,11 @@ import (
 	"runtime"
 	"runtime/debug"
 	gometrics "runtime/metrics"
-	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/space"
 )
 
@@ -30,29 +26,11 @@ type Memory struct {
 	toldGo  int64
 	used    func() int64
 	freeing atomic.Int32 // see free
-
-	mu sync.Mutex
-	// grants may not be in used yet. The oldest is first; taken is their sum.
-	grants []grant
-	taken  int64
-	now    func() time.Time
 }
 
-type grant struct {
-	bytes int64
-	at    time.Time
-}
-
-var _ call.Memory = (*Memory)(nil)
-
-const (
-	// memoryKept is the part of the limit, in hundredths, that answers may fill. The rest is for what every member has to go on doing.
-	memoryKept = 90
-	// settleWithin is how long what was granted may take until it is in use.
-	settleWithin = time.Second
-	// answerCopies is how often the bytes of an answer are in memory: as it is put together, and on its way out.
-	answerCopies = 2
-)
+// memoryKept is the percentage of the limit at which Go collects garbage, and that responses may
+// fill.
+const memoryKept = 90
 
 // GroupRoot is where the files of the control groups are looked for. Tests have their own.
 var GroupRoot = "/"
@@ -60,7 +38,7 @@ var GroupRoot = "/"
 // NewMemory has looked at the limits once. limit and budget are config.Member's MemoryLimit and
 // MemoryBudget. From now on Go collects garbage before the process comes to its limit.
 func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
-	m := &Memory{asked: limit, budget: budget, root: GroupRoot, log: log, toldGo: unbounded, used: InUse, now: time.Now}
+	m := &Memory{asked: limit, budget: budget, root: GroupRoot, log: log, toldGo: unbounded, used: InUse}
 	m.Follow()
 	return m
 }
@@ -90,7 +68,7 @@ func (m *Memory) Follow() {
 		debug.SetMemoryLimit(m.toldGo)
 	}
 	if b.Bytes != unbounded {
-		m.log.Info("memory limit in effect: large reads and new watches are rejected near the limit", zap.Int64("limit-bytes", b.Bytes))
+		m.log.Info("memory limit in effect: large requests wait for memory", zap.Int64("limit-bytes", b.Bytes))
 	} else if was != nil {
 		m.log.Info("memory limit removed")
 	}
@@ -99,33 +77,10 @@ func (m *Memory) Follow() {
 // Limit is what the process may take.
 func (m *Memory) Limit() space.Limit { return m.bounds.Load().Limit }
 
-// Take implements call.Memory. Where nothing bounds the memory, there is always enough.
-func (m *Memory) Take(bytes int64) bool {
+// Fits reports whether so many more bytes stay within the limit, as of the last collection.
+func (m *Memory) Fits(bytes int64) bool {
 	limit := m.Limit().Bytes
-	if limit == unbounded {
-		return true
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := m.now()
-	for len(m.grants) > 0 && now.Sub(m.grants[0].at) > settleWithin {
-		m.taken, m.grants = m.taken-m.grants[0].bytes, m.grants[1:]
-	}
-	if m.used()+answerCopies*(m.taken+bytes) > limit/100*memoryKept {
-		return false
-	}
-	m.taken, m.grants = m.taken+bytes, append(m.grants, grant{bytes, now})
-	return true
-}
-
-// Return implements call.Memory. Grants of one size are as good as each other. One that has settled
-// is not there any more.
-func (m *Memory) Return(bytes int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if i := slices.IndexFunc(m.grants, func(g grant) bool { return g.bytes == bytes }); i >= 0 {
-		m.taken, m.grants = m.taken-bytes, slices.Delete(m.grants, i, i+1)
-	}
+	return limit == unbounded || m.used()+bytes <= limit/100*memoryKept
 }
 
 // InUse is what the process needs: what was still in use as Go last looked for garbage, and what Go itself takes. Garbage does not count, since it goes before the limit is reached. Go

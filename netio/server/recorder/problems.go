@@ -204,8 +204,8 @@ func (c *condition) lookAtSpace() {
 			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
 	}
 	if used, limit := c.last(memoryBytes), c.last(memoryLimit); used > fullMemory*limit {
-		c.say("At 90 % it rejects large reads and new watches. Delete keys, compact the history, "+
-			"or add memory.",
+		c.say("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
+			"history, or add memory.",
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
 	if free := c.last(diskFree); free < diskCopies*data+diskSpare {

@@ -1,0 +1,115 @@
+// Package delivery joins an HTTP request of the gateway to its call. The gateway encodes and writes
+// a response after the call has made it, so the call keeps its memory reserved until then.
+//
+// Concurrency: any goroutine may call the methods of a Delivery.
+package delivery
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/detcd/detcd/node/serve"
+)
+
+// Delivery is one HTTP request, as its call sees it.
+type Delivery struct {
+	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
+	Request serve.Reservation
+
+	written  atomic.Int64
+	encoding atomic.Bool
+	wake     atomic.Pointer[func()]
+
+	mu      sync.Mutex
+	control *http.ResponseController // nil once the handler has returned
+	// taken reports that the call has begun, and evicted that the body had stalled before.
+	taken, evicted bool
+}
+
+// Large is the size from which a response takes noticeable time to encode and write.
+const Large = 64 << 10
+
+type key struct{}
+
+// New returns a delivery, and a context that has it.
+func New(ctx context.Context, w http.ResponseWriter) (*Delivery, context.Context) {
+	d := &Delivery{control: http.NewResponseController(w)}
+	return d, context.WithValue(ctx, key{}, d)
+}
+
+// From returns the delivery of a context, or nil.
+func From(ctx context.Context) *Delivery {
+	d, _ := ctx.Value(key{}).(*Delivery)
+	return d
+}
+
+// Encode reports that a large response is being encoded, for which the client is not to blame.
+// From now on, wake is called when that is over, and when a large write has progressed.
+func (d *Delivery) Encode(wake func()) {
+	d.encoding.Store(true)
+	d.wake.Store(&wake)
+}
+
+// Wrote reports that the client has taken so many more bytes; 0 means that a write begins.
+func (d *Delivery) Wrote(bytes int) {
+	d.written.Add(int64(bytes))
+	encoded := d.encoding.Swap(false)
+	if wake := d.wake.Load(); wake != nil && (encoded || bytes >= Large) {
+		(*wake)()
+	}
+}
+
+// Progress implements part of serve.Meter.
+func (d *Delivery) Progress() (sent int64, blocked bool) {
+	return d.written.Load(), !d.encoding.Load()
+}
+
+// TakeRequest hands the memory of the body over to the call. If the body was evicted, the call must
+// not begin: its connection may be cut.
+func (d *Delivery) TakeRequest() (memory serve.Reservation, ok bool) {
+	d.Request.Resume()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.evicted {
+		return memory, false
+	}
+	d.taken = true
+	return d.Request.Take(), true
+}
+
+// EvictRequest ends the read of a body that has stalled, unless its call has begun meanwhile.
+func (d *Delivery) EvictRequest() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.control != nil && !d.taken {
+		d.evicted = true
+		_ = d.control.SetReadDeadline(time.Now())
+	}
+}
+
+// Evicted reports whether EvictRequest has had an effect.
+func (d *Delivery) Evicted() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.evicted
+}
+
+// Abort ends the write of a response that has stalled.
+func (d *Delivery) Abort() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.control != nil {
+		_ = d.control.SetWriteDeadline(time.Now())
+	}
+}
+
+// Close is called by the handler before it returns.
+func (d *Delivery) Close() {
+	d.mu.Lock()
+	d.control = nil
+	d.mu.Unlock()
+	d.Request.Release()
+}

@@ -1,0 +1,177 @@
+package services
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// exhaust reserves all of a share, until release is called.
+func exhaust(t *testing.T, srv *Server, share serve.Share) (release func()) {
+	var most, rest serve.Reservation
+	_, size := srv.budget.Usage(share)
+	claim := serve.Claim{Share: share, Bytes: size, Mode: serve.Exempt}
+	held := srv.budget.Reserve(&most, claim)
+	claim.Bytes -= most.Bytes()
+	if !held || !srv.budget.Reserve(&rest, claim) {
+		t.Fatalf("share %d is in use", share)
+	}
+	return func() {
+		most.Release()
+		rest.Release()
+	}
+}
+
+func withLeastBudget(t *testing.T, b Backend) (*Server, string) {
+	srv, address := openedServer(t, b, func(c *Config) {
+		c.MemoryLimit = func() int64 { return 1 }
+		c.stallTimeout = 50 * time.Millisecond
+	})
+	t.Cleanup(func() { _ = closed(srv, context.Background()) })
+	return srv, address
+}
+
+func awaitWaiter(t *testing.T, srv *Server) {
+	doortest.Until(t, doortest.Bounded(t), "a call waits for memory", func() bool {
+		return len(srv.budget.Waiting()) > 0
+	})
+}
+
+func TestBudget_AWaitingReadPinsNoView(t *testing.T) {
+	b := doortest.NewSingle()
+	b.Put("a", strings.Repeat("v", 8<<10))
+	all, l := linesTo(t, b, nil), new(line)
+	release := exhaust(t, all.srv, serve.SmallReads)
+	all.begin(l, pb.KV_Range_FullMethodName, said(t, &pb.RangeRequest{Key: []byte("a")}))
+	all.until(func() bool { return len(all.due) == 0 })
+	b.Put("a", "b")
+	b.InTurn(func() {
+		if n, _ := b.Machine.PinnedViews(); n != 0 || l.over {
+			t.Errorf("%d views are held; the call is over: %v", n, l.over)
+		}
+	})
+	release()
+	if err := l.end(nil); err != nil || all.answers != 1 {
+		t.Errorf("error %v, %d answers", err, all.answers)
+	}
+}
+
+func TestBudget_AWriteWaitsBeforeItTakesEffect(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	b.Put("a", strings.Repeat("v", 8<<10))
+	srv, address := withLeastBudget(t, b)
+	release, before := exhaust(t, srv, serve.Writes), b.Status().Applied
+	done := make(chan error)
+	kv := pb.NewKVClient(bare(t, address))
+	go func() {
+		_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), PrevKv: true})
+		done <- err
+	}()
+	if awaitWaiter(t, srv); b.Status().Applied != before {
+		t.Error("the write has taken effect")
+	}
+	release()
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}
+
+// unread begins a call with a small window, and returns how to read its response.
+func unread(t *testing.T, address, path string, request, response any) (read func() error) {
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithInitialWindowSize(64<<10))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	s, err := conn.NewStream(doortest.Bounded(t), &grpc.StreamDesc{ServerStreams: true}, path)
+	if err == nil {
+		err = s.SendMsg(request)
+	}
+	if err == nil {
+		_, err = s.Header()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() error { return s.RecvMsg(response) }
+}
+
+func TestBudget_AStalledReadIsEndedAndAStalledWriteIsNot(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	for i := range 3000 {
+		b.Put("k"+string(rune(0x100+i)), strings.Repeat("v", 300))
+	}
+	srv, address := withLeastBudget(t, b)
+	from, to := []byte("k"), []byte("l")
+	read := unread(t, address, pb.KV_Range_FullMethodName,
+		&pb.RangeRequest{Key: from, RangeEnd: to}, new(pb.RangeResponse))
+	deleted := new(pb.DeleteRangeResponse)
+	write := unread(t, address, pb.KV_DeleteRange_FullMethodName,
+		&pb.DeleteRangeRequest{Key: from, RangeEnd: to, PrevKv: true}, deleted)
+
+	doortest.Until(t, ctx, "the read is evicted", func() bool {
+		for _, share := range []serve.Share{serve.Calls, serve.Writes, serve.LargeReads} {
+			var first, second serve.Reservation
+			claim := serve.Claim{Share: share, Bytes: 1 << 30, Mode: serve.NoWait}
+			srv.budget.Reserve(&first, claim)
+			srv.budget.Reserve(&second, claim) // fails
+			first.Release()
+		}
+		used, _ := srv.budget.Usage(serve.LargeReads)
+		return used == 0
+	})
+	time.Sleep(4 * srv.config.stallTimeout)
+	var r serve.Reservation
+	for range 2 {
+		srv.budget.Reserve(&r, serve.Claim{Share: serve.Writes, Bytes: 1 << 30, Mode: serve.NoWait})
+	}
+	if err := write(); err != nil || len(deleted.PrevKvs) != 3000 {
+		t.Errorf("the write has %d values, error %v", len(deleted.PrevKvs), err)
+	}
+	if err := read(); status.Code(err) != codes.Unavailable {
+		t.Errorf("the read has ended with %v", err)
+	}
+}
+
+// The stream's other watcher waits for memory to catch up, as behind lists.
+func TestBudget_LiveEventsDoNotWaitBehindLists(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	b.Put("old", "v")
+	srv, address := withLeastBudget(t, b)
+	release := exhaust(t, srv, serve.LargeReads)
+	s, err := pb.NewWatchClient(bare(t, address)).Watch(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{s, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("new")})
+	w.create(&pb.WatchCreateRequest{Key: []byte("old"), StartRevision: 1})
+	awaitWaiter(t, srv)
+	expect := func(key string) {
+		if r := w.next(); len(r.Events) != 1 || string(r.Events[0].Kv.Key) != key {
+			t.Fatalf("want an event of %s, got %.200v", key, r)
+		}
+	}
+	b.Put("new", strings.Repeat("v", 8<<10))
+	expect("new")
+	doortest.Until(t, ctx, "the event's memory is released", func() bool {
+		used, _ := srv.budget.Usage(serve.SmallReads)
+		return used == 0
+	})
+	defer exhaust(t, srv, serve.SmallReads)()
+	b.Put("new", "a small event needs no reservation")
+	expect("new")
+	release()
+	expect("old")
+}

@@ -1,0 +1,121 @@
+package web
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/netio/door/internal/delivery"
+	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// bodyCopies is how many times more memory a request takes as JSON than as a message: the decoder
+// buffers its text, and copies it.
+const bodyCopies = 2
+
+// bodyMemory reserves the memory of a large request before it is read.
+type bodyMemory struct {
+	budget   *serve.Budget
+	delivery *delivery.Delivery
+	ctx      context.Context
+	client   string
+	// mayWait is false for HTTP/2, where unread bodies use up the window that other requests need.
+	mayWait bool
+	// size is the declared length, or else the limit. read is how much has come.
+	size, read int64
+	declared   bool
+	granted    chan struct{}
+}
+
+// newDelivery has the memory of a request and its response charged to the budget.
+func (s *Server) newDelivery(
+	w http.ResponseWriter, r *http.Request, limit int64,
+) (*http.Request, *bodyMemory) {
+	d, ctx := delivery.New(r.Context(), w)
+	m := &bodyMemory{
+		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),
+		mayWait: r.ProtoMajor == 1, size: limit, declared: r.ContentLength >= 0,
+	}
+	if m.declared {
+		m.size = min(r.ContentLength, limit)
+	}
+	return r.WithContext(ctx), m
+}
+
+func hostOf(address string) string {
+	host, _, _ := net.SplitHostPort(address) // a Unix socket has none
+	return host
+}
+
+// Wake implements serve.Owner.
+func (m *bodyMemory) Wake() { close(m.granted) }
+
+// Evict implements serve.Owner. Its caller may hold the lock of an HTTP/2 connection.
+func (m *bodyMemory) Evict() {
+	m.budget.Evicted.Add(1)
+	go m.delivery.EvictRequest()
+}
+
+// beforeRead returns why the body cannot be read on, or nil.
+func (m *bodyMemory) beforeRead() *status.Status {
+	r := &m.delivery.Request
+	if m.granted != nil && m.delivery.Evicted() {
+		return status.Convert(node.ErrElsewhere)
+	}
+	if m.granted == nil && (m.budget.IsLarge(m.read) || m.declared && m.budget.IsLarge(m.size)) {
+		m.granted = make(chan struct{})
+		claim := m.budget.RequestClaim(bodyCopies * m.size)
+		claim.Client = m.client
+		claim.Owner = m
+		if m.mayWait {
+			claim.Mode = serve.Wait
+		}
+		switch {
+		case m.budget.Reserve(r, claim):
+		case !m.mayWait:
+			m.budget.Refused.Add(1)
+			return status.Convert(node.ErrElsewhere)
+		default:
+			select {
+			case <-m.granted:
+			case <-m.ctx.Done():
+				return status.FromContextError(m.ctx.Err())
+			}
+		}
+	}
+	r.Stall(m, m.client, m.read)
+	return nil
+}
+
+// meteredAnswer reports the progress of a response to its call.
+type meteredAnswer struct {
+	http.ResponseWriter
+	delivery *delivery.Delivery
+}
+
+// Unwrap lets http.ResponseController flush.
+func (a meteredAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+// Write implements http.ResponseWriter. Some clients take each write of a stream for one object, so
+// only the response of a unary call is written in pieces.
+func (a meteredAnswer) Write(p []byte) (written int, err error) {
+	a.delivery.Wrote(0)
+	_, socket := a.ResponseWriter.(*socketAnswer)
+	whole := socket || a.Header().Get("Transfer-Encoding") != ""
+	for {
+		piece := p[written:]
+		if !whole {
+			piece = piece[:min(len(piece), delivery.Large)]
+		}
+		n, err := a.ResponseWriter.Write(piece)
+		a.delivery.Wrote(n)
+		written += n
+		if err != nil || written == len(p) {
+			return written, err
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package watch
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/detcd/detcd/mark"
+)
+
+// Scope selects the work of a step.
+type Scope uint8
+
+// Scopes of a step.
+const (
+	// InMemory is a little work for live watchers, without disk reads.
+	InMemory Scope = iota
+	// LiveWatchers leaves out the watchers that catch up.
+	LiveWatchers
+	// AllWatchers leaves out nothing.
+	AllWatchers
+)
+
+// Step is the result of Stream.StepWithin.
+type Step struct {
+	// Out and More are the results of Stream.Step.
+	Out  []Response
+	More bool
+	// Live and Behind report that live watchers, or watchers that catch up, have work left.
+	Live, Behind bool
+	// Memory is how many bytes the events of Out take until they are sent.
+	Memory int
+	// Needed, unless 0, is the memory without which a watcher cannot pass its next revision.
+	// NeededLive reports that this watcher is live. A step of InMemory sets neither.
+	Needed     int
+	NeededLive bool
+}
+
+// errNoMemory reports that a cohort's next revision does not fit the memory of the step.
+var errNoMemory = errors.New("a revision does not fit the memory of a step")
+
+var markStepLacksMemory = mark.New("a watcher's next revision needs more memory than its step has")
+
+// postpone queues a cohort that lacks memory. It comes first in the next step, which has that.
+func (s *Stream) postpone(c *cohort, needed int) {
+	markStepLacksMemory.Hit()
+	s.result.Needed = needed
+	s.result.NeededLive = c.live
+	s.starved = c
+	s.queueOf(c).push(c)
+}
+
+// resumeStarved moves the cohort that was postponed to the front.
+func (s *Stream) resumeStarved(scope Scope) {
+	c := s.starved
+	if c == nil || scope == InMemory || scope == LiveWatchers && !c.live {
+		return
+	}
+	s.starved = nil
+	s.behindFirst = !c.live
+	q := s.queueOf(c)
+	waiting := q.waiting[q.head:]
+	if i := slices.Index(waiting, c); i > 0 {
+		copy(waiting[1:], waiting[:i])
+		waiting[0] = c
+	}
+}
+
+func (s *Stream) queueOf(c *cohort) *queue {
+	if c.live {
+		return &s.live
+	}
+	return &s.behind
+}
+
+// memory returns the most that a large revision takes at a time, whichever watcher is sent it.
+func (l *Large) memory() (most int) {
+	o := &l.stream.options
+	for _, w := range l.cohort.watchers {
+		switch {
+		case w.next > l.revision:
+		case l.stream.fragments(w, l.bytes):
+			most = max(most, o.FragmentBytes, l.largest)
+		case !o.Buffered:
+			most = max(most, min(pieceBytes, o.PackBytes), l.largest)
+		case l.stream.refuse(&Response{Large: l}) == "":
+			return max(most, l.bytes)
+		}
+	}
+	return most
+}

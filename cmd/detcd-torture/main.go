@@ -14,11 +14,13 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/cmd/detcd-torture/internal/pressure"
 	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
@@ -39,6 +41,7 @@ type options struct {
 	seeds     int
 	length    time.Duration // of each seed
 	dir       string
+	pressure  *regexp.Regexp // selects the loads under a memory limit; nil: none
 	out       io.Writer
 }
 
@@ -63,6 +66,12 @@ func torture(ctx context.Context, args []string, out, errs io.Writer) (code int)
 		return 2
 	}
 	o.out = out
+	if o.pressure != nil && o.server.Detcd && !o.server.Race {
+		if err := pressure.Run(ctx, o.server.Path, o.dir, o.pressure, out); err != nil {
+			fmt.Fprintln(out, err)
+			code = 1
+		}
+	}
 	for i := 0; i < o.seeds && ctx.Err() == nil; i++ {
 		if !runSeed(ctx, o, o.seed+uint64(i)) {
 			code = 1
@@ -91,16 +100,21 @@ func parseOptions(args []string, errs io.Writer) (o options, err error) {
 		"total `duration`, divided among the seeds")
 	flags.StringVar(&o.dir, "dir", filepath.Join("tmp", "torture"),
 		"`directory` for data, logs and reports; needs 10 GB of free space")
+	flags.Func("memory", "first run the loads under a limit of 256 MiB that match this `regexp`; "+
+		"with -seeds=0, only those", func(s string) (err error) {
+		o.pressure, err = regexp.Compile(s)
+		return err
+	})
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: see -help", flags.Arg(0))
-	case o.seeds < 1 || o.length <= 0:
+	case o.seeds < 0 || o.seeds == 0 && o.pressure == nil || o.length <= 0:
 		return o, errors.New("-seeds and -for must be positive")
 	}
-	o.length /= time.Duration(o.seeds)
+	o.length /= time.Duration(max(o.seeds, 1))
 	if o.server, err = cluster.Identify(*server); err != nil {
 		return o, fmt.Errorf("-server: %w", err)
 	}

@@ -13,7 +13,7 @@ FOR ?= 10m
 
 # SEED has its default in sim.mk. Its SEEDS is for thousands of simulated runs.
 torture: $(TORTURE) ## inject faults into real processes under load (FOR=1h SEED=N; SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
-	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) \
+	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) -memory=. \
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
 	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
 

@@ -1,0 +1,42 @@
+package pressure
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// newGroup creates a cgroup with the memory limit, below that of this process. It returns an empty
+// string if that is not possible: it takes Linux, and root or a delegated group.
+func newGroup() string {
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	for line := range strings.Lines(string(own)) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		root, file, swap, swapLimit := "/sys/fs/cgroup", "memory.max", "memory.swap.max", 0
+		switch {
+		case len(fields) < 3:
+			continue
+		case fields[1] == "memory": // version 1
+			root += "/memory"
+			file, swap, swapLimit = "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", limit
+		case fields[1] != "":
+			continue
+		}
+		parent := filepath.Join(root, fields[2])
+		if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
+			continue
+		}
+		dir, err := os.MkdirTemp(parent, "detcd-torture-")
+		if err != nil {
+			continue
+		}
+		if os.WriteFile(filepath.Join(dir, file), []byte(strconv.Itoa(limit)), 0) == nil {
+			// The file is absent without swap accounting.
+			_ = os.WriteFile(filepath.Join(dir, swap), []byte(strconv.Itoa(swapLimit)), 0)
+			return dir
+		}
+		_ = os.Remove(dir)
+	}
+	return ""
+}

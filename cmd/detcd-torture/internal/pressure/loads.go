@@ -1,0 +1,203 @@
+package pressure
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+)
+
+type load struct {
+	name string
+	run  func(*member) error
+}
+
+var loads = []load{
+	{"one list of 84 MB", func(m *member) error { return m.lists(1, 90_000, 900) }},
+	{"1,000 lists of 9 MB", func(m *member) error { return m.lists(1000, 30_000, 280) }},
+	{"16 JSON lists of 3 MB", (*member).jsonLists},
+	{"100 puts of 1 MiB by clientv3", (*member).parallelPuts},
+	{"200 connections put 1 MiB", (*member).putsOnConnections},
+	{"200 JSON puts of 1 MiB", (*member).jsonPuts},
+	{"20 unread RangeStreams", (*member).unreadStreams},
+	{"300 watchers resume", (*member).resumingWatchers},
+	{"1,000 connections stop reading", (*member).stalledConnections},
+}
+
+func (m *member) lists(clients, keys, size int) error {
+	if err := m.fill(keys, size); err != nil {
+		return err
+	}
+	conns := m.dial(clients)
+	return parallel(clients, func(i int) error { return list(m.ctx, conns[i], keys*size) })
+}
+
+func (m *member) post(path, body string, response any) error {
+	r, err := http.NewRequestWithContext(m.ctx, http.MethodPost, m.url()+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Close = true
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return errors.New(answer.Status)
+	}
+	return json.NewDecoder(answer.Body).Decode(response)
+}
+
+func (m *member) jsonLists() error {
+	const keys = 3000
+	if err := m.fill(keys, 900); err != nil {
+		return err
+	}
+	return parallel(16, func(int) error {
+		var response struct{ Kvs []struct{} }
+		err := m.post("/v3/kv/range", `{"key":"Lw==","range_end":"MA=="}`, &response)
+		if err == nil && len(response.Kvs) != keys {
+			err = fmt.Errorf("a list has %d keys, not %d", len(response.Kvs), keys)
+		}
+		return err
+	})
+}
+
+// puts stores n values of 1 MiB at once, and reads each back.
+func (m *member) puts(n int, put func(i int, key, value string) error) error {
+	value := random(1 << 20)
+	if err := parallel(n, func(i int) error { return put(i, key(i), value) }); err != nil {
+		return err
+	}
+	for i := range n {
+		r, err := m.client.Get(m.ctx, key(i))
+		if err != nil {
+			return err
+		}
+		if len(r.Kvs) != 1 || string(r.Kvs[0].Value) != value || r.Kvs[0].Version != 1 {
+			return fmt.Errorf("key %s was not stored exactly once", key(i))
+		}
+	}
+	return nil
+}
+
+func (m *member) parallelPuts() error {
+	return m.puts(100, func(_ int, key, value string) error {
+		_, err := m.client.Put(m.ctx, key, value)
+		return err
+	})
+}
+
+func (m *member) putsOnConnections() error {
+	conns := m.dial(200)
+	return m.puts(len(conns), func(i int, key, value string) error {
+		r := &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
+		_, err := pb.NewKVClient(conns[i]).Put(m.ctx, r)
+		return err
+	})
+}
+
+func (m *member) jsonPuts() error {
+	return m.puts(200, func(_ int, key, value string) error {
+		body, _ := json.Marshal(map[string][]byte{"key": []byte(key), "value": []byte(value)})
+		return m.post("/v3/kv/put", string(body), new(struct{}))
+	})
+}
+
+func (m *member) unreadStreams() error {
+	if err := m.fill(50, 130_000); err != nil {
+		return err
+	}
+	kv := pb.NewKVClient(m.dial(1, grpc.WithInitialWindowSize(64<<10))[0])
+	for range 20 {
+		if _, err := kv.RangeStream(m.ctx, everything); err != nil {
+			return err
+		}
+	}
+	return m.served(kv, []byte(key(0)))
+}
+
+// served checks for a while that gets, and puts that return a value, are answered.
+func (m *member) served(kv pb.KVClient, large []byte) error {
+	for range 10 {
+		time.Sleep(200 * time.Millisecond)
+		put := &pb.PutRequest{Key: []byte("small"), Value: make([]byte, 8<<10), PrevKv: true}
+		if _, err := kv.Put(m.ctx, put); err != nil {
+			return fmt.Errorf("put: %w", err)
+		}
+		if _, err := kv.Range(m.ctx, &pb.RangeRequest{Key: put.Key}); err != nil {
+			return fmt.Errorf("get: %w", err)
+		}
+	}
+	if _, err := kv.Range(m.ctx, &pb.RangeRequest{Key: large}); err != nil {
+		return fmt.Errorf("large get: %w", err)
+	}
+	return nil
+}
+
+func (m *member) resumingWatchers() error {
+	const keys = 1500
+	if err := m.fill(keys, 900); err != nil {
+		return err
+	}
+	create := &pb.WatchCreateRequest{Key: everything.Key, RangeEnd: everything.RangeEnd,
+		StartRevision: 1}
+	conns := m.dial(300)
+	return parallel(len(conns), func(i int) error {
+		w, err := pb.NewWatchClient(conns[i]).Watch(m.ctx)
+		if err == nil {
+			err = w.Send(&pb.WatchRequest{
+				RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+		}
+		for seen := 0; err == nil && seen < keys; {
+			var r *pb.WatchResponse
+			r, err = w.Recv()
+			for _, e := range r.GetEvents() {
+				if string(e.Kv.Key) != key(seen) {
+					return fmt.Errorf("event %d has the key %s", seen, e.Kv.Key)
+				}
+				seen++
+			}
+		}
+		return err
+	})
+}
+
+// stalledConnections has half of its clients stop at their HTTP/2 window, and half at TCP's.
+func (m *member) stalledConnections() error {
+	const keys, size = 30_000, 280
+	if err := m.fill(keys, size); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(m.ctx)
+	defer cancel()
+	events := m.client.Watch(ctx, "small", clientv3.WithRev(1))
+	conns := append(m.dial(500, grpc.WithInitialWindowSize(64<<10)), m.dial(500, deaf(ctx)...)...)
+	err := parallel(len(conns), func(i int) error {
+		unread := &grpc.StreamDesc{ServerStreams: true}
+		s, err := conns[i].NewStream(ctx, unread, pb.KV_Range_FullMethodName)
+		if err != nil {
+			return err
+		}
+		return s.SendMsg(everything)
+	})
+	other := m.dial(1)[0]
+	if err == nil {
+		err = m.served(pb.NewKVClient(other), []byte(key(0)))
+	}
+	if err != nil {
+		return err
+	}
+	if r := <-events; len(r.Events) == 0 {
+		return fmt.Errorf("a watch has no events: %v", r.Err())
+	}
+	return list(ctx, other, keys*size)
+}

@@ -20,8 +20,16 @@ const rowdyIDs = client.ObserverIDs + 900
 // They are not in the history: other clients' calls beside them are.
 type rowdy struct{ client.Connection }
 
-// addRowdies adds two to rough runs.
+// addRowdies adds two to rough runs. Runs with scarce memory get one that reads its responses late,
+// so that other calls wait for its memory.
 func addRowdies(r *Actors) {
+	if r.Setup.Limits.LargeAnswer > 0 {
+		const name = "hoarder"
+		w := &rowdy{client.Connection{Run: r.Clients, ID: rowdyIDs + 2, Address: name,
+			Chance: r.World.Stream(name), StallsFor: 5 * time.Second}}
+		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
+		w.rest()
+	}
 	if !r.Setup.Rough.On {
 		return
 	}
@@ -46,10 +54,13 @@ func (w *rowdy) rest() {
 func (w *rowdy) burst() {
 	w.Move()
 	there, n := w.Delay(), 2+w.Chance.Intn(6)
+	if w.StallsFor > 0 {
+		n *= 3
+	}
 	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
 	for range n {
 		// A timeout below 1 ms is sent as 0, and the connection then answers in the member's place.
-		patience := max(w.Chance.Duration(0, 2*time.Second), time.Millisecond)
+		patience := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
 		e := w.Prepare(patience, w.list(), func(client.Reply) {})
 		e.There, e.Hasty = there, true
 		e.SetOut()

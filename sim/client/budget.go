@@ -20,7 +20,7 @@ import (
 const (
 	// usualBudget and shortBudget are its sizes, in multiples of what counts as small there.
 	// Calm times have an ample one, as no request may be refused then.
-	usualBudget, shortBudget, calmBudget = 48, 8, 1 << 16
+	usualBudget, shortBudget, calmBudget = 24, 6, 1 << 16
 	// stallTimeout is less than some clients stall.
 	stallTimeout = time.Second
 
@@ -41,7 +41,7 @@ type budget struct {
 }
 
 func (k *carrier) newBudget() {
-	small := int64(k.clients.Setup.Limits.LargeAnswer)
+	small := int64(k.clients.Setup.Limits.LargeAnswer / 2)
 	if small == 0 {
 		return
 	}

@@ -27,6 +27,8 @@ type Connection struct {
 	// gives up at some step, in a rough run.
 	Address string
 	Quits   int
+	// StallsFor is for how long at most the client leaves each response unread.
+	StallsFor time.Duration
 }
 
 // Move has the connection lead to another member, or to the same one again.

@@ -77,6 +77,9 @@ func (c *Connection) Link(at *cluster.Process, path string, who call.Caller) *Li
 	}
 	l := &Link{of: k, conn: c, method: k.method(path), who: who, number: k.made}
 	l.wanted = func() bool { return !l.left }
+	if c.StallsFor > 0 {
+		l.StallFor(k.chance.Duration(0, c.StallsFor))
+	}
 	if k.rough() && k.chance.Permille(max(c.Run.Setup.Rough.Quits, c.Quits)) {
 		l.quitsIn = 1 + k.chance.Intn(2<<k.chance.Intn(5))
 	}

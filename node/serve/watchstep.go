@@ -15,7 +15,7 @@ import (
 type pace struct {
 	// fresh reports that there is something new to look at, and backlog that there is long work.
 	fresh, backlog bool
-	// second reports that a brief step has left something, and overloaded that a later one has.
+	// second reports that new events are due their own step, and overloaded that it has left some.
 	second, overloaded bool
 	// needed is the memory that the last step lacked, and live whether that was for a new event.
 	needed int
@@ -77,7 +77,12 @@ func (p *pace) after(scope watch.Scope, step *watch.Step) {
 		p.needed = step.Needed
 		p.live = step.NeededLive
 	}
-	p.second = step.Needed > 0 && scope == watch.LiveWatchers
+	if scope == watch.LiveWatchers {
+		p.second = step.Needed > 0
+	} else {
+		// Watchers that catch up may have used up the step. That is no overload of the live ones.
+		p.second = step.Live && !p.overloaded
+	}
 	p.backlog = step.More && !p.second
 	p.overloaded = p.backlog && step.Live
 }

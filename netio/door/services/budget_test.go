@@ -14,6 +14,7 @@ import (
 
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/watch"
 )
 
 // exhaust reserves all of a share, until release is called.
@@ -175,3 +176,43 @@ func TestBudget_LiveEventsDoNotWaitBehindLists(t *testing.T) {
 	release()
 	expect("old")
 }
+
+// A step for watchers that catch up uses its memory before it comes to the new event.
+func TestBudget_ALiveEventThatALongStepLeavesDoesNotWaitBehindLists(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	srv, address := withLeastBudget(t, b)
+	var running, queued serve.Reservation
+	list := serve.Claim{Share: serve.LargeReads, Bytes: 1 << 30, Mode: serve.Wait}
+	list.Owner = idleOwner{}
+	srv.budget.Reserve(&running, list)
+	steps := 0
+	srv.carrier.WatchStepped = func(_ *watch.Stream, out []watch.Response, _ bool) {
+		if len(out) == 0 || out[0].EventCount == 0 {
+			return
+		}
+		switch steps++; steps {
+		case 1:
+			b.Put("new", strings.Repeat("v", 50<<10))
+		case 2:
+			srv.budget.Reserve(&queued, list)
+		}
+	}
+	// These also order the assignment above before the stream's steps.
+	for range 4 {
+		b.Put("old", strings.Repeat("v", 100<<10))
+	}
+	s, err := pb.NewWatchClient(bare(t, address)).Watch(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{s, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("new")})
+	w.create(&pb.WatchCreateRequest{Key: []byte("old"), StartRevision: 1})
+	for string(w.next().Events[0].Kv.Key) != "new" {
+	}
+}
+
+type idleOwner struct{}
+
+func (idleOwner) Wake()  {}
+func (idleOwner) Evict() {}

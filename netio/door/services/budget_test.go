@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 )
@@ -216,3 +218,27 @@ type idleOwner struct{}
 
 func (idleOwner) Wake()  {}
 func (idleOwner) Evict() {}
+
+// The gateway gives a call the deadline of the header Grpc-Timeout, but writes on after it.
+func TestBudget_AJSONResponseIsChargedUntilItsRequestEnds(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	b.Put("a", strings.Repeat("v", 100<<10))
+	srv, _ := withLeastBudget(t, b)
+	d, request := delivery.New(ctx, httptest.NewRecorder())
+	call, expire := context.WithCancel(request)
+	defer expire()
+	_, err := pb.NewKVClient(srv.Inside()).Range(call, &pb.RangeRequest{Key: []byte("a")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	released := func() bool {
+		used, _ := srv.budget.Usage(serve.LargeReads)
+		return used == 0
+	}
+	expire()
+	if time.Sleep(srv.config.stallTimeout); released() {
+		t.Error("the memory is released while the response is being written")
+	}
+	d.Close()
+	doortest.Until(t, ctx, "the memory is released", released)
+}

@@ -109,8 +109,13 @@ func (in *Inside) begin(p *pipe) error {
 	c := in.srv.open(p, p.method, jsonCopies)
 	gone := context.AfterFunc(p.ctx, c.Wake)
 	closed := context.AfterFunc(in.open, c.Wake)
+	delivered := func() bool { return false }
+	if p.delivery != nil {
+		delivered = context.AfterFunc(p.delivery.Context(), c.Wake)
+	}
 	p.leave = func() {
 		gone()
+		delivered()
 		closed()
 		in.running.Done()
 	}

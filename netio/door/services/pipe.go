@@ -79,6 +79,9 @@ func (p *pipe) Progress() (sent int64, blocked bool) {
 func (p *pipe) Field(name string) string { return first(p.header, name) }
 
 func (p *pipe) Err() error {
+	if p.delivery != nil && p.unread.Load() { // the gateway writes on after the call's deadline
+		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.open.Err())
+	}
 	if at, has := p.ctx.Deadline(); has && !time.Now().Before(at) {
 		return context.DeadlineExceeded // its timer may be late
 	}

@@ -19,6 +19,9 @@ type Delivery struct {
 	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
 	Request serve.Reservation
 
+	ctx context.Context
+	end context.CancelFunc
+
 	written  atomic.Int64
 	encoding atomic.Bool
 	wake     atomic.Pointer[func()]
@@ -37,8 +40,12 @@ type key struct{}
 // New returns a delivery, and a context that has it.
 func New(ctx context.Context, w http.ResponseWriter) (*Delivery, context.Context) {
 	d := &Delivery{control: http.NewResponseController(w)}
+	d.ctx, d.end = context.WithCancel(ctx)
 	return d, context.WithValue(ctx, key{}, d)
 }
+
+// Context ends when nothing more is written. That of the call may end earlier, by a deadline.
+func (d *Delivery) Context() context.Context { return d.ctx }
 
 // From returns the delivery of a context, or nil.
 func From(ctx context.Context) *Delivery {
@@ -112,4 +119,5 @@ func (d *Delivery) Close() {
 	d.control = nil
 	d.mu.Unlock()
 	d.Request.Release()
+	d.end()
 }

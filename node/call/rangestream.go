@@ -197,7 +197,7 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
 		if err == nil {
-			err = s.grant.reserveRange(all, true, false)
+			err = s.grant.reserveRange(all, false, false)
 		}
 		if err == nil {
 			err = all.Load() // the next chunks come when the view is gone

@@ -103,6 +103,7 @@ func (c *Call) admit(urgent bool) error {
 	}
 	claim := b.RequestClaim(size)
 	if m.request.covers(b, claim) || m.request.share == &b.shares[Writes] && !b.IsLarge(size) {
+		m.request.Shrink(2 * claim.Bytes) // JSON of unknown length has reserved for the largest
 		return nil
 	}
 	m.request.Release() // it was compressed
@@ -212,7 +213,9 @@ func (c *Call) obtain(next *Reservation, claim Claim) (held bool) {
 // stall is called when the response cannot be pushed any further.
 func (c *Call) stall() {
 	m := &c.memory
-	m.releaseBacklog() // it could not be used before the client reads on
+	if m.backlog != nil && m.backlog.Held() {
+		m.backlog.Release() // it could not be used before the client reads on
+	}
 	if c.carrier.Budget == nil || c.effect {
 		return
 	}
@@ -221,7 +224,10 @@ func (c *Call) stall() {
 		sent, blocked = meter.Progress()
 	}
 	if blocked {
-		c.stalled = true
+		if !c.stalled {
+			c.stalled = true
+			c.evicted.Store(false) // that was for an earlier stall
+		}
 		m.request.Stall(c, c.client, sent)
 		m.response.Stall(c, c.client, sent)
 	}
@@ -233,6 +239,5 @@ func (c *Call) resume() {
 		c.stalled = false
 		m.request.Resume()
 		m.response.Resume()
-		c.evicted.Store(false)
 	}
 }

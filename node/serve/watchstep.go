@@ -73,12 +73,13 @@ func (p *pace) after(scope watch.Scope, step *watch.Step) {
 		p.backlog = step.More && !p.second
 		return
 	}
+	retried := p.needed > 0 && p.live
 	if scope == watch.AllWatchers || step.Needed > 0 || p.live {
 		p.needed = step.Needed
 		p.live = step.NeededLive
 	}
 	if scope == watch.LiveWatchers {
-		p.second = step.Needed > 0
+		p.second = step.Needed > 0 && !retried
 	} else {
 		// Watchers that catch up may have used up the step. That is no overload of the live ones.
 		p.second = step.Live && !p.overloaded

@@ -150,6 +150,18 @@ func (s *arrivals) leaveState(a *arrival, next arrivalState) {
 	a.state = next
 }
 
+// parkWaiting gives up on the requests that wait for memory.
+func (s *arrivals) parkWaiting() {
+	for _, a := range s.waiting {
+		a.state = parked
+		a.memory.Release()
+		s.conn.rpc.Discard(a.request)
+	}
+	s.parked = append(s.parked, s.waiting...)
+	s.waiting = nil
+	s.refuseDue()
+}
+
 // refuseDue refuses one parked request for each large one that has ended, and all when none is
 // left. So a retry finds room, and the client does not use up its attempts.
 func (s *arrivals) refuseDue() {
@@ -173,15 +185,8 @@ func (c *conn) awaitMemory() {
 	for {
 		c.mu.Lock()
 		s.startGranted()
-		if len(s.waiting) > 0 && c.needsReader() {
-			for _, a := range s.waiting {
-				a.state = parked
-				a.memory.Release()
-				c.rpc.Discard(a.request)
-			}
-			s.parked = append(s.parked, s.waiting...)
-			s.waiting = nil
-			s.refuseDue()
+		if c.needsReader() {
+			s.parkWaiting()
 		}
 		waits := len(s.waiting) > 0 && !c.broken
 		c.mu.Unlock()

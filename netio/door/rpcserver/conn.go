@@ -170,7 +170,8 @@ func (c *conn) receive(i *intake, b []byte) (ended, waits bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {
-		c.drained.Wait() // a client that does not read its answers can't ask for more
+		c.arrivals.parkWaiting() // nobody would use their memory, or report that they stall
+		c.drained.Wait()         // a client that does not read its answers can't ask for more
 	}
 	return c.rpc.Err() != nil, len(c.arrivals.waiting) > 0
 }

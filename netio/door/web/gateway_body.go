@@ -82,6 +82,10 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if !b.endless && !b.ended.Load() {
 		b.expire(time.Now().Add(bodyTimeout))
 	}
+	if b.memory.evicted() { // the new deadline may have replaced the eviction's
+		b.fail(status.Convert(node.ErrElsewhere))
+		return 0, node.ErrElsewhere
+	}
 	n, err := b.body.Read(p)
 	b.left -= int64(n)
 	if b.memory != nil {
@@ -94,7 +98,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 			// The connection is read on, to notice when the client goes.
 			b.expire(time.Time{})
 		}
-	case err != nil && b.memory != nil && b.memory.delivery.Evicted():
+	case err != nil && b.memory.evicted():
 		b.fail(status.Convert(node.ErrElsewhere))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		b.fail(status.New(codes.DeadlineExceeded, "request body stalled"))

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 
@@ -29,6 +30,7 @@ type bodyMemory struct {
 	size, read int64
 	declared   bool
 	granted    chan struct{}
+	socket     *io.PipeReader // the body, if it comes from a websocket
 }
 
 // newDelivery has the memory of a request and its response charged to the budget.
@@ -40,6 +42,7 @@ func (s *Server) newDelivery(
 		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),
 		mayWait: r.ProtoMajor == 1, size: limit, declared: r.ContentLength >= 0,
 	}
+	m.socket, _ = r.Body.(*io.PipeReader)
 	if m.declared {
 		m.size = min(r.ContentLength, limit)
 	}
@@ -57,15 +60,19 @@ func (m *bodyMemory) Wake() { close(m.granted) }
 // Evict implements serve.Owner. Its caller may hold the lock of an HTTP/2 connection.
 func (m *bodyMemory) Evict() {
 	m.budget.Evicted.Add(1)
-	go m.delivery.EvictRequest()
+	go func() {
+		m.delivery.EvictRequest()
+		if m.socket != nil && m.delivery.Evicted() {
+			_ = m.socket.Close() // it has no deadlines
+		}
+	}()
 }
+
+func (m *bodyMemory) evicted() bool { return m != nil && m.granted != nil && m.delivery.Evicted() }
 
 // beforeRead returns why the body cannot be read on, or nil.
 func (m *bodyMemory) beforeRead() *status.Status {
 	r := &m.delivery.Request
-	if m.granted != nil && m.delivery.Evicted() {
-		return status.Convert(node.ErrElsewhere)
-	}
 	if m.granted == nil && (m.budget.IsLarge(m.read) || m.declared && m.budget.IsLarge(m.size)) {
 		m.granted = make(chan struct{})
 		claim := m.budget.RequestClaim(bodyCopies * m.size)

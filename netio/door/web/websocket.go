@@ -78,12 +78,14 @@ func (s *Server) serveSocket(conn *websocket.Conn, r *http.Request, next http.Ha
 func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, many bool) {
 	defer to.Close()
 	for {
-		_, message, err := conn.ReadMessage()
+		_, message, err := conn.NextReader()
 		if err != nil {
 			return
 		}
 		// Once the handler is done, or has its one message, writing fails; the client is listened to all the same, until it goes.
-		if _, err := to.Write(append(message, '\n')); err == nil && !many {
+		// A message is passed on in pieces, so that the handler can reserve its memory first.
+		_, err = io.Copy(to, io.MultiReader(message, strings.NewReader("\n")))
+		if err == nil && !many {
 			to.Close()
 		}
 	}

@@ -120,7 +120,8 @@ func TestWebsocket_LargeFramesAreRefused(t *testing.T) {
 	_, address, d := fronted(t, nil)
 	c := doortest.OpenSocket(t, "ws://"+address+"/v3/kv/put")
 	// The server may close while this is on its way.
-	_ = c.WriteMessage(websocket.TextMessage, make([]byte, jsonFactor*(d.config.MessageBytes)+1))
+	value := strings.Repeat("A", jsonFactor*d.config.MessageBytes)
+	_ = c.WriteMessage(websocket.TextMessage, []byte(`{"key":"YQ==","value":"`+value+`"}`))
 	if _, b, err := c.ReadMessage(); err == nil {
 		t.Errorf("answered %s", b)
 	}

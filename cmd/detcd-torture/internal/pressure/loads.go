@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorilla/websocket"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -26,6 +27,7 @@ var loads = []load{
 	{"100 puts of 1 MiB by clientv3", (*member).parallelPuts},
 	{"200 connections put 1 MiB", (*member).putsOnConnections},
 	{"200 JSON puts of 1 MiB", (*member).jsonPuts},
+	{"200 websocket puts of 1 MiB", (*member).socketPuts},
 	{"20 unread RangeStreams", (*member).unreadStreams},
 	{"300 watchers resume", (*member).resumingWatchers},
 	{"1,000 connections stop reading", (*member).stalledConnections},
@@ -109,6 +111,22 @@ func (m *member) jsonPuts() error {
 	return m.puts(200, func(_ int, key, value string) error {
 		body, _ := json.Marshal(map[string][]byte{"key": []byte(key), "value": []byte(value)})
 		return m.post("/v3/kv/put", string(body), new(struct{}))
+	})
+}
+
+func (m *member) socketPuts() error {
+	return m.puts(200, func(_ int, key, value string) error {
+		c, _, err := websocket.DefaultDialer.DialContext(m.ctx, "ws://"+m.address+"/v3/kv/put", nil)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		defer context.AfterFunc(m.ctx, func() { c.Close() })()
+		err = c.WriteJSON(map[string][]byte{"key": []byte(key), "value": []byte(value)})
+		if err == nil {
+			_, _, err = c.ReadMessage() // puts checks the effect
+		}
+		return err
 	})
 }
 

@@ -21,6 +21,11 @@ type Config struct {
 	Plain bool
 	// Gatherer accounts for single messages that come in pieces. Nil means that any may come.
 	Gatherer Gatherer
+	// Refusal, unless nil, is asked whenever such a message takes more memory. It is told what all of
+	// them take. If it returns a status, that call ends with it.
+	//
+	// Deprecated: Use Gatherer, with which a request can wait.
+	Refusal func(gathered int) *status.Status
 }
 
 // A Gatherer decides on the memory of single messages that come in pieces. Its methods may be
@@ -57,6 +62,8 @@ type Conn struct {
 	// due is when the first deadline may be over. A request that has ended may have set it.
 	due port.Instant
 	in  *Batch // what Receive was given, while it runs
+	// gathered is what Config.Refusal is told.
+	gathered int
 	// Room for an answer.
 	parts  [][]byte
 	prefix [prefixBytes]byte
@@ -248,6 +255,7 @@ func (c *Conn) Forget(r *Request) {
 		return
 	}
 	c.Conn.Consumed(r.Stream, r.reading.held+r.reading.owed)
+	c.count(r, 0)
 	if r.reading.gathered {
 		c.config.Gatherer.Forget(r)
 	}

@@ -22,8 +22,9 @@ type reading struct {
 	// windows were not opened again. That is done at once, or no message could be larger than a
 	// window, and many that come side by side could wait for each other. But a client is not to send
 	// more messages than the owner deals with. So it waits while the owner owes something.
-	held int
-	owed int // bytes of messages that the owner knows of, and has not consumed
+	held    int
+	counted int // in Conn.gathered
+	owed    int // bytes of messages that the owner knows of, and has not consumed
 	// A single message is there, and waits for the end of the body.
 	whole, compressed bool
 	over              bool // nothing more is read
@@ -56,11 +57,14 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 		}
 		n := min(missing, len(b))
 		reserved, refusal := c.gather(r)
+		if refusal == nil {
+			m.add(b[:n], reserved)
+			refusal = c.askRefusal(r)
+		}
 		if refusal != nil {
 			c.broken(r, refusal)
 			return
 		}
-		m.add(b[:n], reserved)
 		if b = b[n:]; len(m.message) == m.size {
 			c.complete(r, m.message, len(b), end)
 		}
@@ -142,6 +146,7 @@ func (c *Conn) complete(r *Request, message []byte, more int, end bool) {
 // call tells the owner of a request with one message.
 func (c *Conn) call(r *Request, message []byte) {
 	c.consume(r)
+	c.count(r, 0)
 	r.told, r.reading.over = true, true
 	c.tell(Event{Kind: Call, Request: r, Data: message, Compressed: r.reading.compressed})
 }

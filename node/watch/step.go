@@ -202,7 +202,7 @@ func (s *Stream) pick(liveOnly bool) *cohort {
 }
 
 var (
-	markOvertakenPartly = mark.New("a compaction overtakes some of the watches that share a cursor")
+	markOvertakenPartly = mark.Rare("a compaction overtakes some of the watches that share a cursor")
 	markOvertaken       = mark.New("a compaction overtakes a watch that catches up")
 	markOvertakenLive   = mark.New("a compaction overtakes a watch that was level, and has not looked at what concerns it yet")
 )

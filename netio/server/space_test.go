@@ -83,7 +83,7 @@ func TestLimit_IsFollowedWhileTheMemberRuns(t *testing.T) {
 
 	limit(500 * mb)
 	await(t, "limit for Go", func() bool { return debug.SetMemoryLimit(-1) == 450*mb })
-	if s.memory.Take(400 * mb) {
+	if s.memory.Fits(2 * 400 * mb) {
 		t.Error("an answer of 400 MiB is granted")
 	}
 	debug.SetMemoryLimit(1 << 40) // from here on Go is left alone: this process has more than the member

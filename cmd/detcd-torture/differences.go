@@ -10,8 +10,8 @@ import (
 // differences are the errors that detcd may give under the calm load where etcd gives none. Each
 // has the words of its line in docs/differences.md.
 var differences = []struct{ kind, line string }{
-	{"ResourceExhausted: detcd: this member is short of memory", "little memory is left"},
-	{"Unavailable: detcd: this member has no memory for another stream", "little memory is left"},
+	{"ResourceExhausted: detcd: this member is short of memory", "When memory is short"},
+	{"Unavailable: detcd: this member has no memory for another stream", "When memory is short"},
 	{"Unknown: a watch is canceled: detcd: the events of revision",
 		"Over JSON, websockets or gzip"},
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -47,6 +49,7 @@ func TestSpace_AFullStoreHelpsItself(t *testing.T) {
 	}
 }
 
+// A read is refused only for memory that it would take. JSON takes many times its size.
 func TestMemory_NearItsLimitAMemberRefusesLargeReads(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
@@ -59,8 +62,17 @@ func TestMemory_NearItsLimitAMemberRefusesLargeReads(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := client.Get(ctx, "a/", clientv3.WithPrefix()); !strings.Contains(fmt.Sprint(err), "short of memory") {
-		t.Errorf("a large read: error %v", err)
+	if _, err := client.Get(ctx, "a/", clientv3.WithPrefix()); err != nil {
+		t.Errorf("a large read: %v", err)
+	}
+	asJSON, err := http.Post("http://"+c.members[0].client+"/v3/kv/range", "application/json",
+		strings.NewReader(`{"key":"YS8=","range_end":"YTA="}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer asJSON.Body.Close()
+	if text, _ := io.ReadAll(asJSON.Body); !strings.Contains(string(text), "short of memory") {
+		t.Errorf("a large read as JSON: %.200s", text)
 	}
 	if _, err := client.Get(ctx, "a/1"); err != nil {
 		t.Errorf("a small read: %v", err)

@@ -180,6 +180,10 @@ func (c *Checks) changed(e node.LogEntry) {
 	}
 	if b, err := statemachine.Decode(cc.GetContext(), format.Newest); err == nil {
 		c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
+		// An undetected old copy may use the number again, for a batch that then has no effect.
+		if b.Origin != (statemachine.Origin{}) {
+			c.applied[b.Origin] = true
+		}
 		if b.Change != nil && b.Change.Kind == statemachine.Replace {
 			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
 		}

@@ -134,8 +134,8 @@ func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
 	return asks
 }
 
-// Waiting tells which clients wait for their turn at long work or with a backup. Who has waited
-// longest is first.
+// Waiting tells which clients wait for a permit: for long work, a backup, or to send a large
+// response. The one that has waited longest is first.
 func (k *Carrier) Waiting() []Queue {
 	all := k.sending.waiting(k.backups.waiting(k.long.waiting(nil)))
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })

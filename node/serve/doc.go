@@ -3,8 +3,8 @@
 // Link's: gRPC, gzip and JSON differ in nothing else.
 //
 // A Call is a state machine that never blocks. It runs until it has to wait: for its member, for
-// its client, for memory, or for its turn at long work. Whatever ends the wait calls Call.Wake. Brief work is
-// done by whoever is at hand (Link.Soon), all other work aside (Host.Aside).
+// its client, for memory, or for its turn at long work. Whatever ends the wait calls Call.Wake.
+// Brief work is done by whoever is at hand (Link.Soon), all other work aside (Host.Aside).
 //
 // What a call holds has one owner:
 //

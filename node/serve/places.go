@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// places are for work that takes a processor for long. There are few, so that a processor is left
-// for all else. Clients get equal time at them, however many calls each has and however large its
+// places are for work that takes a processor for long. There are few, so that short calls still
+// get a CPU. Clients get equal time at them, however many calls each has and however large its
 // steps are: who asks for much delays itself. This is deficit round robin.
 type places struct {
 	host Host // its lock guards all that follows, and the tickets' line, entry and since

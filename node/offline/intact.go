@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -175,6 +176,11 @@ func whatsThere(ports node.Ports, read func(node.Ports) error) (*Early, error) {
 	}
 	about, e := wal.Verify(ports.WALDisk)
 	if e != nil {
+		return nil, err
+	}
+	// A snapshot of a later term may have replaced the log's tail. The caller offers to salvage it.
+	snapshots, e := snapshot.List(ports.SnapshotDisk)
+	if e != nil || newestOf(snapshots).Term > about.End().Term {
 		return nil, err
 	}
 	ports.SnapshotDisk = unnoted{ports.SnapshotDisk}

@@ -64,7 +64,7 @@ func (c *tool) replayTo(at Moment) (*replay, error) {
 		if c.names(begin, loss) {
 			continue
 		}
-		r, err := windBack(c, begin, at)
+		r, err := windBack(c, begin, newestOf(snapshots), at)
 		if r != nil {
 			if loss, err = r.loss(); err == nil && !loss.Any() {
 				return r, nil
@@ -81,7 +81,7 @@ func (c *tool) replayTo(at Moment) (*replay, error) {
 		}
 	}
 	if lossy != nil {
-		return windBack(c, *lossy, at)
+		return windBack(c, *lossy, newestOf(snapshots), at)
 	}
 	if gone := len(errs) - 1; gone >= 0 && errors.Is(errs[gone], wal.ErrGone) { // the log's beginning, which comes last
 		if errs = errs[:gone]; gone == 0 {
@@ -130,8 +130,9 @@ func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 		return 0, fmt.Errorf("%w: %s is before %s, the earliest retained time", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
 	}
 	index, last := noted.Index, noted.Index
+	newest := newestOf(snapshots)
 	var doubt error // why entries after index may be of that time, too
-	err = wal.Replay(c.ports.WALDisk, noted.Index, func(e *raftpb.Entry) error {
+	err = wal.ReplayAfter(c.ports.WALDisk, noted.Index, newest, func(e *raftpb.Entry) error {
 		if e.GetIndex() != last+1 {
 			doubt = cmp.Or(doubt, errReplaced)
 		}
@@ -167,11 +168,21 @@ func (c *tool) indexAt(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	return index, err
 }
 
+// newestOf returns the last entry of the newest snapshot, or zero. Even the name of a damaged one
+// shows whether the WAL's tail was superseded, wherever a replay begins.
+func newestOf(snapshots []snapshot.Info) wal.LogEnd {
+	if len(snapshots) == 0 {
+		return wal.LogEnd{}
+	}
+	last := snapshots[len(snapshots)-1]
+	return wal.LogEnd{Index: last.Index, Term: last.Term}
+}
+
 // errLogEnds says that a point in time lies behind all that there is.
 var errLogEnds = errors.New("the WAL ends")
 
 // windBack begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
-func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
+func windBack(c *tool, begin snapshot.Info, newest wal.LogEnd, at Moment) (r *replay, err error) {
 	until := int64(math.MaxInt64)
 	if at.Revision != 0 {
 		until = at.Revision
@@ -197,8 +208,7 @@ func windBack(c *tool, begin snapshot.Info, at Moment) (r *replay, err error) {
 	if there() {
 		return r, nil
 	}
-	base := wal.LogEnd{Index: begin.Index, Term: begin.Term}
-	err = wal.ReplayAfter(c.ports.WALDisk, base, func(e *raftpb.Entry) error {
+	err = wal.ReplayAfter(c.ports.WALDisk, begin.Index, newest, func(e *raftpb.Entry) error {
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("entries %d to %d are missing, because a snapshot from another "+
 				"member replaced them: another member's data may have them", last+1, e.GetIndex()-1)

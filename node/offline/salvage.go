@@ -52,7 +52,7 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 		if c.names(begin, loss) {
 			continue
 		}
-		s, err := c.salvageFrom(begin, nil)
+		s, err := c.salvageFrom(begin, newestOf(snapshots), nil)
 		switch {
 		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // nothing is damaged: it takes a newer build, or another log
@@ -75,7 +75,7 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	if lossy == nil {
 		return nil, errors.Join(ErrNothingLeft, damage)
 	}
-	s, err := c.salvageFrom(*lossy, nil)
+	s, err := c.salvageFrom(*lossy, newestOf(snapshots), nil)
 	if err == nil {
 		s.Damage = errors.Join(damage, s.Damage)
 	}
@@ -92,7 +92,9 @@ var markSalvageUndecided = mark.Staged("what is intact ends before an entry that
 
 // salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
 // that is nil.
-func (c *tool) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage, err error) {
+func (c *tool) salvageFrom(
+	begin snapshot.Info, newest wal.LogEnd, end *undecidedEntry,
+) (_ *Salvage, err error) {
 	s := &Salvage{}
 	if begin.Index > 0 {
 		id, err := c.ownerOf(begin)
@@ -106,8 +108,7 @@ func (c *tool) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 	}
 	machine := s.state.machine
 	var tried uint64 // the last entry that was
-	base := wal.LogEnd{Index: begin.Index, Term: begin.Term}
-	log, err := wal.SalvageAfter(c.ports.WALDisk, base, func(e *raftpb.Entry) error {
+	log, err := wal.SalvageAfter(c.ports.WALDisk, begin.Index, newest, func(e *raftpb.Entry) error {
 		if end != nil && e.GetIndex() >= end.index {
 			return nil // the rest of the log still tells terms
 		}
@@ -128,7 +129,7 @@ func (c *tool) salvageFrom(begin snapshot.Info, end *undecidedEntry) (_ *Salvage
 	if errors.As(err, new(*statemachine.ValueError)) {
 		markSalvageUndecided.Hit()
 		s.Close()
-		return c.salvageFrom(begin, &undecidedEntry{tried, err})
+		return c.salvageFrom(begin, newest, &undecidedEntry{tried, err})
 	}
 	s.Damage = errors.Join(err, log.Damage) // what was applied before an error is intact
 	if end != nil {

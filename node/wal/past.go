@@ -34,13 +34,14 @@ func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 // of which the log does not yet say that they are committed. These come last: they may have been acknowledged all the same. Where a snapshot has taken the place of a part of the
 // log, entries are missing: the next one told has a higher index than one more. An error of visit ends it, and is returned. It fails with ErrGone if the log begins later.
 func Replay(d port.Disk, after uint64, visit func(*raftpb.Entry) error) error {
-	return ReplayAfter(d, LogEnd{Index: after}, visit)
+	return ReplayAfter(d, after, LogEnd{}, visit)
 }
 
-// ReplayAfter is Replay for a caller that has a snapshot of the entry base. It omits an uncommitted
-// tail that does not continue that entry. A term of 0 matches any.
-func ReplayAfter(d port.Disk, base LogEnd, visit func(*raftpb.Entry) error) error {
-	after := base.Index
+// ReplayAfter is Replay for a caller that knows of a committed entry, such as that of the newest
+// snapshot. It omits an uncommitted tail that contradicts that entry.
+func ReplayAfter(
+	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
+) error {
 	segments, _, err := list(d)
 	if err != nil {
 		return err
@@ -67,13 +68,14 @@ func ReplayAfter(d port.Disk, base LogEnd, visit func(*raftpb.Entry) error) erro
 	if err := p.run(); err != nil {
 		return err
 	}
-	return errors.Join(p.tellTail(base), p.file.Close())
+	return errors.Join(p.tellTail(committed), p.file.Close())
 }
 
-// tellTail tells the uncommitted entries, unless the log has another term at base. Then a leader
-// had replaced them, and that write was lost, or had yet to follow the leader's snapshot.
-func (p *replay) tellTail(base LogEnd) error {
-	if base.Term != 0 && p.state.contradicts(&SnapshotMark{Index: base.Index, Term: base.Term}) {
+// tellTail tells the uncommitted entries, unless the log has another term at a committed entry.
+// Then a leader had replaced them, and that write was lost, or had yet to follow its snapshot.
+func (p *replay) tellTail(committed LogEnd) error {
+	mark := SnapshotMark{Index: committed.Index, Term: committed.Term}
+	if mark.Term != 0 && mark.Index <= p.state.last && p.state.contradicts(&mark) {
 		return nil
 	}
 	return p.tellEntries(math.MaxUint64)

@@ -24,14 +24,13 @@ var markSalvagedTail = mark.Rare("what is intact of a damaged log ends with entr
 // are committed. A place that the disk can't read is damage, too. An error of visit ends it, and is
 // returned. It fails with ErrGone if the log begins later.
 func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salvaged, err error) {
-	return SalvageAfter(d, LogEnd{Index: after}, visit)
+	return SalvageAfter(d, after, LogEnd{}, visit)
 }
 
 // SalvageAfter is to Salvage what ReplayAfter is to Replay.
 func SalvageAfter(
-	d port.Disk, base LogEnd, visit func(*raftpb.Entry) error,
+	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
 ) (s Salvaged, err error) {
-	after := base.Index
 	segments, _, err := list(d)
 	if err != nil && len(segments) == 0 {
 		return Salvaged{Damage: err}, nil
@@ -73,5 +72,5 @@ func SalvageAfter(
 		s.Damage = err
 		markSalvagedTail.HitIf(len(p.entries) > 0)
 	}
-	return s, p.tellTail(base)
+	return s, p.tellTail(committed)
 }

@@ -89,11 +89,11 @@ func TestSalvageAfter_OmitsATailThatWasReplaced(t *testing.T) {
 			told++
 			return nil
 		}
-		if _, err := SalvageAfter(d, base, count); err != nil || told != want {
+		if _, err := SalvageAfter(d, base.Index, base, count); err != nil || told != want {
 			t.Errorf("salvage after %+v: %d entries, want %d; error %v", base, told, want, err)
 		}
 		told = 0
-		if err := ReplayAfter(d, base, count); err != nil || told != want {
+		if err := ReplayAfter(d, base.Index, base, count); err != nil || told != want {
 			t.Errorf("replay after %+v: %d entries, want %d; error %v", base, told, want, err)
 		}
 	}

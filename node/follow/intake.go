@@ -92,7 +92,12 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 	}
 	// A copy is compared as soon as it is whole.
 	version := l.statuses[endpoint].GetVersion()
-	if l.compacted == from+1 && dropsDeletions(version) && f.Phase != statemachine.Copying {
+	atCompacted := l.compacted == from+1 && f.Phase != statemachine.Copying
+	if atCompacted && version == "" {
+		done(fmt.Errorf("the source at %s has not reported its version", endpoint))
+		return
+	}
+	if atCompacted && dropsDeletions(version) {
 		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
 			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
 		return

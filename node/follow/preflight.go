@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,22 +31,27 @@ func (c *client) allAtLeast(minor int) bool {
 // askVersions fetches the statuses that requireVersions lacks. A new leader's survey may have
 // missed a member, and no other survey follows once the source is frozen.
 func (c *client) askVersions(done func(error)) {
+	c.askVersionsOf(c.state().Source.Members, nil, done)
+}
+
+// askVersionsOf goes on after a failure, as a later member's version may make the rest irrelevant.
+func (c *client) askVersionsOf(
+	members []statemachine.SourceMember, failed error, done func(error),
+) {
 	missing := c.requireVersions()
-	members := c.state().Source.Members
 	i := slices.IndexFunc(members, func(m statemachine.SourceMember) bool {
 		return m.Endpoint != "" && c.statuses[m.Endpoint] == nil
 	})
-	if missing == nil || i < 0 {
+	switch {
+	case missing != nil && i >= 0:
+		ask(c, members[i].Endpoint, &pb.StatusRequest{}, func(_ *pb.StatusResponse, err error) {
+			c.askVersionsOf(members[i+1:], cmp.Or(failed, err), done)
+		})
+	case missing != nil && failed != nil:
+		done(fmt.Errorf("%w (%w)", missing, failed))
+	default:
 		done(missing)
-		return
 	}
-	ask(c, members[i].Endpoint, &pb.StatusRequest{}, func(_ *pb.StatusResponse, err error) {
-		if err != nil {
-			done(fmt.Errorf("%w (%w)", missing, err))
-			return
-		}
-		c.askVersions(done)
-	})
 }
 
 // requireVersions fails if a member's version is unknown, unless another member is known to run

@@ -259,8 +259,15 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 		case !listed:
 			over()
 		case slices.Contains(others, pb.AlarmType_NOSPACE) && !l.allAtLeast(6):
-			done(errors.New("the source also has a NOSPACE alarm, and etcd before 3.6 can diverge " +
-				"if only one alarm is cleared: disarm both with etcdctl before any member restarts"))
+			l.askVersions(func(error) { // an unknown version counts as old
+				if l.allAtLeast(6) {
+					l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
+					return
+				}
+				done(errors.New("the source also has a NOSPACE alarm, and etcd before 3.6 can " +
+					"diverge if only one alarm is cleared: disarm both with etcdctl before any " +
+					"member restarts"))
+			})
 		default:
 			l.alarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
 		}

@@ -98,7 +98,8 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 		old := v.own
 		switch identity.DecideRepair(v.RepairFacts) {
 		case identity.Open:
-			if len(removed) > 0 && v.Own == identity.Unlisted {
+			onlyPredecessors := s.known && !slices.Contains(removed, self)
+			if len(removed) > 0 && v.Own == identity.Unlisted && !onlyPredecessors {
 				return nil, s.removedBefore(removed[0])
 			}
 			return nil, nil

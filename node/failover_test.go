@@ -4,7 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/internal/wire"
 )
 
 // Two members that stand for election at once divide the votes. So one that has just said that it would vote for the other one waits, though its own time has come.
@@ -41,6 +45,24 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 		s.turn(func() { s.member.Gone(1) })
 	}
 	succeeds(t, c, term)
+}
+
+// A leader that was paused gets old messages and a request in one turn.
+func TestMoveLeader_IsRefusedByALeaderDeposedInThisTurn(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	heartbeat := wire.EncodeRaft(&raftpb.Message{
+		Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: new(uint64(1)),
+		Term: new(l.member.env.Term() + 1),
+	})
+	var got error
+	l.turn(func() {
+		l.member.Receive(2, wire.Seal(heartbeat, l.member.Status().HistoryID))
+		l.member.leaderTransfers.Request(2, func(err error) { got = err })
+	})
+	if got != rpctypes.ErrGRPCNotLeader {
+		t.Errorf("got %v, want %v", got, rpctypes.ErrGRPCNotLeader)
+	}
 }
 
 // succeeds says that member 2 is elected in the next term, while member 3 does not stand.

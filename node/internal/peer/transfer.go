@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/raft/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -43,7 +44,9 @@ func (t *LeaderTransfers) Request(to port.MemberID, done func(error)) {
 	switch {
 	case t.env.Stopping() || t.env.Err() != nil:
 		respond(core.ErrStopped)
-	case !t.env.IsLeader():
+	case !t.env.IsLeader() || t.env.Raft().BasicStatus().RaftState != raft.StateLeader:
+		// A message earlier in this turn may have deposed it. Its sender may be the transferee, and
+		// long deposed too.
 		respond(rpctypes.ErrGRPCNotLeader)
 	case !known || !member.Votes():
 		respond(rpctypes.ErrGRPCBadLeaderTransferee)

@@ -13,6 +13,10 @@ import (
 // zeroAhead is how many bytes behind the written ones are zeroed at a time (see file.zeroed).
 const zeroAhead = 1 << 20
 
+// largeWrite is the mean size of writes from which nothing is zeroed ahead. Each byte would be
+// written twice, which then costs more than the metadata of a sync.
+const largeWrite = 16 << 10
+
 // zeroes is how many of them one call writes. Linux caches a large write in large pages (folios).
 // Each later put would make a whole one dirty, and count in /proc/PID/io with all its bytes.
 var zeroes [8 << 10]byte
@@ -31,6 +35,8 @@ type file struct {
 	// long. So zeroes are written ahead of the data, a megabyte at once, and nearly every sync is one of plain data.
 	// Invariant: no byte at or after zeroed was ever written.
 	zeroed int64
+	// meanWrite is a moving average of the sizes of the writes.
+	meanWrite int64
 	// fixedSize is the size of a WAL segment, and 0 for other files. See truncated.go.
 	fixedSize int64
 	truncated atomic.Bool
@@ -54,9 +60,12 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return n, &Error{Op: "write", Path: f.path, Err: err}
 	}
-	if end := off + int64(n); end > f.zeroed && !f.disk.noSync {
+	f.meanWrite += (int64(n) - f.meanWrite) / 8
+	end := off + int64(n)
+	if end > f.zeroed && f.meanWrite < largeWrite && !f.disk.noSync {
 		return n, f.zeroAfter(end)
 	}
+	f.zeroed = max(f.zeroed, end)
 	return n, nil
 }
 

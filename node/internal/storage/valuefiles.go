@@ -45,6 +45,8 @@ type valueFiles struct {
 	// movedBytes counts the bytes of values that have left memory since Ports.FreeMemory was
 	// called.
 	movedBytes int64
+	// movedAtCheck is its value at the last check for old values.
+	movedAtCheck int64
 	// retryAt is the earliest time for a write, after the disk was full.
 	retryAt port.Instant
 	// lastValue is the newest value at the last check for old values.
@@ -136,6 +138,7 @@ func (v *valueFiles) moveOld(now port.Instant) (started bool) {
 		return false
 	}
 	v.checkAt = now.Add(ValueResidency)
+	v.maybeFreeMemory()
 	var found []statemachine.Unwritten
 	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/residentDivisor {
 		found = v.machine.UnwrittenUpTo(v.lastValue, valueBatchBytes)
@@ -165,17 +168,28 @@ func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
 		for i := range found {
 			v.movedBytes += int64(len(found[i].KeyValue))
 		}
-		v.maybeFreeMemory()
+		if v.startup.holdsExcessMemory(v.machine) {
+			v.freeMemory()
+		}
 	})
 }
 
 // maybeFreeMemory returns memory to the operating system after many values have moved to files.
-// Go's garbage collector would wait until the heap has grown to the same size again.
+// Go's garbage collector would wait until the heap has grown to the same size again. While values
+// keep arriving fast, it does nothing: the member would only fault the pages in again.
 func (v *valueFiles) maybeFreeMemory() {
 	memory := int64(v.env.Config().Limits.ValueMemory)
-	many := v.movedBytes >= freeMemoryFactor*memory && v.withinLimit()
-	if v.ports.FreeMemory != nil && (many || v.startup.holdsExcessMemory(v.machine)) {
-		v.movedBytes = 0
+	calm := v.movedBytes-v.movedAtCheck < memory && v.withinLimit()
+	v.movedAtCheck = v.movedBytes
+	if calm && v.movedBytes >= freeMemoryFactor*memory {
+		v.freeMemory()
+	}
+}
+
+func (v *valueFiles) freeMemory() {
+	v.movedBytes = 0
+	v.movedAtCheck = 0
+	if v.ports.FreeMemory != nil {
 		v.ports.FreeMemory()
 	}
 }

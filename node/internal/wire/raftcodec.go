@@ -83,7 +83,8 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	return appendVarintField(b, msgVote, m.Vote)
 }
 
-// DecodeRaft decodes the output of EncodeRaft without its first byte. It keeps no reference to b.
+// DecodeRaft decodes the output of EncodeRaft without its first byte. The entries' data refers to
+// b, so the caller must not modify it afterwards.
 func DecodeRaft(b []byte) (*raftpb.Message, error) {
 	if m := decodeFast(b); m != nil {
 		return m, nil
@@ -239,7 +240,7 @@ func decodeEntry(b []byte) *raftpb.Entry {
 			a.index = n
 			e.Index = &a.index
 		case pbfield.Bytes | entryData:
-			e.Data = append([]byte{}, r.Bytes...)
+			e.Data = r.Bytes[:len(r.Bytes):len(r.Bytes)]
 		default:
 			return nil
 		}

@@ -34,6 +34,7 @@ var faults = []fault{
 	{4, 3, blow.cut}, {1, 3, blow.delay}, {1, 3, blow.resetConnections},
 	{2, 3, blow.flip}, {1, 1, blow.rollingRestart}, {1, 3, blow.replaceMember},
 	{1, 3, blow.moveLeader}, {1, 1, blow.defragmentMember},
+	{3, 1, blow.slowDisk},
 }
 
 func (r *run) strike(draws *rand.Rand) error {
@@ -92,6 +93,24 @@ func (b blow) pause() error {
 	}
 	b.rest(b.lasts)
 	return nil
+}
+
+// slowDisk lets a member run ahead of its disk, or stall. Half of the time all members are then
+// killed, so that it loses entries that it has applied.
+func (b blow) slowDisk() error {
+	m := b.victims[0]
+	delay := between(b.draws, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
+	restore, err := m.SlowDisk(delay)
+	if err != nil {
+		b.fault("no slow disk at %s: %v", m.Name, err)()
+		return nil
+	}
+	defer restore()
+	defer b.fault("each fsync of %s takes %v", m.Name, delay)()
+	if b.rest(2 * b.lasts); b.draws.IntN(2) == 0 || b.ctx.Err() != nil {
+		return nil
+	}
+	return b.killAll()
 }
 
 func (b blow) trouble(t cluster.Trouble) error {

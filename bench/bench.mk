@@ -9,7 +9,7 @@ bench: ## benchmark detcd against etcd (BENCHFLAGS=-ops=put for one workload, -h
 bench-short: ## run a rough benchmark in a few minutes
 	cd bench && go run . -short $(BENCHFLAGS)
 
-bench-report: ## remeasure the figures in README.md and docs/ (15 minutes on an idle machine)
+bench-report: ## remeasure the figures in README.md and docs/ (20 minutes on an idle machine)
 	cd bench && go run . -report .. $(BENCHFLAGS)
 
 bench-scale: ## benchmark 1 to 7 members and 10,000 to 10,000,000 keys (needs 20 GB of memory)

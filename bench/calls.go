@@ -12,7 +12,9 @@ import (
 // callsLoad is unary calls of one kind, as fast as the servers answer.
 type callsLoad struct {
 	calls load
-	dial  dialer
+	// client names the load generator, as -client does.
+	client string
+	under  conditions
 }
 
 // firstWarmUps is how many times longer than others the very first warm-up lasts. Go's runtime
@@ -22,7 +24,17 @@ const firstWarmUps = 4
 func (callsLoad) kind() string           { return "calls" }
 func (l callsLoad) lasts() time.Duration { return l.calls.warmUp + l.calls.measure }
 func (l callsLoad) load() string {
-	return fmt.Sprintf("%s, %d clients/%d connections", l.calls.op, l.calls.clients, l.calls.conns)
+	return fmt.Sprintf("%s, %d B, %d %s clients/%d connections%v", l.calls.op,
+		l.calls.keys.valueBytes, l.calls.clients, l.client, l.calls.conns, l.under)
+}
+
+func (l callsLoad) conditions() conditions { return l.under }
+
+func (l callsLoad) dialer(c *cluster) dialer {
+	if l.under.tls {
+		return dialClientV3(c.tls)
+	}
+	return dialers[l.client]
 }
 
 func (l callsLoad) prepare(ctx context.Context, c *cluster) error {
@@ -31,18 +43,15 @@ func (l callsLoad) prepare(ctx context.Context, c *cluster) error {
 	}
 	first := l.calls
 	first.warmUp, first.measure = firstWarmUps*first.warmUp, 0
-	_, err := first.run(ctx, l.dial, c.targets(first), c.sample)
+	_, err := first.run(ctx, l.dialer(c), c.targets(first), c.sample)
 	return err
 }
 
 func (l callsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	started()
-	r, err := l.calls.run(ctx, l.dial, c.targets(l.calls), c.sample)
+	r, err := l.calls.runStrictly(ctx, l.dialer(c), c.targets(l.calls), c.sample)
 	if err != nil {
 		return nil, err
-	}
-	if r.errors > 0 {
-		return nil, fmt.Errorf("%d requests failed, the first with: %s", r.errors, r.firstErr)
 	}
 	return []figure{
 		countFigure("requests/s", float64(r.requests)/r.elapsed.Seconds(), "requests/s"),
@@ -57,10 +66,14 @@ func (l callsLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 // targets are the members that l talks to: a single connection goes to the leader, more are spread
 // over all.
 func (c *cluster) targets(l load) []string {
-	if l.conns == 1 {
-		return c.addrs[c.leader : c.leader+1]
+	addrs := c.addrs
+	if c.tls != nil {
+		addrs = c.tlsAddrs
 	}
-	return c.addrs
+	if l.conns == 1 {
+		return addrs[c.leader : c.leader+1]
+	}
+	return addrs
 }
 
 func (c *cluster) preload(ctx context.Context, k keys) error {

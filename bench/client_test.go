@@ -71,8 +71,32 @@ func encode(t *testing.T, m proto.Message) []byte {
 	return data
 }
 
+// encodedDialers send requests as they are encoded, and return the lengths of the responses.
+var encodedDialers = map[string]dialer{"raw": dialRaw, "grpc": dialGRPC}
+
+func TestParseRequest_ReadsWhatTheLoadsSend(t *testing.T) {
+	key, value, serializable, err := parseRequest(
+		encode(t, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}))
+	if string(key) != "k" || string(value) != "v" || serializable || err != nil {
+		t.Errorf("put: %q, %q, %v, %v", key, value, serializable, err)
+	}
+	key, _, serializable, err = parseRequest(
+		encode(t, &pb.RangeRequest{Key: []byte("k"), Serializable: true}))
+	if string(key) != "k" || !serializable || err != nil {
+		t.Errorf("range: %q, %v, %v", key, serializable, err)
+	}
+}
+
+func TestKeysPerTxn_FitsTheRequestLimit(t *testing.T) {
+	for _, valueBytes := range []int{1, 256, 16384, 1 << 20} {
+		if n := keysPerTxn(valueBytes); n < 1 || n > 128 || n*(valueBytes+64) > 3<<19 {
+			t.Errorf("%d values of %d bytes", n, valueBytes)
+		}
+	}
+}
+
 func TestCaller_EachClientGetsItsOwnAnswer(t *testing.T) {
-	for name, dial := range dialers {
+	for name, dial := range encodedDialers {
 		for _, clients := range []int{1, 10} {
 			t.Run(name, func(t *testing.T) {
 				e, addr := serveEcho(t)
@@ -110,7 +134,7 @@ func TestCaller_EachClientGetsItsOwnAnswer(t *testing.T) {
 }
 
 func TestCaller_SaysWhatTheServerRefused(t *testing.T) {
-	for name, dial := range dialers {
+	for name, dial := range encodedDialers {
 		t.Run(name, func(t *testing.T) {
 			_, addr := serveEcho(t)
 			c, err := dial(t.Context(), addr, 1)
@@ -130,7 +154,7 @@ func TestCaller_SaysWhatTheServerRefused(t *testing.T) {
 }
 
 func TestCaller_ContextEndsAHangingCall(t *testing.T) {
-	for name, dial := range dialers {
+	for name, dial := range encodedDialers {
 		for _, clients := range []int{1, 2} {
 			t.Run(name, func(t *testing.T) {
 				_, addr := serveEcho(t)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -25,31 +26,49 @@ type cluster struct {
 	leader   int          // index of the member that led when the cluster was last asked
 	bucket   string       // the directory of its backups; empty: it has none
 	follower *follower    // nil: it has none
+	// tls is what clients need for tlsAddrs, or nil. addrs are always in plain text, for the setup.
+	tls      *tls.Config
+	tlsAddrs []string
 }
 
 // startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
-func startCluster(ctx context.Context, name, binary, dir string, members int, extra []string) (*cluster, error) {
-	ports, err := freePorts(2 * members)
+func startCluster(
+	ctx context.Context, name, binary, dir string, members int, extra []string, under conditions,
+) (*cluster, error) {
+	ports, err := freePorts(3 * members)
 	if err != nil {
 		return nil, err
 	}
-	url := func(port int) string { return fmt.Sprintf("http://127.0.0.1:%d", port) }
+	c := &cluster{name: name}
+	addr := func(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+	peerScheme := "http://"
+	if under.tls {
+		var flags []string
+		if flags, c.tls, err = mutualTLS(dir); err != nil {
+			return nil, err
+		}
+		extra, peerScheme = append(flags, extra...), "https://"
+	}
 	var initial []string
 	for i := range members {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, url(ports[2*i])))
+		initial = append(initial, fmt.Sprintf("m%d=%s", i, peerScheme+addr(ports[3*i])))
 	}
-	c := &cluster{name: name}
 	for i := range members {
-		peer, client := url(ports[2*i]), url(ports[2*i+1])
+		peer, plain := peerScheme+addr(ports[3*i]), addr(ports[3*i+1])
+		client := "http://" + plain
+		if under.tls {
+			c.tlsAddrs = append(c.tlsAddrs, addr(ports[3*i+2]))
+			client += ",https://" + c.tlsAddrs[i]
+		}
 		id := fmt.Sprintf("%s-%d-%d", name, members, i)
-		args := append([]string{
-			"--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, id),
+		argv := under.command(i, append([]string{
+			binary, "--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, id),
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--listen-client-urls", client, "--advertise-client-urls", client,
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", name,
 			"--initial-cluster-state", "new", "--quota-backend-bytes", "34359738368", "--log-level", "warn",
-		}, extra...)
-		if err := c.start(binary, args, filepath.Join(dir, id+".log"), client[len("http://"):]); err != nil {
+		}, extra...))
+		if err := c.start(argv[0], argv[1:], filepath.Join(dir, id+".log"), plain); err != nil {
 			c.stop()
 			return nil, err
 		}
@@ -112,7 +131,7 @@ func (c *cluster) stop() {
 
 // awaitLeader waits until every member knows a leader and notes which it is.
 func (c *cluster) awaitLeader(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for i := range c.procs {
 		for {

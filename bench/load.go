@@ -54,6 +54,8 @@ type load struct {
 	keys    keys
 	warmUp  time.Duration
 	measure time.Duration
+	// pause is the time between two calls of one client.
+	pause time.Duration
 }
 
 // result is what one run measured.
@@ -132,7 +134,10 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 					if err == nil && phase.Load() == measuring {
 						hists[i].record(end.Sub(begin))
 					}
-					begin = end
+					if begin = end; l.pause > 0 {
+						sleep(callCtx, l.pause)
+						begin = time.Now()
+					}
 				}
 			})
 		}
@@ -165,6 +170,22 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 		r.firstErr = *text
 	}
 	return r, ctx.Err()
+}
+
+// runStrictly is run for a measurement that a failed request, or none at all, makes worthless.
+func (l load) runStrictly(
+	ctx context.Context, dial dialer, addrs []string, sample sampler,
+) (result, error) {
+	r, err := l.run(ctx, dial, addrs, sample)
+	switch {
+	case err != nil:
+		return r, err
+	case r.errors > 0:
+		return r, fmt.Errorf("%d requests failed, the first with: %s", r.errors, r.firstErr)
+	case r.requests == 0:
+		return r, fmt.Errorf("no request was answered within %v", l.measure)
+	}
+	return r, nil
 }
 
 // newRequests returns a function that encodes one client's next request. What it returns is overwritten by the next call.
@@ -217,15 +238,20 @@ func fillValue(value []byte) {
 // opsPerTxn is how many keys are written at a time to fill a store. etcd's default limit is 128.
 const opsPerTxn = 100
 
+// keysPerTxn is opsPerTxn, or fewer if the transaction would exceed the servers' default request
+// limit of 1.5 MiB.
+func keysPerTxn(valueBytes int) int { return min(opsPerTxn, max(1, 1<<20/valueBytes)) }
+
 func putOp(key, value []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}
 }
 
 // preload writes every key once, many in a transaction.
 func preload(ctx context.Context, kv pb.KVClient, k keys) error {
-	for first := 0; first < k.space; first += opsPerTxn {
+	step := keysPerTxn(k.valueBytes)
+	for first := 0; first < k.space; first += step {
 		txn := &pb.TxnRequest{}
-		for i := first; i < min(first+opsPerTxn, k.space); i++ {
+		for i := first; i < min(first+step, k.space); i++ {
 			value := make([]byte, k.valueBytes)
 			fillValue(value)
 			txn.Success = append(txn.Success, putOp(keyAt(i), value))

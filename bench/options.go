@@ -23,6 +23,7 @@ type options struct {
 
 	ops, members    string
 	client, clients string
+	under           conditions
 	rounds          int
 	measure, warm   time.Duration
 	keys            keys
@@ -50,15 +51,20 @@ func parse(args []string) (o options, _ error) {
 
 	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
-		"with a shadow and with a watcher; steady is a mixed load at a fixed rate")
+		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
+		"slowdisk is put and get at a member with slow fsyncs, and needs strace")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
-		"how often each server gets each load; nosync and failover about twice as often, store and kube once")
+		"how often each server gets each load; nosync and failover more often, store and kube once")
 	f.DurationVar(&o.measure, "measure", 4*time.Second, "length of a round")
 	f.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each round that does not count")
 	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
 	f.StringVar(&o.client, "client", "raw",
-		"put, lrange, srange: raw (frames written by hand) or grpc (the stock gRPC client)")
+		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3 (etcd's client)")
+	f.BoolVar(&o.under.tls, "tls", false,
+		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
+	f.DurationVar(&o.under.fsync, "fsync-delay", 0,
+		"put, lrange, srange: time added to each fsync of all members; needs strace")
 	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange, srange: clients/connections of each load")
 	f.IntVar(&o.keys.space, "key-space", 10000, "put, lrange, srange: number of different keys")
 	f.BoolVar(&o.keys.sequential, "sequential", false, "put, lrange, srange: keys in order, not at random")
@@ -96,13 +102,19 @@ func (o options) validate() error {
 	case o.lease.pipeline < 1 || o.lease.pipeline > o.lease.leases/o.lease.streams:
 		return errors.New("-lease-pipeline: want a number from 1 to the leases of a stream")
 	case dialers[o.client] == nil:
-		return fmt.Errorf("-client=%s: want raw or grpc", o.client)
+		return fmt.Errorf("-client=%s: want raw, grpc or clientv3", o.client)
+	case o.under.tls && o.client != nameClientV3:
+		return errors.New("-tls needs -client=clientv3")
+	case o.under.fsync < 0:
+		return errors.New("-fsync-delay must not be negative")
 	}
 	return nil
 }
 
 // dialers are the load generators by their names in -client.
-var dialers = map[string]dialer{"raw": dialRaw, "grpc": dialGRPC}
+var dialers = map[string]dialer{
+	"raw": dialRaw, "grpc": dialGRPC, nameClientV3: dialClientV3(nil),
+}
 
 // jobs are what -ops and -members name, in that order.
 func (o options) jobs() (all []job, _ error) {
@@ -121,14 +133,15 @@ func (o options) jobs() (all []job, _ error) {
 				continue
 			}
 			for _, members := range sizes {
-				if name != "failover" || members >= 3 { // fewer can't elect another leader
+				// Fewer than three have no quorum without one member.
+				if name != "failover" && name != "slowdisk" || members >= 3 {
 					all = append(all, job{work: w, members: members})
 				}
 			}
 		}
 	}
 	if len(all) == 0 {
-		return nil, errors.New("failover needs -members=3 or more")
+		return nil, errors.New("failover and slowdisk need -members=3 or more")
 	}
 	return all, nil
 }
@@ -165,8 +178,15 @@ func (o options) workloads(name string) (works []workload, _ error) {
 		o.lease.warmUp, o.lease.measure = o.warm, o.measure
 		return []workload{o.lease}, nil
 	case "failover":
-		times := 2*o.rounds - 1
-		return []workload{failoverLoad{times: times}, failoverLoad{times: times, still: true}}, nil
+		// Election timeouts are random, so a frozen leader takes many trials.
+		frozen := failoverLoad{times: 5 * o.rounds, still: true}
+		return []workload{failoverLoad{times: 2*o.rounds - 1}, frozen}, nil
+	case "slowdisk":
+		follower := slowDiskLoad{keys: keys{space: 100, valueBytes: o.keys.valueBytes},
+			measure: max(o.measure, 10*slowFsync), times: (o.rounds + 1) / 2}
+		leader := follower
+		leader.leads = true
+		return []workload{follower, leader}, nil
 	case "store":
 		sizes, err := numbers("-store-keys", o.storeKeys)
 		for _, n := range sizes {
@@ -181,7 +201,7 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady or some of %s",
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, slowdisk or some of %s",
 		name, usualOps)
 }
 
@@ -195,7 +215,7 @@ func (o options) callsLoads(kind op) (works []workload, _ error) {
 			return nil, fmt.Errorf("-clients: %q: want clients/connections, the first a multiple of the second", text)
 		}
 		l := load{op: kind, clients: clients, conns: conns, keys: o.keys, warmUp: o.warm, measure: o.measure}
-		works = append(works, callsLoad{l, dialers[o.client]})
+		works = append(works, callsLoad{l, o.client, o.under})
 	}
 	return works, nil
 }

@@ -29,10 +29,10 @@ func TestJobs_OfFlags(t *testing.T) {
 	for _, j := range jobs {
 		got += fmt.Sprintln(j.members, j.work.load())
 	}
-	if want := `1 range (serializable), 4 clients/2 connections
-3 range (serializable), 4 clients/2 connections
+	if want := `1 range (serializable), 256 B, 4 raw clients/2 connections
+3 range (serializable), 256 B, 4 raw clients/2 connections
 3 leader killed, 3 times
-3 leader stopped (SIGSTOP), 3 times
+3 leader stopped (SIGSTOP), 10 times
 1 5000 transactions of 1500 bytes, no fsync
 1 7 keys of 256 bytes
 `; got != want {
@@ -44,6 +44,7 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 	for _, line := range []string{
 		"-ops=get", "-members=0", "-members=1 -ops=failover", "-clients=3/2", "-client=x", "-rounds=0",
 		"-watchers=5", "-watch-ahead=0", "-lease-streams=0", "-lease-pipeline=1001", "-store-keys=3,x",
+		"-tls", "-fsync-delay=-1s", "-members=2 -ops=slowdisk",
 		"-report=.. -ops=put", "-report=.. -etcd=none", "-report=.. -detcd=another",
 	} {
 		flag, _, _ := strings.Cut(line, "=")

@@ -12,6 +12,25 @@ import (
 // largestStore is the last row of the sizing table. etcd would take minutes to be filled with it.
 const largestStore = "10000000"
 
+// The flags of the page's loads with objects of a small pod's size, and of those that resemble a
+// Kubernetes cluster in client and transport too.
+const (
+	podSized   = "-value-bytes=8192 -key-space=20000 "
+	production = podSized + "-client=clientv3 -tls "
+)
+
+// pageLoads are the command lines of the page's tables.
+var pageLoads = []string{
+	production + "-ops=put -clients=1/1,100/10",
+	production + "-ops=lrange -clients=100/10",
+	production + "-ops=put -clients=1/1,100/10 -fsync-delay=2ms",
+	production + "-ops=slowdisk",
+	podSized + "-ops=put,lrange -clients=100/10 -client=grpc",
+	"-ops=put -clients=1000/100 -client=grpc",
+	"-ops=put,lrange -clients=1000/100",
+	"-ops=nosync,watch,lease,failover,store,kube,beats",
+}
+
 // pageJobs are what docs/benchmarks.md shows. No flag may change that, as the page's text tells it.
 func pageJobs(given options) ([]job, error) {
 	o, err := parse([]string{fmt.Sprint("-short=", given.short)})
@@ -23,9 +42,18 @@ func pageJobs(given options) ([]job, error) {
 		return nil, errors.New("-report measures this commit and etcd with fixed loads: " +
 			"give it no flags but -dir and -etcd=BINARY, or for a trial -short and -detcd")
 	}
-	jobs, err := o.jobs()
-	if err != nil {
-		return nil, err
+	var jobs []job
+	for _, line := range pageLoads {
+		loads, err := parse(append(strings.Fields(line), fmt.Sprint("-short=", given.short)))
+		if err != nil {
+			return nil, err
+		}
+		loads.keys.space = loads.sized(loads.keys.space)
+		some, err := loads.jobs()
+		if err != nil {
+			return nil, err
+		}
+		jobs = append(jobs, some...)
 	}
 	o.ops, o.storeKeys = "store", largestStore
 	largest, err := o.jobs()
@@ -88,23 +116,14 @@ type pageRow struct {
 func pageRows(w workload) (place string, _ []pageRow) {
 	switch w := w.(type) {
 	case callsLoad:
-		call := "put"
-		if w.calls.op != opPut {
-			call = "linearizable read"
+		return callsRows(w)
+	case slowDiskLoad:
+		at := fmt.Sprintf(" at a %s with %d ms fsyncs", w.role(), slowFsync.Milliseconds())
+		return "disks", []pageRow{
+			{"median put" + at, "put p50", !w.leads},
+			{"p99 put" + at, "put p99", false},
+			{"median get" + at, "get p50", false},
 		}
-		if w.calls.clients == 1 {
-			return "calls", []pageRow{{call + "s/s, 1 client", "requests/s", call == "put"}}
-		}
-		many := ", " + grouped(w.calls.clients) + " clients"
-		rows := []pageRow{
-			{call + "s/s" + many, "requests/s", true},
-			{"p99 latency per " + call + many, "p99", false},
-			{"CPU per " + call + many, "server CPU/request", false},
-		}
-		if call == "put" {
-			rows = append(rows, pageRow{"memory under write load, 3 members", "RSS", true})
-		}
-		return "calls", rows
 	case noSyncLoad:
 		return "nosync", []pageRow{{"mean write latency, `--unsafe-no-fsync`", "time/write", false}}
 	case watchLoad:
@@ -143,6 +162,41 @@ func pageRows(w workload) (place string, _ []pageRow) {
 		}
 	}
 	panic(fmt.Sprintf("bench: the page has no rows for %s", w.kind()))
+}
+
+// callsRows is pageRows for unary calls.
+func callsRows(w callsLoad) (place string, _ []pageRow) {
+	call := "put"
+	if w.calls.op != opPut {
+		call = "linearizable read"
+	}
+	with := ", " + grouped(w.calls.clients) + " clients"
+	if w.calls.clients == 1 {
+		with = ", 1 client"
+	}
+	switch {
+	case w.under.fsync > 0:
+		place = "disks"
+		with += fmt.Sprintf(", %d ms fsyncs", w.under.fsync.Milliseconds())
+	case w.under.tls:
+		place = "calls"
+	default:
+		client := map[string]string{"raw": "raw", "grpc": "grpc-go"}[w.client]
+		with = fmt.Sprintf(", %s B, %s %s clients",
+			grouped(w.calls.keys.valueBytes), grouped(w.calls.clients), client)
+		return "plain", []pageRow{
+			{call + "s/s" + with, "requests/s", false},
+			{"CPU per " + call + with, "server CPU/request", false},
+		}
+	}
+	if w.calls.clients == 1 {
+		return place, []pageRow{{"median " + call + with, "p50", place == "calls"}}
+	}
+	return place, []pageRow{
+		{call + "s/s" + with, "requests/s", place == "calls"},
+		{"p99 " + call + with, "p99", false},
+		{"CPU per " + call + with, "server CPU/request", false},
+	}
 }
 
 // index finds a figure in an outcome that has figures.

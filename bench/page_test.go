@@ -50,7 +50,7 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 	for i, wants := range [][]string{
 		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n"},
 		{
-			"commit abc1234", "a good one", "| puts/s, 1,000 clients | 330,000,000 | 110 | 18% / 18% |\n",
+			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
 			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
 		},
 		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Limits\n"},

@@ -130,7 +130,12 @@ func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
 		}
 		flags = append(flags, "--backup-to", bucketURL(bucket))
 	}
-	if e.running, err = startCluster(ctx, e.name, e.binary, e.dir, j.members, flags); err != nil {
+	var under conditions
+	if c, ok := j.work.(conditioned); ok {
+		under = c.conditions()
+	}
+	e.running, err = startCluster(ctx, e.name, e.binary, e.dir, j.members, flags, under)
+	if err != nil {
 		return err
 	}
 	e.running.bucket = bucket

@@ -46,9 +46,10 @@ func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
 	var all sync.WaitGroup
 	for w := range writers {
 		all.Go(func() {
-			for first := w * opsPerTxn; first < l.keys && errs[w] == nil; first += writers * opsPerTxn {
+			step := keysPerTxn(l.valueBytes)
+			for first := w * step; first < l.keys && errs[w] == nil; first += writers * step {
 				txn := &pb.TxnRequest{}
-				for i := first; i < min(first+opsPerTxn, l.keys); i++ {
+				for i := first; i < min(first+step, l.keys); i++ {
 					value := make([]byte, l.valueBytes)
 					fillValue(value)
 					txn.Success = append(txn.Success, putOp(storeKey(i*scatter%l.keys), value))

@@ -90,7 +90,8 @@ var workloadTitles = map[string]string{
 	"calls": "Unary calls", "nosync": "One client without fsync", "watch": "Watches", "lease": "Leases",
 	"failover": "A leader that is gone", "store": "Small and large stores",
 	"kube": "Kubernetes' objects", "beats": "Heartbeats of Kubernetes nodes",
-	"steady":  "A mixed load at a fixed rate",
-	"backups": "Puts with backups and without",
-	"shadow":  "Puts at a source with a shadow, and with a watcher of everything",
+	"slowdisk": "Latency at a member with a slow disk",
+	"steady":   "A mixed load at a fixed rate",
+	"backups":  "Puts with backups and without",
+	"shadow":   "Puts at a source with a shadow, and with a watcher of everything",
 }

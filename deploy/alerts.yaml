@@ -66,13 +66,14 @@ groups:
           summary: Member {{ $labels.instance }} lags by {{ $value }} Raft entries.
           description: Fault tolerance is reduced until it catches up. Check its disk, CPU and network.
 
+      # Client latency does not show one slow disk, as the other members form the quorum.
       - alert: DetcdSlowDisk
-        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd"}[5m])) > 0.5
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd"}[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: WAL fsync latency (p99) on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
-          description: Every write waits for fsync on a quorum. Use a faster disk, or a dedicated one for the WAL (--wal-dir).
+          description: Writes wait for this disk as soon as another member is down or slow. Use a faster disk, or a dedicated one for the WAL (--wal-dir).
 
       - alert: DetcdDamagedFile
         expr: increase(detcd_damaged_files_total{job="detcd"}[1d]) > 0

@@ -20,13 +20,12 @@ type Tail struct {
 
 // Tail returns the end of the log. Call it within a turn.
 func (m *Member) Tail() Tail {
-	t := Tail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.DurableIndex())}
+	t := Tail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.SyncedIndex())}
 	shown := uint64(len(t.Terms))
 	for back := range min(shown, t.Last) {
 		t.Terms[shown-1-back] = m.TermOf(t.Last - back)
 	}
 	for e := range m.log.Unsynced {
-		t.Durable = min(t.Durable, e.GetIndex()-1)
 		t.UnsyncedBytes += len(e.GetData())
 	}
 	return t

@@ -210,7 +210,7 @@ func TestMember_ProposalsOutliveALeader(t *testing.T) {
 // A start and an election go by without lines that would alarm a person.
 func TestMember_LogsNothingThatOnlyRaftUnderstands(t *testing.T) {
 	const noise = "missing from unstable log"
-	c := newCluster(t, 3, nil)
+	c := newCluster(t, 3, func(c *Config) { c.Limits.RunAheadBytes = 1 })
 	l := c.elect(2)
 	c.run(tick)
 	c.seat(3).stall(tick) // it learns of the commit and of a new term while it writes the entry

@@ -31,6 +31,8 @@ type Status struct {
 	ProposalsFailed, SlowReads, ReadsFailed, LateHeartbeats uint64
 	// Stalled says that the disk of the log has not finished a write within an election timeout.
 	Stalled bool
+	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.
+	Unsynced uint64
 	// Short says that there is too little memory or disk to store more.
 	Short bool
 	// Installing says that another member's snapshot is on its way here, or being put in place.
@@ -102,6 +104,7 @@ func (m *Member) Status() Status {
 		ReadsFailed:      m.reads.Failures(),
 		LateHeartbeats:   m.heartbeats.Late(),
 		Stalled:          m.log.Stalled(),
+		Unsynced:         applied - min(applied, m.log.SyncedIndex()),
 		Short:            m.spaceMonitor.Reason() != "",
 		Installing:       m.storage.Transfers().Installing(),
 		Leases:           m.leaseLeader.Counts(),

@@ -20,6 +20,7 @@ func newRestored(t *testing.T, timeout time.Duration) (c *cluster, l *seat, keys
 	c = newCluster(t, 3, func(c *Config) {
 		c.MaxBatchRequests = 1
 		c.RequestTimeout = timeout
+		c.Limits.RunAheadBytes = 1 // so that a slow disk delays the leader's apply
 	})
 	l, keys = c.leader().raised(), new(int)
 	const root = statemachine.RootName

@@ -107,8 +107,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'etcd_server_leader_changes_seen_total{job="detcd", instance="a"}', values: 1+0.5x60}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="0.512"}', values: 0+50x60}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="1.024"}', values: 0+60x60}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="0.128"}', values: 0+50x60}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="0.256"}', values: 0+60x60}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="+Inf"}', values: 0+60x60}
       - {series: 'detcd_damaged_files_total{job="detcd", instance="a"}', values: 0x50 1x10}
     promql_expr_test:

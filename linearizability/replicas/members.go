@@ -98,5 +98,13 @@ func (m *Members) Now() Roster {
 	return m.at[m.changes[len(m.changes)-1]]
 }
 
+// Previous returns who the members were before the last change.
+func (m *Members) Previous() Roster {
+	if len(m.changes) < 2 {
+		return Roster{}
+	}
+	return m.at[m.changes[len(m.changes)-2]]
+}
+
 // RemovedBy returns the entry that has removed somebody; 0: none has.
 func (m *Members) RemovedBy(id uint64) uint64 { return m.removed[id] }

@@ -70,7 +70,7 @@ const (
 	Take Verdict = iota
 	// Needless: the member has that state, or a newer one. The leader is told that it is complete.
 	Needless
-	// Stale: it is of a former leader. No answer.
+	// Stale: it is of a former leader, or cannot be judged yet. No answer.
 	Stale
 )
 

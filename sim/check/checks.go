@@ -52,6 +52,7 @@ type ledger struct {
 	// Next is the first entry that no member has applied yet, and Last the term of the one before.
 	Next, Last uint64
 	format     format.Version // the cluster's, before that entry
+	raisedAt   uint64         // the entry that last raised it
 	serving    bool           // the cluster version is set
 	applied    map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
@@ -107,10 +108,15 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 			c.noteTenure(e)
 		}
 	}
+	r.checkCommit(e.Index - 1)
+	if e.Index == c.raisedAt {
+		r.checkBarrier()
+	}
 	if e.Index != c.Next {
 		return
 	}
 	c.Next++
+	r.checkFirstApply(e)
 	c.entryIsNew(e, hash)
 	c.Last = e.Term
 	c.Signed = append(c.Signed, statemachine.Needs(e.Data) >= format.Authors)
@@ -146,7 +152,8 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 	c.applied[name], c.Newest[b.Proposer] = true, b.Incarnation
 	c.noted(b.Note)
 	if b.Raise > c.format {
-		c.format = b.Raise
+		c.format, c.raisedAt = b.Raise, e.Index
+		r.checkBarrier()
 		c.raises(e.Term, b.Raise)
 	}
 	signed := 0

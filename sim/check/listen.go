@@ -24,6 +24,7 @@ func New(of *cluster.Cluster) *Checks {
 	c.listenToTurns()
 	c.listenToLog()
 	c.listenToReads()
+	c.listenToRunAhead()
 	c.listenToBucket()
 	c.listenToFileNames()
 	return c
@@ -52,6 +53,7 @@ type life struct {
 	garbage           garbage
 	// stepWrites counts the writes to its own snapshot in the running job of a lane.
 	stepWrites int
+	wal        walProgress
 }
 
 func (c *Checks) lifeOf(p *cluster.Process) *life {

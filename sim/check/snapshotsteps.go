@@ -18,6 +18,7 @@ func (d guardedDisk) Create(name string, size int64) (port.File, error) {
 		r.Member.Status().Installing {
 		return f, err
 	}
+	r.checkOwnSnapshot(name)
 	return ownSnapshot{f, r}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -29,11 +30,16 @@ type steps struct {
 	electedAt, sentAt, proposedAt map[uint64]int64
 	// departing are the removed members of which each state knows that they have had no farewell.
 	departing map[uint64]bool
+	// durableEnds is the most up-to-date log that each member has ever fsynced.
+	durableEnds map[uint64]wal.LogEnd
+	// onQuorum is the last entry that was found durable on a quorum when a leader committed it.
+	onQuorum uint64
 }
 
 func newSteps() steps {
 	return steps{electedAt: map[uint64]int64{}, sentAt: map[uint64]int64{},
-		proposedAt: map[uint64]int64{}, departing: map[uint64]bool{}}
+		proposedAt: map[uint64]int64{}, departing: map[uint64]bool{},
+		durableEnds: map[uint64]wal.LogEnd{}}
 }
 
 // beforeTurnEnd holds the calls of a turn to their rule.
@@ -58,6 +64,8 @@ func (r *life) afterTurn() {
 		run.Violated(commits.Moved(id, r.Term, r.committed, to, m.TermOf))
 		r.committed = to
 	}
+	r.checkCommit(r.reached)
+	r.checkRunAhead()
 	r.whatIfItEnded()
 }
 

@@ -110,6 +110,8 @@ var kinds = []kind{
 	{name: "recovery flags", seeds: 300, every: span{10 * sec, 40 * sec}, new: newRecoveryFlags},
 	{name: "wrong clock", always: true, seeds: 300, every: span{3 * sec, 30 * sec},
 		new: newWrongClocks},
+	{name: "slow WAL", members: 3, seeds: 300, every: span{8 * sec, 30 * sec},
+		lasts: span{500 * ms, 8 * sec}, new: stateless(slowWALs, endLimps)},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

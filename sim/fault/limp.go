@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
@@ -33,6 +34,29 @@ func limps(r *Injector, f *strike) bool {
 		}
 	}
 	r.After(d, func() { endLimps(r) })
+	return true
+}
+
+// slowWALs make one member's WAL slow, so that it applies entries long before it fsyncs them. Then
+// that member, or all members, lose power.
+func slowWALs(r *Injector, f *strike) bool {
+	s, percent, d := f.victim("who"), int(f.between("percent", 1_000, 20_000)), f.duration()
+	all := f.yes("all", 600)
+	if s == nil {
+		return false
+	}
+	r.Story.Highlight("%s's WAL is %dx slower for %v", s.Name, percent/100, d)
+	s.Host.Limp(slices.Index(cluster.Lanes, "WALLane"), percent)
+	r.After(d, func() {
+		s.Host.Heal()
+		for _, other := range r.Seats {
+			if !r.Healed && other.Host.Up() && (all || other == s) {
+				r.Story.Highlight("%s loses power", other.Name)
+				other.Crash(true)
+				other.StartSoon()
+			}
+		}
+	})
 	return true
 }
 

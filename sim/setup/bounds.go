@@ -138,6 +138,7 @@ func (c *Setup) scalePace(b *bounds) {
 	if most := l.AppendsUnderWayBytes; most > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), most)
 	}
+	scale(b, "run ahead", &l.RunAheadBytes, 1, 32<<10)
 	scale(b, "swamped", &l.SwampedBytes, 1, 4<<10)
 	scale(b, "read back", &l.ReadBackChunks, 1, 16)
 	scale(b, "read ahead", &l.ReadAheadChunks, 1, 64)

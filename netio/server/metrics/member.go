@@ -123,6 +123,9 @@ func (m *Member) readStatus(s samples) {
 		"The ID of this member's history, as a label. It is 0 before the member has joined one, "+
 			"and if the cluster began before format 13. Always 1.",
 		"history", fmt.Sprintf("%x", now.HistoryID))
+	s.gauge("detcd_wal_unsynced_applied_entries", int64(now.Unsynced),
+		"Entries that this member has applied, and that are durable on a quorum but not yet in "+
+			"its own WAL. It grows with the latency of its disk.")
 	s.gauge("detcd_foreign_peers", int64(len(now.Foreign)),
 		"Number of peers whose messages are dropped because they have a different history.")
 	if now.Backup.On {

@@ -26,11 +26,11 @@ const (
 	diskCopies, diskSpare = 2, 256 << 20
 	certificateNow        = 7 * 24 * time.Hour
 	backupsLate           = 5 * time.Minute
+	slowSync              = 100 // milliseconds
 )
 
 // An alert wakes somebody. Who looks here wants to know earlier.
 const (
-	slowSync        = 100 // milliseconds
 	certificateSoon = 30 * 24 * time.Hour
 	stuckFrom       = time.Second
 )
@@ -237,7 +237,8 @@ func (c *condition) lookAtDisk() {
 		c.urgent(slow, "This member's WAL writes are stalled.")
 	} else if took := typical(c.hour, syncP99, 5*time.Minute); took > slowSync {
 		c.say(slow,
-			"This member's fsync latency (p99) is %.0f ms. Every write waits for fsync on a quorum.", took)
+			"This member's fsync latency (p99) is %.0f ms. Writes wait for it whenever the quorum "+
+				"needs this member.", took)
 	}
 }
 

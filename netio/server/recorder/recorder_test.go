@@ -208,6 +208,7 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 		"SpaceLow": {fullQuota}, "MemoryLow": {fullMemory}, "FewDescriptors": {fullConnections},
 		"DiskLow": {diskCopies, diskSpare}, "CertificateEnds": {certificateNow.Hours() / 24, 24, 3600},
 		"BackupsLate": {backupsLate.Seconds()}, "ShadowBehind": {shadowLate.Seconds()},
+		"SlowDisk": {slowSync / 1000.0},
 	} {
 		pattern, with := `(alert: Detcd`+alert+`\n +expr: .*[^\d.\n])`, "${1}"
 		for i, n := range numbers {

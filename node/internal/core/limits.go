@@ -32,7 +32,9 @@ const MaxPendingChanges = 64
 type Limits struct {
 	// AppendBytes limits the entries in one MsgApp (default 1 MiB). A larger entry is sent alone.
 	AppendBytes int
-	// AppendsUnderWay limits the MsgApps in flight to one follower (default 512).
+	// AppendsUnderWay limits the MsgApps in flight to one follower (default 2,048). A follower
+	// acknowledges them after its fsync, so a slow disk needs a large window. All these
+	// acknowledgements must fit into the transport's queue of urgent messages.
 	AppendsUnderWay int
 	// AppendsUnderWayBytes limits their total size (default 32 MiB). It is less than the network
 	// buffers for a peer. Beyond that the network drops messages, and Raft must resend them.
@@ -44,6 +46,9 @@ type Limits struct {
 	UncommittedBytes int
 	// ApplyBytes limits the committed entries in one Ready (default 16 MiB).
 	ApplyBytes int
+	// RunAheadBytes limits the entries that may be applied before they are durable on this member
+	// (default 32 MiB). Beyond it the member waits for its own disk.
+	RunAheadBytes int
 	// BatchesUnderWay limits this member's in-flight proposal batches, and the span of their
 	// sequence numbers (default and maximum statemachine.SessionWindow/2). It stays below the
 	// deduplication window, so that an in-flight batch is never mistaken for a duplicate.
@@ -204,7 +209,8 @@ func (l *Limits) setDefaults() error {
 		l.ReadAheadChunks, l.LogReadBytes, l.LogScanBytes, l.SnapshotFillBytes,
 		l.SnapshotBlockBytes, l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks,
 		l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom,
-		l.NumberedFrom, l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes)
+		l.NumberedFrom, l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes,
+		l.RunAheadBytes)
 	if least < 0 ||
 		min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
@@ -214,10 +220,11 @@ func (l *Limits) setDefaults() error {
 		return errors.New("node: limits must not be negative")
 	}
 	setDefault(&l.AppendBytes, 1<<20)
-	setDefault(&l.AppendsUnderWay, 512)
+	setDefault(&l.AppendsUnderWay, 2048)
 	setDefault(&l.AppendsUnderWayBytes, 32<<20)
 	setDefault(&l.UncommittedBytes, 1<<30)
 	setDefault(&l.ApplyBytes, 16<<20)
+	setDefault(&l.RunAheadBytes, 32<<20)
 	setDefault(&l.BatchesUnderWay, statemachine.SessionWindow/2)
 	setDefault(&l.ProposedBytes, 8<<20)
 	setDefault(&l.ReadRounds, 8)

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Storage returns Raft's view of the durable entries.
+// Storage returns Raft's view of the durable and the released entries.
 func (l *Log) Storage() raft.Storage { return l.entries }
 
 // LastIndex returns the index of the last entry that Raft has handed over, durable or not.
@@ -19,7 +19,7 @@ func (l *Log) LastIndex() uint64 { return l.lastIndex }
 func (l *Log) LastTerm() uint64 { return l.lastTerm }
 
 // DurableIndex returns the index of the last entry whose write has finished.
-func (l *Log) DurableIndex() uint64 { return l.entries.last() }
+func (l *Log) DurableIndex() uint64 { return l.durableLast }
 
 // DurableHardState returns the last hard state whose write has finished. Callers must not modify
 // it.
@@ -31,7 +31,7 @@ func (l *Log) InitialHardState() *raftpb.HardState { return l.entries.hardState 
 // Floor returns the index after which all entries can be read, from memory or from the WAL.
 func (l *Log) Floor() uint64 { return l.entries.floor }
 
-// LastTermStart returns the first known index of the last durable term.
+// LastTermStart returns the first known index of the last term in Storage.
 func (l *Log) LastTermStart() uint64 { return l.entries.terms.lastStart() }
 
 // TermOf returns the term of an entry, durable or not. It returns 0 if the log does not contain the
@@ -56,13 +56,13 @@ func (l *Log) TermOf(index uint64) uint64 {
 	return term
 }
 
-// TermsFrom returns a lookup of the terms of the durable entries from index on. It is a copy, so
-// a worker may call it.
+// TermsFrom returns a lookup of the terms of the entries in Storage from index on. It is a copy,
+// so a worker may call it.
 func (l *Log) TermsFrom(index uint64) func(index uint64) uint64 {
 	return l.entries.terms.from(index).of
 }
 
-// EntriesAfter returns the durable entries in memory that follow index.
+// EntriesAfter returns the entries of Storage that are in memory and follow index.
 func (l *Log) EntriesAfter(index uint64) []*raftpb.Entry { return l.entries.after(index) }
 
 // Unsynced yields the entries that are being written or queued, in order.

@@ -17,14 +17,14 @@ func (l *Log) AssertDurable(msg *raftpb.Message) {
 	case kind == raftpb.MsgVoteResp && !msg.GetReject():
 		backed = durable.GetVote() == msg.GetTo()
 	case kind == raftpb.MsgAppResp && !msg.GetReject():
-		backed = l.entries.last() >= msg.GetIndex()
+		backed = l.durableLast >= msg.GetIndex()
 	default:
 		return
 	}
 	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !backed {
 		l.env.Panicf("%v of term %d for entry %d leaves for %x; durable are %v and the "+
 			"entries up to %d", msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable,
-			l.entries.last())
+			l.durableLast)
 	}
 }
 

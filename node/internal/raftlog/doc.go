@@ -6,15 +6,16 @@
 // exports no field, except those of the constructor arguments Ports and Hooks.
 //
 // Durability invariants:
-//   - A response that Raft attaches to a storage message is delivered only after the entries,
-//     snapshot, term and vote of that message and all earlier ones are fsynced. AssertDurable
-//     checks this again before a vote or an acknowledgement is sent.
+//   - A vote or acknowledgement that Raft attaches to a storage message, even one for itself, is
+//     delivered only after the entries, snapshot, term and vote of that message and all earlier
+//     ones are fsynced. AssertDurable checks this again before one is sent.
 //   - One write is in flight at a time. Messages that arrive meanwhile share the next write and its
 //     fsync, and complete in the order of their arrival.
 //   - After each write, the WAL holds the newest hard state that Raft had handed over when the
 //     write began. It follows the entries, so its commit index is never ahead of them.
 //   - A new commit index alone causes no write. After a restart it may lag; see AfterCommitSync.
-//   - Storage returns only durable entries.
+//   - Storage may have entries that are not durable yet, and Raft applies them once they are
+//     committed: see runahead.go. They stay in memory until they are durable.
 //   - The watermark is written after the WAL's fsync, so it never claims more than is durable. Its
 //     file is synced later, and no response waits for that.
 //   - A failed write or fsync halts the member. It is never retried.

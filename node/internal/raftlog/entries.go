@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// entryStore implements raft.Storage with the durable part of the log. The newest entries are in
+// entryStore implements raft.Storage with the durable and the released entries. The newest are in
 // memory. Older ones, down to the floor, are only in the WAL. A follower that needs entries up to
 // the floor gets a snapshot of the current state.
 type entryStore struct {
@@ -48,11 +48,17 @@ func EntryBytes(e *raftpb.Entry) int64 { return int64(len(e.GetData())) + 64 }
 
 // Trim evicts applied entries from memory, except for those that lagging followers may need.
 func (l *Log) Trim(applied uint64) {
+	l.applied = applied
+	l.trim()
+}
+
+// trim evicts only synced entries, since evicted ones are read back from the WAL.
+func (l *Log) trim() {
 	keep := l.env.Config().CatchUpBytes
 	if l.env.Alone() {
 		keep /= 16 // enough for a first follower
 	}
-	l.entries.trim(applied, l.env.Config().CatchUpEntries, keep)
+	l.entries.trim(min(l.applied, l.synced), l.env.Config().CatchUpEntries, keep)
 }
 
 // InitialState implements raft.Storage.
@@ -103,7 +109,7 @@ func (s *entryStore) last() uint64 { return s.base.index + uint64(len(s.cache)) 
 var markOverwritten = mark.New("entries that were not committed are written over by " +
 	"another leader's")
 
-// append adds durable entries, and replaces any existing ones from their first index on. That index
+// append adds entries, and replaces any existing ones from their first index on. That index
 // is always above base, since only applied entries are trimmed, and Raft never replaces those.
 func (s *entryStore) append(es []*raftpb.Entry) {
 	if len(es) == 0 {

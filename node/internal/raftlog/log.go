@@ -54,6 +54,8 @@ type Log struct {
 	queue, inFlight []appendRequest
 	// busy is set while a write is in flight.
 	busy bool
+	// ahead counts the pending requests whose entries Raft may apply before they are durable.
+	ahead runAhead
 	// spare and batches are the buffers of the last write, kept for reuse.
 	spare   []appendRequest
 	batches []wal.Batch
@@ -69,6 +71,12 @@ type Log struct {
 	durable *raftpb.HardState
 	// lastIndex and lastTerm identify the last entry, whether it is queued or written.
 	lastIndex, lastTerm uint64
+	// durableLast is the index of the last entry whose write has finished.
+	durableLast uint64
+	// synced is durableLast, or less if a pending request replaces entries.
+	synced uint64
+	// applied is the last argument of Trim.
+	applied uint64
 
 	// unsettled is set if there was a write since Settle last marked the WAL.
 	unsettled bool

@@ -58,6 +58,8 @@ func (l *Log) Recover(r *wal.Recovered, from core.SavedSnapshot) {
 		}
 	}
 	l.lastIndex = l.entries.last()
+	l.durableLast = l.lastIndex
+	l.synced = l.lastIndex
 	l.lastTerm = l.entries.base.term
 	l.advanceLast(r.Entries)
 }
@@ -89,8 +91,9 @@ func (l *Log) Bootstrap(
 ) {
 	l.hardState = hs
 	l.advanceLast(entries)
-	l.queue = append(l.queue, appendRequest{
-		batch: wal.Batch{Entries: entries, Incarnation: incarnation},
+	l.enqueue(appendRequest{
+		batch:   wal.Batch{Entries: entries, Incarnation: incarnation},
+		barrier: true,
 		done: func() {
 			l.entries.hardState = hs
 			done()

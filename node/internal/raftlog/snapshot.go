@@ -34,6 +34,8 @@ func (l *Log) Installing() bool {
 func (l *Log) InstallSnapshot(s core.SavedSnapshot) {
 	l.entries.reset(s.Index, s.Term)
 	l.snapshot = s
+	l.durableLast = s.Index
+	l.synced = s.Index
 }
 
 // SnapshotRewritten records the size of the latest snapshot after it was rewritten in place.

@@ -10,7 +10,7 @@ import (
 
 // stallTask detects a WAL write that takes longer than an election timeout. A leader
 // with such a disk still sends heartbeats, and its followers commit without it, so no election
-// starts. But it applies no entries and answers no clients. It therefore transfers leadership.
+// starts. But it stops applying entries and answering clients. It therefore transfers leadership.
 //
 // The target must have durable entries that this member lacks. If all disks are slow, there is no
 // such member, and a new leader would not help.

@@ -19,6 +19,10 @@ type appendRequest struct {
 	install func()
 	// done, if not nil, is called after the responses are delivered.
 	done func()
+	// barrier is set if the request must not be released before it is durable.
+	barrier bool
+	// bytes is the total EntryBytes of the entries.
+	bytes int64
 }
 
 // Append queues a MsgStorageAppend for the next Flush. If the message has a snapshot, install is
@@ -48,6 +52,17 @@ func (l *Log) Append(msg *raftpb.Message, install func()) {
 		l.deliver(r.responses)
 		return
 	}
+	r.barrier = install != nil || l.hasBarrier(r.batch.Entries)
+	l.enqueue(r)
+	l.release()
+}
+
+// enqueue adds a request with entries to the next write.
+func (l *Log) enqueue(r appendRequest) {
+	for _, e := range r.batch.Entries {
+		r.bytes += EntryBytes(e)
+	}
+	l.lowerSynced(r.batch.Entries)
 	l.queue = append(l.queue, r)
 }
 
@@ -177,9 +192,9 @@ func (l *Log) write(settle bool) {
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
 
-// complete installs, stores and answers durable requests, in order.
+// complete answers durable requests in order. Those that were not released are installed and stored
+// first.
 func (l *Log) complete(requests []appendRequest) {
-	l.inFlight = nil
 	l.observeWrite(requests, true)
 	for i := range requests {
 		r := &requests[i]
@@ -190,12 +205,25 @@ func (l *Log) complete(requests []appendRequest) {
 				return
 			}
 		}
-		l.entries.append(r.batch.Entries)
+		if l.ahead.requests > 0 {
+			l.ahead.requests--
+			l.ahead.bytes -= r.bytes
+		} else {
+			l.entries.append(r.batch.Entries)
+		}
+		if n := len(r.batch.Entries); n > 0 {
+			l.durableLast = r.batch.Entries[n-1].GetIndex()
+		}
+		l.inFlight = requests[i+1:]
 		l.deliver(r.responses)
 		if r.done != nil {
 			r.done()
 		}
 	}
+	l.inFlight = nil
+	l.advanceSynced()
+	l.trim()
+	l.release()
 }
 
 // observeWrite reports the range of entries in requests to the observer. A later request may

@@ -49,6 +49,8 @@ type Proposals struct {
 	deferred   []deferredRequest // oldest first
 	backlog    *Backlog
 	valueReads *valueReads
+	// unsynced are the applied requests that wait in respondAfterSync.
+	unsynced []*pendingProposal
 	// anySent is set once a batch of this run may be in some member's log.
 	anySent bool
 }
@@ -177,6 +179,7 @@ func (p *Proposals) Tick() {
 // Stop fails all pending requests, and all later ones.
 func (p *Proposals) Stop() {
 	p.valueReads.window.StopWith(core.ErrStopped)
+	p.failUnsynced()
 	p.failDeferred(len(p.deferred), core.ErrElsewhere)
 	p.window.Stop(func(b *proposalBatch) error {
 		if b == nil || !b.State.sent {
@@ -221,6 +224,9 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 		if results[i].Unread != nil {
 			p.respondAfterRead(b.Requests()[i], results[i].Unread, applied(i))
 		}
+		if needsLocalSync(&b.Requests()[i], &results[i]) {
+			p.respondAfterSync(b.Requests()[i], applied(i))
+		}
 	}
 	requests := p.window.Finish(b)
 	if !p.env.TurnRequested() && p.window.Queued() {
@@ -231,8 +237,8 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 			done := requests[i].Done
 			a := applied(i)
 			err := results[i].Err
-			if results[i].Unread != nil {
-				continue // responds when its values are read
+			if results[i].Unread != nil || needsLocalSync(&requests[i], &results[i]) {
+				continue // responds later
 			}
 			if c := requests[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })

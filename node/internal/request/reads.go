@@ -171,8 +171,8 @@ func (r *Reads) Serve() {
 		if b.State.index > applied {
 			markReadIndexUnapplied.Hit()
 			if r.log.Stalled() {
-				// An entry is applied only after it is on this member's disk. Fail now, so that the
-				// client can try another member.
+				// No more entries are applied until the disk responds. Fail now, so that the client
+				// can try another member.
 				markReadStalled.Hit()
 				r.window.Fail(b, rpctypes.ErrGRPCTimeout)
 			}

@@ -356,9 +356,8 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 	var err error
 	s.busy = true
 	r.maxUploaded = max(r.maxUploaded, to.Index)
-	s.ports.Backup.LogLane.Run(func() {
-		o.Stored, err = bucket.Put(o.Name(), content.write)
-	}, func() {
+	upload := func() { o.Stored, err = bucket.Put(o.Name(), content.write) }
+	done := func() {
 		s.busy = false
 		var readErr *walReadError
 		switch {
@@ -386,7 +385,9 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 		if pinned {
 			s.bases.release()
 		}
-	})
+	}
+	// The entries are read from the WAL, which may not have all that is applied.
+	s.log.AfterEntrySync(to.Index, func() { s.ports.Backup.LogLane.Run(upload, done) })
 }
 
 // startGap skips the entries that are not uploaded, and makes a full backup due. The object names

@@ -96,6 +96,8 @@ func (h *history) Tick(now port.Instant) {
 		return
 	}
 	index, _ := h.env.Machine().Applied()
+	// A forced start would reuse the indexes that the WAL lacks, for other entries.
+	index = min(index, h.log.SyncedIndex())
 	if index != h.markedIndex && now.Sub(h.markedAt) >= TimelineInterval {
 		h.markedIndex = index
 		h.markedAt = now

@@ -57,6 +57,8 @@ type snapshotter struct {
 	busy bool
 	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
 	file *snapshot.Writer
+	// waiting is the content of that file until the WAL has fsynced its last entry, and else nil.
+	waiting *statemachine.SnapshotReader
 	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64
 	backoff   backoff
@@ -285,6 +287,9 @@ func (s *snapshotter) renew() {
 // take streams the published state to disk, in the background. rewrite allows it to rewrite the
 // latest snapshot in place.
 func (s *snapshotter) take(rewrite bool) {
+	if s.env.Err() != nil {
+		return // Stop has run, and nothing would release the view
+	}
 	before := *s // restored in part if the snapshot fails
 	s.requested = false
 	s.bytesBefore = s.bytesSince
@@ -329,7 +334,7 @@ func (s *snapshotter) write(
 	var size, free int64
 	var err, broken error
 	started := false
-	s.runSteps(func() (more bool) {
+	step := func() (more bool) {
 		if !started {
 			started = true
 			err = reclaim()
@@ -345,7 +350,8 @@ func (s *snapshotter) write(
 			broken = files.Broken()
 		}
 		return size == 0 && err == nil
-	}, func() {
+	}
+	done := func() {
 		_ = reader.Close() // never fails
 		reclaimed()
 		if s.env.Err() != nil {
@@ -364,7 +370,24 @@ func (s *snapshotter) write(
 		s.backoff = backoff{}
 		s.env.Log(port.Info, "saved snapshot", "snapshot-index", mark.Index, "bytes", size)
 		s.record(mark, size, reader.Files())
+	}
+	// The file waits for its last entry, so no snapshot on disk is ever ahead of the WAL.
+	s.waiting = reader
+	s.log.AfterEntrySync(mark.Index, func() {
+		if s.waiting != nil {
+			s.waiting = nil
+			s.runSteps(step, done)
+		}
 	})
+}
+
+// Stop gives up a snapshot that waits for the WAL. After a failure it would pin its view forever.
+func (s *snapshotter) Stop() {
+	if s.waiting != nil {
+		_ = s.waiting.Close() // never fails
+		s.waiting = nil
+		s.file = nil
+	}
 }
 
 var markValuesBetweenSteps = mark.Rare("values are written between two steps of a snapshot")

@@ -167,6 +167,10 @@ func (t *Transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 		return transfer.Stale, nil
 	}
 	if applied, _ := t.env.Machine().Applied(); o.Mark.Index <= applied {
+		if o.Mark.Index > t.log.SyncedIndex() {
+			// The leader would rely on the answer after a crash too. It repeats its offer.
+			return transfer.Stale, nil
+		}
 		markOfferNeedless.Hit()
 		// Raft responds with this member's commit index.
 		return transfer.Needless, t.stepPeer(o.From, o.Message)

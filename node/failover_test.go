@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
 )
 
 // Two members that stand for election at once divide the votes. So one that has just said that it would vote for the other one waits, though its own time has come.
@@ -65,6 +67,27 @@ func TestMoveLeader_IsRefusedByALeaderDeposedInThisTurn(t *testing.T) {
 	}
 }
 
+// Raft alone would wait for one to two election timeouts, at random.
+func TestFailover_ASilentLeaderCostsOneElectionTimeout(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	timeout := c.leader().member.env.ElectionTimeout()
+	for round := range 20 {
+		c.run(time.Second + time.Duration(round)*7*hop)
+		old := c.leader()
+		replaced := func() bool {
+			return slices.ContainsFunc(c.seats, func(s *seat) bool { return s != old && s.leads() })
+		}
+		old.cut = true
+		if c.run(timeout - 2*tick); replaced() {
+			t.Fatalf("round %d: the leader is replaced before its timeout", round)
+		}
+		if c.run(4 * tick); !replaced() {
+			t.Fatalf("round %d: no leader two ticks after the timeout", round)
+		}
+		old.cut = false
+	}
+}
+
 // succeeds says that member 2 is elected in the next term, while member 3 does not stand.
 func succeeds(t *testing.T, c *cluster, term uint64) {
 	t.Helper()
@@ -77,5 +100,82 @@ func succeeds(t *testing.T, c *cluster, term uint64) {
 	}
 	if s := first.member.raft.BasicStatus(); s.RaftState != raft.StateLeader || s.GetTerm() != term+1 {
 		t.Errorf("the first one is a %v in term %d, want the leader in term %d", s.RaftState, s.GetTerm(), term+1)
+	}
+}
+
+// phased returns a cluster that member 1 leads. Members 2 and 3 tick so much later than it.
+func phased(t *testing.T, second, third time.Duration) *cluster {
+	c := newSeats(t, 3, nil)
+	c.seat(1).open()
+	for at := time.Duration(0); at < tick; at += hop {
+		if at == second {
+			c.seat(2).open()
+		}
+		if at == third {
+			c.seat(3).open()
+		}
+		c.run(hop)
+	}
+	c.elect(1).raised()
+	return c
+}
+
+// outage cuts off member 1, and returns the time until another one leads. Unless inTurn is set,
+// only Raft's random timeouts start elections.
+func (c *cluster) outage(inTurn bool) time.Duration {
+	old, began := c.seat(1), c.now()
+	old.cut = true
+	for !slices.ContainsFunc(c.seats[1:], (*seat).leads) {
+		c.run(10 * hop)
+		for _, s := range c.seats {
+			if !inTurn {
+				s.member.failover.BeginTerm()
+			}
+		}
+	}
+	old.cut = false
+	return c.now() - began
+}
+
+// The members' ticks are up to a whole tick out of phase, and the turns only half a tick apart.
+func TestFailover_TurnsHoldForAnyPhaseOfTheTicks(t *testing.T) {
+	for _, test := range []struct {
+		name          string
+		second, third time.Duration
+		thirdLags     bool
+	}{
+		{"control", 20 * hop, 20 * hop, false},
+		{"control, third lags", 20 * hop, 20 * hop, true},
+		{"both campaign at once", 70 * hop, 20 * hop, false},
+		{"both campaign 1ms apart", 71 * hop, 20 * hop, false},
+		{"both campaign 3ms apart", 73 * hop, 20 * hop, false},
+		{"first asks too early, third lags", 20 * hop, 80 * hop, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			const rounds = 20
+			mean := func(inTurn bool) (sum time.Duration) {
+				c := phased(t, test.second, test.third)
+				for range rounds {
+					c.run(time.Second)
+					l := c.elect(1)
+					c.run(time.Second)
+					c.run(tick - c.now()%tick + 5*hop)
+					if test.thirdLags {
+						c.lose = func(_, to port.MemberID, p []byte) bool {
+							return to == 3 && isAppend(p)
+						}
+						l.apply(put("k", 0))
+						c.lose = nil
+					}
+					sum += c.outage(inTurn)
+				}
+				return sum / rounds
+			}
+			got, raftAlone := mean(true), mean(false)
+			t.Logf("mean outage %v; with Raft's timeouts alone %v", got, raftAlone)
+			if got > 13*tick {
+				t.Error("the outage is far longer than an election timeout")
+			}
+		})
 	}
 }

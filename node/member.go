@@ -132,6 +132,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	switch kind {
 	case wire.KindRaft:
 		m.hints.HeardFrom(from)
+		m.failover.HeardFrom(from)
 		return m.inbox.Receive(from, payload[1:])
 	case wire.KindForward, wire.KindForwardIn:
 		return m.appender.Receive(from, payload)

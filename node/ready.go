@@ -157,6 +157,7 @@ func (m *Member) noteRole() {
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// What this member did as leader is over.
+		m.failover.BeginTerm()
 		m.appender.BeginTerm()
 		m.proposals.BeginTerm()
 		m.changes.BeginTerm()

@@ -101,6 +101,7 @@ func (m *Member) tickRaft() {
 	}
 	if !m.pause.Active() {
 		m.raft.Tick()
+		m.failover.Tick()
 	}
 	m.campaignAlone()
 }

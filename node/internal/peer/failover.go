@@ -18,7 +18,8 @@ var (
 		"a leader that was taken for dead is heard again before anybody stands for election")
 	markCampaignPostponed = mark.Rare(
 		"a member does not stand for election yet, as it has said whom it would vote for")
-	markExitIgnored = mark.Rare("a leader's process ends soon after another one's")
+	markLeaderSilent = mark.New("a follower has not heard from its leader for an election timeout")
+	markExitIgnored  = mark.Rare("a leader's process ends soon after another one's")
 )
 
 // Failover elects a new leader soon after the leader's process exits, instead of an election
@@ -27,6 +28,9 @@ var (
 // When the network reports the exit, a follower forgets its leader, because a follower with a
 // leader rejects all vote requests. The followers then campaign one after another until there is a
 // leader.
+//
+// A silent leader gets a whole election timeout. Then the followers campaign in the same order,
+// instead of waiting for Raft's random timeout, which takes up to twice as long.
 //
 // A false report is harmless: an election needs a quorum, and so does a linearizable read. The
 // followers that still hear the old leader reject the vote, and it continues with its next
@@ -40,7 +44,10 @@ type Failover struct {
 	// grantedPreVote is set if this member has granted a pre-vote since the leader exited, or since
 	// it last postponed its campaign.
 	grantedPreVote bool
-	handleReady    func()
+	// silentTicks counts the ticks since heardAt, when the last message from the leader arrived.
+	silentTicks int
+	heardAt     port.Instant
+	handleReady func()
 }
 
 // NewFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
@@ -67,8 +74,41 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 		f.env.Log(port.Warn, "raft refused to forget the leader", "error", err)
 		return
 	}
+	f.scheduleCampaign(peer, s.GetTerm(), 0)
+}
+
+// HeardFrom records that a Raft message has arrived from a peer.
+func (f *Failover) HeardFrom(from port.MemberID) {
+	if from == f.env.Leader() {
+		f.silentTicks = 0
+		f.heardAt = f.env.Now()
+	}
+}
+
+// BeginTerm gives a new leader a whole election timeout.
+func (f *Failover) BeginTerm() { f.HeardFrom(f.env.Leader()) }
+
+// Tick must follow each tick of Raft. Without pre-votes it leaves a silent leader to Raft, since a
+// needless campaign would then depose the leader.
+func (f *Failover) Tick() {
+	if f.env.Role() != core.Follower || f.env.Leader() == 0 || f.env.Config().DisablePreVote {
+		return
+	}
+	f.silentTicks++
+	if f.silentTicks == f.env.Config().ElectionTicks {
+		markLeaderSilent.Hit()
+		// The followers' ticks are out of phase, but they last heard the leader together. An
+		// election timeout after that, all of them grant pre-votes.
+		wait := max(0, f.heardAt.Add(f.env.ElectionTimeout()).Sub(f.env.Now()))
+		f.scheduleCampaign(f.env.Leader(), f.env.Term(), wait)
+	}
+}
+
+// scheduleCampaign makes this member campaign in its turn, to replace the leader of a term. The
+// turns begin after wait.
+func (f *Failover) scheduleCampaign(leader port.MemberID, term uint64, wait time.Duration) {
 	f.grantedPreVote = false
-	position := f.position(peer)
+	position := f.position(leader)
 	if position < 0 {
 		// A learner does not campaign. It forgets the leader because it may be asked for its vote.
 		return
@@ -81,7 +121,7 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 	// exit, and for a candidate to get their responses before the next one starts. If the first
 	// candidate loses because its log is behind, the second can win.
 	delay := f.env.Config().TickInterval * time.Duration(position+1) / 2
-	f.env.Clock().After(delay, func() { f.maybeCampaign(s.GetTerm()) })
+	f.env.Clock().After(wait+delay, func() { f.maybeCampaign(term) })
 }
 
 // PreVoteGranted records that this member has granted another candidate's pre-vote.
@@ -107,7 +147,7 @@ func (f *Failover) maybeCampaign(term uint64) {
 	s := f.raft.BasicStatus()
 	switch {
 	case s.GetTerm() != term || s.RaftState != raft.StateFollower:
-	case s.Lead != 0:
+	case s.Lead != 0 && f.silentTicks < f.env.Config().ElectionTicks:
 		markLeaderReturned.Hit()
 	case f.grantedPreVote:
 		markCampaignPostponed.Hit()

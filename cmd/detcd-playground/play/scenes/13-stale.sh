@@ -4,9 +4,10 @@
 F=$(follower)
 given as alice put --endpoints=$L price 10
 sleep 0.2
-given fault slow $F
-say "The price is 10. $F has a slow disk, so it will lag behind the leader."
+given fault cut $L $F
+say "The price is 10. For a moment, messages from $L to $F are lost, so $F will lag behind."
 given as alice put --endpoints=$L price 12
+given mend
 given [ "$(as bob get --endpoints=$F --consistency=s --print-value-only price)" = 10 ]
 say "alice has set the price to 12. bob sends $F a serializable read, which is fast but may be stale. He gets 10."
 as bob get --endpoints=$F --print-value-only price > price &

@@ -121,7 +121,8 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 	step(false)
 }
 
-// agreed says whether nothing is under way and all members have applied the same entries.
+// agreed says whether nothing is under way and all members have applied and fsynced the same
+// entries.
 func agreed(r *Run) bool {
 	if !raised(r) || !parted(r) || !promoted(r) || !actor.Relieved(r.Cluster) {
 		return false
@@ -135,7 +136,8 @@ func agreed(r *Run) bool {
 		if i == 0 {
 			first = st.Applied
 		}
-		if st.Applied != first || st.Committed != first || st.PendingProposals+st.PendingReads > 0 {
+		if st.Applied != first || st.Committed != first || st.Unsynced > 0 ||
+			st.PendingProposals+st.PendingReads > 0 {
 			return false
 		}
 	}

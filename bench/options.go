@@ -60,7 +60,7 @@ func parse(args []string) (o options, _ error) {
 	f.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each round that does not count")
 	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
 	f.StringVar(&o.client, "client", "raw",
-		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3 (etcd's client)")
+		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3")
 	f.BoolVar(&o.under.tls, "tls", false,
 		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
 	f.DurationVar(&o.under.fsync, "fsync-delay", 0,
@@ -201,8 +201,8 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, slowdisk or some of %s",
-		name, usualOps)
+	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, "+
+		"slowdisk or some of %s", name, usualOps)
 }
 
 // callsLoads has a load for each entry of -clients.

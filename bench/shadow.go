@@ -104,7 +104,8 @@ func revisionAt(ctx context.Context, addr string) (int64, error) {
 
 func startShadow(ctx context.Context, detcd string, source *cluster) (*follower, error) {
 	flags := []string{"--follow=http://" + strings.Join(source.addrs, ",http://")}
-	c, err := startCluster(ctx, "shadow", detcd, filepath.Dir(source.logs[0]), 1, flags, conditions{})
+	dir := filepath.Dir(source.logs[0])
+	c, err := startCluster(ctx, "shadow", detcd, dir, 1, flags, conditions{})
 	if err != nil {
 		return nil, err
 	}

@@ -28,8 +28,9 @@ const slowDiskPause = 10 * time.Millisecond
 func (slowDiskLoad) kind() string           { return "slowdisk" }
 func (l slowDiskLoad) lasts() time.Duration { return l.measure }
 func (l slowDiskLoad) rounds() int          { return l.times }
-func (l slowDiskLoad) load() string         { return fmt.Sprintf("%s, fsync +%v", l.role(), slowFsync) }
 func (slowDiskLoad) conditions() conditions { return conditions{tls: true, slowFsync: slowFsync} }
+
+func (l slowDiskLoad) load() string { return fmt.Sprintf("%s, fsync +%v", l.role(), slowFsync) }
 
 func (l slowDiskLoad) role() string {
 	if l.leads {

@@ -27,7 +27,8 @@ func (t *turns) writes(first, last uint64, now int64) {
 // leader applied each. All are taken to travel in as few messages as they can, so the entry has
 // waited at least as long.
 func (t *turns) waited(l *node.Limits, e node.LogEntry, led map[uint64]int64) int64 {
-	perMessage, most, mostBytes := cmp.Or(l.AppendBytes, 1<<20), cmp.Or(l.AppendsUnderWay, 2048), cmp.Or(l.AppendsUnderWayBytes, 32<<20)
+	perMessage := cmp.Or(l.AppendBytes, 1<<20)
+	most, mostBytes := cmp.Or(l.AppendsUnderWay, 2048), cmp.Or(l.AppendsUnderWayBytes, 32<<20)
 	written, known := t.written[e.Index]
 	if !known {
 		return 0

@@ -314,7 +314,8 @@ func TestServer_SlowWritesSayWhereTheTimeWent(t *testing.T) {
 			}
 			sum += took
 		}
-		if whole := line["time spent"]; sum != whole || line["sync"] == time.Duration(0) {
+		// The sync step is 0 if the other two members were faster.
+		if whole := line["time spent"]; sum != whole {
 			t.Errorf("the steps take %v, and the request %v: %v", sum, whole, line)
 		}
 	}

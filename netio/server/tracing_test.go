@@ -112,13 +112,20 @@ func TestTracing_MembersTellOfOneWriteInOneTrace(t *testing.T) {
 	put := "etcdserverpb.KV/Put"
 	// There may be more: a member without an answer sends a request again, and a client does.
 	for _, want := range []string{
-		"m0: raft > apply", "m0: raft > sync",
-		"m1: client > " + put, "m1: " + put + " > door", "m1: " + put + " > queue", "m1: " + put + " > raft", "m1: raft > sync", "m1: raft > apply", "m1: " + put + " > answer",
-		"m2: raft > apply", "m2: raft > sync",
+		"m0: raft > apply",
+		"m1: client > " + put, "m1: " + put + " > door", "m1: " + put + " > queue", "m1: " + put + " > raft", "m1: raft > apply", "m1: " + put + " > answer",
+		"m2: raft > apply",
 	} {
 		if !slices.Contains(told, want) {
 			t.Errorf("nobody told %q, but:\n%s", want, strings.Join(told, "\n"))
 		}
+	}
+	// The slowest member may apply the entry before its own fsync.
+	syncs := slices.DeleteFunc(slices.Clone(told), func(s string) bool {
+		return !strings.HasSuffix(s, "raft > sync")
+	})
+	if len(syncs) < 2 {
+		t.Errorf("no quorum told of its fsync:\n%s", strings.Join(told, "\n"))
 	}
 }
 

@@ -31,9 +31,11 @@ func (t *timeline) write(first, last uint64, durable bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := first; i <= last; i++ {
-		if e := t.of(i); !durable {
+		switch e := t.of(i); {
+		case e.index == i && !e.Committed.IsZero(): // no request has waited for this write
+		case !durable:
 			*e = entryTimes{index: i, EntryTimes: services.EntryTimes{Written: now}}
-		} else if e.index == i {
+		case e.index == i:
 			e.Durable = now
 		}
 	}
@@ -43,7 +45,11 @@ func (t *timeline) write(first, last uint64, durable bool) {
 func (t *timeline) commit(index uint64, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.of(index); e.index == index {
+	e := t.of(index)
+	if e.index < index { // its write has not begun
+		*e = entryTimes{index: index, EntryTimes: services.EntryTimes{Written: now}}
+	}
+	if e.index == index {
 		e.Committed = now
 	}
 }

@@ -21,8 +21,14 @@ func TestTimeline_RemembersTheNewestEntries(t *testing.T) {
 		t.Errorf("the last entry: %v", got)
 	}
 	// Another leader's entry takes a place anew.
-	l.write(3*timelineEntries, 3*timelineEntries, false)
-	if again := l.times(3 * timelineEntries); !again.Committed.IsZero() {
+	const next = 3*timelineEntries + 1
+	l.write(next, next, false)
+	l.write(next, next, true)
+	l.write(next, next, false)
+	if again := l.times(next); !again.Committed.IsZero() {
 		t.Errorf("an entry that is not committed yet: %v", again)
+	}
+	if l.commit(next, time.Now()); !l.times(next).Durable.IsZero() {
+		t.Errorf("it has the sync of the entry that it replaced: %v", l.times(next))
 	}
 }

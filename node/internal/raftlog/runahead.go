@@ -82,7 +82,7 @@ func (l *Log) hasBarrier(entries []*raftpb.Entry) bool {
 func (l *Log) SyncedIndex() uint64 { return l.synced }
 
 // AfterEntrySync calls done once the applied entry at index is durable, at once if it already is.
-// Whoever reads applied entries from the WAL, or writes the applied state to disk, must wait for
+// Code that reads applied entries from the WAL, or writes the applied state to disk, must wait for
 // that.
 func (l *Log) AfterEntrySync(index uint64, done func()) {
 	if index <= l.synced {

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -36,6 +37,8 @@ type Inbox struct {
 	hooks Hooks
 	// logCheck is what leaders' messages have shown about the log with which this run started.
 	logCheck logCheck
+	// lastReceived is the index of the last entry in the latest MsgApp that had entries.
+	lastReceived uint64
 }
 
 // Hooks are the calls that an Inbox makes to other layers.
@@ -101,6 +104,7 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 			markBackpressure.Hit()
 			return nil // the leader resends the entries
 		}
+		in.detachResent(msg.GetEntries())
 	case raftpb.MsgReadIndex:
 		answered := in.hooks.AnswerReadIndex(from, msg)
 		if answered {
@@ -116,6 +120,22 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 		return nil
 	}
 	return in.Step(from, msg)
+}
+
+// detachResent copies entries out of a message that repeats earlier ones. Raft keeps only the new
+// entries, but they would keep the whole message in memory. A probing leader resends its backlog at
+// every heartbeat, so a slow follower's memory would grow with the square of that backlog.
+func (in *Inbox) detachResent(entries []*raftpb.Entry) {
+	if len(entries) == 0 {
+		return
+	}
+	// The log does not have this turn's entries yet.
+	if entries[0].GetIndex() <= max(in.log.LastIndex(), in.lastReceived) {
+		for _, e := range entries {
+			e.Data = bytes.Clone(e.Data)
+		}
+	}
+	in.lastReceived = entries[len(entries)-1].GetIndex()
 }
 
 // Step steps Raft with a message from a peer. If the message shows that acknowledged data was lost,

@@ -163,6 +163,11 @@ func (r *Injector) Heal() {
 			f.mend()
 		}
 	}
+	for _, s := range r.Seats {
+		if s.Host.Slowness() != 100 { // several kinds slow a disk as a side effect
+			s.Host.SetSlowness(100)
+		}
+	}
 	restoreQuorum(r)
 	r.World.Net().SetWeather(r.Setup.Fair)
 	r.leaveOut()

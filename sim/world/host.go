@@ -38,6 +38,8 @@ type Host struct {
 
 	busy   int64 // until when Spend has the host work
 	unrest int64 // when the life last began or went on after a pause, or the disks' speed last changed
+	// slowUntil is when the last work is due that began on a slow disk. That may be after the fault.
+	slowUntil int64
 
 	drift    int64 // parts per million that the host's clock runs fast
 	limps    []int // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
@@ -107,6 +109,7 @@ func (h *Host) Begin() {
 	h.turnBegan = 0
 	h.w.acting = h
 	h.unrest = h.w.now
+	h.slowUntil = 0
 	h.lanes = h.lanes[:0]
 	h.peers, h.says = nil, port.Formats{}
 	h.named, h.guests = false, nil
@@ -203,7 +206,7 @@ func (h *Host) Calm() time.Duration {
 	if !h.up || h.paused || h.slowness != 100 || len(h.limps) > 0 || h.Hangs() {
 		return 0
 	}
-	return time.Duration(h.w.now - h.unrest)
+	return time.Duration(max(0, h.w.now-max(h.unrest, h.slowUntil)))
 }
 
 // Do has fn called in a turn of the host once d has passed, unless the life that now is has ended by then. The event is

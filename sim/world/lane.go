@@ -62,10 +62,14 @@ func (l *Lane) begin() {
 	if chance.Permille(20) && !h.w.steadyDisks {
 		wait += chance.Duration(l.most, 10*l.most) // now and then a disk has something else to do
 	}
+	usual := wait
 	if l.index < len(h.limps) && h.limps[l.index] > 0 {
 		wait = wait * time.Duration(h.limps[l.index]) / 100
 	}
 	wait = min(wait*time.Duration(h.slowness)/100, max(laneWaitMost, l.most))
+	if wait > usual {
+		h.slowUntil = max(h.slowUntil, h.w.now+int64(wait))
+	}
 	h.w.schedule(h.w.now+int64(wait), event{kind: LaneWork, host: h, epoch: l.epoch, fn: l.next})
 }
 

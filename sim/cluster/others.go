@@ -104,7 +104,7 @@ func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
 func (b *start) checkNeedsRepair(old port.MemberID) {
 	s, c := b.seat, b.seat.Cluster
 	victim := c.seatOf(old)
-	lacksData := b.damage != nil || s.PutBack != nil ||
+	lacksData := b.damage != nil || s.PutBack != nil || s.FatallyDamaged ||
 		!b.hasOwnWAL() && (s.Starts > 0 || s.Removed) || s.Removed && !s.Began
 	// A run may start a member at the address of a removed one whose machine still runs.
 	sameAddress := victim == s || s.Removed && victim.isAt(b.AdvertisePeerURLs[0])

@@ -70,6 +70,8 @@ type Losses struct {
 	LacksUpTo, Behind uint64
 	// MayBeDamaged: it has started in spite of damage, some of which may still be on its disks.
 	MayBeDamaged bool
+	// FatallyDamaged: a fault has damaged the disks so that no start can succeed.
+	FatallyDamaged bool
 	// ValuesDamaged: values on its disk were damaged at some time.
 	ValuesDamaged bool
 	// FoundDamage: a member has found damage on these disks.

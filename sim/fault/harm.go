@@ -78,7 +78,7 @@ func inflict(s *cluster.Seat, h *Harm) bool {
 func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged bool) {
 	kinds := []HarmKind{FlipAny, CutShort, Zeroed, Garbled, LogGone, BesideGone}
 	h := &Harm{Kind: kinds[chance.Intn(len(kinds))], Chance: chance}
-	undo = s.Host.Save()
+	restore := s.Host.Save()
 	inflict(s, h)
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
 	held, err := offline.Read(s.Config(), disks, false)
@@ -86,11 +86,15 @@ func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged b
 		held.Close()
 	}
 	if !boot.Repairable(s.Host.Tree(), err) {
-		undo()
+		restore()
 		return func() {}, false
 	}
 	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])
-	return undo, true
+	s.FatallyDamaged = true
+	return func() {
+		s.FatallyDamaged = false
+		restore()
+	}, true
 }
 
 // DamageLog damages a place in the log that holds a record.

@@ -25,3 +25,22 @@ func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
 	writing.release()
 	c.until("it has caught up", func() bool { return slow.member.machine.Revision() == l.member.machine.Revision() })
 }
+
+// Values that cannot be written stay in memory. Backpressure would then never end, and the follower
+// would miss even the deletions that free its disk.
+func TestValues_AFollowerWithAFullDiskKeepsReplicating(t *testing.T) {
+	const each, values = 1 << 20, 56
+	c, l := withColdValue(t, 3, format.Newest)
+	full := c.seat(2)
+	full.valuesMost = 1
+	value := incompressible(0, each)
+	for i := range values {
+		l.apply(putValue(fmt.Sprint("v/", i), value))
+	}
+	c.until("it has caught up", func() bool {
+		return full.member.machine.Revision() == l.member.machine.Revision()
+	})
+	if held := full.member.machine.ValuesInMemory(); held < values*each {
+		t.Errorf("only %d MiB of values are in memory, so the disk was not full", held>>20)
+	}
+}

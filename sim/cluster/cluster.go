@@ -69,10 +69,17 @@ type Cluster struct {
 // New returns a cluster without members, so that listeners can join first. It takes over the source
 // from which raft draws.
 func New(s setup.Setup, tracer *world.Tracer) *Cluster {
+	c := NewUnseeded(s, tracer)
+	rand.Reader = c.World.Draws(c.World.Stream("raft"))
+	return c
+}
+
+// NewUnseeded is New for a process that runs other code, too. It leaves crypto/rand alone, so the
+// seed does not decide Raft's election timeouts.
+func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c := &Cluster{Setup: s, World: world.New(s.Seed, tracer)}
 	c.Setup.Node.Bootstrap, c.Setup.Node.ClusterID = s.Bootstrap()
 	c.World.ByPlace(s.Chance)
-	rand.Reader = c.World.Draws(c.World.Stream("raft"))
 	c.Story = story.New(c.World, tracer, c.Named, c.hostName)
 	if s.Backups {
 		c.Bucket = c.World.NewBucket()

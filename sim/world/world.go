@@ -156,6 +156,12 @@ func (w *World) StopAt(event uint64) { w.stopAt = event }
 //go:noinline
 func stepBegins() {}
 
+// Next returns the time of the next event, and false if there is none.
+func (w *World) Next() (time.Duration, bool) {
+	at, ok := w.events.next()
+	return time.Duration(at), ok
+}
+
 // Step makes the next event happen. It returns false when there is none up to the given time; the clock then shows that time.
 func (w *World) Step(until time.Duration) bool {
 	at, ok := w.events.next()

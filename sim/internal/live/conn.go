@@ -1,0 +1,197 @@
+package live
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// clientLatency is the one-way delay between a host and a member. It is constant, which keeps the
+// packets of a connection in order.
+const clientLatency = 500 * time.Microsecond
+
+// conn is a simulated TCP connection, and implements net.Conn for its client. Writes never block:
+// HTTP/2's flow control bounds what is in flight. The cluster's lock guards all fields.
+type conn struct {
+	host    *Host
+	member  *cluster.Seat
+	session *session // the member's end; nil until it is accepted
+	// broken reports that the member sends no more, and aborted that it receives no more.
+	broken, aborted bool
+
+	readable *sync.Cond
+	received bytes.Buffer
+	err      error // returned by Read after received, and by Write
+	deadline time.Time
+	expiry   *time.Timer
+}
+
+// connect starts a handshake, and sends its result to accepted.
+func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
+	n := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
+	h.conns = append(h.conns, n)
+	n.transmit(nil, func() {
+		ok := serves(member) && !n.aborted && !h.cluster.closing
+		if ok {
+			n.session = frontendOf(member.Process).accept(n)
+		}
+		n.transmit(nil, func() { accepted <- ok })
+	})
+	return n
+}
+
+// transmit calls arrive when a packet reaches the other end.
+func (n *conn) transmit(data []byte, arrive func()) {
+	h, w := n.host, n.host.cluster.sim.World
+	w.Note(world.Sent, uint64(n.member.Peer.ID), xxhash.Sum64String(h.name), xxhash.Sum64(data))
+	w.After(clientLatency, world.Client, func() {
+		if h.partitioned {
+			h.held = append(h.held, arrive)
+			return
+		}
+		arrive()
+	})
+}
+
+// toClient sends the member's output.
+func (n *conn) toClient(data []byte) {
+	if n.broken {
+		return
+	}
+	n.transmit(data, func() {
+		if n.err == nil && !n.aborted {
+			n.received.Write(data)
+			n.readable.Broadcast()
+		}
+	})
+}
+
+// atMember calls fn in a turn of the member, unless the process that accepted has exited.
+func (n *conn) atMember(fn func(*session)) {
+	if s := n.session; s != nil && n.member.Process == s.frontend.process {
+		s.frontend.After(0, func() { fn(s) })
+	}
+}
+
+// reset closes the member's end. The client first receives what was sent before.
+func (n *conn) reset() {
+	if !n.broken {
+		n.broken = true
+		n.transmit(nil, n.abort)
+	}
+}
+
+// abortGap separates an abort from all other events. It is odd, unlike the timers of programs.
+const abortGap = 101 * time.Nanosecond
+
+// abort closes both ends, and drops what is in flight.
+//
+// The client finds out at an instant of its own, when it has finished all other work. If it opened
+// a stream just then, gRPC would retry that while holding a mutex, and stop a bubble's clock.
+func (n *conn) abort() {
+	if n.aborted {
+		return
+	}
+	n.broken, n.aborted = true, true
+	n.atMember((*session).close)
+	c := n.host.cluster
+	c.lastAbort = max(c.lastAbort, c.sim.World.Now()) + abortGap
+	c.sim.World.At(c.lastAbort, world.Client, func() {
+		n.host.conns = slices.DeleteFunc(n.host.conns, func(o *conn) bool { return o == n })
+		n.closeClient(io.EOF)
+	})
+}
+
+func (n *conn) closeClient(err error) {
+	if n.err == nil {
+		n.err = err
+	}
+	n.readable.Broadcast()
+}
+
+// Read implements net.Conn.
+func (n *conn) Read(p []byte) (int, error) {
+	n.readable.L.Lock()
+	defer n.readable.L.Unlock()
+	for {
+		switch {
+		case !n.deadline.IsZero() && !time.Now().Before(n.deadline):
+			return 0, os.ErrDeadlineExceeded
+		case n.received.Len() > 0:
+			return n.received.Read(p)
+		case n.err != nil:
+			return 0, n.err
+		}
+		n.readable.Wait()
+	}
+}
+
+// Write implements net.Conn.
+func (n *conn) Write(p []byte) (written int, err error) {
+	err = syscall.EPIPE
+	n.host.cluster.do(func() {
+		if n.err != nil {
+			return
+		}
+		written, err = len(p), nil
+		data := bytes.Clone(p)
+		n.transmit(data, func() { n.atMember(func(s *session) { s.receive(data) }) })
+	})
+	return written, err
+}
+
+// Close implements net.Conn. The member first receives what was written before.
+func (n *conn) Close() error {
+	n.host.cluster.do(func() {
+		n.received.Reset()
+		n.closeClient(net.ErrClosed)
+		n.transmit(nil, n.abort)
+	})
+	return nil
+}
+
+// SetReadDeadline implements net.Conn.
+func (n *conn) SetReadDeadline(t time.Time) error {
+	n.readable.L.Lock()
+	defer n.readable.L.Unlock()
+	if n.expiry != nil {
+		n.expiry.Stop()
+	}
+	n.deadline = t
+	if !t.IsZero() {
+		n.expiry = time.AfterFunc(time.Until(t), func() {
+			n.readable.L.Lock()
+			defer n.readable.L.Unlock()
+			n.readable.Broadcast()
+		})
+	}
+	return nil
+}
+
+// SetDeadline implements net.Conn.
+func (n *conn) SetDeadline(t time.Time) error { return n.SetReadDeadline(t) }
+
+// SetWriteDeadline implements net.Conn. It has no effect, as writes never block.
+func (*conn) SetWriteDeadline(time.Time) error { return nil }
+
+// LocalAddr implements net.Conn.
+func (n *conn) LocalAddr() net.Addr { return addr(n.host.name) }
+
+// RemoteAddr implements net.Conn.
+func (n *conn) RemoteAddr() net.Addr { return addr(n.member.Name) }
+
+// addr is a simulated address.
+type addr string
+
+func (addr) Network() string  { return "tcp" }
+func (a addr) String() string { return string(a) }

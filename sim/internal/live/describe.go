@@ -1,0 +1,168 @@
+package live
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/call"
+)
+
+// The timeline shows calls as the member sees them. It never shows an auth request's fields.
+
+// quotedMax bounds the bytes of a key or value that are shown.
+const quotedMax = 40
+
+func quote(b []byte) string {
+	if len(b) > quotedMax {
+		return fmt.Sprintf("%q…", b[:quotedMax])
+	}
+	return fmt.Sprintf("%q", b)
+}
+
+func describeRange(key, end []byte) string {
+	last := len(key) - 1
+	switch {
+	case len(end) == 0:
+		return quote(key)
+	case len(end) == len(key) && bytes.HasPrefix(end, key[:last]) && end[last] == key[last]+1:
+		return "prefix " + quote(key)
+	}
+	return quote(key) + ".." + quote(end)
+}
+
+// peekRequest decodes a request whose arguments the timeline shows, and returns nil for others.
+// That cannot wait for Receive, as an injected error keeps the request from the member.
+func peekRequest(method string, data []byte) (m proto.Message) {
+	switch method {
+	case pb.KV_Range_FullMethodName:
+		m = new(pb.RangeRequest)
+	case pb.KV_Put_FullMethodName:
+		m = new(pb.PutRequest)
+	case pb.KV_DeleteRange_FullMethodName:
+		m = new(pb.DeleteRangeRequest)
+	case pb.KV_Txn_FullMethodName:
+		m = new(pb.TxnRequest)
+	case pb.Lease_LeaseRevoke_FullMethodName:
+		m = new(pb.LeaseRevokeRequest)
+	}
+	if m == nil || proto.Unmarshal(data, m) != nil {
+		return nil
+	}
+	return m
+}
+
+func describeArguments(m proto.Message) string {
+	switch r := m.(type) {
+	case *pb.RangeRequest:
+		return describeRange(r.Key, r.RangeEnd)
+	case *pb.DeleteRangeRequest:
+		return describeRange(r.Key, r.RangeEnd)
+	case *pb.PutRequest:
+		if r.Lease != 0 {
+			return fmt.Sprintf("%s=%s, lease %x", quote(r.Key), quote(r.Value), r.Lease)
+		}
+		return quote(r.Key) + "=" + quote(r.Value)
+	case *pb.LeaseRevokeRequest:
+		return fmt.Sprintf("%x", r.ID)
+	case *pb.TxnRequest:
+		return describeTxn(r)
+	}
+	return ""
+}
+
+// describeTxn shows the first comparison and the first operation.
+func describeTxn(r *pb.TxnRequest) string {
+	var parts []string
+	if len(r.Compare) > 0 {
+		c := r.Compare[0]
+		parts = append(parts, "if", strings.ToLower(c.Target.String())+"("+quote(c.Key)+")")
+	}
+	if len(r.Success) > 0 {
+		switch op := r.Success[0].Request.(type) {
+		case *pb.RequestOp_RequestPut:
+			parts = append(parts, "put", describeArguments(op.RequestPut))
+		case *pb.RequestOp_RequestRange:
+			parts = append(parts, "get", describeArguments(op.RequestRange))
+		case *pb.RequestOp_RequestDeleteRange:
+			parts = append(parts, "delete", describeArguments(op.RequestDeleteRange))
+		}
+	}
+	if len(r.Compare) > 1 || len(r.Success) > 1 {
+		parts = append(parts, "…")
+	}
+	return strings.Join(parts, " ")
+}
+
+func (l *link) emit(kind EventKind, format string, args ...any) {
+	l.host.cluster.emit(kind, "%s at %s: %s",
+		l.host.name, l.session.conn.member.Name, fmt.Sprintf(format, args...))
+}
+
+func (l *link) observeRequest(m proto.Message) {
+	switch r := m.(type) {
+	case *pb.LeaseRevokeRequest:
+		l.host.cluster.leases.forget(r.ID)
+	case *pb.WatchRequest:
+		if create := r.GetCreateRequest(); create != nil {
+			from := "now"
+			if create.StartRevision > 0 {
+				from = fmt.Sprint("revision ", create.StartRevision)
+			}
+			l.emit(CallEvent, "Watch %s from %s", describeRange(create.Key, create.RangeEnd), from)
+		}
+	}
+}
+
+func (l *link) observeResponse(m proto.Message) {
+	switch r := m.(type) {
+	case *pb.WatchResponse:
+		l.observeWatch(r)
+	case *pb.LeaseKeepAliveResponse:
+		if r.TTL <= 0 {
+			l.emit(ErrorEvent, "LeaseKeepAlive %x: lease not found", r.ID)
+		}
+	case *pb.LeaseGrantResponse:
+		l.host.cluster.leases.track(r.ID, l.host)
+		l.result = fmt.Sprintf("lease %x, TTL %ds", r.ID, r.TTL)
+	case *pb.RangeResponse:
+		l.result = fmt.Sprintf("count %d, revision %d", r.Count, r.Header.GetRevision())
+	case *pb.TxnResponse:
+		l.result = fmt.Sprintf("succeeded=%t, revision %d", r.Succeeded, r.Header.GetRevision())
+	case interface{ GetHeader() *pb.ResponseHeader }:
+		l.result = fmt.Sprint("revision ", r.GetHeader().GetRevision())
+	}
+}
+
+func (l *link) observeWatch(r *pb.WatchResponse) {
+	switch n := len(r.Events); {
+	case r.CompactRevision > 0:
+		l.emit(ErrorEvent, "watch canceled: compacted to revision %d", r.CompactRevision)
+	case r.CancelReason != "":
+		l.emit(ErrorEvent, "watch canceled: %s", r.CancelReason)
+	case n > 0:
+		last, more := r.Events[n-1], ""
+		if n > 1 {
+			more = fmt.Sprintf(", after %d others", n-1)
+		}
+		l.emit(CallEvent, "watch event %s %s, revision %d%s",
+			last.Type, quote(last.Kv.GetKey()), last.Kv.GetModRevision(), more)
+	}
+}
+
+func (l *link) observeEnd(err error) {
+	switch {
+	case !l.unary && (err == nil || l.ended == call.ErrClientGone):
+		// The client closed its stream.
+	case err == nil:
+		l.emit(CallEvent, "%s → %s", l.summary, l.result)
+	case l.result != "" && l.wrote():
+		l.emit(ErrorEvent, "%s → %s, but %s", l.summary, l.result, status.Convert(err).Message())
+	default:
+		l.emit(ErrorEvent, "%s → %s", l.summary, status.Convert(err).Message())
+	}
+}

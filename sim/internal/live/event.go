@@ -1,0 +1,42 @@
+package live
+
+import (
+	"fmt"
+	"time"
+)
+
+// EventKind classifies an Event, so that a short timeline can keep some of each kind.
+type EventKind int
+
+// The kinds of events.
+const (
+	FaultEvent   EventKind = iota // a fault is injected or healed
+	ClusterEvent                  // a leader is elected
+	ErrorEvent                    // a call fails, a watch is canceled, or a lease expires
+	CallEvent                     // a call succeeds
+	NoteEvent                     // Logf
+)
+
+// Event is one line of a timeline.
+type Event struct {
+	At   time.Duration
+	Kind EventKind
+	Text string
+}
+
+var eventLabels = [...]string{"FAULT", "raft", "error", "call", "log"}
+
+// String formats the event without a newline.
+func (e Event) String() string {
+	return fmt.Sprintf("%8.3fs  %-5s  %s", e.At.Seconds(), eventLabels[e.Kind], e.Text)
+}
+
+// Logf emits a NoteEvent.
+func (c *Cluster) Logf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...) // a String method may block, so this is outside the lock
+	c.do(func() { c.emit(NoteEvent, "%s", text) })
+}
+
+func (c *Cluster) emit(kind EventKind, format string, args ...any) {
+	c.config.Observe(Event{c.sim.World.Now() - c.origin, kind, fmt.Sprintf(format, args...)})
+}

@@ -1,0 +1,114 @@
+package live
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// Host is a machine on which clients run. Its connections fail together.
+type Host struct {
+	cluster *Cluster
+	name    string
+
+	// The cluster's lock guards the rest.
+	endpoints []string // one for each member
+	listening bool
+	conns     []*conn
+	// held has the packets that a partition delays. TCP would retransmit them.
+	partitioned bool
+	held        []func()
+	injected    injected
+}
+
+// Host returns the host of that name, and adds it if it is new.
+func (c *Cluster) Host(name string) *Host {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at, found := c.findHost(name)
+	if !found {
+		h := &Host{cluster: c, name: name}
+		for _, s := range c.sim.Seats {
+			h.endpoints = append(h.endpoints, s.Name+".invalid:2379")
+		}
+		c.hosts = slices.Insert(c.hosts, at, h)
+	}
+	return c.hosts[at]
+}
+
+func (c *Cluster) findHost(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(c.hosts, name,
+		func(h *Host, name string) int { return strings.Compare(h.name, name) })
+}
+
+// Endpoints returns the address of each member. Before Listen, only Dial can reach them.
+func (h *Host) Endpoints() []string {
+	h.cluster.mu.Lock()
+	defer h.cluster.mu.Unlock()
+	return slices.Clone(h.endpoints)
+}
+
+// Dial connects to one of Endpoints. It blocks while the host is partitioned.
+func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
+	endpoints := h.Endpoints()
+	member := slices.Index(endpoints, address)
+	if member < 0 {
+		return nil, fmt.Errorf("dial %s: not a member; the endpoints are %v", address, endpoints)
+	}
+	n, err := h.dial(ctx, h.cluster.sim.Seats[member])
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err}
+	}
+	return n, nil
+}
+
+func (h *Host) dial(ctx context.Context, member *cluster.Seat) (net.Conn, error) {
+	var n *conn
+	accepted := make(chan bool, 1)
+	if !h.cluster.do(func() { n = h.connect(member, accepted) }) {
+		return nil, ErrClosed
+	}
+	err := error(syscall.ECONNREFUSED)
+	select {
+	case ok := <-accepted:
+		if ok {
+			return n, nil
+		}
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-h.cluster.done:
+		err = ErrClosed
+	}
+	_ = n.Close() // never fails
+	return nil, err
+}
+
+func (h *Host) partition() {
+	h.cluster.emit(FaultEvent, "partition %s from the cluster", h.name)
+	h.partitioned = true
+}
+
+// disconnect breaks all connections at both ends, as a TCP timeout does. Data in flight is lost.
+func (h *Host) disconnect() {
+	h.cluster.emit(FaultEvent, "break the connections of %s", h.name)
+	h.abortAll()
+}
+
+func (h *Host) abortAll() {
+	for _, n := range h.conns {
+		n.abort()
+	}
+}
+
+func (h *Host) heal() {
+	held := h.held
+	h.partitioned, h.held, h.injected = false, nil, injected{}
+	for _, arrive := range held {
+		arrive()
+	}
+}

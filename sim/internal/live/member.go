@@ -1,0 +1,103 @@
+package live
+
+import (
+	"context"
+	"slices"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// memberFaults are the faults of a member that its seat does not record.
+type memberFaults struct{ partitioned bool }
+
+func faultsOf(s *cluster.Seat) *memberFaults { return cluster.Local[memberFaults](s) }
+
+// serves reports whether a member accepts connections.
+func serves(s *cluster.Seat) bool { return s.Process != nil && s.Process.Published != 0 }
+
+// faulty reports whether a member is down, paused or partitioned.
+func faulty(s *cluster.Seat) bool {
+	return !serves(s) || s.Host.Paused() || faultsOf(s).partitioned
+}
+
+// leader returns the member that leads a quorum of members without faults, or nil. A paused or
+// partitioned member may still consider itself the leader, and does not count.
+func (c *Cluster) leader() *cluster.Seat {
+	for _, s := range c.sim.Seats {
+		if !faulty(s) && s.Process.Role == node.Leader && 2*c.following(s) > len(c.sim.Seats) {
+			return s
+		}
+	}
+	return nil
+}
+
+// following counts the members without faults that follow a leader, including itself.
+func (c *Cluster) following(leader *cluster.Seat) (n int) {
+	for _, s := range c.sim.Seats {
+		if !faulty(s) && frontendOf(s.Process).leader == leader.Peer.ID {
+			n++
+		}
+	}
+	return n
+}
+
+const noLeader = "a leader: a quorum of members is down, paused or partitioned"
+
+// Leader waits for a leader, and returns its index.
+func (c *Cluster) Leader(ctx context.Context) (index int, err error) {
+	err = c.await(ctx, noLeader, func() bool {
+		index = slices.Index(c.sim.Seats, c.leader())
+		return index >= 0
+	})
+	return index, err
+}
+
+func (c *Cluster) awaitHealthy(ctx context.Context) error {
+	return c.await(ctx, "all members to follow one leader", c.healthy)
+}
+
+func (c *Cluster) healthy() bool {
+	leader := c.leader()
+	return leader != nil && c.following(leader) == len(c.sim.Seats)
+}
+
+// describe names a member for the timeline.
+func (c *Cluster) describe(s *cluster.Seat) string {
+	if s == c.leader() {
+		return s.Name + " (leader)"
+	}
+	return s.Name
+}
+
+func (c *Cluster) kill(s *cluster.Seat) {
+	c.emit(FaultEvent, "kill %s", c.describe(s))
+	if s.Process != nil {
+		for _, session := range frontendOf(s.Process).sessions {
+			session.conn.reset()
+		}
+	}
+	s.Crash(false)
+}
+
+func (c *Cluster) pause(s *cluster.Seat) {
+	c.emit(FaultEvent, "pause %s", c.describe(s))
+	s.Host.Pause()
+}
+
+func (c *Cluster) partition(s *cluster.Seat) {
+	c.emit(FaultEvent, "partition %s from its peers", c.describe(s))
+	if f := faultsOf(s); !f.partitioned && len(c.sim.Seats) > 1 {
+		f.partitioned = true
+		s.Isolate(true)
+	}
+}
+
+func healMember(s *cluster.Seat) {
+	if f := faultsOf(s); f.partitioned {
+		f.partitioned = false
+		s.Isolate(false)
+	}
+	s.Resume(s.Host.Epoch())
+	s.Start(false)
+}

@@ -1,0 +1,130 @@
+package live
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/sim/prng"
+)
+
+// A schedule is a series of episodes. Each has a quiet period, then one or two faults, and then
+// heals. Some bugs need a second event during a fault, such as a compaction while a watcher is
+// partitioned, so an episode may add those just before it heals.
+type episode struct {
+	quiet, length time.Duration
+	first, last   []step
+}
+
+// step is a fault with its target. The numbers select a host and a member when the step runs, so
+// the draws do not depend on which hosts exist, or on which member leads.
+type step struct {
+	fault        Fault
+	host, member int
+	leader       bool
+}
+
+// faultWeights favor the faults that programs most often mishandle.
+var faultWeights = map[Fault]int{
+	PartitionHost: 7, Disconnect: 1, DropResponse: 2, ServerErrors: 2,
+	PartitionMember: 2, KillMember: 2, PauseMember: 1, Compact: 1, ExpireLeases: 1,
+}
+
+// lengthWeights[n] is the weight of faults that last between 2^(n-1) and 2^n seconds. The longest
+// outlast the default TTL of a session, 60 seconds.
+var lengthWeights = []int{4, 4, 6, 10, 12, 5, 1, 1}
+
+// settleTime is how long an episode's last steps may take. They fail without a leader.
+const settleTime = 500 * time.Millisecond
+
+func drawEpisode(r *prng.Source, faults []Fault) episode {
+	longest := time.Second << r.Weighted(lengthWeights)
+	e := episode{quiet: r.Duration(time.Second, 5*time.Second)}
+	e.length = r.Duration(longest/2, longest)
+	var weights []int
+	for _, f := range faults {
+		weights = append(weights, faultWeights[f])
+	}
+	const targets = 1 << 20
+	for range 1 + r.Intn(2) {
+		e.first = append(e.first, step{fault: faults[r.Weighted(weights)],
+			host: r.Intn(targets), member: r.Intn(targets), leader: r.Permille(500)})
+	}
+	maybe := func(permille int, s step) {
+		if r.Permille(permille) && slices.Contains(faults, s.fault) {
+			e.last = append(e.last, s)
+		}
+	}
+	for _, s := range e.first {
+		if s.fault == PartitionHost {
+			maybe(600, step{fault: Disconnect, host: s.host})
+		}
+	}
+	maybe(500, step{fault: Compact})
+	maybe(100, step{fault: ExpireLeases})
+	return e
+}
+
+// InjectFaults injects faults of the given kinds, or else of all kinds, for a duration. Their order
+// and timing depend only on the seed. It then heals them, as Heal does.
+func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...Fault) error {
+	if err := Validate(faults...); err != nil {
+		return err
+	}
+	faults = slices.DeleteFunc(slices.Clone(Faults),
+		func(f Fault) bool { return len(faults) > 0 && !slices.Contains(faults, f) })
+	start := time.Now()
+	at := time.Duration(0) // the planned time, which slow steps do not shift
+	wait := func(d time.Duration) error {
+		at += d
+		return c.sleep(ctx, at-time.Since(start))
+	}
+	for d-at > settleTime {
+		var e episode
+		if !c.do(func() { e = drawEpisode(c.scheduleRand, faults) }) {
+			return ErrClosed
+		}
+		left := d - at - settleTime
+		quiet := min(e.quiet, left/2)
+		if err := wait(quiet); err != nil {
+			return err
+		}
+		c.runSteps(ctx, e.first)
+		if err := wait(min(e.length, left-quiet)); err != nil {
+			return err
+		}
+		c.runSteps(ctx, e.last)
+		if err := wait(settleTime); err != nil {
+			return err
+		}
+		c.do(c.heal)
+	}
+	if err := wait(d - at); err != nil {
+		return err
+	}
+	return c.awaitHealthy(ctx)
+}
+
+func (c *Cluster) runSteps(ctx context.Context, steps []step) {
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	for _, s := range steps {
+		if inject := clusterFaults[s.fault]; inject != nil {
+			_ = inject(c, ctx) // without a leader the step is skipped
+			continue
+		}
+		c.do(func() { c.runStep(s) })
+	}
+}
+
+func (c *Cluster) runStep(s step) {
+	if inject := seatFaults[s.fault]; inject != nil {
+		seat := c.sim.Seats[s.member%len(c.sim.Seats)]
+		if leader := c.leader(); s.leader && leader != nil {
+			seat = leader
+		}
+		inject(c, seat)
+	} else if len(c.hosts) > 0 {
+		hostFaults[s.fault](c.hosts[s.host%len(c.hosts)])
+	}
+}

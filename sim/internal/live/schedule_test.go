@@ -1,0 +1,74 @@
+package live
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// variable is what a fault's text takes from the cluster's state rather than from the schedule.
+var variable = regexp.MustCompile(`m\d( \(leader\))?`)
+
+// injectedFaults returns the faults of ten minutes, with their times.
+func injectedFaults(t *testing.T, seed uint64, hosts []string, kinds ...Fault) (faults []string) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := New(Config{Seed: seed, Members: 3, Observe: func(e Event) {
+			// These two need a leader, so they can be late or missing.
+			if e.Kind == FaultEvent && !strings.HasPrefix(e.Text, "compact") &&
+				!strings.HasPrefix(e.Text, "expire") {
+				faults = append(faults, fmt.Sprint(e.At.Round(time.Second/2), " ",
+					variable.ReplaceAllString(e.Text, "MEMBER")))
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range hosts {
+			c.Host(name)
+		}
+		if err := c.InjectFaults(context.Background(), 10*time.Minute, kinds...); err != nil {
+			t.Error(err)
+		}
+		if got := c.Elapsed(); got < 10*time.Minute || got > 10*time.Minute+readyTimeout {
+			t.Errorf("InjectFaults returned after %v", got)
+		}
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return faults
+}
+
+func TestInjectFaults_DependsOnlyOnTheSeed(t *testing.T) {
+	first := injectedFaults(t, 1, []string{"a", "b"})
+	if again := injectedFaults(t, 1, []string{"b", "a"}); !slices.Equal(first, again) {
+		t.Errorf("two runs differ:\n%q\n%q", first, again)
+	}
+	if other := injectedFaults(t, 2, []string{"a", "b"}); slices.Equal(first, other) {
+		t.Errorf("two seeds have the same faults: %q", first)
+	}
+	for _, kind := range []string{"partition a", "partition b", "break", "drop", "fail some",
+		"partition MEMBER", "kill", "pause"} {
+		if !strings.Contains(strings.Join(first, "\n"), kind) {
+			t.Errorf("no fault has %q: %q", kind, first)
+		}
+	}
+}
+
+func TestInjectFaults_KeepsToTheGivenKinds(t *testing.T) {
+	faults := injectedFaults(t, 1, []string{"a"}, PartitionHost)
+	for _, f := range faults {
+		if !strings.HasSuffix(f, "partition a from the cluster") &&
+			!strings.HasSuffix(f, "heal all") {
+			t.Errorf("unexpected fault: %s", f)
+		}
+	}
+	if len(faults) < 10 {
+		t.Errorf("only %q", faults)
+	}
+}

@@ -1,0 +1,27 @@
+// Package detcdtest tests programs that use etcd against a simulated cluster that fails by seed.
+//
+//	detcdtest.Run(t, detcdtest.Config{Seeds: 50}, func(t *testing.T, c *detcdtest.Cluster) {
+//		app := c.Host("worker-1")
+//		go myService(t.Context(), app.Client()) // a stock *clientv3.Client
+//		c.InjectFaults(2 * time.Minute)         // virtual time
+//		// Check the service's state here.
+//	})
+//
+// The members run detcd's own consensus, storage and API code, with a simulated clock, network and
+// disk. They also return the errors that etcd returns and detcd avoids. [Run] uses the virtual time
+// of testing/synctest. [Start] uses real time and loopback ports, for programs that cannot run in a
+// synctest bubble.
+//
+// A seed fixes the faults and their timing, but not Go's scheduler, so two runs of a seed can
+// differ. "detcd-sim replay" runs a test in WebAssembly, where they cannot.
+//
+// These environment variables apply to all tests:
+//
+//	DETCDTEST_SEED      run only this seed, and print its whole timeline if it fails
+//	DETCDTEST_SEEDS     run this many seeds, in place of Config.Seeds
+//	DETCDTEST_WATCHDOG  real time after which a stopped clock fails Run (default 10s; 0 disables)
+//
+// docs/detcdtest.md in the repository has a tutorial and the limits.
+//
+// Concurrency: any goroutine may call the methods. They report misuse by t.Fatal.
+package detcdtest

@@ -1,0 +1,194 @@
+package detcdtest_test
+
+import (
+	"flag"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var inModule = flag.Bool("module", false, "test the last commit from another module, which is slow")
+
+// userModule is a module that has the examples, and gets detcd from this repository by git.
+type userModule struct {
+	dir string
+	env []string
+}
+
+func newUserModule(t *testing.T) userModule {
+	output := func(name string, args ...string) string {
+		return strings.TrimSpace(string(must(exec.Command(name, args...).Output())))
+	}
+	output("go", "mod", "download")
+	root, temp := output("git", "rev-parse", "--show-toplevel"), t.TempDir()
+	downloads := filepath.Join(output("go", "env", "GOMODCACHE"), "cache", "download")
+	m := userModule{dir: filepath.Join(temp, "app"), env: append(os.Environ(),
+		"GOPROXY=file://"+filepath.ToSlash(downloads), "GOPRIVATE=github.com/detcd", "GOSUMDB=off",
+		"GONOPROXY=github.com/detcd", "GOFLAGS=-modcacherw -trimpath -pgo=off", "GOWORK=off",
+		"GOMODCACHE="+filepath.Join(temp, "modules"), "GOBIN="+temp,
+		"GOCACHE="+output("go", "env", "GOCACHE"), "XDG_CACHE_HOME="+temp,
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+root+".insteadOf",
+		"GIT_CONFIG_VALUE_0=https://github.com/detcd/detcd",
+	)}
+	must(0, os.CopyFS(m.dir, os.DirFS("examples")))
+	commit := output("git", "rev-parse", "HEAD")
+	m.must(t, "go", "mod", "init", "example.com/app")
+	m.must(t, "go", "get", "github.com/detcd/detcd/sim/detcdtest@"+commit,
+		"github.com/detcd/detcd/cmd/detcd-sim@"+commit)
+	m.must(t, "go", "get", "-t", ".")
+	m.must(t, "go", "install", "github.com/detcd/detcd/cmd/detcd-sim")
+	return m
+}
+
+func (m userModule) run(name string, args ...string) (output string, passed bool) {
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Env = m.dir, m.env
+	text, err := cmd.CombinedOutput()
+	return string(text), err == nil
+}
+
+func (m userModule) must(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	output, passed := m.run(name, args...)
+	if !passed {
+		t.Fatalf("%s %s:\n%s", name, args, output)
+	}
+	return output
+}
+
+func (m userModule) files() map[string]string {
+	files := map[string]string{}
+	for _, name := range must(fs.Glob(os.DirFS(m.dir), "*")) {
+		files[name] = string(must(os.ReadFile(filepath.Join(m.dir, name))))
+	}
+	return files
+}
+
+var examples = strings.Fields("Cache Campaign Lock Register Retry Settings SilentWatch")
+
+// wantCaught checks the output of an example with -buggy.
+func wantCaught(t *testing.T, example, output string) {
+	t.Helper()
+	seed := regexp.MustCompile(
+		`--- FAIL: Test` + example + `/seed=(\d+).*\n +\w+_test\.go:\d+: (.*)`)
+	if match := seed.FindStringSubmatch(output); match != nil {
+		t.Logf("%s is caught by seed %s: %s", example, match[1], match[2])
+	} else {
+		t.Errorf("%s is not caught:\n%s", example, output)
+	}
+}
+
+func TestExamples_CatchTheirBugs(t *testing.T) {
+	t.Parallel()
+	output, _ := exec.Command("go", "test", "-vet=off", "./examples", "-buggy").CombinedOutput()
+	for _, example := range examples {
+		wantCaught(t, example, string(output))
+	}
+}
+
+func TestModule(t *testing.T) {
+	if !*inModule {
+		t.Skip("needs -module: make detcdtest-test")
+	}
+	m := newUserModule(t)
+	for _, example := range examples {
+		t.Run(example, func(t *testing.T) {
+			t.Parallel()
+			pattern := "-run=^Test" + example + "$"
+			output, _ := m.run("go", "test", pattern, "-buggy")
+			wantCaught(t, example, output)
+			output = m.must(t, "env", "DETCDTEST_SEEDS=300", "go", "test", "-v", pattern)
+			if n := strings.Count(output, "--- PASS: Test"+example+"/seed="); n != 300 {
+				t.Errorf("%d seeds passed", n)
+			}
+		})
+	}
+	t.Run("replay", func(t *testing.T) {
+		t.Parallel()
+		testReplay(t, m)
+	})
+}
+
+// replayOnly has what a bubble forbids, and what is random natively.
+const replayOnly = `package examples
+
+import (
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/sim/detcdtest"
+)
+
+func TestPortsAndFiles(t *testing.T) {
+	c := detcdtest.Start(t, detcdtest.Config{})
+	client, err := clientv3.NewFromURLs(c.Host("app").Endpoints())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var mu sync.Mutex
+	for key := range map[string]bool{"a": true, "b": true, "c": true} {
+		go func() {
+			mu.Lock()
+			defer mu.Unlock()
+			client.Put(t.Context(), key, "")
+		}()
+	}
+	time.Sleep(time.Minute)
+	got, err := client.Get(t.Context(), "", clientv3.WithPrefix())
+	if err != nil || got.Count != 3 {
+		t.Error(got, err)
+	}
+	text, err := os.ReadFile("go.mod")
+	if err != nil || os.WriteFile(t.TempDir()+"/copy", text, 0o600) != nil {
+		t.Error("no files:", err)
+	}
+}
+
+func TestSpin(t *testing.T) {
+	for {
+	}
+}
+`
+
+func testReplay(t *testing.T, m userModule) {
+	must(0, os.WriteFile(filepath.Join(m.dir, "replay_test.go"), []byte(replayOnly), 0o644))
+	before, command := m.files(), filepath.Join(m.dir, "..", "detcd-sim")
+
+	search, passed := m.run(command, "replay", "-seeds=30", "-run=TestRetry", ".", "-buggy")
+	failed := regexp.MustCompile(`seed (\d+) failed\. The same`).FindStringSubmatch(search)
+	if passed || failed == nil {
+		t.Fatalf("the search finds no failure:\n%s", search)
+	}
+	fingerprints := map[string]bool{}
+	for i := range 20 {
+		output, passed := m.run(command, "replay",
+			"-seed="+failed[1], "-run=TestRetry", ".", "-buggy")
+		fingerprints[regexp.MustCompile(`fingerprint=\w+`).FindString(output)] = true
+		if _, run, _ := strings.Cut(output, "\n"); passed || !strings.HasSuffix(search, run) {
+			t.Fatalf("run %d differs:\n%s\nThe search printed:\n%s", i, output, search)
+		}
+	}
+	t.Log("20 runs:", fingerprints)
+	if len(fingerprints) != 1 || fingerprints[""] {
+		t.Error("want one fingerprint")
+	}
+
+	m.must(t, command, "replay", "-seeds=2", "-run=TestLock|TestPortsAndFiles")
+	output, passed := m.run(command, "replay", "-run=TestSpin", "-watchdog=2s")
+	if passed || !strings.Contains(output, "virtual time has stopped") {
+		t.Errorf("a busy loop: %s", output)
+	}
+	if !maps.Equal(before, m.files()) {
+		t.Error("replay changed the module")
+	}
+}

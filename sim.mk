@@ -51,6 +51,9 @@ sim-wasm-compare:
 	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} the same"; else \
 	      echo "$$o"; echo "seed $$s differs; write traces with -trace on both and compare them: detcd-sim diff A B"; exit 1; fi; done; done
 
+detcdtest-test: ## test package detcdtest from another module: 300 seeds per example, and exact replay
+	$(GO) test $(VETTED) -count=1 -v -timeout 60m ./sim/detcdtest -run '^TestModule' -module
+
 canary: ## check that the simulator catches a planted bug
 	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks check nothing"; exit 1; \
 	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
@@ -66,4 +69,4 @@ unit-mutants: ## mutation testing: list small code changes that no unit test not
 	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
 
 FORCE:
-.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare canary mutants unit-mutants FORCE
+.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary mutants unit-mutants FORCE

@@ -46,6 +46,15 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: go run ./cmd/detcd-sim -keep-going -seeds=50000 -from=${{ github.run_number }}00000
+  detcdtest:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # the go command derives a version from the history
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make detcdtest-test
   model:
     runs-on: ubuntu-latest
     timeout-minutes: 120

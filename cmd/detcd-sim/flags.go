@@ -27,6 +27,10 @@ Commands (add -h for their flags):
   detcd-sim diff A B                 find the first event at which two traces differ
   detcd-sim debug -seed=42 -at=N     stop in Delve at event N
 
+To test your own program (docs/detcdtest.md):
+  detcd-sim serve -seed=42           serve a cluster with faults on loopback ports
+  detcd-sim replay -seed=42 ./pkg    run a Go test of package detcdtest exactly, in WebAssembly
+
 In the result line, fingerprint is a hash of all events, and ops counts client
 requests. A cluster starts with 1, 3 or 5 members; members= also counts every
 member that was added later.
@@ -121,7 +125,8 @@ func parseFlags(set *flag.FlagSet, args []string) error {
 
 // help prints the usage of the program, or of the command that args name.
 func help(args []string, out io.Writer) error {
-	if len(args) > 0 && slices.Contains([]string{"shrink", "plan", "debug"}, args[0]) {
+	commands := []string{"shrink", "plan", "debug", "serve", "replay"}
+	if len(args) > 0 && slices.Contains(commands, args[0]) {
 		_ = run([]string{args[0], "-h"}, out) // always flag.ErrHelp
 		return nil
 	}

@@ -47,6 +47,10 @@ func run(args []string, out io.Writer) error {
 			return inDebugger(args[1:])
 		case "shrink":
 			return shrinkCommand(args[1:], out)
+		case "serve":
+			return serveCommand(args[1:], out)
+		case "replay":
+			return replayCommand(args[1:], out)
 		}
 	}
 	var f flags

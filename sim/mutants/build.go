@@ -60,7 +60,7 @@ type subject struct {
 }
 
 func (s subject) simulator() (program, error) {
-	path, err := s.compile("build", "./cmd/detcd-sim")
+	path, err := s.compile("build", "-tags=detcd_simonly", "./cmd/detcd-sim")
 	return s.program(path, s.root), err
 }
 

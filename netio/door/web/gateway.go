@@ -15,9 +15,11 @@ import (
 	electiongw "go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb/gw"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	lockgw "go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb/gw"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/door/web/inspectgw"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -54,6 +56,20 @@ func (s *Server) newGateway() (http.Handler, error) {
 		return nil, err
 	}
 	return s.withWebsockets(s.bounded(mux)), nil
+}
+
+// NewGateway returns the routes under /v3/ for a member that is not in this process, such as a
+// simulated one. conn leads to that member, and messageBytes is its limit of a request.
+func NewGateway(conn GRPC, messageBytes int) (http.Handler, error) {
+	s := &Server{
+		config: Config{Member: config.Default(), MessageBytes: messageBytes},
+		log:    zap.NewNop(), grpc: conn, ending: context.Background(),
+	}
+	gateway, err := s.newGateway()
+	if err != nil {
+		return nil, err
+	}
+	return s.guarded(gateway), nil
 }
 
 // token is what a client says to be: `Authorization: TOKEN`, and `Authorization: Bearer TOKEN` as libraries write it. The library

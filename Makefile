@@ -115,6 +115,7 @@ CONCURRENT := ./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/
 
 race: ## run the concurrent packages under the race detector
 	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
+	$(GO) test -race $(VETTED) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
 	$(AGAIN) --packages="$(CONCURRENT)" -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
 
 FUZZTIME ?= 30m

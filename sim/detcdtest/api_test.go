@@ -274,11 +274,12 @@ func TestDial(t *testing.T) {
 }
 
 func TestStart_ServesOnLoopbackPorts(t *testing.T) {
-	var endpoints []string
+	var idle net.Conn
 	t.Run("", func(t *testing.T) {
 		c := detcdtest.Start(t, detcdtest.Config{})
 		host := c.Host("app")
-		endpoints = host.Endpoints()
+		endpoints := host.Endpoints()
+		idle = must(net.Dial("tcp", endpoints[0]))
 		if again := c.Host("app").Endpoints(); !slices.Equal(again, endpoints) {
 			t.Errorf("the host has the ports %v, and then %v", endpoints, again)
 		}
@@ -295,8 +296,9 @@ func TestStart_ServesOnLoopbackPorts(t *testing.T) {
 			}
 		}
 	})
-	if conn, err := net.Dial("tcp", endpoints[0]); err == nil {
-		conn.Close()
-		t.Error("the port outlives the test")
+	defer idle.Close()
+	must(0, idle.SetDeadline(time.Now().Add(time.Minute)))
+	if _, err := io.ReadAll(idle); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("a connection outlives the test")
 	}
 }

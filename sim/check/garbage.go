@@ -151,14 +151,14 @@ func (r *life) lacksSpaceToCollect() bool {
 	v := r.Member.AcquireView()
 	defer v.Release()
 	hasGarbage := false
-	files := ValueFiles(r.Seat)
+	files, retained := ValueFiles(r.Seat), r.retainedFiles()
 	for _, f := range files[:max(0, len(files)-1)] { // the last file is still being written
 		var needed int64
 		for _, p := range v.Pieces(f.Number) {
 			needed += int64(p.Bytes)
 		}
-		if 2*needed > f.Bytes {
-			continue
+		if 2*needed > f.Bytes || needed == 0 && retained[f.Number] {
+			continue // not garbage
 		}
 		if needed > 0 {
 			needed += copyOverhead
@@ -224,17 +224,23 @@ func ValueFiles(s *cluster.Seat) (all []values.File) {
 	return all
 }
 
-// bytesBefore is what the files before a number take: those that the past keeps, and all others.
-func (r *life) bytesBefore(number uint32) (bytes, past int64) {
+// retainedFiles returns the value files that retained snapshots reference, other than the latest.
+func (r *life) retainedFiles() map[uint32]bool {
 	disk, _ := r.Seat.Host.Disk("snap").Peek()
-	newest, ofPast := r.Member.Status().SnapshotIndex, map[uint32]bool{}
+	newest, files := r.Member.Status().SnapshotIndex, map[uint32]bool{}
 	for _, one := range listSnapshots(disk) {
 		if r.checks.Setup.Node.RetainLog != (node.Retained{}) && one.Index < newest {
 			for _, file := range r.namedBy(disk, one) {
-				ofPast[file] = true
+				files[file] = true
 			}
 		}
 	}
+	return files
+}
+
+// bytesBefore is what the files before a number take: those that the past keeps, and all others.
+func (r *life) bytesBefore(number uint32) (bytes, past int64) {
+	ofPast := r.retainedFiles()
 	v := r.Member.AcquireView()
 	defer v.Release()
 	for _, f := range ValueFiles(r.Seat) {

@@ -96,7 +96,8 @@ func New(config Config) (*Cluster, error) {
 	on.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
 		frontendOf(p).setLeader(s.Leader)
 	})
-	if c.sim.Guarded(c.bootstrap); c.sim.Failure != nil {
+	c.sim.Guarded(c.bootstrap)
+	if c.sim.Failure != nil {
 		c.stop()
 		return nil, c.Close()
 	}
@@ -191,7 +192,8 @@ func (c *Cluster) do(fn func()) bool {
 func (c *Cluster) await(ctx context.Context, what string, holds func() bool) error {
 	for deadline := time.Now().Add(readyTimeout); time.Now().Before(deadline); {
 		ok := false
-		if c.do(func() { ok = holds() }); ok {
+		c.do(func() { ok = holds() })
+		if ok {
 			return nil
 		}
 		if err := c.sleep(ctx, pollInterval); err != nil {

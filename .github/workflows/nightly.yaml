@@ -27,7 +27,7 @@ jobs:
           go -C "$RUNNER_TEMP/etcd" mod init stock
           go -C "$RUNNER_TEMP/etcd" get go.etcd.io/etcd/server/v3@v3.7.3
           go -C "$RUNNER_TEMP/etcd" build -o "$PWD/bin/etcd" go.etcd.io/etcd/server/v3
-          git worktree add "$RUNNER_TEMP/old" 8f1f8e2
+          git worktree add "$RUNNER_TEMP/old" 9e61b694
           go -C "$RUNNER_TEMP/old" build -o "$PWD/bin/old" ./cmd/detcd
       - run: sudo sysctl kernel.yama.ptrace_scope=0 # for the slow disk
       - run: make torture ${{ matrix.with }} SEED=${{ github.run_number }}${{ matrix.from }}

@@ -27,7 +27,7 @@ import (
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
 // author. It does so again after this build has run there.
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
-	for _, build := range []string{disktest.Cold, disktest.LogNames} {
+	for _, build := range []string{disktest.Cold, disktest.LogNames, disktest.DiskIDs} {
 		t.Run(build, func(t *testing.T) { answersAsItsBuildDid(t, build) })
 	}
 }
@@ -47,9 +47,11 @@ func answersAsItsBuildDid(t *testing.T, build string) {
 func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 	plain, secret, key := disktest.Buckets(t)
 	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
-	dir := disktest.DataDir(t, disktest.LogNamesBuckets)
-	restoreWhatTheirBuildHad(t, disktest.LogNamesBuckets, filepath.Join(dir, "key.txt"),
-		filepath.Join(dir, "plain"), filepath.Join(dir, "secret"))
+	for _, build := range []string{disktest.LogNamesBuckets, disktest.DiskIDsBuckets} {
+		dir := disktest.DataDir(t, build)
+		restoreWhatTheirBuildHad(t, build, filepath.Join(dir, "key.txt"),
+			filepath.Join(dir, "plain"), filepath.Join(dir, "secret"))
+	}
 }
 
 func restoreWhatTheirBuildHad(t *testing.T, build, key string, buckets ...string) {
@@ -163,7 +165,7 @@ func lasting(t *testing.T, response []byte) string {
 func TestReleasedData_FormatVersions(t *testing.T) {
 	for build, want := range map[string]format.Version{
 		disktest.Early: 1, disktest.Users: 4, disktest.Values: 6, disktest.Cold: 8,
-		disktest.LogNames: 12,
+		disktest.LogNames: 12, disktest.DiskIDs: 13,
 	} {
 		if m, _ := releasedSnapshot(t, disktest.DataDir(t, build)); m.Format() != want {
 			t.Errorf("%s is of format version %d, want %d", build, m.Format(), want)

@@ -39,6 +39,12 @@ const (
 	LogNamesBuckets = "9bb790f-buckets"
 )
 
+// DiskIDs is the first released build with format version 13. Its data is like that of LogNames.
+const (
+	DiskIDs        = "9e61b694"
+	DiskIDsBuckets = "9e61b694-buckets"
+)
+
 // Buckets unpacks two buckets that lead to the same state. The file key opens the second one.
 func Buckets(t testing.TB) (plain, secret, key string) {
 	t.Helper()

@@ -4,12 +4,12 @@
 #
 #     cold.sh NAME PROGRAMS [HOST]     PROGRAMS has detcd and detcdctl of that build
 #
-# The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12) made the files
-# here. It takes curl and jq.
+# The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12) and 9e61b694
+# (13) made the files here. It takes curl and jq.
 #
 # With BUCKETS=1 (and age-keygen) NAME.tar.gz has two buckets in place of the directory, as made of
-# 34389aa and 9bb790f. "plain" begins with an empty base, and has all in its log. "secret" begins
-# with a base of the second start, and key.txt opens it.
+# 34389aa, 9bb790f and 9e61b694. "plain" begins with an empty base, and has all in its log.
+# "secret" begins with a base of the second start, and key.txt opens it.
 #
 # The snapshot names values in files: large ones, older versions as differences, and small ones that
 # have aged or left a crowded memory. Entries of the log after it depend on such values.

@@ -52,7 +52,8 @@ metadata:
     app.kubernetes.io/name: detcd
 spec:
   serviceName: detcd
-  # Run `detcdctl member add` before scaling up: see docs/maintenance.md.
+  # To scale up, run `detcdctl member add`, extend --initial-cluster, and add
+  # --initial-cluster-state=existing, so that new pods never bootstrap: see docs/maintenance.md.
   replicas: 3
   # Readiness requires quorum, so the pods must start together.
   podManagementPolicy: Parallel

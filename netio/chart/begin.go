@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,13 +13,16 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
 )
@@ -30,10 +33,15 @@ const (
 	pause      = time.Second
 	// lostAfter is how long no pod of a cluster that has existed may answer before its data counts as lost.
 	lostAfter = 30 * time.Second
+	// surveyPause is short enough for a pod to follow the founder into its bootstrap.
+	surveyPause = 250 * time.Millisecond
+	// remindAfter is the time between two warnings of a pod that waits.
+	remindAfter = 10 * time.Second
 )
 
-// Begin says where a member without data gets it from. If its cluster runs, that is the cluster: a pod that is new there is added first. If it does not run, a new cluster begins, with a snapshot
-// if there is one. A member that has data keeps it, whatever there is to restore.
+// Begin decides where a member without data gets it from. If its cluster exists, it joins, and is
+// added first if necessary. Otherwise it bootstraps, from a snapshot if there is one. Until that is
+// known, Begin waits and writes nothing. A member that has data keeps it.
 func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	if e == nil {
 		return nil
@@ -49,33 +57,78 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	if !aborted && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
-	asked := time.Now()
-	for round := 1; ; round++ {
-		joined, err := e.join(ctx, c)
-		switch {
-		case joined || err == nil && c.JoinExisting: // there is nobody to ask: the server says so
-			return clearAbortedBootstrap(c, false)
-		case errors.Is(err, errRunning) || c.JoinExisting && (snapshot == "" || time.Since(asked) < lostAfter):
-		case snapshot != "":
-			if err := clearAbortedBootstrap(c, true); err != nil {
-				return err
-			}
-			return restore(snapshot, c)
-		case unreadable == nil && e.snapshots != "" && !hasVerdict(c):
-			c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
-				zap.String("path", e.snapshots))
-			return nil
-		default:
-			return unreadable // else a cluster begins
+	joined, err := e.awaitCluster(ctx, c, snapshot != "", unreadable)
+	switch {
+	case err != nil:
+		return err
+	case joined:
+		return clearAbortedBootstrap(c, false)
+	case snapshot != "":
+		err = clearAbortedBootstrap(c, true)
+		if err != nil {
+			return err
 		}
-		if round&(round-1) == 0 { // ever more seldom
-			c.Logger.Warn("waiting to join the cluster",
-				zap.Error(errors.Join(err, unreadable)))
+		return restore(snapshot, c)
+	case unreadable == nil && e.snapshots != "" && !hasVerdict(c):
+		c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
+			zap.String("path", e.snapshots))
+	}
+	return unreadable
+}
+
+// awaitCluster waits until this pod can join a cluster (true), or may bootstrap one (false).
+//
+// Silence does not prove that there is no cluster: after a scale-up, the new pods can be a majority
+// by themselves. So only the founder acts on silence, and the others follow it.
+func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRestore bool,
+	unreadable error) (bool, error) {
+	if len(e.otherPods(c)) == 0 {
+		return c.JoinExisting, nil // the server reports that it has no peer to ask
+	}
+	peer, err := tls.Open(c.PeerTLS, logging.NewPort(c.Logger))
+	if err != nil {
+		return false, err
+	}
+	founder := e.founder(c)
+	mayBootstrap := !c.JoinExisting || canRestore
+	existed := c.JoinExisting
+	lastSeen := time.Now()
+	sawFounder := false
+	var warned time.Time
+	for {
+		found := e.survey(ctx, c, peer)
+		members := found.members()
+		if members == nil && founder != "" && mayBootstrap {
+			// It takes two answers: a restarted member has no member list until it replays its WAL.
+			err = found.checkFounder(c, founder)
+			if err == nil && sawFounder {
+				return false, nil
+			}
+		} else {
+			err = e.join(ctx, c, members, canRestore)
+			switch {
+			case err == nil:
+				return true, nil
+			case errors.Is(err, errRunning):
+				existed = true
+				lastSeen = time.Now()
+			case mayBootstrap && (!existed || time.Since(lastSeen) >= lostAfter):
+				return false, ctx.Err()
+			}
+		}
+		sawFounder = err == nil
+		if err != nil && time.Since(warned) >= remindAfter {
+			warned = time.Now()
+			c.Logger.Warn("waiting to join the cluster", zap.Error(errors.Join(err, unreadable)))
+		}
+		delay := surveyPause
+		if errors.Is(err, errRunning) {
+			delay = pause // each login costs the cluster a password hash
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
-			return ctx.Err()
+			return false, ctx.Err()
 		}
 	}
 }
@@ -116,29 +169,33 @@ func restore(snapshot string, c *server.Config) error {
 }
 
 // errRunning is returned for a cluster that runs and has not taken this pod in yet.
-var errRunning = errors.New("the running cluster refused to add this pod")
+var errRunning = errors.New("a cluster exists, but has not added this pod")
 
-// join finds out whether the cluster runs, and has this pod taken in. Then it changes the configuration, so that the member gets its data from there.
-func (e *Environment) join(ctx context.Context, c *server.Config) (bool, error) {
-	pods := e.others(c)
-	if len(pods) == 0 {
-		return false, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	client, err := e.client(ctx, c, pods)
-	if err != nil {
-		return false, err
-	}
-	defer client.Close()
-	list, err := client.MemberList(ctx)
-	if err != nil {
-		return false, err
-	}
+// join has this pod added to the cluster, and configures the member to join it. known is the member
+// list from a peer URL, or nil. The error wraps errRunning if any answer shows that a cluster exists.
+func (e *Environment) join(ctx context.Context, c *server.Config, known []*pb.Member,
+	canRestore bool) error {
 	own := urls(c)
-	members, err := enroll(ctx, client, c, list.Members)
-	if err != nil {
-		return false, err
+	members, err := e.loginAndEnroll(ctx, c)
+	refused := errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) ||
+		errors.Is(err, rpctypes.ErrPermissionDenied)
+	self := slices.IndexFunc(known, func(m *pb.Member) bool { return reachedAt(m, own) })
+	switch {
+	case err == nil:
+	case self >= 0 && (refused || !canRestore || !hasStarted(known[self])):
+		// A listed member needs no login. But one that has lost its volume would record that, and
+		// never restore the snapshot. So it waits here while the cluster may be lost.
+		members = known
+	case errors.Is(err, errRunning):
+		return err
+	case refused:
+		return fmt.Errorf("%w: %w; set ETCD_ROOT_PASSWORD to root's current password in that "+
+			"cluster", errRunning, err)
+	case known != nil:
+		return fmt.Errorf("%w: %w; if its quorum is lost for good, see "+
+			"docs/helm-chart.md#restoring-snapshots", errRunning, err)
+	default:
+		return err
 	}
 	var cluster []string
 	for _, m := range members {
@@ -153,7 +210,22 @@ func (e *Environment) join(ctx context.Context, c *server.Config) (bool, error) 
 		}
 	}
 	c.JoinExisting, c.InitialCluster = true, strings.Join(cluster, ",")
-	return true, nil
+	return nil
+}
+
+func (e *Environment) loginAndEnroll(ctx context.Context, c *server.Config) ([]*pb.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	client, err := e.client(ctx, c, e.others(c))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	list, err := client.MemberList(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return enroll(ctx, client, c, list.Members)
 }
 
 // enroll adds this pod as a learner, unless it is among the members. It returns all members.
@@ -183,30 +255,17 @@ func reachedAt(m *pb.Member, urls []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(m.PeerURLs)), urls)
 }
 
-// others are the URLs at which clients reach the other pods: those that the initial cluster names, and those that the StatefulSet made before this one.
-func (e *Environment) others(c *server.Config) []string {
-	if !e.kubernetes || e.domain == "" || len(c.AdvertiseClientURLs) == 0 {
-		return nil
-	}
-	pods := map[string]bool{}
-	for _, member := range strings.Split(c.InitialCluster, ",") {
-		name, _, _ := strings.Cut(member, "=")
-		pods[strings.TrimSpace(name)] = true
-	}
-	if number, err := strconv.Atoi(strings.TrimPrefix(e.pod, e.set+"-")); err == nil && e.set != "" {
-		for i := range number {
-			pods[fmt.Sprintf("%s-%d", e.set, i)] = true
-		}
-	}
-	delete(pods, "")
-	delete(pods, c.Name)
-	delete(pods, e.pod)
-	var all []string
-	for _, pod := range slices.Sorted(maps.Keys(pods)) {
-		u := c.AdvertiseClientURLs[0]
-		all = append(all, fmt.Sprintf("%s://%s.%s:%s", u.Scheme, pod, e.domain, u.Port()))
+// others returns the client URLs of the other pods.
+func (e *Environment) others(c *server.Config) (all []string) {
+	for _, pod := range e.otherPods(c) {
+		all = append(all, e.podURL(pod, c.AdvertiseClientURLs[0]))
 	}
 	return all
+}
+
+// podURL returns another pod's counterpart of one of this pod's URLs.
+func (e *Environment) podURL(pod string, own url.URL) string {
+	return fmt.Sprintf("%s://%s.%s:%s", own.Scheme, pod, e.domain, own.Port())
 }
 
 // client is one of the other pods. It shows the certificate with which this member serves.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -21,22 +22,11 @@ func TestChart_PodsMakeACluster(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "password"), []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const domain = "etcd-headless.somewhere.svc.cluster.local"
 	pod := func(i, replicas int, state string) described {
-		var cluster []string
-		for i := range replicas {
-			cluster = append(cluster, fmt.Sprintf("etcd-%d=http://etcd-%d.%s:2380", i, i, domain))
-		}
-		name := fmt.Sprintf("etcd-%d", i)
-		return described{host: name + "." + domain, variables: map[string]string{
-			"BITNAMI_DEBUG": "false", "MY_POD_IP": "10.0.0.1", "MY_POD_NAME": name, "MY_STS_NAME": "etcd", "ETCDCTL_API": "3", "ETCD_ON_K8S": "yes", "ETCD_CLUSTER_DOMAIN": domain,
-			"ETCD_START_FROM_SNAPSHOT": "yes", "ETCD_INIT_SNAPSHOT_FILENAME": "old.db", "ETCD_INIT_SNAPSHOTS_DIR": dir, "ETCD_DISASTER_RECOVERY": "no",
-			"ALLOW_NONE_AUTHENTICATION": "no", "ETCD_ROOT_PASSWORD_FILE": filepath.Join(dir, "password"),
-			"ETCD_NAME": name, "ETCD_DATA_DIR": "volume-" + name + "/data", "ETCD_LOG_LEVEL": "info",
-			"ETCD_LISTEN_CLIENT_URLS": "http://0.0.0.0:2379", "ETCD_ADVERTISE_CLIENT_URLS": "http://" + name + "." + domain + ":2379,http://etcd.somewhere.svc.cluster.local:2379",
-			"ETCD_LISTEN_PEER_URLS": "http://0.0.0.0:2380", "ETCD_INITIAL_ADVERTISE_PEER_URLS": "http://" + name + "." + domain + ":2380",
-			"ETCD_INITIAL_CLUSTER_TOKEN": "etcd-cluster-k8s", "ETCD_INITIAL_CLUSTER_STATE": state, "ETCD_INITIAL_CLUSTER": strings.Join(cluster, ","),
-		}}
+		return chartPod(i, replicas, "ETCD_INITIAL_CLUSTER_STATE="+state,
+			"ETCD_START_FROM_SNAPSHOT=yes", "ETCD_INIT_SNAPSHOT_FILENAME=old.db",
+			"ETCD_INIT_SNAPSHOTS_DIR="+dir, "ALLOW_NONE_AUTHENTICATION=no",
+			"ETCD_ROOT_PASSWORD_FILE="+filepath.Join(dir, "password"))
 	}
 	var members []described
 	for i := range 3 {
@@ -90,4 +80,106 @@ until [ "$(voters)" = 4 ] && ! detcdctl member list | grep "$old"; do sleep 1; d
 `
 	}
 	runDeployed(t, members, "", "export ETCDCTL_USER=root:secret", "http", story)
+}
+
+// chartPod is a pod as the chart configures it, with further variables as NAME=VALUE.
+func chartPod(i, replicas int, more ...string) described {
+	const domain = "etcd-headless.somewhere.svc.cluster.local"
+	name := fmt.Sprintf("etcd-%d", i)
+	host := name + "." + domain
+	scheme := "http"
+	if slices.Contains(more, "ETCD_PEER_AUTO_TLS=true") {
+		scheme = "https"
+	}
+	variables := map[string]string{
+		"BITNAMI_DEBUG": "false", "MY_POD_IP": "10.0.0.1", "MY_POD_NAME": name,
+		"MY_STS_NAME": "etcd", "ETCDCTL_API": "3", "ETCD_ON_K8S": "yes",
+		"ETCD_CLUSTER_DOMAIN": domain, "ETCD_DISASTER_RECOVERY": "no", "ETCD_NAME": name,
+		"ETCD_DATA_DIR": "volume-" + name + "/data", "ETCD_LOG_LEVEL": "info",
+		"ETCD_LISTEN_CLIENT_URLS": "http://0.0.0.0:2379",
+		"ETCD_ADVERTISE_CLIENT_URLS": "http://" + host + ":2379," +
+			"http://etcd.somewhere.svc.cluster.local:2379",
+		"ETCD_LISTEN_PEER_URLS":            scheme + "://0.0.0.0:2380",
+		"ETCD_INITIAL_ADVERTISE_PEER_URLS": scheme + "://" + host + ":2380",
+	}
+	if replicas > 1 {
+		var cluster []string
+		for i := range replicas {
+			cluster = append(cluster, fmt.Sprintf("etcd-%d=%s://etcd-%d.%s:2380", i, scheme, i, domain))
+		}
+		variables["ETCD_INITIAL_CLUSTER"] = strings.Join(cluster, ",")
+		variables["ETCD_INITIAL_CLUSTER_TOKEN"] = "etcd-cluster-k8s"
+	}
+	for _, entry := range more {
+		variable, value, _ := strings.Cut(entry, "=")
+		variables[variable] = value
+	}
+	return described{host: host, variables: variables}
+}
+
+// chartCommands are for the scripts below. `waits POD TEXT` fails if the pod starts a member.
+const chartCommands = `at() { detcdctl --endpoints=127.0.1.$(($1 + 1)):2379 "${@:2}"; }
+logs() { until grep -E "$2" $1.log; do sleep 0.2; done; }
+stop() { kill "$@"; wait "$@"; }
+waits() { logs $1 "$2|starting member"; [ ! -e volume-etcd-$1 ]; }
+serve() { for i; do logs $i 'ready to serve'; done; }
+one_cluster() {
+	serve 0 1 2
+	until [ "$(at 0 member list | grep -c ' started.*false$')" = 3 ]; do sleep 1; done
+	for i in 0 1 2; do at $i get k | grep kept; done
+}
+`
+
+func TestChart_NeverASecondCluster(t *testing.T) {
+	ownFiles(t)
+	t.Parallel()
+	needsNetworkOfItsOwn(t, "bash", "unshare", "mount")
+	start := func(replicas int, variables string, pods ...int) (commands string) {
+		for _, i := range pods {
+			commands += chartPod(i, replicas, strings.Fields(variables)...).start(i)
+		}
+		return commands
+	}
+	const (
+		password = "ETCD_BCRYPT_COST=4 ETCD_ROOT_PASSWORD="
+		autoTLS  = "ETCD_PEER_AUTO_TLS=true"
+		recovery = "ETCD_DISASTER_RECOVERY=yes ETCD_SNAPSHOTS_DIR=."
+		existing = recovery + " ETCD_INITIAL_CLUSTER_STATE=existing"
+		write    = "serve 0; at 0 put k kept"
+	)
+	for name, steps := range map[string][]string{
+		"scale-up while pod 0 restarts": {
+			start(1, "", 0), write, "stop $pid0",
+			start(3, "", 1, 2), "for i in 1 2; do waits $i 'etcd-0 does not answer'; done",
+			start(3, "", 0),
+		},
+		"scale-up with another password": {
+			start(1, password+"tulip", 0), "logs 0 'enabled authentication'",
+			"export ETCDCTL_USER=root:tulip", write,
+			start(3, password+"fern", 1, 2), "for i in 1 2; do waits $i 'current password'; done",
+			"at 0 user passwd root --interactive=false <<< fern", "ETCDCTL_USER=root:fern",
+			"one_cluster",
+			// A member that loses its volume is repaired even with an outdated password.
+			"stop $pid0; rm -r volume-etcd-0", start(3, password+"tulip", 0),
+		},
+		"install in order": {
+			start(3, "", 0), "logs 0 'starting member'", start(3, "", 1), write, start(3, "", 2),
+		},
+		"install with pod 0 last": {
+			start(3, autoTLS, 1, 2), "waits 1 'etcd-0 does not answer'", start(3, autoTLS, 0), write,
+		},
+		"disaster recovery": {
+			start(3, recovery, 0, 1, 2), write, "one_cluster; at 0 snapshot save db-1",
+			// The survivor may have later writes than the snapshot.
+			"stop $pid1 $pid2; rm -r volume-etcd-[12]", start(3, recovery, 1), start(3, existing, 2),
+			"for i in 1 2; do waits $i 'a cluster exists'; done",
+			"stop $pid0; rm -r volume-etcd-0", start(3, recovery, 0),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pods := []described{chartPod(0, 3), chartPod(1, 3), chartPod(2, 3)}
+			runAmong(t, pods, chartCommands+strings.Join(steps, "\n")+"\none_cluster\n")
+		})
+	}
 }

@@ -118,13 +118,31 @@ func runDeployed(t *testing.T, members []described, before, between, scheme, aft
 	if len(members) != 3 {
 		t.Fatalf("%d members", len(members))
 	}
-	hosts, starts := "127.0.0.1 localhost\n", ""
+	starts := ""
 	var endpoints []string
 	for i, m := range members {
-		address := fmt.Sprintf("127.0.1.%d", i+1)
-		hosts += address + " " + m.host + "\n"
-		starts += m.command(address) + fmt.Sprintf("2> %d.log &\n", i)
+		starts += m.start(i)
 		endpoints = append(endpoints, scheme+"://"+m.host+":2379")
+	}
+	runAmong(t, members, fmt.Sprintf(`%s%s%s
+export ETCDCTL_ENDPOINTS=%s
+until detcdctl endpoint health; do sleep 1; done
+detcdctl put k v
+%s`, before, starts, between, strings.Join(endpoints, ","), after))
+}
+
+// start returns the commands that start member i in the background, as process $pid<i>.
+func (m described) start(i int) string {
+	command := m.command(fmt.Sprintf("127.0.1.%d", i+1))
+	return fmt.Sprintf(": > %[1]d.log\n%[2]s2>> %[1]d.log &\npid%[1]d=$!\n", i, command)
+}
+
+// runAmong runs commands in a private network, in which the members' host names resolve.
+func runAmong(t *testing.T, members []described, commands string) {
+	t.Helper()
+	hosts := "127.0.0.1 localhost\n"
+	for i, m := range members {
+		hosts += fmt.Sprintf("127.0.1.%d %s\n", i+1, m.host)
 	}
 	// The names are known in a file that only these processes see in place of /etc/hosts.
 	script := fmt.Sprintf(`set -e
@@ -134,11 +152,7 @@ trap 'kill $(jobs -p); wait; tail -n 5 *.log' EXIT
 cat > hosts <<'END'
 %sEND
 mount --bind hosts /etc/hosts
-%s%s%s
-export ETCDCTL_ENDPOINTS=%s
-until detcdctl endpoint health; do sleep 1; done
-detcdctl put k v
-%s`, hosts, before, starts, between, strings.Join(endpoints, ","), after)
+%s`, hosts, commands)
 	file := filepath.Join(t.TempDir(), "members.sh")
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)

@@ -215,7 +215,8 @@ func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, pr
 	if s.trusted != nil {
 		c.RootCAs = s.trusted.now().servers
 	}
-	c.InsecureSkipVerify = s.selfSigned && s.trusted == nil
+	// Also before SelfSign: a pod asks its peers before it writes to its data directory.
+	c.InsecureSkipVerify = s.config.Auto && s.config.CertFile == "" && s.trusted == nil
 	c.VerifyConnection = s.verify
 	secure := tls.Client(conn, c)
 	if err := secure.HandshakeContext(ctx); err != nil {

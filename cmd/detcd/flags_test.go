@@ -291,15 +291,21 @@ func TestRun_ExitCodes(t *testing.T) {
 		{"--max-txn-ops=99999999999999999999", 2, "", `invalid value "99999999999999999999" for flag -max-txn-ops: value out of range` + "\n"},
 	} {
 		var stdout, stderr bytes.Buffer
-		code := run(strings.Fields(c.args), nil, &stdout, &stderr)
+		code := run("detcd", strings.Fields(c.args), nil, &stdout, &stderr)
 		if code != c.code || !strings.Contains(stdout.String(), c.stdout) || !strings.Contains(stderr.String(), c.stderr) {
 			t.Errorf("detcd %s: exit %d, want %d; stdout %q, want %q; stderr %q, want %q", c.args, code, c.code, stdout.String(), c.stdout, stderr.String(), c.stderr)
 		}
 	}
 	var stdout bytes.Buffer
-	run([]string{"--version"}, nil, &stdout, &bytes.Buffer{})
+	run("detcd", []string{"--version"}, nil, &stdout, &bytes.Buffer{})
 	if !strings.HasPrefix(stdout.String(), "etcd Version: 3.7.3\n") || !strings.Contains(stdout.String(), "\ndetcd Version: "+build.Version+"\n") {
 		t.Errorf("--version prints %q", stdout.String())
+	}
+	stdout.Reset()
+	run("/usr/bin/etcd", []string{"--version"}, nil, &stdout, &bytes.Buffer{})
+	text := stdout.String()
+	if strings.Count(text, "etcd Version") != 1 || !strings.Contains(text, build.Version) {
+		t.Errorf("etcd --version prints %q", text)
 	}
 }
 

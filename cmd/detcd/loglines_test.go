@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/tls"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -35,6 +36,7 @@ func TestLog_LinesThatToolsWaitFor(t *testing.T) {
 		`--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input`,
 		`ready to serve client requests`,
 		`serving client traffic`,
+		`"serving peer traffic","address":"` + ports[1],
 		`rejected connection on client endpoint`,
 		`rejected connection on peer endpoint`,
 	}
@@ -53,4 +55,45 @@ func TestLog_LinesThatToolsWaitFor(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	t.Errorf("nobody said %q:\n%s", missing, text)
+}
+
+func TestLog_AFailedStartIsFatalAtAnyLevel(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, level := range []string{"info", "error", "fatal"} {
+		log := tempFile(t, "")
+		args := append(quiet("."), "--data-dir="+log, "--log-outputs="+log, "--log-level="+level)
+		code := run("detcd", args, nil, io.Discard, io.Discard)
+		text, _ := os.ReadFile(log)
+		_, last, _ := strings.Cut(string(text), `"level":"fatal"`)
+		if code != exitFailed || !strings.Contains(last, `"failed to start","error":`) {
+			t.Errorf("--log-level=%s: exit code %d, log:\n%s", level, code, text)
+		}
+	}
+}
+
+func TestLog_HasTheSettingsWithoutSecrets(t *testing.T) {
+	text := input{environ: []string{"ETCD_LISTEN_PEER_URLS=http://127.0.0.1:12380",
+		"ETCD_MAX_TXN_OPS=128", "ETCD_DISCOVERY_PASSWORD=HIDDEN", "ETCD_DISCOVERY_USER=u:HIDDEN",
+		"ETCD_ROOT_PASSWORD=HIDDEN", "ETCD_ADVERTISE_CLIENT_URLS=http://u:HIDDEN@127.0.0.1:1",
+	}}.log(t)
+	if !strings.Contains(text, "--listen-peer-urls=http://127.0.0.1:12380") ||
+		strings.Contains(text, "max-txn-ops") || strings.Contains(text, "HIDDEN") {
+		t.Error(text)
+	}
+}
+
+// log returns what load logs. The input must be accepted.
+func (in input) log(t *testing.T) string {
+	t.Helper()
+	path := tempFile(t, "")
+	in.args = append(in.args, "--log-level=info", "--log-outputs="+path)
+	if in.file != "" {
+		in.file += "\nlog-level: info\nlog-outputs: ['" + path + "']"
+	}
+	_, err := in.load(t)
+	if err != nil {
+		t.Errorf("%+v: %v", in, err)
+	}
+	text, _ := os.ReadFile(path)
+	return string(text)
 }

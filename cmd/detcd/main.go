@@ -43,11 +43,11 @@ const (
 
 func main() {
 	slack.Allow()
-	os.Exit(run(os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
+	os.Exit(run(os.Args[0], os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 
 // run is main with its surroundings handed in. It returns the exit code.
-func run(args, environ []string, stdout, stderr io.Writer) int {
+func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	if isProxy(args) {
 		return runProxy(args, environ, stderr)
 	}
@@ -63,10 +63,10 @@ func run(args, environ []string, stdout, stderr io.Writer) int {
 		return exitUsage
 	}
 	if stray == nil && o.is("version") {
-		printVersion(stdout)
+		printVersion(stdout, program)
 		return exitOK
 	}
-	person := isTerminal(stderr)
+	person := isTerminal(stderr) && !namedEtcd(program)
 	theirs, environ, err := chart.Read(environ)
 	if err == nil {
 		err = o.offer(theirs.Defaults())
@@ -76,10 +76,9 @@ func run(args, environ []string, stdout, stderr io.Writer) int {
 	}
 	cfg, logger, err := configure(o, argErr, args, environ, person)
 	if err != nil {
-		if fallback, _, lerr := logging.New(logging.Config{Format: logFormat("", nil, person)}); lerr == nil {
-			fallback.Warn("failed to verify flags", zap.Error(err))
-		}
-		return exitFailed
+		// This configuration is always valid.
+		fallback, _, _ := logging.New(logging.Config{Format: logFormat("", nil, person)})
+		return fatal(fallback, "failed to verify flags", zap.Error(err))
 	}
 	defer logger.Sync()
 	for _, w := range theirs.Warnings() {
@@ -137,6 +136,10 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	}
 	cfg.Logger, cfg.RepairCommand = logger, repairCommand(os.Args[0], args, file)
 	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", withoutSecrets(args)))
+	settings := o.nonDefault()
+	if len(settings) > 0 {
+		logger.Info("non-default settings", zap.Strings("settings", settings))
+	}
 	if file != "" {
 		logger.Info("loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
 			zap.String("path", file), zap.String("except", "detcd's own settings"))
@@ -186,6 +189,8 @@ func withoutSecrets(args []string) []string {
 			shown[i] = "--" + name + "=***"
 		case isSecret:
 			secret = true // the next one
+		default:
+			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
 		}
 	}
 	return shown
@@ -237,12 +242,12 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 	if removed && theirs.CanRejoin(&cfg) {
 		return mustRejoin
 	}
+	if err != nil && theirs.CanRejoin(&cfg) && mayBeRemoved(err, cfg.DataDir) {
+		logger.Warn("failed to start; trying to rejoin as a new member", zap.Error(err))
+		return mustRejoin
+	}
 	if err != nil {
-		logger.Warn("failed to start", zap.Error(err))
-		if theirs.CanRejoin(&cfg) && mayBeRemoved(err, cfg.DataDir) {
-			return mustRejoin
-		}
-		return exitFailed
+		return fatal(logger, "failed to start", zap.Error(err))
 	}
 	go func() {
 		select {
@@ -290,9 +295,8 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 		if errors.As(err, &bug) {
 			fields = append(fields, zap.ByteString("stack", bug.Stack))
 		}
-		logger.Error(what, fields...)
-		_ = s.Close(expired())
-		return exitFailed
+		defer s.Close(expired())
+		return fatal(logger, what, fields...)
 	case sig := <-signals:
 		logger.Info("received signal; shutting down", zap.String("signal", sig.String()))
 	}

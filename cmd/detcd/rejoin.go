@@ -37,8 +37,7 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 			return exitOK
 		}
 		if err != nil {
-			logger.Warn("failed to start", zap.Error(err))
-			return exitFailed
+			return fatal(logger, "failed to start", zap.Error(err))
 		}
 	}
 }

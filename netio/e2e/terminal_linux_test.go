@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,10 +19,16 @@ import (
 // onTerminal runs the server with a terminal as its standard error, and returns what that shows. A server that starts is stopped.
 func onTerminal(t *testing.T, args ...string) string {
 	t.Helper()
+	return onTerminalAs(t, "detcd", args...)
+}
+
+func onTerminalAs(t *testing.T, name string, args ...string) string {
+	t.Helper()
 	screen, user := processtest.Terminal(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := exec.CommandContext(ctx, serverBinary, args...)
+	c.Args[0] = name
 	c.Stderr = user
 	processtest.EndWithUs(c)
 	if err := c.Start(); err != nil {
@@ -74,11 +81,16 @@ func TestTerminal_LogsAreForAPerson(t *testing.T) {
 	if shown := onTerminal(t, append(args, "--log-level=debug")...); !strings.Contains(shown, "DEBUG") || !strings.Contains(shown, "became leader") {
 		t.Errorf("raft's lines are not shown with --log-level=debug:\n%s", shown)
 	}
+	for l := range strings.Lines(onTerminalAs(t, "etcd", args...)) {
+		if !json.Valid([]byte(l)) {
+			t.Errorf("under the name etcd, it logs %q", l)
+		}
+	}
 	// Who asks for JSON gets it; so does every program, to which standard error is no terminal (TestNormalWork_LogsNoErrors).
 	if shown := onTerminal(t, append(args, "--log-format=json")...); !strings.HasPrefix(shown, `{"level":"info"`) {
 		t.Errorf("--log-format=json shows:\n%s", shown)
 	}
-	if shown := onTerminal(t, "--heartbeat-interval=0"); !strings.HasSuffix(shown, "WARN  failed to verify flags: --heartbeat-interval must be >0 (set to 0ms)\n") {
+	if shown := onTerminal(t, "--heartbeat-interval=0"); !strings.HasSuffix(shown, "FATAL failed to verify flags: --heartbeat-interval must be >0 (set to 0ms)\n") {
 		t.Errorf("a mistake is shown as:\n%s", shown)
 	}
 }

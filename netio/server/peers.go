@@ -109,6 +109,7 @@ func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	listeners := sockets.listeners
 	sockets.listeners = nil
 	for i := range listeners {
+		log.Log(port.Info, "serving peer traffic", "address", listeners[i].Addr().String())
 		listeners[i] = gated{listeners[i], g}
 	}
 	t := transport.New(transport.Config{

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"regexp"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+// fatal logs why the process exits, at the level that no --log-level hides, and returns the exit
+// code. Unlike zap's Fatal it returns, so that deferred cleanup runs.
+func fatal(logger *zap.Logger, msg string, fields ...zap.Field) int {
+	logger.WithOptions(zap.WithFatalHook(noExit{}), zap.AddCallerSkip(1)).Fatal(msg, fields...)
+	return exitFailed
+}
+
+// noExit replaces zapcore.WriteThenNoop, which zap does not accept for fatal entries.
+type noExit struct{}
+
+func (noExit) OnWrite(*zapcore.CheckedEntry, []zapcore.Field) {}
+
+// nonDefault returns the settings that differ from their defaults, from any source, for the log.
+func (o options) nonDefault() []string {
+	var flags []string
+	for _, s := range table {
+		if s.alias == "" && s.fate == effective && !o[s.name].atDefault() {
+			flags = append(flags, "--"+s.name+"="+o.text(s.name))
+		}
+	}
+	return withoutSecrets(flags)
+}
+
+// embeddedSecret matches the credentials in a URL, and a private key given for a public one.
+var embeddedSecret = regexp.MustCompile(`(://)[^/@]+(@)|AGE-SECRET-KEY-\w+`)

@@ -58,7 +58,10 @@ func TestBackupKeep_NumberInFile(t *testing.T) {
 		"0": 0, "30d": 720 * time.Hour, "3600000000000": time.Hour,
 	} {
 		o := newOptions()
-		_, err := o.parseFile(tempFile(t, "backup-keep: "+text))
+		_, err := o.parseFile(tempFile(t, "backup-to: /b\nbackup-keep: "+text))
+		if err == nil {
+			err = o.validateOwn()
+		}
 		got := o.duration("backup-keep")
 		if err != nil && strings.Contains(err.Error(), "30d") {
 			got = refused

@@ -144,6 +144,9 @@ func (o options) fromFile(path, key, name string, value any) (warnings []string,
 	if opt.protects() && (value == nil || value == "") {
 		return nil, wrap(path, key, opt.assign("", fromFile)) // for validateOwn to refuse
 	}
+	if opt.own() && (value == false || value == 0 && opt.meansOff("0")) {
+		value = "off" // YAML reads a bare off as false
+	}
 	if value == nil {
 		return nil, nil // a key without a value keeps the default
 	}
@@ -189,7 +192,9 @@ func (o *option) assignWords(list []any) error {
 	if err := o.assign(strings.Join(words, ","), fromFile); err != nil {
 		return err
 	}
-	o.words = words
+	if !o.off {
+		o.words = words
+	}
 	return nil
 }
 

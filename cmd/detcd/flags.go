@@ -85,6 +85,10 @@ type option struct {
 	words []string // of a list in a file; nil: value holds them, with commas between
 	// chartVariable is the ETCD_CFG_* variable that gave the value, if one did.
 	chartVariable string
+	// off is set if the setting was given as "off". value is then the one that disables it.
+	off bool
+	// invalid is why the value of a backup setting was not taken. See dropUnused.
+	invalid error
 }
 
 // String and Set make an option a flag.Value.
@@ -97,7 +101,8 @@ func (o *option) String() string {
 
 // Set takes a value from the command line. Repeating one of detcd's own lists adds to it.
 func (o *option) Set(v string) error {
-	if o.own() && o.kind == kindList && o.from == fromCommandLine && v != o.value {
+	if o.own() && o.kind == kindList && o.from == fromCommandLine && v != o.value &&
+		!o.off && !o.meansOff(v) {
 		v = o.value + "," + v
 	}
 	return o.assign(v, fromCommandLine)
@@ -109,7 +114,15 @@ func (o *option) IsBoolFlag() bool {
 }
 
 func (o *option) assign(v string, from origin) error {
+	o.off = o.meansOff(v)
+	if o.off {
+		v = offValues[o.kind]
+	}
 	v, err := o.kind.canonical(v)
+	if o.requires() == "backup-to" && from != fromCommandLine {
+		o.invalid = err
+		err = nil
+	}
 	if err != nil {
 		return err
 	}
@@ -251,7 +264,7 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 	sort.Strings(sorted)
 	for _, entry := range sorted {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, "ETCD_") {
+		if !strings.HasPrefix(name, "ETCD_") && byVariable[strings.TrimPrefix(name, "D")] == nil {
 			continue
 		}
 		opt := byVariable[name]
@@ -259,6 +272,9 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		case opt == nil || opt.name == "version":
 			warnings = append(warnings, "unrecognized environment variable "+name)
 		case value == "" && !opt.protects():
+		case value == "" && opt.name == "follow": // an existing shadow refuses to run without it
+			warnings = append(warnings, name+" is empty, and is ignored: set the source's URLs, "+
+				"or off")
 		case opt.from == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
 		case opt.from == fromFile: // of the chart's image, which has it come first
@@ -316,6 +332,7 @@ func (o options) judge() (warnings []string, err error) {
 		}
 	}
 	warnings = append(warnings, o.judgeAuth()...)
+	warnings = append(warnings, o.dropUnused()...)
 	gates, err := o.judgeGates()
 	return append(warnings, gates...), err
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
@@ -12,12 +11,6 @@ import (
 // validateFollow refuses flags that would leave somebody believing in a shadow that is none. It
 // comes before the arguments are logged: what is refused may hold a password.
 func (o options) validateFollow(cfg *server.Config) error {
-	for _, name := range []string{"follow-cacert", "follow-cert", "follow-key", "follow-user",
-		"follow-password-file", "follow-compare-interval"} {
-		if len(cfg.Follow) == 0 && o[name].from != fromDefault {
-			return fmt.Errorf("--%s needs --follow: set both, or neither", name)
-		}
-	}
 	switch {
 	case strings.Contains(cfg.FollowUser, ":"):
 		return errors.New("--follow-user must not contain a password: use --follow-password-file")

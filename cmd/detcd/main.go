@@ -190,7 +190,7 @@ func withoutSecrets(args []string) []string {
 		case isSecret:
 			secret = true // the next one
 		default:
-			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
+			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}${3}***${2}")
 		}
 	}
 	return shown

@@ -11,10 +11,14 @@ import (
 )
 
 // etcd tolerates unknown keys and variables, and so must detcd. But one that was clearly meant as
-// a setting of detcd's own, or of the chart, stops the start.
+// a setting that protects data stops the start. Any other name may belong to another program.
 
 // chartSwitches are the chart's variables that protect data, written like flags.
 var chartSwitches = []string{"root-password", "disaster-recovery", "start-from-snapshot"}
+
+func protectsData(name string) bool {
+	return slices.Contains(chartSwitches, name) || (&spec{name: name}).protects()
+}
 
 // refuseMisspelledVariables checks an environment from which the chart's variables were removed.
 // It matches closely: Kubernetes and scripts set names such as ETCD_BACKUP_PORT for their own use.
@@ -26,7 +30,7 @@ func refuseMisspelledVariables(environ []string) error {
 			continue
 		}
 		meant := resembled(name)
-		if meant != "" && variable != environmentName(meant) && !hasOtherWord(name, meant) {
+		if protectsData(meant) && variable != environmentName(meant) && !hasOtherWord(name, meant) {
 			return fmt.Errorf("unknown variable %s: use %s, or unset it", variable,
 				environmentName(meant))
 		}
@@ -59,10 +63,8 @@ func refuseMisspelledKey(key string) error {
 	switch {
 	case slices.Contains(chartSwitches, meant):
 		return fmt.Errorf("unknown setting: use the variable %s", environmentName(meant))
-	case meant != "":
+	case protectsData(meant):
 		return fmt.Errorf("unknown setting: use %s, or remove it", meant)
-	case strings.HasPrefix(squash(key), "backup"), strings.HasPrefix(squash(key), "follow"):
-		return fmt.Errorf("unknown setting: remove it, or see %q in --help", groupOwn)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -73,7 +74,7 @@ func fieldOf(cfg server.Config, field string) string {
 type ownRow struct {
 	value       string
 	field, want string // of server.Config
-	needs       values // without these it is refused
+	needs       values // without these it has no effect
 	bad         []string
 }
 
@@ -106,7 +107,7 @@ func ownRows(t *testing.T) map[string]ownRow {
 		"backup-metadata-credentials": {"true", "BackupMetadataCredentials", "true", backups,
 			notBool},
 
-		"follow":        {source, "Follow", "[" + source + "]", nil, empty},
+		"follow":        {source, "Follow", "[" + source + "]", nil, []string{source + ","}},
 		"follow-cacert": {ca.File, "FollowCACert", ca.File, shadow, empty},
 		"follow-cert":   {cert, "FollowCert", cert, with(shadow, "follow-key", key), empty},
 		"follow-key":    {key, "FollowKey", key, with(shadow, "follow-cert", cert), empty},
@@ -146,10 +147,12 @@ func TestOwnSettings_FailClosed(t *testing.T) {
 			for _, bad := range row.bad {
 				refused = append(refused, everySource(with(row.needs, s.name, bad))...)
 			}
-			if row.needs != nil {
-				refused = append(refused, everySource(values{s.name: row.value})...)
+			for _, in := range everySource(values{s.name: row.value}) {
+				if s.requires() == "follow" || row.needs != nil && in.args != nil && in.file == "" {
+					refused = append(refused, in)
+				}
 			}
-			if s.name != "ui" { // too short to tell a typo from another word
+			if s.protects() {
 				typo := s.name[:2] + s.name[3:]
 				refused = append(refused, everySource(values{typo: row.value})...)
 			}
@@ -169,10 +172,10 @@ func TestOwnSettings_AreNeverDropped(t *testing.T) {
 		want string
 	}{
 		{input{file: "backup-recipients: a"}, "use backup-recipient,"},
-		{input{file: "memoryLimit: 2G"}, "use memory-limit,"},
+		{input{file: "backupTo: /b"}, "use backup-to,"},
+		{input{args: words("--follow=")}, "given but empty"},
+		{input{environ: words("ETCD_FOLLOW= ETCD_FOLLOW_USER=root")}, "needs --follow"},
 		{input{file: "retian-log: 1h"}, "use retain-log,"},
-		{input{file: "backup-retention: 30d"}, "unknown setting"},
-		{input{file: "backup:\n  to: /b"}, "unknown setting"},
 		{input{file: "root-password: p"}, "use the variable ETCD_ROOT_PASSWORD"},
 		{input{file: "peer-transport-security:\n  backup-to: /b"}, "backup-to would be ignored"},
 		{input{file: "---\nbackup-to: /b"}, "backup-to would be ignored"},
@@ -219,5 +222,49 @@ func TestOwnSettings_Accepted(t *testing.T) {
 		if err := refuseMisspelledVariables([]string{environmentName(s.name) + "=1"}); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestSettingsOfOtherPrograms_OnlyWarn(t *testing.T) {
+	for _, entry := range []string{"ETCD_MEMORY_LIMITS=1Gi", "ETCD_BACKUP_KEEP=7", "ETCD_FOLLOW=",
+		"ETCD_BACKUP_RECIPIENT=ops@example.test", "DETCD_UI=true", "backup-dir: /srv/copies",
+		"backup-keep: 7", "backup:\n  to: /b", "memoryLimit: 2G"} {
+		in := input{file: entry}
+		if strings.Contains(entry, "=") {
+			in = input{environ: []string{entry}}
+		}
+		_, warnings, _ := strings.Cut(in.log(t), `"level":"warn"`)
+		if !strings.Contains(warnings, entry[:strings.IndexAny(entry, "=:")]) {
+			t.Errorf("%s: no warning in %q", entry, warnings)
+		}
+	}
+}
+
+func TestOwnSettings_CanBeTurnedOff(t *testing.T) {
+	rows := ownRows(t)
+	nonDefault := values{"alarm-auto-disarm": "true", "memory-limit": "-1",
+		"memory-budget-bytes": "-1", "follow-compare-interval": "10m0s"}
+	for name, row := range rows {
+		want := cmp.Or(nonDefault[name], fieldOf(server.DefaultConfig(), row.field))
+		overridden := input{args: []string{"--" + name + "=" + row.value, "--" + name + "=off"}}
+		inputs := append(everySource(values{name: "off"}), overridden)
+		feature := newOptions()[name].requires()
+		if feature != "" { // its other settings may stay
+			inputs = append(inputs, everySource(values{feature: "off", name: row.value})...)
+		}
+		if name == "retain-log" {
+			inputs = append(inputs, everySource(values{name: "0"})...)
+		}
+		for _, in := range inputs {
+			cfg, err := in.load(t)
+			got := fieldOf(cfg, row.field)
+			if err != nil || got != want {
+				t.Errorf("%+v: got %s, error %v; want %s", in, got, err, want)
+			}
+		}
+	}
+	cfg, err := input{args: []string{"--backup-to=" + t.TempDir(), "--backup-keep=off"}}.load(t)
+	if err != nil || cfg.BackupKeep != 0 {
+		t.Errorf("--backup-keep=off prunes after %v, error %v", cfg.BackupKeep, err)
 	}
 }

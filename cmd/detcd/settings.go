@@ -33,7 +33,8 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 	}
 	o.fill(&cfg)
 	cfg.Follow = o.followURLs()
-	if err := o.validateBackups(&cfg); err != nil {
+	// Before the arguments are logged: a URL or a key that is refused may hold a secret.
+	if err := server.CheckBackups(&cfg); err != nil {
 		return cfg, nil, err
 	}
 	if err := o.validateFollow(&cfg); err != nil {

@@ -110,7 +110,8 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 			}
 		}
 	}
-	if err := checkSwitches(set); err != nil {
+	warnings, err := checkSwitches(set)
+	if err != nil {
 		return nil, nil, err
 	}
 	if wantsPassword && set["ETCD_ROOT_PASSWORD"] == "" && !yes(set["ALLOW_NONE_AUTHENTICATION"]) {
@@ -123,7 +124,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 	slices.Sort(moot)
 	e = &Environment{
 		password: set["ETCD_ROOT_PASSWORD"], kubernetes: yes(set["ETCD_ON_K8S"]), pod: set["MY_POD_NAME"], set: set["MY_STS_NAME"], domain: set["ETCD_CLUSTER_DOMAIN"],
-		settings: settings, moot: moot,
+		settings: settings, moot: moot, warnings: warnings,
 	}
 	if i := slices.IndexFunc(configuration, isFile); i >= 0 {
 		e.file = configuration[i]

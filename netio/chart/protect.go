@@ -93,6 +93,9 @@ func (p *Protector) protect(ctx context.Context, client *clientv3.Client) (done 
 	if _, err := client.AuthEnable(ctx); err != nil {
 		return false, err
 	}
-	p.log.Info("enabled authentication with the root password from ETCD_ROOT_PASSWORD")
+	// etcd's own image ignores the variable, so it may be a leftover.
+	p.log.Warn("enabled authentication with the root password from ETCD_ROOT_PASSWORD; clients " +
+		"must now log in. If this is not intended, unset the variable on all members, and " +
+		"disable authentication as root")
 	return true, nil
 }

@@ -18,24 +18,24 @@ var switches = []struct {
 		[]string{"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR"}},
 }
 
-// checkSwitches refuses a feature that is off though the operator has not clearly said so.
-func checkSwitches(set map[string]string) error {
+// checkSwitches refuses a switch that is neither on nor off. A detail without its switch only gets
+// a warning, as other programs use such names too.
+func checkSwitches(set map[string]string) (warnings []string, err error) {
 	for _, s := range switches {
 		value, given := set[s.name]
 		if yes(value) || no(value) {
 			continue
 		}
 		if value != "" || given && s.protects {
-			return fmt.Errorf("%s=%q: set it to yes or no", s.name, value)
+			return nil, fmt.Errorf("%s=%q: set it to yes or no", s.name, value)
 		}
 		for _, detail := range s.details {
 			if set[detail] != "" {
-				return fmt.Errorf("%s has no effect without %s: set that to yes or no",
-					detail, s.name)
+				warnings = append(warnings, detail+" has no effect without "+s.name+"=yes")
 			}
 		}
 	}
-	return nil
+	return warnings, nil
 }
 
 func no(value string) bool {

@@ -17,7 +17,7 @@ func tempFile(t *testing.T, content string) string {
 	return path
 }
 
-// Each variable takes effect or stops the start, whether it is given directly or as NAME_FILE.
+// Each variable takes effect, is warned of or stops the start, given directly or as NAME_FILE.
 // cmd/detcd has the table for the settings that are flags.
 func TestVariables_FailClosed(t *testing.T) {
 	snapshot := tempFile(t, "")
@@ -66,8 +66,13 @@ func TestVariables_FailClosed(t *testing.T) {
 			if err != nil || !row.effect(e) {
 				t.Errorf("%s has no effect: %+v, error %v", entry(row.value), e, err)
 			}
-			if row.needs != nil {
+			if name == "ETCD_START_FROM_SNAPSHOT" {
 				refused(name, entry(row.value))
+			} else if row.needs != nil {
+				e, _, err = Read([]string{entry(row.value)})
+				if err != nil || !strings.Contains(strings.Join(e.Warnings(), ""), name) {
+					t.Errorf("%s alone: warnings %q, error %v", name, e.Warnings(), err)
+				}
 			}
 			for _, bad := range row.bad {
 				refused(name, append(row.needs, entry(bad))...)

@@ -173,7 +173,7 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 
 // Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are
 // answered with ErrStopped, the log is closed. done is called then, within about an election timeout. The member does nothing more
-// after it.
+// after it. With continuous backup, it first uploads the last writes, within BackupFlushTimeout.
 func (m *Member) Stop(done func()) { m.shutdown.ask(done) }
 
 // shutDown answers what waits and closes the log.

@@ -4,8 +4,12 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/shipper"
 	"github.com/detcd/detcd/node/port"
 )
+
+// BackupFlushTimeout is how much longer Member.Stop can take with continuous backup.
+const BackupFlushTimeout = shipper.FlushTimeout
 
 // shutdown is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
 type shutdown struct {
@@ -16,11 +20,13 @@ type shutdown struct {
 	handOver func(to port.MemberID)
 	// shutDown answers what waits, and closes the log.
 	shutDown func()
-	deadline port.Instant // for handing leadership over
-	done     func()       // called once, when the log is closed
+	// flushBackup uploads the last writes. It follows the log's closing, after which none commits.
+	flushBackup func(done func())
+	deadline    port.Instant // for handing leadership over
+	done        func()       // called once, at the end
 }
 
-// ask begins a stop. done is called when the log is closed.
+// ask begins a stop. done is called when the log is closed, and the final upload has ended.
 func (s *shutdown) ask(done func()) {
 	if s.env.Stopping() {
 		return
@@ -50,10 +56,10 @@ func (s *shutdown) Tick(now port.Instant) {
 	}
 }
 
-// closed tells whoever asked for the stop that it is done.
+// closed finishes the stop once the log is closed.
 func (s *shutdown) closed() {
 	if s.done != nil {
-		s.done()
+		s.flushBackup(s.done)
 		s.done = nil
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node/internal/membership"
 	"github.com/detcd/detcd/node/internal/quota"
 	"github.com/detcd/detcd/node/internal/shadow"
+	"github.com/detcd/detcd/node/internal/shipper"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -95,4 +96,5 @@ var _ = [...]core.Applier{
 	(*membership.TokenKeys)(nil),
 	(*quota.SpaceMonitor)(nil),
 	(*shadow.SourceReads)(nil),
+	(*shipper.Shipper)(nil),
 }

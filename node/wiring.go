@@ -108,7 +108,8 @@ func newMember(config Config, ports Ports) *Member {
 	m.wireStorage(c)
 	m.wireMembership(c)
 	m.wireServices(c)
-	m.shutdown = shutdown{env: c, owner: m.env, writer: m.log, handOver: m.raft.TransferLeadership, shutDown: m.shutDown}
+	m.shutdown = shutdown{env: c, owner: m.env, writer: m.log, handOver: m.raft.TransferLeadership,
+		shutDown: m.shutDown, flushBackup: m.shipper.Flush}
 	m.revisions = revisionSampler{env: c}
 	m.tasks = m.listTasks()
 	m.appliers = m.tasks.appliers()

@@ -75,6 +75,7 @@ var afterTrouble = []Part{
 
 // atTheEnd is what comes last. Each of them leaves less of the cluster.
 var atTheEnd = []Part{
+	later("clean stop", Strikes, scenario.StopsCleanly),
 	later("power loss", Strikes, scenario.LosesPower),
 	later("past", Looks, scenario.PastLeads),
 	later("shipped", Looks, scenario.ShippedLeads),

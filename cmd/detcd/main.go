@@ -24,15 +24,13 @@ import (
 	"github.com/detcd/detcd/cmd/detcd/slack"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 )
-
-// stopTimeout bounds a graceful stop: leadership is handed over and requests under way are answered within it.
-const stopTimeout = 1500 * time.Millisecond
 
 // Exit codes, as etcd's.
 const (
@@ -300,7 +298,7 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 	case sig := <-signals:
 		logger.Info("received signal; shutting down", zap.String("signal", sig.String()))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), config.StopTimeout(&cfg))
 	defer cancel()
 	go func() {
 		if impatient(ctx, signals, time.After(sameSignal)) {

@@ -26,9 +26,19 @@ type Options struct {
 	IdentityFiles []string
 	// MetadataCredentials allows asking the cloud's metadata address for credentials.
 	MetadataCredentials bool
+	// Dir decides about a missing directory of a file URL. If nil, the first upload creates it.
+	Dir DirPolicy
 
 	// patience is how long the store may keep a call waiting. Tests shorten it.
 	patience time.Duration
+}
+
+// DirPolicy decides whether a missing directory is new, or lost. Any goroutine may call it.
+type DirPolicy interface {
+	// MayCreate reports whether an upload may create it. If not, uploads and listings fail.
+	MayCreate() bool
+	// Created is called after an upload has created it.
+	Created(path string)
 }
 
 const defaultPatience = 20 * time.Second
@@ -85,7 +95,9 @@ func Open(url string, o Options) (*Bucket, error) {
 	}
 	b.life, b.end = context.WithCancelCause(context.Background())
 	if at.dir != "" {
-		b.store = newDirStore(b.life, at.dir, o.patience)
+		dir := newDirStore(b.life, at.dir, o.patience)
+		dir.policy = o.Dir
+		b.store = dir
 	} else if b.store, err = newS3Store(b.life, at, o); err != nil {
 		b.end(errClosed)
 		return nil, err

@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -25,6 +26,7 @@ const (
 type dirStore struct {
 	life     context.Context
 	root     string
+	policy   DirPolicy // may be nil
 	patience time.Duration
 	calls    chan struct{} // an item for each that is under way
 	// histories has the keys of the top-level backup folders that listings have seen.
@@ -36,6 +38,30 @@ func newDirStore(life context.Context, root string, patience time.Duration) *dir
 }
 
 func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+// rootMissing reports whether the root has to be created, or an error if the policy forbids that.
+func (d *dirStore) rootMissing() (bool, error) {
+	_, err := os.Stat(d.root)
+	missing := errors.Is(err, fs.ErrNotExist)
+	if missing && d.policy != nil && !d.policy.MayCreate() {
+		return true, permanent(fmt.Errorf("%s does not exist, but this cluster has uploaded "+
+			"backups before: mount its file system, or create the directory if it is a new "+
+			"location", d.root))
+	}
+	return missing, nil
+}
+
+// makeFolder creates a directory under the root, and the root itself if the policy allows it.
+func (d *dirStore) makeFolder(path string) error {
+	missing, err := d.rootMissing()
+	if err == nil {
+		err = makeDir(path)
+	}
+	if err == nil && missing && d.policy != nil {
+		d.policy.Created(d.root)
+	}
+	return err
+}
 
 // ask calls the file system, which may be one of the network, and hang. A call can't be broken
 // off, so it is made by a goroutine that may be left behind.

@@ -31,6 +31,11 @@ func (d *dirStore) list(prefix, after string, visit func(key string, size int64)
 	if _, err := l.walk(""); err != nil {
 		return err
 	}
+	// An empty listing of a lost root would make the cluster forget that it has uploaded.
+	_, err := ask(d.life, d, d.rootMissing)
+	if err != nil {
+		return err
+	}
 	return l.checkHistories()
 }
 

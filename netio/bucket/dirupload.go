@@ -57,7 +57,7 @@ func (u *dirUpload) commit() error {
 		if err := errors.Join(u.file.Sync(), u.file.Close()); err != nil {
 			return err
 		}
-		if err := makeDir(filepath.Dir(u.path)); err != nil {
+		if err := u.store.makeFolder(filepath.Dir(u.path)); err != nil {
 			return err
 		}
 		if err := os.Rename(u.file.Name(), u.path); err != nil {
@@ -76,7 +76,7 @@ func (u *dirUpload) abort() {
 // temporary makes a file for an upload, and removes those that crashes have left.
 func (d *dirStore) temporary() (*os.File, error) {
 	dir := d.path(uploadsFolder)
-	if err := makeDir(dir); err != nil {
+	if err := d.makeFolder(dir); err != nil {
 		return nil, err
 	}
 	left, _ := os.ReadDir(dir) // the next upload tries again

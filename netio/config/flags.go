@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 )
 
@@ -28,6 +29,16 @@ func Flags(c *Member) *boot.Flags {
 
 // RequestTimeout is how long a request may take, as with etcd.
 func RequestTimeout(c *Member) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
+
+// StopTimeout bounds a graceful stop. With continuous backup it leaves time for the final upload,
+// even after a leadership transfer that times out, as when all members stop at once.
+func StopTimeout(c *Member) time.Duration {
+	const base = 1500 * time.Millisecond
+	if c.BackupTo == "" {
+		return base
+	}
+	return base + c.ElectionTimeout + node.BackupFlushTimeout
+}
 
 // Texts writes URLs out.
 func Texts(urls []url.URL) (all []string) {

@@ -1,23 +1,22 @@
 package server
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
 
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/port"
 )
 
 // CheckBackups returns the error with which Start would refuse what c says of backups. It touches
 // no network, and its errors repeat no secret.
 func CheckBackups(c *Config) error {
-	b, err := openBucket(c)
+	b, err := openBucket(c, nil)
 	if b == nil {
 		return err
 	}
@@ -25,7 +24,7 @@ func CheckBackups(c *Config) error {
 }
 
 // openBucket returns the bucket for backups; nil: there is to be none.
-func openBucket(c *Config) (*bucket.Bucket, error) {
+func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	switch {
 	case c.BackupKeep < 0:
 		return nil, fmt.Errorf("--backup-keep is %v: use a duration such as 168h, or 0 to keep "+
@@ -38,7 +37,7 @@ func openBucket(c *Config) (*bucket.Bucket, error) {
 		return nil, nil
 	}
 	b, err := bucket.Open(c.BackupTo, bucket.Options{
-		Recipients: c.BackupRecipients, MetadataCredentials: c.BackupMetadataCredentials,
+		Recipients: c.BackupRecipients, MetadataCredentials: c.BackupMetadataCredentials, Dir: dir,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("invalid --backup-to or --backup-recipient: %w", err)
@@ -57,6 +56,13 @@ func (s *Server) checkBucket() {
 		retention = s.config.BackupKeep.String()
 	}
 	s.log.Info("continuous backup is enabled", zap.String("retention", retention))
+	if !strings.HasPrefix(s.bucket.String(), "s3:") {
+		select {
+		case <-s.ready: // backupDir needs the cluster's current state
+		case <-s.ctx.Done():
+			return
+		}
+	}
 	err, where := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
 	switch {
 	case s.ctx.Err() != nil:
@@ -78,8 +84,9 @@ func (s *Server) backupPorts() *node.BackupPorts {
 	}
 	return &node.BackupPorts{
 		Bucket: s.bucket, NewHistory: newHistory,
-		LogLane:  uploadLane{s.driver.SpareLane(), s.ctx},
-		BaseLane: uploadLane{s.driver.SpareLane(), s.ctx},
+		LogLane:  s.driver.SpareLane(),
+		BaseLane: s.driver.SpareLane(),
+		Stopped:  func() { _ = s.bucket.Close() },
 	}
 }
 
@@ -90,18 +97,17 @@ func newHistory() string {
 	return hex.EncodeToString(id[:])
 }
 
-// uploadLane is a lane whose work comes to nothing once the server closes. The bucket is closed
-// then, and the member would report that as the bucket's failure.
-type uploadLane struct {
-	lane port.Lane
-	open context.Context
+// backupDir implements bucket.DirPolicy. A directory that has had backups and is now missing is
+// probably not mounted. Creating it would put the backups on the local disk.
+type backupDir struct{ *Server }
+
+func (d backupDir) MayCreate() bool {
+	v := d.driver.View()
+	defer v.Release()
+	return v.Shipping().Shipped == 0
 }
 
-// Run implements port.Lane.
-func (l uploadLane) Run(work, done func()) {
-	l.lane.Run(work, func() {
-		if l.open.Err() == nil {
-			done()
-		}
-	})
+func (d backupDir) Created(path string) {
+	d.log.Warn("created the backup directory; if it belongs on a file system that is not "+
+		"mounted, backups now go to the local disk", zap.String("path", path))
 }

@@ -20,12 +20,14 @@ import (
 
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 const (
 	bucketWorks  = "the backup bucket is accessible"
 	bucketFails  = "cannot access the backup bucket"
+	tailLost     = "stopping before the last writes are backed up"
 	bucketSecret = "SECRET-of-the-bucket"
 )
 
@@ -160,7 +162,7 @@ func TestBackups_WithoutABucketThereIsNoAge(t *testing.T) {
 	}
 }
 
-func TestClose_WaitsForNoBucket(t *testing.T) {
+func TestClose_GivesUpOnABucketThatHangs(t *testing.T) {
 	var hanging atomic.Int32
 	c, logs := backingUp(t, mockBucket(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet || r.Method == http.MethodPut {
@@ -174,7 +176,71 @@ func TestClose_WaitsForNoBucket(t *testing.T) {
 	if err := s.Close(ctx); err != nil {
 		t.Error(err)
 	}
+	if logs.FilterMessageSnippet(tailLost).FilterField(zap.Int64("revision", 1)).Len() != 1 {
+		t.Errorf("no warning with the revision: %v", logs.All())
+	}
 	for _, line := range logs.FilterMessageSnippet("bucket").All() {
 		t.Errorf("the stop is told as the bucket's failure: %s", line.Message)
+	}
+}
+
+func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
+	ctx := bounded(t)
+	mount := filepath.Join(t.TempDir(), "mount")
+	dir := filepath.Join(mount, "backups")
+	c, logs := backingUp(t, "file://"+filepath.ToSlash(dir))
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitLog := func(text string) {
+		t.Helper()
+		doortest.Until(t, ctx, text, func() bool { return logs.FilterMessageSnippet(text).Len() > 0 })
+	}
+	writeAndStop := func(s *Server) (backedUp bool) {
+		t.Helper()
+		history := s.driver.Status().Backup.History
+		put, err := dial(t, s).Put(ctx, "k", "v")
+		must(err)
+		must(s.Close(ctx))
+		b, err := openBucket(&c, nil)
+		must(err)
+		defer b.Close()
+		found, err := archive.TakeSurvey(b, history)
+		must(err)
+		backedUp = found.Tip.Revision == put.Header.Revision
+		if warned := logs.FilterMessageSnippet(tailLost).Len() > 0; warned == backedUp {
+			t.Errorf("backed up: %t, warned: %t", backedUp, warned)
+		}
+		logs.TakeAll()
+		return backedUp
+	}
+
+	s := start(t, c)
+	awaitLog("created the backup directory")
+	doortest.Until(t, ctx, "an upload is recorded", func() bool { return !backupDir{s}.MayCreate() })
+	if !writeAndStop(s) {
+		t.Error("the last write is not backed up")
+	}
+
+	must(os.Rename(mount, mount+".away"))
+	s = start(t, c)
+	awaitLog(bucketFails)
+	awaitLog("backups fail")
+	writeAndStop(s)
+	_, err := os.Stat(mount)
+	if err == nil {
+		t.Fatal("the directory was created again")
+	}
+
+	// An operator who moves the backups follows the error's advice, without a restart.
+	s = start(t, c)
+	awaitLog("backups fail")
+	must(os.MkdirAll(dir, 0o700))
+	awaitLog("uploaded a full backup")
+	if !writeAndStop(s) {
+		t.Error("backups did not resume in the new directory")
 	}
 }

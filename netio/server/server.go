@@ -131,7 +131,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
 		return nil, err
 	}
-	if s.bucket, err = openBucket(&s.config); err != nil {
+	if s.bucket, err = openBucket(&s.config, backupDir{s}); err != nil {
 		return nil, err
 	}
 	if s.source, err = openSource(&s.config, s.log, s.inTurn); err != nil {
@@ -167,7 +167,8 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		}
 	}
 	s.turns.AfterTurn = s.metrics.TurnEnded
-	s.self, s.driver = who.Self, driver.New(driver.Options{Observer: &s.turns})
+	s.self = who.Self
+	s.driver = driver.New(driver.Options{Observer: &s.turns, StopLimit: config.StopTimeout(&c)})
 	if err := s.openDoor(who, lines); err != nil {
 		return nil, err
 	}
@@ -501,15 +502,14 @@ func (s *Server) Close(ctx context.Context) error {
 func (s *Server) close(ctx context.Context) error {
 	var errs []error
 	s.cancel()
-	if s.bucket != nil {
-		// No stop waits for an upload: the next leader ships what is left.
-		errs = append(errs, s.bucket.Close())
-	}
 	if s.closeFiles != nil {
 		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
 		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
 		_ = s.driver.Stop(ctx) // its lanes have nothing to do
+	}
+	if s.bucket != nil {
+		errs = append(errs, s.bucket.Close()) // after the member, which uploads its last writes
 	}
 	if s.source != nil {
 		s.source.Close() // after the member, which would take that for the source's failure

@@ -58,10 +58,8 @@ func Ships(r *Run) {
 	if r.Bucket == nil || !settles(r) || !catchesUp(r) {
 		return
 	}
-	leaders, c, answered := r.Counts.Leaders, r.Clients.Add(), false
-	c.At, c.Done = servesNow(r, r.Present()[0]), func(bool) { answered = true }
-	c.Send(&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("to be shipped")}, "a")
-	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return answered })
+	leaders := r.Counts.Leaders
+	writeToShip(r)
 
 	// A survey may come first, and the leader's clock may be slow.
 	interval, then := r.Setup.ShipInterval(), shipping(r)
@@ -82,6 +80,16 @@ func Ships(r *Run) {
 	if shipping(r).Written == then.Written && !then.Behind() && r.Counts.Leaders == leaders {
 		idles(r, r.Counts.Shipped-shipped)
 	}
+}
+
+// writeToShip puts a key, and waits for the response.
+func writeToShip(r *Run) {
+	answered := false
+	c := r.Clients.Add()
+	c.At = servesNow(r, r.Present()[0])
+	c.Done = func(bool) { answered = true }
+	c.Send(&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("to be shipped")}, "a")
+	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return answered })
 }
 
 // idles looks at a cluster in which nothing was written while it has uploaded so many objects.

@@ -25,6 +25,7 @@ type Bucket struct {
 	chance  *prng.Source
 	objects map[string][]byte // looked up, never ranged
 	names   []string          // in order
+	lanes   []*bucketLane
 }
 
 // BucketTrouble is what goes wrong with a bucket; the zero value is nothing.
@@ -136,17 +137,33 @@ func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) erro
 
 // Lane makes a lane of a host's present life whose work takes as long as the bucket does.
 func (b *Bucket) Lane(h *Host, name string) port.Lane {
-	return bucketLane{h.LaneApart(name, 0, 0), b}
+	l := &bucketLane{lane: h.LaneApart(name, 0, 0), bucket: b, host: h, epoch: h.Epoch()}
+	b.lanes = append(slices.DeleteFunc(b.lanes, (*bucketLane).ended), l)
+	return l
+}
+
+// Idle reports whether no running process has work on one of the bucket's lanes.
+func (b *Bucket) Idle() bool {
+	return !slices.ContainsFunc(b.lanes, func(l *bucketLane) bool { return l.jobs > 0 && !l.ended() })
 }
 
 type bucketLane struct {
 	lane   *Lane
 	bucket *Bucket
+	host   *Host
+	epoch  uint32
+	jobs   int
 }
 
-func (l bucketLane) Run(work, done func()) {
+func (l *bucketLane) ended() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
+
+func (l *bucketLane) Run(work, done func()) {
 	// Now and then a lane waits up to eleven times as long.
 	l.lane.SetWait(l.bucket.chance.Duration(time.Millisecond, BucketTakes/11) +
 		l.bucket.chance.Duration(0, l.bucket.Trouble.Slow))
-	l.lane.Run(work, done)
+	l.jobs++
+	l.lane.Run(work, func() {
+		l.jobs--
+		done()
+	})
 }

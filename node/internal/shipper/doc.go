@@ -10,7 +10,7 @@
 // A note covers only entries that can be restored. A gap in the uploaded log is followed by a full
 // backup. A leader that finds foreign entries in the bucket starts a new history. The bucket never
 // blocks the member: each lane has at most one job, and a full backup is aborted if its view pins
-// too much memory.
+// too much memory. Only a graceful stop waits for the bucket, for at most [FlushTimeout].
 //
 // Package archive defines the objects and their names, package storage retains the WAL, and package
 // offline restores.

@@ -1,6 +1,7 @@
 package shipper
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -20,8 +21,8 @@ import (
 // damaged.
 const maxReadFailures = 3
 
-// BackupPorts are the ports that a member needs for continuous backup. All are required, and so is
-// Ports.Calendar.
+// BackupPorts are the ports that a member needs for continuous backup. All but Stopped are
+// required, and so is Ports.Calendar.
 type BackupPorts struct {
 	Bucket port.Bucket
 	// LogLane uploads the log.
@@ -30,6 +31,9 @@ type BackupPorts struct {
 	BaseLane port.Lane
 	// NewHistory returns a unique name for a history, made of random letters and digits.
 	NewHistory func() string
+	// Stopped is called when a stopping member no longer waits for the bucket, so that the calls in
+	// flight can be cancelled.
+	Stopped func()
 }
 
 // BackupStatus is the status of continuous backup at one member.
@@ -84,6 +88,10 @@ type Shipper struct {
 	busy bool
 	// proposing is set while the proposal of a note is in flight.
 	proposing bool
+	// led has the terms that this process has led, except those that later entries have superseded.
+	led []leadership
+	// flush is nil except during the final upload.
+	flush *flush
 
 	// progressAt is the last time at which the backups were up to date or advanced. Initially it is
 	// the time of the first tick.
@@ -158,13 +166,20 @@ func (s *Shipper) Status() (b BackupStatus) {
 }
 
 // BeginTerm ends the run of the previous term. Jobs that are on a lane continue.
-func (s *Shipper) BeginTerm(uint64) {
+func (s *Shipper) BeginTerm(term uint64) {
+	if s.ports.Backup != nil {
+		s.trackLeadership(term)
+	}
 	s.run = nil
 	s.blocked = taskFailures{}
 }
 
-// Stop ends the run, and tries to abort the full backup in flight.
+// Stop ends the run of a failed member, and tries to abort the full backup in flight. In a graceful
+// stop both continue, for Flush.
 func (s *Shipper) Stop() {
+	if s.env.Err() == nil {
+		return
+	}
 	s.run = nil
 	s.bases.abort()
 }
@@ -199,18 +214,22 @@ func (s *Shipper) Tick(now port.Instant) {
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
-		s.run = &run{
-			history:     state.History,
-			reader:      s.log.NewEntryReader(),
-			maxUploaded: s.log.LastTermStart() - 1,
-			shipAt:      now,
-			surveyAt:    now,
-			baseAt:      now,
-			etcdAt:      now,
-			pruneAt:     now,
-		}
+		s.startRun(state.History, now)
 	}
 	s.advance(s.run, now)
+}
+
+func (s *Shipper) startRun(history string, now port.Instant) {
+	s.run = &run{
+		history:     history,
+		reader:      s.log.NewEntryReader(),
+		maxUploaded: s.log.LastTermStart() - 1,
+		shipAt:      now,
+		surveyAt:    now,
+		baseAt:      now,
+		etcdAt:      now,
+		pruneAt:     now,
+	}
 }
 
 // advance proposes a note and starts the jobs that are due.
@@ -278,6 +297,11 @@ func (s *Shipper) survey(r *run) {
 		if err != nil {
 			return
 		}
+		if s.flush != nil && !s.env.IsLeader() &&
+			found.Tip.Index >= s.env.Machine().Shipping().Written {
+			s.endFlush() // a successor may have uploaded more, which is no fork
+			return
+		}
 		r.forked = found.Highest > r.maxUploaded
 		if r.forked {
 			// Either there is a newer leader, and this one can commit no more notes, or a cluster
@@ -321,6 +345,12 @@ func (s *Shipper) ship(r *run, now port.Instant) {
 	index, _ := view.Applied()
 	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
 	kind, due := s.bases.due(r, at, view.Shipping().Written)
+	if s.flush != nil {
+		// A stop waits for a full backup only if there is no log to continue.
+		kind = archive.Base
+		due = r.sent.Index == 0 && !s.bases.busy
+		at.UnixMs = cmp.Or(s.flush.endUnixMs, at.UnixMs)
+	}
 	switch {
 	case r.sent.Index == 0 || r.sent.Index >= index:
 		if due {

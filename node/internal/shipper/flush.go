@@ -1,0 +1,143 @@
+package shipper
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// FlushTimeout bounds the final upload of a member that stops.
+const FlushTimeout = 3 * time.Second
+
+// maxFlushJobs allows a survey, an upload, and either a retry or the full backup after a gap.
+const maxFlushJobs = 3
+
+// leadership is what a member remembers of a term that it has led.
+type leadership struct {
+	term uint64
+	// endUnixMs is when the member stepped down, or 0. It dates a later upload: with the current
+	// time, old entries would look to a restore like a clock that was set back.
+	endUnixMs int64
+	// maxUploaded is the last value of run.maxUploaded, or 0 if there was no run.
+	maxUploaded uint64
+}
+
+// trackLeadership records the start or the end of this member's leadership.
+func (s *Shipper) trackLeadership(term uint64) {
+	last := len(s.led) - 1
+	if last >= 0 && s.led[last].endUnixMs == 0 {
+		s.led[last].endUnixMs = s.ports.unixMs()
+		if s.run != nil {
+			s.led[last].maxUploaded = s.run.maxUploaded
+		}
+	}
+	_, applied := s.env.Machine().Applied()
+	s.led = slices.DeleteFunc(s.led, func(l leadership) bool { return l.term < applied })
+	if s.env.IsLeader() {
+		s.led = append(s.led, leadership{term: term})
+	}
+}
+
+// flush is the final upload in progress.
+type flush struct {
+	leadership
+	jobs int
+	done func()
+}
+
+var (
+	markDeposedFlush = mark.Rare("a former leader uploads its last entries as it stops")
+	markFlushFailed  = mark.Rare("a member stops before its last entries are uploaded")
+)
+
+// Flush uploads the pending writes of a member whose WAL is closed, and calls done within
+// FlushTimeout.
+//
+// Only the member that led the term of its last applied entry uploads, even if it has stepped down
+// since. It committed these entries, so no other member has acknowledged more in that term. And a
+// leader would take an upload from one of its followers for that of a cloned cluster.
+func (s *Shipper) Flush(done func()) {
+	if s.ports.Backup == nil {
+		done()
+		return
+	}
+	s.flush = &flush{done: done}
+	machine := s.env.Machine()
+	_, term := machine.Applied()
+	own := slices.IndexFunc(s.led, func(l leadership) bool { return l.term == term })
+	switch {
+	case own < 0 || s.env.Err() != nil || machine.Format() < format.Backups ||
+		machine.Phase() == statemachine.Copying:
+		s.endFlush()
+	case machine.Shipping().History == "":
+		s.failFlush("backups have not started yet")
+	case !machine.Shipping().Behind():
+		s.endFlush()
+	default:
+		s.flush.leadership = s.led[own]
+		markDeposedFlush.HitIf(!s.env.IsLeader())
+		s.env.Clock().After(FlushTimeout, func() {
+			if s.flush != nil {
+				s.failFlush("the upload did not finish within " + FlushTimeout.String())
+			}
+		})
+		s.env.RequestTurn()
+	}
+}
+
+// AfterApply advances the final upload, as a member whose WAL is closed has no ticks.
+func (s *Shipper) AfterApply(uint64) {
+	f := s.flush
+	if f == nil {
+		return
+	}
+	state := s.env.Machine().Shipping()
+	if s.run == nil || s.run.history != state.History {
+		s.startRun(state.History, s.env.Now())
+		s.run.maxUploaded = max(s.run.maxUploaded, f.maxUploaded)
+	}
+	r := s.run
+	needsNoLog := r.sent.Index == 0 || r.sent.Index >= state.Written
+	switch {
+	case r.forked:
+		s.failFlush("the bucket has entries of another leader or a cloned cluster")
+	case r.Tip.Index >= state.Written:
+		s.endFlush()
+	case s.busy || r.surveyed && needsNoLog && s.bases.busy:
+	case f.jobs == maxFlushJobs:
+		s.failFlush(cmp.Or(s.Status().Problem, "can't read the WAL"))
+	case !r.surveyed:
+		f.jobs++
+		s.survey(r)
+	default:
+		f.jobs++
+		s.ship(r, s.env.Now())
+	}
+}
+
+func (s *Shipper) failFlush(reason string) {
+	markFlushFailed.Hit()
+	fields := []any{"revision", s.env.Machine().Revision(), "error", reason}
+	if s.run != nil && s.run.surveyed {
+		fields = append(fields, "backed-up-revision", s.run.Tip.Revision)
+	}
+	s.env.Log(port.Warn, "stopping before the last writes are backed up; keep the data "+
+		"directories until the next leader has uploaded them", fields...)
+	s.endFlush()
+}
+
+func (s *Shipper) endFlush() {
+	done := s.flush.done
+	s.flush = nil
+	s.run = nil
+	s.bases.abort()
+	if s.ports.Backup.Stopped != nil {
+		s.ports.Backup.Stopped()
+	}
+	done()
+}

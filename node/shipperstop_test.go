@@ -1,0 +1,84 @@
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/archive"
+)
+
+// stopCleanly stops members at once, and waits until their processes have ended.
+func (c *cluster) stopCleanly(seats ...*seat) {
+	stopped := 0
+	for _, s := range seats {
+		s.turn(func() { s.member.Stop(func() { stopped++ }) })
+	}
+	c.until("the members have stopped", func() bool { return stopped == len(seats) })
+	for _, s := range seats {
+		s.kill()
+	}
+}
+
+func TestShipper_ACleanStopUploadsTheTail(t *testing.T) {
+	atOnce := func(c *cluster, _ *seat, _ []*seat) { c.stopCleanly(c.seats...) }
+	for name, test := range map[string]struct {
+		members int
+		stop    func(c *cluster, leader *seat, followers []*seat)
+	}{
+		"alone":   {1, atOnce},
+		"at once": {3, atOnce},
+		"leader first": {3, func(c *cluster, leader *seat, followers []*seat) {
+			c.stopCleanly(leader)
+			c.stopCleanly(followers[0])
+			c.stopCleanly(followers[1])
+		}},
+		"leader last": {3, func(c *cluster, leader *seat, followers []*seat) {
+			c.stopCleanly(followers...)
+			c.until("it steps down", func() bool { return !leader.member.env.IsLeader() })
+			c.run(time.Minute)
+			c.stopCleanly(leader)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, l := newShippingCluster(t, test.members)
+			l.overwrites(1)
+			l.ships()
+			l.overwrites(3)
+			owed := l.member.machine.Shipping()
+			before := c.survey().Tip
+			test.stop(c, l, slices.DeleteFunc(slices.Clone(c.seats),
+				func(s *seat) bool { return s == l }))
+			found, err := archive.TakeSurvey(c.bucket, owed.History)
+			if err != nil || before.Index >= owed.Written || found.Tip.Index < owed.Written {
+				t.Fatalf("the backups went from %v to %v, error %v; want entry %d",
+					before, found.Tip, err, owed.Written)
+			}
+			if found.Tip.Time().Sub(before.Time()) >= time.Minute {
+				t.Errorf("%v is dated after its leader stepped down", found.Tip)
+			}
+			for _, s := range c.seats {
+				s.open()
+			}
+			c.leader().overwrites(1)
+			c.leader().ships()
+			c.wantSpans(1)
+		})
+	}
+}
+
+func TestShipper_ARollingRestartKeepsTheHistory(t *testing.T) {
+	c, _ := newShippingCluster(t, 3)
+	for _, away := range []bool{false, true} {
+		for _, s := range c.seats {
+			c.leader().overwrites(2)
+			c.bucket.Trouble.Away = away
+			c.stopCleanly(s)
+			c.bucket.Trouble.Away = false
+			s.open()
+			c.run(time.Second)
+		}
+	}
+	c.run(time.Minute)
+	c.wantSpans(1)
+}

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node"
 )
 
@@ -285,6 +286,13 @@ func TestServer_Metrics(t *testing.T) {
 	if expired != 1 {
 		t.Errorf("%d members say that they, as leader, ended one lease", expired)
 	}
+	_ = servers[1].Close(ctx)
+	lost := `etcd_network_disconnected_peers_total{Local="` + id(servers[0].self) +
+		`",Remote="` + peer + `"} `
+	doortest.Until(t, ctx, "the disconnect is counted", func() bool {
+		text := metricsOf(t, servers[0])
+		return strings.Contains(text, lost) && !strings.Contains(text, lost+"0\n")
+	})
 }
 
 func metricsOf(t *testing.T, s *Server) string {

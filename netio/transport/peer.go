@@ -147,6 +147,9 @@ func (p *peer) follow(superfluous links.Conn) {
 		out = p.out.number
 	}
 	if sends := p.link.Sends(); sends != out {
+		if sends == 0 {
+			p.stats.disconnects.Add(1)
+		}
 		p.out, p.direct = p.connection(sends), nil
 		nudge(p.turned)
 	}

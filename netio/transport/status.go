@@ -12,6 +12,7 @@ import (
 // stats is what is counted about a peer.
 type stats struct {
 	sentBytes, sentMessages, receivedBytes, receivedMessages, dropped, dialFailures atomic.Uint64
+	disconnects                                                                     atomic.Uint64
 	// smoothedRTT is in nanoseconds; 0: unknown.
 	smoothedRTT atomic.Int64
 }
@@ -45,6 +46,8 @@ type PeerStatus struct {
 	// DroppedMessages counts messages that could not be sent: the peer was out of reach, or too much waited for it.
 	DroppedMessages uint64
 	DialFailures    uint64
+	// Disconnects counts how often the last connection for messages to the peer was lost.
+	Disconnects uint64
 	// QueuedMessages and QueuedBytes wait to be sent.
 	QueuedMessages, QueuedBytes int
 }
@@ -83,6 +86,7 @@ func (p *peer) status() PeerStatus {
 		ReceivedMessages: p.stats.receivedMessages.Load(),
 		DroppedMessages:  p.stats.dropped.Load(),
 		DialFailures:     p.stats.dialFailures.Load(),
+		Disconnects:      p.stats.disconnects.Load(),
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

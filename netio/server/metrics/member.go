@@ -195,6 +195,8 @@ func (m *Member) readPeers(s samples) {
 		peer := id(p.ID)
 		known(peer)
 		s.flag("etcd_network_active_peers", p.Active(), "The current number of active peer connections.", "Local", self, "Remote", peer)
+		s.counter("etcd_network_disconnected_peers_total", p.Disconnects,
+			"The total number of disconnected peers.", "Local", self, "Remote", peer)
 		s.counter("etcd_network_peer_sent_bytes_total", p.SentBytes, "The total number of bytes sent to peers.", "To", peer)
 		s.counter("etcd_network_peer_received_bytes_total", p.ReceivedBytes, "The total number of bytes received from peers.", "From", peer)
 		s.counter("etcd_network_peer_sent_failures_total", p.DroppedMessages, "The total number of send failures from peers.", "To", peer)

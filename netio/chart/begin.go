@@ -172,7 +172,7 @@ func restore(snapshot string, c *server.Config) error {
 var errRunning = errors.New("a cluster exists, but has not added this pod")
 
 // join has this pod added to the cluster, and configures the member to join it. known is the member
-// list from a peer URL, or nil. The error wraps errRunning if any answer shows that a cluster exists.
+// list from a peer URL, or nil. The error wraps errRunning if any answer proves a cluster.
 func (e *Environment) join(ctx context.Context, c *server.Config, known []*pb.Member,
 	canRestore bool) error {
 	own := urls(c)

@@ -105,7 +105,8 @@ func chartPod(i, replicas int, more ...string) described {
 	if replicas > 1 {
 		var cluster []string
 		for i := range replicas {
-			cluster = append(cluster, fmt.Sprintf("etcd-%d=%s://etcd-%d.%s:2380", i, scheme, i, domain))
+			cluster = append(cluster,
+				fmt.Sprintf("etcd-%d=%s://etcd-%d.%s:2380", i, scheme, i, domain))
 		}
 		variables["ETCD_INITIAL_CLUSTER"] = strings.Join(cluster, ",")
 		variables["ETCD_INITIAL_CLUSTER_TOKEN"] = "etcd-cluster-k8s"
@@ -166,12 +167,14 @@ func TestChart_NeverASecondCluster(t *testing.T) {
 			start(3, "", 0), "logs 0 'starting member'", start(3, "", 1), write, start(3, "", 2),
 		},
 		"install with pod 0 last": {
-			start(3, autoTLS, 1, 2), "waits 1 'etcd-0 does not answer'", start(3, autoTLS, 0), write,
+			start(3, autoTLS, 1, 2), "waits 1 'etcd-0 does not answer'",
+			start(3, autoTLS, 0), write,
 		},
 		"disaster recovery": {
 			start(3, recovery, 0, 1, 2), write, "one_cluster; at 0 snapshot save db-1",
 			// The survivor may have later writes than the snapshot.
-			"stop $pid1 $pid2; rm -r volume-etcd-[12]", start(3, recovery, 1), start(3, existing, 2),
+			"stop $pid1 $pid2; rm -r volume-etcd-[12]",
+			start(3, recovery, 1), start(3, existing, 2),
 			"for i in 1 2; do waits $i 'a cluster exists'; done",
 			"stop $pid0; rm -r volume-etcd-0", start(3, recovery, 0),
 		},

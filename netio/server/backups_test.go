@@ -197,7 +197,8 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 	}
 	awaitLog := func(text string) {
 		t.Helper()
-		doortest.Until(t, ctx, text, func() bool { return logs.FilterMessageSnippet(text).Len() > 0 })
+		doortest.Until(t, ctx, text,
+			func() bool { return logs.FilterMessageSnippet(text).Len() > 0 })
 	}
 	writeAndStop := func(s *Server) (backedUp bool) {
 		t.Helper()
@@ -220,7 +221,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 
 	s := start(t, c)
 	awaitLog("created the backup directory")
-	doortest.Until(t, ctx, "an upload is recorded", func() bool { return !backupDir{s}.MayCreate() })
+	doortest.Until(t, ctx, "an upload is noted", func() bool { return !backupDir{s}.MayCreate() })
 	if !writeAndStop(s) {
 		t.Error("the last write is not backed up")
 	}

@@ -144,7 +144,8 @@ func (b *Bucket) Lane(h *Host, name string) port.Lane {
 
 // Idle reports whether no running process has work on one of the bucket's lanes.
 func (b *Bucket) Idle() bool {
-	return !slices.ContainsFunc(b.lanes, func(l *bucketLane) bool { return l.jobs > 0 && !l.ended() })
+	return !slices.ContainsFunc(b.lanes,
+		func(l *bucketLane) bool { return l.jobs > 0 && !l.ended() })
 }
 
 type bucketLane struct {

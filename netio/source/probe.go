@@ -3,10 +3,13 @@ package source
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"runtime"
+	"slices"
 	"syscall"
+	"time"
 
 	"github.com/detcd/detcd/node/port"
 )
@@ -18,26 +21,26 @@ func (s *Source) Probe(url string, done func(refused bool)) {
 		ctx, cancel := context.WithTimeout(s.ctx, port.SourcePatience)
 		defer cancel()
 		e := s.endpoints[url]
-		refused := e != nil && ctx.Err() == nil && e.refuses(ctx)
+		refused := e != nil && ctx.Err() == nil && s.refuses(ctx, e.address)
 		s.config.InTurn(func() { done(refused) })
 	}()
 }
 
-func (a address) refuses(ctx context.Context) bool {
+func (s *Source) refuses(ctx context.Context, a address) bool {
 	if a.network == "unix" {
-		err := knock(ctx, a.network, a.where)
+		err := s.knock(ctx, a.network, a.where)
 		return isRefusal(err) || errors.Is(err, fs.ErrNotExist)
 	}
 	_, number, _ := net.SplitHostPort(a.where)
-	hosts, err := net.DefaultResolver.LookupHost(ctx, a.host)
-	return err == nil && allRefuse(ctx, hosts, number)
+	hosts, err := s.lookup(ctx, a.host)
+	return err == nil && s.allRefuse(ctx, hosts, number)
 }
 
 // allRefuse dials each by itself: a dial of the name would tell the first one's error alone.
 // It skips addresses that this machine cannot use at all.
-func allRefuse(ctx context.Context, hosts []string, number string) (refused bool) {
+func (s *Source) allRefuse(ctx context.Context, hosts []string, number string) (refused bool) {
 	for _, host := range hosts {
-		switch err := knock(ctx, "tcp", net.JoinHostPort(host, number)); {
+		switch err := s.knock(ctx, "tcp", net.JoinHostPort(host, number)); {
 		case isRefusal(err):
 			refused = true
 		case !isUnusable(host, err):
@@ -45,6 +48,48 @@ func allRefuse(ctx context.Context, hosts []string, number string) (refused bool
 		}
 	}
 	return refused
+}
+
+// CheckProbe reports why Probe would not see a running member stop. Requests need only one working
+// address of a host name, but Probe needs a refusal from each.
+func (s *Source) CheckProbe(url string, done func(error)) {
+	go func() {
+		err := s.checkAddresses(s.endpoints[url])
+		s.config.InTurn(func() { done(err) })
+	}()
+}
+
+// recheckInterval is how long an address counts as reachable. The preflight runs each second, and
+// etcd logs a warning for each connection that ends without a TLS handshake.
+const recheckInterval = time.Minute
+
+func (s *Source) checkAddresses(e *endpoint) error {
+	if e == nil || e.network == "unix" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, port.SourcePatience)
+	defer cancel()
+	// The errors omit their causes, whose text can vary: each new text costs a Raft entry.
+	hosts, err := s.lookup(ctx, e.host)
+	if err != nil {
+		return fmt.Errorf("the name %s does not resolve", e.host)
+	}
+	if len(hosts) == 1 {
+		return nil // requests use it too
+	}
+	_, number, _ := net.SplitHostPort(e.where)
+	for _, host := range slices.Sorted(slices.Values(hosts)) {
+		where := net.JoinHostPort(host, number)
+		if at, ok := s.reachedAt.Load(where); ok && time.Since(at.(time.Time)) < recheckInterval {
+			continue
+		}
+		err := s.knock(ctx, "tcp", where)
+		if err != nil && !isRefusal(err) && !isUnusable(host, err) {
+			return fmt.Errorf("its address %s is unreachable", host)
+		}
+		s.reachedAt.Store(where, time.Now())
+	}
+	return nil
 }
 
 // isUnusable recognizes an IPv6 address, such as localhost's ::1, where IPv6 is disabled.

@@ -12,6 +12,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -45,17 +47,26 @@ type Source struct {
 	endpoints map[string]*endpoint
 	ctx       context.Context
 	cancel    context.CancelFunc
+	// reachedAt maps HOST:PORT to the time at which it last passed CheckProbe.
+	reachedAt sync.Map
+	// Tests replace the resolver and the dialer of the probes.
+	lookup func(ctx context.Context, host string) ([]string, error)
+	knock  func(ctx context.Context, network, where string) error
 	// Tests make these smaller.
 	spool spoolBounds
 	stall time.Duration
 	whole int
 }
 
-var _ port.Source = (*Source)(nil)
+var (
+	_ port.Source       = (*Source)(nil)
+	_ port.ProbeChecker = (*Source)(nil)
+)
 
 // Open checks the configuration and reads its files. Its errors repeat no secret.
 func Open(c Config) (*Source, error) {
 	s := &Source{config: c, endpoints: map[string]*endpoint{},
+		lookup: net.DefaultResolver.LookupHost, knock: knock,
 		spool: defaultBounds, stall: stallMost, whole: wholeMost}
 	credentials, err := tls.Open(c.TLS, c.Logger)
 	if err != nil {

@@ -196,8 +196,9 @@ func TestProbe_IsTrueForARefusalAlone(t *testing.T) {
 		t.Skipf("there is no second address on the loopback interface: %v", err)
 	}
 	defer second.Close()
-	if allRefuse(t.Context(), []string{"127.0.0.1", "127.0.0.2"}, number) ||
-		allRefuse(t.Context(), nil, number) {
+	s, _ := open(t, Config{})
+	if s.allRefuse(t.Context(), []string{"127.0.0.1", "127.0.0.2"}, number) ||
+		s.allRefuse(t.Context(), nil, number) {
 		t.Error("not all of its addresses refuse")
 	}
 }

@@ -40,6 +40,8 @@ type rig struct {
 	snapshots int
 	// gone endpoints neither answer nor refuse. differing ones have one more key.
 	gone, differing []string
+	// probeErrors are the results of CheckProbe, by endpoint.
+	probeErrors map[string]error
 	// draining says that streams stay open although the source is down.
 	draining bool
 	feeds    []*idleFeed
@@ -156,6 +158,10 @@ func (r *rig) Ask(endpoint string, request proto.Message, done func(proto.Messag
 		r.asked(request)
 		done(m, err)
 	})
+}
+
+func (r *rig) CheckProbe(endpoint string, done func(error)) {
+	r.later(func() { done(r.probeErrors[endpoint]) })
 }
 
 func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, error) {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -117,8 +118,41 @@ func (l *Leader) obstacles(answers map[string]*pb.StatusResponse) (why []string)
 	return why
 }
 
-// preflight surveys the source. It reports the obstacles, and the survey's error.
+// preflight reports all obstacles, and the survey's error. The address check can take seconds, so
+// it comes first: the survey must be fresh at the freeze.
 func (l *Leader) preflight(done func(obstacles []string, err error)) {
+	l.checkProbes(func(unobservable []string) {
+		l.surveyObstacles(func(why []string, err error) { done(append(why, unobservable...), err) })
+	})
+}
+
+// checkProbes lists the members whose stop the fence could not observe. A promotion would freeze
+// the source, and then wait for them in vain.
+func (l *Leader) checkProbes(done func(obstacles []string)) {
+	checker, ok := l.Source.(port.ProbeChecker)
+	members := l.state().Source.Members
+	if !ok || len(members) == 0 {
+		done(nil)
+		return
+	}
+	why := make([]string, len(members))
+	left := len(members)
+	for i, m := range members {
+		checker.CheckProbe(m.Endpoint, func(err error) {
+			if err != nil {
+				why[i] = fmt.Sprintf("the shadow could not see source member %s stop, as %v: fix "+
+					"the name or the route, or use an IP address in --follow", describe(m), err)
+			}
+			left--
+			if left == 0 && !l.ended {
+				done(slices.DeleteFunc(why, func(text string) bool { return text == "" }))
+			}
+		})
+	}
+}
+
+// surveyObstacles surveys the source, and reports the obstacles that its responses show.
+func (l *Leader) surveyObstacles(done func(obstacles []string, err error)) {
 	l.askStatuses(func(answers map[string]*pb.StatusResponse, err error) {
 		if err != nil {
 			done(nil, err)

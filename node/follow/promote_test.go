@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +73,9 @@ func TestPreflight_StatusAndPromoteFindTheSameObstacles(t *testing.T) {
 		"NOSPACE":             func(r *rig) { r.alarms = []string{"memberID:2 alarm:NOSPACE "} },
 		"a CORRUPT alarm:":    func(r *rig) { r.alarms = []string{"memberID:2 alarm:CORRUPT "} },
 		"a CORRUPT alarm":     func(r *rig) { r.listed = true },
+		"at b stop, as no route": func(r *rig) {
+			r.probeErrors = map[string]error{"b": errors.New("no route")}
+		},
 		"etcd 3.5.33 may skip": func(r *rig) {
 			r.version = "3.5.33"
 			r.enableAuth()
@@ -112,6 +116,7 @@ func TestPreflight_HashesNeedAMajority(t *testing.T) {
 func TestPromotion_WithALearnerAndARemovedMember(t *testing.T) {
 	r := newRig(t, "learner", "removed", "a")
 	r.gone = []string{"removed"}
+	r.probeErrors = map[string]error{"removed": errors.New("no route")}
 	if f := r.following().state(); f.Equal == 0 || f.Trouble != "" {
 		t.Fatalf("the shadow is at %+v", f)
 	}

@@ -12,7 +12,7 @@ import (
 
 // survey finds the source's members, and which endpoint leads to which.
 func (l *Leader) survey(done func(error)) {
-	l.preflight(func(_ []string, err error) { done(err) })
+	l.surveyObstacles(func(_ []string, err error) { done(err) })
 }
 
 // askStatuses asks all endpoints. Once every member has answered it waits no longer: the address of

@@ -26,6 +26,12 @@ type Source interface {
 	Probe(endpoint string, done func(refused bool))
 }
 
+// ProbeChecker is a Source whose endpoints can have several addresses.
+type ProbeChecker interface {
+	// CheckProbe reports why Probe would find no refusal if the endpoint's member stopped now.
+	CheckProbe(endpoint string, done func(error))
+}
+
 // SourcePatience is how long Source.Ask waits for an answer.
 const SourcePatience = 5 * time.Second
 

@@ -13,7 +13,8 @@ const followStatusHelp = `Show a shadow's phase, replication lag, last hash comp
 obstacles to a promotion.
 
 It needs neither a quorum nor the source. List all members in --endpoints: each checks only its own
-quota. The exit code is 1 if the shadow has stopped following.`
+quota. The exit code is 1 if the shadow has stopped following, or if it is promoted and another
+cluster accepts writes at its --follow URLs.`
 
 const followPromoteHelp = `Make a shadow accept writes in place of its source.
 
@@ -28,6 +29,9 @@ thaws the source. Until step 3, "follow abort" does so at once.
 
 A stopped pod or host may not refuse connections. In that case repeat the command with --stopped,
 within 15 seconds of the kill.
+
+On a cluster that is promoted already, the command changes nothing. It fails if another cluster
+accepts writes at its --follow URLs.
 
 --force is for a source that is gone. Its last writes may be lost.`
 
@@ -107,10 +111,17 @@ func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
 }
 
 func (a *app) followStatus(s *shadow) error {
+	var stale error
+	if s.status.GetPhase() == "promoted" {
+		stale = s.checkFormerSource()
+	}
+	if stale != nil {
+		s.status.Obstacles = append(s.status.Obstacles, stale.Error())
+	}
 	if err := a.print(show.Shadow(s.status, time.Now())); err != nil {
 		return err
 	}
-	if s.status.GetStopped() != "" {
+	if s.status.GetStopped() != "" || stale != nil {
 		return failure{code: exitError} // all is said
 	}
 	return nil

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +11,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/detcd/detcd/node/inspectpb"
 )
@@ -68,7 +72,7 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 
 	shadow.begin("put other x").ends(exitSuccess)
 	shadow.begin("get k").ends(exitSuccess, "k\nw\n")
-	shadow.begin("follow promote").ends(exitSuccess, "Promoted")
+	shadow.begin("follow promote").ends(exitSuccess, "Promoted earlier")
 	shadow.begin("follow abort").ends(exitError, "`detcdutl export`")
 	if out := shadow.begin("top").ends(exitSuccess); strings.Contains(out, "shadow") {
 		t.Errorf("after the promotion top says\n%s", out)
@@ -135,6 +139,117 @@ func TestFollow_TheFlagGoesAfterThePromotion(t *testing.T) {
 	shadow.kill()
 	shadow.flags = nil
 	shadow.start().begin("put k w").ends(exitSuccess)
+}
+
+// promoted completes a migration. The source is stopped, and the shadow still has --follow.
+func promoted(t *testing.T) (source, shadow *processCluster) {
+	source, shadow = following(t)
+	promote := shadow.begin("follow promote --yes")
+	promote.says(stopThem, 1)
+	source.kill()
+	promote.ends(exitSuccess, "Promoted:")
+	return source, shadow
+}
+
+func TestFollow_ASecondMigrationOnOldDataFails(t *testing.T) {
+	t.Parallel()
+	source, shadow := promoted(t)
+	shadow.kill()
+	source.dir = t.TempDir()
+	source.start().begin("put k after-the-rollback").ends(exitSuccess)
+	shadow.start().comesTo("get k", exitSuccess, "k\nv\n")
+	refused := func() {
+		t.Helper()
+		for _, command := range []string{"promote --yes", "promote --yes --force", "status"} {
+			out := shadow.begin("follow "+command).
+				ends(exitError, "promoted earlier", source.endpoints(), "empty data directories")
+			if strings.Contains(out, "Promoted") || strings.Contains(out, "equal") {
+				t.Errorf("follow %s reports a success:\n%s", command, out)
+			}
+		}
+	}
+	refused()
+	shadow.until("the member warns of its flag", func() (bool, string) {
+		return strings.Contains(shadow.log(0), "ignoring --follow"), shadow.log(0)
+	})
+	source.begin("user add root:r").ends(exitSuccess)
+	source.begin("auth enable").ends(exitSuccess)
+	refused() // although the source withholds its status
+	source.begin("auth disable --user=root:r").ends(exitSuccess)
+
+	shadow.kill()
+	shadow.dir = t.TempDir()
+	shadow.start().comesTo("follow status", exitSuccess, ready)
+	shadow.comesTo("get k", exitSuccess, "after-the-rollback")
+}
+
+// statusProxy and memberListProxy answer as etcd's gRPC proxy does.
+type statusProxy struct {
+	pb.UnimplementedMaintenanceServer
+	to *grpc.ClientConn
+}
+
+func (p statusProxy) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return pb.NewMaintenanceClient(p.to).Status(ctx, r)
+}
+
+type memberListProxy struct {
+	pb.UnimplementedClusterServer
+	url string
+}
+
+func (p memberListProxy) MemberList(
+	context.Context, *pb.MemberListRequest,
+) (*pb.MemberListResponse, error) {
+	return &pb.MemberListResponse{Members: []*pb.Member{{ClientURLs: []string{p.url}}}}, nil
+}
+
+func TestFollow_ARepeatedPromotionSucceeds(t *testing.T) {
+	t.Parallel()
+	source, shadow := promoted(t)
+	repeat := func(situation string) {
+		t.Helper()
+		t.Log(situation)
+		shadow.comesTo("put k w", exitSuccess)
+		out := shadow.begin("follow promote --yes").ends(exitSuccess, "Promoted earlier") +
+			shadow.begin("follow status").ends(exitSuccess, "promoted: ")
+		if strings.Contains(out, "Warning") || strings.Contains(out, "Obstacle") {
+			t.Errorf("unexpected output:\n%s", out)
+		}
+	}
+	repeat("the source is stopped")
+	source.start().comesTo("put k frozen", exitError, "corrupt")
+	repeat("the source has restarted, and is still frozen")
+	source.kill()
+
+	listener, err := net.Listen("tcp", hostOf(source.endpoints()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := grpc.NewServer()
+	defer proxy.Stop()
+	pb.RegisterMaintenanceServer(proxy, statusProxy{to: shadow.client().ActiveConnection()})
+	pb.RegisterClusterServer(proxy, memberListProxy{url: source.endpoints()})
+	go func() { _ = proxy.Serve(listener) }() // ends with Stop
+	repeat("a gRPC proxy for the cluster serves the source's URLs")
+	proxy.Stop()
+
+	shadow.kill()
+	shadow.clients = source.clients
+	shadow.start()
+	repeat("the cluster has restarted on the source's URLs, with --follow")
+}
+
+func TestFollow_TheFormerSourceGetsNoPasswordInPlaintext(t *testing.T) {
+	config := &clientv3.Config{Endpoints: []string{"https://127.0.0.1:1"}, Password: "secret"}
+	for scheme, want := range map[string]string{"http": "", "https": "secret"} {
+		url := scheme + "://127.0.0.1:2"
+		s := &shadow{asked: &askedMembers{config: config},
+			status: &inspectpb.ShadowStatus{SourceEndpoints: []string{url}}}
+		if got := s.formerSource().config.Password; got != want {
+			t.Errorf("%s gets the password %q, want %q", url, got, want)
+		}
+	}
 }
 
 func TestFollow_StatusFailsOnceTheShadowHasStopped(t *testing.T) {

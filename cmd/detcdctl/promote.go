@@ -94,11 +94,14 @@ func (p *promotion) promote() error {
 		begun = begun || promoting(p.status)
 		p.renew()
 		s := p.status
-		if promoting(s) || s.GetPhase() == "promoted" {
+		if promoting(s) {
 			p.sayStep()
 		}
 		switch {
+		case s.GetPhase() == "promoted" && !begun:
+			return true, p.reportEarlierPromotion()
 		case s.GetPhase() == "promoted":
+			p.sayStep()
 			return true, nil
 		case !promoting(s) && s.GetCancelled() != "" && (begun || s.GetPhase() == "thawing"):
 			return true, p.cancelled()
@@ -155,8 +158,7 @@ func (p *promotion) confirm(step uint64) (over bool, _ error) {
 func (p *promotion) force() error {
 	switch p.status.GetPhase() {
 	case "promoted":
-		p.sayStep()
-		return nil
+		return p.reportEarlierPromotion()
 	case "copying":
 		return errors.New("the shadow has not copied all of its source, and can't take its place")
 	}

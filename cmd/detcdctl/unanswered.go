@@ -23,7 +23,11 @@ type unanswered struct {
 	why, detail, advice string
 	// down: nothing came from it. noLogin: it is there, but has no majority for a login.
 	down, noLogin bool
+	// denied is set if the server has rejected the user, or requires one.
+	denied bool
 }
+
+const connectionRefused = "connection refused"
 
 // Error has all that is known.
 func (u *unanswered) Error() string {
@@ -37,6 +41,8 @@ func (u *unanswered) Error() string {
 func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
 	err = rpctypes.Error(err)
 	u := &unanswered{code: codeOf(err)}
+	u.denied = errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+		errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrInvalidAuthToken)
 	reason, broken := brokenConnection(err)
 	switch {
 	case errors.Is(err, inspectpb.ErrStarting):
@@ -48,7 +54,7 @@ func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
 		u.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
 			"longer."
 	case broken && strings.Contains(reason, "refused"):
-		u.why, u.down = "connection refused", true
+		u.why, u.down = connectionRefused, true
 		u.advice = "Start it. If it is running, check its --listen-client-urls."
 	case broken:
 		u.why, u.detail, u.down, u.advice = "no connection", reason, true, connectAdvice(reason)

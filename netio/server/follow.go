@@ -88,5 +88,7 @@ func (s *Server) leaveSource() {
 	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
 	if s.source != nil && s.await(promoted) {
 		s.source.Close()
+		s.log.Warn("ignoring --follow: this cluster is promoted, and no longer replicates the " +
+			"source. Remove the flag. To migrate again, start all members with empty data directories")
 	}
 }

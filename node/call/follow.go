@@ -88,6 +88,10 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 	if f.Phase >= statemachine.Frozen { // before that it is of a promotion that has failed
 		s.FinalRevision = f.Final
 	}
+	// A promotion drops the source's URLs from the state. detcdctl needs them to detect a rollback.
+	if given := o.Status.Follow.Endpoints; f.Phase == statemachine.Promoted && given != "" {
+		s.SourceEndpoints = strings.Split(given, ",")
+	}
 	if !f.Phase.Follows() {
 		return s, nil
 	}

@@ -42,6 +42,10 @@ func (p *pair) lookAtStatus() {
 	p.after(0, 400*time.Millisecond, func() {
 		ask(p, p.anyOf(p.shadow), &call.ShadowStatus, &inspectpb.ShadowStatusRequest{},
 			func(s *inspectpb.ShadowStatus, err error) {
+				if err == nil && s.GetPhase() == statemachine.Promoted.String() &&
+					len(s.GetSourceEndpoints()) == 0 {
+					p.failf("published figures are true", "the status omits --follow: %v", s)
+				}
 				if err == nil && s.GetStep() == p.newest.Step && p.now() >= p.beginsAt {
 					if s.GetPhase() != p.newest.Phase.String() && p.newest.Step > 0 {
 						p.failf("published figures are true", "the status is %v, and the state %+v", s, p.newest)

@@ -20,7 +20,7 @@ var phases = map[string]string{
 	"frozen":    "the source takes no writes, and its members are to be stopped",
 	"silent":    "the source is stopped; the promotion waits for your confirmation",
 	"confirmed": "the promotion is about to end",
-	"promoted":  "it takes writes, and follows no more",
+	"promoted":  "it accepts writes, and no longer replicates the source",
 }
 
 // Shadow shows how a shadow stands.
@@ -61,7 +61,9 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 		hashes = fmt.Sprintf("equal at revision %d, %s ago (%s)", s.GetEqualRevision(),
 			age(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
 	}
-	add("Hashes:", hashes)
+	if phase != "promoted" { // an old comparison says nothing about the present data
+		add("Hashes:", hashes)
+	}
 	add("Differs:", s.GetDissent())
 	add("Cancelled:", s.GetCancelled())
 	add("Trouble:", cmp.Or(s.GetTrouble(), s.GetSourceProblem()))
@@ -135,6 +137,12 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 			"Send the clients here, and never start the source again."
 	}
 	return ""
+}
+
+// EarlierPromotion reports a promotion that had ended before the command began.
+func EarlierPromotion(s *inspectpb.ShadowStatus) string {
+	return "Promoted earlier: this command changed nothing. The revision is " + revisions(s) +
+		".\nIf the source has accepted writes since, as after a rollback, this cluster lacks them."
 }
 
 // ForcedPromotion says what a promotion by force may cost. all are the answers of the members.

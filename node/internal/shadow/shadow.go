@@ -45,6 +45,8 @@ type FollowStatus struct {
 	Behind time.Duration
 	// Problem is the error of this member's last request to the source, or empty if it succeeded.
 	Problem string
+	// Endpoints is this member's --follow setting, with commas between the URLs.
+	Endpoints string
 }
 
 // Ports are the ports of a shadow.

@@ -2,6 +2,7 @@ package shadow
 
 import (
 	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -49,6 +50,8 @@ type SourceReads struct {
 	nextAt port.Instant
 	// endpoint is the index of the current endpoint in FollowPorts.Endpoints.
 	endpoint int
+	// endpoints is FollowStatus.Endpoints.
+	endpoints string
 	// problem is FollowStatus.Problem.
 	problem string
 
@@ -82,7 +85,12 @@ func NewSourceReads(
 	env *core.Env, ports *Ports, views *state.Views, startup startup,
 	linearize func(core.Rank, func(*statemachine.View, error)),
 ) *SourceReads {
+	var endpoints string
+	if ports.Follow != nil {
+		endpoints = strings.Join(ports.Follow.Endpoints, ",")
+	}
 	return &SourceReads{
+		endpoints: endpoints,
 		env:       env,
 		ports:     ports,
 		views:     views,
@@ -149,10 +157,11 @@ func (r *SourceReads) AfterApply(uint64) {
 // Status returns this member's status. It is zero if the cluster has never been a shadow.
 func (r *SourceReads) Status() FollowStatus {
 	if r.env.Machine().Phase() == statemachine.NoShadow {
-		return FollowStatus{}
+		return FollowStatus{Endpoints: r.endpoints}
 	}
 	f := r.env.Machine().Following()
 	s := FollowStatus{Phase: f.Phase, Stopped: f.Stopped != "", TermOffset: f.TermOffset}
+	s.Endpoints = r.endpoints
 	if f.Phase.Follows() && r.started {
 		s.SourceRevision = r.head
 		s.Problem = r.problem

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// reportEarlierPromotion ends a command that finds the cluster promoted already. That promotion may
+// belong to an interrupted command, or to a migration that has been rolled back since.
+func (p *promotion) reportEarlierPromotion() error {
+	err := p.checkFormerSource()
+	if err == nil {
+		p.say(show.EarlierPromotion(p.status))
+	}
+	return err
+}
+
+// checkFormerSource fails if another cluster accepts writes at the --follow URLs of a promoted
+// cluster, whose members have closed their own connections to the source.
+func (s *shadow) checkFormerSource() error {
+	source := s.formerSource()
+	defer source.disconnect()
+	foreign := askAll(source, s.isAnotherCluster)
+	var live []string
+	for i, one := range source.members {
+		switch failed := one.failed; {
+		case failed == nil:
+			if foreign[i] && !isFrozen(one.status) {
+				live = append(live, one.endpoint)
+			}
+		case failed.denied && !s.advertises(one.endpoint):
+			live = append(live, one.endpoint) // this cluster has just accepted the user
+		case failed.why != connectionRefused:
+			fmt.Fprintln(source.app.stderr, show.Harmless(fmt.Sprintf(
+				"Warning: cannot verify that the source at %s is stopped: %v", one.endpoint, failed)))
+		}
+	}
+	if len(live) == 0 {
+		return source.ctx.Err()
+	}
+	return errors.New("this cluster was promoted earlier and replicates nothing, but another " +
+		"cluster is running at " + strings.Join(live, ",") + ". Its writes are missing here. To " +
+		"migrate from it, stop all detcd members, and start them with empty data directories " +
+		"(docs/migration.md#migrate-with-a-shadow). If it was started by mistake, stop it")
+}
+
+// isAnotherCluster reports whether an endpoint has answered for another cluster than this one.
+func (s *shadow) isAnotherCluster(ctx context.Context, one *askedMember) bool {
+	if one.failed != nil {
+		return false
+	}
+	if one.status.GetHeader().GetClusterId() != s.cluster {
+		return true
+	}
+	// A rollback by export keeps the cluster ID, but etcd lacks detcd's services. So does a gRPC
+	// proxy for this cluster, which lists these members, or itself without an ID.
+	_, err := shadowAt(one).Status(ctx, &inspectpb.ShadowStatusRequest{})
+	return err != nil && unknownCall(err) && slices.ContainsFunc(one.list, func(m *pb.Member) bool {
+		urls := m.GetClientURLs()
+		return m.GetID() != 0 && len(urls) > 0 && !s.advertises(urls[0])
+	})
+}
+
+// formerSource returns the source's endpoints, with this command's connection settings.
+func (s *shadow) formerSource() *askedMembers {
+	config := *s.asked.config
+	source := *s.asked
+	source.config = &config
+	source.members = nil
+	usesTLS := config.TLS != nil || slices.ContainsFunc(config.Endpoints, func(url string) bool {
+		return strings.HasPrefix(url, "https://")
+	})
+	for _, url := range s.status.GetSourceEndpoints() {
+		source.members = append(source.members, &askedMember{endpoint: url})
+		// Credentials that were given for a TLS connection are never sent in plaintext.
+		if usesTLS && strings.HasPrefix(url, "http://") {
+			config.Password = ""
+			config.Token = ""
+		}
+	}
+	return &source
+}
+
+// advertises reports whether a member of this cluster has the client URL.
+func (s *shadow) advertises(url string) bool {
+	return slices.ContainsFunc(s.asked.known(), func(m *pb.Member) bool {
+		return slices.Contains(m.GetClientURLs(), url)
+	})
+}
+
+// isFrozen reports whether a status lists a promotion's alarm, which names no member.
+func isFrozen(status *pb.StatusResponse) bool {
+	return slices.ContainsFunc(status.GetErrors(), func(alarm string) bool {
+		named := strings.Contains(alarm, "memberID") && !strings.Contains(alarm, "memberID:0 ")
+		return strings.Contains(alarm, pb.AlarmType_CORRUPT.String()) && !named
+	})
+}

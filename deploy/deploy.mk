@@ -51,7 +51,7 @@ shares: $(HOST)
 # Messages name pages by their path in the repository, so packages and archives keep that layout.
 DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/README.md \
 	deploy/alerts.yaml deploy/grafana/*.json deploy/kubeadm/*.yaml deploy/kubernetes/*.yaml \
-	deploy/systemd/detcd.* $(addprefix deploy/compose/,.env certificates.sh compose.yaml)
+	deploy/systemd/* $(addprefix deploy/compose/,.env certificates.sh compose.yaml)
 
 dist-docs:
 	@rm -rf "$(DIST)/doc" && mkdir -p "$(DIST)/doc"

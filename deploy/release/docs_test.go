@@ -86,6 +86,11 @@ func TestPackages_ShipThePagesThatMessagesName(t *testing.T) {
 		dir := t.TempDir()
 		output(t, "dpkg-deb", "--extract", files["deb"], dir)
 		compare(t, filepath.Join(dir, "usr/share/doc/detcd"))
+		read(t, dir, "usr/share/doc/detcd/deploy/systemd/cutover.sh")
+		mode := output(t, "stat", "--printf=%a", filepath.Join(dir, "etc/default/detcd"))
+		if mode != "600" {
+			t.Errorf("the settings can hold credentials, but have mode %s", mode)
+		}
 	})
 	t.Run("rpm", func(t *testing.T) {
 		// The uncompressed header lists directories and base names as C strings.

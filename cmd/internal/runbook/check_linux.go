@@ -26,8 +26,15 @@ var (
 // addedPort is the client port of the member that the final check adds.
 const addedPort = 9379
 
-// finalCheck ends every run.
-func (s *Site) finalCheck() error {
+// Check is the final check without the added member, for use between two runbooks.
+func (s *Site) Check() {
+	s.T.Helper()
+	s.must(s.checkOutcome())
+	s.Writer.Resume()
+}
+
+// checkOutcome checks the runbooks so far and the cluster in use. It leaves the writer paused.
+func (s *Site) checkOutcome() error {
 	s.T.Helper()
 	for _, r := range s.books {
 		if err := r.checkComplete(); err != nil {
@@ -46,9 +53,17 @@ func (s *Site) finalCheck() error {
 	s.Writer.Resume()
 	s.Writer.Await(10)
 	s.Writer.Pause()
-	if err := s.checkCluster(c); err != nil {
+	return s.checkCluster(c)
+}
+
+// finalCheck ends every run.
+func (s *Site) finalCheck() error {
+	s.T.Helper()
+	err := s.checkOutcome()
+	if err != nil {
 		return err
 	}
+	c := s.inUse()
 	added, err := s.addMember(c[0])
 	if err == nil && s.AfterJoin != nil {
 		s.AfterJoin(added)

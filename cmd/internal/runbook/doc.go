@@ -9,7 +9,8 @@
 // # Writing a runbook
 //
 // A runbook is the numbered list under a heading. A test opens it as "page.md#anchor", and fails
-// unless it completes every step, in order.
+// unless it completes every step, in order. A runbook must work on what any other leaves behind:
+// TestChain runs them in sequence on one cluster.
 //
 //   - A step's commands are indented by seven spaces, and run in bash with -e and pipefail. A
 //     backslash continues a line. A command that starts with "! " must fail. Inline code is not run.
@@ -25,10 +26,10 @@
 // directory per machine, and /mnt to a shared one. This is text substitution, not a sandbox.
 //
 // Each machine has one shell session, in which the ETCDCTL_ variables name the cluster and the user
-// root. /etc/detcd holds ca.pem, root's password, and a .pem and a .key for member, client (no user)
-// and root. Stand-ins replace systemctl, journalctl, scp and chown. A unit runs the program of its
-// name with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the member
-// is ready. Nothing is restarted automatically.
+// root. /etc/detcd holds ca.pem, and a .pem and a .key for member, client (no user) and root.
+// Stand-ins replace systemctl, journalctl, ssh, scp and chown. A unit runs the program of its name
+// with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the member is
+// ready. Nothing is restarted automatically. Of a drop-in, only AssertPathExists=! has an effect.
 //
 // # Environment
 //

@@ -41,7 +41,7 @@ func (m *Machine) start(script string) *Job {
 	}
 	cmd := exec.Command("bash", "--norc", "-c", fmt.Sprintf(session, script))
 	cmd.Dir = m.Path("/root")
-	cmd.Env = append(m.environ(), "RUNBOOK_ROOT="+m.root, "RUNBOOK_SYSTEMD="+m.systemd,
+	cmd.Env = append(m.environ(), "RUNBOOK_ROOT="+m.root,
 		"RUNBOOK_ENDPOINTS="+endpoints, "ETCDCTL_ENDPOINTS="+endpoints,
 		"ETCDCTL_USER=root:"+password, "ETCDCTL_CACERT="+m.Path("/etc/detcd/ca.pem"),
 		"ETCDCTL_CERT="+m.Path("/etc/detcd/client.pem"),

@@ -22,9 +22,8 @@ var firstSession []byte
 type Machine struct {
 	Name, IP string
 
-	site    *Site
-	root    string
-	systemd string // the address that serves systemctl
+	site *Site
+	root string
 
 	mu       sync.Mutex
 	env      []string
@@ -51,6 +50,7 @@ func (s *Site) Machine(number int) *Machine {
 		m.Install(dir)
 	}
 	m.writeCredentials()
+	m.installScript("deploy/systemd/cutover.sh")
 	m.serveSystemctl()
 	return m
 }
@@ -65,7 +65,6 @@ func (s *Site) Machines(numbers ...int) (machines []*Machine) {
 
 func (m *Machine) writeCredentials() {
 	s := m.site
-	s.must(os.WriteFile(m.Path("/etc/detcd/password"), []byte(password), 0o600))
 	tlstest.Copy(s.T, s.ca.File, m.Path("/etc/detcd/ca.pem"))
 	for _, name := range []string{"member", "client", "root"} {
 		pair := s.ca.Issue(name, func(c *x509.Certificate) {
@@ -74,6 +73,15 @@ func (m *Machine) writeCredentials() {
 		tlstest.Copy(s.T, pair.CertFile, m.Path("/etc/detcd/"+name+".pem"))
 		tlstest.Copy(s.T, pair.KeyFile, m.Path("/etc/detcd/"+name+".key"))
 	}
+}
+
+// installScript puts a script of the repository where the package does, with its paths mapped.
+func (m *Machine) installScript(name string) {
+	text, err := os.ReadFile(filepath.Join("../../..", name))
+	m.site.must(err)
+	path := m.Path("/usr/share/doc/detcd/" + name)
+	m.site.must(os.MkdirAll(filepath.Dir(path), 0o700))
+	m.site.must(os.WriteFile(path, []byte(m.localize(string(text))), 0o600))
 }
 
 // Install puts the programs of a directory into /usr/bin. Running services are not restarted.

@@ -18,6 +18,7 @@ func (s *migration) withShadow(interrupted bool) {
 	m := s.machines
 	r := s.Open("migration.md#migrate-with-a-shadow")
 	r.Step(1).On(m...)
+	r.Step(2).On(m...)
 	if s.version == "3.4" {
 		// It may be frozen only without authentication. Client certificates still protect it.
 		s.Eventually("status names the obstacle", func() error {
@@ -27,38 +28,106 @@ func (s *migration) withShadow(interrupted bool) {
 			}
 			return nil
 		})
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "not ready")
 		m[1].Sh("detcdctl auth disable")
 		defer m[1].Sh("detcdctl auth enable")
 		s.detcd.Stop()
 		s.detcd.Set("ETCD_FOLLOW_COMPARE_INTERVAL=10s") // users are copied at this interval
 		s.detcd.Start()
 	}
-	r.Step(2).Until(m[0])
+	r.Step(3).Until(m[0])
 	s.Writer.Await(10)
-	r.Step(3).On(m...)
-	promote := r.Step(4).Start(m[0])
-	promote.Await("Stop all members")
+	s.detcd.Set("ETCD_MAX_TXN_OPS=200") // a setting that the cut-over must keep
+	s.detcd.Start()                     // waits for the slowest member
 	if interrupted {
-		promote.Interrupt()
-		promote = r.Step(4).Start(m[0])
-		promote.Await("Stop all members")
+		s.detcd[2].Stop()
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "start all members")
+		s.detcd[2].Start()
+		s.interruptCutOver(r.Step(4), "*SIGKILL*")
+		s.etcd.Kill()
+		s.abortCutOver()
+		r.Step(3).Until(m[0])
+		s.interruptCutOver(r.Step(4), "*SIGKILL*")
+		s.interruptCutOver(r.Step(4), "*10.0.0.2?sed*")
 	}
-	r.Step(5).On(m...)
-	r.Step(6).Do(func() {
-		promote.Await("Promoted")
-		promote.Wait()
+	r.Step(4).On(m[0])
+	for i, v := range s.detcd {
+		for _, name := range []string{"ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS"} {
+			if got, want := v.Get(name), s.etcd[i].Get(name); got != want {
+				s.T.Errorf("%v has %s=%s, and etcd had %s", v, name, got, want)
+			}
+		}
+		if v.Get("ETCD_MAX_TXN_OPS") == "" {
+			s.T.Errorf("%v has lost a setting", v)
+		}
+		out, _ := m[i].Try("systemctl start etcd")
+		if !strings.Contains(out, "drop-in") {
+			s.T.Errorf("the start of etcd is not prevented: %s", out)
+		}
+	}
+	r.Step(5).Do(func() { s.verify(s.detcd) })
+}
+
+// interruptCutOver kills the script before the first ssh command that matches a shell pattern.
+func (s *migration) interruptCutOver(step *runbook.Step, pattern string) {
+	m := s.machines[0]
+	m.Sh(`ssh() { [[ $* != ` + pattern + ` ]] || { echo ssh hangs; sleep 600; }; runbook_ssh "$@"; }`)
+	job := step.Start(m)
+	job.Await("ssh hangs")
+	job.Kill()
+	m.Sh(`ssh() { runbook_ssh "$@"; }`)
+}
+
+func (s *migration) abortCutOver() {
+	r := s.Open("migration.md#abort-a-cut-over")
+	abort := r.Step(1).Start(s.machines[0])
+	abort.Await("Lifting the source's alarm")
+	r.Step(2).On(s.machines...)
+	abort.Wait()
+	s.Writer.Await(10)
+}
+
+// The operator skips the step that sets the first migration's data aside.
+func TestSecondMigrationOnStaleData(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		s := bootstrapEtcd(site, "3.7", nil)
+		m := s.machines
+		s.withShadow(false)
+		m[0].Sh("detcdctl follow promote --yes | grep 'Promoted earlier'")
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2", "the address of each member")
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.9", "Check that ssh")
+		for _, v := range s.detcd { // frees etcd's peer port
+			r := s.Open("maintenance.md#change-a-peer-url")
+			r.Fill("ID", v.ID(), "URL", "https://"+v.Machine.IP+":12380")
+			r.Step(1).Until(v.Machine)
+			r.Step(2).On(v.Machine)
+		}
+		s.rollBackByExport(false)
+		for _, machine := range m {
+			machine.Sh("mv /var/lib/detcd.* /var/lib/detcd; sed -i s/:2379/:12379/ /etc/default/detcd")
+		}
+		s.detcd.Set("ETCD_FOLLOW=https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379")
+		s.detcd.Start()
+		const follow = "ETCDCTL_ENDPOINTS=https://10.0.0.1:12379 detcdctl --command-timeout=20s follow "
+		s.refuses(follow+"status", "promoted earlier")
+		s.refuses(follow+"promote --yes", "promoted earlier")
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "promoted earlier")
+		s.Check()
+		s.withShadow(false)
 	})
-	s.Use(s.detcd)
-	for i := range m {
-		if interrupted {
-			r.Step(7).InterruptAfter(1, m[i])
-		}
-		r.Step(7).On(m[i])
-		if got, want := s.detcd[i].ClientURL(), s.etcd[i].ClientURL(); got != want {
-			s.T.Errorf("detcd serves %s, and etcd's clients use %s", got, want)
-		}
+}
+
+const cutOver = "bash /usr/share/doc/detcd/deploy/systemd/cutover.sh "
+
+// refuses expects a command on the first machine to fail with a text.
+func (s *migration) refuses(command, text string) {
+	s.T.Helper()
+	out, err := s.machines[0].Try(command)
+	if err == nil || !strings.Contains(out, text) {
+		s.T.Fatalf("%s did not fail with %q:\n%s", command, text, out)
 	}
-	s.verify(s.detcd)
 }
 
 func TestMigrationBySnapshot(t *testing.T) {

@@ -3,6 +3,7 @@ package runbook_test
 import (
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,26 +71,37 @@ func TestReplaceMemberManually(t *testing.T) {
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, _ := bootstrapDetcd(s)
-		lost := c.Leader()
-		id := lost.ID()
-		lost.Kill()
-		removeMember(s, lost.Machine, id)
-		lost.Machine.Sh("rm -r /var/lib/detcd")
-		addMember(s, lost.Machine, interrupted)
+		replaceManually(s, c.Leader(), interrupted)
 	})
+}
+
+func replaceManually(s *runbook.Site, lost *runbook.Service, interrupted bool) {
+	id := lost.ID()
+	lost.Kill()
+	removeMember(s, lost.Machine, id)
+	lost.Machine.Sh("rm -r /var/lib/detcd")
+	addMember(s, lost.Machine, interrupted)
+}
+
+// catchUp makes a member apply all acknowledged writes, and returns its revision.
+func catchUp(s *runbook.Site, v *runbook.Service) int64 {
+	client := v.Client()
+	defer client.Close()
+	applied, err := client.Get(s.T.Context(), "any")
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	return applied.Header.Revision
 }
 
 // loseQuorum leaves only the first member, which lacks the latest writes.
 func loseQuorum(s *runbook.Site, c runbook.Cluster) {
-	applied, err := c[0].Client().Get(s.T.Context(), "any")
-	if err != nil {
-		s.T.Fatal(err)
-	}
+	applied := catchUp(s, c[0])
 	c[0].Stop()
 	s.Writer.Await(10)
 	c.Kill()
 	s.Writer.Pause()
-	s.Writer.MayLoseAfter(applied.Header.Revision)
+	s.Writer.MayLoseAfter(applied)
 	s.Writer.Resume()
 	c[0].Machine.Sh("systemctl start --no-block detcd")
 }
@@ -142,15 +154,64 @@ func TestForceNewCluster(t *testing.T) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s)
 		loseQuorum(s, c)
-		r := s.Open("disaster-recovery.md#force-a-new-cluster")
-		r.Step(1).Do(c.Stop)
-		if interrupted {
-			r.Step(2).InterruptAfter(2, m[0])
+		forceNewCluster(s, c, m, interrupted)
+		// The flag must work at the next quorum loss too, with no restart but the runbook's.
+		s.Writer.Pause()
+		catchUp(s, c[0])
+		c[1:].Kill()
+		s.Writer.Resume()
+		forceNewCluster(s, c, m, false)
+	})
+}
+
+func forceNewCluster(s *runbook.Site, c runbook.Cluster, m []*runbook.Machine, interrupted bool) {
+	r := s.Open("disaster-recovery.md#force-a-new-cluster")
+	r.Step(1).Do(c.Stop)
+	if interrupted {
+		r.Step(2).InterruptAfter(2, m[0])
+		s.Writer.Await(10)
+		c[0].Kill()
+	}
+	r.Step(2).On(m[0])
+	r.Step(3).Do(func() { addWiped(s, m[1:]) })
+}
+
+// Each member is stopped, copied and started in turn. Later all copies are put back.
+func TestRestoreFromVolumeSnapshots(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s)
+		var copied int64
+		for _, v := range slices.Backward(c) {
+			copied = catchUp(s, v)
+			v.Stop()
+			v.Machine.Sh("cp -a /var/lib/detcd /tmp/copy")
+			v.Start()
 			s.Writer.Await(10)
-			c[0].Kill()
 		}
-		r.Step(2).On(m[0])
-		r.Step(3).Do(func() { addWiped(s, m[1:]) })
+		c.Kill()
+		s.Writer.Pause()
+		s.Writer.MayLoseAfter(copied)
+		for _, machine := range m {
+			machine.Sh("rm -r /var/lib/detcd; cp -a /tmp/copy /var/lib/detcd")
+		}
+		m[0].Sh("systemctl start --no-block detcd")
+		for _, older := range m[1:] { // in turn, or they could elect one of themselves
+			older.Sh(`systemctl start --no-block detcd
+				while systemctl is-active detcd > /dev/null; do sleep 0.2; done
+				test -e /var/lib/detcd/member/STALE`)
+		}
+		s.Writer.Resume()
+
+		r := s.Open("disaster-recovery.md#restore-from-volume-snapshots")
+		r.Step(1).On(m...)
+		r.Step(2).Do(func() {}) // they are in place
+		newest := mostRecentFirst(s, m, r.Step(3))[0]
+		if newest != m[0] {
+			s.T.Fatalf("the runbook chooses the older copy on %s", newest.Name)
+		}
+		r.Step(4).Do(func() { recoverFromQuorumLoss(s, m, interrupted) })
 	})
 }
 

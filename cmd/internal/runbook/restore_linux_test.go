@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
-var spanEnd = regexp.MustCompile(`(?s)History (\w+):.* to +revision (\d+) \(entry (\d+),`)
+var spanEnd = regexp.MustCompile(`(?s).*History (\w+):.* to +revision (\d+) \(entry (\d+),`)
 
-// lastUpload parses the output of `backup list`.
+// lastUpload parses the last history in the output of `backup list`.
 func lastUpload(listing string) (history, entry string, revision int64) {
 	found := spanEnd.FindStringSubmatch(listing)
 	if found == nil {
@@ -24,53 +24,82 @@ func lastUpload(listing string) (history, entry string, revision int64) {
 	return found[1], found[3], revision
 }
 
+// startBucket serves the bucket of the docs to the first three machines.
+func startBucket(s *runbook.Site) *buckettest.Proxy {
+	proxy := buckettest.NewProxy(s.T, buckettest.Start(s.T))
+	for _, machine := range s.Machines(1, 2, 3) {
+		for _, variable := range proxy.Env {
+			name, value, _ := strings.Cut(variable, "=")
+			machine.Setenv(name, value)
+		}
+	}
+	return proxy
+}
+
+func enableBackups(s *runbook.Site, m []*runbook.Machine) {
+	r := s.Open("backup-restore.md#enable-continuous-backup")
+	r.Step(1).On(m...)
+	for _, machine := range m {
+		r.Step(2).On(machine)
+	}
+	r.Step(3).Until(m[0])
+}
+
+// awaitUpload waits until some new writes are in the bucket, and returns their revision.
+func awaitUpload(s *runbook.Site) int64 {
+	s.Writer.Await(20)
+	written := s.Writer.Revision()
+	s.Eventually("the writes are uploaded", func() error {
+		listing := s.Machine(1).Sh("sleep 1; detcdutl backup list s3://backups/prod")
+		if _, _, revision := lastUpload(listing); revision < written {
+			return fmt.Errorf("revision %d is not in:\n%s", written, listing)
+		}
+		return nil
+	})
+	return written
+}
+
 func TestRestoreFromBucket(t *testing.T) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
-		s3 := buckettest.Start(s.T) // its URL is the one in the docs
-		proxy := buckettest.NewProxy(s.T, s3)
-		for _, machine := range s.Machines(1, 2, 3) {
-			for _, variable := range proxy.Env {
-				name, value, _ := strings.Cut(variable, "=")
-				machine.Setenv(name, value)
-			}
-		}
-		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO="+s3.URL)
-		s.Writer.Await(20)
-		written := s.Writer.Revision()
-		s.Eventually("the writes are uploaded", func() error {
-			listing := m[0].Sh("detcdutl backup list " + s3.URL)
-			if _, _, revision := lastUpload(listing); revision < written {
-				return fmt.Errorf("revision %d is not in:\n%s", written, listing)
-			}
-			return nil
-		})
+		proxy := startBucket(s)
+		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")
+		uploaded := awaitUpload(s)
 		s.Open("backup-restore.md#verify-backups").Step(1).On(m[0])
 		c.Kill()
-		s.Writer.Pause()
 		for _, lost := range m[1:] { // the first machine keeps its old data
 			lost.Sh("mv /var/lib/detcd /tmp/lost")
 		}
-
-		r := s.Open("backup-restore.md#restore-from-a-bucket")
-		r.Step(1).On(m...)
-		history, entry, revision := lastUpload(r.Step(2).On(m[0]))
-		s.Writer.MayLoseAfter(max(revision, written))
-		r.Fill("ID", history, "ENTRY", entry)
-		if interrupted {
-			proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
-				if strings.Contains(request.URL.Path, "/log/") {
-					return buckettest.SlowDown
-				}
-				return buckettest.None
-			})
-			job := r.Step(3).Start(m[0])
-			job.Await("Retrying: ")
-			job.Kill()
-			proxy.SetFaults(nil)
+		if !interrupted {
+			proxy = nil
 		}
-		r.Step(3).On(m...)
-		r.Step(4).On(m...)
+		restoreFromBucket(s, m, uploaded, proxy)
 	})
+}
+
+// restoreFromBucket follows that runbook. With a proxy, it stalls and kills the first download.
+func restoreFromBucket(
+	s *runbook.Site, m []*runbook.Machine, uploaded int64, proxy *buckettest.Proxy,
+) {
+	r := s.Open("backup-restore.md#restore-from-a-bucket")
+	r.Step(1).On(m...)
+	s.Writer.Pause()
+	history, entry, revision := lastUpload(r.Step(2).On(m[0]))
+	s.Writer.MayLoseAfter(max(revision, uploaded))
+	r.Fill("ID", history, "ENTRY", entry)
+	if proxy != nil {
+		proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
+			if strings.Contains(request.URL.Path, "/log/") {
+				return buckettest.SlowDown
+			}
+			return buckettest.None
+		})
+		job := r.Step(3).Start(m[0])
+		job.Await("Retrying: ")
+		job.Kill()
+		proxy.SetFaults(nil)
+	}
+	r.Step(3).On(m...)
+	r.Step(4).On(m...)
 }
 
 func TestRestoreFromSnapshotFile(t *testing.T) {

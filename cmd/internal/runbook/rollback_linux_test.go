@@ -13,71 +13,80 @@ import (
 
 func TestRollbackBySnapshot(t *testing.T) {
 	withEachEtcd(t, func(s *migration, interrupted bool) {
-		m := s.machines
 		s.AfterJoin = s.restartIf34
 		s.bySnapshot(false)
 		// A rolling upgrade of detcd sets this. etcd 3.5 would refuse to start with it.
-		m[0].Sh("detcdctl downgrade enable 3.6")
-		r := s.Open("migration.md#roll-back-by-snapshot")
-		if s.version == "3.4" {
-			r.Fill("etcdutl", "etcdctl")
-		}
-		r.Step(1).Do(s.Writer.Pause)
-		r.Step(2).On(m[0])
-		if interrupted {
-			r.Step(3).InterruptAfter(1, m[1])
-		}
-		r.Step(3).On(m...)
-		if interrupted {
-			killWhileCreating(r.Step(4), m[1], "/var/lib/etcd/default")
-		}
-		r.Step(4).On(m...)
-		r.Step(5).On(m...)
-		r.Step(6).Do(func() { s.verify(s.etcd) })
+		s.machines[0].Sh("detcdctl downgrade enable 3.6")
+		s.rollBackBySnapshot(interrupted)
 	})
 }
 
-// After a shadow's promotion, detcd's peer URLs differ from etcd's. The writer never pauses.
+func (s *migration) rollBackBySnapshot(interrupted bool) {
+	m := s.machines
+	r := s.Open("migration.md#roll-back-by-snapshot")
+	if s.version == "3.4" {
+		r.Fill("etcdutl", "etcdctl")
+	}
+	r.Step(1).Do(s.Writer.Pause)
+	r.Step(2).On(m[0])
+	if interrupted {
+		r.Step(3).InterruptAfter(1, m[1])
+	}
+	r.Step(3).On(m...)
+	if interrupted {
+		killWhileCreating(r.Step(4), m[1], "/var/lib/etcd/default")
+	}
+	r.Step(4).On(m...)
+	r.Step(5).On(m...)
+	r.Step(6).Do(func() { s.verify(s.etcd) })
+}
+
+// The writer never pauses.
 func TestRollbackByExport(t *testing.T) {
 	withEachEtcd(t, func(s *migration, interrupted bool) {
 		s.AfterJoin = s.restartIf34
 		s.withShadow(false)
-		r := s.Open("migration.md#roll-back-by-export")
-		r.Step(1).On(s.machines[0])
-		s.Writer.Await(5) // so the choice of the member matters
-		r.Step(1).On(s.machines[1:]...)
-		m := s.mostRecentFirst(r.Step(2))
-		if interrupted {
-			killWhileCreating(r.Step(3), m[0], "/var/lib/etcd/default")
-		}
-		r.Step(3).On(m[0])
-		s.Use(s.etcd)
-		if interrupted {
-			r.Step(4).InterruptAfter(1, m[0])
-		}
-		r.Step(4).On(m[0])
-		r.Fill("FIRST", m[0].IP)
-		if interrupted {
-			r.Step(5).InterruptAfter(2, m[1])
-			if out := r.Step(5).Fails(m[1]); !strings.Contains(out, "already exist") {
-				s.T.Errorf("the repeated step printed %s", out)
-			}
-			m[0].Sh("detcdctl member remove $(detcdctl member list | grep unstarted | cut -d, -f1)")
-		}
-		for _, joiner := range m[1:] {
-			r.Step(5).Until(joiner)
-			r.Step(6).Until(joiner)
-		}
-		r.Step(7).Do(func() {
-			for _, joiner := range m[1:] {
-				s.restartIf34(joiner.Service("etcd"))
-			}
-			s.verify(s.etcd)
-		})
-		// The exported directory must also survive a crash.
-		m[0].Service("etcd").Kill()
-		m[0].Service("etcd").Start()
+		s.rollBackByExport(interrupted)
 	})
+}
+
+func (s *migration) rollBackByExport(interrupted bool) {
+	r := s.Open("migration.md#roll-back-by-export")
+	r.Step(1).On(s.machines[0])
+	s.Writer.Await(5) // so the choice of the member matters
+	r.Step(1).On(s.machines[1:]...)
+	m := mostRecentFirst(s.Site, s.machines, r.Step(2))
+	if interrupted {
+		killWhileCreating(r.Step(3), m[0], "/var/lib/etcd/default")
+	}
+	r.Step(3).On(m[0])
+	s.Use(s.etcd)
+	if interrupted {
+		r.Step(4).InterruptAfter(1, m[0])
+	}
+	r.Step(4).On(m[0])
+	r.Fill("FIRST", m[0].IP)
+	if interrupted {
+		r.Step(5).InterruptAfter(2, m[1])
+		if out := r.Step(5).Fails(m[1]); !strings.Contains(out, "already exist") {
+			s.T.Errorf("the repeated step printed %s", out)
+		}
+		m[0].Sh("$ctl member remove $($ctl member list | grep unstarted | cut -d, -f1)")
+	}
+	for _, joiner := range m[1:] {
+		r.Step(5).Until(joiner)
+		r.Step(6).Until(joiner)
+	}
+	r.Step(7).Do(func() {
+		for _, joiner := range m[1:] {
+			s.restartIf34(joiner.Service("etcd"))
+		}
+		s.verify(s.etcd)
+	})
+	r.Step(8).On(m...)
+	// The exported directory must also survive a crash.
+	m[0].Service("etcd").Kill()
+	m[0].Service("etcd").Start()
 }
 
 // restartIf34 works around a bug of etcd 3.4.16, which 3.4.23 no longer has: a member that learns
@@ -90,9 +99,11 @@ func (s *migration) restartIf34(joined *runbook.Service) {
 }
 
 // mostRecentFirst orders the machines by the output of `detcdutl verify`.
-func (s *migration) mostRecentFirst(verify *runbook.Step) []*runbook.Machine {
+func mostRecentFirst(
+	s *runbook.Site, machines []*runbook.Machine, verify *runbook.Step,
+) []*runbook.Machine {
 	ends := map[*runbook.Machine][]int{}
-	for _, m := range s.machines {
+	for _, m := range machines {
 		var term, entry int
 		_, end, _ := strings.Cut(verify.On(m), "ends with entry ")
 		if _, err := fmt.Sscanf(end, "%d of term %d", &entry, &term); err != nil {
@@ -100,7 +111,7 @@ func (s *migration) mostRecentFirst(verify *runbook.Step) []*runbook.Machine {
 		}
 		ends[m] = []int{term, entry}
 	}
-	return slices.SortedFunc(slices.Values(s.machines), func(a, b *runbook.Machine) int {
+	return slices.SortedStableFunc(slices.Values(machines), func(a, b *runbook.Machine) int {
 		return slices.Compare(ends[b], ends[a])
 	})
 }

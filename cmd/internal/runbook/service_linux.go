@@ -21,7 +21,7 @@ type Service struct {
 
 	unit, program string
 	member        *cluster.Member
-	masked        atomic.Bool
+	blocked       atomic.Bool
 
 	mu    sync.Mutex    // serializes starts
 	ready chan struct{} // closed when the latest process has notified systemd
@@ -80,8 +80,8 @@ func (v *Service) launch() (<-chan struct{}, error) {
 	switch {
 	case v.Runs():
 		return v.ready, nil
-	case v.masked.Load():
-		return nil, fmt.Errorf("%v is masked", v)
+	case v.blocked.Load():
+		return nil, fmt.Errorf("a drop-in prevents the start of %v", v)
 	case v.Get("ETCD_LISTEN_CLIENT_URLS") == "":
 		return nil, fmt.Errorf("%v has no ETCD_LISTEN_CLIENT_URLS, and would use the host's port", v)
 	}

@@ -1,7 +1,8 @@
 # The first state of a machine's shell: stand-ins for commands that would reach the host.
 
 systemctl() (
-  exec 3<>"/dev/tcp/${RUNBOOK_SYSTEMD/://}"
+  read -r address <"$RUNBOOK_ROOT/systemd"
+  exec 3<>"/dev/tcp/${address/://}"
   echo "$*" >&3
   read -r status <&3
   cat <&3
@@ -28,6 +29,16 @@ scp() {
   done
   cp "${args[@]}"
 }
+
+# A test can redefine ssh around runbook_ssh, to inject a fault.
+runbook_ssh() {
+  while [[ $1 = -* ]]; do shift; done
+  local root=${RUNBOOK_ROOT%/*}/$1
+  [ -d "$root" ] || return 255
+  local command=${2//"$RUNBOOK_ROOT"/$root}
+  RUNBOOK_ROOT=$root bash --norc -c "$command" </dev/null
+}
+ssh() { runbook_ssh "$@"; }
 
 # The tools refuse a flag beside its variable, so the harness's default gives way.
 runbook_ctl() {

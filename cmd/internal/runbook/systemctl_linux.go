@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -15,7 +17,7 @@ func (m *Machine) serveSystemctl() {
 	s := m.site
 	listener, err := net.Listen("tcp", m.IP+":0")
 	s.must(err)
-	m.systemd = listener.Addr().String()
+	m.appendLine("/systemd", listener.Addr().String())
 	s.closers = append(s.closers, listener)
 	s.background.Go(func() {
 		for {
@@ -49,6 +51,9 @@ func (m *Machine) systemctl(args []string) error {
 	now := slices.Contains(args, "--now")
 	block := !slices.Contains(args, "--no-block")
 	words := slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a[0] == '-' })
+	if slices.Equal(words, []string{"daemon-reload"}) {
+		return errors.Join(m.Service("etcd").loadDropIns(), m.Service("detcd").loadDropIns())
+	}
 	if len(words) != 2 {
 		return fmt.Errorf("systemctl %v: give a verb and one unit", args)
 	}
@@ -58,15 +63,10 @@ func (m *Machine) systemctl(args []string) error {
 		if verb == "start" || now {
 			return service.start(block)
 		}
-	case "stop", "disable", "mask":
-		if verb == "mask" {
-			service.masked.Store(true)
-		}
+	case "stop", "disable":
 		if verb == "stop" || now {
 			return service.member.Stop()
 		}
-	case "unmask":
-		service.masked.Store(false)
 	case "restart":
 		return errors.Join(service.member.Stop(), service.start(block))
 	case "kill":
@@ -82,4 +82,17 @@ func (m *Machine) systemctl(args []string) error {
 		return fmt.Errorf("systemctl %s is not supported", verb)
 	}
 	return nil
+}
+
+// loadDropIns blocks the unit if a drop-in asserts its own absence.
+func (v *Service) loadDropIns() error {
+	paths, err := filepath.Glob(v.Machine.Path("/etc/systemd/system/" + v.unit + ".service.d/*.conf"))
+	blocked := false
+	for _, path := range paths {
+		text, readErr := os.ReadFile(path)
+		err = errors.Join(err, readErr)
+		blocked = blocked || strings.Contains(string(text), "[Unit]\nAssertPathExists=!"+path+"\n")
+	}
+	v.blocked.Store(blocked)
+	return err
 }

@@ -1,0 +1,112 @@
+#!/bin/bash
+# Promotes a shadow, and moves it to etcd's ports. See docs/migration.md#migrate-with-a-shadow.
+#
+# usage: cutover.sh ADDRESS...
+#
+# List every machine, as its peer URL names it. The script needs ssh access to each as root, and
+# ETCDCTL_ variables with root's credentials. Without client TLS, set SCHEME=http.
+# If it is interrupted, repeat it.
+set -euo pipefail
+
+hosts=("$@")
+dropin=/etc/systemd/system/etcd.service.d/migrated.conf
+
+fail() {
+  echo "Error: $*" >&2
+  exit 1
+}
+
+# on HOST COMMAND
+on() { ssh -n -oBatchMode=yes -oConnectTimeout=5 "$@"; }
+
+# use_ports PORT... points detcdctl at these ports of all machines.
+use_ports() {
+  local host port urls=
+  for port; do
+    for host in "${hosts[@]}"; do urls+=,${SCHEME:-https}://$host:$port; done
+  done
+  export ETCDCTL_ENDPOINTS=${urls#,}
+}
+
+# retry COMMAND... outlasts a leader election.
+retry() {
+  for _ in {1..10}; do
+    "$@" && return
+    sleep 1
+  done
+  fail "$* keeps failing. Fix the cause, and repeat this script."
+}
+
+# member HOST prints that machine's line of the member list.
+member() { grep -F -e "//$1:12380," -e "//$1:2380," <<<"$members"; }
+
+# inspect sets members and status. It changes nothing.
+inspect() {
+  local host state etcd_runs=
+  for host in "${hosts[@]}"; do
+    state=$(on "$host" 'test -w /etc/default/detcd && { systemctl is-active etcd || true; }') ||
+      fail "cannot edit /etc/default/detcd on $host. Check that ssh logs in there as root."
+    if [[ $state = active ]]; then etcd_runs=yes; fi
+  done
+  # Once etcd is stopped, an earlier run may have moved members to its port.
+  if [[ $etcd_runs ]]; then use_ports 12379; else use_ports 12379 2379; fi
+  status=$(ETCDCTL_COMMAND_TIMEOUT=10s detcdctl follow status 2>&1) ||
+    fail "the shadow is not ready:"$'\n'"$status"
+  case $status in
+  *' promoted: '*)
+    [[ ! $etcd_runs ]] || fail "detcd was promoted earlier, but etcd is running. To migrate" \
+      "again, start at step 1. If etcd was started by mistake, stop it."
+    ;;
+  *' does not answer'*' following: '*) fail "start all members of the shadow:"$'\n'"$status" ;;
+  *'no obstacle is known'* | *' freezing: '* | *' frozen: '* | *' silent: '* | *' confirmed: '*) ;;
+  *) fail "the shadow is not ready:"$'\n'"$status" ;;
+  esac
+  members=$(retry detcdctl member list --consistency=s)
+  [[ $(for host in "${hosts[@]}"; do member "$host" || echo none; done | sort) = \
+    "$(sort <<<"$members")" ]] || fail "list the address of each member once:"$'\n'"$members"
+}
+
+# block_etcd prevents every start of etcd. Masking fails for a unit that is installed in /etc.
+block_etcd() {
+  local host
+  for host in "${hosts[@]}"; do
+    on "$host" "mkdir -p ${dropin%/*} &&
+      printf '%s\n' '[Unit]' 'AssertPathExists=!$dropin' '[Service]' Restart=no > $dropin &&
+      systemctl daemon-reload"
+  done
+}
+
+# kill_when_frozen reads the output of a promotion. A graceful stop could take 17 seconds.
+kill_when_frozen() {
+  local host line
+  while IFS= read -r line; do
+    echo "$line"
+    if [[ $line = 'Stop all members'* ]]; then
+      for host in "${hosts[@]}"; do on "$host" 'systemctl kill --signal=SIGKILL etcd' & done
+      wait # the promotion reports a member that survives
+    fi
+  done
+}
+
+# move HOST restarts a member on etcd's ports, and waits until it serves.
+move() {
+  local id url
+  IFS=', ' read -r id _ _ url _ <<<"$(member "$1")"
+  retry detcdctl member update "$id" --peer-urls="${url%:*}:2380"
+  on "$1" "sed -i -e '/^# begin shadow/,/^# end shadow/d; /^ETCD_FOLLOW/d' \
+    -e 's/:12380/:2380/g' /etc/default/detcd && systemctl restart detcd"
+}
+
+[[ $# -gt 0 ]] || fail "usage: $0 ADDRESS..."
+inspect
+block_etcd
+if [[ $status != *' promoted: '* ]]; then
+  use_ports 12379
+  detcdctl follow promote --yes | kill_when_frozen ||
+    fail "the promotion did not finish, and etcd cannot restart. Repeat this script, or see" \
+      "docs/migration.md#abort-a-cut-over."
+fi
+use_ports 12379 2379
+for host in "${hosts[@]}"; do move "$host"; done
+for host in "${hosts[@]}"; do on "$host" 'systemctl disable etcd'; done
+echo "The cut-over is complete."

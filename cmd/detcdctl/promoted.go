@@ -28,6 +28,7 @@ func (p *promotion) reportEarlierPromotion() error {
 func (s *shadow) checkFormerSource() error {
 	source := s.formerSource()
 	defer source.disconnect()
+	source.patience = max(source.patience, source.app.global.commandTimeout)
 	foreign := askAll(source, s.isAnotherCluster)
 	var live []string
 	for i, one := range source.members {

@@ -179,3 +179,29 @@ func TestFailover_TurnsHoldForAnyPhaseOfTheTicks(t *testing.T) {
 		})
 	}
 }
+
+// Raft's quorum check has the same period as the search for a successor, so each phase is tried.
+func TestFailover_ALeaderHandsOverInEveryPhaseOfTheQuorumCheck(t *testing.T) {
+	for phase := range 10 {
+		c := newCluster(t, 3, nil)
+		l := c.elect(1).raised()
+		l.apply(grant(7, 60))
+		c.run(5*time.Second + time.Duration(phase)*tick)
+		l.stall(time.Hour)
+		l.propose(put("a", 0))
+		for range 15 * tick / hop {
+			c.run(hop)
+			if l.leads() && l.member.env.Successor(0) == 0 {
+				t.Fatalf("phase %d: a stop at %v would find no successor", phase, c.now())
+			}
+		}
+		if l.leads() {
+			t.Fatalf("phase %d: the member with the hung disk still leads", phase)
+		}
+		renewal := c.seat(3).renew(7)
+		c.until("the renewal is answered", renewal.come)
+		if renewal.err != nil {
+			t.Errorf("phase %d: %v", phase, renewal.err)
+		}
+	}
+}

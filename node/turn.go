@@ -88,6 +88,7 @@ func (m *Member) tick() {
 		return
 	}
 	m.env.Clock().After(m.env.Config().TickInterval, m.nextTick)
+	m.env.Tick()
 	for _, step := range atTick {
 		step(m)
 	}

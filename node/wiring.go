@@ -152,6 +152,7 @@ func (m *Member) wirePeers(c *core.Env) {
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg)
 		},
+		Responded:       m.env.NoteResponse,
 		RejectEra:       m.history.RejectEra,
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,

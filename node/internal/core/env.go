@@ -32,6 +32,11 @@ type Env struct {
 	standing
 	turn
 
+	// respondedAt has the value of ticks at each peer's last response to this member as leader. It
+	// is never iterated.
+	respondedAt map[port.MemberID]int
+	ticks       int
+
 	stopping bool
 	// err is the error that halted the member, or nil.
 	err error

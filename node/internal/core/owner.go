@@ -24,6 +24,8 @@ func NewOwner(
 		logger: logger,
 		shadow: shadow,
 		onHalt: onHalt,
+
+		respondedAt: make(map[port.MemberID]int),
 	}}
 }
 
@@ -51,6 +53,12 @@ func (o *Owner) SetStanding(s Standing) {
 	o.leader = s.Leader
 	o.role = s.Role
 }
+
+// Tick advances the clock by which Successor judges the age of a response.
+func (o *Owner) Tick() { o.ticks++ }
+
+// NoteResponse records a follower's response to an append or a heartbeat.
+func (o *Owner) NoteResponse(from port.MemberID) { o.respondedAt[from] = o.ticks }
 
 // BeginStop makes Stopping true.
 func (o *Owner) BeginStop() { o.stopping = true }

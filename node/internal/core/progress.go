@@ -10,22 +10,26 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Successor returns the best target for a leadership transfer: the recently active voter with the
-// highest match index, which must be at least minMatch. The lower id wins a tie. It returns 0 if
-// there is none, or if this member is not the leader.
+// Successor returns the best target for a leadership transfer: of the voters that have responded
+// within an election timeout, the one with the highest match index, which must be at least
+// minMatch. The later response wins a tie, and then the lower id. It returns 0 if there is none, or
+// if this member is not the leader.
+//
+// Raft's RecentActive would not do: each quorum check clears it for all followers.
 func (e *Env) Successor(minMatch uint64) port.MemberID {
 	if e.role != Leader {
 		return 0
 	}
 	var best port.MemberID
 	var bestMatch uint64
-	e.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if port.MemberID(id) == e.config.ID || pr.IsLearner || !pr.RecentActive ||
-			pr.Match < minMatch {
+	e.raft.WithProgress(func(peer uint64, _ raft.ProgressType, pr tracker.Progress) {
+		id := port.MemberID(peer)
+		at, responded := e.respondedAt[id]
+		if !responded || e.ticks-at > e.config.ElectionTicks || pr.IsLearner || pr.Match < minMatch {
 			return
 		}
-		if pr.Match > bestMatch || pr.Match == bestMatch && port.MemberID(id) < best {
-			best = port.MemberID(id)
+		if pr.Match > bestMatch || best != 0 && pr.Match == bestMatch && at > e.respondedAt[best] {
+			best = id
 			bestMatch = pr.Match
 		}
 	})

@@ -53,6 +53,8 @@ type Hooks struct {
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
 	// RejectEra reports that a message is from another history that began before format 13.
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
+	// Responded records a follower's response to an append or a heartbeat.
+	Responded func(from port.MemberID)
 	// HandleReady processes Raft's Ready at once.
 	HandleReady func()
 }
@@ -151,6 +153,9 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	halted := in.haltIfDataLost(from, msg)
 	if halted {
 		return nil
+	}
+	if msg.GetType() == raftpb.MsgAppResp || msg.GetType() == raftpb.MsgHeartbeatResp {
+		in.hooks.Responded(from)
 	}
 	defer func() {
 		cause := recover()

@@ -134,7 +134,13 @@ func (m *model) decide(d *disk, answers []identity.Answer) (o outcome, changes b
 		Pledge: m.geneses[d.pledges[0]],
 	}
 	if !d.joins {
-		c.Initial = initial
+		c.Initial = m.initial()
+	}
+	if len(c.Initial) == 1 { // as membership.Bootstrap, to which any peer proves a cluster
+		if len(answers) > 0 {
+			return outcome{action: identity.Refuse}, true
+		}
+		return outcome{identity.Found, m.intern(identity.Alone(c.Member, c.Disk, 0))}, true
 	}
 	decision := identity.Decide(c, answers, false)
 	if decision.Action == identity.Wait && m.rules.noBindingPledges {
@@ -216,7 +222,7 @@ func (m *model) foundFormat12(s state, yield func(step)) {
 		g := identity.Genesis{Epoch: 1}
 		for _, host := range set {
 			if d := s.disks[host]; d.isCandidate() && !d.joins {
-				founder := identity.Founder{Member: initial[host], Disk: identity.DiskID(d.id)}
+				founder := identity.Founder{Member: allInitial[host], Disk: identity.DiskID(d.id)}
 				g.Founders = append(g.Founders, founder)
 			}
 		}

@@ -11,5 +11,6 @@
 //     ever had, also from a disk that is lost since.
 //   - A crash is a member that takes no steps for a while. All modelled state is durable.
 //
-// Restored backups, forced starts and old copies of a data directory are not modelled.
+// Restored backups, forced starts and old copies of a data directory are not modelled. Neither are
+// terms, uncommitted entries, handshakes and dismissals, or any code of membership and boot.
 package model

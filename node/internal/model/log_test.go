@@ -164,7 +164,7 @@ func (m *model) bootstrap(g identity.Genesis) *statemachine.Machine {
 		index, _ := machine.Applied()
 		machine.Apply(index+1, 1, e, false)
 	}
-	for host, id := range initial {
+	for host, id := range m.initial() {
 		member := statemachine.MemberInfo{ID: uint64(id), PeerURLs: []string{hostName(host)}}
 		apply(&statemachine.Envelope{
 			Change: &statemachine.MemberChange{Kind: statemachine.AddVoter, Member: member},
@@ -174,7 +174,7 @@ func (m *model) bootstrap(g identity.Genesis) *statemachine.Machine {
 		apply(&statemachine.Envelope{Raise: format.Shadows})
 		return machine
 	}
-	for _, e := range g.Envelopes(initial) {
+	for _, e := range g.Envelopes(m.initial()) {
 		apply(e)
 	}
 	return machine

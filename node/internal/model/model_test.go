@@ -15,6 +15,7 @@ func TestModel_PropertiesHold(t *testing.T) {
 		{founded: true, faults: 2, epochs: 2},
 		{founded: true, faults: 1, changes: 1, epochs: 1},
 		{faults: 1, epochs: 1},
+		{grown: true, faults: 1, changes: 2},
 	}
 	if *full {
 		all = []bounds{
@@ -23,6 +24,8 @@ func TestModel_PropertiesHold(t *testing.T) {
 			{founded: true, faults: 3, epochs: 1},
 			{faults: 1, changes: 1, epochs: 1},
 			{faults: 1, epochs: 2},
+			{grown: true, faults: 2, changes: 2},
+			{grown: true, faults: 1, changes: 3},
 		}
 	}
 	for _, b := range all {
@@ -47,6 +50,8 @@ func TestModel_FindsCounterexamples(t *testing.T) {
 			bounds{faults: 2, founded: true}, lastCopyStays},
 		{"format 12, added voter", rules{format12: true}, bounds{changes: 1}, majorityElects},
 		{"no history id", rules{noHistoryID: true}, bounds{faults: 1}, historiesApart},
+		{"no history id, grown from one member", rules{noHistoryID: true},
+			bounds{grown: true, faults: 1, changes: 1}, historiesApart},
 		{"no history check in a repair", rules{noRepairHistoryCheck: true},
 			bounds{faults: 3, founded: true}, lastCopyStays},
 		{"no disk id", rules{noDiskID: true}, bounds{faults: 1}, oneDiskPerMember},

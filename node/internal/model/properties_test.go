@@ -27,7 +27,8 @@ func (m *model) violations(s *state) (all []property) {
 	if sharesMemberID(s) {
 		all = append(all, oneDiskPerMember)
 	}
-	if s.tips[1] != 0 && bits.OnesCount8(s.wiped&^(1<<joiner)) < 2 {
+	initial := len(m.initial())
+	if s.tips[1] != 0 && 2*bits.OnesCount8(s.wiped&(1<<initial-1)) <= initial {
 		all = append(all, minorityNeverForks)
 		if !s.early {
 			all = append(all, oneHistory)

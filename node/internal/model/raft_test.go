@@ -133,10 +133,12 @@ func (m *model) commitSteps(s state, yield func(step)) {
 		}
 		tip := m.tipOf(&s, l.genesis)
 		if s.changes < m.bounds.changes {
-			try(op{kind: statemachine.AddVoter, member: m.newID(q.log), host: joiner}, func(s *state) {
-				s.changes++
-				s.expelled &^= expelledBit(tip, joiner)
-			})
+			for _, host := range m.joiners() {
+				try(op{kind: statemachine.AddVoter, member: m.newID(q.log), host: host}, func(s *state) {
+					s.changes++
+					s.expelled &^= expelledBit(tip, host)
+				})
+			}
 			for host := range hosts {
 				try(op{kind: statemachine.Remove, member: l.memberAt(host).ID}, func(s *state) {
 					s.changes++
@@ -156,10 +158,12 @@ func (m *model) commitSteps(s state, yield func(step)) {
 				try(op{kind: statemachine.Activate, member: member.ID}, func(*state) {})
 			}
 		}
-		if id := l.memberAt(joiner).ID; id != 0 && s.disks[joiner].member == 0 {
-			next := s
-			next.replaceDisk(joiner, uint16(id), true)
-			yield(step{to: next, text: func() string { return "d starts with an empty disk" }})
+		for _, host := range m.joiners() {
+			if id := l.memberAt(host).ID; id != 0 && s.disks[host].member == 0 {
+				next := s
+				next.replaceDisk(host, uint16(id), true)
+				yield(step{to: next, text: func() string { return hostName(host) + " starts empty" }})
+			}
 		}
 	}
 }

@@ -20,13 +20,13 @@ func (m *model) faultSteps(s state, host int, yield func(step)) {
 		yield(step{to: next, text: func() string { return hostName(host) + "'s disk is damaged" }})
 	}
 	s.wiped |= 1 << host
-	s.early = s.early || slices.ContainsFunc(s.disks[:joiner], func(d disk) bool {
+	s.early = s.early || slices.ContainsFunc(s.disks[:len(m.initial())], func(d disk) bool {
 		return d.id%10 == 0 && d.history == 0
 	})
-	if host == joiner {
+	if host >= len(m.initial()) {
 		s.replaceDisk(host, d.member, true) // it finds its id by its peer URLs
 	} else {
-		s.replaceDisk(host, uint16(initial[host]), false)
+		s.replaceDisk(host, uint16(allInitial[host]), false)
 	}
 	yield(step{to: s, text: func() string { return hostName(host) + " is wiped" }})
 }

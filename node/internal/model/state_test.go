@@ -9,10 +9,25 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Hosts 0 to 2 run the initial members, and host 3 a member that is added.
-const hosts, joiner = 4, 3
+const hosts = 4
 
-var initial = []port.MemberID{1, 2, 3}
+// initial returns the initial members, which run on the first hosts.
+func (m *model) initial() []port.MemberID {
+	if m.bounds.grown {
+		return allInitial[:1]
+	}
+	return allInitial
+}
+
+var allInitial = []port.MemberID{1, 2, 3}
+
+// joiners returns the hosts on which members are added.
+func (m *model) joiners() []int {
+	if m.bounds.grown {
+		return []int{1, 2}
+	}
+	return []int{3}
+}
 
 // disk is a host's durable state.
 type disk struct {
@@ -71,12 +86,17 @@ type bounds struct {
 	epochs uint64
 	// founded begins with a running cluster of three, and so skips faults in the first bootstrap.
 	founded bool
+	// grown begins with one empty member, whose flags never name another, as with kubeadm.
+	grown bool
 }
 
 func (b bounds) String() string {
 	start := "3 empty disks"
 	if b.founded {
 		start = "3 running members"
+	}
+	if b.grown {
+		start = "1 empty disk"
 	}
 	return fmt.Sprintf("from %s; disk faults: %d, members added or removed: %d, epochs: %d",
 		start, b.faults, b.changes, b.epochs)
@@ -123,13 +143,13 @@ type result struct {
 
 func (m *model) initialState() (s state) {
 	g := identity.Genesis{Epoch: 1}
-	for host, id := range initial {
+	for host, id := range m.initial() {
 		s.disks[host] = disk{host: int8(host), id: uint8(10 * (host + 1)), member: uint16(id)}
 		founder := identity.Founder{Member: id, Disk: identity.DiskID(s.disks[host].id)}
 		g.Founders = append(g.Founders, founder)
 	}
 	if m.bounds.founded {
-		for host := range initial {
+		for host := range m.initial() {
 			m.carryOut(&s, host, outcome{identity.Found, m.intern(g)})
 		}
 	}
@@ -182,7 +202,7 @@ func (m *model) trace(
 	for ; parents[to] != 0; to = parents[to] {
 		path = append(path, to)
 	}
-	texts := []string{"a, b and c start with empty disks"}
+	texts := []string{"the initial members start with empty disks"}
 	if m.bounds.founded {
 		texts[0] += ", and bootstrap together"
 	}

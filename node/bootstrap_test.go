@@ -187,11 +187,6 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Commit: new(uint64(1000))})
 			return f
 		},
-		"a follower is ahead of its leader": func(c *cluster, l, f *seat) *seat {
-			mark.Named("a member acknowledges entries beyond the leader's log").Expect(c.t)
-			send(c, l, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(f.id)), Term: new(l.member.env.Term()), Index: new(uint64(1000))})
-			return l
-		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
 			mark.Named("raft panics on a message, since data was lost").Expect(c.t)
 			at := f.member.log.LastIndex()

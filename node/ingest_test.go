@@ -284,6 +284,7 @@ func TestIntake_WaitsForMemory(t *testing.T) {
 		return nil
 	}
 	f.cut = false
+	f.lines = nil // it has warned that it had no leader
 	if l.c.run(5 * time.Second); level(l, f)() || f.failed != nil || len(f.lines[port.Warn]) != 1 {
 		t.Fatalf("level: %v; it fails with %v, and warns %q", level(l, f)(), f.failed, f.lines[port.Warn])
 	}

@@ -65,6 +65,7 @@ type Member struct {
 	departures *membership.Departures
 	promotions *membership.Promotions
 	startup    *membership.Startup
+	noQuorum   *membership.QuorumWarning
 	tokenKeys  *membership.TokenKeys
 
 	leaseClient *lease.Client
@@ -122,7 +123,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	case kind == wire.KindProbeResp:
 		return nil // late
 	}
-	if !m.history.Accept(from, kind, identity.HistoryID(history)) {
+	if !m.history.Accept(from, payload, identity.HistoryID(history)) {
 		return nil
 	}
 	m.admission.HeardFrom(from)
@@ -219,12 +220,22 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 		return
 	}
 	m.hashCheck.Invalidate() // that run may have begun with another state
+	m.history.Handshake(from, f)
 	m.formats.Handshake(from, f)
+	if m.bootstrap != nil && m.env.Err() == nil {
+		m.bootstrap.HeardFrom(from)
+	}
 }
 
-// Dismissed tells the member that another one knows of its removal. The word of one is enough, as no member's id is ever used again.
+// Dismissed tells the member that a peer knows of its removal. It follows that peer's Greeted. The
+// word of one peer is enough, unless its data descends from another bootstrap or restore.
 func (m *Member) Dismissed(by port.MemberID) {
 	if m.env.Err() != nil || m.log.Closing() {
+		return
+	}
+	empty := m.bootstrap != nil && !m.bootstrap.Restored()
+	accepted := empty || m.history.AcceptDismissal(by)
+	if !accepted {
 		return
 	}
 	m.env.Log(port.Warn, "this member has been removed from its cluster", "by", by)

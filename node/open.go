@@ -160,6 +160,7 @@ func (m *Member) logInitialized(incarnation uint64, entries []*raftpb.Entry) {
 	m.bootstrap = nil
 	m.env.SetIncarnation(incarnation)
 	m.formats.NoteEntries(entries)
+	m.formats.Announce() // the origin is known now
 	if err := m.startRaft(); err != nil {
 		m.env.Fail(err)
 		return

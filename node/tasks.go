@@ -83,6 +83,7 @@ func (m *Member) listTasks() tasks {
 		m.valueRepair.ScrubTask(),
 		m.hashCheck,
 		m.leaderWait,
+		m.noQuorum,
 		&m.revisions,
 	}
 }

@@ -153,11 +153,12 @@ func (m *Member) wirePeers(c *core.Env) {
 			return m.storage.Transfers().Obsolete(from, msg)
 		},
 		Responded:       m.env.NoteResponse,
+		Diverged:        m.history.NoteDiverged,
 		RejectEra:       m.history.RejectEra,
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,
 	})
-	m.formats = peer.NewFormats(c, ports, m.proposals)
+	m.formats = peer.NewFormats(c, ports, m.proposals, m.history.Origin)
 	m.hints = peer.NewCommitHints(c, ports, &m.raft, m.log, m.formats)
 	m.failover = peer.NewFailover(c, &m.raft, m.handleReadyWithin)
 	m.leaderTransfers = peer.NewLeaderTransfers(c, &m.raft)
@@ -197,6 +198,7 @@ func (m *Member) wireMembership(c *core.Env) {
 	m.departures = membership.NewDepartures(c, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(c, ports, m.changes)
 	m.startup = membership.NewStartup(c, ports, m.proposals, m.changes)
+	m.noQuorum = membership.NewQuorumWarning(c, ports, func() bool { return m.bootstrap == nil })
 	m.tokenKeys = membership.NewTokenKeys(c, ports, m.log, m.proposals)
 }
 

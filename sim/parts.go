@@ -69,6 +69,7 @@ var afterTrouble = []Part{
 	later("unproved", Strikes, scenario.Unproved),
 	later("late renewal", Strikes, scenario.LateRenewal),
 	later("failover", Strikes, scenario.Failover),
+	later("hung leader", Strikes, scenario.HungLeader),
 	later("flood", Asks, scenario.Flood),
 	later("lag", Asks, scenario.Lag),
 }
@@ -83,6 +84,7 @@ var atTheEnd = []Part{
 	later("anew", Strikes, scenario.BeginsAnew),
 	later("rest", Asks, scenario.Rest),
 	later("second history", Strikes, scenario.SecondHistory),
+	later("first member", Strikes, scenario.FirstMember),
 	later("last ones", Strikes, scenario.TwistsOrLoses),
 	later("sequel", Strikes, scenario.Sequel),
 	later("move", Strikes, shadow.Move),

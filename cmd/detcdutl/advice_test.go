@@ -120,6 +120,8 @@ var allAdvice = []advice{
 	{"node/boot/legacy.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",
 		"netio/server TestRepairFromPeers_CutOffBesideTheOldLog"},
 	{"node/boot/surgery.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
+	{"node/internal/membership/history.go", "--force-new-cluster",
+		"a wiped first member has bootstrapped again", "netio/server TestFirstMember_IsWiped"},
 	{"node/offline/versus.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"node/internal/integrity/hashcheck.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},
 	{"node/internal/shipper/shipper.go", "detcdutl backup list", "entries have left the log unshipped", "cmd/detcdutl TestBackup_AGapIsListed"},
@@ -146,7 +148,7 @@ func TestAdvice_EachCommandOfAMessageIsTried(t *testing.T) {
 	told := map[advice]bool{} // file and what
 	for _, folder := range []string{"cmd", "netio", "node", "statemachine"} {
 		if err := filepath.WalkDir(filepath.Join(root, folder), func(path string, e fs.DirEntry, err error) error {
-			if err == nil && e.Name() == "detcd-torture" { // it passes flags to members, and advises nobody
+			if err == nil && (e.Name() == "detcd-torture" || e.Name() == "runbook") { // test harnesses
 				return fs.SkipDir
 			}
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {

@@ -82,3 +82,30 @@ func TestVerify_AgreesWithAStartOnTheLineage(t *testing.T) {
 		}
 	}
 }
+
+func TestVerify_ReportsAMissingLineage(t *testing.T) {
+	dir := bootstrapped(t, 3)
+	for _, sub := range []string{"wal", "snapshot"} {
+		if err := os.Remove(filepath.Join(dir, "member", sub, "lineage")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := run("verify", "--data-dir", dir)
+	if err == nil || !strings.Contains(out, "both copies are missing") {
+		t.Errorf("error %v, printed %s", err, out)
+	}
+}
+
+func TestRecover_BeginsAHistory(t *testing.T) {
+	dir := bootstrapped(t, 3)
+	seen := map[string]bool{"": true}
+	for range 2 {
+		_, errRecover := run("recover", "--data-dir", dir)
+		out, err := run("verify", "--data-dir", dir)
+		line := regexp.MustCompile(`History: [0-9a-f]{2,}`).FindString(out)
+		if errRecover != nil || err != nil || seen[line] {
+			t.Fatalf("errors %v and %v, printed %s", errRecover, err, out)
+		}
+		seen[line] = true
+	}
+}

@@ -106,19 +106,14 @@ func TestOpenDir_RefusesStockEtcd(t *testing.T) {
 
 func TestOpenDir_RefusesOtherFormats(t *testing.T) {
 	for name, content := range map[string]string{
-		"newer":       "detcd data directory\nformat 4\nwal inside\n",
-		"foreign":     "something else\n",
-		"empty":       "",
-		"place":       "detcd data directory\nformat 1\nwal nowhere\n",
-		"member only": "-",
+		"newer":   "detcd data directory\nformat 4\nwal inside\n",
+		"foreign": "something else\n",
+		"empty":   "",
+		"place":   "detcd data directory\nformat 1\nwal nowhere\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := t.TempDir()
-			if content == "-" {
-				if err := os.MkdirAll(filepath.Join(path, "member", "x"), 0o700); err != nil {
-					t.Fatal(err)
-				}
-			} else if err := os.WriteFile(filepath.Join(path, formatName), []byte(content), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(path, formatName), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			before := disktest.Tree(t, path)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -102,5 +103,28 @@ func (s *Server) watchFounding(who boot.Identity) {
 		if why := config.Flags(&s.config).Misled(asker{s, s.ctx, time.Now()}, who, s.driver.Status().Applied == 0); why != "" {
 			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", why))
 		}
+	}
+}
+
+// checkPeerURLs warns if the cluster expects this member at other URLs than it advertises. As in
+// etcd, the flag does not change them, and peers may dial a port on which nothing listens.
+func (s *Server) checkPeerURLs() {
+	select {
+	case <-time.After(misledPause):
+	case <-s.ready:
+	case <-s.ctx.Done():
+		return
+	}
+	v := s.driver.View()
+	self, listed := v.Member(uint64(s.self))
+	v.Release()
+	advertised := config.Texts(s.config.AdvertisePeerURLs)
+	unset := slices.Equal(advertised, config.Texts(config.Default().AdvertisePeerURLs))
+	isListed := func(url string) bool { return slices.Contains(self.PeerURLs, url) }
+	if listed && !unset && !slices.ContainsFunc(advertised, isListed) {
+		s.log.Warn("the cluster lists this member with other peer URLs than "+
+			"--initial-advertise-peer-urls. Peers dial the listed ones: check that they lead to "+
+			"--listen-peer-urls",
+			zap.Strings("listed", self.PeerURLs), zap.Strings("advertised", advertised))
 	}
 }

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -223,10 +225,14 @@ func entriesOf(t *testing.T, dir string) (names []string) {
 // restartWithoutHistory gives a cluster the history id 0, as if it had begun before format 13.
 func restartWithoutHistory(t *testing.T, servers []*Server) {
 	t.Helper()
+	record := make([]byte, 26) // version 1, final, without a disk id or a genesis
+	copy(record, []byte{1, 1})
+	sum := crc32.Checksum(record, crc32.MakeTable(crc32.Castagnoli))
+	record = append(binary.LittleEndian.AppendUint32(nil, sum), record...)
 	for _, s := range servers {
 		stop(t, s)
 		for _, dir := range []string{s.dir.LogPath(), s.dir.SnapshotPath()} {
-			if err := os.Remove(filepath.Join(dir, "lineage")); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "lineage"), record, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

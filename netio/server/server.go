@@ -180,6 +180,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	s.regularly(filesEvery, s.lookAtFiles)
 	s.regularly(time.Second, s.memory.Follow)
 	s.background.Go(s.join)
+	s.background.Go(s.checkPeerURLs)
 	s.background.Go(s.leaveSource)
 	if len(who.Founding) > 1 {
 		s.background.Go(func() { s.watchFounding(who) })

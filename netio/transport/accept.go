@@ -131,8 +131,8 @@ func (t *Transport) welcome(conn net.Conn) (p *peer, g links.Greeting, err error
 	if g, err = readGreeting(io.MultiReader(bytes.NewReader(first), conn)); err != nil {
 		return nil, g, err
 	}
-	verdict, p := t.judge(g)
-	if verdict.OfMember() {
+	verdict, p, report := t.judge(g)
+	if report {
 		t.greeted(g)
 	}
 	said := verdict

@@ -14,8 +14,8 @@
 //
 // Both sides say who they are before anything else, the dialler first; numbers are little-endian:
 //
-//	0        8         10       12        13      14      15      16        24     32   40     44
-//	| magic  | version | oldest | verdict | reads | up to | needs | cluster | from | to | zero | crc |
+//	0        8         10       12        13      14      15      16        24     32   40       44
+//	| magic  | version | oldest | verdict | reads | up to | needs | cluster | from | to | origin | crc |
 //
 // version and oldest are the newest and the oldest version of this protocol that the sender speaks. Both sides then use the newest version that
 // both speak. From version 3 on, messages and pings may go both ways on a connection. Before that, the one who was dialled sends nothing but answers to pings. The verdict in the
@@ -24,6 +24,8 @@
 // reads and up to are the oldest and the newest of the cluster's format versions (package format) that the sender reads, and needs is the newest that
 // what it sends may have. All three are zero in detcd 0.1.0, which reads version 1, and which does not look there in what it is sent. Where one side
 // does not read what the other needs there is no connection, in either direction: so nobody is sent what it can't read.
+//
+// origin is port.Formats.Origin. Earlier builds send zero, and ignore it.
 //
 // # Cards
 //

@@ -28,7 +28,7 @@ func encodeGreeting(g links.Greeting) []byte {
 	b = binary.LittleEndian.AppendUint64(b, g.Cluster)
 	b = binary.LittleEndian.AppendUint64(b, uint64(g.From))
 	b = binary.LittleEndian.AppendUint64(b, uint64(g.To))
-	b = append(b, 0, 0, 0, 0)
+	b = binary.LittleEndian.AppendUint32(b, g.Formats.Origin)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -46,7 +46,11 @@ func decodeGreeting(b []byte) (links.Greeting, error) {
 		Version: binary.LittleEndian.Uint16(b[8:]),
 		Oldest:  binary.LittleEndian.Uint16(b[10:]),
 		Verdict: links.Verdict(b[12]),
-		Formats: port.Formats{Reads: format.Range{Oldest: format.Version(b[13]), Newest: format.Version(b[14])}, Needs: format.Version(b[15])},
+		Formats: port.Formats{
+			Reads:  format.Range{Oldest: format.Version(b[13]), Newest: format.Version(b[14])},
+			Needs:  format.Version(b[15]),
+			Origin: binary.LittleEndian.Uint32(b[40:]),
+		},
 		Cluster: binary.LittleEndian.Uint64(b[16:]),
 		From:    port.MemberID(binary.LittleEndian.Uint64(b[24:])),
 		To:      port.MemberID(binary.LittleEndian.Uint64(b[32:])),

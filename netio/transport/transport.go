@@ -65,7 +65,8 @@ type Config struct {
 	PingInterval, IdleTimeout, WriteTimeout, DialTimeout time.Duration
 	// FlushTimeout bounds how long Close waits for peers that do not take what is queued for them [250 ms].
 	FlushTimeout time.Duration
-	// BackoffMin and BackoffMax bound the pause between two attempts to dial [10 ms, 1 s].
+	// BackoffMin and BackoffMax bound the pause between two attempts to dial [10 ms,
+	// links.RedialPeriod].
 	BackoffMin, BackoffMax time.Duration
 }
 
@@ -93,7 +94,7 @@ func (c Config) withDefaults() Config {
 		{&c.DialTimeout, dial},
 		{&c.FlushTimeout, 250 * time.Millisecond},
 		{&c.BackoffMin, 10 * time.Millisecond},
-		{&c.BackoffMax, time.Second},
+		{&c.BackoffMax, links.RedialPeriod},
 	} {
 		if *d.value == 0 {
 			*d.value = d.def
@@ -238,11 +239,13 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// judge returns what to answer to a greeting, and the peer that it came from. Nil: it is not known.
-func (t *Transport) judge(g links.Greeting) (links.Verdict, *peer) {
+// judge returns the verdict on a greeting, the peer that it came from or nil, and whether the member
+// is told of it.
+func (t *Transport) judge(g links.Greeting) (v links.Verdict, from *peer, report bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.known.Judge(g, *t.formats.Load()), t.peers[g.From]
+	v = t.known.Judge(g, *t.formats.Load())
+	return v, t.peers[g.From], t.known.Reports(v)
 }
 
 // Close ends all connections. Before that it sends what is queued for connected peers, unless FlushTimeout passes or ctx ends first. When it

@@ -21,7 +21,7 @@ const (
 func (s *Start) restore() string {
 	left := s.data().ReadIntact()
 	switch {
-	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)): // the others are lost. (Later, the flag was forgotten.)
+	case s.ForceNewCluster && !s.forceIgnored(): // the others are lost. (Later, the flag was forgotten.)
 		return "salvage the remaining data. " + left.Say()
 	case !s.othersNamed() && len(left.Others()) == 0:
 		return "salvage the remaining data: according to the readable data, this is a " +
@@ -73,9 +73,16 @@ func (s *Start) WaysOn(err error) error {
 		if was == "" {
 			was = "the same place"
 		}
+		lost := s.restore()
+		if s.onlyMarkers() {
+			lost += ". " + s.markerAdvice()
+		} else if s.JoinExisting {
+			lost += ". If it was removed and added again, its snapshots are in the way: move " +
+				s.DataDir + " away"
+		}
 		return fmt.Errorf("%w (%s). When the member last ran, its WAL was in %s. If that is a "+
 			"separate disk, mount it; if the WAL was moved, set --wal-dir to its new location; "+
-			"if it is lost, %s", err, dirs, was, s.restore())
+			"if it is lost, %s", err, dirs, was, lost)
 	case offline.EndsEarly(err):
 		return fmt.Errorf("%w (%s). Either this is a torn copy, made while the member was "+
 			"running, or the disk lost the latest writes. If the files it last ran with are "+
@@ -94,6 +101,9 @@ func (s *Start) WaysOn(err error) error {
 			text += ". If the data directory of this WAL is lost, move the WAL away too, and " +
 				"start with --repair-from-peers" + s.command() + seeReplace
 		}
+		if s.onlyMarkers() {
+			text += ". " + s.markerAdvice()
+		}
 		return fmt.Errorf("%w (%s). %s", err, dirs, text)
 	case errors.Is(err, port.ErrNoSpace):
 		return fmt.Errorf("%w. The disk is full: free disk space, or put --data-dir or --wal-dir "+
@@ -104,7 +114,11 @@ func (s *Start) WaysOn(err error) error {
 
 // Ended adds what the operator can do to the error with which a running member has ended.
 func (s *Start) Ended(err error) error {
+	lost := errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
 	switch {
+	case lost && !s.othersNamed():
+		return fmt.Errorf("%w. To rejoin, it also needs an --initial-cluster that lists all "+
+			"members", err)
 	case !errors.Is(err, node.ErrRemoved) || !s.othersNamed():
 		return err
 	case hasBegun(s.Machine.Disk(s.Dir.LogPath())):

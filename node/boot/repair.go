@@ -75,6 +75,8 @@ type survey struct {
 
 	lists []memberList
 	urls  []string // this member's, as --initial-cluster has them
+	// damage is why the previous start has failed, or nil.
+	damage error
 	// silence says why peers have not answered.
 	silence error
 }
@@ -207,7 +209,7 @@ func (s *Start) survey(
 }
 
 func (s *Start) surveyDisk(self port.MemberID, cluster uint64, damage error) survey {
-	v := survey{own: self, cluster: cluster}
+	v := survey{own: self, cluster: cluster, damage: damage}
 	v.Enabled = s.RepairFromPeers
 	log := s.Machine.Disk(s.Dir.LogPath())
 	switch {
@@ -288,7 +290,7 @@ func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
 // askToBeReplaced asks the peers that have answered, until one replaces a member. It returns the
 // new member, or else why each has refused. An error ends the start.
 func (s *Start) askToBeReplaced(v *survey, old port.MemberID) (who *Identity, refusals, err error) {
-	remains, err := s.remains(v.Disk)
+	remains, err := s.remains(v)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -324,12 +326,15 @@ func (s *Start) askToBeReplaced(v *survey, old port.MemberID) (who *Identity, re
 }
 
 // remains says which history's entries the data directory may hold.
-func (s *Start) remains(disk identity.DiskState) (identity.Remains, error) {
-	if disk == identity.Empty {
+func (s *Start) remains(v *survey) (identity.Remains, error) {
+	if v.Disk == identity.Empty {
 		return identity.Remains{}, nil
 	}
 	snapshots := s.Machine.Disk(s.Dir.SnapshotPath())
 	found, err := lineage.Read(s.Machine.Disk(s.Dir.LogPath()), snapshots)
+	if errors.Is(v.damage, lineage.ErrMissing) {
+		err = lineage.ErrMissing
+	}
 	if err != nil {
 		return identity.Remains{}, fmt.Errorf("--repair-from-peers cannot tell whether the "+
 			"cluster has this member's writes: %w. If it has, move the data directory away, and "+
@@ -386,7 +391,7 @@ func (s *Start) askOne(
 // gone, as when its disk is not mounted. With --repair-from-peers that one counts as lost, if other
 // members know this one.
 func (s *Start) reopen(err error) error {
-	if !errors.Is(err, datadir.ErrWALPlace) || s.WALDir == "" || s.Machine.Exists(s.WALDir) {
+	if s.WALDir == "" || s.Machine.Exists(s.WALDir) {
 		return err
 	}
 	if !s.RepairFromPeers {

@@ -113,16 +113,16 @@ func (s *Start) enforceVerdict(who Identity) error {
 	switch {
 	case v.empty && s.emptyWAL() && (sameMember || len(who.Founding) > 0):
 		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
-			"docs/disaster-recovery.md#recover-from-quorum-loss. "+
-			"To give up the cluster's data and bootstrap an empty one, stop all "+
-			"members and delete their data directories", v)
+			"docs/disaster-recovery.md#recover-from-quorum-loss. %s", v, s.markerAdvice())
 	case v.empty || !sameMember:
 		return nil
-	case s.ForceNewCluster && !s.Machine.Exists(s.notePath(forcedName)):
+	case s.forceIgnored():
+		return fmt.Errorf("%w. An earlier start recorded this in %s. %s", v, s.verdictPath(),
+			forceAgain)
+	case s.ForceNewCluster:
 		return nil // forceNewCluster clears the verdict once no peer relies on this member
 	}
-	return fmt.Errorf("%w. An earlier start recorded this in %s. If you are restoring the cluster, "+
-		"stop all members first, and then restore each one again. If the other members are lost "+
+	return fmt.Errorf("%w. An earlier start recorded this in %s. If the other members are lost "+
 		"for good, see docs/disaster-recovery.md#recover-from-quorum-loss", v, s.verdictPath())
 }
 

@@ -15,12 +15,14 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -116,10 +118,15 @@ type Identity struct {
 // first start from the flags, or from the cluster that it joins. damage is why the start before this
 // one has failed; nil: there was none. Once the directory is open, Dir is set, whatever comes then.
 func (s *Start) Begin(damage error) (who Identity, err error) {
-	if err := s.open(); err != nil {
-		if err = s.reopen(err); err != nil {
-			return who, err
-		}
+	err = s.open()
+	if errors.Is(err, datadir.ErrWALPlace) {
+		err = s.openWithoutWAL(err)
+	}
+	if err == nil {
+		err = s.rearmForce()
+	}
+	if err != nil {
+		return who, err
 	}
 	who, err = s.identify(damage)
 	if err != nil {
@@ -156,6 +163,13 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 		if err := s.Discover(s.known); err != nil {
 			return who, err
 		}
+	}
+	successor, err := s.joinOverMarkers(who)
+	if err != nil {
+		return who, err
+	}
+	if successor != nil {
+		return *successor, nil
 	}
 	if repaired, err := s.repair(who.Self, who.Cluster, damage); err != nil {
 		return who, err
@@ -197,13 +211,16 @@ func (s *Start) withInitialMembers(who Identity) Identity {
 func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Member, error) {
 	s.opened = who
 	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = who.Self, who.Cluster, who.Founding, who.Joins, s.lived()
+	if slices.ContainsFunc(s.AdvertisePeerURLs, mayHavePeers) {
+		c.BootstrapDelay = 2 * links.RedialPeriod
+	}
 	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
 		c.ClaimVote = r.votes && r.old != who.Self
 	}
 	if err := s.chooseFileNames(&c, &ports); err != nil {
 		return nil, err
 	}
-	if err := s.forceNewCluster(c, ports); err != nil {
+	if err := s.forceNewCluster(&c, ports); err != nil {
 		return nil, s.WaysOn(err)
 	}
 	m, err := node.Open(c, ports)
@@ -225,6 +242,12 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 	}
 	return m, nil
 }
+
+// defaultPeerURL is the default of --initial-advertise-peer-urls.
+const defaultPeerURL = "http://localhost:2380"
+
+// mayHavePeers reports whether an advertised peer URL was chosen for other members to dial.
+func mayHavePeers(url string) bool { return url != defaultPeerURL && !strings.HasSuffix(url, ":0") }
 
 // lived says whether a member has run in this data directory. detcd 0.1.0 did not write that down:
 // in its directories, a member with an identity has run.

@@ -3,7 +3,10 @@ package boot
 import (
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -17,7 +20,7 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 		host.Begin()
 		tree := host.Tree()
 		unlocked := datadir.Options{Lock: func(string) error { return nil }}
-		s := &Start{Machine: tree, Logger: &twoPeers{},
+		s := &Start{Machine: tree, Logger: &twoPeers{}, Others: &twoPeers{awayUntil: 1},
 			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
 			Flags: Flags{Name: "a", DataDir: "/data", AdvertisePeerURLs: []string{"http://a:1"},
 				InitialCluster: "a=http://a:1,b=http://b:1,c=http://c:1"}}
@@ -33,6 +36,42 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 		if err != nil || who.Self != first.Self || len(who.Founding) != want.founding ||
 			len(who.Joins) != want.joins {
 			t.Errorf("existing=%v: the restart returns %+v, %v; want %+v", existing, who, err, want)
+		}
+	}
+}
+
+func TestMayHavePeers(t *testing.T) {
+	for url, want := range map[string]bool{
+		"http://localhost:2380": false, "http://127.0.0.1:0": false, "https://10.0.0.1:2380": true,
+	} {
+		if mayHavePeers(url) != want {
+			t.Errorf("%s: want %t", url, want)
+		}
+	}
+}
+
+// listing is a cluster in which the peer at each URL lists a member id at e's address.
+type listing struct {
+	twoPeers
+	ids map[string]uint64
+}
+
+func (l *listing) Inquire(url string) (uint64, []*pb.Member, error) {
+	members := []*pb.Member{{ID: l.ids[url], PeerURLs: []string{"http://e:1"}}}
+	for peer := range l.ids {
+		members = append(members, &pb.Member{PeerURLs: []string{peer}, ClientURLs: []string{peer}})
+	}
+	return 7, members, nil
+}
+
+func TestFindSuccessor_NeedsAMajority(t *testing.T) {
+	const old = 2
+	for atB, want := range map[uint64]bool{old: false, newID: true} {
+		s := Start{Others: &listing{ids: map[string]uint64{"http://a:1": newID, "http://b:1": atB}},
+			Flags: Flags{Name: "e", InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
+		who, err := s.findSuccessor(wal.Identity{Cluster: 7, Member: old})
+		if err != nil || (who != nil) != want {
+			t.Errorf("b lists member %d: got %+v, error %v", atB, who, err)
 		}
 	}
 }

@@ -17,20 +17,35 @@ const (
 	forcedText = "--force-new-cluster was given, and is done. It does nothing until this member was started once without it.\n"
 )
 
-// forceNewCluster makes the member the only one of its cluster, before it starts, if the flag says so.
-func (s *Start) forceNewCluster(c node.Config, ports node.Ports) error {
-	path := s.notePath(forcedName)
-	switch forced := s.Machine.Exists(path); {
-	case forced && !s.ForceNewCluster:
+const forceAgain = "To force a new cluster again, start once without --force-new-cluster, and " +
+	"then with it (see docs/disaster-recovery.md#force-a-new-cluster)"
+
+// forceIgnored reports whether --force-new-cluster is given, but already applied.
+func (s *Start) forceIgnored() bool {
+	return s.ForceNewCluster && s.Machine.Exists(s.notePath(forcedName))
+}
+
+// rearmForce lets the next --force-new-cluster apply, if this start lacks the flag. It precedes all
+// refusals, since forcing is the way out of some.
+func (s *Start) rearmForce() error {
+	if path := s.notePath(forcedName); !s.ForceNewCluster && s.Machine.Exists(path) {
 		return s.Machine.Remove(path)
-	case forced:
+	}
+	return nil
+}
+
+// forceNewCluster makes the member the only one of its cluster, before it starts, if the flag says so.
+func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
+	if s.forceIgnored() {
 		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
-			"applied; remove the flag")
-		return nil
-	case !s.ForceNewCluster:
+			"applied; remove the flag. "+forceAgain)
+		c.QuorumAdvice = "This start has ignored --force-new-cluster. " + forceAgain
 		return nil
 	}
-	left, changed, err := offline.StandAlone(c, ports)
+	if !s.ForceNewCluster {
+		return nil
+	}
+	left, changed, err := offline.StandAlone(*c, ports)
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}

@@ -318,3 +318,25 @@ func WALDirOf(on Files, path string) string {
 	}
 	return l.about.WALDir
 }
+
+// ForgetWALPlace makes a directory that Open has refused with ErrWALPlace expect its WAL at walDir,
+// or inside if that is empty. FORMAT still says that a member has run, so only an Exchange can give
+// the directory a new WAL. The caller must have checked that no WAL with entries is left.
+func ForgetWALPlace(system Files, path, walDir string) error {
+	on := files{system}
+	l, err := on.examine(path, false)
+	if err != nil {
+		return err
+	}
+	l.about.WAL = inside
+	l.about.WALDir = walDir
+	if walDir != "" {
+		l.about.WAL = outside
+		err = errors.Join(on.MakeDir(walDir), on.RemoveAll(filepath.Join(path, MemberName, LogName)))
+	}
+	notes := FindNotes(system, path)
+	if err := errors.Join(err, on.MakeDir(notes)); err != nil {
+		return err
+	}
+	return on.writeFormat(notes, l.about)
+}

@@ -60,7 +60,7 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 	lived := outer.Lived || !outer.Recorded && on.Exists(filepath.Join(path, besideNotes[0]))
 	member := filepath.Join(path, MemberName)
 	switch {
-	case holds == bare && !there && on.Exists(filepath.Join(member, snapName, databaseName)) &&
+	case holds != used && !there && on.Exists(filepath.Join(member, snapName, databaseName)) &&
 		!on.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
 		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a detcd data directory, "+
 			"where it is a placeholder without data. Restore a backup made with `snapshot save`, "+
@@ -68,13 +68,10 @@ func (on files) examine(path string, anew bool) (l layout, err error) {
 			path, ErrFormat, member)
 	case there && outer.Number == besideNumber && !(holds == missing && lived && outer.WAL == inside):
 		return layout{about: outer, beside: true, noted: true}, nil
-	case holds == missing && !(there && lived && outer.WAL == outside), holds == bare && !there:
+	case holds == missing && !(there && lived && outer.WAL == outside), holds != used && !there:
 		return layout{fresh: true}, nil
 	case there: // member/ lost its FORMAT, or all it had, as when its disk is not mounted
 		return layout{about: outer}, nil
-	case holds == strange:
-		return l, fmt.Errorf("%s: %w: %s contains no detcd files; use another --data-dir, or "+
-			"move it away", path, ErrFormat, filepath.Join(path, MemberName))
 	}
 	// Somebody has copied nothing but member/, or FORMAT was lost.
 	l.about = format{Number: formatNumber, Recorded: true, Lived: true}
@@ -107,7 +104,14 @@ func (on files) lookInto(member string) (holds int, err error) {
 	for _, e := range entries {
 		name := e.Name
 		switch {
-		case name == LogName || name == SnapshotName || name == exchangeName || slices.Contains(besideNotes, name):
+		case name == LogName || name == SnapshotName:
+			// An operator or a mount may have created the directory.
+			inner, err := on.List(filepath.Join(member, name))
+			if err != nil || len(inner) > 1 || len(inner) == 1 && inner[0].Name != "lost+found" {
+				return used, nil
+			}
+			holds = strange
+		case name == exchangeName || slices.Contains(besideNotes, name):
 			return used, nil
 		case name != LockName && name != FormatName && name != snapName && name != StaleName &&
 			!strings.HasSuffix(name, ".tmp"):

@@ -28,6 +28,9 @@ const (
 // borrows says that after this failure messages may go over the peer's own connection.
 func (f Failure) borrows() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
 
+// RedialPeriod is the usual Config.BackoffMax: a member dials a peer that is down at least so often.
+const RedialPeriod = 500 * time.Millisecond
+
 // Config is what all links of a member share.
 type Config struct {
 	// BackoffMin and BackoffMax bound the pause between two attempts to dial.

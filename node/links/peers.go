@@ -99,6 +99,13 @@ func (p *Peers) Judge(g Greeting, f port.Formats) Verdict {
 	return Welcome
 }
 
+// Reports says whether the member is told of a handshake with this verdict. A member without peers
+// is also told of one that is meant for another member of its cluster: it may be about to bootstrap
+// that cluster again, at the address of its own replacement.
+func (p *Peers) Reports(v Verdict) bool {
+	return v.OfMember() || v == WrongTarget && len(p.known) == 0
+}
+
 var markGuest = mark.Rare("a member takes one in that it has not heard of yet")
 
 // Meet takes in a guest, who has been judged WhereAreYou and has said where it is. If it returns

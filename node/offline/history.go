@@ -3,10 +3,12 @@ package offline
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // historyOn returns the history of the data on two disks, which may be the same. It is 0 for data
@@ -34,7 +36,14 @@ func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 
 // lineage checks both copies of the lineage. A start needs one, and rewrites the other.
 func (v *Verified) lineage(d *Data) {
-	_, errBoth := lineage.Read(d.Log, d.Snapshots)
+	found, errBoth := lineage.Read(d.Log, d.Snapshots)
+	admitted := func(m statemachine.MemberInfo) bool {
+		return m.ID == v.Identity.Member && m.Disk != 0
+	}
+	if errBoth == nil && !found.Exists && v.State != nil &&
+		slices.ContainsFunc(v.State.Members, admitted) {
+		errBoth = lineage.ErrMissing
+	}
 	before := len(v.Damages)
 	report := func(at string, err error) {
 		v.Damages = append(v.Damages, Damage{
@@ -50,10 +59,10 @@ func (v *Verified) lineage(d *Data) {
 		report(d.SnapshotsAt, err)
 	}
 	if errBoth != nil && len(v.Damages) == before {
-		report(d.LogAt, errBoth) // each is intact, but they do not belong together
+		report(d.LogAt, errBoth) // both are missing, or they do not belong together
 	}
 	id, known := historyOn(d.Log, d.Snapshots)
-	if known {
+	if known && errBoth == nil {
 		v.History = new(uint64(id))
 	}
 }

@@ -136,6 +136,13 @@ func StandAlone(config node.Config, ports node.Ports) (left Remains, changed boo
 		err := beginHistory(&config, ports, r.machine.Format())
 		return left, false, errors.Join(err, r.found.Close())
 	}
+	if _, restored := membership.BaseOf(r.recovered, config.KnownFormat); restored {
+		// A restored state is in the oldest format, but no older build has to join its cluster. Once
+		// the log has grown, a repeated attempt could not tell that.
+		if err := beginHistory(&config, ports, format.Admission); err != nil {
+			return left, false, errors.Join(err, r.found.Close())
+		}
+	}
 	log, err := r.found.Begin()
 	if err != nil {
 		return left, false, fmt.Errorf("open the WAL: %w", err)
@@ -154,10 +161,15 @@ func beginHistory(config *node.Config, ports node.Ports, version format.Version)
 	if version < format.Admission {
 		return nil // members of an older build must be able to join
 	}
-	found, _ := lineage.Read(ports.WALDisk, ports.SnapshotDisk) // it is replaced anyway
+	// The removed members obey their dismissal only if it has their origin, or an unknown one.
+	var origin identity.Origin
+	found, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
+	if err == nil && (found.Final || !found.Exists) {
+		origin = found.Genesis.Origin()
+	}
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
 		Disk:    found.Disk, // the copies must agree on it after a crash between them
-		Genesis: identity.Alone(config.ID, membership.NewDiskID(config), 0),
+		Genesis: identity.Forced(config.ID, membership.NewDiskID(config), origin),
 		Final:   true,
 	})
 }
@@ -341,7 +353,11 @@ func (r *Remains) refound(config node.Config, state *replay, term, incarnation u
 	}
 	r.Revision = machine.Revision() - how.RevisionBump
 	config.ClusterID = how.Cluster
-	return state.writeTo(config, to, term+termsApart, incarnation)
+	config.Life = how.Cluster + term // tools draw no other random number than the cluster id
+	if err := state.writeTo(config, to, term+termsApart, incarnation); err != nil {
+		return err
+	}
+	return beginHistory(&config, to, machine.Format())
 }
 
 // chosen are the members of the new cluster.

@@ -86,6 +86,9 @@ type Formats struct {
 	Reads format.Range
 	// Needs is the newest version that anything may have which it sends: whoever hears it has to read that. Zero: it does not say.
 	Needs format.Version
+	// Origin identifies the bootstrap or restore from which the member's data descends. It travels
+	// in the same handshake, and scopes a dismissal. Zero means unknown.
+	Origin uint32
 }
 
 // Peer is a member as the network sees it.

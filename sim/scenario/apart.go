@@ -99,6 +99,7 @@ func (p *split) firstSilent(damaged bool) *cluster.Seat {
 			if !cluster.Local[lastCopy](s).refused {
 				return s
 			}
+		case leader.Peer.ID == p.removed: // the survivors' transport rejects it
 		case s.Joins == nil && !reports(s, leader):
 			return s
 		case !reports(leader, s):

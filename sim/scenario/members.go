@@ -71,6 +71,31 @@ func addLearner(r *Run) bool {
 	return r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return learner(r) >= 0 })
 }
 
+// addVoter adds a voter, and waits until it counts.
+func addVoter(r *Run, peerURLs []string) {
+	want := len(r.Voters()) + 1
+	member := statemachine.MemberInfo{PeerURLs: peerURLs}
+	changeUntil(r, statemachine.AddVoter, member, func() bool { return len(r.Voters()) >= want })
+}
+
+func removeMember(r *Run, s *cluster.Seat) {
+	member := statemachine.MemberInfo{ID: uint64(s.Peer.ID)}
+	changeUntil(r, statemachine.Remove, member, func() bool { return s.Removed })
+}
+
+// changeUntil repeats a membership change until it is done. The cluster refuses the duplicates.
+func changeUntil(
+	r *Run, kind statemachine.MemberChangeKind, m statemachine.MemberInfo, done func() bool,
+) {
+	for until := r.World.Now() + client.ServeWithin; r.Failure == nil && !done(); {
+		if r.World.Now() > until {
+			r.Failf("liveness", "the change %v of %+v fails: %s", kind, m, r.Clients.Positions())
+		}
+		askForChange(r, statemachine.MemberChange{Kind: kind, Member: m})
+		r.Advance(r.World.Now()+r.Setup.RequestTimeout(), done)
+	}
+}
+
 // askForChange asks the leader for a change of the members, if there is one.
 func askForChange(r *Run, change statemachine.MemberChange) {
 	if l := r.Leader(); l != nil {

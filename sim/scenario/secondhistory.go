@@ -9,13 +9,13 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -32,6 +32,8 @@ type split struct {
 	chance    *prng.Source
 	rival     *cluster.Cluster
 	survivors []*cluster.Seat
+	// removed is a member of the second history that the first has removed, or 0.
+	removed port.MemberID
 	// meeting is set while the two sides can reach each other.
 	meeting bool
 }
@@ -53,6 +55,14 @@ func SecondHistory(r *Run) {
 	markUpgradedSurvivor.HitIf(history == 0)
 	r.Counts.SecondHistories++
 	fault.MendValues(r.Cluster) // nobody could send what is damaged
+	if r.World.Stream("removed before the second history").Permille(300) {
+		// The second bootstrap brings this id back, and the survivors must not stop its member.
+		p.removed = wiped[0].Peer.ID
+		r.AllowChanges()
+		removeMember(r, wiped[0])
+		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return wiped[0].Gone })
+		Recover(r, "after a member was removed")
+	}
 	isolated := chance.Permille(400)
 	p.separate(wiped, isolated)
 	defer p.rival.Close()
@@ -79,7 +89,7 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 	majority := p.Setup.Members/2 + 1
 	need := majority + p.chance.Intn(p.Setup.Members-majority)
 	for _, s := range voters {
-		if p.atInitialAddress(s) && len(wiped) < min(need, len(voters)-1) {
+		if atInitialAddress(p.Run, s) && len(wiped) < min(need, len(voters)-1) {
 			wiped = append(wiped, s)
 		} else if len(p.survivors) < max(1, (len(voters)-1)/2) {
 			p.survivors = append(p.survivors, s)
@@ -92,8 +102,8 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 }
 
 // atInitialAddress reports whether the flags of the very first start still fit a member.
-func (p *split) atInitialAddress(s *cluster.Seat) bool {
-	return s.Joins == nil && slices.ContainsFunc(p.Setup.Node.Bootstrap, func(first node.Peer) bool {
+func atInitialAddress(r *Run, s *cluster.Seat) bool {
+	return s.Joins == nil && slices.ContainsFunc(r.Setup.Node.Bootstrap, func(first node.Peer) bool {
 		return first.ID == s.Peer.ID && slices.Equal(first.PeerURLs, s.Peer.PeerURLs)
 	})
 }
@@ -223,29 +233,12 @@ func (p *split) recover(history uint64, wiped []*cluster.Seat) {
 	}
 	Recover(p.Run, "after the recovery from a survivor")
 	for _, s := range wiped[:1+p.chance.Intn(2)] {
-		p.rejoin(s)
+		addVoter(p.Run, s.Peer.PeerURLs)
 	}
 	members := len(p.Present())
 	p.restart(left) // with the flags that it has
 	Recover(p.Run, "after the wiped members have rejoined")
 	if p.Failure == nil && len(p.Present()) < members {
 		p.Failf(promiseFlagIsUsedUp, "%s has removed members that have rejoined", left.Name)
-	}
-}
-
-// rejoin adds a voter at the address of a wiped member, and waits until it counts.
-func (p *split) rejoin(old *cluster.Seat) {
-	want := len(p.Voters()) + 1
-	add := statemachine.MemberChange{
-		Kind:   statemachine.AddVoter,
-		Member: statemachine.MemberInfo{PeerURLs: old.Peer.PeerURLs},
-	}
-	joined := func() bool { return len(p.Voters()) >= want }
-	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !joined(); {
-		if p.World.Now() > until {
-			p.Failf("liveness", "%s does not rejoin: %s", old.Name, p.Clients.Positions())
-		}
-		askForChange(p.Run, add) // a repeated one is refused for its address
-		p.Advance(p.World.Now()+p.Setup.RequestTimeout(), joined)
 	}
 }

@@ -207,7 +207,11 @@ func (h *Host) dismisses(id uint64) bool {
 // dismissed tells the host's member that another one knows of its removal.
 func (h *Host) dismissed(by *Host) {
 	if h.up && h.member != nil {
-		h.Do(0, Greeting, func() { h.member.Dismissed(port.MemberID(by.id)) })
+		says := by.says // the dismissal is part of a handshake
+		h.Do(0, Greeting, func() {
+			h.member.Greeted(port.MemberID(by.id), says)
+			h.member.Dismissed(port.MemberID(by.id))
+		})
 	}
 }
 

@@ -299,7 +299,7 @@ func (s *station) hear(n *links.Newcomer[*wire], a *attempt, g links.Greeting) {
 		return
 	}
 	verdict := s.peers.Judge(g, s.formats)
-	if verdict.OfMember() {
+	if s.peers.Reports(verdict) {
 		s.tell(func(m Process) { m.Greeted(g.From, g.Formats) })
 	}
 	answer := s.self.Greet(g.From, verdict, s.formats)

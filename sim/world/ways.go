@@ -53,7 +53,7 @@ const (
 	lineSilence = 5 * time.Second
 	pingPause   = 500 * time.Millisecond
 	backoffMin  = 10 * time.Millisecond
-	backoffMax  = time.Second
+	backoffMax  = links.RedialPeriod
 	// newcomersMost is far less than in production, so that few silent strangers fill a lobby.
 	newcomersMost = 4
 )

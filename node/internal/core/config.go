@@ -22,6 +22,11 @@ type Config struct {
 	// Joins lists other members of that running cluster. It is used until this member's own state
 	// contains the membership. It may be incomplete, since peers also connect to this member.
 	Joins []Peer
+	// BootstrapDelay is how long the only initial member listens before it bootstraps from an empty
+	// disk. If its cluster exists and has grown, the other members connect to it meanwhile.
+	BootstrapDelay time.Duration
+	// QuorumAdvice is added to the warning that the member repeats while it has no leader.
+	QuorumAdvice string
 	// Life is a random number, drawn by the caller of Open. It distinguishes this process from all
 	// others with the same ID, including those whose data was lost. A member with an empty disk
 	// uses it to ignore responses that were meant for an earlier process.

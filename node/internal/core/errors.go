@@ -24,7 +24,7 @@ var ErrNotProposed = status.Error(codes.DeadlineExceeded, "context deadline exce
 var ErrElsewhere = status.Error(codes.Unavailable, "there is no connection available")
 
 // ErrDataLost halts a member when a message shows that acknowledged entries are missing from its
-// log, as a follower or as the leader. Raft assumes that this cannot happen, and would panic or
+// log or its leader's. Raft assumes that this cannot happen, and would panic or
 // continue with the wrong log.
 var ErrDataLost = errors.New("acknowledged data is missing")
 
@@ -35,4 +35,6 @@ var ErrStaleData = fmt.Errorf("%w", ErrDataLost)
 // StaleDataAdvice tells the operator how to recover from ErrStaleData.
 const StaleDataAdvice = "If the files it last ran with still exist, put the right data directory " +
 	"back in place of this one. Otherwise move this one and its --wal-dir away, and start with " +
-	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member)"
+	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member). That needs a quorum: " +
+	"if several members were put back from copies, see " +
+	"docs/disaster-recovery.md#restore-from-volume-snapshots"

@@ -32,7 +32,8 @@ type Founder struct {
 
 // Genesis is a proposal to begin a history. The zero value is none.
 type Genesis struct {
-	// Epoch orders competing proposals. It is at least 1.
+	// Epoch orders competing proposals. It is at least 1. A sole founder has no competitor, so its
+	// epoch records how the history began: see Alone and Forced.
 	Epoch uint64
 	Base  Base
 	// Founders are a majority of the initial members, sorted by id.
@@ -123,7 +124,47 @@ func (g Genesis) Envelopes(initial []port.MemberID) []*statemachine.Envelope {
 	return all
 }
 
-// Alone returns the genesis of a history that one member begins by itself.
+// Epochs of a genesis with one founder. Earlier builds use 1 for both.
+const (
+	epochAlone  = 2
+	epochForced = 1 << 32 // plus the inherited Origin
+)
+
+// Alone returns the genesis of a history that its only initial member bootstraps.
 func Alone(member port.MemberID, disk DiskID, base Base) Genesis {
-	return Genesis{Epoch: 1, Base: base, Founders: []Founder{{Member: member, Disk: disk}}}
+	return Genesis{Epoch: epochAlone, Base: base, Founders: []Founder{{member, disk}}}
+}
+
+// Forced returns the genesis of a history in which one member continues the log of another history,
+// whose origin is given.
+func Forced(member port.MemberID, disk DiskID, origin Origin) Genesis {
+	return Genesis{Epoch: epochForced + uint64(origin), Founders: []Founder{{member, disk}}}
+}
+
+// BeganAlone reports whether a member has bootstrapped g by itself from an empty disk. Unlike a
+// restore or a forced start, that can happen by accident.
+func (g Genesis) BeganAlone(member port.MemberID) bool {
+	return g.Epoch == epochAlone && g.Base == 0 && len(g.Founders) == 1 && g.DiskOf(member) != 0
+}
+
+// Origin identifies the bootstrap or restore from which a history descends. Within one origin a
+// member id is never reused, so a removal holds in all of its histories. Another bootstrap or
+// restore derives the same ids from the flags again. Zero means unknown.
+type Origin uint32
+
+// legacyOrigin is that of all histories that began before format 13.
+const legacyOrigin Origin = 1
+
+// Origin returns the origin of the history that g has begun.
+func (g Genesis) Origin() Origin {
+	sole := len(g.Founders) == 1
+	switch {
+	case g.IsZero():
+		return legacyOrigin
+	case sole && g.Epoch >= epochForced:
+		return Origin(g.Epoch - epochForced)
+	case sole && g.Epoch != epochAlone && g.Base == 0:
+		return 0 // an earlier build may have forced it
+	}
+	return max(legacyOrigin+1, Origin(g.History()))
 }

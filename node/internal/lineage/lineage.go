@@ -56,6 +56,10 @@ func (r Record) encode() []byte {
 
 func corrupt(reason string) error { return &wal.CorruptError{File: Name, Reason: reason} }
 
+// ErrMissing means that a member with an admitted disk has no record. Without its history id it
+// would reject all of its peers.
+var ErrMissing = corrupt("both copies are missing")
+
 func decode(b []byte) (Record, error) {
 	if len(b) < headerBytes || binary.LittleEndian.Uint32(b) != crc32.Checksum(b[4:], castagnoli) {
 		return Record{}, corrupt("checksum mismatch")

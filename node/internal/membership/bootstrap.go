@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -23,10 +24,6 @@ import (
 // Its data is lost or misplaced. It has forgotten its votes and acknowledgements, so it must not
 // participate as if it were new.
 var ErrBootstrapped = errors.New("has already been bootstrapped")
-
-// warnTimeouts is the number of election timeouts after which a waiting member logs its
-// first warning. It warns again each time its wait has doubled.
-const warnTimeouts = 5
 
 // Bootstrap drives an uninitialized member: one whose disk is empty, or has only a restored backup.
 // The member cannot know whether it is new or has lost its data. So it ignores Raft, and probes its
@@ -49,6 +46,8 @@ type Bootstrap struct {
 
 	// responses holds each peer's latest response to a probe of this run.
 	responses map[port.MemberID]timedProbeResp
+	// callers are the peers that have contacted this member.
+	callers []port.MemberID
 	// quorumSince is when a quorum began to allow a bootstrap without the rest, or zero.
 	quorumSince port.Instant
 	// clusterExists is set once a peer has reported that there is a cluster to join.
@@ -117,10 +116,10 @@ func (b *Bootstrap) initial() (ids []port.MemberID) {
 	return ids
 }
 
-// peers returns the configured peers, and all others that have responded: one of those may be the
-// leader by now.
+// peers returns the configured peers, and all others that have made contact: one of those may be
+// the leader by now, or the only one that knows of the cluster.
 func (b *Bootstrap) peers() []port.MemberID {
-	ids := slices.AppendSeq(b.initial(), maps.Keys(b.responses))
+	ids := append(b.initial(), b.callers...)
 	for _, p := range b.env.Config().Joins {
 		ids = append(ids, p.ID)
 	}
@@ -133,6 +132,17 @@ func (b *Bootstrap) peers() []port.MemberID {
 // hasDiskID reports whether the member may talk to its peers. A build before format 13 needs no id.
 func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 || isLegacyBuild(b.env) }
 
+// isLone reports whether the member is the only initial one, and has no data.
+func (b *Bootstrap) isLone() bool { return b.base == 0 && len(b.env.Config().Bootstrap) == 1 }
+
+// waited counts ticks rather than time, as a paused process accepts no connections.
+func (b *Bootstrap) waited() time.Duration {
+	return time.Duration(b.ticks) * b.env.Config().TickInterval
+}
+
+// Restored reports whether the disk has a restored backup.
+func (b *Bootstrap) Restored() bool { return b.base != 0 }
+
 // EndTurn ends a turn of an uninitialized member, in place of the usual steps.
 func (b *Bootstrap) EndTurn() {
 	if !b.writing && !b.env.Stopping() {
@@ -144,6 +154,8 @@ func (b *Bootstrap) EndTurn() {
 func (b *Bootstrap) advance() {
 	switch {
 	case isLegacyBuild(b.env):
+	case b.isLone() && b.waited() < b.env.Config().BootstrapDelay:
+		return // see HeardFrom
 	case len(b.initial()) == 1: // there is nobody to ask
 		b.record.Disk = NewDiskID(b.env.Config())
 		b.found(identity.Alone(b.env.ID(), b.record.Disk, b.base))
@@ -310,8 +322,7 @@ func (b *Bootstrap) Tick() {
 		return
 	}
 	b.probeAll()
-	every := warnTimeouts * b.env.Config().ElectionTicks
-	if b.ticks%every == 0 && core.IsPowerOfTwo(b.ticks/every) {
+	if warningDue(b.env, b.ticks) {
 		waiting := b.condition() + ", and it is not clear yet whether this member is new: waiting " +
 			b.waitReason()
 		b.env.Log(port.Warn, waiting, "answers", len(b.responses), "peers", len(b.peers()))
@@ -327,17 +338,57 @@ func (b *Bootstrap) waitReason() string {
 				"docs/backup-restore.md#if-not-all-members-were-restored", uint64(id))
 		}
 	}
+	if b.unknownToAll() {
+		return "in vain, as no peer that responds lists it. Its cluster was probably restored from " +
+			"an earlier backup: add the member again, and restart it " +
+			"(see docs/maintenance.md#add-a-member)"
+	}
 	if b.clusterExists || b.initial() == nil {
-		return "for the leader of the existing cluster to admit it; check that the cluster has " +
-			"quorum"
+		return "for the leader of the existing cluster to admit it. A new voter does not count " +
+			"before that, so the others need a quorum without it. " + quorumAdvice(b.silentPeers())
 	}
 	return "for more peers to respond; check that they are running and reachable"
 }
 
-// HeardFrom probes a peer that has just sent a message, as it is up. The peer need not be among the
-// configured ones.
+// unknownToAll reports whether most peers have responded, and none of them lists this member.
+func (b *Bootstrap) unknownToAll() bool {
+	for _, id := range b.peers() {
+		resp, responded := b.responses[id]
+		a := resp.answer(id)
+		if responded && (!a.Initialized || a.Verdict != identity.Unknown) {
+			return false
+		}
+	}
+	return 2*len(b.responses) > len(b.peers())
+}
+
+// silentPeers names the configured peers that have not responded recently.
+func (b *Bootstrap) silentPeers() (names []string) {
+	for _, p := range core.InitialPeers(b.env.Config()) {
+		resp, responded := b.responses[p.ID]
+		if p.ID != b.env.ID() && (!responded || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout()) {
+			names = append(names, describeMember(uint64(p.ID), p.PeerURLs))
+		}
+	}
+	return names
+}
+
+var markLoneRefused = mark.Rare("the only initial member is wiped, and its cluster contacts it")
+
+// HeardFrom handles a handshake or a message from a peer, which need not be a configured one.
 func (b *Bootstrap) HeardFrom(from port.MemberID) {
-	if _, ok := b.responses[from]; !ok && !b.writing && b.hasDiskID() {
+	if !slices.Contains(b.callers, from) {
+		b.callers = append(b.callers, from)
+	}
+	_, responded := b.responses[from]
+	switch {
+	case b.writing:
+	case b.isLone():
+		// The peer has the same cluster id, which follows from this member's id alone. So this
+		// member has bootstrapped before, and added peers.
+		markLoneRefused.Hit()
+		b.halt(from)
+	case !responded && b.hasDiskID():
 		b.probe(from)
 	}
 }
@@ -360,10 +411,13 @@ func (b *Bootstrap) probe(id port.MemberID) {
 // ReceiveProbe responds to another uninitialized member.
 func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 	probe, err := decodeProbe(payload)
-	if err != nil || !b.hasDiskID() {
+	if err != nil {
 		return err
 	}
 	b.HeardFrom(from)
+	if !b.hasDiskID() {
+		return nil
+	}
 	b.noteLegacyProbe(from, probe)
 	resp := ProbeResp{
 		Life: probe.Life,

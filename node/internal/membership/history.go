@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/identity"
@@ -30,6 +32,13 @@ type History struct {
 
 	genesis identity.Genesis
 	id      identity.HistoryID
+	// origin is 0 until Set.
+	origin identity.Origin
+	// peerOrigins has the origin in each peer's last handshake. It is never iterated.
+	peerOrigins map[port.MemberID]identity.Origin
+	// diverged has the term in which a follower had committed more than this leader's whole log. It
+	// is never iterated.
+	diverged map[port.MemberID]uint64
 	// foreign has the peers whose last message came from another history.
 	foreign map[port.MemberID]foreignPeer
 }
@@ -41,13 +50,46 @@ type foreignPeer struct {
 
 // NewHistory returns the history of a member. It has the id 0 until Set.
 func NewHistory(env *core.Env, log *raftlog.Log) *History {
-	return &History{env: env, log: log, foreign: make(map[port.MemberID]foreignPeer)}
+	return &History{
+		env:         env,
+		log:         log,
+		peerOrigins: make(map[port.MemberID]identity.Origin),
+		diverged:    make(map[port.MemberID]uint64),
+		foreign:     make(map[port.MemberID]foreignPeer),
+	}
 }
 
 // Set records the history to which the member's log belongs.
 func (h *History) Set(g identity.Genesis) {
 	h.genesis = g
 	h.id = g.History()
+	if !isLegacyBuild(h.env) {
+		h.origin = g.Origin()
+	}
+}
+
+// Origin returns the value of port.Formats.Origin.
+func (h *History) Origin() uint32 { return uint32(h.origin) }
+
+// Handshake records a peer's origin.
+func (h *History) Handshake(from port.MemberID, f port.Formats) {
+	if !isLegacyBuild(h.env) {
+		h.peerOrigins[from] = identity.Origin(f.Origin)
+	}
+}
+
+var markForeignDismissal = mark.Rare("a member ignores its removal from another history")
+
+// AcceptDismissal reports whether a peer's word that this member was removed applies to this
+// member's data. It does not if a restore or a second bootstrap has brought the id back.
+func (h *History) AcceptDismissal(by port.MemberID) bool {
+	origin := h.peerOrigins[by]
+	if origin == 0 || origin == h.origin {
+		return true
+	}
+	markForeignDismissal.Hit()
+	h.noteForeign(by)
+	return false
 }
 
 // ID returns the id of the history, or 0 if it began before format 13.
@@ -77,15 +119,19 @@ func (s sealer) Send(to port.MemberID, class port.Class, payload []byte) {
 
 var markForeignMessage = mark.Rare("a member drops a message of another history")
 
-// Accept reports whether a message that is sealed with id is of this history.
-func (h *History) Accept(from port.MemberID, kind byte, id identity.HistoryID) bool {
+// Accept reports whether an unsealed message, whose seal had this id, is of this history.
+func (h *History) Accept(from port.MemberID, message []byte, id identity.HistoryID) bool {
 	switch {
 	case id != h.id:
 		markForeignMessage.Hit()
 		h.noteForeign(from)
+		h.maybeYield(from, message)
+		return false
+	case h.hasDiverged(from):
+		h.noteForeign(from)
 		return false
 	case id == 0:
-		return kind == wire.KindRaft || !h.isForeign(from) // see RejectEra
+		return wire.Kind(message) == wire.KindRaft || !h.isForeign(from) // see RejectEra
 	}
 	if len(h.foreign) > 0 {
 		delete(h.foreign, from)
@@ -93,17 +139,56 @@ func (h *History) Accept(from port.MemberID, kind byte, id identity.HistoryID) b
 	return true
 }
 
+var markYield = mark.Rare("a member that has bootstrapped alone meets the leader of its old cluster")
+
+// maybeYield halts a member that has bootstrapped alone and is still the sole voter, if the message
+// is the heartbeat of another history's leader. A quorum then counts this member id as its own, so
+// the member has lost its disk while its peers were unreachable.
+func (h *History) maybeYield(from port.MemberID, message []byte) {
+	// During WAL replay, the first member of any grown cluster is the sole voter for a moment.
+	sole := h.env.SoleVoter() && h.env.IsLeader() && h.env.AppliedOwnTerm()
+	if !sole || !h.genesis.BeganAlone(h.env.ID()) || wire.Kind(message) != wire.KindRaft {
+		return
+	}
+	msg, err := wire.DecodeRaft(message[1:])
+	if err != nil || msg.GetType() != raftpb.MsgHeartbeat {
+		return
+	}
+	markYield.Hit()
+	h.env.Halt(fmt.Errorf("%w: this member has bootstrapped a new cluster on an empty data "+
+		"directory, but member %x leads the cluster that it belongs to. The writes since then (up "+
+		"to revision %d) stay in this data directory, and that cluster lacks them. To keep them "+
+		"instead, stop that cluster for good, and start once with --force-new-cluster. %s",
+		core.ErrStaleData, uint64(from), h.env.Machine().Revision(), core.StaleDataAdvice))
+}
+
+// NoteDiverged makes this leader treat a follower as foreign for the rest of the term. Its
+// acknowledgements are of other entries, even after this log has grown as long as its own.
+func (h *History) NoteDiverged(follower port.MemberID) { h.diverged[follower] = h.env.Term() }
+
+func (h *History) hasDiverged(id port.MemberID) bool {
+	term, ok := h.diverged[id]
+	return ok && term == h.env.Term() && h.env.IsLeader()
+}
+
 func (h *History) noteForeign(from port.MemberID) {
 	n := h.foreign[from].messages + 1
 	h.foreign[from] = foreignPeer{messages: n, lastHeard: h.env.Now()}
-	if n >= foreignMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
-		h.env.Log(port.Error, "rejecting a peer with a different history: members have "+
-			"bootstrapped a new cluster after losing their data, or were not all restored from "+
-			"the same backup. Both sides keep their data. Do not delete a data directory; see "+
-			"docs/disaster-recovery.md#members-have-different-histories",
-			"member", from, "own-history", fmt.Sprintf("%x", uint64(h.id)),
-			"own-revision", h.env.Machine().Revision())
+	if n < foreignMessagesMin || !core.IsPowerOfTwo(n) { // log with exponential backoff
+		return
 	}
+	cause := "members have bootstrapped a new cluster after losing their data, or were not all " +
+		"restored from the same backup"
+	runbook := "members-have-different-histories"
+	if h.hasDiverged(from) {
+		cause = "it has committed entries that this leader lacks, so members of the quorum run on " +
+			"old copies of their data"
+		runbook = "restore-from-volume-snapshots"
+	}
+	h.env.Log(port.Error, "rejecting a peer with a different history: "+cause+". Both sides keep "+
+		"their data. Do not delete a data directory; see docs/disaster-recovery.md#"+runbook,
+		"member", from, "own-history", fmt.Sprintf("%x", uint64(h.id)),
+		"own-revision", h.env.Machine().Revision())
 }
 
 func (h *History) isForeign(id port.MemberID) bool {

@@ -85,8 +85,7 @@ func (r *Removal) Tick(port.Instant) {
 		return
 	}
 	markExitDelayed.Hit()
-	every := warnTimeouts * r.env.Config().ElectionTicks
-	if r.ticks%every == 0 && core.IsPowerOfTwo(r.ticks/every) {
+	if warningDue(r.env, r.ticks) {
 		r.env.Log(port.Warn, "this member has been removed, and is waiting for the remaining "+
 			"members to learn of it; check that they are running and reachable")
 	}

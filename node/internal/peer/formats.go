@@ -54,6 +54,9 @@ type Formats struct {
 	// propose is core.Proposer.ProposeFormat.
 	propose func(to format.Version, done func(core.Applied, error))
 
+	// origin returns the value of port.Formats.Origin.
+	origin func() uint32
+
 	// handshakes has the last handshake of each peer in this run.
 	handshakes map[port.MemberID]port.Formats // looked up, never ranged over
 	// proposed is the version that this leader is proposing in its term, or 0.
@@ -80,8 +83,8 @@ type upgrade struct {
 }
 
 // NewFormats returns the task that upgrades the cluster's format version.
-func NewFormats(env *core.Env, ports *Ports, p core.Proposer) *Formats {
-	return &Formats{env: env, ports: ports, propose: p.ProposeFormat}
+func NewFormats(env *core.Env, ports *Ports, p core.Proposer, origin func() uint32) *Formats {
+	return &Formats{env: env, ports: ports, propose: p.ProposeFormat, origin: origin}
 }
 
 // Recover inspects the entries that were read from the WAL at startup, and announces the formats to
@@ -207,8 +210,9 @@ func (f *Formats) logged() format.Version {
 // Announce tells the network which versions this member reads, and which one its peers must read.
 func (f *Formats) Announce() {
 	formats := port.Formats{
-		Reads: format.Range{Oldest: format.Oldest, Newest: f.env.Config().KnownFormat},
-		Needs: max(f.env.Machine().Format(), f.logged(), f.proposed),
+		Reads:  format.Range{Oldest: format.Oldest, Newest: f.env.Config().KnownFormat},
+		Needs:  max(f.env.Machine().Format(), f.logged(), f.proposed),
+		Origin: f.origin(),
 	}
 	if formats != f.announced {
 		f.announced = formats

@@ -24,6 +24,7 @@ func TestFormats_AnEarlierUpgradeOutlivesAnOverwrittenOne(t *testing.T) {
 	owner.SetMachine(statemachine.New())
 	network := &formatRecorder{}
 	f := &Formats{env: &owner.Env, ports: &Ports{Network: network}}
+	f.origin = func() uint32 { return 0 }
 	upgrade := func(index uint64, to format.Version) *raftpb.Entry {
 		e := statemachine.Envelope{Raise: to}
 		return &raftpb.Entry{Index: &index, Data: e.Encode(format.Oldest)}

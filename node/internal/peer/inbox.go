@@ -53,6 +53,8 @@ type Hooks struct {
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
 	// RejectEra reports that a message is from another history that began before format 13.
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
+	// Diverged reports a follower that has committed entries beyond this leader's log.
+	Diverged func(follower port.MemberID)
 	// Responded records a follower's response to an append or a heartbeat.
 	Responded func(from port.MemberID)
 	// HandleReady processes Raft's Ready at once.
@@ -141,7 +143,7 @@ func (in *Inbox) detachResent(entries []*raftpb.Entry) {
 }
 
 // Step steps Raft with a message from a peer. If the message shows that acknowledged data was lost,
-// the member halts instead.
+// it is rejected.
 func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if in.env.Err() != nil || in.hooks.Paused() {
 		return nil
@@ -150,8 +152,8 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if rejected {
 		return nil
 	}
-	halted := in.haltIfDataLost(from, msg)
-	if halted {
+	rejected = in.rejectIfDataLost(from, msg)
+	if rejected {
 		return nil
 	}
 	if msg.GetType() == raftpb.MsgAppResp || msg.GetType() == raftpb.MsgHeartbeatResp {
@@ -176,9 +178,10 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	return in.raft.Step(msg)
 }
 
-// haltIfDataLost halts the member if a message proves that acknowledged entries are missing from
-// its log. It reports whether it did.
-func (in *Inbox) haltIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
+// rejectIfDataLost reports whether a message proves that acknowledged entries are missing from this
+// member's log. A follower then halts. A leader goes on without the sender: its quorum lacks the
+// entries too, so each next leader would halt in turn.
+func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= in.raft.BasicStatus().GetTerm():
 		missing := in.logEndsBefore(msg.GetCommit())
@@ -195,11 +198,7 @@ func (in *Inbox) haltIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 		missing := in.logEndsBefore(msg.GetIndex())
 		if missing {
 			markLeaderTooShort.Hit()
-			in.env.Halt(fmt.Errorf("%w: member %x (term %d) has the log up to entry %d, but this "+
-				"member, which leads, has it only up to entry %d: the data of this member, or of "+
-				"the majority that has elected it, is not what it was. %s",
-				core.ErrDataLost, uint64(from), msg.GetTerm(),
-				msg.GetIndex(), in.log.LastIndex(), dataLostAdvice))
+			in.hooks.Diverged(from)
 			return true
 		}
 	}

@@ -3,7 +3,11 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/port"
@@ -20,6 +24,8 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 		return lineage.Found{Exists: found.Exists}, nil
 	case err != nil:
 		return found, fmt.Errorf("read the data directory's lineage: %w", err)
+	case !found.Exists && !uninitialized && l.wasAdmitted(r):
+		return found, fmt.Errorf("read the data directory's lineage: %w", lineage.ErrMissing)
 	case found.Exists && !found.Final && !uninitialized:
 		// An older build or an offline tool has initialized this log, so the pledge is void.
 		found.Genesis = identity.Genesis{}
@@ -27,6 +33,23 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 		found.Degraded = true
 	}
 	return found, nil
+}
+
+// wasAdmitted reports whether the state or the log records a disk for this member. That disk wrote
+// its lineage first. Members from before format 13 have neither.
+func (l *Log) wasAdmitted(r *wal.Recovered) bool {
+	self, _ := l.env.Machine().Member(uint64(l.env.ID()))
+	return self.Disk != 0 || slices.ContainsFunc(r.Entries, func(e *raftpb.Entry) bool {
+		if e.GetType() == raftpb.EntryNormal {
+			return false
+		}
+		p, err := core.Decode(e, l.env.Config().KnownFormat, nil)
+		if err != nil || p.Envelope == nil {
+			return false
+		}
+		m := p.Envelope.Change.Member
+		return m.ID == uint64(l.env.ID()) && m.Disk != 0
+	})
 }
 
 // DiscardLineage blanks a lineage that has outlived its WAL. It must precede the creation of the

@@ -1,0 +1,168 @@
+package boot
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// A refused start or a partial wipe leaves a directory without entries or snapshots, but with
+// markers of a member: FORMAT, IDENTITY, STALE, a watermark, an empty WAL. One rule covers them all.
+// They forbid a bootstrap and the old member id, as the data may only be unmounted. They never
+// prevent joining under a new id that the peers list as unstarted, which has not voted.
+
+// onlyMarkers reports whether the open directory has neither entries nor snapshots.
+func (s *Start) onlyMarkers() bool { return s.emptyWAL() && !s.hasSnapshots() }
+
+func (s *Start) snapshotDisk() port.Disk {
+	return s.Machine.Disk(filepath.Join(s.DataDir, datadir.MemberName, datadir.SnapshotName))
+}
+
+// hasSnapshots errs towards true.
+func (s *Start) hasSnapshots() bool {
+	snapshots, err := snapshot.List(s.snapshotDisk())
+	return err != nil || len(snapshots) > 0
+}
+
+// markerAdvice ends the refusal of a directory that has only markers.
+func (s *Start) markerAdvice() string {
+	paths := []string{
+		filepath.Join(s.DataDir, datadir.MemberName),
+		filepath.Join(s.DataDir, datadir.FormatName),
+	}
+	if s.WALDir != "" {
+		paths = append(paths, "the contents of "+s.WALDir)
+	}
+	return "Only marker files are left here. If the data was deleted on purpose, delete " +
+		strings.Join(paths, " and ") + " to start as a new member"
+}
+
+var markJoinOverMarkers = mark.Rare("a new member joins in a directory with its predecessor's markers")
+
+// joinOverMarkers gives a directory with only markers to the member that was added in place of old,
+// and returns that member. It returns nil if there is none, or nothing is in its way.
+func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
+	if !s.JoinExisting || !s.onlyMarkers() || s.Machine.Exists(s.notePath(repairName)) {
+		return nil, nil
+	}
+	owner := old.OfLog()
+	if owner.Member == 0 {
+		owner, _, _, _ = wal.Whose(s.Machine.Disk(s.Dir.LogPath())) // zero without a WAL
+	}
+	if owner.Member == 0 && !s.lived() {
+		return nil, nil
+	}
+	who, err := s.findSuccessor(owner)
+	if who == nil {
+		return nil, err
+	}
+	markJoinOverMarkers.Hit()
+	return who, s.beginAnew(who, port.MemberID(owner.Member))
+}
+
+// findSuccessor returns the unstarted member other than old that the cluster lists at this member's
+// peer URLs, or nil. It takes the word of a majority: one lagging peer may list a predecessor of
+// old, and taking that id would discard the disk id with which old is admitted.
+func (s *Start) findSuccessor(old wal.Identity) (*Identity, error) {
+	byName, names, err := s.namedCluster()
+	if err != nil || len(names) < 2 {
+		return nil, nil // the start goes on, and reports these flags if it needs them
+	}
+	if err := s.Others.Prepare(); err != nil {
+		return nil, err
+	}
+	for began := s.Others.Now(); ; {
+		who, listed, mismatch := s.pollSuccessor(old, byName, names)
+		if who != nil || !listed || s.Others.Now().Sub(began) >= s.Patience {
+			return who, mismatch
+		}
+		if err := s.Others.Wait(Pause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// pollSuccessor asks each peer once. listed reports that any of them lists a successor. mismatch is
+// set if a majority does, but --initial-cluster differs from its list.
+func (s *Start) pollSuccessor(
+	old wal.Identity, byName map[string][]string, names []string,
+) (successor *Identity, listed bool, mismatch error) {
+	votes := map[wal.Identity]int{}
+	for _, name := range without(names, []string{s.Name}) {
+		list := s.inquireAny(byName[name])
+		c := s.compareMembers(byName, names, list.members)
+		self := c.member[s.Name]
+		id := wal.Identity{Cluster: list.cluster, Member: self.GetID()}
+		unstarted := self != nil && len(self.GetClientURLs()) == 0
+		if !unstarted || id == old || !isStartedVoter(c.member[name]) {
+			continue
+		}
+		votes[id]++
+		voters := 0
+		for _, m := range list.members {
+			if isStartedVoter(m) {
+				voters++
+			}
+		}
+		switch {
+		case 2*votes[id] <= voters:
+		case len(c.differs()) > 0:
+			mismatch = otherMembers(list.url, list.cluster, c)
+		default:
+			return new(joining(list.cluster, self, list.members)), true, nil
+		}
+	}
+	return nil, len(votes) > 0, mismatch
+}
+
+func isStartedVoter(m *pb.Member) bool { return !m.GetIsLearner() && len(m.GetClientURLs()) > 0 }
+
+// inquireAny returns the list of the peer at the first of these URLs that responds, or an empty one.
+func (s *Start) inquireAny(urls []string) memberList {
+	for _, url := range urls {
+		cluster, members, err := s.Others.Inquire(url)
+		if err == nil {
+			return memberList{url: url, cluster: cluster, members: members}
+		}
+	}
+	return memberList{}
+}
+
+// openWithoutWAL handles a directory that was refused with datadir.ErrWALPlace.
+func (s *Start) openWithoutWAL(refusal error) error {
+	if s.hasRestoredWAL() {
+		if err := s.moveRestoredWAL(); err != nil {
+			return fmt.Errorf("move the restored WAL to %s: %w", s.WALDir, err)
+		}
+		return s.open()
+	}
+	for _, dir := range []string{s.DataDir, s.WALDir, datadir.WALDirOf(s.Machine, s.DataDir)} {
+		log, found := datadir.FindLog(s.Machine, dir)
+		if s.hasSnapshots() || dir != "" && found && hasBegun(s.Machine.Disk(log)) {
+			return s.reopen(refusal)
+		}
+	}
+	old, _, err := IdentityIn(s.Machine, s.DataDir)
+	var who *Identity
+	if err == nil && s.JoinExisting {
+		who, err = s.findSuccessor(old.OfLog())
+	}
+	if err != nil {
+		return err
+	}
+	if who == nil {
+		return s.reopen(fmt.Errorf("%w. %s", refusal, s.markerAdvice()))
+	}
+	if err := datadir.ForgetWALPlace(s.Machine, s.DataDir, s.WALDir); err != nil {
+		return err
+	}
+	return s.open() // joinOverMarkers follows
+}

@@ -1,0 +1,86 @@
+package boot
+
+import (
+	"errors"
+	"io"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+)
+
+// Restore scripts for etcd often omit the --wal-dir that the service has. The WAL of a member that
+// has never run holds no vote or acknowledgement, and there is no other one, so it is moved.
+
+func (s *Start) defaultWALPath() string {
+	return filepath.Join(s.DataDir, datadir.MemberName, datadir.LogName)
+}
+
+// hasRestoredWAL reports whether the data directory has the WAL of a restored member that has never
+// run, and --wal-dir has none.
+func (s *Start) hasRestoredWAL() bool {
+	if _, taken := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || taken {
+		return false
+	}
+	// A restore writes incarnation 1. So does the first run of a new member, but that has a history.
+	reach, err := wal.ReadReach(s.snapshotDisk())
+	if err != nil || reach == nil || reach.Incarnation != 1 || reach.Snapshot == 0 {
+		return false
+	}
+	log := s.Machine.Disk(s.defaultWALPath())
+	found, err := lineage.Read(log, log)
+	return err == nil && found.Exists && !found.Final && found.Disk == 0
+}
+
+// moveRestoredWAL copies the files, as --wal-dir is usually on another file system. The copy appears
+// in one step.
+func (s *Start) moveRestoredWAL() error {
+	target := filepath.Join(s.WALDir, datadir.LogName)
+	part := target + ".tmp"
+	if err := errors.Join(s.Machine.RemoveAll(part), s.Machine.MakeDir(part)); err != nil {
+		return err
+	}
+	from := s.Machine.Disk(s.defaultWALPath())
+	to := s.Machine.Disk(part)
+	names, err := from.List()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := copyFile(from, to, name); err != nil {
+			return err
+		}
+	}
+	if err := to.SyncDir(); err != nil {
+		return err
+	}
+	_ = s.Machine.Remove(target) // it is missing or empty; otherwise Move fails
+	if err := s.Machine.Move(part, target); err != nil {
+		return err
+	}
+	s.Logger.Log(port.Info, "moved the WAL of the restored member to --wal-dir", "wal-dir", s.WALDir)
+	return s.Machine.RemoveAll(s.defaultWALPath())
+}
+
+func copyFile(from, to port.Disk, name string) error {
+	source, err := from.Open(name)
+	if err != nil {
+		return err
+	}
+	defer source.Close() // it was only read
+	size, err := source.Size()
+	if err != nil {
+		return err
+	}
+	target, err := to.Create(name, size)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(target, 0), io.NewSectionReader(source, 0, size))
+	if err == nil {
+		err = target.Sync()
+	}
+	return errors.Join(err, target.Close())
+}

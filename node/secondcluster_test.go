@@ -1,0 +1,186 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// grownCluster returns three voters, of which the first has bootstrapped alone and follows.
+func grownCluster(t *testing.T) (c *cluster, first *seat) {
+	c = newCluster(t, 1, func(c *Config) { c.BootstrapDelay = time.Second })
+	first = c.elect(1)
+	for range 2 {
+		added := c.addSeat()
+		first.changed(statemachine.AddVoter, added.id)
+		added.open()
+		added.counts()
+	}
+	c.elect(2).fillKeys()
+	return c, first
+}
+
+func TestBootstrap_AWipedFirstMemberIsRefused(t *testing.T) {
+	c, first := grownCluster(t)
+	first.wipe()
+	first.open()
+	c.run(5 * time.Second)
+	if !errors.Is(first.failed, ErrBootstrapped) || first.member.log.LastIndex() > 0 {
+		t.Errorf("it has %d entries, and the error %v", first.member.log.LastIndex(), first.failed)
+	}
+}
+
+func TestBootstrap_OnlyTheFirstStartListens(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) { c.BootstrapDelay = time.Second })
+	s := c.leader()
+	s.kill()
+	s.open()
+	c.run(3 * tick)
+	if !s.leads() {
+		t.Error("the restarted member waits")
+	}
+}
+
+func TestHistory_ALoneMemberYieldsOnlyToALeader(t *testing.T) {
+	c, first := grownCluster(t)
+	for _, s := range c.seats {
+		s.kill()
+	}
+	first.wipe()
+	first.open()
+	c.leader().apply(put("second", 0))
+	c.seat(2).open()
+	c.run(time.Minute)
+	if first.failed != nil {
+		t.Fatalf("one returning member stops it: %v", first.failed)
+	}
+	c.seat(3).open()
+	c.until("it exits", func() bool { return first.failed != nil })
+	if !errors.Is(first.failed, ErrStaleData) || !first.holds("second") {
+		t.Errorf("it exits with %v, or lacks its data", first.failed)
+	}
+}
+
+func TestHistory_AMemberWithASecondVoterDoesNotYield(t *testing.T) {
+	c, first := grownCluster(t)
+	old := c.seats[1:]
+	for _, s := range old {
+		s.kill()
+	}
+	first.wipe()
+	first.open()
+	added := c.addSeat()
+	c.leader().changed(statemachine.AddVoter, added.id)
+	added.open()
+	added.counts()
+	for _, s := range old {
+		s.open()
+	}
+	c.run(10 * time.Second)
+	first.kill()
+	first.open()
+	c.run(10 * time.Second)
+	if first.failed != nil || len(first.member.Status().Foreign) == 0 {
+		t.Errorf("error %v, foreign peers %v", first.failed, first.member.Status().Foreign)
+	}
+}
+
+// Two members are put back from older copies and form a quorum. The third has committed more.
+func TestHistory_ALeaderGoesOnWithoutAFollowerThatIsAhead(t *testing.T) {
+	mark.Named("a member acknowledges entries beyond the leader's log").Expect(t)
+	c := newCluster(t, 3, nil)
+	ahead := c.elect(3)
+	ahead.fillKeys()
+	copies := []*world.Disk{c.seat(1).disk.Clone(), c.seat(2).disk.Clone()}
+	ahead.fillKeys()
+	for _, s := range c.seats {
+		s.kill()
+	}
+	for i, disk := range copies {
+		c.seats[i].disk = disk
+		c.seats[i].open()
+	}
+	l := c.leader()
+	ahead.open()
+	c.run(time.Second)
+	l.fillKeys()
+	l.fillKeys()
+	if l.failed != nil || !slices.Equal(l.member.Status().Foreign, []port.MemberID{3}) {
+		t.Errorf("error %v, foreign peers %v", l.failed, l.member.Status().Foreign)
+	}
+	if match := l.member.env.MatchIndex(3); match != 0 {
+		t.Errorf("the leader takes %d of its entries for replicated", match)
+	}
+	if l.timesLogged("#restore-from-volume-snapshots") < 2 {
+		t.Errorf("it logs %q", l.lines[port.Error])
+	}
+}
+
+// timesLogged counts the warnings and errors that contain all parts.
+func (s *seat) timesLogged(parts ...string) (n int) {
+	for _, line := range slices.Concat(s.lines[port.Warn], s.lines[port.Error]) {
+		if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
+			n++
+		}
+	}
+	return n
+}
+
+// Remove 3, add 4, 2 dies, 4 starts: two of the three listed voters run.
+func TestAdmission_WaitingMembersRepeatTheWayOut(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.QuorumAdvice = "more advice" })
+	l := c.elect(1)
+	c.seat(3).kill()
+	l.changed(statemachine.Remove, 3)
+	added := c.addSeat()
+	l.changed(statemachine.AddVoter, added.id)
+	c.seat(2).kill()
+	added.open()
+	c.run(time.Hour / 4)
+	for _, s := range []*seat{l, added} {
+		n := s.timesLogged("does not count", "reconnect 2 (http://2)", "#recover-from-quorum-loss")
+		if n < 15 {
+			t.Errorf("member %v logs the way out %d times: %q", s.id, n, s.lines[port.Warn])
+		}
+	}
+	if l.timesLogged("more advice") < 15 {
+		t.Error("Config.QuorumAdvice is not repeated")
+	}
+	c.seat(2).open()
+	added.counts()
+}
+
+func TestBootstrap_AJoinerThatNoPeerListsSaysSo(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1)
+	joiner := c.addSeat()
+	joiner.open()
+	c.run(10 * time.Second)
+	if joiner.timesLogged("add the member again") == 0 {
+		t.Errorf("it logs %q", joiner.lines[port.Warn])
+	}
+}
+
+func TestLineage_ItsLossIsDamage(t *testing.T) {
+	for _, snapshotEntries := range []uint64{0, 5} {
+		c := newCluster(t, 3, func(c *Config) { c.SnapshotEntries = snapshotEntries })
+		s := c.elect(1)
+		s.fillKeys()
+		s.kill()
+		if err := s.disk.Remove(lineage.Name); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.tryOpen(); !errors.Is(err, wal.ErrCorrupt) {
+			t.Errorf("a snapshot every %d entries: the start ends with %v", snapshotEntries, err)
+		}
+	}
+}

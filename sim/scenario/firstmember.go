@@ -1,0 +1,88 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+const promiseOneCluster = "no second cluster beside a reachable one"
+
+// FirstMember grows a cluster from one member, as kubeadm does. That member then loses its disk,
+// and starts with its first flags, which name no peer. It must exit: before it bootstraps if the
+// others reach it, and otherwise once they do.
+func FirstMember(r *Run) {
+	chance := r.World.Stream("first member")
+	first := r.Seats[0]
+	if r.Failure != nil || r.Setup.Members != 1 || format.Newest < format.Admission ||
+		!slices.Contains(r.Voters(), first) || !atInitialAddress(r, first) {
+		return
+	}
+	fault.MendValues(r.Cluster)
+	r.AllowChanges()
+	for i := 0; r.Failure == nil && len(r.Voters()) < 3; i++ {
+		addVoter(r, []string{fmt.Sprintf("http://grown%d.simulated:2380", i)})
+	}
+	Recover(r, "after the cluster has grown")
+	if r.Failure != nil {
+		return
+	}
+	r.Story.Highlight("%s is wiped, and starts with flags that name only itself", first.Name)
+	rival := r.NewRival()
+	defer rival.Close()
+	wiped := rival.Occupy(first)
+	checkListensFirst(rival)
+	rival.Excuses = []cluster.Excuse{{
+		Why: "it was wiped, and has met its cluster",
+		Applies: func(_ *cluster.Seat, err error, _ bool) bool {
+			return errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
+		},
+		Exited: func(s *cluster.Seat) { s.Gone = true },
+	}}
+	r.Advance(r.World.Now()+chance.Duration(0, 10*time.Second), nil)
+	wiped.Start(false)
+	if chance.Permille(300) {
+		first.Isolate(true)
+		r.Advance(r.World.Now()+chance.Duration(0, 5*time.Second), nil)
+		first.Isolate(false)
+	}
+	if !r.Advance(r.World.Now()+client.ServeWithin, func() bool { return wiped.Gone }) {
+		r.Failf(promiseOneCluster, "%s still runs after %v", first.Name, client.ServeWithin)
+		return
+	}
+	wiped.Start(false)
+	if wiped.Process != nil {
+		r.Failf("a verdict survives a restart", "%s starts again", first.Name)
+	}
+	wiped.Absent = true
+	removeMember(r, first)
+	Recover(r, "after the first member was wiped")
+}
+
+// checkListensFirst fails the run if a lone member bootstraps before its peers could dial it twice,
+// or although one has.
+func checkListensFirst(c *cluster.Cluster) {
+	var deadline time.Duration
+	contacted := false
+	c.On.Started.Add(func(*cluster.Process) {
+		deadline = c.World.Now() + 2*links.RedialPeriod*9/10 // its clock may run fast
+	})
+	c.On.Greeted.Add(func(*cluster.Process, port.MemberID) {
+		contacted = contacted || c.World.Now() < deadline
+	})
+	c.On.Committed.Add(func(p *cluster.Process, _ node.LogEntry) {
+		if contacted || c.World.Now() < deadline {
+			c.Failf(promiseOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Seat.Name,
+				contacted)
+		}
+	})
+}

@@ -90,6 +90,10 @@ runbooks: stock-etcd ## test the runbooks in docs/ on three members, with etcd 3
 	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \
 		$(GO) test $(VETTED) -count=1 -timeout 60m -run '$(RUNBOOK)' ./cmd/internal/runbook
 
+oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200, or SEQUENCE='...')
+	DETCD_RUNBOOKS=all $(GO) test $(VETTED) -count=1 -v -timeout 3h -run '^TestOracle_Seeds$$' ./cmd/internal/runbook \
+		-oracle.from=$(or $(FROM),1) -oracle.seeds=$(if $(filter file,$(origin SEEDS)),200,$(SEEDS)) -oracle.sequence='$(SEQUENCE)'
+
 # A directory with kube-apiserver, kube-controller-manager and kube-scheduler, and the package of conda-forge that has them.
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
 KUBE_PACKAGE := kubernetes-server=1.34.3
@@ -172,4 +176,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean
+.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks oracle kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean

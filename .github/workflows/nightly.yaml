@@ -73,6 +73,15 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
       - run: make runbooks
+  oracle:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # upgrades begin with the previous release
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make oracle FROM=${{ github.run_number }}000
   # Each night runs one seventh of the mutants, so a week covers all.
   mutants:
     runs-on: ubuntu-latest

@@ -1,0 +1,103 @@
+package runbook_test
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/detcd/detcd/cmd/internal/runbook"
+)
+
+var (
+	oracleFrom     = flag.Uint64("oracle.from", 1, "the first seed of TestOracle_Seeds")
+	oracleSeeds    = flag.Uint64("oracle.seeds", 3, "the number of its seeds")
+	oracleJobs     = flag.Int("oracle.jobs", 6, "the number of clusters that run at a time")
+	oracleSequence = flag.String("oracle.sequence", "", "run these actions instead of seeds")
+)
+
+const previousRelease = "9e61b694"
+
+// subtests runs more tests at a time than t.Parallel would, since they mostly wait.
+type subtests struct {
+	sync.WaitGroup
+	t       *testing.T
+	permits chan struct{}
+}
+
+func newSubtests(t *testing.T) *subtests {
+	t.Parallel()
+	return &subtests{t: t, permits: make(chan struct{}, *oracleJobs)}
+}
+
+func (s *subtests) start(name string, test func(*testing.T)) {
+	s.permits <- struct{}{}
+	s.Go(func() {
+		defer func() { <-s.permits }()
+		s.t.Run(name, test)
+	})
+}
+
+func TestOracle_Seeds(t *testing.T) {
+	tests := newSubtests(t)
+	defer tests.Wait()
+	var oracle runbook.Oracle
+	if runbook.All() {
+		oracle.Previous = buildCommit(t, previousRelease)
+	}
+	if *oracleSequence != "" {
+		oracle.Run(t, *oracleSequence)
+		return
+	}
+	for seed := *oracleFrom; seed < *oracleFrom+*oracleSeeds; seed++ {
+		tests.start(fmt.Sprint(seed), func(t *testing.T) { oracle.Run(t, runbook.DrawSequence(seed)) })
+	}
+}
+
+func TestOracle_Cases(t *testing.T) {
+	const replaceM1 = "bootstrap static; wipe m1 .; remove m1; add m1 voter"
+	tests := newSubtests(t)
+	defer tests.Wait()
+	for _, c := range []struct {
+		name, actions string
+		refusals      []string
+		// onEtcd also runs the actions on etcd, to show that its operators can rely on them.
+		onEtcd bool
+	}{
+		{name: "first node is wiped", actions: runbook.Grown + "; wipe m1 ."},
+		{name: "replaced after an automatic restart", actions: replaceM1, onEtcd: true},
+		{name: "replaced after a partial wipe", onEtcd: true,
+			actions: "bootstrap static; stop m3; remove m3; wipe m3 member/*; add m3 voter"},
+		{name: "old member boots after a restore",
+			actions: replaceM1 + "; snapshot; restore m3 first; restart m3"},
+		{name: "old members boot after a forced start", onEtcd: true,
+			actions: "bootstrap static; force m1; restart m2; restart m3"},
+		{name: "first node is restored alone", onEtcd: true,
+			actions: runbook.Grown + "; snapshot; force m1; restore first; restart m2"},
+		{name: "forced twice", onEtcd: true,
+			actions:  "bootstrap static; force m1; add m4 voter; force m1",
+			refusals: []string{"ignored --force-new-cluster"}},
+		{name: "a voter is lost before the new one starts", onEtcd: true,
+			actions:  "bootstrap static; remove m3; add m4 late; stop m2; wipe m2 .; restart m4",
+			refusals: []string{"does not count until a leader has admitted it"}},
+		{name: "replaced beside its snapshots",
+			actions:  "bootstrap static; snapshot; restore second; wipe m3 member/wal",
+			refusals: []string{"its snapshots are in the way"}},
+	} {
+		tests.start(c.name, func(t *testing.T) {
+			if c.refusals != nil {
+				runbook.Long(t)
+			}
+			met := runbook.Oracle{Strict: true}.Run(t, c.actions)
+			if !slices.Equal(met, c.refusals) {
+				t.Errorf("refusals %q, want %q", met, c.refusals)
+			}
+			if c.onEtcd && runbook.All() {
+				if err := runbook.RunOnEtcd(t, c.actions); err != nil {
+					t.Errorf("etcd: %v", err)
+				}
+			}
+		})
+	}
+}

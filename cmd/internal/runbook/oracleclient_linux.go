@@ -1,0 +1,124 @@
+package runbook
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+// jsonClient uses no proxy and, unlike clientv3, hides no failure by a retry.
+var jsonClient = &http.Client{Transport: &http.Transport{}, Timeout: 3 * time.Second}
+
+// post makes one call of the JSON API.
+func (v *Service) post(path string, request, response proto.Message) error {
+	body, err := protojson.Marshal(request)
+	if err != nil {
+		return err
+	}
+	r, err := jsonClient.Post(v.ClientURL()+"/v3/"+path, "application/json", bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("%v: %w", v, err)
+	}
+	defer r.Body.Close()
+	body, err = io.ReadAll(r.Body)
+	if err != nil || r.StatusCode != http.StatusOK {
+		return fmt.Errorf("%v: %s: %s %v", v, path, body, err)
+	}
+	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, response)
+}
+
+// ledger has the acknowledged writes that every linearizable read must see, at any machine.
+type ledger struct {
+	// requests is held for reading during each request, so a writer of it sees none in flight.
+	requests sync.RWMutex
+
+	mu       sync.Mutex
+	attempts int
+	acked    []ackedKey // in the order of time
+	// lastRead is when each member's last successful read began.
+	lastRead  map[*Service]time.Time
+	violation error // the first
+}
+
+type ackedKey struct {
+	key string
+	at  time.Time
+}
+
+func (l *ledger) put(v *Service) error {
+	l.requests.RLock()
+	defer l.requests.RUnlock()
+	l.mu.Lock()
+	l.attempts++
+	key := fmt.Sprintf("%s%06d", prefix, l.attempts)
+	l.mu.Unlock()
+	if err := v.post("kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{}); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acked = append(l.acked, ackedKey{key, time.Now()})
+	return nil
+}
+
+// read checks that a member has the last n acknowledged writes.
+func (l *ledger) read(v *Service, n int) error {
+	l.requests.RLock()
+	defer l.requests.RUnlock()
+	l.mu.Lock()
+	began := time.Now()
+	want := l.acked[max(0, len(l.acked)-n):]
+	l.mu.Unlock()
+	end := clientv3.GetPrefixRangeEnd(prefix)
+	from := prefix + "~"
+	for _, w := range want {
+		from = min(from, w.key)
+	}
+	var response pb.RangeResponse
+	err := v.post("kv/range", &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)}, &response)
+	if err != nil {
+		return err
+	}
+	stored := map[string]bool{}
+	for _, kv := range response.Kvs {
+		stored[string(kv.Key)] = true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lastRead[v] = began
+	for _, w := range want {
+		if !stored[w.key] && l.violation == nil {
+			l.violation = fmt.Errorf("%w: a linearizable read of %v at revision %d lacks %s", errLost,
+				v, response.Header.Revision, w.key)
+		}
+	}
+	return l.violation
+}
+
+// mayLoseAfter states a documented loss, while all members are stopped.
+func (l *ledger) mayLoseAfter(t time.Time) {
+	l.requests.Lock()
+	defer l.requests.Unlock()
+	l.acked = slices.DeleteFunc(l.acked, func(w ackedKey) bool { return w.at.After(t) })
+}
+
+func (l *ledger) lastReadAt(v *Service) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lastRead[v]
+}
+
+func (l *ledger) err() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.violation
+}

@@ -1,0 +1,293 @@
+package runbook
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// action is one thing that an operator does. Its text is "VERB [mN] [FORM]":
+//
+//	bootstrap static|grown    three members at once, or m1 alone, as kubeadm does
+//	stop, kill, restart mN    a killed member is restarted automatically
+//	upgrade mN                a machine that is upgraded begins with the previous release
+//	wipe mN FORM              see wipes; a running member is restarted on what is left
+//	remove, promote mN
+//	add mN voter|learner|late a late voter is not started yet
+//	snapshot
+//	restore [mN] TOKEN        all members but mN, which stays stopped with its old data
+//	force mN                  the flag is deleted afterwards, without a restart
+type action struct {
+	verb    string
+	machine int // 0: none
+	form    string
+}
+
+func (a action) String() string {
+	if a.machine == 0 {
+		return strings.TrimSpace(a.verb + " " + a.form)
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s m%d %s", a.verb, a.machine, a.form))
+}
+
+// wipes are the paths that operators delete, relative to the data directory.
+var wipes = []string{".", "*", "member", "member/*", "member/wal"}
+
+// firstToken is the cluster token of the bootstrap.
+const firstToken = "first"
+
+// sequence is a list of actions. Its text separates them by semicolons.
+type sequence []action
+
+func (s sequence) String() string {
+	var all []string
+	for _, a := range s {
+		all = append(all, a.String())
+	}
+	return strings.Join(all, "; ")
+}
+
+func parseSequence(text string) (s sequence) {
+	for one := range strings.SplitSeq(text, ";") {
+		verb, rest, _ := strings.Cut(strings.TrimSpace(one), " ")
+		a := action{verb: verb}
+		for word := range strings.FieldsSeq(rest) {
+			if _, err := fmt.Sscanf(word, "m%d", &a.machine); err != nil {
+				a.form = word
+			}
+		}
+		s = append(s, a)
+	}
+	return s
+}
+
+const oracleMachines = 4
+
+// diskState is what a machine's data directory holds.
+type diskState int
+
+const (
+	unused  diskState = iota // nothing of the member that was or will be added here
+	current                  // the cluster's data
+	wiped
+	foreign // the data of a removed member, or from before a restore
+)
+
+// expectedMachine is what an operator of etcd expects of a machine.
+type expectedMachine struct {
+	member, learner bool
+	enabled         bool // systemd keeps it running
+	disk            diskState
+	bootstraps      bool // it has --initial-cluster-state=new
+	refused         bool // since its wipe, it has run beside a peer that knows it
+}
+
+func (m expectedMachine) votes() bool    { return m.member && !m.learner }
+func (m expectedMachine) survives() bool { return m.votes() && m.disk == current }
+func (m expectedMachine) healthy() bool  { return m.member && m.enabled && m.disk <= current }
+func (m expectedMachine) serves() bool   { return m.votes() && m.healthy() }
+func (m expectedMachine) isMember() bool { return m.member }
+
+// expectation follows a sequence by etcd's rules. It never looks at a server, so a seed gives both
+// servers the same sequence.
+type expectation struct {
+	machines    [1 + oracleMachines]expectedMachine // by number
+	hasSnapshot bool
+}
+
+// where returns the numbers of the matching machines.
+func (e *expectation) where(match func(expectedMachine) bool) (numbers []int) {
+	for i := 1; i <= oracleMachines; i++ {
+		if match(e.machines[i]) {
+			numbers = append(numbers, i)
+		}
+	}
+	return numbers
+}
+
+func (e *expectation) count(match func(expectedMachine) bool) int { return len(e.where(match)) }
+
+func (e *expectation) hasQuorum() bool {
+	return 2*e.count(expectedMachine.serves) > e.count(expectedMachine.votes) && e.hasWitness()
+}
+
+// hasWitness reports whether a voter runs with the cluster's data.
+func (e *expectation) hasWitness() bool {
+	return e.count(func(m expectedMachine) bool { return m.survives() && m.enabled }) > 0
+}
+
+// after returns the expectation once an action has settled.
+func (e expectation) after(a action) expectation {
+	m := &e.machines[a.machine]
+	founder := expectedMachine{member: true, enabled: true, disk: current, bootstraps: true}
+	switch a.verb {
+	case "bootstrap":
+		e.machines[1] = founder
+		if a.form == "static" {
+			e.machines[2] = founder
+			e.machines[3] = founder
+		}
+	case "stop", "restart":
+		m.enabled = a.verb == "restart"
+	case "wipe":
+		m.disk = wiped
+		m.refused = false
+	case "remove":
+		m.leave()
+	case "add":
+		*m = expectedMachine{member: true, learner: a.form == "learner", enabled: a.form != "late"}
+	case "promote":
+		m.learner = false
+	case "snapshot":
+		e.hasSnapshot = true
+	case "restore":
+		for i := range e.machines {
+			e.machines[i].enabled = false
+			if e.machines[i].member && i != a.machine {
+				e.machines[i] = founder
+			}
+		}
+		m.disk = foreign
+	case "force":
+		for i := range e.machines {
+			e.machines[i].enabled = i == a.machine
+			if i != a.machine {
+				e.machines[i].leave()
+			}
+		}
+	}
+	for i := range e.machines {
+		m := &e.machines[i]
+		if m.healthy() && e.hasQuorum() {
+			m.disk = current
+		}
+		m.refused = m.refused || m.disk == wiped && m.member && m.enabled && e.hasWitness()
+	}
+	return e
+}
+
+func (m *expectedMachine) leave() {
+	m.member = false
+	m.learner = false
+	if m.disk == current {
+		m.disk = foreign
+	}
+}
+
+// allows reports whether an action makes sense, and etcd's membership checks would accept it.
+func (e *expectation) allows(a action) bool {
+	m := e.machines[a.machine]
+	next := e.after(a)
+	if !next.withinGuarantees() {
+		return false
+	}
+	allServe := e.count(expectedMachine.serves) == e.count(expectedMachine.votes)
+	switch a.verb {
+	case "stop", "kill":
+		return m.enabled
+	case "restart":
+		return m.member || m.disk != unused
+	case "wipe":
+		return m.disk == current || m.disk == foreign && !m.member
+	case "remove":
+		return m.member && e.hasQuorum() && next.hasQuorum()
+	case "add":
+		learners := next.count(func(m expectedMachine) bool { return m.learner })
+		return !m.member && m.disk != foreign && allServe && learners <= 1
+	case "promote":
+		return m.learner && m.healthy() && e.hasQuorum()
+	case "snapshot":
+		return e.hasQuorum()
+	case "restore":
+		spare := m.survives() && e.count(expectedMachine.survives) >= 3
+		return e.hasSnapshot && (a.machine == 0 || spare)
+	case "force":
+		return m.survives()
+	}
+	return true
+}
+
+// withinGuarantees excludes the states in which the manual allows a second cluster or total loss.
+func (e *expectation) withinGuarantees() bool {
+	mayBootstrap := func(m expectedMachine) bool {
+		return m.enabled && m.disk == wiped && m.bootstraps && !m.refused
+	}
+	returned := func(m expectedMachine) bool { return m.enabled && m.disk == foreign }
+	return e.count(mayBootstrap) == 0 && e.count(returned) <= 1 &&
+		e.count(expectedMachine.survives) > 0
+}
+
+// cleanup returns the actions that lead to at least three healthy voters, by etcd's procedures.
+func (e expectation) cleanup() (s sequence) {
+	do := func(a action) {
+		s = append(s, a)
+		e = e.after(a)
+	}
+	each := func(verb string, match func(expectedMachine) bool) {
+		for _, i := range e.where(match) {
+			do(action{verb: verb, machine: i})
+		}
+	}
+	each("restart", func(m expectedMachine) bool { return m.disk == current && !m.enabled })
+	each("restart", func(m expectedMachine) bool { return m.member && m.disk == unused && !m.enabled })
+	if !e.hasQuorum() {
+		do(action{verb: "force", machine: e.where(expectedMachine.survives)[0]})
+	}
+	each("remove", func(m expectedMachine) bool { return m.member && !m.healthy() })
+	each("promote", func(m expectedMachine) bool { return m.learner })
+	for i := 1; e.count(expectedMachine.votes) < 3; i++ {
+		if e.machines[i].disk == foreign {
+			do(action{verb: "stop", machine: i})
+			do(action{"wipe", i, wipes[len(s)%len(wipes)]})
+		}
+		if !e.machines[i].member {
+			do(action{"add", i, "voter"})
+		}
+	}
+	return s
+}
+
+// Grown bootstraps three members as kubeadm does.
+const Grown = "bootstrap grown; add m2 learner; promote m2; add m3 learner; promote m3"
+
+// DrawSequence returns a seed's way to bootstrap, and ten actions.
+func DrawSequence(seed uint64) string {
+	random := rand.New(rand.NewPCG(seed, 0))
+	pick := func(all ...string) string { return all[random.IntN(len(all))] }
+	s := parseSequence(pick("bootstrap static", Grown))
+	var e expectation
+	for _, a := range s {
+		e = e.after(a)
+	}
+	var outdated []int
+	if random.IntN(4) == 0 {
+		outdated = random.Perm(3)
+	}
+	for end := len(s) + 10; len(s) < end || len(outdated) > 0; {
+		a := action{machine: 1 + random.IntN(oracleMachines)}
+		a.verb = pick("stop", "kill", "restart", "restart", "wipe", "wipe", "wipe", "remove", "remove",
+			"add", "add", "add", "add", "promote", "promote", "snapshot", "restore", "restore", "force")
+		// The previous release is not under test, so the upgrade precedes the disasters.
+		if len(outdated) > 0 && slices.Contains([]string{"wipe", "restore", "force"}, a.verb) {
+			a = action{verb: "upgrade", machine: 1 + outdated[0]}
+			outdated = outdated[1:]
+		}
+		switch a.verb {
+		case "wipe":
+			a.form = pick(wipes...)
+		case "add":
+			a.form = pick("voter", "learner", "late")
+		case "snapshot":
+			a.machine = 0
+		case "restore":
+			a.machine *= random.IntN(2)
+			a.form = pick(firstToken, fmt.Sprint("token", len(s)))
+		}
+		if e.allows(a) && a != s[len(s)-1] {
+			s = append(s, a)
+			e = e.after(a)
+		}
+	}
+	return s.String()
+}

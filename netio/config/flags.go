@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -16,7 +17,8 @@ func Flags(c *Member) *boot.Flags {
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
 		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Nameless: c.Discovery.Domain != "",
 		JoinExisting: c.JoinExisting, ForceNewCluster: c.ForceNewCluster, RepairFromPeers: c.RepairFromPeers, RepairCommand: c.RepairCommand,
-		Patience: RequestTimeout(c),
+		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isForPeers),
+		Patience:  RequestTimeout(c),
 		Resolve: func(hostPort string) (string, error) {
 			a, err := net.ResolveTCPAddr("tcp", hostPort)
 			if err != nil {
@@ -46,4 +48,9 @@ func Texts(urls []url.URL) (all []string) {
 		all = append(all, urls[i].String())
 	}
 	return all
+}
+
+// isForPeers reports whether an advertised peer URL was chosen for other members to dial.
+func isForPeers(u url.URL) bool {
+	return u.String() != Default().AdvertisePeerURLs[0].String() && u.Port() != "0"
 }

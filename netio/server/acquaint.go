@@ -118,10 +118,10 @@ func (s *Server) checkPeerURLs() {
 	v := s.driver.View()
 	self, listed := v.Member(uint64(s.self))
 	v.Release()
-	advertised := config.Texts(s.config.AdvertisePeerURLs)
-	unset := slices.Equal(advertised, config.Texts(config.Default().AdvertisePeerURLs))
+	flags := config.Flags(&s.config)
+	advertised := flags.AdvertisePeerURLs
 	isListed := func(url string) bool { return slices.Contains(self.PeerURLs, url) }
-	if listed && !unset && !slices.ContainsFunc(advertised, isListed) {
+	if listed && flags.Reachable && !slices.ContainsFunc(advertised, isListed) {
 		s.log.Warn("the cluster lists this member with other peer URLs than "+
 			"--initial-advertise-peer-urls. Peers dial the listed ones: check that they lead to "+
 			"--listen-peer-urls",

@@ -258,3 +258,15 @@ func TestFirstMember_IsWiped(t *testing.T) {
 		wantKey(t, s, "first", false)
 	})
 }
+
+func TestFirstMember_ListensOnlyAtAChosenPeerURL(t *testing.T) {
+	for host, want := range map[string]bool{
+		"localhost:2380": false, "127.0.0.1:0": false, "127.0.0.1:2380": true,
+	} {
+		c := DefaultConfig()
+		c.AdvertisePeerURLs = []url.URL{{Scheme: "http", Host: host}}
+		if config.Flags(&c).Reachable != want {
+			t.Errorf("%s: want %t", host, want)
+		}
+	}
+}

@@ -15,7 +15,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -35,6 +34,9 @@ type Flags struct {
 	// InitialCluster is --initial-cluster: name=URL,name=URL,…
 	InitialCluster, InitialClusterToken string
 	AdvertisePeerURLs                   []string
+	// Reachable is set if AdvertisePeerURLs were chosen for peers to dial. The only initial member
+	// then listens for them before it bootstraps.
+	Reachable bool
 	// Nameless: the members were found where each knows its own name only.
 	Nameless bool
 	// JoinExisting is --initial-cluster-state=existing.
@@ -211,7 +213,7 @@ func (s *Start) withInitialMembers(who Identity) Identity {
 func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Member, error) {
 	s.opened = who
 	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = who.Self, who.Cluster, who.Founding, who.Joins, s.lived()
-	if slices.ContainsFunc(s.AdvertisePeerURLs, mayHavePeers) {
+	if s.Reachable {
 		c.BootstrapDelay = 2 * links.RedialPeriod
 	}
 	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
@@ -242,12 +244,6 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 	}
 	return m, nil
 }
-
-// defaultPeerURL is the default of --initial-advertise-peer-urls.
-const defaultPeerURL = "http://localhost:2380"
-
-// mayHavePeers reports whether an advertised peer URL was chosen for other members to dial.
-func mayHavePeers(url string) bool { return url != defaultPeerURL && !strings.HasSuffix(url, ":0") }
 
 // lived says whether a member has run in this data directory. detcd 0.1.0 did not write that down:
 // in its directories, a member with an identity has run.

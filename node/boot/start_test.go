@@ -40,16 +40,6 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 	}
 }
 
-func TestMayHavePeers(t *testing.T) {
-	for url, want := range map[string]bool{
-		"http://localhost:2380": false, "http://127.0.0.1:0": false, "https://10.0.0.1:2380": true,
-	} {
-		if mayHavePeers(url) != want {
-			t.Errorf("%s: want %t", url, want)
-		}
-	}
-}
-
 // listing is a cluster in which the peer at each URL lists a member id at e's address.
 type listing struct {
 	twoPeers

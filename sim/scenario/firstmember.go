@@ -40,6 +40,7 @@ func FirstMember(r *Run) {
 	rival := r.NewRival()
 	defer rival.Close()
 	wiped := rival.Occupy(first)
+	wiped.Flags.Reachable = true
 	checkListensFirst(rival)
 	rival.Excuses = []cluster.Excuse{{
 		Why: "it was wiped, and has met its cluster",

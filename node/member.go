@@ -153,6 +153,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.hints.Receive(from, payload)
 	case wire.KindLastRun:
 		return m.proposals.ReceiveLastRun(from, payload)
+	case wire.KindAhead:
+		return m.inbox.ReceiveAhead(from, payload)
 	case wire.KindHash:
 		return m.hashCheck.Receive(from, payload)
 	case wire.KindValue:
@@ -221,9 +223,10 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	}
 	m.hashCheck.Invalidate() // that run may have begun with another state
 	m.history.Handshake(from, f)
+	m.inbox.Handshake(from)
 	m.formats.Handshake(from, f)
 	if m.bootstrap != nil && m.env.Err() == nil {
-		m.bootstrap.HeardFrom(from)
+		m.bootstrap.Handshake(from)
 	}
 }
 

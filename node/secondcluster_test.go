@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -91,37 +89,6 @@ func TestHistory_AMemberWithASecondVoterDoesNotYield(t *testing.T) {
 	c.run(10 * time.Second)
 	if first.failed != nil || len(first.member.Status().Foreign) == 0 {
 		t.Errorf("error %v, foreign peers %v", first.failed, first.member.Status().Foreign)
-	}
-}
-
-// Two members are put back from older copies and form a quorum. The third has committed more.
-func TestHistory_ALeaderGoesOnWithoutAFollowerThatIsAhead(t *testing.T) {
-	mark.Named("a member acknowledges entries beyond the leader's log").Expect(t)
-	c := newCluster(t, 3, nil)
-	ahead := c.elect(3)
-	ahead.fillKeys()
-	copies := []*world.Disk{c.seat(1).disk.Clone(), c.seat(2).disk.Clone()}
-	ahead.fillKeys()
-	for _, s := range c.seats {
-		s.kill()
-	}
-	for i, disk := range copies {
-		c.seats[i].disk = disk
-		c.seats[i].open()
-	}
-	l := c.leader()
-	ahead.open()
-	c.run(time.Second)
-	l.fillKeys()
-	l.fillKeys()
-	if l.failed != nil || !slices.Equal(l.member.Status().Foreign, []port.MemberID{3}) {
-		t.Errorf("error %v, foreign peers %v", l.failed, l.member.Status().Foreign)
-	}
-	if match := l.member.env.MatchIndex(3); match != 0 {
-		t.Errorf("the leader takes %d of its entries for replicated", match)
-	}
-	if l.timesLogged("#restore-from-volume-snapshots") < 2 {
-		t.Errorf("it logs %q", l.lines[port.Error])
 	}
 }
 

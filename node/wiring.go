@@ -146,14 +146,13 @@ func (m *Member) wireRequests(c *core.Env) {
 
 func (m *Member) wirePeers(c *core.Env) {
 	ports := &m.layers.peer
-	m.inbox = peer.NewInbox(c, &m.raft, m.log, peer.Hooks{
+	m.inbox = peer.NewInbox(c, ports, &m.raft, m.log, peer.Hooks{
 		Paused:       m.paused,
 		Backpressure: func() bool { return m.storage.Backpressure() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg)
 		},
 		Responded:       m.env.NoteResponse,
-		Diverged:        m.history.NoteDiverged,
 		RejectEra:       m.history.RejectEra,
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,

@@ -59,6 +59,9 @@ func TestDiscovery_SecretsAreNotLogged(t *testing.T) {
 	if got := strings.Join(withoutSecrets(args), " "); got != "--name a --discovery-user=*** --discovery-password *** --discovery-token=tkn --data-dir discovery-user" {
 		t.Errorf("%q", got)
 	}
+	if got := withoutSecrets([]string{"--follow-user", "root:secret"}); got[1] != "***" {
+		t.Errorf("%q", got)
+	}
 }
 
 // Where no authority is named, members' certificates must be the domain's.

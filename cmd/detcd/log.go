@@ -30,5 +30,5 @@ func (o options) nonDefault() []string {
 	return withoutSecrets(flags)
 }
 
-// embeddedSecret matches credentials in a URL or a user name, and a misplaced private key.
-var embeddedSecret = regexp.MustCompile(`(://)[^/@]+(@)|(follow-user=[^:]*:).*|AGE-SECRET-KEY-\w+`)
+// embeddedSecret matches credentials in a URL, and a misplaced private key.
+var embeddedSecret = regexp.MustCompile(`(://)[^/@]+(@)|AGE-SECRET-KEY-\w+`)

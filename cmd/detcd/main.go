@@ -179,7 +179,8 @@ func withoutSecrets(args []string) []string {
 	shown, secret := slices.Clone(args), false
 	for i, arg := range shown {
 		name, _, valued := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-		isSecret := strings.HasPrefix(arg, "-") && (name == "discovery-password" || name == "discovery-user")
+		isSecret := strings.HasPrefix(arg, "-") &&
+			(name == "discovery-password" || name == "discovery-user" || name == "follow-user")
 		switch {
 		case secret:
 			shown[i], secret = "***", false
@@ -188,7 +189,7 @@ func withoutSecrets(args []string) []string {
 		case isSecret:
 			secret = true // the next one
 		default:
-			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}${3}***${2}")
+			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
 		}
 	}
 	return shown

@@ -94,6 +94,11 @@ func TestVerify_ReportsAMissingLineage(t *testing.T) {
 	if err == nil || !strings.Contains(out, "both copies are missing") {
 		t.Errorf("error %v, printed %s", err, out)
 	}
+	for _, command := range []string{"recover", "verify"} {
+		if out, err := run(command, "--data-dir", dir); err != nil {
+			t.Errorf("%s: error %v, printed %s", command, err, out)
+		}
+	}
 }
 
 func TestRecover_BeginsAHistory(t *testing.T) {

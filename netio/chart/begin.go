@@ -54,7 +54,8 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 		snapshot = ""
 	}
 	aborted := snapshot != "" && boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir)
-	if !aborted && !datadir.Vacant(disk.System, c.DataDir) {
+	isNew := datadir.Used(disk.System, c.DataDir) != nil // though it may hold foreign files
+	if !aborted && !isNew && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
 	joined, err := e.awaitCluster(ctx, c, snapshot != "", unreadable)

@@ -23,7 +23,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	from := startCluster(t, 1).members[0]
 	from.login = furnish(t, from)
 	want, file := inventoryOf(t, from), hosted{member: from}.backup()
-	c := newCluster(t, 4)
+	c := newCluster(t, 5)
 	var all []string
 	for _, m := range c.members {
 		all = append(all, m.name+"="+m.peerURL())
@@ -40,6 +40,8 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 			args, m.flags = append(args, log...), append(m.flags, log...)
 		case 2:
 			m.flags = append(m.flags, "--wal-dir", filepath.Join(m.dir, "member", "wal"))
+		case 4: // only the service has the flag
+			m.flags = append(m.flags, "--wal-dir", filepath.Join(m.dir, "wal"))
 		}
 		runs(t, utl, args...)
 		m.login = from.login

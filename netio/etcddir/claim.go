@@ -44,6 +44,14 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 	// etcd lets go of its database while it defragments, but never of the end of its log.
 	logDir := cmp.Or(walDir, filepath.Join(dataDir, "member", "wal"))
 	segments, err := fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
+	// A restore script may omit the service's --wal-dir. The start then moves the converted WAL.
+	inside := filepath.Join(dataDir, "member", "wal")
+	misplaced := walDir != "" && len(segments) == 0 && fileutil.Exist(inside)
+	if misplaced {
+		walDir = ""
+		logDir = inside
+		segments, err = fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +69,9 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 		return nil, err
 	}
 	held = append(held, d)
+	if misplaced && (!d.Restored() || d.Stored > d.End.Index) {
+		return nil, errors.New("--wal-dir has no WAL of etcd: mount its disk, or correct the flag")
+	}
 	etcd, err := d.describe(dataDir)
 	if err != nil {
 		return nil, err

@@ -115,6 +115,19 @@ func TestMarkers_RefuseTheOldIDButNotANewOne(t *testing.T) {
 	}
 }
 
+func TestMarkers_WithTheDefaultPathAsWALDir(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t, func(c *Config) {
+		c.StrictReconfig = false
+		c.WALDir = filepath.Join(c.DataDir, "member", "wal")
+	})
+	putKey(t, servers[0], "k")
+	s := servers[2]
+	stop(t, s)
+	removeGlobs(t, filepath.Join(s.config.DataDir, "member"))
+	wantKey(t, addAndStart(t, servers[0], s, s.config), "k", true)
+}
+
 func TestMarkers_TheRefusalNamesThePathsToDelete(t *testing.T) {
 	for _, walDir := range []string{"", filepath.Join(t.TempDir(), "wal")} {
 		c := loopback(t)

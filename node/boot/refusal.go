@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -87,6 +88,10 @@ func (s *Start) WaysOn(err error) error {
 		return fmt.Errorf("%w (%s). Either this is a torn copy, made while the member was "+
 			"running, or the disk lost the latest writes. If the files it last ran with are "+
 			"elsewhere, put them in place; otherwise %s", err, dirs, s.restore())
+	case errors.Is(err, lineage.ErrMissing):
+		return fmt.Errorf("%w (%s). If the other members have a quorum, move the %s away, and "+
+			"start with --repair-from-peers%s"+seeReplace+". Otherwise, or for a single member, see "+
+			"docs/disaster-recovery.md#recover-from-quorum-loss", err, dirs, s.directories(), s.command())
 	case damaged(s.Machine, err):
 		return fmt.Errorf("%w (%s). The disk, or the tool that copied these files, is "+
 			"unreliable. If the files it last ran with are elsewhere, put them in place; "+

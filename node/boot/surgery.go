@@ -39,7 +39,7 @@ func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	if s.forceIgnored() {
 		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
 			"applied; remove the flag. "+forceAgain)
-		c.QuorumAdvice = "This start has ignored --force-new-cluster. " + forceAgain
+		c.QuorumAdvice = "This start is ignoring --force-new-cluster. " + forceAgain
 		return nil
 	}
 	if !s.ForceNewCluster {

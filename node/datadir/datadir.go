@@ -332,7 +332,7 @@ func ForgetWALPlace(system Files, path, walDir string) error {
 	l.about.WALDir = walDir
 	if walDir != "" {
 		l.about.WAL = outside
-		err = errors.Join(on.MakeDir(walDir), on.RemoveAll(filepath.Join(path, MemberName, LogName)))
+		err = errors.Join(on.RemoveAll(filepath.Join(path, MemberName, LogName)), on.MakeDir(walDir))
 	}
 	notes := FindNotes(system, path)
 	if err := errors.Join(err, on.MakeDir(notes)); err != nil {

@@ -110,7 +110,9 @@ func (on files) lookInto(member string) (holds int, err error) {
 			if err != nil || len(inner) > 1 || len(inner) == 1 && inner[0].Name != "lost+found" {
 				return used, nil
 			}
-			holds = strange
+			if len(inner) > 0 {
+				holds = strange
+			}
 		case name == exchangeName || slices.Contains(besideNotes, name):
 			return used, nil
 		case name != LockName && name != FormatName && name != snapName && name != StaleName &&

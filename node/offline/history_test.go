@@ -23,3 +23,15 @@ func TestBeginHistory_SurvivesACrashBetweenTheCopies(t *testing.T) {
 		t.Errorf("the next start finds %+v, %v", found, err)
 	}
 }
+
+// The old members must obey their dismissal, whichever origin the lost record had.
+func TestBeginHistory_WithoutALineageHasAnUnknownOrigin(t *testing.T) {
+	disk := world.NewDisk()
+	ports := node.Ports{WALDisk: disk, SnapshotDisk: disk}
+	if err := beginHistory(&node.Config{ID: 1, Life: 7}, ports, format.Admission); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := lineage.Read(disk, disk); err != nil || found.Genesis.Origin() != 0 {
+		t.Errorf("the next start finds %+v, %v", found, err)
+	}
+}

@@ -164,7 +164,7 @@ func beginHistory(config *node.Config, ports node.Ports, version format.Version)
 	// The removed members obey their dismissal only if it has their origin, or an unknown one.
 	var origin identity.Origin
 	found, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
-	if err == nil && (found.Final || !found.Exists) {
+	if err == nil && found.Final {
 		origin = found.Genesis.Origin()
 	}
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{

@@ -102,7 +102,7 @@ type refusal struct {
 }
 
 var refusals = []refusal{{
-	message:      "ignored --force-new-cluster",
+	message:      "ignoring --force-new-cluster",
 	advice:       "start once without --force-new-cluster, and then with it",
 	followAdvice: (*operator).forceAgain,
 	verbs:        []string{"force"},
@@ -118,7 +118,8 @@ var refusals = []refusal{{
 	verbs:        []string{"restart"},
 }}
 
-// findRefusal returns the refusal that a member has logged repeatedly since an action, or nil.
+// findRefusal returns the refusal that a member has logged since an action, or nil. A member that
+// does not serve must have repeated it.
 func (o *operator) findRefusal(a action) *refusal {
 	for _, r := range refusals {
 		if !slices.Contains(r.verbs, a.verb) || o.refusing(r.message, r.advice) == nil {
@@ -143,7 +144,7 @@ func (o *operator) refusing(message, advice string) *supervised {
 				times++
 			}
 		}
-		if times > 1 {
+		if times > 1 || times == 1 && o.ledger.put(v.Service) == nil {
 			return v
 		}
 	}

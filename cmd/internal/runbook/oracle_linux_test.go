@@ -77,7 +77,7 @@ func TestOracle_Cases(t *testing.T) {
 			actions: runbook.Grown + "; snapshot; force m1; restore first; restart m2"},
 		{name: "forced twice", onEtcd: true,
 			actions:  "bootstrap static; force m1; add m4 voter; force m1",
-			refusals: []string{"ignored --force-new-cluster"}},
+			refusals: []string{"ignoring --force-new-cluster"}},
 		{name: "a voter is lost before the new one starts", onEtcd: true,
 			actions:  "bootstrap static; remove m3; add m4 late; stop m2; wipe m2 .; restart m4",
 			refusals: []string{"does not count until a leader has admitted it"}},

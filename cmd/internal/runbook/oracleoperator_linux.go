@@ -167,13 +167,22 @@ func (o *operator) checkServing() error {
 			request := &pb.RangeRequest{Key: []byte(prefix), Serializable: true}
 			err = v.post("kv/range", request, &pb.RangeResponse{})
 		default:
-			err = errors.Join(o.ledger.read(v, math.MaxInt), o.ledger.put(v))
+			err = errors.Join(o.ledger.read(v, math.MaxInt), o.ledger.put(v), o.checkListed(v))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (o *operator) checkListed(v *Service) error {
+	var list pb.MemberListResponse
+	err := v.post("cluster/member/list", &pb.MemberListRequest{}, &list)
+	if want := o.expected.count(expectedMachine.isMember); err == nil && len(list.Members) != want {
+		return fmt.Errorf("%v lists %v, not %d members", v, list.Members, want)
+	}
+	return err
 }
 
 // checkOneCluster ends a run.

@@ -28,8 +28,8 @@ var ErrElsewhere = status.Error(codes.Unavailable, "there is no connection avail
 // continue with the wrong log.
 var ErrDataLost = errors.New("acknowledged data is missing")
 
-// ErrStaleData is the case of ErrDataLost that proves this member's own disk stale: it lacks what
-// the member itself has acknowledged or proposed. Other cases can hit a member whose disk is sound.
+// ErrStaleData is the case of ErrDataLost that bars this member's disk from its cluster: it lacks
+// what the member has acknowledged or proposed, or a quorum has gone on without its entries.
 var ErrStaleData = fmt.Errorf("%w", ErrDataLost)
 
 // StaleDataAdvice tells the operator how to recover from ErrStaleData.

@@ -155,7 +155,7 @@ func (b *Bootstrap) advance() {
 	switch {
 	case isLegacyBuild(b.env):
 	case b.isLone() && b.waited() < b.env.Config().BootstrapDelay:
-		return // see HeardFrom
+		return // see Handshake
 	case len(b.initial()) == 1: // there is nobody to ask
 		b.record.Disk = NewDiskID(b.env.Config())
 		b.found(identity.Alone(b.env.ID(), b.record.Disk, b.base))
@@ -375,20 +375,22 @@ func (b *Bootstrap) silentPeers() (names []string) {
 
 var markLoneRefused = mark.Rare("the only initial member is wiped, and its cluster contacts it")
 
-// HeardFrom handles a handshake or a message from a peer, which need not be a configured one.
-func (b *Bootstrap) HeardFrom(from port.MemberID) {
+// Handshake records a peer that has made contact, which need not be a configured one.
+func (b *Bootstrap) Handshake(from port.MemberID) {
 	if !slices.Contains(b.callers, from) {
 		b.callers = append(b.callers, from)
 	}
-	_, responded := b.responses[from]
-	switch {
-	case b.writing:
-	case b.isLone():
+	if b.isLone() && !b.writing {
 		// The peer has the same cluster id, which follows from this member's id alone. So this
 		// member has bootstrapped before, and added peers.
 		markLoneRefused.Hit()
 		b.halt(from)
-	case !responded && b.hasDiskID():
+	}
+}
+
+// HeardFrom probes a peer that has just sent a message, as it is up.
+func (b *Bootstrap) HeardFrom(from port.MemberID) {
+	if _, ok := b.responses[from]; !ok && !b.writing && b.hasDiskID() {
 		b.probe(from)
 	}
 }
@@ -411,13 +413,10 @@ func (b *Bootstrap) probe(id port.MemberID) {
 // ReceiveProbe responds to another uninitialized member.
 func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 	probe, err := decodeProbe(payload)
-	if err != nil {
+	if err != nil || !b.hasDiskID() {
 		return err
 	}
 	b.HeardFrom(from)
-	if !b.hasDiskID() {
-		return nil
-	}
 	b.noteLegacyProbe(from, probe)
 	resp := ProbeResp{
 		Life: probe.Life,

@@ -36,9 +36,6 @@ type History struct {
 	origin identity.Origin
 	// peerOrigins has the origin in each peer's last handshake. It is never iterated.
 	peerOrigins map[port.MemberID]identity.Origin
-	// diverged has the term in which a follower had committed more than this leader's whole log. It
-	// is never iterated.
-	diverged map[port.MemberID]uint64
 	// foreign has the peers whose last message came from another history.
 	foreign map[port.MemberID]foreignPeer
 }
@@ -54,7 +51,6 @@ func NewHistory(env *core.Env, log *raftlog.Log) *History {
 		env:         env,
 		log:         log,
 		peerOrigins: make(map[port.MemberID]identity.Origin),
-		diverged:    make(map[port.MemberID]uint64),
 		foreign:     make(map[port.MemberID]foreignPeer),
 	}
 }
@@ -127,9 +123,6 @@ func (h *History) Accept(from port.MemberID, message []byte, id identity.History
 		h.noteForeign(from)
 		h.maybeYield(from, message)
 		return false
-	case h.hasDiverged(from):
-		h.noteForeign(from)
-		return false
 	case id == 0:
 		return wire.Kind(message) == wire.KindRaft || !h.isForeign(from) // see RejectEra
 	}
@@ -162,33 +155,17 @@ func (h *History) maybeYield(from port.MemberID, message []byte) {
 		core.ErrStaleData, uint64(from), h.env.Machine().Revision(), core.StaleDataAdvice))
 }
 
-// NoteDiverged makes this leader treat a follower as foreign for the rest of the term. Its
-// acknowledgements are of other entries, even after this log has grown as long as its own.
-func (h *History) NoteDiverged(follower port.MemberID) { h.diverged[follower] = h.env.Term() }
-
-func (h *History) hasDiverged(id port.MemberID) bool {
-	term, ok := h.diverged[id]
-	return ok && term == h.env.Term() && h.env.IsLeader()
-}
-
 func (h *History) noteForeign(from port.MemberID) {
 	n := h.foreign[from].messages + 1
 	h.foreign[from] = foreignPeer{messages: n, lastHeard: h.env.Now()}
-	if n < foreignMessagesMin || !core.IsPowerOfTwo(n) { // log with exponential backoff
-		return
+	if n >= foreignMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
+		h.env.Log(port.Error, "rejecting a peer with a different history: members have "+
+			"bootstrapped a new cluster after losing their data, or were not all restored from "+
+			"the same backup. Both sides keep their data. Do not delete a data directory; see "+
+			"docs/disaster-recovery.md#members-have-different-histories",
+			"member", from, "own-history", fmt.Sprintf("%x", uint64(h.id)),
+			"own-revision", h.env.Machine().Revision())
 	}
-	cause := "members have bootstrapped a new cluster after losing their data, or were not all " +
-		"restored from the same backup"
-	runbook := "members-have-different-histories"
-	if h.hasDiverged(from) {
-		cause = "it has committed entries that this leader lacks, so members of the quorum run on " +
-			"old copies of their data"
-		runbook = "restore-from-volume-snapshots"
-	}
-	h.env.Log(port.Error, "rejecting a peer with a different history: "+cause+". Both sides keep "+
-		"their data. Do not delete a data directory; see docs/disaster-recovery.md#"+runbook,
-		"member", from, "own-history", fmt.Sprintf("%x", uint64(h.id)),
-		"own-revision", h.env.Machine().Revision())
 }
 
 func (h *History) isForeign(id port.MemberID) bool {

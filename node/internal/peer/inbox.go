@@ -32,11 +32,15 @@ var (
 // against this member's log.
 type Inbox struct {
 	env   *core.Env
+	ports *Ports
 	raft  *core.RawNode
 	log   *raftlog.Log
 	hooks Hooks
 	// logCheck is what leaders' messages have shown about the log with which this run started.
 	logCheck logCheck
+	// ahead has the followers that were found ahead since their last handshake. It is never
+	// iterated.
+	ahead map[port.MemberID]followerAhead
 	// lastReceived is the index of the last entry in the latest MsgApp that had entries.
 	lastReceived uint64
 }
@@ -53,8 +57,6 @@ type Hooks struct {
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
 	// RejectEra reports that a message is from another history that began before format 13.
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
-	// Diverged reports a follower that has committed entries beyond this leader's log.
-	Diverged func(follower port.MemberID)
 	// Responded records a follower's response to an append or a heartbeat.
 	Responded func(from port.MemberID)
 	// HandleReady processes Raft's Ready at once.
@@ -73,12 +75,16 @@ const (
 )
 
 // NewInbox returns the filter between the network and Raft.
-func NewInbox(env *core.Env, raft *core.RawNode, log *raftlog.Log, hooks Hooks) *Inbox {
+func NewInbox(
+	env *core.Env, ports *Ports, raft *core.RawNode, log *raftlog.Log, hooks Hooks,
+) *Inbox {
 	return &Inbox{
 		env:   env,
 		raft:  raft,
 		log:   log,
 		hooks: hooks,
+		ports: ports,
+		ahead: make(map[port.MemberID]followerAhead),
 	}
 }
 
@@ -93,6 +99,10 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	}
 	if msg.GetFrom() != uint64(from) || msg.GetTo() != uint64(in.env.ID()) {
 		return fmt.Errorf("misrouted message from %x to %x", msg.GetFrom(), msg.GetTo())
+	}
+	if notice, isAhead := in.ahead[from]; isAhead {
+		in.ports.Network.Send(from, port.Urgent, notice.encode()) // the last one may be lost
+		return nil
 	}
 	switch msg.GetType() {
 	case raftpb.MsgSnap, raftpb.MsgProp:
@@ -179,8 +189,7 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 }
 
 // rejectIfDataLost reports whether a message proves that acknowledged entries are missing from this
-// member's log. A follower then halts. A leader goes on without the sender: its quorum lacks the
-// entries too, so each next leader would halt in turn.
+// member's log. A follower then halts. A leader makes the sender halt: see ahead.go.
 func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= in.raft.BasicStatus().GetTerm():
@@ -198,7 +207,7 @@ func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool 
 		missing := in.logEndsBefore(msg.GetIndex())
 		if missing {
 			markLeaderTooShort.Hit()
-			in.hooks.Diverged(from)
+			in.noteAhead(from, msg.GetIndex())
 			return true
 		}
 	}

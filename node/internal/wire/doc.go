@@ -22,6 +22,7 @@
 //	KindValue             op uint8 | revision uint64 | sub-revision uint64 | key length uint64 |
 //	                      key | key-value
 //	KindLastRun           term uint64 | incarnation uint64
+//	KindAhead             term uint64 | last index uint64
 //
 // A message also carries its history: see Seal.
 //

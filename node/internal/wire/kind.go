@@ -44,6 +44,9 @@ const (
 	KindForwardIn byte = 14
 	// KindLastRun reports the receiver's last incarnation that the sender knows.
 	KindLastRun byte = 15
+	// KindAhead tells a follower that it has committed entries which the leader lacks. Builds that
+	// do not know it log a warning.
+	KindAhead byte = 16
 )
 
 // ErrShortMessage is returned by the decoders of messages for a truncated payload.
@@ -79,6 +82,8 @@ func MessageKind(payload []byte) string {
 		return "committed"
 	case KindLastRun:
 		return "last-run"
+	case KindAhead:
+		return "ahead"
 	case KindHash:
 		return "hash"
 	case KindValue:

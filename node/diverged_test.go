@@ -1,0 +1,65 @@
+package node
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// divergedCluster puts members 1 and 2 back from copies, while 3 has committed more. It returns 3,
+// and the copy of its disk from the same moment.
+func divergedCluster(t *testing.T) (c *cluster, ahead *seat, itsCopy *world.Disk) {
+	c = newCluster(t, 3, nil)
+	ahead = c.elect(3)
+	ahead.fillKeys()
+	var copies []*world.Disk
+	for _, s := range c.seats {
+		copies = append(copies, s.disk.Clone())
+	}
+	ahead.fillKeys()
+	for _, s := range c.seats {
+		s.kill()
+	}
+	for i, s := range c.seats[:2] {
+		s.disk = copies[i]
+		s.open()
+	}
+	l := c.leader()
+	c.lose = func(_, _ port.MemberID, b []byte) bool { return wire.Kind(b) == wire.KindAhead }
+	ahead.open()
+	c.run(time.Second)
+	l.fillKeys()
+	l.fillKeys() // its log is the longer one now
+	c.lose = nil
+	c.run(time.Second)
+	return c, ahead, copies[2]
+}
+
+func TestDiverged_AFollowerThatIsPutBackTooRejoins(t *testing.T) {
+	c, ahead, itsCopy := divergedCluster(t)
+	l := c.leader()
+	ahead.kill()
+	ahead.disk = itsCopy
+	ahead.open()
+	l.apply(put("new", 0))
+	c.run(time.Minute)
+	if !ahead.holds("new") {
+		t.Errorf("it lacks the write: error %v, foreign %v", ahead.failed, l.member.Status().Foreign)
+	}
+}
+
+func TestDiverged_TheFollowerExitsAndTheLeaderStays(t *testing.T) {
+	mark.Named("a member acknowledges entries beyond the leader's log").Expect(t)
+	c, ahead, _ := divergedCluster(t)
+	if !errors.Is(ahead.failed, ErrStaleData) || c.seat(1).failed != nil || c.seat(2).failed != nil {
+		t.Errorf("errors %v, %v and %v", c.seat(1).failed, c.seat(2).failed, ahead.failed)
+	}
+	if match := c.leader().member.env.MatchIndex(3); match != 0 {
+		t.Errorf("the leader takes %d of its entries for replicated", match)
+	}
+}

@@ -268,7 +268,7 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 			return closeRemovedPod(s, signals, logger)
 		}
 		if errors.Is(err, node.ErrRemoved) {
-			logger.Warn("the member has been permanently removed from the cluster; shutting "+
+			logger.Error("the member has been permanently removed from the cluster; shutting "+
 				"down. To rejoin, add it as a new member with an empty data directory",
 				zap.String("data-dir", cfg.DataDir), zap.Error(err)) // the error knows whether the disk was lost
 			break

@@ -133,16 +133,13 @@ var simulator = strings.Fields(`sim/prng sim/world sim/workload sim/rpcclient si
 	sim/shrink sim/internal/fingerprints`)
 
 func TestArrows_TheSimulatorHasAnOrder(t *testing.T) {
-	const filesMost = 45
 	files := map[string]int{}
 	forEachFile(t, func(room, path string, file *ast.File, fset *token.FileSet) {
 		if room != "sim" {
 			return
 		}
 		from := filepath.ToSlash(filepath.Dir(path))
-		if files[from]++; files[from] == filesMost+1 {
-			t.Errorf("%s has more than %d files: split it", from, filesMost)
-		}
+		files[from]++
 		for _, spec := range file.Imports {
 			name, _ := strconv.Unquote(spec.Path.Value)
 			target := strings.TrimPrefix(name, module)

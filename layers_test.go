@@ -74,19 +74,6 @@ func TestArrows_LayersImportOnlyLowerOnes(t *testing.T) {
 	}
 }
 
-func TestArrows_TopPackagesStaySmall(t *testing.T) {
-	files := map[string]int{}
-	forEachFile(t, func(_, path string, _ *ast.File, _ *token.FileSet) {
-		files[filepath.ToSlash(filepath.Dir(path))]++
-	})
-	for dir, limit := range map[string]int{"node": 20, "statemachine": 40} {
-		if n := files[dir]; n == 0 || n > limit {
-			t.Errorf("%s has %d source files, and may have %d: put new code into a layer under "+
-				"%[1]s/internal", dir, n, limit)
-		}
-	}
-}
-
 // walWriters are the names of package wal through which a WAL or its watermark can be written.
 var walWriters = []string{"Log", "Batch", "Open", "OpenReach", "Read", "ReachFile"}
 

@@ -39,7 +39,8 @@ func (s *summary) text(details bool) string {
 		c.Scrubbed, c.Backups+c.Restored, c.LastOnes)
 	b.row("requests", "%d: %d succeeded, %d rejected, %d indeterminate",
 		t.Ops, c.Answered, c.Refused, c.Unknown)
-	b.row("porcupine", "%d operations linearizable, %d undecided", c.Judged, c.Undecided)
+	b.row("porcupine", "%d successful requests linearizable, %d skipped",
+		c.PorcupineChecked, c.PorcupineSkipped)
 	b.row("services", "%d watch events, %d lease renewals, %d locks acquired, %d campaigns won",
 		c.Told, c.Renewed, c.Locked, c.Elected)
 	b.row("simulated", "%v and %d events in %.1fs (%.0f simulated seconds per CPU second)",

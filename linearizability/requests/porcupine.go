@@ -25,6 +25,9 @@ type Report struct {
 	// Judged operations took part. Undecided ones are in windows whose search took too many steps, or too long. LeftOut ones are those
 	// beyond a window's bound.
 	Judged, Undecided, LeftOut int
+	// Responses counts the successful responses to clients that a search has confirmed, each once.
+	// Judged also counts operations that were made from the log, or have no response.
+	Responses int
 	// Picture draws the history of the group that broke the promise, as a page of HTML; nil if none did.
 	Picture func(io.Writer) error
 }
@@ -82,6 +85,7 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 		}
 	}
 	slices.Sort(names)
+	confirmed := make(map[int]bool)
 	deadline := time.Now().Add(timeout)
 	for _, name := range names {
 		for _, w := range windows(h, groups[name]) {
@@ -96,6 +100,12 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 			switch {
 			case result == porcupine.Ok:
 				report.Judged += w.own
+				for i, op := range w.ops {
+					if op.Output != nil && op.ClientId != Nobody {
+						confirmed[w.origin[i]] = true
+					}
+				}
+				report.Responses = len(confirmed)
 			case result == porcupine.Unknown || s.exhausted():
 				report.Undecided += w.own
 			default:

@@ -1,6 +1,7 @@
 package requests_test
 
 import (
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -55,6 +56,14 @@ func TestTheSearchKnowsOfLeasesThatEnd(t *testing.T) {
 		if report, v := CheckPorcupine(told, group(told), longEnough); v != nil || report.Undecided > 0 {
 			t.Errorf("the search, knowing why: %v", v)
 		}
+	}
+	report, _ := CheckPorcupine(served, group(served), longEnough)
+	byClients := slices.DeleteFunc(slices.Clone(all), func(o Operation) bool {
+		_, isGrant := o.Request.(*pb.LeaseGrantRequest)
+		return isGrant
+	})
+	if report.Responses != len(byClients) || report.Judged <= report.Responses {
+		t.Errorf("clients got %d responses, and the report is %+v", len(byClients), report)
 	}
 	late := WithServed(truth, append(all, Operation{Call: 1010, Return: 1011, Index: 8, Outcome: Answered,
 		Request: &pb.RangeRequest{Key: []byte("b/1")}, Response: &pb.RangeResponse{Count: 1, Kvs: []*mvccpb.KeyValue{leasedKV("b/1", 7)}}}))

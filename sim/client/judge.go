@@ -26,8 +26,8 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// porcupineWithin bounds porcupine's search in a run. What it has not decided by then is counted; the witness has judged it in any case.
-const porcupineWithin = 2 * time.Second
+// porcupineWithin is never reached. The limit on steps ends a search, alike on every machine.
+const porcupineWithin = 24 * time.Hour
 
 // Judge holds the whole history to what was promised. picture draws one that porcupine has found
 // wrong.
@@ -84,6 +84,13 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 	}, porcupineWithin)
 	r.Violated(v)
 	r.Counts.Judged, r.Counts.Undecided = uint64(report.Judged), uint64(report.Undecided)
+	for i := range r.History {
+		if r.History[i].Outcome == linearizability.Answered {
+			r.Counts.PorcupineSkipped++
+		}
+	}
+	r.Counts.PorcupineChecked = uint64(report.Responses)
+	r.Counts.PorcupineSkipped -= r.Counts.PorcupineChecked
 	return report.Picture
 }
 

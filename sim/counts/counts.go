@@ -59,6 +59,9 @@ type Counts struct {
 	ByteStreams, Goodbyes uint64
 	Judged, Undecided     uint64 // requests that porcupine judged, or could not in time
 	Tidied                uint64 // answers to who had members defragmented
+	// PorcupineChecked and PorcupineSkipped divide the successful client requests. Skipped ones are
+	// outside its model or beyond its limits, and are only compared with the log.
+	PorcupineChecked, PorcupineSkipped uint64
 	// Scrubbed counts the damage that running members have found and mended; Scrubs the runs in which a minority's disks were damaged in calm times for that.
 	Scrubbed, Scrubs uint64
 	Twisted          uint64 // members whose state went wrong, at the end of a run

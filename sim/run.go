@@ -115,6 +115,7 @@ func Simulate(o Options) Result {
 		r.timeline = timeline.Record(r.Clients)
 	}
 	result := Result{Seed: drawn.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	defer current.Store(current.Swap(&Running{result: result, world: r.World}))
 	mark.Begin()
 	r.Guarded(r.live)
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()

@@ -83,7 +83,8 @@ func (f *flags) define() *flag.FlagSet {
 	set.IntVar(&f.procs, "procs", runtime.NumCPU(), procsHelp)
 	set.BoolVar(&f.asJSON, "json", false, "print the summary of many seeds as JSON")
 	set.BoolVar(&f.keepGoing, "keep-going", false, "continue after a seed fails")
-	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit", "`timeout` for each of many seeds")
+	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit",
+		"`timeout` for each run; one event may take a quarter of it")
 	set.BoolVar(&f.marks, "marks", false, "add coverage marks and detailed counts to the summary")
 	set.StringVar(&f.rare, "rare", "", "list the seeds that reached rare marks in this `file`")
 

@@ -58,6 +58,9 @@ func run(args []string, out io.Writer) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
+	if f.at == 0 { // a debugger may stop for any time
+		go watchForLoops(f.limit)
+	}
 	given := false
 	set.Visit(func(g *flag.Flag) { given = given || g.Name == "seed" })
 	switch {

@@ -72,6 +72,7 @@ func TestCommandLine(t *testing.T) {
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,20}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
+		{"-seed=42 -limit=1ns", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
 		{"-from=4 -seeds=2 -limit=1ns", 1,
 			`-seed=4\nStopped early.*\nFAIL: 1 of 1 seeds failed: 4 \(1 timed out or crashed\)\n$`,
 			`\nseed=4 result=FAILED`}, // make canary needs the seed at the start of a line

@@ -134,6 +134,7 @@ func (m *many) stopped() bool {
 // batch has a process run seeds. It returns how many were reported; the process is killed when one takes too long.
 func (m *many) batch(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(m.self, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.pictures, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
+	cmd.Args = append(cmd.Args, "-limit="+m.flags.limit.String())
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {

@@ -46,13 +46,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 			return err
 		}
 	}
-	// Some runs are in this process, and nothing else can end one that hangs.
-	hung := time.AfterFunc(within+hungAfter, func() {
-		fmt.Fprintln(os.Stderr, "detcd-sim: the run hangs, so it can't be shrunk. "+
-			"To see where, run it with -seed or -plan and press Ctrl-\\")
-		os.Exit(1)
-	})
-	defer hung.Stop()
+	go watchForLoops(hungAfter)
 	plan, runs, err := makeSmall(o, *procs, within)
 	if err != nil {
 		return err
@@ -111,6 +105,7 @@ func writePlan(args []string, out io.Writer) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
+	go watchForLoops(hungAfter)
 	r := sim.Simulate(o)
 	r.Noted.Title = r.Line()
 	if *to == "" {

@@ -12,6 +12,7 @@ package world
 
 import (
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -55,7 +56,7 @@ func (k Kind) String() string { return kindNames[k] }
 type World struct {
 	now    int64 // nanoseconds since the world began
 	events queue
-	count  uint64
+	count  atomic.Uint64 // a watchdog reads it
 
 	print  fingerprint
 	tracer *Tracer
@@ -108,7 +109,7 @@ func (w *World) Stream(name string) *prng.Source { return prng.New(w.seed, name)
 func (w *World) Now() time.Duration { return time.Duration(w.now) }
 
 // Count returns the number of events so far.
-func (w *World) Count() uint64 { return w.count }
+func (w *World) Count() uint64 { return w.count.Load() }
 
 // Fingerprint returns the hash of all events and notes so far.
 func (w *World) Fingerprint() uint64 { return w.print.sum }
@@ -144,7 +145,7 @@ func (w *World) Note(kind Kind, host uint64, a, b uint64) {
 	w.print.mix(a)
 	w.print.mix(b)
 	if w.tracer != nil {
-		w.tracer.record(w.count, w.now, kind, host, a, b, w.print.sum)
+		w.tracer.record(w.Count(), w.now, kind, host, a, b, w.print.sum)
 	}
 }
 
@@ -171,7 +172,7 @@ func (w *World) Step(until time.Duration) bool {
 	}
 	e := w.events.pop()
 	w.now, w.cause = at, e.cause
-	w.count++
+	count := w.count.Add(1)
 	var id, sum uint64
 	if e.host != nil {
 		id = e.host.id
@@ -183,7 +184,7 @@ func (w *World) Step(until time.Duration) bool {
 	}
 	w.print.mix(uint64(at))
 	w.Note(e.kind, id, e.from, sum)
-	if w.count == w.stopAt {
+	if count == w.stopAt {
 		stepBegins()
 	}
 	if e.host == nil {

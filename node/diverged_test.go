@@ -12,14 +12,18 @@ import (
 )
 
 // divergedCluster puts members 1 and 2 back from copies, while 3 has committed more. It returns 3,
-// and the copy of its disk from the same moment.
-func divergedCluster(t *testing.T) (c *cluster, ahead *seat, itsCopy *world.Disk) {
+// and the copy of its disk from the same moment. Member 3 starts late, when their log is the longer
+// one, or else early, with entries of the term that they elect again.
+func divergedCluster(t *testing.T, late bool) (c *cluster, ahead *seat, itsCopy *world.Disk) {
 	c = newCluster(t, 3, nil)
 	ahead = c.elect(3)
 	ahead.fillKeys()
 	var copies []*world.Disk
 	for _, s := range c.seats {
 		copies = append(copies, s.disk.Clone())
+	}
+	if !late {
+		c.elect(1)
 	}
 	ahead.fillKeys()
 	for _, s := range c.seats {
@@ -30,6 +34,10 @@ func divergedCluster(t *testing.T) (c *cluster, ahead *seat, itsCopy *world.Disk
 		s.open()
 	}
 	l := c.leader()
+	if late {
+		l.fillKeys()
+		l.fillKeys()
+	}
 	c.lose = func(_, _ port.MemberID, b []byte) bool { return wire.Kind(b) == wire.KindAhead }
 	ahead.open()
 	c.run(time.Second)
@@ -41,7 +49,7 @@ func divergedCluster(t *testing.T) (c *cluster, ahead *seat, itsCopy *world.Disk
 }
 
 func TestDiverged_AFollowerThatIsPutBackTooRejoins(t *testing.T) {
-	c, ahead, itsCopy := divergedCluster(t)
+	c, ahead, itsCopy := divergedCluster(t, false)
 	l := c.leader()
 	ahead.kill()
 	ahead.disk = itsCopy
@@ -55,11 +63,17 @@ func TestDiverged_AFollowerThatIsPutBackTooRejoins(t *testing.T) {
 
 func TestDiverged_TheFollowerExitsAndTheLeaderStays(t *testing.T) {
 	mark.Named("a member acknowledges entries beyond the leader's log").Expect(t)
-	c, ahead, _ := divergedCluster(t)
+	c, ahead, _ := divergedCluster(t, false)
 	if !errors.Is(ahead.failed, ErrStaleData) || c.seat(1).failed != nil || c.seat(2).failed != nil {
 		t.Errorf("errors %v, %v and %v", c.seat(1).failed, c.seat(2).failed, ahead.failed)
 	}
 	if match := c.leader().member.env.MatchIndex(3); match != 0 {
 		t.Errorf("the leader takes %d of its entries for replicated", match)
+	}
+}
+
+func TestDiverged_AFollowerThatStartsLateExitsToo(t *testing.T) {
+	if _, ahead, _ := divergedCluster(t, true); !errors.Is(ahead.failed, ErrStaleData) {
+		t.Errorf("error %v", ahead.failed)
 	}
 }

@@ -9,7 +9,7 @@
 set -euo pipefail
 
 hosts=("$@")
-dropin=/etc/systemd/system/etcd.service.d/migrated.conf
+dropin=/etc/systemd/system/etcd.service.d/zz-migrated.conf # the last drop-in wins
 
 fail() {
   echo "Error: $*" >&2
@@ -17,7 +17,7 @@ fail() {
 }
 
 # on HOST COMMAND
-on() { ssh -n -oBatchMode=yes -oConnectTimeout=5 "$@"; }
+on() { ssh -n -oBatchMode=yes -oConnectTimeout=5 -oServerAliveInterval=2 "${1//[][]/}" "$2"; }
 
 # use_ports PORT... points detcdctl at these ports of all machines.
 use_ports() {
@@ -42,25 +42,35 @@ member() { grep -F -e "//$1:12380," -e "//$1:2380," <<<"$members"; }
 
 # inspect sets members and status. It changes nothing.
 inspect() {
-  local host state etcd_runs=
+  local host state etcd_runs= resumed=yes advice=
   for host in "${hosts[@]}"; do
     state=$(on "$host" 'test -w /etc/default/detcd && { systemctl is-active etcd || true; }') ||
       fail "cannot edit /etc/default/detcd on $host. Check that ssh logs in there as root."
     if [[ $state = active ]]; then etcd_runs=yes; fi
+    if on "$host" "test -e $dropin"; then
+      advice=$'\n'"etcd cannot start. To return to it, see docs/migration.md#abort-a-cut-over."
+    else
+      resumed=
+    fi
   done
   # Once etcd is stopped, an earlier run may have moved members to its port.
   if [[ $etcd_runs ]]; then use_ports 12379; else use_ports 12379 2379; fi
   status=$(ETCDCTL_COMMAND_TIMEOUT=10s detcdctl follow status 2>&1) ||
-    fail "the shadow is not ready:"$'\n'"$status"
+    fail "the shadow is not ready:"$'\n'"$status$advice"
   case $status in
   *' promoted: '*)
-    [[ ! $etcd_runs ]] || fail "detcd was promoted earlier, but etcd is running. To migrate" \
-      "again, start at step 1. If etcd was started by mistake, stop it."
+    [[ $resumed && ! $etcd_runs ]] || fail "detcd was promoted earlier, and etcd may have taken" \
+      "writes since. To migrate again, start at step 1."
     ;;
   *' does not answer'*' following: '*) fail "start all members of the shadow:"$'\n'"$status" ;;
   *'no obstacle is known'* | *' freezing: '* | *' frozen: '* | *' silent: '* | *' confirmed: '*) ;;
-  *) fail "the shadow is not ready:"$'\n'"$status" ;;
+  *) fail "the shadow is not ready:"$'\n'"$status$advice" ;;
   esac
+  for host in "${hosts[@]}"; do
+    [[ $status = *' promoted: '* ]] ||
+      on "$host" "sed -n '/^# begin shadow/,\$p' /etc/default/detcd | grep -q '^# end shadow'" ||
+      fail "/etc/default/detcd on $host lacks the two comments of step 2. Add them."
+  done
   members=$(retry detcdctl member list --consistency=s)
   [[ $(for host in "${hosts[@]}"; do member "$host" || echo none; done | sort) = \
     "$(sort <<<"$members")" ]] || fail "list the address of each member once:"$'\n'"$members"
@@ -76,13 +86,16 @@ block_etcd() {
   done
 }
 
+# kill_etcd HOST fails only if ssh does: an earlier run may have killed it.
+kill_etcd() { on "$1" 'systemctl kill --signal=SIGKILL etcd || true'; }
+
 # kill_when_frozen reads the output of a promotion. A graceful stop could take 17 seconds.
 kill_when_frozen() {
   local host line
   while IFS= read -r line; do
     echo "$line"
     if [[ $line = 'Stop all members'* ]]; then
-      for host in "${hosts[@]}"; do on "$host" 'systemctl kill --signal=SIGKILL etcd' & done
+      for host in "${hosts[@]}"; do retry kill_etcd "$host" & done
       wait # the promotion reports a member that survives
     fi
   done
@@ -109,4 +122,6 @@ fi
 use_ports 12379 2379
 for host in "${hosts[@]}"; do move "$host"; done
 for host in "${hosts[@]}"; do on "$host" 'systemctl disable etcd'; done
+use_ports 2379
+retry detcdctl endpoint health
 echo "The cut-over is complete."

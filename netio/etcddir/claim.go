@@ -65,6 +65,10 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 		held = append(held, lock)
 	}
 	d, err := Open(dataDir, walDir)
+	if _, own := datadir.FindLog(disk.System, logDir); err != nil && walDir != "" && own {
+		return nil, fmt.Errorf("%w: %s holds an earlier WAL of detcd. After a restore, move its "+
+			"contents away", err, walDir)
+	}
 	if err != nil {
 		return nil, err
 	}

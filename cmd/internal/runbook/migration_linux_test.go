@@ -43,13 +43,18 @@ func (s *migration) withShadow(interrupted bool) {
 		s.detcd[2].Stop()
 		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "start all members")
 		s.detcd[2].Start()
+		m[1].Sh("sed -i 's/^# end/#end/' /etc/default/detcd")
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "lacks the two comments")
+		m[1].Sh("sed -i 's/^#end/# end/' /etc/default/detcd")
 		s.interruptCutOver(r.Step(4), "*SIGKILL*")
 		s.etcd.Kill()
 		s.abortCutOver()
 		r.Step(3).Until(m[0])
 		s.interruptCutOver(r.Step(4), "*SIGKILL*")
-		s.interruptCutOver(r.Step(4), "*10.0.0.2?sed*")
+		s.interruptCutOver(r.Step(4), "*10.0.0.2?sed?-i*")
 	}
+	// The first attempt to kill etcd on m3 fails.
+	m[0].Sh(`ssh() { [[ $* = *10.0.0.3*SIGKILL* ]] && mkdir /tmp/once && return 255; runbook_ssh "$@"; }`)
 	r.Step(4).On(m[0])
 	for i, v := range s.detcd {
 		for _, name := range []string{"ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS"} {
@@ -114,6 +119,9 @@ func TestSecondMigrationOnStaleData(t *testing.T) {
 		s.refuses(follow+"status", "promoted earlier")
 		s.refuses(follow+"promote --yes", "promoted earlier")
 		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "promoted earlier")
+		s.etcd.Stop()
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "promoted earlier")
+		s.etcd.Start()
 		s.Check()
 		s.withShadow(false)
 	})

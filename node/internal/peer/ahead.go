@@ -4,9 +4,12 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // A follower that has committed entries beyond the leader's log proves that the leader's quorum runs
@@ -28,8 +31,11 @@ func (a followerAhead) encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, a.lastIndex)
 }
 
-const aheadAdvice = "Members of the quorum run on old copies of their data. To keep the later " +
-	"writes, see docs/disaster-recovery.md#restore-from-volume-snapshots"
+// aheadAdvice avoids the usual comparison of the logs, which the quorum wins by its later term.
+const aheadAdvice = "Members of the quorum run on old copies of their data. To keep the " +
+	"follower's writes, and drop those that the quorum has taken since, recover with that follower " +
+	"as the only survivor, without comparing it with the others " +
+	"(see docs/disaster-recovery.md#recover-from-quorum-loss)"
 
 // noteAhead answers a follower's Raft messages only with the notice, from now on.
 func (in *Inbox) noteAhead(follower port.MemberID, committed uint64) {
@@ -52,10 +58,28 @@ func (in *Inbox) ReceiveAhead(from port.MemberID, payload []byte) error {
 	lastIndex := binary.LittleEndian.Uint64(payload[9:])
 	status := in.raft.BasicStatus()
 	if status.GetTerm() >= term && status.GetCommit() > lastIndex {
-		in.env.Halt(fmt.Errorf("%w: this member has committed entry %d, but the log of leader %x "+
-			"(term %d) ended with entry %d. Do not delete this data directory. %s. To drop them, move "+
-			"it away, and see docs/disaster-recovery.md#replace-a-member",
-			core.ErrStaleData, status.GetCommit(), uint64(from), term, lastIndex, aheadAdvice))
+		in.haltAsAhead(from, term)
 	}
 	return nil
+}
+
+// overwritesApplied reports whether a current leader's MsgApp has an entry of a later term in the
+// place of an applied one. That shows the same after the leader's log has grown.
+func (in *Inbox) overwritesApplied(msg *raftpb.Message) bool {
+	applied, term := in.env.Machine().Applied()
+	if msg.GetIndex() > applied || in.env.Machine().Format() < format.Admission {
+		return false // older formats have logs of several histories under one id
+	}
+	theirs := msg.GetLogTerm()
+	if n := min(applied-msg.GetIndex(), uint64(len(msg.GetEntries()))); n > 0 {
+		theirs = msg.GetEntries()[n-1].GetTerm()
+	}
+	return theirs > term && msg.GetTerm() >= in.raft.BasicStatus().GetTerm()
+}
+
+func (in *Inbox) haltAsAhead(leader port.MemberID, term uint64) {
+	in.env.Halt(fmt.Errorf("%w: this follower has committed entries that leader %x (term %d) lacks. "+
+		"Do not delete its data directory. %s. To keep the quorum's writes instead, move the "+
+		"directory away, and see docs/disaster-recovery.md#replace-a-member",
+		core.ErrStaleData, uint64(leader), term, aheadAdvice))
 }

@@ -189,7 +189,7 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 }
 
 // rejectIfDataLost reports whether a message proves that acknowledged entries are missing from this
-// member's log. A follower then halts. A leader makes the sender halt: see ahead.go.
+// member's log or its leader's. Either way the follower halts: see ahead.go.
 func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= in.raft.BasicStatus().GetTerm():
@@ -202,6 +202,9 @@ func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool 
 				msg.GetCommit(), in.log.LastIndex(), core.StaleDataAdvice))
 			return true
 		}
+	case msg.GetType() == raftpb.MsgApp && in.overwritesApplied(msg):
+		in.haltAsAhead(from, msg.GetTerm())
+		return true
 	case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject() &&
 		in.env.Role() == core.Leader && msg.GetTerm() == in.raft.BasicStatus().GetTerm():
 		missing := in.logEndsBefore(msg.GetIndex())

@@ -3,6 +3,7 @@ package deploy_test
 import (
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -82,8 +83,9 @@ func TestUnit_AllowsTheDocumentedDirectories(t *testing.T) {
 	if len(examples) == 0 {
 		t.Fatal("the page has no example of a directory")
 	}
+	listed := func(dir string) bool { return strings.Contains(unit, "\nReadWritePaths=-"+dir+"\n") }
 	for _, example := range examples {
-		if !strings.Contains(unit, "\nReadWritePaths=-"+example[1]+"\n") {
+		if !listed(example[1]) && !listed(path.Dir(example[1])) {
 			t.Errorf("the service can't write to %s", example[1])
 		}
 	}

@@ -76,13 +76,14 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 
 // composed are the messages that are no fixed texts, and what they are made of.
 var composed = map[string]string{
-	"progress.go: what": "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed)`: "a number",
+	"quorumwarning.go: text": "fixed texts, and the ids and peer URLs of members",
+	"progress.go: what":      "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed)`: "a number",
 	"server.go: w": "the path of the data directory", "server.go: how": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"receiver.go: why":    "fixed texts", "verify.go: reach": "it is no line of a log",
-	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "fixed texts",
+	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",
 
 	// These pass a message on.

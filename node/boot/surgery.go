@@ -38,7 +38,7 @@ func (s *Start) rearmForce() error {
 func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	if s.forceIgnored() {
 		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
-			"applied; remove the flag. "+forceAgain)
+			"applied; remove the flag", "advice", forceAgain)
 		c.QuorumAdvice = "This start is ignoring --force-new-cluster. " + forceAgain
 		return nil
 	}

@@ -15,6 +15,7 @@ var notScaled = map[string]string{
 	"Node.ID":                  "a name",
 	"Node.ClusterID":           "a name",
 	"Node.Life":                "a name",
+	"Node.BootstrapDelay":      "package boot sets it, as in scenario/firstmember.go",
 	"Node.KnownFormat":         "what a build reads: mixed.go draws it",
 	"Node.AlarmQuota":          "the quota, or none: operator.go draws both",
 	"Limits.MinLeaseTTL":       "it follows from the election timeout",

@@ -43,7 +43,8 @@ func (in *Inbox) noteAhead(follower port.MemberID, committed uint64) {
 	in.ahead[follower] = notice
 	in.ports.Network.Send(follower, port.Urgent, notice.encode())
 	in.env.Log(port.Error, "stopping a follower that has committed entries which this leader "+
-		"lacks. "+aheadAdvice, "member", follower, "committed", committed, "last-index", notice.lastIndex)
+		"lacks", "member", follower, "committed", committed, "last-index", notice.lastIndex,
+		"advice", aheadAdvice)
 }
 
 // Handshake forgets that a peer was ahead, as it may have restarted on other data.

@@ -239,7 +239,7 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// judge returns the verdict on a greeting, the peer that it came from or nil, and whether the member
+// judge returns the verdict on a greeting, its sender or nil, and whether the member
 // is told of it.
 func (t *Transport) judge(g links.Greeting) (v links.Verdict, from *peer, report bool) {
 	t.mu.RLock()

@@ -15,7 +15,7 @@ import (
 )
 
 // A refused start or a partial wipe leaves a directory without entries or snapshots, but with
-// markers of a member: FORMAT, IDENTITY, STALE, a watermark, an empty WAL. One rule covers them all.
+// markers of a member: FORMAT, IDENTITY, STALE, a watermark, an empty WAL. One rule covers all.
 // They forbid a bootstrap and the old member id, as the data may only be unmounted. They never
 // prevent joining under a new id that the peers list as unstarted, which has not voted.
 
@@ -45,7 +45,8 @@ func (s *Start) markerAdvice() string {
 		strings.Join(paths, " and ") + " to start as a new member"
 }
 
-var markJoinOverMarkers = mark.Rare("a new member joins in a directory with its predecessor's markers")
+var markJoinOverMarkers = mark.Rare(
+	"a new member joins in a directory with its predecessor's markers")
 
 // joinOverMarkers gives a directory with only markers to the member that was added in place of old,
 // and returns that member. It returns nil if there is none, or nothing is in its way.
@@ -66,6 +67,17 @@ func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
 	}
 	markJoinOverMarkers.Hit()
 	return who, s.beginAnew(who, port.MemberID(owner.Member))
+}
+
+// keepInterruptedID prefers the id in the empty WAL of an interrupted first start to a listed one
+// that has already run, which this disk could never take. The list may be a lagging peer's.
+func (s *Start) keepInterruptedID(listed Identity) Identity {
+	owner, _, _, err := wal.Whose(s.Machine.Disk(s.Dir.LogPath()))
+	if err == nil && listed.Used && owner.Cluster == listed.Cluster && s.onlyMarkers() &&
+		s.Dir.LogInside() {
+		listed.Self = port.MemberID(owner.Member)
+	}
+	return listed
 }
 
 // findSuccessor returns the unstarted member other than old that the cluster lists at this member's
@@ -125,7 +137,7 @@ func (s *Start) pollSuccessor(
 
 func isStartedVoter(m *pb.Member) bool { return !m.GetIsLearner() && len(m.GetClientURLs()) > 0 }
 
-// inquireAny returns the list of the peer at the first of these URLs that responds, or an empty one.
+// inquireAny returns the list from the first of these URLs that responds, or an empty one.
 func (s *Start) inquireAny(urls []string) memberList {
 	for _, url := range urls {
 		cluster, members, err := s.Others.Inquire(url)

@@ -34,8 +34,8 @@ func (s *Start) hasRestoredWAL() bool {
 	return err == nil && found.Exists && !found.Final && found.Disk == 0
 }
 
-// moveRestoredWAL copies the files, as --wal-dir is usually on another file system. The copy appears
-// in one step.
+// moveRestoredWAL copies the files, as --wal-dir is usually on another file system. The copy
+// appears in one step.
 func (s *Start) moveRestoredWAL() error {
 	target := filepath.Join(s.WALDir, datadir.LogName)
 	part := target + ".tmp"

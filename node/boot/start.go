@@ -183,7 +183,8 @@ func (s *Start) identify(damage error) (who Identity, err error) {
 		return s.withInitialMembers(who), nil
 	}
 	if s.JoinExisting {
-		return s.acquaint()
+		who, err = s.acquaint()
+		return s.keepInterruptedID(who), err
 	}
 	if who, err = s.Founders(); err != nil {
 		return who, err

@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -43,11 +44,14 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 // listing is a cluster in which the peer at each URL lists a member id at e's address.
 type listing struct {
 	twoPeers
-	ids map[string]uint64
+	ids  map[string]uint64
+	name string // of that member, if it has started
 }
 
 func (l *listing) Inquire(url string) (uint64, []*pb.Member, error) {
 	members := []*pb.Member{{ID: l.ids[url], PeerURLs: []string{"http://e:1"}}}
+	members[0].Name = l.name
+	members[0].ClientURLs = strings.Fields(l.name)
 	for peer := range l.ids {
 		members = append(members, &pb.Member{PeerURLs: []string{peer}, ClientURLs: []string{peer}})
 	}
@@ -63,5 +67,29 @@ func TestFindSuccessor_NeedsAMajority(t *testing.T) {
 		if err != nil || (who != nil) != want {
 			t.Errorf("b lists member %d: got %+v, error %v", atB, who, err)
 		}
+	}
+}
+
+// The first start ended before it wrote IDENTITY. Now only a peer that lists the predecessor runs.
+func TestBegin_AnInterruptedJoinKeepsItsID(t *testing.T) {
+	host := world.New(1, nil).AddHost(1, 0)
+	host.Begin()
+	tree := host.Tree()
+	peers := &listing{twoPeers{round: 1}, map[string]uint64{"http://a:1": 2}, "e"}
+	unlocked := datadir.Options{Lock: func(string) error { return nil }}
+	s := &Start{Machine: tree, Logger: peers, Others: peers,
+		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
+		Flags: Flags{Name: "e", DataDir: "/data", JoinExisting: true,
+			InitialCluster: "a=http://a:1,e=http://e:1"}}
+	if err := s.open(); err != nil {
+		t.Fatal(err)
+	}
+	own := wal.Identity{Cluster: 7, Member: newID}
+	log, _, err := wal.Open(tree.Disk(s.Dir.LogPath()), own, wal.Options{SegmentBytes: 1 << 16})
+	if err != nil || log.Close() != nil {
+		t.Fatal(err)
+	}
+	if who, err := s.Begin(nil); err != nil || who.Self != newID {
+		t.Errorf("it is %+v: %v", who, err)
 	}
 }

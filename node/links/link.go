@@ -28,7 +28,7 @@ const (
 // borrows says that after this failure messages may go over the peer's own connection.
 func (f Failure) borrows() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
 
-// RedialPeriod is the usual Config.BackoffMax: a member dials a peer that is down at least so often.
+// RedialPeriod is the usual Config.BackoffMax: the longest pause between two attempts to dial.
 const RedialPeriod = 500 * time.Millisecond
 
 // Config is what all links of a member share.

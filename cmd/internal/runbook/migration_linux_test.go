@@ -54,7 +54,8 @@ func (s *migration) withShadow(interrupted bool) {
 		s.interruptCutOver(r.Step(4), "*10.0.0.2?sed?-i*")
 	}
 	// The first attempt to kill etcd on m3 fails.
-	m[0].Sh(`ssh() { [[ $* = *10.0.0.3*SIGKILL* ]] && mkdir /tmp/once && return 255; runbook_ssh "$@"; }`)
+	m[0].Sh(`ssh() { [[ $* = *10.0.0.3*SIGKILL* ]] && mkdir /tmp/once && return 255
+		runbook_ssh "$@"; }`)
 	r.Step(4).On(m[0])
 	for i, v := range s.detcd {
 		for _, name := range []string{"ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS"} {

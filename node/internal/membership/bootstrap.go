@@ -345,7 +345,8 @@ func (b *Bootstrap) waitReason() string {
 	}
 	if b.clusterExists || b.initial() == nil {
 		return "for the leader of the existing cluster to admit it. A new voter does not count " +
-			"before that, so the others need a quorum without it. " + quorumAdvice(b.silentPeers())
+			"until a leader has admitted it, so the others need a quorum without it. " +
+			quorumAdvice(b.silentPeers())
 	}
 	return "for more peers to respond; check that they are running and reachable"
 }

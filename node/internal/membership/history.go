@@ -132,7 +132,8 @@ func (h *History) Accept(from port.MemberID, message []byte, id identity.History
 	return true
 }
 
-var markYield = mark.Rare("a member that has bootstrapped alone meets the leader of its old cluster")
+var markYield = mark.Rare(
+	"a member that has bootstrapped alone meets the leader of its old cluster")
 
 // maybeYield halts a member that has bootstrapped alone and is still the sole voter, if the message
 // is the heartbeat of another history's leader. A quorum then counts this member id as its own, so

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A follower that has committed entries beyond the leader's log proves that the leader's quorum runs
+// A follower that has committed entries beyond the leader's log proves that its quorum runs
 // on old copies of its data. If the leader halted, each next one would too. So the follower halts,
 // and records that on its disk: once the leader's log has grown, Raft would take the two for equal,
 // and the follower would serve other data.

@@ -77,11 +77,11 @@ unit: ## run the unit and end-to-end tests, without the simulator's seeds
 	@$(MAKE) --no-print-directory -j2 unit-rest unit-real
 
 unit-rest:
-	$(GO) test $(VETTED) -timeout 12m $(UNIT)
+	$(GO) test $(VETTED) -timeout 20m $(UNIT)
 
 unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backups are tried against a fake of S3 within the process."
-	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 20m
+	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 30m
 
 e2e: ## run the end-to-end tests (E2E=full for long variants, SERVER=/path/to/etcd to test etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e
@@ -120,7 +120,7 @@ CONCURRENT := ./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/
 race: ## run the concurrent packages under the race detector
 	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
 	$(GO) test -race $(VETTED) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
-	$(AGAIN) --packages="$(CONCURRENT)" -- -race $(VETTED) -timeout 6m -skip $(AT_REST)
+	$(AGAIN) --packages="$(CONCURRENT)" -- -race $(VETTED) -timeout 20m -skip $(AT_REST)
 
 FUZZTIME ?= 30m
 

@@ -7,7 +7,6 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // overQuota says whether there is no room for so many bytes under the quota. A quota of 0 or less is none.
@@ -63,15 +62,15 @@ func (p *Pending[Req, Resp]) findRoom() (raise *pb.InternalRaftRequest, ok bool)
 		return nil, true
 	}
 	markShort.HitIf(short)
-	return nil, p.doubtRoom(v)
+	return nil, p.doubtRoom()
 }
 
 var markDoubtedRoom = mark.New("a request that there is no room for waits for a newer state to say so")
 
 // doubtRoom refuses a request, once a linearized view has said that there is no room: this member may
 // not know yet what made some. It returns false.
-func (p *Pending[Req, Resp]) doubtRoom(v *statemachine.View) bool {
-	if p.step.Judged || v.Format() < format.Reserve {
+func (p *Pending[Req, Resp]) doubtRoom() bool {
+	if p.step.Judged {
 		p.err = rpctypes.ErrGRPCNoSpace
 		return false
 	}

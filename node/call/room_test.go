@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // The first update for which there is no room raises the alarm, and goes on.
@@ -49,5 +51,26 @@ func TestRoom_AMemberThatLagsAsksBeforeItRefuses(t *testing.T) {
 	c.append(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: c.view().Revision()}}) // nobody has applied it yet
 	if err := update(g, m, call.Caller{}); err != nil {
 		t.Errorf("an update behind a compaction: error %v", err)
+	}
+}
+
+// A lagging member's format says nothing about the cluster's, whose alarm may have a reserve.
+func TestRoom_AMemberBehindTheFormatRaiseLinearizesBeforeItRefuses(t *testing.T) {
+	c := newCluster(t, 1)
+	m := c.members[0]
+	m.short = true
+	c.append(putKey("node", "n"))
+	c.append(statemachine.RaiseNoSpace(uint64(m.id), format.Reserve, 1000))
+	raised := m.machine
+	m.machine = statemachine.New()
+	applyAt(m.machine, 0, putKey("other", "o")) // in place of the format raise
+	m.publish(true)
+	m.readFate = func(*pb.InternalRaftRequest) fate { // the member catches up
+		m.machine = raised
+		return applied
+	}
+	update := unaryAt(&call.Put, &pb.PutRequest{Key: []byte("node"), Value: []byte("m")})
+	if err := update(newGate(), m, call.Caller{}); err != nil {
+		t.Errorf("an update within the reserve: error %v", err)
 	}
 }

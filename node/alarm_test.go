@@ -106,3 +106,82 @@ func TestRelief_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
 		c.run(time.Second)
 	}
 }
+
+// A member whose WAL hangs answers heartbeats, but does not apply the compaction that frees space.
+func TestAlarm_OfAHungMemberIsCleared(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+	l := c.leader()
+	hung := c.seat(l.id%3 + 1)
+	l.apply(large("a"))
+	l.apply(raise(hung.id))
+	c.run(time.Second)
+	hung.stall(time.Hour)
+	l.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}})
+	c.run(5 * time.Second)
+	if len(l.alarms()) != 1 {
+		t.Fatalf("alarms before the compaction: %v, want one", l.alarms())
+	}
+	l.apply(compact(l.member.machine.Revision(), false))
+	c.run(25 * time.Second)
+	if hung.compacted() != 0 {
+		t.Fatal("the hung member applied the compaction, so it could clear its own alarm")
+	}
+	if len(l.alarms()) != 0 {
+		t.Errorf("alarms after the compaction: %v, want none", l.alarms())
+	}
+}
+
+// The match index of an idle member does not move, and that of a slow one under load is always
+// behind. Neither member is hung.
+func TestAlarm_OfAMemberThatKeepsUpStays(t *testing.T) {
+	for _, test := range []struct {
+		name  string
+		load  bool
+		fsync time.Duration
+	}{
+		{"idle", false, 0},
+		{"under load", true, 0},
+		{"under load with a slow WAL", true, 3 * tick},
+		{"under load with fsyncs of three election timeouts", true, 30 * tick},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+			l := c.leader()
+			f := c.seat(l.id%3 + 1)
+			f.member.space = fixedVerdict{space: true}
+			f.slowWAL(test.fsync)
+			l.apply(raise(f.id))
+			for range 600 {
+				if test.load {
+					l.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}})
+				}
+				c.run(tick / 2)
+				if len(l.alarms()) != 1 {
+					t.Fatalf("alarms at %v: %v, want that of member %v", c.now(), l.alarms(), f.id)
+				}
+			}
+		})
+	}
+}
+
+// The match index does not move during a snapshot transfer, however well that goes.
+func TestAlarm_OfAMemberThatReceivesASnapshotStays(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		keepLittle(c)
+		c.AlarmQuota = 1 << 30
+		c.ChunkBytes = 64
+	})
+	l, f := c.elect(1), c.seat(3)
+	f.member.space = fixedVerdict{space: true}
+	f.cut = true
+	l.outpace()
+	f.stall(time.Second)
+	f.cut = false
+	installing := f.member.storage.Transfers().Installing
+	c.until("the transfer begins", installing)
+	l.apply(raise(f.id))
+	c.run(35 * time.Second)
+	if !installing() || len(l.alarms()) != 1 {
+		t.Errorf("installing: %t, alarms: %v; want true, and one", installing(), l.alarms())
+	}
+}

@@ -215,7 +215,8 @@ func (m *Member) wireServices(c *core.Env) {
 		ReplayBytes: m.storage.ReplayBytes,
 	})
 	m.space = m.spaceMonitor
-	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.lowOnSpace)
+	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.lowOnSpace,
+		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(c, m.proposals)
 
 	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, LowOnSpace: m.lowOnSpace}

@@ -17,6 +17,9 @@ const (
 	// It is no option, so that nobody gives up for whom the other side, or package node, still
 	// waits.
 	GiveUpTicks = 100
+	// stuckTicks is for how long a follower may respond without taking a chunk, while the sender
+	// pins the state. A pinned state keeps compactions from freeing any space.
+	stuckTicks = 2 * GiveUpTicks
 )
 
 // Leader is what a Sender asks of the member that it sends for.
@@ -77,6 +80,8 @@ type outgoing struct {
 	base         uint32
 	lastProgress port.Instant
 	lastSent     port.Instant
+	// lastNewChunk is when a chunk was last sent for the first time.
+	lastNewChunk port.Instant
 }
 
 type awaited struct {
@@ -136,6 +141,7 @@ func (s *Sender) pump(o *outgoing) {
 		o.ready = slices.Delete(o.ready, 0, 1) // which lets go of it, as a slice from 1 on does not
 		payload := c.encode()
 		o.unanswered = append(o.unanswered, payload)
+		o.lastNewChunk = s.leader.Now()
 		s.send(o, payload)
 	}
 	s.readAhead(o)
@@ -192,6 +198,9 @@ func (s *Sender) took(o *outgoing, p pieces) {
 		o.lastProgress = s.leader.Now() // it was not the follower who kept this waiting
 	}
 	o.ready, o.read = append(o.ready, p.data...), p.last
+	if o.read {
+		o.close() // the follower may take any time to install it
+	}
 	s.pump(o)
 }
 
@@ -256,8 +265,9 @@ func (s *Sender) drop(to port.MemberID) {
 
 // close gives the state back, unless it is being read: then that is done when the lane has read it.
 func (o *outgoing) close() {
-	if !o.reading {
+	if !o.reading && o.State != nil {
 		_ = o.State.Close() // nothing was written
+		o.State = nil
 	}
 }
 
@@ -271,6 +281,16 @@ func (s *Sender) Stop() {
 		o.close()
 	}
 	s.outgoing, s.awaited = nil, nil
+}
+
+// Acknowledged returns how many chunks a follower has taken of the snapshot in flight, if any.
+func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
+	for _, o := range s.outgoing {
+		if o.to == follower {
+			return o.base
+		}
+	}
+	return 0
 }
 
 // Sending says whether a snapshot is on its way to anybody.
@@ -288,6 +308,12 @@ func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
 		if len(o.unanswered) == 0 {
+			continue
+		}
+		if !o.read && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
+			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower's disk is "+
+				"busy or hung; will retry", "to", o.to, "snapshot-index", o.Index)
+			s.end(o.to, false)
 			continue
 		}
 		if now.Sub(o.lastProgress) >= GiveUpTicks*s.options.TickInterval {

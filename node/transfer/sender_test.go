@@ -216,3 +216,23 @@ func TestSender_CompressesForWhomReadsIt(t *testing.T) {
 		}
 	}
 }
+
+// A follower whose disk hangs keeps responding. It must not pin the leader's state for good, as no
+// compaction frees any space meanwhile. Once it works again, the next attempt succeeds.
+func TestSender_AHungFollowerPinsNoState(t *testing.T) {
+	for keys, within := range map[int]time.Duration{3: tick, 3000: (stuckTicks + 2) * tick} {
+		w := newPair(t, 1)
+		w.follower.busy = true
+		s := w.leader.start(state(t, 7, keys), 3)
+		w.run(within)
+		if s.closed != 1 {
+			t.Errorf("a state of %d keys is released %d times after %v", keys, s.closed, within)
+		}
+		w.leader.ends = nil
+		s = w.leader.start(state(t, 8, keys), 3)
+		w.run(tick)
+		w.follower.busy = false
+		w.run(time.Minute)
+		w.leader.ended(s, true)
+	}
+}

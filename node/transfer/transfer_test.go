@@ -117,11 +117,11 @@ func TestTransfer_AReceiverThatHasLostTheBeginningRefuses(t *testing.T) {
 	w.leader.ended(s, true)
 }
 
-func TestTransfer_WaitsForAnOwnSnapshotForAsLongAsItTakes(t *testing.T) {
+func TestTransfer_WaitsForAnOwnSnapshotBeyondTheTimeout(t *testing.T) {
 	w := newPair(t, 1)
 	w.follower.busy = true
 	s := w.leader.start(state(t, 7, 300), 3)
-	w.run(3 * GiveUpTicks * tick)
+	w.run((stuckTicks - 1) * tick)
 	if len(w.leader.ends) != 0 || w.follower.Installing() || !w.follower.Expecting() {
 		t.Fatalf("the sender heard %v, receiving: %v", w.leader.ends, w.follower.Installing())
 	}

@@ -18,27 +18,46 @@ import (
 // compaction. With etcd, an operator must do that (etcd-io/etcd#9992).
 //
 // A member raises the alarm in its own name and by its own quota, so it clears only its own alarm.
-// The leader also clears, by its own quota, the alarms of members that are unreachable, were
-// removed, or belonged to the cluster from which this one was restored. An alarm that names no
-// member was raised by an operator, who must clear it.
+// The leader also clears, by its own quota, the alarms of members that are unreachable or
+// hung, were removed, or belonged to the cluster from which this one was restored. An alarm that
+// names no member was raised by an operator, who must clear it.
 type AlarmClearer struct {
 	core.NopTask
 	env        *core.Env
 	lowOnSpace func() bool
+	chunks     func(follower port.MemberID) uint32
 	propose    func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
 	// ticksWithSpace counts, for each member's alarm, the consecutive ticks with enough space.
 	ticksWithSpace map[port.MemberID]int
-	// inactiveTicks counts the consecutive ticks in which a member was inactive. A single tick
-	// proves nothing, because Raft resets RecentActive at each quorum check.
-	inactiveTicks map[port.MemberID]int
+	// inactiveTicks tracks the other members that have raised the alarm.
+	inactiveTicks map[port.MemberID]inactivity
 	// proposing reports that a proposal to clear an alarm is in flight.
 	proposing bool
 }
 
-// NewAlarmClearer returns the task that clears the NOSPACE alarm.
-func NewAlarmClearer(env *core.Env, proposer core.Proposer, lowOnSpace func() bool) *AlarmClearer {
-	return &AlarmClearer{env: env, propose: proposer.Propose, lowOnSpace: lowOnSpace}
+// inactivity counts the consecutive ticks in which a leader has seen no sign of life of a member.
+type inactivity struct {
+	// silent counts ticks without a message. A single one proves nothing, because Raft resets
+	// RecentActive at each quorum check.
+	silent int
+	// stuck counts ticks in which the member lagged, and took no entry or snapshot chunk.
+	stuck  int
+	match  uint64
+	chunks uint32
+}
+
+// hungAfterTimeouts is the number of election timeouts without an fsync after which a member counts
+// as hung. It is long, as a member that is short of space is often slow, and needs its alarm.
+const hungAfterTimeouts = 20
+
+// NewAlarmClearer returns the task that clears the NOSPACE alarm. chunks returns a follower's
+// progress in a snapshot transfer.
+func NewAlarmClearer(
+	env *core.Env, proposer core.Proposer, lowOnSpace func() bool,
+	chunks func(follower port.MemberID) uint32,
+) *AlarmClearer {
+	return &AlarmClearer{env: env, propose: proposer.Propose, lowOnSpace: lowOnSpace, chunks: chunks}
 }
 
 // clearAfterTimeouts is the number of election timeouts for which there must be space. A large put
@@ -84,7 +103,9 @@ func (c *AlarmClearer) Tick(port.Instant) {
 		}
 	}
 	cleared := func(id port.MemberID, _ int) bool { return !slices.Contains(raised, id) }
-	maps.DeleteFunc(c.inactiveTicks, cleared)
+	maps.DeleteFunc(c.inactiveTicks, func(id port.MemberID, _ inactivity) bool {
+		return cleared(id, 0)
+	})
 	maps.DeleteFunc(c.ticksWithSpace, cleared)
 }
 
@@ -104,22 +125,34 @@ func (c *AlarmClearer) responsibleFor(view *statemachine.View, owner port.Member
 	return absent
 }
 
-// inactive counts a tick, and reports whether a member has been inactive for an election timeout.
-// Only the leader calls it.
+// inactive counts a tick, and reports whether a member is unreachable or hung. A member whose disk
+// hangs answers heartbeats, but may never apply the compaction that frees the space. Only the
+// leader calls it.
 func (c *AlarmClearer) inactive(id port.MemberID) bool {
-	active := false
+	ticks := c.inactiveTicks[id]
+	ticks.silent++
+	ticks.stuck++
+	applied, _ := c.env.Machine().Applied()
 	c.env.Raft().WithProgress(func(peer uint64, _ raft.ProgressType, pr tracker.Progress) {
-		active = active || port.MemberID(peer) == id && pr.RecentActive
+		if port.MemberID(peer) != id {
+			return
+		}
+		if pr.RecentActive {
+			ticks.silent = 0
+		}
+		chunks := c.chunks(id)
+		if pr.Match >= applied || pr.Match != ticks.match || chunks > ticks.chunks {
+			ticks.stuck = 0
+		}
+		ticks.match = pr.Match
+		ticks.chunks = chunks
 	})
-	if active {
-		delete(c.inactiveTicks, id)
-		return false
-	}
 	if c.inactiveTicks == nil {
-		c.inactiveTicks = map[port.MemberID]int{}
+		c.inactiveTicks = map[port.MemberID]inactivity{}
 	}
-	c.inactiveTicks[id]++
-	return c.inactiveTicks[id] > c.env.Config().ElectionTicks
+	c.inactiveTicks[id] = ticks
+	timeout := c.env.Config().ElectionTicks
+	return ticks.silent > timeout || ticks.stuck > hungAfterTimeouts*timeout
 }
 
 // clearAlarm proposes to clear an alarm.

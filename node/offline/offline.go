@@ -51,6 +51,8 @@ type Means struct {
 	Scratch func() (port.File, error)
 	// Observer, unless nil, is told of the entries that a new cluster counts as committed.
 	Observer node.Observer
+	// SegmentBytes is the size of the WAL segments that Recover writes, or 0 for the default.
+	SegmentBytes int64
 }
 
 // CorruptName is the note that says that a member's state was found wrong.

@@ -62,7 +62,8 @@ func (d *Data) Recover(how Refounding, others Others, fresh func() (node.Ports, 
 	if err != nil {
 		return done, err
 	}
-	config := node.Config{ID: done.Member, ClusterID: done.Before, Limits: d.Limits}
+	config := node.Config{ID: done.Member, ClusterID: done.Before, Limits: d.Limits,
+		SegmentBytes: d.SegmentBytes}
 	done.Early, err = whatsThere(d.ports(), func(from node.Ports) (err error) {
 		done.Remains, err = Refound(config, from, how, to)
 		return err

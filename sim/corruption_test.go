@@ -16,16 +16,15 @@ import (
 // (Runs do this, too, see damages; here nobody expects it, so that it counts as a failure of the run.)
 func TestBoot_RefusesADamagedLog(t *testing.T) {
 	defer func(reader io.Reader) { rand.Reader = reader }(rand.Reader)
-	for seed, held := uint64(1), 0; held < 5; seed++ {
+	for seed := uint64(1); seed <= 5; seed++ {
 		r := &run{Run: scenario.New(setup.Draw(seed, fault.Rates()), nil, false)}
-		r.live()
+		fault.StartFounders(r.Faults)
+		scenario.Recover(r.Run, "after the bootstrap")
+		r.Advance(r.World.Now()+fault.RestAfter(r.Cluster), nil)
 		if r.Failure != nil {
 			t.Fatalf("seed %d: %+v", seed, r.Failure)
 		}
-		if r.Counts.LastOnes > 0 {
-			continue // others are gone, and the log of the one that is left may be new and short
-		}
-		held++
+
 		s := r.Present()[0]
 		s.Crash(false)
 		found, err := wal.Verify(s.Host.Disk("wal"))

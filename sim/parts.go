@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"cmp"
 	"io"
 	"slices"
 
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/shadow"
@@ -19,6 +21,8 @@ type Part struct {
 	// Later: it comes when trouble is over, or belongs to what does.
 	Later bool
 	do    func(*run)
+	// weight is how much a seed prefers a scenario to the others that it could play.
+	weight uint64
 }
 
 // PartKind is what a part adds to the size of a plan.
@@ -50,50 +54,82 @@ func actors() (all []Part) {
 }
 
 func later(name string, kind PartKind, do func(*scenario.Run)) Part {
-	return Part{Name: name, Kind: kind, Later: true, do: func(r *run) { do(r.Run) }}
+	return Part{Name: name, Kind: kind, Later: true, do: func(r *run) {
+		r.played = append(r.played, name) // first, as a panic must not drop it from the noted plan
+		if !r.Play(name, do) {
+			r.played = r.played[:len(r.played)-1]
+		}
+	}}
 }
 
-// afterTrouble is what comes when the cluster has recovered.
-var afterTrouble = []Part{
-	later("travels", Strikes, scenario.Travels),
-	later("without some", Strikes, scenario.WithoutSome),
-	later("dies within a change", Strikes, scenario.DiesWithinChange),
-	later("replaced", Strikes, scenario.Replaced),
+func drawn(weight uint64, name string, kind PartKind, do func(*scenario.Run)) Part {
+	p := later(name, kind, do)
+	p.weight = weight
+	return p
+}
+
+var livenessMode = []Part{
+	{Name: fault.StayDown, Kind: Strikes, Later: true,
+		do: func(r *run) { liveness.Check(r.Clients) }},
+}
+
+// steadyChecks observe the repaired cluster, without faults.
+var steadyChecks = []Part{
 	later("calm", Looks, scenario.Calm),
+	later("expiries", Looks, scenario.AwaitExpiries),
 	later("ships", Asks, scenario.Ships),
-	later("emptied bucket", Strikes, scenario.EmptiesBucket),
 	later("remains", Looks, scenario.Remains),
-	later("scrubs", Strikes, scenario.Scrub),
-	later("lost value", Strikes, scenario.LosesValue),
-	later("stretches", Strikes, scenario.LosesStretches),
-	later("unproved", Strikes, scenario.Unproved),
-	later("late renewal", Strikes, scenario.LateRenewal),
-	later("failover", Strikes, scenario.Failover),
-	later("hung leader", Strikes, scenario.HungLeader),
-	later("flood", Asks, scenario.Flood),
-	later("lag", Asks, scenario.Lag),
 }
 
-// atTheEnd is what comes last. Each of them leaves less of the cluster.
-var atTheEnd = []Part{
-	later("clean stop", Strikes, scenario.StopsCleanly),
+// scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
+// the most.
+var scenarios = []Part{
+	drawn(100, "travels", Strikes, scenario.Travels),
+	drawn(1, "without some", Strikes, scenario.WithoutSome),
+	drawn(4, "dies within a change", Strikes, scenario.DiesWithinChange),
+	drawn(3, "replaced", Strikes, scenario.Replaced),
+	drawn(3, "reverted disk", Strikes, scenario.RevertedDisk),
+	drawn(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
+	drawn(4, "emptied bucket", Strikes, scenario.EmptiesBucket),
+	drawn(10, "scrubs", Strikes, scenario.Scrub),
+	drawn(2, "unproved", Strikes, scenario.Unproved),
+	drawn(2, "late renewal", Strikes, scenario.LateRenewal),
+	drawn(5, "failover", Strikes, scenario.Failover),
+	drawn(3, "hung leader", Strikes, scenario.HungLeader),
+	drawn(300, "flood", Asks, scenario.Flood),
+	drawn(100, "lag", Asks, scenario.Lag),
+	drawn(5, "clean stop", Strikes, scenario.StopsCleanly),
+}
+
+// dataChecks examine what the disks and the bucket hold.
+var dataChecks = []Part{
 	later("power loss", Strikes, scenario.LosesPower),
 	later("past", Looks, scenario.PastLeads),
 	later("shipped", Looks, scenario.ShippedLeads),
 	later("salvage", Strikes, scenario.Salvage),
 	later("anew", Strikes, scenario.BeginsAnew),
 	later("rest", Asks, scenario.Rest),
-	later("second history", Strikes, scenario.SecondHistory),
-	later("first member", Strikes, scenario.FirstMember),
-	later("last ones", Strikes, scenario.TwistsOrLoses),
-	later("sequel", Strikes, scenario.Sequel),
-	later("move", Strikes, shadow.Move),
 }
 
-// Parts are all that there are. Two of them belong to others, which look whether the plan has them.
-var Parts = slices.Concat(beginnings, actors(),
-	[]Part{later(fault.StayDown, Strikes, nil), later(actor.CalmClients, Asks, nil)},
-	afterTrouble, atTheEnd)
+// disasters exceed what a cluster survives, and each states its own outcome. A seed ends with one.
+var disasters = []Part{
+	drawn(8, "lost value", Strikes, scenario.LosesValue),
+	drawn(3, "stretches", Strikes, scenario.LosesStretches),
+	drawn(3, "second history", Strikes, scenario.SecondHistory),
+	drawn(4, "first member", Strikes, scenario.FirstMember),
+	drawn(3, "last ones", Strikes, scenario.TwistsOrLoses),
+	drawn(2, "wiped majority", Strikes, scenario.WipedMajority),
+	drawn(6, "sequel", Strikes, scenario.Sequel),
+}
+
+// migrations run on clusters of their own.
+var migrations = []Part{later("move", Strikes, shadow.Move)}
+
+// Parts are all that there are. The calm clients belong to another, which looks whether the plan
+// has them.
+var Parts = slices.Concat(beginnings, actors(), livenessMode,
+	[]Part{later(actor.CalmClients, Asks, nil)},
+	steadyChecks, scenarios, dataChecks, disasters, migrations)
 
 // names are the words that plans may use.
 func names() (known plan.Names) {
@@ -112,10 +148,30 @@ func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, names
 // pass does parts of the run one after the other, as far as it has them.
 func (r *run) pass(parts []Part) {
 	for _, p := range parts {
-		if r.Clients.Plan.Has(p.Name) {
+		if r.Failure == nil && r.Clients.Plan.Has(p.Name) {
 			r.Clients.Part = p.Name
 			p.do(r)
 			r.Clients.Part = ""
 		}
 	}
+}
+
+// passOne plays one of the scenarios whose precondition holds. A plan plays all that it names.
+func (r *run) passOne(parts []Part) {
+	if r.Clients.Plan != nil {
+		r.pass(parts)
+		return
+	}
+	rank := func(p Part) uint64 { return r.World.Stream("rank of "+p.Name).Uint64() / p.weight }
+	parts = slices.Clone(parts)
+	slices.SortFunc(parts, func(a, b Part) int { return cmp.Compare(rank(a), rank(b)) })
+	for before := len(r.played); len(parts) > 0 && len(r.played) == before; parts = parts[1:] {
+		r.pass(parts[:1])
+	}
+}
+
+// leftOut reports whether a part is a scenario that the run has not played.
+func (r *run) leftOut(name string) bool {
+	return !slices.Contains(r.played, name) &&
+		slices.ContainsFunc(Parts, func(p Part) bool { return p.Name == name && p.weight > 0 })
 }

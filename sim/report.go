@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/sim/counts"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -66,6 +67,34 @@ func (t *Totals) Add(r Result) {
 	t.Counts.Add(r.Counts)
 	t.Marks.add(r.Seed, r.Marks)
 }
+
+// Verdicts lists each check with the number of its verdicts and skips.
+func (t *Totals) Verdicts() (all []string) {
+	for _, f := range verdict.Floors {
+		verdicts, skips := t.Counts.Verdicts[string(f.Check)], t.Counts.Skips[string(f.Check)]
+		text := fmt.Sprintf("%s %d", f.Check, verdicts)
+		if skips > 0 {
+			text += fmt.Sprintf(" (%d%%; %d skipped)", 100*verdicts/(verdicts+skips), skips)
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+// Exemptions lists those that applied, each with its number of runs; or all, with their reasons.
+func (t *Totals) Exemptions(reasons bool) (all []string) {
+	for _, e := range verdict.Exemptions {
+		if runs := t.Counts.Exemptions[e.Name]; reasons {
+			all = append(all, fmt.Sprintf("%s %d: %s", e.Name, runs, e.Reason))
+		} else if runs > 0 {
+			all = append(all, fmt.Sprintf("%s %d", e.Name, runs))
+		}
+	}
+	return all
+}
+
+// MissedFloors describes the checks that gave too few verdicts. It needs 500 runs or more.
+func (t *Totals) MissedFloors() []string { return verdict.Missed(&t.Counts, t.Runs) }
 
 // FirstDifference compares two traces. It returns the number of the first line, not counting remarks, in which they part, with the
 // two lines (empty: that trace has ended); 0 if they are equal.

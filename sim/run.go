@@ -83,6 +83,7 @@ type run struct {
 	*scenario.Run
 	mixed    bool               // Options.Mixed
 	timeline *timeline.Recorder // nil without Options.Timeline
+	played   []string           // the scenarios that have begun
 }
 
 // Simulate runs one seed.
@@ -123,7 +124,7 @@ func Simulate(o Options) Result {
 		r.Guarded(func() { result.Picture = r.Clients.Judge() })
 	}
 	if r.write(tracer, o.Story); o.Noted {
-		result.Noted = r.Clients.Noted(drawn.Fields(), names().Parts)
+		result.Noted = r.Clients.Noted(drawn.Fields(), slices.DeleteFunc(names().Parts, r.leftOut))
 	}
 	if narrator != nil {
 		result.Story = narrator.Account()
@@ -164,7 +165,7 @@ func (r *run) write(tracer *world.Tracer, told io.Writer) {
 	}
 }
 
-// live is the course of a run: trouble, recovery, and what follows that.
+// live is the course of a run. DESIGN.md explains its phases.
 func (r *run) live() {
 	r.pass(beginnings)
 	fault.StartFounders(r.Faults)
@@ -172,23 +173,38 @@ func (r *run) live() {
 	actor.FollowPlan(r.Actors)
 	r.pass(actors())
 	r.Faults.Begin()
-	r.Advance(r.Setup.Trouble, nil)
+	r.injectFaults()
+	r.Faults.Freeze()
+	if r.Setup.HasQuota() {
+		actor.CallOperator(r.Actors) // a plan may set a quota, and leave the operator out
+	}
+	r.pass(livenessMode)
+	r.Faults.Heal()
+	scenario.Repair(r.Run, "after the faults end")
+	r.pass(steadyChecks)
+	r.passOne(scenarios)
+	r.pass(dataChecks)
+	r.passOne(disasters)
+	r.pass(migrations)
+}
+
+// busyRate is the rate of acknowledged writes during faults from which a run counts as busy.
+const busyRate = 50
+
+// injectFaults runs the fault phase, which ends with the workload.
+func (r *run) injectFaults() {
+	r.Advance(r.Setup.Trouble, r.Clients.HistoryFull)
+	n := &r.Counts
+	n.FaultMillis = uint64(r.World.Now().Milliseconds())
+	n.IdleFaultMillis = n.FaultMillis
+	if h := r.Clients.History; len(h) > 0 {
+		n.IdleFaultMillis -= min(n.FaultMillis, h[len(h)-1].Call/uint64(time.Millisecond))
+	}
+	if n.FaultWrites*1000 >= busyRate*max(1, n.FaultMillis) {
+		n.BusyRuns = 1
+	}
 	if r.timeline != nil {
 		r.timeline.FaultsEnd()
-	}
-	r.Faults.Heal()
-	if slices.ContainsFunc(r.Seats, func(s *cluster.Seat) bool { return s.Absent && !s.Gone }) {
-		scenario.Recover(r.Run, "after the faults end, without those who stay down")
-		for _, s := range r.Seats {
-			s.Absent = s.Gone
-		}
-		r.StartAll()
-	}
-	scenario.Recover(r.Run, "after the faults end")
-	for _, parts := range [][]Part{afterTrouble, atTheEnd} {
-		if r.Failure == nil {
-			r.pass(parts)
-		}
 	}
 }
 

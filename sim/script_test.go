@@ -207,6 +207,10 @@ func (s *script) mend() {
 	s.heal()
 	s.lost, s.r.ByHand = loss{}, false
 	for _, x := range s.r.Seats {
+		if x.PutBack != nil && !x.Removed { // a script may wipe more than the cluster survives
+			x.Crash(false)
+			fault.PutDisksBack(x)
+		}
 		x.Host.Disarm()
 		well(x)
 		x.Resume(x.Host.Epoch())

@@ -35,8 +35,8 @@ In the result line, fingerprint is a hash of all events, and ops counts client
 requests. A cluster starts with 1, 3 or 5 members; members= also counts every
 member that was added later.
 
-The exit code is 1 if a seed fails, or if 3,000 or more seeds miss a coverage mark.
-It is 2 for an unknown flag or argument.
+The exit code is 1 if a seed fails, if 500 or more seeds miss a floor of verdicts, or
+if 3,000 or more miss a coverage mark. It is 2 for an unknown flag or argument.
 
 Flags:
 `

@@ -44,7 +44,7 @@ func runMany(f flags, out io.Writer) error {
 	if err := errors.Join(m.summary(), m.keepRare()); err != nil {
 		return err
 	}
-	if len(m.failed) > 0 || len(missed) > 0 {
+	if len(m.failed) > 0 || len(missed) > 0 || len(m.missedFloors()) > 0 {
 		return errFailed
 	}
 	return nil
@@ -56,6 +56,14 @@ func (m *many) missedMarks() sim.Marks {
 		return nil
 	}
 	return m.sum.Totals.Marks.Missing(true)
+}
+
+// missedFloors describes the checks that a batch of passing seeds has skipped too often.
+func (m *many) missedFloors() []string {
+	if m.flags.mixed || len(m.failed) > 0 {
+		return nil
+	}
+	return m.sum.Totals.MissedFloors()
 }
 
 // summary is what all seeds came to, as -json prints it.

@@ -16,7 +16,21 @@ func (t *table) row(label, format string, args ...any) {
 	fmt.Fprintf(t, "%-13s%s\n", label, fmt.Sprintf(format, args...))
 }
 
-// text is the summary for a person. Without details it fits on one screen.
+// list writes items as one paragraph.
+func (t *table) list(label string, items []string) {
+	const width = 84
+	line := ""
+	for _, item := range items {
+		if len(line)+len(item) > width {
+			t.row(label, "%s", strings.TrimSpace(line))
+			label, line = "", ""
+		}
+		line += item + ", "
+	}
+	t.row(label, "%s", strings.TrimSuffix(line, ", "))
+}
+
+// text is the summary for a person.
 func (s *summary) text(details bool) string {
 	var b table
 	if details {
@@ -43,6 +57,13 @@ func (s *summary) text(details bool) string {
 		c.PorcupineChecked, c.PorcupineSkipped)
 	b.row("services", "%d watch events, %d lease renewals, %d locks acquired, %d campaigns won",
 		c.Told, c.Renewed, c.Locked, c.Elected)
+	b.row("load", "%d runs with 50 or more writes/s during faults, %d with over 2,000 keys",
+		c.BusyRuns, c.LargeRuns)
+	b.row("fault time", "%v, %.1f%% of it after the last request; damage undone %d times",
+		time.Duration(c.FaultMillis/1000)*time.Second,
+		100*float64(c.IdleFaultMillis)/float64(max(1, c.FaultMillis)), c.UndoneDamage)
+	b.list("verdicts", t.Verdicts())
+	b.list("exemptions", t.Exemptions(false))
 	b.row("simulated", "%v and %d events in %.1fs (%.0f simulated seconds per CPU second)",
 		time.Duration(t.SimulatedSeconds)*time.Second, t.Events, s.Seconds, s.PerCPUSecond)
 	return b.String()
@@ -57,6 +78,9 @@ func (s *summary) details(b *table) {
 	b.row("seeds with", "crashes %d, partitions %d, torn writes %d, snapshots installed %d, "+
 		"full disks %d, membership changes %d", t.WithCrashes, t.WithPartitions, t.WithTornWrites,
 		t.WithInstalled, t.WithFull, t.WithChanges)
+	for _, e := range t.Exemptions(true) {
+		b.row("exemption", "%s", e)
+	}
 	b.row("auth", "allowed/denied: %v", c.Access)
 	b.row("speed", "simulated seconds per CPU second: %.0f with 3 members, %.0f with gRPC, "+
 		"%.0f without", s.PerCPUSecondOfThree, s.PerCPUSecondAsBytes, s.PerCPUSecondDirect)
@@ -73,6 +97,9 @@ func (m *many) verdict() string {
 	switch {
 	case ran == 0:
 		return "\nNo seeds were run.\n"
+	case len(m.missedFloors()) > 0:
+		return fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
+			strings.Join(m.missedFloors(), "\n  "))
 	case missed > 0:
 		return fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
 			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)

@@ -14,7 +14,11 @@ func (l *ledger) inTime(one life) *linearizability.Violation {
 			}
 		}
 	}
-	if due := l.bounds.latest(one.ttl, base); end > due {
+	due := l.bounds.latest(one.ttl, base)
+	if l.bounds.Expired != nil && l.endOf(one) != Forever && !l.revoked(one, end) {
+		l.bounds.Expired(due != Forever)
+	}
+	if end > due {
 		return l.broken(one, "every lease ends", "with nothing to prolong it after %s, it had to be gone by %s", linearizability.Clock(base), linearizability.Clock(due)).
 			About(subject(one.id, base, due))
 	}

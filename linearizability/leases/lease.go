@@ -79,6 +79,8 @@ type Bounds struct {
 	Slack int64
 	// Now is the end of the run.
 	Now int64
+	// Expired, unless nil, is told of each expiry, and whether the check had a deadline for it.
+	Expired func(hadDeadline bool)
 }
 
 // Tenure is a time [From, To) in which somebody leads, or holds.

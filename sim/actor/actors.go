@@ -67,6 +67,7 @@ var Kinds = []Kind{
 	{Name: "inquirers", Add: addInquirers},
 	{Name: "laggard", Add: addLaggard},
 	{Name: "repeats", Add: allowRepeats, Silent: true},
+	{Name: "load", Add: (*Actors).AddLoad},
 }
 
 // allowRepeats has the operators of half of the runs ask twice, and where there is nothing to do.

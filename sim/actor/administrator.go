@@ -14,6 +14,7 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -126,7 +127,7 @@ func (a *administrator) ask(m proto.Message, then func(certain bool)) {
 		if ok {
 			a.noted(m)
 		} else if client.Says(o.Err, olderBuilds) || r.Healed && a.heldBack() {
-			// There are no users then.
+			verdict.NoUsers.If(&r.Counts, true)
 			if a.settled = r.Healed; !a.settled {
 				a.rest()
 			}

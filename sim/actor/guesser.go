@@ -39,7 +39,7 @@ func addGuessers(r *Actors) {
 
 func (g *guesser) think() {
 	g.run.World.After(g.chance.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
-		if r := g.run; r.Healed || r.Quiet || len(r.History)+len(g.clients) > r.Setup.OpsMost {
+		if r := g.run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
 		g.speak()

@@ -23,7 +23,7 @@ func addReapers(r *Actors) {
 
 func (p *reaper) think() {
 	p.Run.World.After(p.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
-		if r := p.Run; r.Healed || r.Quiet || len(r.History)+3 > r.Setup.OpsMost {
+		if r := p.Run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
 		p.Move()

@@ -20,8 +20,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// steward is a person who changes the cluster's members while there is trouble: adds voters and learners, promotes, moves and removes them. It does not look whether the
-// cluster stands that: with the strict check the members do, and without it nothing is lost, as everybody who belongs to the cluster is there in the end.
+// steward is a person who changes the cluster's members while there is trouble: adds voters and
+// learners, promotes, moves and removes them. It makes no change that would leave too few intact
+// voters.
 type steward struct {
 	client.Connection
 	actors *Actors
@@ -32,6 +33,7 @@ type steward struct {
 	places *prng.Source
 	// follows: a plan tells what it asks for (plansteward.go).
 	follows bool
+	grown   bool
 }
 
 const (
@@ -61,11 +63,20 @@ func (s *steward) actWithin(most time.Duration) {
 	if s.follows {
 		return
 	}
+	if s.growing() {
+		most = min(most, time.Second)
+	}
 	s.Run.World.After(s.Chance.Duration(0, most), world.Client, func() {
 		if !s.Run.Healed {
 			s.act()
 		}
 	})
+}
+
+// growing reports whether a cluster that began with one member has yet to reach its size.
+func (s *steward) growing() bool {
+	s.grown = s.grown || len(s.Run.Voters()) >= s.Run.Setup.GrowTo
+	return !s.grown
 }
 
 // act makes one change, of members that the cluster has or had.
@@ -86,6 +97,14 @@ func (s *steward) act() {
 			learner = m
 		}
 	}
+	if s.growing() && learner.Learner {
+		s.ask(&pb.MemberPromoteRequest{ID: learner.ID})
+		return
+	}
+	if s.growing() {
+		s.ask(&pb.MemberAddRequest{PeerURLs: s.place(), IsLearner: s.Chance.Permille(600)})
+		return
+	}
 	if s.Chance.Permille(50) {
 		one = people[0]
 		one.ID = uint64(s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))].Peer.ID) // perhaps one that was removed
@@ -94,7 +113,11 @@ func (s *steward) act() {
 	if len(people) >= membersMost {
 		grow = 0
 	}
-	switch s.Chance.Weighted([]int{grow, grow, 5, 4, 1}) {
+	shrink := 4
+	if len(s.Run.Voters()) <= 3 {
+		shrink = 2 // most faults need three voters
+	}
+	switch s.Chance.Weighted([]int{grow, grow, 5, shrink, 1}) {
 	case 0, 1:
 		s.ask(&pb.MemberAddRequest{PeerURLs: s.place(), IsLearner: s.Chance.Permille(600)})
 	case 2:
@@ -143,9 +166,18 @@ func (s *steward) place() []string {
 // of that.
 func change[Resp any](s *steward, r proto.Message, who func(Resp) uint64, votes, learns bool) {
 	run := s.Run
+	ended, survivable := run.Damage.BeginChange(r)
+	if !survivable {
+		s.again()
+		return
+	}
 	run.Story.Say("the steward asks %s: %T %v", s.At.Name, r, r)
 	s.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(p client.Reply) {
 		resp, done := p.Value.(Resp)
+		if err, _ := p.Value.(error); done || p.Refused || p.Entry != 0 ||
+			node.CertainlyNotApplied(err) {
+			ended()
+		}
 		if index := p.Entry; done {
 			run.Story.Say("the steward is answered: %v, by entry %d", resp, index)
 			run.Counts.Changes++

@@ -253,12 +253,18 @@ func (c *Checks) noteTenure(e node.LogEntry) {
 	if term > c.term {
 		c.term, c.Begun = term, append(c.Begun, now)
 	}
-	if len(c.corrupt) > 0 {
+	if c.turns.waited(&c.Setup.Node.Limits, e, c.Led) <= TenureGap {
+		c.ExtendTenure(term)
+	}
+}
+
+// ExtendTenure records that the leader of a term can commit now. Where nothing is written, only
+// the absence of faults shows that.
+func (c *Checks) ExtendTenure(term uint64) {
+	if len(c.corrupt) > 0 || term != c.term {
 		return // nobody can end a lease in a corrupt store
 	}
-	if c.turns.waited(&c.Setup.Node.Limits, e, c.Led) > TenureGap {
-		return
-	}
+	now := c.Now()
 	if n := len(c.Tenures); n > 0 && term == c.working && now-c.Tenures[n-1].To <= TenureGap {
 		c.Tenures[n-1].To = now
 		return

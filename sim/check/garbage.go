@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // Files of values take no more than three times what is stored, and two full files. More exactly:
@@ -111,6 +112,7 @@ func (r *life) cleaned(files []uint32) {
 // disturb notes that a member may be kept from collecting for so many ticks.
 func (r *life) disturb(ticks int) {
 	run := r.checks
+	verdict.Garbage.SkipIf(&run.Counts, r.garbage.dueAt != 0, verdict.BusyCollector)
 	r.garbage.calmAt, r.garbage.dueAt = max(r.garbage.calmAt, run.World.Now()+run.Setup.Ticks(ticks)), 0
 }
 
@@ -182,7 +184,7 @@ func (r *life) spaceComesBack() {
 		return
 	}
 	r.noteDisturbances()
-	if s.lookedAt = now; now < s.calmAt {
+	if s.lookedAt = now; now <= s.calmAt {
 		return
 	}
 	if s.dueAt == 0 {
@@ -199,6 +201,7 @@ func (r *life) spaceComesBack() {
 	}
 	s.dueAt = 0
 	run.Counts.SpaceLooks++
+	verdict.Garbage.Pass(&run.Counts)
 	if bytes, _ := r.bytesBefore(s.newest); bytes > spaceBound(run.Cluster, s.needed, s.stored) {
 		run.Failf(SpacePromise,
 			"the files of %s before %s take %d bytes. For %d ticks no more than %d were needed there, and %d stored",

@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -54,6 +55,7 @@ type life struct {
 	// stepWrites counts the writes to its own snapshot in the running job of a lane.
 	stepWrites int
 	wal        walProgress
+	claims     claims
 }
 
 func (c *Checks) lifeOf(p *cluster.Process) *life {
@@ -96,7 +98,8 @@ func (c *Checks) listenToLives() {
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
 		// An uninitialized member needs both disks, for its lineage.
 		if errors.Is(err, port.ErrNoSpace) && !p.Seat.Host.Disk("wal").Bounded() &&
-			!strings.Contains(err.Error(), "write the data directory's lineage") {
+			!verdict.FullAtFirstStart.If(&c.Counts,
+				strings.Contains(err.Error(), "write the data directory's lineage")) {
 			c.Failf("a member whose log has room does not end for want of room for a snapshot",
 				"%s: %v", p.Seat.Name, err)
 		}
@@ -118,6 +121,7 @@ func (c *Checks) listenToTurns() {
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool {
 		l := c.lifeOf(p)
 		l.afterTurn()
+		l.checkClaims()
 		l.survey()
 		l.endSlowRead()
 		l.spaceComesBack()

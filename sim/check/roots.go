@@ -102,7 +102,7 @@ func (r *life) rootOf(number uint32) string {
 		}
 	}
 	for _, one := range listSnapshots(durable) {
-		if files, _ := snapshot.Files(durable, one.Index, one.Term, format.Newest); slices.Contains(files, number) {
+		if slices.Contains(r.namedBy(durable, one), number) {
 			return one.Name + ", as a loss of power may leave it,"
 		}
 	}

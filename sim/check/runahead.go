@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // A member applies committed entries before its own fsync. This file checks what must hold instead
@@ -97,7 +98,8 @@ func (r *life) checkCommit(applied uint64) {
 func (r *life) checkFirstApply(e node.LogEntry) {
 	c := r.checks
 	_, elected := c.steps.electedAt[e.Term]
-	recovered := !elected || r.Member == nil || e.Index <= r.wal.committedAtStart
+	recovered := !elected ||
+		verdict.ForcedCommit.If(&c.Counts, r.Member == nil || e.Index <= r.wal.committedAtStart)
 	entry := wal.LogEnd{Index: e.Index, Term: e.Term}
 	if before := c.Rosters.Previous(); e.Index > c.steps.onQuorum && !recovered &&
 		len(c.holders(entry, before)) <= len(before.Voters)/2 {

@@ -21,6 +21,7 @@ func (r *life) survey() {
 	r.surveyed = r.applies.Index
 	v := r.Member.AcquireView()
 	defer v.Release()
+	r.surveyed += uint64(v.Keys() / 10) // a survey reads all keys
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	may := v.Access(statemachine.Itself)
 	query := &statemachine.UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1, Since: v.Revision() * 3 / 4}

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -55,9 +56,12 @@ func (r *life) whatIfItEnded() {
 	}
 	changes := step != r.step
 	r.step = step
-	if by := run.whatIfs.Intn(whatIfs) == 0; by || changes || started && s.RefusalsAtStart > 0 {
-		run.aside(func(w *sideWorld) { w.starts(r) })
+	due := run.whatIfs.Intn(whatIfs) == 0 || changes || started && s.RefusalsAtStart > 0
+	// The cost of a boot grows with the data, so large members are sampled less often.
+	if !due || run.whatIfs.Between(0, Stored(r.Process)) > 16<<10 {
+		return
 	}
+	run.aside(func(w *sideWorld) { w.starts(r) })
 	if changes {
 		run.othersElect()
 	}
@@ -140,9 +144,11 @@ func stored(m *node.Member) replicas.Stored {
 // starts holds a copy of a running member to what that has promised.
 func (w *sideWorld) starts(r *life) {
 	c := w.inherit(r.Seat)
-	if c == nil || !c.open() {
+	if verdict.ImageBoot.SkipIf(&w.run.Counts, c == nil, verdict.DamagedImage) || !c.open() {
 		return
 	}
+	verdict.ImageBoot.Pass(&w.run.Counts)
+	r.checkSyncedClaim(c.Member)
 	w.run.Counts.WhatIfs++
 	w.run.Violated(r.promised.Check(uint64(r.Seat.Peer.ID), stored(c.Member)))
 	open := c.Progress().OpenChanges
@@ -173,9 +179,12 @@ func (w *sideWorld) standsAlone(s *cluster.Seat) {
 	if c == nil {
 		return
 	}
-	if _, _, err := offline.StandAlone(c.config(), c.ports()); err != nil || !c.open() {
-		return // it may not be a member by its log, or lack a value
+	_, _, err := offline.StandAlone(c.config(), c.ports())
+	if verdict.ImageForce.SkipIf(&w.run.Counts, err != nil, verdict.ForcedImageRefused) ||
+		!c.open() {
+		return
 	}
+	verdict.ImageForce.Pass(&w.run.Counts)
 	if c.EndTurn(); c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
 		c.fail("a member that is forced to be alone is", "and be forced to be alone, it would wait for the voters %x", c.voters())
 	}
@@ -225,9 +234,11 @@ const electWithin = 30
 
 // elects lets the copies of all but one member run until they have a leader.
 func (w *sideWorld) elects(without *cluster.Seat) {
-	if !w.startAll(without) || len(w.voters()) < 3 {
+	if verdict.ImageElection.SkipIf(&w.run.Counts, !w.startAll(without), verdict.UnreadyVoter) ||
+		len(w.voters()) < 3 {
 		return
 	}
+	verdict.ImageElection.Pass(&w.run.Counts)
 	w.run.Counts.WhatIfElections++
 	w.world.Net().SetWeather(world.Weather{DelayLeast: time.Millisecond, DelayMost: time.Millisecond})
 	for until := electWithin * w.run.Setup.ElectionTimeout(); w.world.Step(until); {

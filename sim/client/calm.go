@@ -6,6 +6,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // Calm is a time, after all trouble, in which clients go on and nothing goes wrong: no fault, no lost message, a leader that stands. So whatever is asked
@@ -48,7 +49,7 @@ func (c *Calm) came(e *Call, p Reply, now int64) {
 	case Answer:
 		w.Refuse = v.Err
 	}
-	if p.stalled {
+	if verdict.StalledDisk.If(&e.conn.Run.Counts, p.stalled && w.Refuse != nil) {
 		w.Refuse = nil // a disk can be that slow without a fault. Then the member refuses reads soon, so that clients ask another one
 	}
 	c.waits = append(c.waits, w)

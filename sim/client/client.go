@@ -51,6 +51,7 @@ type Client struct {
 	// requiresLeader: it wants no answer from a member that knows of no leader.
 	requiresLeader bool
 	fresh          bool          // the request that sets out is no earlier one, tried again
+	load           bool          // it belongs to Setup.Load
 	planned        bool          // a plan can tell its requests, one by one
 	later          []*plan.Event // those that wait for it
 }
@@ -136,8 +137,9 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	shown := c.Who.Show()
 	r.History = append(r.History, linearizability.Operation{Client: c.ID, By: shown.by, Call: r.Stamp(), Return: linearizability.Never,
 		Request: requestOf(msg), Outcome: linearizability.Unknown, Member: uint64(s.Peer.ID)})
-	if r.Groups = append(r.Groups, group); inquires(msg) {
-		r.inquiries++
+	r.Groups = append(r.Groups, group)
+	if !c.load && !inquires(msg) {
+		r.sent++
 	}
 	r.Story.SayOf(story.OfClients, "op %d: client %d asks %s: %v", op, c.ID, s.Name, story.Text{Message: requestOf(msg)})
 	e := c.NewCall(r.Setup.Patience, func(e *Call) { c.begin(e, op, msg, shown) }, func(p Reply) {
@@ -222,6 +224,12 @@ func (c *Client) take(op int, a Answer, epoch uint32) {
 			r.Compacted = max(r.Compacted, q.GetRevision())
 		}
 		r.Counts.Answered++
+		if !c.load && !inquires(o.Request) {
+			r.succeeded++
+		}
+		if !r.Healed && changesKeys(o.Request) {
+			r.Counts.FaultWrites++
+		}
 		r.Checks.Kept.Acknowledged(op, a.index)
 		if r.OnAnswer != nil {
 			r.OnAnswer(op)

@@ -25,6 +25,8 @@ import (
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/statemachine"
@@ -34,6 +36,8 @@ import (
 type Clients struct {
 	*cluster.Cluster
 	Checks *check.Checks
+	// Damage decides which irreversible faults and membership changes the cluster survives.
+	Damage *damage.Ledger
 	records
 
 	// Gate is that of all members, but for their tokens. MemoryShort shrinks their budgets.
@@ -82,8 +86,9 @@ type Clients struct {
 // records are what clients saw.
 type records struct {
 	History linearizability.History
-	// inquiries are how many of its operations are detcd's own calls. They take no room from others.
-	inquiries int
+	// sent and succeeded count the requests that use up Setup.OpsMost: all but detcd's own calls
+	// and the load.
+	sent, succeeded int
 	// Groups are those of the keys of each operation in the history.
 	Groups     []string
 	Watches    []*watches.Record
@@ -108,6 +113,7 @@ func New(checks *check.Checks) *Clients {
 	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
 	r.bytes, r.figures = newByteCalls(r), &figures{run: r, leader: map[uint64]uint64{}}
+	r.Damage = damage.New(checks)
 	checks.OnPutOff = r.putOffAgain
 	c.On.Starting.Add(r.bytes.begins)
 	c.On.Started.Add(func(p *cluster.Process) {
@@ -181,12 +187,13 @@ func (r *Clients) Idle() bool {
 // Ended says whether clients are to begin nothing more, as trouble is over.
 func (r *Clients) Ended() bool { return r.Healed && !r.Calm.On }
 
-// HistoryFull says whether the history is as long as it may be.
+// HistoryFull says whether the workload has used up its requests. Failed ones count only against
+// a much larger limit, which ends a run whose cluster is down for most of the time.
 func (r *Clients) HistoryFull() bool {
 	if r.Calm.On {
 		return len(r.History) >= r.Calm.OpsMost
 	}
-	return len(r.History)-r.inquiries >= r.Setup.OpsMost
+	return r.succeeded >= r.Setup.OpsMost || r.sent >= 4*r.Setup.OpsMost
 }
 
 // Settling says whether the members are to come to the same state, and to the newest format version: no downgrade may hold that up.
@@ -255,7 +262,7 @@ func (r *Clients) isUnread(s *cluster.Seat, err error) bool {
 	if !errors.As(err, &unread) {
 		return false
 	}
-	if !s.ValuesDamaged {
+	if !verdict.DamagedValue.If(&r.Counts, s.ValuesDamaged) {
 		r.Failf("damage is real",
 			"%s says that it can't read a value, and its disk gives back all that was written: %v",
 			s.Name, err)

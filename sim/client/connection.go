@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -29,6 +30,8 @@ type Connection struct {
 	Quits   int
 	// StallsFor is for how long at most the client leaves each response unread.
 	StallsFor time.Duration
+	// MinPatience is the least time for which the client waits for a response.
+	MinPatience time.Duration
 }
 
 // Move has the connection lead to another member, or to the same one again.
@@ -46,11 +49,21 @@ func (r *Clients) PickMember(chance *prng.Source) *cluster.Seat {
 			n = (n + 1) % len(r.Seats)
 		}
 	}
-	for r.Seats[n].Gone || r.MembersChange() && (r.Seats[n].Removed || r.Seats[n].Learner) {
-		n = (n + 1) % len(r.Seats) // somebody votes
+	for range r.Seats {
+		if s := r.Seats[n]; !s.Gone && !(r.MembersChange() && (s.Removed || s.Learner)) {
+			break
+		}
+		n = (n + 1) % len(r.Seats)
+	}
+	if r.Healed && r.Seats[n].Absent { // clients learn to avoid a member that stays away
+		if voters := slices.DeleteFunc(r.Voters(), isAbsent); len(voters) > 0 {
+			return voters[n%len(voters)]
+		}
 	}
 	return r.Seats[n]
 }
+
+func isAbsent(s *cluster.Seat) bool { return s.Absent }
 
 // Delay is how long a message is under way.
 func (c *Connection) Delay() time.Duration {
@@ -130,7 +143,7 @@ func (c *Connection) NewCall(patience time.Duration, begin func(*Call), over fun
 	e.since = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(e.life))
 	e.There, e.Back = c.Delay(), c.Delay()
 	e.LostThere, e.lostBack = c.lost(), c.lost()
-	e.patience = c.Run.Calm.patience(c.Run.Now(), patience)
+	e.patience = c.Run.Calm.patience(c.Run.Now(), max(patience, c.MinPatience))
 	c.Run.World.After(e.patience, world.Client, e.GiveUp)
 	return e
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/token"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -100,7 +101,8 @@ func (p proof) arrives(r *Clients) {
 // ranOut says whether a token may have run out by a true time. A member knows only of the uses that it has seen.
 func (r *Clients) ranOut(by model.Caller, at int64) bool {
 	made, known := r.proved[by]
-	return by.Revision == 0 && by.User != "" || known && (at-made > int64(r.Setup.TokenTTL-tokenSlack) || made <= r.Refounded)
+	old := known && (at-made > int64(r.Setup.TokenTTL-tokenSlack) || made <= r.Refounded)
+	return verdict.ExpiredToken.If(&r.Counts, old || by.Revision == 0 && by.User != "")
 }
 
 // Introduce has a client log in, where there are users, so that its next request is not refused for that.
@@ -116,7 +118,10 @@ func (r *Clients) Introduce(c *Client) bool {
 		}
 	}
 	ask()
-	return r.Advance(r.World.Now()+ServeWithin, func() bool { return known })
+	if !r.Advance(r.World.Now()+ServeWithin, func() bool { return known }) {
+		r.Failf("liveness", "client %d cannot log in within %v", c.ID, ServeWithin)
+	}
+	return known
 }
 
 // Heard has the client log in where it was told that it is nobody.

@@ -23,6 +23,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/setup"
 )
 
@@ -35,7 +36,8 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 	c := r.Checks
 	r.Judging = true
 	r.Violated(requests.CheckWitnessServing(c.Log, r.History, func(in *pb.InternalRaftRequest) bool {
-		return served(in) || r.Counts.Floods > 0 && IsFlood(in) || unasked(&r.Setup, in)
+		return verdict.MemberRequest.If(&r.Counts,
+			served(in) || r.Counts.Floods > 0 && IsFlood(in) || unasked(&r.Setup, in))
 	}))
 	if r.Failure == nil {
 		r.Violated(requests.CheckRevisions(r.History))
@@ -53,7 +55,13 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 		func() *linearizability.Violation { return requests.CheckPrompt(r.Calm.waits, r.Calm.Calm) },
 		func() *linearizability.Violation { return watches.CheckPrompt(truth, r.Watches, r.Calm.Calm) },
 		func() *linearizability.Violation {
-			return leases.Check(truth, r.Leases, r.leaseLists, r.leaseBounds())
+			bounds := r.leaseBounds()
+			bounds.Expired = func(hadDeadline bool) {
+				if !verdict.LeaseDeadline.SkipIf(&r.Counts, !hadDeadline, verdict.ShortTenure) {
+					verdict.LeaseDeadline.Pass(&r.Counts)
+				}
+			}
+			return leases.Check(truth, r.Leases, r.leaseLists, bounds)
 		},
 		func() *linearizability.Violation { return locks.Check(truth, r.Locks, r.leaseBounds()) },
 		func() *linearizability.Violation { return locks.CheckPrompt(truth, r.Locks, r.Calm.Calm) },
@@ -91,6 +99,9 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 	}
 	r.Counts.PorcupineChecked = uint64(report.Responses)
 	r.Counts.PorcupineSkipped -= r.Counts.PorcupineChecked
+	verdict.Replay.Pass(&r.Counts)
+	verdict.Porcupine.Add(&r.Counts, r.Counts.PorcupineChecked, r.Counts.PorcupineSkipped,
+		verdict.BeyondPorcupine)
 	return report.Picture
 }
 

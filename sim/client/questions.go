@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // PromiseAnswered holds whatever goes wrong. It is judged where a call asks its member, so a client
@@ -55,6 +56,7 @@ func bound(need call.Need) (about string, timeouts int) {
 // ask notes what a call asks. answered is to be called once the call has been told.
 func (k *carrier) ask(l *Link, need call.Need) (answered func()) {
 	about, timeouts := bound(need)
+	verdict.UnboundedWait.If(&k.clients.Counts, about != "" && timeouts == 0)
 	c := &k.clients.Setup
 	q := &question{link: l, about: about, at: k.ran,
 		within: time.Duration(timeouts) * max(c.RequestTimeout(), 2*c.ElectionTimeout())}

@@ -255,3 +255,15 @@ func (s *Session) List() {
 		r.leaseLists = append(r.leaseLists, told)
 	})
 }
+
+// EndRenewals records that no earlier renewal can take effect any more, as nothing is in flight.
+// That gives a deadline to leases whose last renewal got no response.
+func (r *Clients) EndRenewals() {
+	for _, lease := range r.Leases {
+		for i := range lease.Renewals {
+			if a := &lease.Renewals[i]; a.Asked <= r.Now() {
+				a.Until = min(a.Until, max(r.Now(), a.Asked+int64(2*r.Setup.RequestTimeout())))
+			}
+		}
+	}
+}

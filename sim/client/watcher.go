@@ -32,6 +32,8 @@ type Watcher struct {
 	Heard func(*pb.WatchResponse)
 	// follows: a plan tells all that it says, and when it connects.
 	follows bool
+	// once: it does not reconnect.
+	once bool
 }
 
 // AddWatchers adds as many as the set-up says.
@@ -116,7 +118,9 @@ func (w *Watcher) hangUp() {
 		}
 	}
 	w.Run.Story.SayOf(story.OfClients, "watcher %d hangs up", w.ID)
-	w.openSoon()
+	if !w.once {
+		w.openSoon()
+	}
 }
 
 // ActSoon has the client do something about its watches, again and again while there is trouble.
@@ -315,5 +319,20 @@ func (s *watchStream) countPacks(resp *pb.WatchResponse) {
 	counts.Packs++
 	if resp.GetFragment() {
 		counts.PackFragments++
+	}
+}
+
+// WatchKey watches one key at the client's member, which must be running, until cancel is called.
+func (c *Client) WatchKey(key []byte, heard func(*pb.WatchResponse)) (cancel func()) {
+	r := c.Run
+	w := &Watcher{Connection: c.Connection, Packs: c.Chance, Heard: heard, once: true}
+	r.Watchers = append(r.Watchers, w)
+	w.Stream = NewWatchStream(w)
+	w.Create(&pb.WatchCreateRequest{Key: key}, nil)
+	return func() {
+		r.Watchers = slices.DeleteFunc(r.Watchers, func(other *Watcher) bool { return other == w })
+		if w.Stream != nil {
+			w.hangUp()
+		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/counts"
+	"github.com/detcd/detcd/sim/internal/effect"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/story"
@@ -30,6 +31,8 @@ type Cluster struct {
 	World  *world.World
 	Story  *story.Story
 	Counts counts.Counts
+	// Effects are the reversible faults that are active.
+	Effects *effect.Table
 	// Bucket is where the members ship their log; nil: they don't.
 	Bucket *world.Bucket
 	// Seats are those of all members that there ever were, in the order in which they came.
@@ -42,7 +45,8 @@ type Cluster struct {
 	Rosters replicas.Members
 	// Members are the present ones. They are known only where they may change.
 	Members []statemachine.MemberInfo
-	changes *prng.Source // draws when new members start; nil: the members stay
+	listed  []statemachine.MemberInfo // the same, also while they may not change
+	changes *prng.Source              // draws when new members start; nil: the members stay
 
 	// Healed says that trouble is over, and Judging that the whole run is.
 	Healed, Judging bool
@@ -80,6 +84,7 @@ func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c := &Cluster{Setup: s, World: world.New(s.Seed, tracer)}
 	c.Setup.Node.Bootstrap, c.Setup.Node.ClusterID = s.Bootstrap()
 	c.World.ByPlace(s.Chance)
+	c.Effects = effect.New(c.World, &c.Setup.Fair)
 	c.Story = story.New(c.World, tracer, c.Named, c.hostName)
 	if s.Backups {
 		c.Bucket = c.World.NewBucket()

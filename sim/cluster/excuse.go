@@ -7,16 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/node/call"
-
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // Excuse is a reason for which a member may end, or refuse to start. Whoever brings that about adds
-// it to Cluster.Excuses. A wrong one hides bugs, so sim/DESIGN.md lists them all.
+// it to Cluster.Excuses. A wrong one hides bugs, so sim/internal/verdict lists them all.
 type Excuse struct {
-	// Why is its line in that list.
+	// Why is its name in that list.
 	Why string
 	// Applies is asked once for each failure, and may take note of it.
 	Applies func(s *Seat, err error, starting bool) bool
@@ -27,7 +27,7 @@ type Excuse struct {
 // excuse finds the excuse for a failure; nil: there is none.
 func (s *Seat) excuse(err error, starting bool) *Excuse {
 	for _, e := range s.Cluster.Excuses {
-		if e.Applies(s, err, starting) {
+		if (verdict.Exemption{Name: e.Why}).If(&s.Cluster.Counts, e.Applies(s, err, starting)) {
 			return &e
 		}
 	}
@@ -36,7 +36,7 @@ func (s *Seat) excuse(err error, starting bool) *Excuse {
 
 // removal ends a member for good.
 var removal = Excuse{
-	Why: "it was removed",
+	Why: verdict.Removed.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {
 		// A first start that failed before it wrote IDENTITY has left a WAL. The next one finds a
 		// successor at its address, and rightly refuses that WAL.
@@ -69,7 +69,7 @@ func (s *Seat) mistakenForPredecessor(err error) bool {
 // notLetIn has a member try again that has to ask others who it is. That it comes in once all is
 // well is a promise of its own.
 var notLetIn = Excuse{
-	Why: "it has to ask others who it is, and they are away, lag, or know of its removal",
+	Why: verdict.PeersUnavailable.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {
 		is := starting && (errors.Is(err, errImpatient) || errors.Is(err, call.ErrRemovedBefore) ||
 			otherMembers.MatchString(err.Error()) || s.mistakenForPredecessor(err))

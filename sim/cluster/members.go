@@ -52,6 +52,7 @@ func (c *Cluster) AllowChanges() {
 	if c.changes == nil {
 		c.Setup.Publishing = true // else no voter could be added after the first
 		c.changes = c.World.Stream("turnover")
+		c.Members = c.listed
 	}
 }
 
@@ -87,7 +88,11 @@ func (p observer) Reconfigured(to node.Configuration) {
 	}
 	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), to.Index, change.Now, ofRaft)
 	c.Violated(v)
-	if change.Newest = newest; newest && c.MembersChange() {
+	change.Newest = newest
+	if newest {
+		c.listed = to.Members
+	}
+	if newest && c.MembersChange() {
 		c.follow(to.Members)
 	}
 	for _, m := range to.Members {
@@ -159,11 +164,6 @@ func (c *Cluster) admit(m statemachine.MemberInfo) {
 	wait := c.changes.Duration(0, 300*time.Millisecond)
 	if c.changes.Permille(400) && !c.Healed {
 		wait = c.changes.Duration(0, 10*time.Second)
-	}
-	for _, o := range c.Seats {
-		if b := o.starting; b != nil && b.RepairFromPeers && overlap(b.AdvertisePeerURLs, m.PeerURLs) {
-			wait += startPatience // it will be on that machine, unless the repair is given up
-		}
 	}
 	c.Story.Say("%s is added, and starts in %v", s.Name, wait)
 	c.After(wait, func() { s.Start(false) })

@@ -60,10 +60,7 @@ func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.
 	if o == nil || c.World.Now() > b.until || b.seat.starting != b {
 		return "", errNobody
 	}
-	if id, taken := b.seat.takenByHeir(); taken {
-		b.seat.becomes(id)
-		return "", errNobody
-	}
+	b.seat.repairURLs = append(b.seat.repairURLs, w.URLs...) // any of its requests may take effect
 	b.checkNeedsRepair(old)
 	wish := w.Replacement(old, c.Setup.Limits.StrictReconfig)
 	answer, over := errNobody, false
@@ -83,7 +80,7 @@ func (b *start) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.
 	case errNobody:
 		return "", answer
 	case nil:
-		c.wasReplaced(old, w.URLs)
+		c.wasReplaced(old, b.seat.repairURLs)
 		return "", nil
 	}
 	return answer.Error(), nil
@@ -104,7 +101,7 @@ func (b *start) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
 func (b *start) checkNeedsRepair(old port.MemberID) {
 	s, c := b.seat, b.seat.Cluster
 	victim := c.seatOf(old)
-	lacksData := b.damage != nil || s.PutBack != nil || s.FatallyDamaged ||
+	lacksData := b.damage != nil || s.PutBack != nil || s.FatallyDamaged || s.MayBeDamaged ||
 		!b.hasOwnWAL() && (s.Starts > 0 || s.Removed) || s.Removed && !s.Began
 	// A run may start a member at the address of a removed one whose machine still runs.
 	sameAddress := victim == s || s.Removed && victim.isAt(b.AdvertisePeerURLs[0])
@@ -118,7 +115,7 @@ func (b *start) checkNeedsRepair(old port.MemberID) {
 // wasReplaced holds an answer to its word: the old member belongs to the cluster no more, and there
 // is a new one at its place, or was.
 func (c *Cluster) wasReplaced(old port.MemberID, urls []string) {
-	heir := func(s *Seat) bool { return s.Peer.ID != old && s.isAt(urls[0]) }
+	heir := func(s *Seat) bool { return s.Peer.ID != old && slices.ContainsFunc(urls, s.isAt) }
 	if !c.seatOf(old).Removed || !slices.ContainsFunc(c.Seats, heir) {
 		c.Failf("a repaired member is a new one",
 			"%s was told that a new member has taken its place at %v, and that is not so", c.NameOf(old), urls)

@@ -7,11 +7,12 @@ package cluster
 // are this one's. It has no faults, and no bucket.
 func (c *Cluster) NewRival() *Cluster {
 	c.rival = &Cluster{
-		Setup:  c.Setup,
-		World:  c.World,
-		Story:  c.Story,
-		Healed: true,
-		origin: c,
+		Setup:   c.Setup,
+		World:   c.World,
+		Story:   c.Story,
+		Effects: c.Effects,
+		Healed:  true,
+		origin:  c,
 	}
 	return c.rival
 }
@@ -19,21 +20,26 @@ func (c *Cluster) NewRival() *Cluster {
 // Occupy wipes the machine of an initial member of the original cluster, which is then gone for
 // good. It returns a seat of this rival on that machine, with the flags of the very first start.
 func (c *Cluster) Occupy(old *Seat) *Seat {
-	old.Gone = true
-	old.Absent = true
-	old.Crash(false)
-	old.Host.Wipe()
+	s := c.Adopt(old)
+	s.Host.Wipe()
+	s.Flags = s.firstFlags()
+	return s
+}
+
+// Adopt is Occupy for any member, and keeps its data and flags.
+func (c *Cluster) Adopt(old *Seat) *Seat {
+	old.Retire()
 	s := &Seat{
 		Cluster:  c,
 		Peer:     old.Peer,
 		Name:     old.Name,
 		Host:     old.Host,
+		Flags:    old.Flags,
 		calendar: old.calendar,
 		chance:   c.World.Stream("rival boots " + old.Name),
 		runs:     c.World.Stream("rival runs " + old.Name),
 		fuses:    c.World.Stream("rival fuses " + old.Name),
 	}
-	s.Flags = s.firstFlags()
 	c.Seats = append(c.Seats, s)
 	return s
 }

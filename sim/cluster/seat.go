@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/internal/effect"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
@@ -46,14 +47,15 @@ type Seat struct {
 	// RefusalsAtStart are the Refusals before this life.
 	RefusalsAtStart uint64
 
-	calendar calendar
-	starting *start       // the one that waits for other members; nil: none does
-	listedAt []string     // its last peer URLs in the member list
-	advised  string       // the --initial-cluster that a refusal has named for the next start
-	fuses    *prng.Source // draws where its host dies before the member is opened
-	cutFrom  [][]*Seat    // whom it is cut off from, for each reason there is
-	chance   *prng.Source // draws when and how it starts
-	runs     *prng.Source // draws node.Config.Life
+	calendar   calendar
+	starting   *start          // the one that waits for other members; nil: none does
+	listedAt   []string        // its last peer URLs in the member list
+	advised    string          // the --initial-cluster that a refusal has named for the next start
+	fuses      *prng.Source    // draws where its host dies before the member is opened
+	isolations []effect.Handle // those of Isolate
+	repairURLs []string        // those for which it has asked to be replaced
+	chance     *prng.Source    // draws when and how it starts
+	runs       *prng.Source    // draws node.Config.Life
 }
 
 // Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
@@ -100,6 +102,9 @@ var Lanes = func() (names []string) {
 	}
 	return names
 }()
+
+// WALLane is the index of the lane that writes the WAL.
+var WALLane = slices.Index(Lanes, "WALLane")
 
 // String is the seat's name.
 func (s *Seat) String() string { return s.Name }
@@ -164,16 +169,30 @@ func (s *Seat) StartSoon() {
 	if s.chance.Permille(300) {
 		wait = s.chance.Duration(time.Second, 20*time.Second)
 	}
+	wait = c.Setup.FaultTime(wait)
 	if c.Healed {
 		wait = s.chance.Duration(0, 500*time.Millisecond)
 	}
 	c.After(wait, func() { s.Start(!c.Healed) })
 }
 
-// StartAfter has the member stay down for a time, and start then.
+// StartAfter keeps a stopped member down for a time, and starts it then.
 func (s *Seat) StartAfter(d time.Duration) {
 	s.StartPlanned = true
-	s.Cluster.After(d, func() { s.Start(false) })
+	s.Cluster.Effects.HoldDown(s.Host, func() { s.Start(false) }).For(d)
+}
+
+// Restart crashes the member, and schedules its next start.
+func (s *Seat) Restart(power bool) {
+	s.Crash(power)
+	s.StartSoon()
+}
+
+// Retire stops the member for good.
+func (s *Seat) Retire() {
+	s.Gone = true
+	s.Absent = true
+	s.Crash(false)
 }
 
 // Stagger draws a time that is shorter than most, so that members don't start in the same moment.
@@ -212,20 +231,13 @@ func (s *Seat) Resume(epoch uint32) {
 
 // Isolate cuts a member off from all others, or ends that. Members that are added meanwhile reach it.
 func (s *Seat) Isolate(cut bool) {
-	net := s.Cluster.World.Net()
-	change, from := net.Block, slices.Clone(s.Cluster.Seats)
 	if cut {
-		s.cutFrom = append(s.cutFrom, from)
-	} else {
-		last := len(s.cutFrom) - 1
-		change, from, s.cutFrom = net.Unblock, s.cutFrom[last], s.cutFrom[:last]
+		s.isolations = append(s.isolations, s.Cluster.Effects.Isolate(s.Host))
+		return
 	}
-	for _, o := range from {
-		if o != s {
-			change(s.Host, o.Host)
-			change(o.Host, s.Host)
-		}
-	}
+	last := len(s.isolations) - 1
+	s.isolations[last].Release()
+	s.isolations = s.isolations[:last]
 }
 
 // Refusals counts the operations that the member's disks have refused on demand.

@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/internal/effect"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -86,7 +87,8 @@ func (s *Seat) hasMoved() bool {
 func (s *Seat) firstFlags() boot.Flags {
 	return boot.Flags{Name: s.Name, DataDir: filepath.FromSlash("/data"), Patience: 2 * time.Second,
 		AdvertisePeerURLs: s.Peer.PeerURLs, InitialClusterToken: setup.ClusterToken,
-		InitialCluster: initialCluster(s.Cluster.Setup.Node.Bootstrap)}
+		InitialCluster: initialCluster(s.Cluster.Setup.Node.Bootstrap),
+		Reachable:      s.Cluster.Setup.GrowTo > 0}
 }
 
 func initialCluster(peers []node.Peer) string {
@@ -117,7 +119,12 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	if s.starting != nil || s.Host.Up() {
 		s.StartPlanned = false // another start came first
 	}
-	if s.Host.Up() || s.Absent || s.starting != nil {
+	if s.Host.Up() || s.Absent || s.starting != nil || c.Effects.Has(s.Host, effect.Down) {
+		return
+	}
+	if !s.claimAddress() {
+		s.StartPlanned = false
+		s.StartSoon()
 		return
 	}
 	tell(c.On.Starting, s) // which may call StartSoon
@@ -150,15 +157,26 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	b.resume()
 }
 
-// takenByHeir reports that an interrupted repair has given the directory to a member which the run
-// has started on another host since. Outside the simulator the two are one machine.
-func (s *Seat) takenByHeir() (port.MemberID, bool) {
-	if !s.Removed {
-		return 0, false
+// claimAddress reports whether a member may start. One address is one machine, so a removed member
+// no longer starts once its successor has. A successor waits for a repair on that machine.
+func (s *Seat) claimAddress() bool {
+	seats := s.Cluster.Seats
+	for i, other := range seats {
+		switch {
+		case s.Cluster.ByHand || !overlap(s.listedAt, other.listedAt):
+		case i > slices.Index(seats, s) && s.Removed && other.Starts > 0:
+			s.Retire()
+			return false
+		case i < slices.Index(seats, s) && s.Starts == 0 && other.Removed && !other.Gone:
+			if other.repairURLs != nil {
+				return false
+			}
+			if other.starting != nil {
+				other.Retire()
+			}
+		}
 	}
-	who, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
-	heir := s.Cluster.seatOf(who.Self)
-	return who.Self, heir != nil && heir != s && heir.Starts > 0
+	return true
 }
 
 // giveUp ends a start that waits for others, if there is one.
@@ -187,7 +205,7 @@ func (b *start) begun(who boot.Identity, alive bool, err error) {
 		s.StartSoon()
 	case err != nil:
 		tell2(c.On.Refused, s, err)
-		s.refused(err)
+		s.Refused(err)
 	case who.Self != s.Peer.ID && b.hasOwnWAL():
 		b.open(who) // it refuses the WAL of its predecessor
 	case who.Self != s.Peer.ID:
@@ -272,7 +290,7 @@ func (b *start) open(who boot.Identity) {
 		s.Host.Crash(false)
 		undoSnapshots() // checks go on to look at what the member has had last
 		undoLog()
-		s.refused(err)
+		s.Refused(err)
 	default:
 		c.Story.Say("%s starts, life %d", s.Name, s.Starts)
 		s.Process = p
@@ -282,8 +300,8 @@ func (b *start) open(who boot.Identity) {
 	}
 }
 
-// refused judges a start that has ended with an error.
-func (s *Seat) refused(err error) {
+// Refused judges a start that has ended with an error.
+func (s *Seat) Refused(err error) {
 	if s.excuse(err, true) == nil {
 		s.Cluster.Failf("recoverability", "%s can't start: %v", s.Name, err)
 		return

@@ -78,6 +78,16 @@ type Counts struct {
 	Called Tally
 	// Access counts the calls that were allowed and refused while authentication was on.
 	Access access.Tally
+	// Verdicts and Skips count, by check, how often it decided and how often it could not.
+	// Exemptions counts the runs in which each exemption applied.
+	Verdicts, Skips, Exemptions Tally
+	// FaultMillis is the length of the fault phase. IdleFaultMillis is the part of it after the
+	// workload has ended, and FaultWrites counts the writes that were acknowledged in it.
+	FaultMillis, IdleFaultMillis, FaultWrites uint64
+	// BusyRuns had at least 50 such writes per second. LargeRuns had over 2,000 live keys.
+	BusyRuns, LargeRuns uint64
+	// UndoneDamage counts lost data that a caller has put back by hand. Seeds never do that.
+	UndoneDamage uint64
 }
 
 // Add adds those of another run.
@@ -88,12 +98,11 @@ func (c *Counts) Add(o Counts) {
 			f.SetUint(f.Uint() + from.Field(i).Uint())
 		}
 	}
-	for name, n := range o.Struck {
-		c.Struck.Add(name, n)
-	}
-	for path, n := range o.Called {
-		c.Called.Add(path, n)
-	}
+	c.Struck.merge(o.Struck)
+	c.Called.merge(o.Called)
+	c.Verdicts.merge(o.Verdicts)
+	c.Skips.merge(o.Skips)
+	c.Exemptions.merge(o.Exemptions)
 	c.Access.Add(o.Access)
 }
 
@@ -117,4 +126,10 @@ func (t Tally) String() string {
 		all = append(all, fmt.Sprintf("%s %d", name, t[name]))
 	}
 	return strings.Join(all, ", ")
+}
+
+func (t *Tally) merge(o Tally) {
+	for name, n := range o {
+		t.Add(name, n)
+	}
 }

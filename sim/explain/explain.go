@@ -82,7 +82,8 @@ func (r *Narrator) tellWaiting(b *strings.Builder) {
 
 // summary says in a line what kind of run it was.
 func summary(c *setup.Setup, mixed bool) string {
-	text := fmt.Sprintf("%d members, %d clients; trouble for %s, then all is mended", c.Members, c.Clients, story.Brief(c.Trouble))
+	text := fmt.Sprintf("%d members, %d clients; faults for up to %s",
+		c.Members, c.Clients, story.Brief(c.Trouble))
 	if mixed {
 		text += "; members of two builds"
 	}

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/detcd/detcd/node/offline"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // advice is something that a refusal tells an operator to do.
@@ -48,16 +48,6 @@ var advices = []advice{
 		func(s *cluster.Seat, _ *mess, words []string, _ error) bool {
 			return s.Host.Tree().Remove(words[1]) == nil
 		}),
-	told("to put the data back, or to have the member repaired",
-		`If the files it last ran with are elsewhere|start (?:it )?with --repair-from-peers`,
-		func(s *cluster.Seat, m *mess, _ []string, why error) bool {
-			lost := s.PutBack != nil
-			if lost &&
-				(m.refusals > 2 || !boot.Repairable(s.Host.Tree(), why) || !repairs(s, why)) {
-				PutDisksBack(s)
-			}
-			return lost
-		}),
 	told("to save what is intact",
 		"`detcdutl restore --from (\\S+?)(?: --from-wal-dir (\\S+))? --data-dir (\\S+) --to-revision (\\d+)`",
 		windBack),
@@ -75,7 +65,7 @@ var advices = []advice{
 const refusalsMost = 8
 
 var hurriedOperator = cluster.Excuse{
-	Why: "its operator has changed its files or flags, and it names a way out that he can take",
+	Why: verdict.OperatorError.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
 		m := DisksOf(s).mess
 		if !starting || m == nil {
@@ -116,6 +106,7 @@ func MayLose(s *cluster.Seat, what string, lose func(revision int64)) {
 // Offline runs a command that works on the files of a member that is down. The machine may lose its
 // power in the midst of it; then it is run again.
 func Offline(s *cluster.Seat, command func() error) (err error) {
+	DisksOf(s).owed = nil // the command may write a new WAL
 	chance, fuse := DisksOf(s).operator, -1
 	if n, die := chance.Intn(30), chance.Permille(300); die {
 		fuse = n

@@ -121,10 +121,10 @@ func (e *echoes) restart(s *cluster.Seat, down time.Duration, then func()) {
 
 // askSoon reads through a member once that knows of a leader, and asks it about a lease.
 func (e *echoes) askSoon(s *cluster.Seat, until time.Duration, then func()) {
-	e.After(5*time.Millisecond, func() {
+	e.Effects.After(5*time.Millisecond, func() {
 		c := e.session
 		switch {
-		case e.Healed || e.World.Now() > until || e.clients.HistoryFull():
+		case e.World.Now() > until || e.clients.HistoryFull():
 		case s.Process == nil || s.Process.Member.Status().Leader == 0 || c.Op >= 0:
 			e.askSoon(s, until, then)
 		default:

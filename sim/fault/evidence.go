@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// forgotten.go excuses only an old copy that no peer can expose. So a peer that has a request of it
+// An old copy must not vote if a peer can expose it. So a peer that has a request of its member
 // must send that evidence before each election message, and the old copy must exit on it.
 
 const promiseExposed = "peers expose an old copy before it votes"
@@ -36,7 +36,7 @@ type witness struct {
 }
 
 func noteEvidence(r *Injector, s *cluster.Seat) {
-	if r.checks.Newest[uint64(s.Peer.ID)] != 0 && r.hasDiskIDs() {
+	if r.checks.Newest[uint64(s.Peer.ID)] != 0 && r.ledger.HasDiskIDs() {
 		*cluster.Local[evidence](s) = evidence(r.checks.Next - 1)
 	}
 }

@@ -1,6 +1,6 @@
-// Package fault is what goes wrong in a simulated run while trouble lasts. A kind of fault is one
-// file, and one row of the table in kinds.go. It keeps its own state, and says itself which failures
-// of members it excuses.
+// Package fault injects the random faults of a simulated run. Each kind is a row of the table in
+// kinds.go, and only decides what to hit and when. It neither undoes its work nor judges what the
+// cluster survives: sim/internal/effect owns reversible faults, and sim/internal/damage the others.
 package fault
 
 import (
@@ -10,9 +10,10 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // Injector brings the faults of one run about.
@@ -21,32 +22,22 @@ type Injector struct {
 	checks  *check.Checks
 	clients *client.Clients
 	// Ways are the members' addresses; nil: messages find members by their ids.
-	Ways   *Ways
-	active []*active
-
-	// The rest is what several kinds share, so that they keep out of each other's way.
-
-	// keepsLetter, unless nil, sees each of raft's messages, and says whether it is kept.
-	keepsLetter func(letter) bool
-	// rigsVotes: members are held still for an election. perilous: see infancy.
-	rigsVotes, perilous bool
-	midChange           *midChange // nil: no leader is to die within a change
-	// quorumWiped: the members with disks may have lost their quorum.
-	quorumWiped bool
+	Ways      *Ways
+	ledger    *damage.Ledger
+	earlyWipe bool       // see PickInfancy
+	midChange *midChange // nil: no leader is to die within a change
 }
 
 // New prepares faults for a cluster that has no seats yet. Scripts and the playground do by hand
 // what some kinds do, so their checks and excuses are there in each run.
 func New(c *client.Clients) *Injector {
-	r := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c}
-	r.Excuses = append(r.Excuses, emptyDisks, anOldCopy, olderBuild, unreadSnapshot, refusingDisk, hurriedOperator)
-	r.On.Started.Add(tidy)
-	if r.Setup.Faults["old copy"] > 0 {
-		listenToEvidence(r)
-		listenToForgotten(r) // before any fault keeps a message, to send it past all listeners
-	}
-	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) || r.keeps(m) })
-	listenToWipes(r)
+	r := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
+	r.Excuses = append(r.Excuses, olderBuild, diskError, r.damageExcuse(verdict.Wiped, isWiped),
+		r.damageExcuse(verdict.OldCopy, isOldCopy), r.damageExcuse(verdict.Corrupt, isCorrupt),
+		hurriedOperator)
+	r.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).mess = nil })
+	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) })
+	listenToEvidence(r)
 	listenToVerdicts(r)
 	listenToBootstrap(r)
 	listenToDamage(r)
@@ -59,20 +50,14 @@ type actions struct {
 	// strike does it once, and schedules its own end. It says whether it did: there may be nobody to
 	// strike. Nil: the fault does not go together with what else the run has.
 	strike func(*strike) bool
-	// mend, unless nil, ends whatever of it is still going on when trouble is over.
-	mend func()
 	// begin, unless nil, is called once, when the first strike is scheduled.
 	begin func(*active)
 }
 
 // stateless makes the actions of a kind that keeps nothing between its strikes.
-func stateless(do func(*Injector, *strike) bool, mend func(*Injector)) func(*Injector) actions {
+func stateless(do func(*Injector, *strike) bool) func(*Injector) actions {
 	return func(r *Injector) actions {
-		a := actions{strike: func(f *strike) bool { return do(r, f) }}
-		if mend != nil {
-			a.mend = func() { mend(r) }
-		}
-		return a
+		return actions{strike: func(f *strike) bool { return do(r, f) }}
 	}
 }
 
@@ -82,21 +67,21 @@ type active struct {
 	actions
 	mean    time.Duration
 	strikes *prng.Source // draws when it strikes, and all that it does
-	more    *prng.Source // see strike.beside
+
 }
 
 // Begin begins all faults that the run has.
 func (r *Injector) Begin() {
 	for _, k := range kinds {
 		mean := r.Setup.Faults[k.name]
-		if mean == 0 || len(r.Seats) < k.members {
+		if mean == 0 || max(len(r.Seats), r.Setup.GrowTo) < k.members {
 			continue
 		}
 		f := &active{kind: k, actions: k.new(r), mean: mean, strikes: r.World.Stream("fault " + k.name)}
 		if f.strike == nil {
 			continue
 		}
-		if r.active = append(r.active, f); r.clients.Plan == nil {
+		if r.clients.Plan == nil {
 			r.next(f)
 		} else {
 			r.followFault(f)
@@ -112,15 +97,27 @@ func (r *Injector) next(f *active) {
 	if f.steady {
 		least, most = f.mean*3/4, f.mean*5/4
 	}
-	r.After(f.strikes.Duration(least, most), func() {
-		if !r.Healed {
-			r.strike(f, nil)
-			r.next(f)
+	var due func()
+	due = func() {
+		if r.outageLasts() {
+			r.Effects.After(f.mean, due) // without a draw, which a plan could not repeat
+			return
 		}
-	})
+		r.strike(f, nil)
+		r.next(f)
+	}
+	r.Effects.After(f.strikes.Duration(least, most), due)
 }
 
-// StayDown is the part that has some members stay down for a while when trouble is over.
+// outageLasts reports whether nothing has been committed for several seconds. New faults then wait
+// for the active ones to end, as a cluster that is down tests little.
+func (r *Injector) outageLasts() bool {
+	log := r.checks.First
+	return len(log) > 0 && len(r.clients.History) > 0 && r.Leader() == nil &&
+		r.Now()-log[len(log)-1].Time > int64(r.Setup.FaultTime(8*sec))
+}
+
+// StayDown names the part that checks liveness while the faults outside a core quorum last.
 const StayDown = "stay down"
 
 // strike is one time that a fault strikes.
@@ -130,15 +127,8 @@ type strike struct {
 }
 
 // duration draws how long the fault lasts.
-func (f *strike) duration() time.Duration { return f.time("for", f.lasts.Least, f.lasts.Most) }
-
-// beside returns choices from a stream of that name: they shift nothing of what the fault drew
-// before it had them.
-func (f *strike) beside(name string) *choices {
-	if f.more == nil {
-		f.more = f.run.World.Stream(name)
-	}
-	return &choices{run: f.run, source: f.more, plan: f.plan, notes: f.notes}
+func (f *strike) duration() time.Duration {
+	return f.time("for", f.lasts.Least, max(f.lasts.Least, f.run.Setup.FaultTime(f.lasts.Most)))
 }
 
 // strike has a fault strike once: as its plan says, or as its stream does.
@@ -154,60 +144,26 @@ func (r *Injector) strike(f *active, told *plan.Event) {
 	r.clients.Notes.Note(s.notes)
 }
 
-// Heal ends all trouble: from now on nothing breaks, and everyone who is down comes back.
-func (r *Injector) Heal() {
-	r.Story.Say("all faults end")
+// Freeze ends the injection of faults. The active ones stay as they are.
+func (r *Injector) Freeze() {
 	r.Healed = true
-	for _, f := range r.active {
-		if f.mend != nil {
-			f.mend()
-		}
-	}
+	r.Effects.Freeze()
+	r.EndMidChange()
 	for _, s := range r.Seats {
-		if s.Host.Slowness() != 100 { // several kinds slow a disk as a side effect
-			s.Host.SetSlowness(100)
+		s.Host.Disarm()
+		for _, name := range cluster.DiskNames {
+			s.Host.Disk(name).Direct()
 		}
 	}
-	restoreQuorum(r)
-	r.World.Net().SetWeather(r.Setup.Fair)
-	r.leaveOut()
-	r.StartAll()
 }
 
-// leaveOut keeps a minority down, in some runs: the others must serve without them.
-func (r *Injector) leaveOut() {
-	if !r.clients.Plan.Has(StayDown) {
-		return
-	}
-	chance := r.World.Stream("leave out")
-	absent := 0
-	if chance.Permille(600) && !r.MembersChange() {
-		absent = chance.Intn((len(r.Seats)+1)/2 + 1)
-		absent = min(absent, (len(r.Seats)-1)/2)
-		// A member that has yet to get its disks back, or to begin at all, may need all the others.
-		for _, s := range r.Seats {
-			if s.Unready() || s.Pending || check.LacksValues(s) {
-				absent = max(0, absent-1)
-			}
-		}
-	}
-	leave := func(s *cluster.Seat) {
-		if absent > 0 && !s.Absent {
-			r.Story.Highlight("%s stays down", s.Name)
-			absent--
-			s.Absent = true
-			s.Crash(false)
-		}
-	}
-	// A member that has just died may know what the others do not, so it is left out first.
-	for _, s := range r.Seats {
-		if s.Process == nil {
-			leave(s)
-		}
-	}
-	for absent > 0 {
-		leave(r.Seats[chance.Intn(len(r.Seats))])
-	}
+// Heal ends all reversible faults, and starts the members that are down. Damage stays.
+func (r *Injector) Heal() {
+	r.Story.Say("all faults end")
+	r.Freeze()
+	r.Effects.Heal(r.World.Hosts())
+	upgradeAll(r)
+	r.StartAll()
 }
 
 // victim picks a member that lives: often the leader, for whom there is the most to go wrong. nil
@@ -232,10 +188,7 @@ func (r *Injector) followFault(f *active) {
 		if e.What != f.name {
 			continue
 		}
-		r.World.At(e.At, world.Fault, func() {
-			if r.Healed {
-				return
-			}
+		r.Effects.After(e.At-r.World.Now(), func() {
 			// What a strike draws late may come after the next one has begun, and from where
 			// that one stands. So all strikes of a kind draw from one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {

@@ -1,111 +1,126 @@
 package fault
 
 import (
+	"slices"
+	"time"
+
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 )
 
-// logState is what a log says of itself: whose it is, and its last batch.
-type logState struct {
-	id    wal.Identity
-	batch uint64
+// HarmKind is a way in which data is damaged.
+type HarmKind int
+
+const (
+	FlipLast   HarmKind = iota // a bit of the last batch
+	FlipAny                    // a bit of any record
+	CutShort                   // a segment ends early
+	Zeroed                     // a segment is zero from somewhere on
+	Garbled                    // a segment is garbage from somewhere on
+	LogGone                    // no segment is there
+	logOthers                  // the log of another member
+	LogOlder                   // the log as it was some time ago
+	FlipBeside                 // a bit of a file beside the log
+	BesideGone                 // no file is there beside the log
+)
+
+var harmTexts = [...]string{
+	FlipLast:   "a bit flips in its last WAL write",
+	FlipAny:    "a bit flips in its WAL",
+	CutShort:   "its WAL is truncated",
+	Zeroed:     "part of its WAL is zeroed",
+	Garbled:    "part of its WAL is overwritten",
+	LogGone:    "its WAL is deleted",
+	logOthers:  "gets another member's WAL",
+	LogOlder:   "its WAL reverts to an old copy",
+	FlipBeside: "a bit flips in its snapshot directory",
+	BesideGone: "its snapshot directory is emptied",
 }
 
-// LogSummary reads a log; nil where there is none that can be read.
-func LogSummary(s *cluster.Seat, d port.Disk) *logState {
-	sum, err := wal.Verify(d)
-	if err != nil {
-		return nil
+// Harm is damage that a member is to find.
+type Harm struct {
+	Kind   HarmKind
+	power  bool
+	older  *world.Image // an earlier state of the WAL, or nil
+	Owed   *logState    // what the log held, durably, when the member crashed
+	Chance *prng.Source
+}
+
+// damages crash a member, and damage its disks before it starts again. Some wait until it is idle,
+// and cut its power too.
+func damages(r *Injector, f *strike) bool {
+	h := &Harm{Kind: HarmKind(f.oneOf("kind", 8, 3, 3, 3, 3, 2, 1, 2, 2, 1)),
+		Chance: f.course("harm")}
+	lull, power := f.yes("lull", 600), f.yes("power", 600)
+	wait := RestAfter(r.Cluster) + f.time("longer", 0, 2*sec)
+	s := f.damageVictim()
+	if s == nil {
+		return true
 	}
-	return &logState{sum.Identity, sum.Batch}
+	h.older = s.Host.Disk("wal").Image()
+	if !lull {
+		wait = 0
+	}
+	r.clients.QuietUntil = max(r.clients.QuietUntil, r.Now()+int64(wait))
+	r.Effects.After(wait-ms, func() {
+		if s.Process != nil && !s.Host.Paused() && damage.Corrupt(s) && !check.Defective(s) {
+			Damage(s, h, power)
+		}
+	})
+	return true
+}
+
+// Damage restarts a member, and inflicts h meanwhile. It cuts the power only of an idle member, as
+// damage to a recent write would look like a torn write (see package wal).
+func Damage(s *cluster.Seat, h *Harm, power bool) {
+	h.power = power && min(s.Host.Calm(), s.Host.Disk("wal").SinceSync()) > RestAfter(s.Cluster)
+	h.Owed = LogSummary(s, s.Host.Disk("wal").Durable())
+	DisksOf(s).Harm = h
+	crash(s, h.power, ", and "+harmTexts[h.Kind])
+}
+
+// RestAfter is the time without a write after which a member must be at rest, with all that protects its log durable: half a second and two ticks by a slow
+// clock, and three pieces of work that each wait for the disk.
+func RestAfter(r *cluster.Cluster) time.Duration {
+	return (500*time.Millisecond+2*r.Setup.Node.TickInterval)*11/10 + 3*11*r.Setup.DiskMost
 }
 
 // inflict damages the seat's disks as planned, just before its member starts. It says whether there was something to damage.
 func inflict(s *cluster.Seat, h *Harm) bool {
 	log, beside, chance := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
-	older := DisksOf(s).older
-	DisksOf(s).older = log.Image()
 	switch h.Kind {
 	case LogGone:
 		return log.Clear()
 	case LogOlder:
-		if older == nil || older.Empty() {
+		if h.older == nil {
 			return log.Clear()
 		}
-		log.Restore(older)
+		log.Restore(h.older)
 		return true
 	case logOthers:
 		other := s.Cluster.Seats[chance.Intn(len(s.Cluster.Seats))].Host.Disk("wal").Image()
-		if other.Empty() {
-			return log.Clear()
-		}
 		log.Restore(other)
 		return true
 	case BesideGone:
 		return beside.Clear()
 	case FlipBeside:
-		names, err := beside.List()
-		if err != nil || len(names) == 0 {
-			return false
-		}
-		name := names[chance.Intn(len(names))]
-		f, err := beside.Open(name)
-		if err != nil {
-			return false
-		}
-		size, err := f.Size()
-		if err != nil || size == 0 || !mayDamage(s, name) {
-			return false
-		}
-		if at := chance.Between(0, size-1); check.IsValueFile(name) {
-			return beside.Rot(name, at, 1<<chance.Intn(8)) // so that the run knows what is owed
-		} else {
-			return flipBit(beside, name, at, chance)
-		}
+		p, ok := pickSnapshotPlace(s, chance)
+		return ok && beside.Rot(p.file, p.off, 1<<chance.Intn(8))
 	}
 	return h.DamageLog(log)
 }
 
-// DamageFatally damages the disks of a stopped member for as long as the caller wants. It changes
-// nothing, and reports false, if a start would not be refused for the damage that it has drawn.
-func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged bool) {
-	kinds := []HarmKind{FlipAny, CutShort, Zeroed, Garbled, LogGone, BesideGone}
-	h := &Harm{Kind: kinds[chance.Intn(len(kinds))], Chance: chance}
-	restore := s.Host.Save()
-	inflict(s, h)
-	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
-	held, err := offline.Read(s.Config(), disks, false)
-	if err == nil {
-		held.Close()
-	}
-	if !boot.Repairable(s.Host.Tree(), err) {
-		restore()
-		return func() {}, false
-	}
-	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])
-	s.FatallyDamaged = true
-	return func() {
-		s.FatallyDamaged = false
-		restore()
-	}, true
-}
-
 // DamageLog damages a place in the log that holds a record.
 func (h *Harm) DamageLog(log *world.Disk) bool {
-	var records, last []wal.Record
-	_ = wal.Dump(log, func(r wal.Record) error { // after an error, the records before it will do
-		records = append(records, r)
-		if h.Owed != nil && r.Batch == h.Owed.batch && r.Kind != "header" {
-			last = append(last, r)
-		}
-		return nil
+	records := walRecords(log)
+	last := slices.DeleteFunc(slices.Clone(records), func(r wal.Record) bool {
+		return h.Owed == nil || r.Batch != h.Owed.batch || r.Kind == "header"
 	})
 	if len(records) == 0 {
 		return false
@@ -130,101 +145,26 @@ func (h *Harm) DamageLog(log *world.Disk) bool {
 		}
 		return log.Overwrite(r.File, at, garbage)
 	}
-	return flipBit(log, r.File, at, h.Chance)
+	return log.Corrupt(r.File, at, 1<<h.Chance.Intn(8))
 }
 
-func flipBit(d *world.Disk, name string, at int64, chance *prng.Source) bool {
-	return d.Corrupt(name, at, 1<<chance.Intn(8))
-}
-
-// bootHarmed inflicts the harm that is planned for a seat, starts its member, and holds it to its promise: the member refuses to start and leaves
-// everything as it is, or it starts and has lost nothing. A member that refuses gets its disks back as they were.
-func bootHarmed(s *cluster.Seat, open func() error) (refused bool) {
-	h := DisksOf(s).Harm
-	if h == nil {
-		return false
+// DamageFatally damages the disks of a stopped member so that it cannot start. If the first damage
+// hits nothing that a start needs, the WAL is deleted too. Seeds never call undo.
+func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged bool) {
+	kinds := []HarmKind{FlipAny, CutShort, Zeroed, Garbled, LogGone}
+	h := &Harm{Kind: kinds[chance.Intn(len(kinds))], Chance: chance}
+	restore := s.Host.Save()
+	inflict(s, h)
+	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
+	if held, err := offline.Read(s.Config(), disks, false); err == nil {
+		held.Close()
+		s.Host.Disk("wal").Clear()
 	}
-	DisksOf(s).Harm = nil
-	var whole []*world.Image
-	for _, name := range cluster.DiskNames {
-		whole = append(whole, s.Host.Disk(name).Image())
-	}
-	if !inflict(s, h) {
-		return false // there was nothing to damage: it starts as always
-	}
-	s.Cluster.Story.Say("%s finds its disks damaged (%d)", s.Name, h.Kind)
-	err := openDamaged(s, open, h)
-	if err == nil {
-		return false
-	}
-	s.Cluster.Counts.Damaged++
-	if h.power {
-		s.Cluster.Counts.AtRest++
-	}
-	for i, name := range cluster.DiskNames {
-		s.Host.Disk(name).Restore(whole[i])
-	}
-	s.Cluster.Story.Say("%s refuses (%v), and gets its disks back as they were", s.Name, err)
-	return true
-}
-
-// openDamaged starts a member whose disks are damaged, and judges what it does. The error is the reason for which it refuses to start.
-func openDamaged(s *cluster.Seat, open func() error, h *Harm) error {
-	before, kept := digest(s), LogSummary(s, s.Host.Disk("wal"))
-	err := open()
-	if err == nil {
-		s.Cluster.Counts.Stood++
-		s.MayBeDamaged = true
-		judgeHarm(s, h, kept)
-		return nil
-	}
-	if !refusesDamage(err) && !excused(s, err) && !tooOld(s, err) {
-		s.Cluster.Failf("damage is named", "%s refuses damaged disks for another reason: %v", s.Name, err)
-	}
-	if !excused(s, err) && digest(s) != before {
-		s.Cluster.Failf("a refusal changes nothing", "%s refuses to start (%v), but has changed its disks", s.Name, err)
-	}
-	return err
-}
-
-// judgeHarm judges a member that has started from damaged disks. kept is what the damaged log said of itself.
-func judgeHarm(s *cluster.Seat, h *Harm, kept *logState) {
-	own := wal.Identity{Cluster: s.Cluster.Setup.Node.ClusterID, Member: uint64(s.Peer.ID)}
-	switch {
-	case h.Owed == nil:
-	case kept == nil || kept.id != own:
-		s.Cluster.Failf("no start with an empty or foreign log", "%s had a log of %d batches, and starts without one (damage %d)",
-			s.Name, h.Owed.batch, h.Kind)
-	case kept.batch < h.Owed.batch:
-		s.Cluster.Failf("synced damage is no torn tail", "%s had synced %d batches, and starts with %d (damage %d, at rest %v, power lost %v)",
-			s.Name, h.Owed.batch, kept.batch, h.Kind, h.rested, h.power)
-	}
-}
-
-func digest(s *cluster.Seat) (sum uint64) {
-	for _, name := range cluster.DiskNames {
-		sum = sum*31 + s.Host.Disk(name).Digest()
-	}
-	return sum
-}
-
-// listenToDamage judges each start from damaged disks.
-func listenToDamage(r *Injector) {
-	r.On.Crashing.Add(noteOwed)
-	r.On.Crashed.Add(forgive)
-	r.On.Damaged.Add(damageIsReal)
-	r.On.Opening.Add(func(s *cluster.Seat, open func() error) bool {
-		opened, why := false, error(nil)
-		try := func() error {
-			opened, why = true, open()
-			return why
-		}
-		if !bootHarmed(s, try) && (opened || !bootDefective(s, try)) {
-			return false
-		}
-		if s.Host.Crash(false); !boot.Repairable(s.Host.Tree(), why) || !repairs(s, why) {
-			s.StartSoon()
-		}
-		return true
-	})
+	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])
+	s.FatallyDamaged = true
+	return func() {
+		s.FatallyDamaged = false
+		s.Cluster.Counts.UndoneDamage++
+		restore()
+	}, true
 }

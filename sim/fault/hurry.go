@@ -7,8 +7,8 @@ import (
 
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/stock"
 )
@@ -20,7 +20,6 @@ import (
 type mess struct {
 	what     string
 	log      string // the --wal-dir to which he has moved the log; empty: he has not
-	logStays bool   // he has removed all but the log, which may have all that the member needs
 	refusals int
 	// lose, unless nil, lets him do what loses data, and is told the last revision that is left.
 	lose func(revision int64)
@@ -51,13 +50,13 @@ func newHurries(r *Injector) actions {
 		apart(s)
 	}
 	r.On.Seated.Add(apart)
-	return stateless(hurries, nil)(r)
+	return stateless(hurries)(r)
 }
 
 func hurries(r *Injector, f *strike) bool {
 	s, haste := f.victim("who"), hastes[f.below("what", len(hastes))]
 	power, chance := f.yes("power", 300), f.course("hurry")
-	if s == nil || !sound(s) || check.Defective(s) || s.MayBeDamaged {
+	if s == nil || !sound(s) {
 		return false
 	}
 	s.Crash(power)
@@ -108,17 +107,18 @@ func moveMember(_ *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
 	return s.Host.Tree().Move(from, memberDir(s)) == nil
 }
 
-// removeData is a wipe that may spare the log, and what lies beside member/.
-func removeData(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool {
-	if !r.mayWipe(s) {
+// removeData deletes the data directory, or only member/. A separate WAL directory survives, and
+// may have all that the member needs.
+func removeData(r *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool {
+	if !r.ledger.MayWipe(s) {
 		return false
 	}
-	keepPromises := check.SavePromises(s)
-	r.loses(s, s.Host.Save())
-	m.logStays = s.Flags.WALDir != ""
-	if m.logStays {
-		keepPromises()
-		s.Flags.ForceNewCluster = false // the record of its use is lost, and the log is not
+	if s.Flags.WALDir == "" {
+		r.recordWipe(s, s.Host.Save())
+	} else {
+		damage.RecordCorruption(s)
+		s.MayBeDamaged = true
+		s.Flags.ForceNewCluster = false // the record of its use is lost, and the WAL is not
 	}
 	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[chance.Intn(2)]) == nil
 }
@@ -155,16 +155,4 @@ func tryEtcd(r *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
 func toggleRepair(r *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
 	s.Flags.RepairFromPeers = !s.Flags.RepairFromPeers && r.MembersChange()
 	return r.MembersChange()
-}
-
-// tidy ends a mess when its member has started with its data.
-func tidy(p *cluster.Process) {
-	s, d := p.Seat, DisksOf(p.Seat)
-	if d.mess != nil && d.mess.logStays {
-		s.PutBack, s.Began, s.LacksUpTo, d.Known = nil, true, 0, false
-		d.initialized = true
-	}
-	if s.PutBack == nil {
-		d.mess = nil
-	}
 }

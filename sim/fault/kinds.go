@@ -3,11 +3,13 @@ package fault
 import (
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/sim/setup"
 )
 
 // kind is a row of kinds. It is all that a run needs to know of a fault: which seeds have it, what
-// the swarm switches off, what begins and is mended, and what is counted.
+// the swarm switches off, what begins, and what is counted.
 type kind struct {
 	// These are as in setup.Rate. A kind without seeds gets its rate from a draw in package setup.
 	name, stream  string
@@ -31,73 +33,64 @@ const ms, sec = time.Millisecond, time.Second
 // kinds is the table of all faults. A new one goes to the end.
 var kinds = []kind{
 	{name: "crash", early: true, seeds: 850, every: span{4 * sec, 30 * sec},
-		new: stateless(crashes, disarm)},
+		new: stateless(crashes)},
 	{name: "blackout", early: true, seeds: 350, every: span{20 * sec, 60 * sec},
-		new: stateless(blackouts, nil)},
+		new: stateless(blackouts)},
 	{name: "restart", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
-		new: stateless(restarts, nil)},
+		new: stateless(restarts)},
 	{name: "pause", early: true, seeds: 500, every: span{5 * sec, 40 * sec},
-		lasts: span{50 * ms, 3 * sec}, new: stateless(pauses, resumeAll)},
+		lasts: span{50 * ms, 3 * sec}, new: stateless(pauses)},
 	{name: "partition", early: true, seeds: 750, every: span{5 * sec, 30 * sec},
-		lasts: span{200 * ms, 15 * sec}, new: newPartitions},
+		lasts: span{200 * ms, 15 * sec}, new: stateless(partitions)},
 	{name: "storm", early: true, seeds: 500, every: span{10 * sec, 40 * sec},
-		lasts: span{sec, 20 * sec}, new: stateless(storms, nil)},
+		lasts: span{sec, 20 * sec}, new: stateless(storms)},
 	{name: "slow disk", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
-		lasts: span{sec, 15 * sec}, new: stateless(slowDisks, speedDisksUp)},
+		lasts: span{sec, 15 * sec}, new: stateless(slowDisks)},
 	{name: "bad disk", early: true, seeds: 350, every: span{15 * sec, 60 * sec},
-		lasts: span{10 * sec, 60 * sec}, new: stateless(badDisks, RepairAllDisks)},
+		lasts: span{10 * sec, 60 * sec}, new: stateless(badDisks)},
 	{name: "usurper", early: true, seeds: 350, every: span{5 * sec, 40 * sec}, new: newUsurpers},
-	{name: "damage", seeds: 400, every: span{5 * sec, 30 * sec}, new: stateless(damages, endLull)},
-	{
-		name:   "depose",
-		lasts:  span{2 * sec, 5 * sec},
-		steady: true,
-		new:    stateless(deposals, resumeAll),
-	},
-	{name: "upgrade", always: true, new: stateless(upgrades, upgradeAll)},
+	{name: "damage", seeds: 400, every: span{5 * sec, 30 * sec}, new: stateless(damages)},
+	{name: "depose", lasts: span{2 * sec, 5 * sec}, steady: true, new: stateless(deposals)},
+	{name: "upgrade", always: true, new: stateless(upgrades)},
 	{name: "rot", seeds: 200, every: span{3 * sec, 15 * sec}, lasts: span{sec, 10 * sec},
-		new: stateless(rots, mendAllDisks)},
+		new: stateless(rots)},
 	{name: "unreadable", stream: "unreadable sectors", seeds: 150, every: span{5 * sec, 30 * sec},
-		new: stateless(unreadables, mendAllDisks)},
+		new: stateless(unreadables)},
 	{name: "misdirect", stream: "misdirected writes", seeds: 150, every: span{8 * sec, 40 * sec},
-		new: stateless(misdirections, mendAllDisks)},
+		new: stateless(misdirections)},
 	{name: "noise", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 15 * sec},
-		new: stateless(noises, silence)},
+		new: stateless(noises)},
 	{name: "stray", stream: "stray messages", seeds: 200, every: span{10 * sec, 40 * sec},
 		lasts: span{sec, 120 * sec}, new: newStrays},
 	{name: "limp", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
-		new: stateless(limps, endLimps)},
+		new: stateless(limps)},
 	// A shorter one would not show in when a leader was at work (see check.Checks.Tenures), and
 	// several of them would add up.
 	{name: "doze", seeds: 150, every: span{10 * sec, 40 * sec}, lasts: span{1500 * ms, 15 * sec},
-		new: stateless(dozes, wakeAll)},
+		new: stateless(dozes)},
 	{name: "wipe", members: 3, new: newWipes},
 	{name: "old copy", stream: "old copies", members: 3, seeds: 250, every: span{5 * sec, 25 * sec},
-		new: stateless(oldCopies, mendOldCopies)},
+		new: stateless(oldCopies)},
 	{name: "lost vote", stream: "forgotten votes", members: 3, seeds: 150,
-		every: span{8 * sec, 25 * sec}, new: newLostVotes},
+		every: span{8 * sec, 25 * sec}, new: powerLossAfter(raftpb.MsgVote, markVoteLost)},
 	{name: "second vote", stream: "second votes", members: 3, seeds: 200,
-		every: span{4 * sec, 15 * sec}, new: stateless(secondVotes, keepNoLetters)},
+		every: span{4 * sec, 15 * sec}, new: powerLossAfter(raftpb.MsgVoteResp, markVoterCrashed)},
 	{name: "lost acknowledgement", stream: "lost acknowledgements", members: 3, seeds: 200,
-		every: span{4 * sec, 15 * sec}, new: stateless(lostAcks, keepNoLetters)},
+		every: span{4 * sec, 15 * sec}, new: powerLossAfter(raftpb.MsgAppResp, markAckLost)},
 	{name: "upheaval", stream: "upheavals", always: true, members: 2, seeds: 300,
 		every: span{8 * sec, 30 * sec}, new: newUpheavals},
-	{name: "false alarm", always: true, new: stateless(falseAlarms, nil)},
-	{name: "shortage of memory", always: true, lasts: span{100 * ms, 4 * sec}, new: newShortages},
+	{name: "false alarm", always: true, new: stateless(falseAlarms)},
+	{name: "shortage of memory", always: true, lasts: span{100 * ms, 4 * sec},
+		new: stateless(shortages)},
 	{name: "way", always: true, lasts: span{500 * ms, 20 * sec}, new: newTurningWays},
 	{name: "second failure", always: true, members: 3, seeds: 200, every: span{8 * sec, 20 * sec},
 		new: newSecondFailures},
 	{name: "hang", seeds: 300, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
-		new: stateless(hangs, endHangs)},
-	{
-		name:  "failed sync",
-		seeds: 150,
-		every: span{10 * sec, 40 * sec},
-		lasts: span{5 * sec, 30 * sec},
-		new:   stateless(failsSync, RepairAllDisks),
-	},
+		new: stateless(hangs)},
+	{name: "failed sync", seeds: 150, every: span{10 * sec, 40 * sec},
+		lasts: span{5 * sec, 30 * sec}, new: stateless(failsSync)},
 	{name: "crammed", seeds: 200, every: span{10 * sec, 40 * sec}, lasts: span{5 * sec, 30 * sec},
-		new: stateless(crams, RepairAllDisks)},
+		new: stateless(crams)},
 	{name: "death within a change", members: 3, seeds: 300, every: span{5 * sec, 20 * sec},
 		lasts: span{5 * sec, 60 * sec}, new: newMidChanges},
 	{name: "memory limit", always: true, seeds: 700, every: span{10 * sec, 40 * sec},
@@ -106,12 +99,14 @@ var kinds = []kind{
 	{name: "echo", always: true, members: 2, seeds: 300, every: span{5 * sec, 20 * sec},
 		lasts: span{200 * ms, 4 * sec}, new: newEchoes},
 	{name: "bucket", always: true, lasts: span{sec, 40 * sec},
-		new: stateless(troublesBucket, mendBucket)},
+		new: stateless(troublesBucket)},
 	{name: "recovery flags", seeds: 300, every: span{10 * sec, 40 * sec}, new: newRecoveryFlags},
 	{name: "wrong clock", always: true, seeds: 300, every: span{3 * sec, 30 * sec},
 		new: newWrongClocks},
 	{name: "slow WAL", members: 3, seeds: 300, every: span{8 * sec, 30 * sec},
-		lasts: span{500 * ms, 8 * sec}, new: stateless(slowWALs, endLimps)},
+		lasts: span{500 * ms, 8 * sec}, new: stateless(slowWALs)},
+	{name: "io errors", seeds: 300, every: span{5 * sec, 25 * sec}, lasts: span{2 * sec, 20 * sec},
+		new: stateless(ioErrors)},
 }
 
 // Rates says of each kind which seeds have it, for setup.Draw.

@@ -38,7 +38,7 @@ func newMemoryLimits(r *Injector) actions {
 		}
 		return false
 	})
-	return actions{strike: m.strike, mend: func() { m.low, m.tight = nil, false }}
+	return actions{strike: m.strike}
 }
 
 func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
@@ -50,7 +50,7 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 		return space.Limit{Bytes: space.Unbounded}
 	}}
 	ports.BothFit = func(int64) error {
-		if m.tight {
+		if m.tight && !m.Healed {
 			m.tight = false
 			return errors.New("the limit is too low")
 		}
@@ -68,9 +68,14 @@ func (m *memoryLimits) strike(f *strike) bool {
 	m.tight = true
 	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
 	m.low, joined = s, joined && hasKeys(p)                            // an empty store fits into any limit
-	m.After(d, func() {
-		undisturbed := m.low == s && s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
-		if m.low = nil; undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
+	m.Effects.Global("memory limit", func(on bool) {
+		if !on {
+			m.low = nil
+		}
+	}).For(d)
+	m.Effects.After(d, func() {
+		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
+		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
 			m.Failf(promiseShort, "%s has had too little memory for %v, and does not say so", s.Name, d)
 		}
 	})
@@ -81,4 +86,11 @@ func hasKeys(p *cluster.Process) bool {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	return v.Keys() > 0
+}
+
+// shortages shrink the memory budget of all members for a while, so that more calls wait.
+func shortages(r *Injector, f *strike) bool {
+	r.Story.Highlight("all members are short of memory")
+	r.Effects.Global("shortage", func(on bool) { r.clients.MemoryShort = on }).For(f.duration())
+	return true
 }

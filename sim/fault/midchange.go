@@ -38,7 +38,7 @@ func newMidChanges(r *Injector) actions {
 	if !r.MembersChange() {
 		return actions{}
 	}
-	return actions{mend: r.EndMidChange, strike: func(f *strike) bool {
+	return actions{strike: func(f *strike) bool {
 		chance, d := f.course("death within a change"), f.duration()
 		if r.AwaitsChange() {
 			return false

@@ -1,8 +1,6 @@
 package fault
 
 import (
-	"time"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -18,6 +16,7 @@ func newRecoveryFlags(r *Injector) actions {
 	chance := r.World.Stream("first recovery flags")
 	repair := chance.Permille(600)
 	force := chance.Permille(600)
+	r.AllowChanges()
 	configure := func(s *cluster.Seat) {
 		s.Flags.RepairFromPeers = repair
 		// The first start uses the flag up. On a member with data it would remove the others.
@@ -31,7 +30,7 @@ func newRecoveryFlags(r *Injector) actions {
 		s := p.Seat
 		markUnusedForce.HitIf(s.Flags.ForceNewCluster && s.Began && len(r.Voters()) > 1)
 	})
-	return stateless(changesFlags, nil)(r)
+	return stateless(changesFlags)(r)
 }
 
 // changesFlags restarts a healthy member with one flag changed.
@@ -52,25 +51,8 @@ func changesFlags(r *Injector, f *strike) bool {
 	}
 	r.Story.Highlight("%s is restarted with other flags: existing=%v repair=%v force=%v", s.Name,
 		flags.JoinExisting, flags.RepairFromPeers, flags.ForceNewCluster)
-	s.Crash(false)
-	s.StartSoon()
+	s.Restart(false)
 	return true
-}
-
-// adjustFlagsToWipe corrects the flags that begin to matter once a seat's data is lost.
-func adjustFlagsToWipe(r *Injector, s *cluster.Seat) {
-	if r.ByHand {
-		return
-	}
-	if !r.MembersChange() {
-		s.Flags.RepairFromPeers = false // the run could not follow the replacement
-	}
-	// An added member would take itself for one of another cluster. Initial members could bootstrap
-	// a second history, which only this flag prevents (node/members.md).
-	if !s.Flags.JoinExisting && (s.Joins != nil || r.hasDiskIDs() && couldFoundAnew(r, s)) {
-		r.Story.Say("%s will start with --initial-cluster-state=existing", s.Name)
-		s.Flags.JoinExisting = true
-	}
 }
 
 // RearmForce makes --force-new-cluster effective for a stopped member that has used it up: that
@@ -82,24 +64,4 @@ func RearmForce(s *cluster.Seat) {
 		s.Crash(false)
 		s.StartPlanned = true
 	}
-}
-
-// repairs has a member that was refused start with --repair-from-peers, at times, where the members
-// may change. damage is why; nil: its data is gone. It says whether it does. Where nobody replaces
-// the member for a while, its operator gives up. It may have been removed all the same.
-func repairs(s *cluster.Seat, damage error) bool {
-	c, chance := s.Cluster, DisksOf(s).operator
-	if len(c.Members) < 2 || c.ByHand || c.Healed || s.Removed || !chance.Permille(600) {
-		return false
-	}
-	c.Story.Say("%s is to start with --repair-from-peers", s.Name)
-	s.StartPlanned = true
-	era := DisksOf(s).era
-	c.After(chance.Duration(0, time.Second), func() {
-		if DisksOf(s).era != era {
-			damage = nil // it was on other disks
-		}
-		s.Repair(damage)
-	})
-	return true
 }

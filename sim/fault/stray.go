@@ -71,18 +71,21 @@ func newStrays(r *Injector) actions {
 		if chunks == nil {
 			chunks = &aimed{chance: r.World.Stream("aimed strays")}
 		}
+		r.Effects.Global("strays", func(on bool) {
+			if !on {
+				r.World.Net().Stray(0, 0, nil)
+				chunks = nil
+			}
+		})
 		return true
-	}, mend: func() {
-		r.World.Net().Stray(0, 0, nil)
-		chunks = nil
 	}}
 }
 
 // forgets reports whether a member may repeat an incarnation that it has forgotten, and so take a
 // late message for one of this run. An old copy may, and before format 13 so may a wiped member.
 func forgets(r *Injector) bool {
-	wipes := r.Setup.Faults["wipe"] > 0 || r.perilous
-	return r.Setup.Faults["old copy"] > 0 || wipes && !r.hasDiskIDs()
+	wipes := r.Setup.Faults["wipe"] > 0 || r.earlyWipe
+	return r.Setup.Faults["old copy"] > 0 || wipes && !r.ledger.HasDiskIDs()
 }
 
 // checksReceiver says whether a member looks whom such a message is for, or can't be harmed by one that is for another. Of the rest the network alone knows whom they are for.

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -25,7 +26,8 @@ func pickOlder(r *Injector) {
 // PickMixed has some clusters begin with members of two builds, of which the older one reads fewer format versions.
 func PickMixed(r *Injector, force bool) {
 	chance := prng.New(r.Setup.Seed, "mixed")
-	if mixed := chance.Permille(250) && r.Setup.OlderBuilds; !mixed && !force || len(r.Seats) < 2 || format.Newest == format.Oldest {
+	if mixed := chance.Permille(250) && r.Setup.OlderBuilds; !mixed && !force ||
+		max(len(r.Seats), r.Setup.GrowTo) < 2 || format.Newest == format.Oldest {
 		return
 	}
 	r.Setup.Faults["upgrade"] = r.Setup.Trouble / 12
@@ -127,7 +129,7 @@ func listenToBootstrap(r *Injector) {
 }
 
 var olderBuild = cluster.Excuse{
-	Why:     "it has stepped back to an older build, missed the bootstrap with one, or was removed, and the format has been raised",
+	Why:     verdict.OlderBuild.Name,
 	Applies: func(s *cluster.Seat, err error, _ bool) bool { return tooOld(s, err) },
 }
 

@@ -24,9 +24,9 @@ type Ways struct {
 	operator client.Connection
 	// Whose has the member that is to be at each address that was announced; nil: none yet. Looked
 	// up, never ranged.
-	Whose  map[string]*cluster.Seat
-	spots  int      // how many new addresses there were
-	coming []func() // has announced addresses lead to their members
+	Whose map[string]*cluster.Seat
+	spots int // how many new addresses there were
+
 }
 
 // WrongAddress begins each address at which nobody ever listens.
@@ -92,7 +92,6 @@ func (w *Ways) leadLater(url string, s *cluster.Seat) {
 			w.Net.Lead(url, s.Host)
 		}
 	}
-	w.coming = append(w.coming, lead)
 	w.run.After(wait, lead)
 }
 
@@ -114,7 +113,7 @@ func newTurningWays(r *Injector) actions {
 	if r.Ways == nil {
 		return actions{}
 	}
-	return stateless(turnsWays, halvesWays)(r)
+	return stateless(turnsWays)(r)
 }
 
 // turnsWays has ways turn for a while: between two members, or between one and all others. Now and
@@ -141,12 +140,7 @@ func turnsWays(r *Injector, f *strike) bool {
 			a, b = o, s
 		}
 		r.Story.Highlight("%s cannot dial %s for %v", a.Name, b.Name, d)
-		w.Turn(a, b, way)
-		r.After(d, func() {
-			if !r.Healed {
-				w.Net.Turn(a.Host, b.Host, world.Open)
-			}
-		})
+		r.Effects.FailDials(w.Net, a.Host, b.Host, way).For(d)
 	}
 	return true
 }
@@ -193,31 +187,6 @@ func (w *Ways) OpenAll() {
 	for _, a := range w.run.Seats {
 		for _, b := range w.run.Seats {
 			w.Net.Turn(a.Host, b.Host, world.Open)
-		}
-	}
-}
-
-// halvesWays leaves ways as they are when trouble is over: all are open, or between two members at
-// least that from one side. Where members come and go all are: who is removed has to call somebody
-// who tells it.
-func halvesWays(r *Injector) {
-	w := r.Ways
-	w.OpenAll()
-	for _, lead := range w.coming {
-		lead()
-	}
-	for i, a := range w.run.Seats {
-		for _, b := range w.run.Seats[:i] {
-			way, kind := Shut[w.Chance.Intn(len(Shut))], w.Chance.Weighted([]int{1, 1, 1})
-			if w.run.MembersChange() {
-				continue
-			}
-			switch kind {
-			case 1:
-				w.Turn(a, b, way)
-			case 2:
-				w.Turn(b, a, way)
-			}
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -38,10 +39,10 @@ type anew struct {
 // BeginsAnew begins the new clusters, and looks at what they have.
 func BeginsAnew(r *Run) {
 	chance := r.World.Stream("anew")
-	s := r.Seats[chance.Below(uint64(len(r.Seats)))]
-	if r.Failure != nil || s.Absent || s.Process == nil || s.FoundDamage || r.Setup.Node.Limits.ValuesFrom == 0 {
+	if !r.begin(r.Setup.Node.Limits.ValuesFrom > 0) {
 		return
 	}
+	s := shuffled(r.Present(), chance)[0]
 	a := &anew{config: r.Setup.Node, bump: int64(chance.Below(2))}
 	a.config.ID = s.Peer.ID
 	a.from = node.Ports{
@@ -50,14 +51,16 @@ func BeginsAnew(r *Run) {
 	}
 	held, err := offline.Read(a.config, a.from, false)
 	if err != nil {
-		return // a member that is new, or whose disks others have to judge
+		r.Failf("recoverability", "the disks of %s cannot be read: %v", s.Name, err)
+		return
 	}
 	defer held.Close()
-	if _, member := held.State.Member(uint64(s.Peer.ID)); !member || held.Whole(false) != nil {
+	_, member := held.State.Member(uint64(s.Peer.ID))
+	if r.skipIf(!member || held.Whole(false) != nil, verdict.NotReached) {
 		return
 	}
 	a.was = held.State
-	if err = a.restore(); err == nil {
+	if err = a.restore(chance); err == nil {
 		err = a.recover(chance)
 	}
 	if err != nil {
@@ -68,8 +71,8 @@ func BeginsAnew(r *Run) {
 	}
 }
 
-// restore restores a backup.
-func (a *anew) restore() error {
+// restore restores a backup, and a damaged copy of it, which must be refused.
+func (a *anew) restore(chance *prng.Source) error {
 	file, err := backupOf(a.was)
 	if errors.Is(err, errNoBackup) {
 		return nil
@@ -88,19 +91,27 @@ func (a *anew) restore() error {
 	if err != nil {
 		return fmt.Errorf("a restore: %w", err)
 	}
+	at := chance.Intn(len(file))
+	file[at] ^= 1
+	if chance.Permille(500) {
+		saved.Size = int64(at)
+	}
+	if saved.Verify() == nil {
+		return fmt.Errorf("a backup verifies although it is damaged at byte %d", at)
+	}
 	return nil
 }
 
 // recover does without what a bad byte has cost.
 func (a *anew) recover(chance *prng.Source) error {
-	from, bad := a.from, ""
+	from, bad, exposed := a.from, "", 0
 	files, err := values.Open(from.SnapshotDisk, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
 	if all := files.List(); len(all) > 0 && chance.Permille(700) {
 		f := all[chance.Intn(len(all))]
-		bad = values.Name(f.Number)
+		bad, exposed = values.Name(f.Number), len(a.was.Pieces(f.Number))
 		from.SnapshotDisk = rotten{Disk: from.SnapshotDisk, name: bad, at: chance.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
@@ -109,8 +120,9 @@ func (a *anew) recover(chance *prng.Source) error {
 	switch {
 	case bad != "" && errors.As(err, new(*statemachine.ValueError)) && left.Index == 0:
 		err = nil // an entry depends on the value
-	case err == nil && bad == "" && left.Dropped.Any():
-		err = fmt.Errorf("nothing is damaged, and it says that %v", &left.Dropped)
+	case err == nil && (len(left.Dropped.Values) > exposed || bad == "" && left.Dropped.Any()):
+		err = fmt.Errorf("at most %d values are damaged, and it says that %v",
+			exposed, &left.Dropped)
 	case err == nil:
 		err = a.check(to, left.Dropped, a.was.Format() >= format.ValueFiles)
 	}

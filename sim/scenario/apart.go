@@ -82,7 +82,7 @@ func (p *split) awaitReports(damaged bool) {
 		if p.World.Now() > until {
 			p.Failf(promiseForeign, "%s has not, after %v", silent.Name, client.ServeWithin)
 		}
-		p.Advance(p.World.Now()+p.Setup.Ticks(2), nil)
+		p.sleep(p.Setup.Ticks(2))
 	}
 }
 

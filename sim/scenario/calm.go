@@ -3,25 +3,23 @@ package scenario
 import (
 	"time"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/world"
 )
 
 // Calm lets clients go on for a while without any trouble, in some runs.
 func Calm(r *Run) {
 	chance := r.World.Stream("calm")
-	if r.Failure != nil || !chance.Permille(500) {
+	if !r.begin(chance.Permille(500)) {
 		return
 	}
-	lossless := r.Setup.Fair
-	lossless.Loss = 0
-	defer setWeather(r, lossless)()
-	if r.Setup.DiskMost > r.Setup.ElectionTimeout()/16 {
-		// One write of the log is up to a dozen accesses of the disk. Where it takes an election timeout, the member takes its disk for stalled, and sends readers elsewhere.
-		pace(r, 50)
-		defer pace(r, 100)
-	}
+	defer liveness.Steady(r.Cluster)()
+	r.sleep(2 * r.Setup.ElectionTimeout())
 	if !settles(r) {
 		return
 	}
@@ -33,7 +31,10 @@ func Calm(r *Run) {
 	actor.JoinCalm(r.Actors)
 	stallsBriefly(r)
 	leaders := r.Counts.Leaders
-	r.Advance(r.World.Now()+chance.Duration(8*time.Second, 16*time.Second), func() bool { return r.Counts.Leaders != leaders })
+	r.sleep(chance.Duration(8*time.Second, 16*time.Second))
+	if r.Counts.Leaders != leaders {
+		r.Failf("a healthy quorum keeps its leader", "there was an election without any fault")
+	}
 	c.On, c.To, r.Clients.Quiet = false, r.Now(), true
 	r.Counts.Calm += uint64(c.To-c.From) / uint64(time.Second)
 	r.Story.Say("the calm time ends")
@@ -55,46 +56,75 @@ func stallsBriefly(r *Run) {
 			return
 		}
 		r.Story.Say("%s stands still for %v (only its disks: %v)", s.Name, d, disks)
-		epoch, slow := s.Host.Epoch(), s.Host.Slowness()
 		if disks {
-			s.Host.SetSlowness(max(slow, int(25*d/r.Setup.DiskMost)))
+			r.Effects.SlowDisk(s.Host, max(100, int(25*d/r.Setup.DiskMost))).For(d)
 		} else {
-			s.Host.Pause()
+			r.Effects.Pause(s.Host).For(d)
 		}
-		r.After(d, func() {
-			s.Resume(epoch)
-			if disks {
-				s.Host.SetSlowness(slow)
-			}
-			r.Clients.Calm.Stalled = r.Now()
-		})
+		r.After(d, func() { r.Clients.Calm.Stalled = r.Now() })
 	})
 }
 
-// setWeather gives all links a weather until undo is called. It also holds for what sets the weather
-// anew, such as the end of a storm.
-func setWeather(r *Run, w world.Weather) (undo func()) {
-	fair := r.Setup.Fair
-	r.Setup.Fair = w
-	r.World.Net().SetWeather(w)
-	return func() { setWeather(r, fair) }
-}
-
-// pace has all disks take so many hundredths of their usual time.
-func pace(r *Run, percent int) {
-	for _, s := range r.Seats {
-		s.Host.SetSlowness(percent)
+// AwaitExpiries lets the cluster idle until most leases have to be gone. That gives the final
+// check of leases a deadline for them, however short the earlier leaders' terms were.
+func AwaitExpiries(r *Run) {
+	if !r.begin(len(r.Clients.Leases) > 0) {
+		return
+	}
+	r.Clients.EndRenewals()
+	idle := 22 * time.Second // a TTL of 12 s, clock drift, and the check's slack
+	if r.Setup.Load.Rate == 0 {
+		idle += 20 * time.Second // most longer ones too, where time is cheap
+	}
+	for end := r.World.Now() + idle; r.Failure == nil && r.World.Now() < end; {
+		if l := r.Leader(); l != nil {
+			r.Checks.ExtendTenure(l.Process.Term)
+		}
+		r.sleep(time.Duration(check.TenureGap) / 2)
 	}
 }
 
-// settles waits until a leader has stood for some election timeouts.
-func settles(r *Run) bool {
-	election := r.Setup.Node.TickInterval * time.Duration(r.Setup.Node.ElectionTicks)
-	for range 5 {
-		leaders := r.Counts.Leaders
-		if !r.Advance(r.World.Now()+4*election, func() bool { return r.Counts.Leaders != leaders }) {
-			return r.Failure == nil && r.Leader() != nil
+// remembersWithin is how soon after the last request a member must have forgotten all that is over. A
+// snapshot may be on its way until then, and a comparison of the members.
+const remembersWithin = 30 * time.Second
+
+// Remains holds members, when all is calm, to remembering no more than ones that began just now: however
+// much they were asked, and for however long. With a member's next question about a lease its leader
+// learns which answers have come. So the members go on asking, and one answer for each of them is left.
+func Remains(r *Run) {
+	if !r.begin(true) {
+		return
+	}
+	asks := make(map[*cluster.Process]bool) // looked up, never ranged
+	forgot := make(map[*cluster.Seat]bool)  // likewise
+	for end := r.World.Now() + remembersWithin; r.Failure == nil; r.sleep(100 * time.Millisecond) {
+		members, left := r.Present(), 0
+		for _, s := range members {
+			if s.Process == nil || forgot[s] {
+				continue
+			}
+			now, held := s.Process.Member.Status(), client.Holds(s.Process)
+			if forgot[s] = held == "" && now.PinnedViews == 0 && now.LeaseAnswers <= len(members); forgot[s] {
+				continue
+			}
+			if left++; r.World.Now() > end && held != "" {
+				r.Fail(&cluster.Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.Name + " has " + held})
+				return
+			}
+			if r.World.Now() > end {
+				r.Failf("nobody remembers what is over", "%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d answers to questions about leases",
+					s.Name, now.PinnedViews, now.OldestView, now.Applied, now.LeaseAnswers)
+				return
+			}
+		}
+		if left == 0 {
+			return
+		}
+		for _, s := range members {
+			if res := s.Process; res != nil && !asks[res] {
+				asks[res] = true
+				s.Host.Do(0, world.Request, func() { res.Member.TimeToLive(1, func(node.LeaseTTL, error) { asks[res] = false }) })
+			}
 		}
 	}
-	return false
 }

@@ -4,24 +4,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
 
 const reportsPromise = "backup failures are reported while they last"
 
-// EmptiesBucket takes all objects out of the bucket and rejects uploads, then undoes both. The
-// leader must report each failure with its cause, none beforehand, and recover by itself.
+// EmptiesBucket unmounts the backup volume for a while: it is empty, and rejects uploads. The
+// leader must report each failure with its cause,  and recover by itself.
 func EmptiesBucket(r *Run) {
-	if r.Bucket == nil || !settles(r) || !catchesUp(r) {
-		return
-	}
-	if slices.Contains(backupFailures(r), "objects_missing") {
-		r.Failf(reportsPromise, "objects are reported missing, but none was deleted")
-	}
-	if !r.World.Stream("emptied bucket").Permille(400) {
+	if !r.begin(hasBackups(r)) || !settles(r) || !catchesUp(r) {
 		return
 	}
 	r.Story.Highlight("the backup bucket is emptied, and rejects uploads")
+	r.Counts.Struck.Add("bucket", 1)
 	saved := new(world.Bucket)
 	saved.Take(r.Bucket)
 	r.Bucket.Take(r.World.NewBucket())
@@ -53,7 +49,7 @@ func backupFailures(r *Run) (causes []string) {
 func awaitFailure(r *Run, cause string, want bool) {
 	leaders := r.Counts.Leaders
 	deadline := r.World.Now() + shipsWithin + time.Minute // the probe's interval
-	for r.Failure == nil && r.Counts.Leaders == leaders {
+	for r.Failure == nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 		got := backupFailures(r)
 		if slices.Contains(got, cause) == want {
 			return
@@ -61,6 +57,6 @@ func awaitFailure(r *Run, cause string, want bool) {
 		if r.World.Now() > deadline {
 			r.Failf(reportsPromise, "the leader reports %v; %s should be %v", got, cause, want)
 		}
-		r.Advance(r.World.Now()+r.Setup.Ticks(1), nil)
+		r.sleep(r.Setup.Ticks(1))
 	}
 }

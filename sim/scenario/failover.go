@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -16,15 +17,13 @@ import (
 func Failover(r *Run) {
 	chance := r.World.Stream("failover")
 	within := failoverWithin(r)
-	voters := slices.DeleteFunc(slices.Clone(r.Present()), func(s *cluster.Seat) bool { return s.Learner })
-	if r.Failure != nil || !r.Setup.NoticedEnds || len(voters) < 3 || within > r.Setup.ElectionTimeout()*2/3 || !chance.Permille(500) {
+	voters := r.Voters()
+	if !r.begin(r.Setup.NoticedEnds && len(voters) >= 3 && within <= r.Setup.ElectionTimeout()*2/3) {
 		return
 	}
-	defer r.World.SteadyDisks(false)
-	r.World.SteadyDisks(true) // of four members all three that are left have to vote, and one disk with something else to do would hold up all
-	defer setWeather(r, quickWeather(r))()
+	defer quicken(r)()
 	if r.Faults.Ways != nil { // until no connection is new
-		r.Advance(r.World.Now()+connectionsRest, nil)
+		r.sleep(connectionsRest)
 	}
 	if !settles(r) {
 		return
@@ -61,10 +60,13 @@ func Failover(r *Run) {
 // failoverHop is the longest time that a message takes then.
 const failoverHop = 2 * time.Millisecond
 
-// quickWeather loses nothing, and no message takes longer than failoverHop.
-func quickWeather(r *Run) world.Weather {
-	return world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop,
-		BulkBytesPerSecond: r.Setup.Fair.BulkBytesPerSecond}
+// quicken makes the disks steady, and lets no message be lost or take longer than failoverHop.
+func quicken(r *Run) (undo func()) {
+	undo = liveness.Steady(r.Cluster)
+	r.Effects.SetBaseline(world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop,
+		BulkBytesPerSecond: r.Setup.Fair.BulkBytesPerSecond})
+	r.sleep(4 * r.Setup.ElectionTimeout())
+	return undo
 }
 
 // failoverWithin is how long a failover may take. The first that stands for election waits for half a tick. What follows is some twenty messages one after the other,

@@ -11,8 +11,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 const promiseOneCluster = "no second cluster beside a reachable one"
@@ -23,11 +21,9 @@ const promiseOneCluster = "no second cluster beside a reachable one"
 func FirstMember(r *Run) {
 	chance := r.World.Stream("first member")
 	first := r.Seats[0]
-	if r.Failure != nil || r.Setup.Members != 1 || format.Newest < format.Admission ||
-		!slices.Contains(r.Voters(), first) || !atInitialAddress(r, first) {
+	if !r.begin(r.Setup.Members == 1 && slices.Contains(r.Voters(), first)) {
 		return
 	}
-	fault.MendValues(r.Cluster)
 	r.AllowChanges()
 	for i := 0; r.Failure == nil && len(r.Voters()) < 3; i++ {
 		addVoter(r, []string{fmt.Sprintf("http://grown%d.simulated:2380", i)})
@@ -49,12 +45,10 @@ func FirstMember(r *Run) {
 		},
 		Exited: func(s *cluster.Seat) { s.Gone = true },
 	}}
-	r.Advance(r.World.Now()+chance.Duration(0, 10*time.Second), nil)
+	r.sleep(chance.Duration(0, 10*time.Second))
 	wiped.Start(false)
 	if chance.Permille(300) {
-		first.Isolate(true)
-		r.Advance(r.World.Now()+chance.Duration(0, 5*time.Second), nil)
-		first.Isolate(false)
+		r.Effects.Isolate(first.Host).For(chance.Duration(0, 5*time.Second))
 	}
 	if !r.Advance(r.World.Now()+client.ServeWithin, func() bool { return wiped.Gone }) {
 		r.Failf(promiseOneCluster, "%s still runs after %v", first.Name, client.ServeWithin)

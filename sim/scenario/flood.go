@@ -38,30 +38,19 @@ type Flooder struct {
 // of the flood beside that, and not for the flood. Neither is refused.
 func Flood(r *Run) {
 	within := 40*failoverHop + 8*r.Setup.DiskMost + 4*floodWindow
-	if r.Failure != nil || !r.Setup.Floods || r.Setup.Users || r.Setup.Mix.Alarms || within > floodLasts/5 {
+	if !r.begin(r.Setup.Floods && !r.Setup.Users && !r.Setup.Mix.Alarms && within <= floodLasts/5) {
 		return
 	}
-	fair := r.Setup.Fair
-	defer func() {
-		r.Setup.Fair = fair
-		r.World.Net().SetWeather(fair)
-		r.World.SteadyDisks(false)
-	}()
-	r.World.SteadyDisks(true)
-	r.Setup.Fair = world.Weather{DelayLeast: failoverHop / 10, DelayMost: failoverHop, BulkBytesPerSecond: fair.BulkBytesPerSecond}
-	r.World.Net().SetWeather(r.Setup.Fair)
+	defer quicken(r)()
 	if !settles(r) {
 		return
 	}
 	chance := r.World.Stream("flood")
 	to, size := r.Clients.PickMember(chance), []int{10, setup.FloodLarge}[chance.Intn(2)]
-	if to.Process == nil || to.Learner {
-		return
-	}
 	r.Story.Highlight("a client floods %s with puts of %d bytes", to.Name, size)
 	r.Counts.Floods++
 	f := Pour(r, to, floodWork, size)
-	r.Advance(r.World.Now()+floodLasts/4, nil) // until there is as much as may be
+	r.sleep(floodLasts / 4) // until there is as much as may be
 	leaders := r.Counts.Leaders
 	for n := 0; r.Failure == nil && n < 20; n++ {
 		// Where there is no such alarm, to end it changes nothing. But it goes through the log.
@@ -71,7 +60,7 @@ func Flood(r *Run) {
 		}
 		put := &pb.PutRequest{Key: append(bytes.Clone(client.FloodKey), "beside"...)}
 		f.asksBeside("another client's put", within+2*floodWindow, "another", put)
-		r.Advance(r.World.Now()+chance.Duration(0, floodLasts/10), nil)
+		r.sleep(chance.Duration(0, floodLasts/10))
 	}
 	if r.Counts.Leaders != leaders {
 		r.Failf("a flood deposes no leader", "%s was flooded in a calm time, and then another member came to lead", f.To.Name)

@@ -2,38 +2,101 @@ package scenario
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// HungLeader hangs the WAL of a calm cluster's leader until another member leads.
+// HungLeader hangs the WAL of one leader after another. Each must hand over, at whatever phase of
+// Raft's quorum check the hang begins.
 func HungLeader(r *Run) {
-	chance := r.World.Stream("hung leader")
-	if r.Failure != nil || len(r.Voters()) < 3 || !chance.Permille(400) || !settles(r) {
+	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
-	timeout := r.Setup.ElectionTimeout()
-	r.Advance(r.World.Now()+chance.Duration(0, timeout), nil) // any phase of Raft's quorum check
-	l := r.Leader()
-	if l == nil {
-		return
+	chance, timeout := r.World.Stream("hung leader"), r.Setup.ElectionTimeout()
+	const leaders, attempts = 6, 10 // a transfer may fail by a lost message
+	for range leaders {
+		r.sleep(4*timeout + chance.Duration(0, 2*timeout))
+		if !settles(r) {
+			return
+		}
+		l := r.Leader()
+		p := l.Process
+		r.Story.Highlight("leader %s's WAL hangs until it hands over", l.Name)
+		hang := hangWAL(r, p)
+		if !r.Advance(r.World.Now()+attempts*timeout, func() bool { return p.Role != node.Leader }) {
+			r.Failf("a leader with a hung disk hands over", "%s still leads after %v", l.Name,
+				attempts*timeout)
+		}
+		hang.Release()
 	}
-	r.Story.Highlight("leader %s's WAL hangs until it hands over", l.Name)
-	const walLane = 0
-	l.Host.Hang(walLane)
-	p := l.Process
-	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
-	statemachine.Itself.Sign(noop)
-	l.Host.Do(0, world.Request, func() {
-		p.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})
-	})
-	const attempts = 10 // a transfer may fail by a lost message
-	if !r.Advance(r.World.Now()+attempts*timeout, func() bool { return p.Role != node.Leader }) {
-		r.Failf("a leader with a hung disk hands over", "%s still leads after %v", l.Name,
-			attempts*timeout)
-	}
-	l.Host.Unhang()
 	Recover(r, "after a leader's disk has hung")
 }
+
+// hangWAL stalls a leader's WAL, and gives it an entry to write.
+func hangWAL(r *Run, p *cluster.Process) effect.Handle {
+	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
+	statemachine.Itself.Sign(noop)
+	p.Seat.Host.Do(0, world.Request, func() {
+		p.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})
+	})
+	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
+}
+
+// Unproved has a leader fail to prove that it leads, for a renewal through each member, and lead
+// on. Its log stalls for a moment, and its word to a successor is lost. All is well after that, so
+// each renewal must be answered. In trouble, one that was forgotten would just time out like many
+// others.
+func Unproved(r *Run) {
+	election, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
+	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*election) {
+		return
+	}
+	for _, s := range r.Voters() {
+		defer r.Effects.SlowDisk(s.Host, 10).Release()
+	}
+	defer quicken(r)()
+	if !settles(r) {
+		return
+	}
+	l, leaders := r.Leader(), r.Counts.Leaders
+	stays := true
+	r.On.Sending.Add(func(m cluster.Message) bool {
+		return stays && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
+	})
+	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
+	hang := hangWAL(r, l.Process)
+	r.sleep(election + 3*tick)
+	left := 0
+	for _, s := range r.Voters() {
+		p := s.Process
+		renewed := func(_ int64, err error) {
+			if left--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+				r.Failf("a renewal is tried again whose proof has failed",
+					"%s has led all the time, and its log works again, but %s says: %v", l.Name, s.Name, err)
+			}
+		}
+		left++
+		s.Host.Do(0, world.Request, func() { p.Member.Renew(noLease, renewed) })
+	}
+	r.sleep(tick)
+	r.Story.Say("the log of %s works again", l.Name)
+	hang.Release()
+	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
+		func() bool { return left == 0 }) {
+		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed",
+			left, l.Name)
+	}
+	stays = false
+	Recover(r, "after a leader's log has stalled")
+}
+
+// noLease is an id that no lease has. Its renewal needs the same proof, and prolongs nothing.
+const noLease = -0x6e6f6e65

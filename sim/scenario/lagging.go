@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -36,7 +37,6 @@ type lag struct {
 	over      bool // writers are to end
 	back      bool // the follower is back
 	snapshots int  // begun since the follower is back
-	logs      int
 	marks     []lagMark
 }
 
@@ -49,36 +49,19 @@ type lagMark struct {
 // Lag holds the cluster to this promise: under steady load, a follower that was away is level soon after its return, with at most one snapshot.
 func Lag(r *Run) {
 	chance := r.World.Stream("lag course")
-	for range r.Setup.Lag.Rounds {
-		if r.Failure != nil {
-			return
-		}
-		l := &lag{run: r, chance: chance}
-		if !l.begin() {
-			return
-		}
+	if !r.begin(r.Setup.Lag.Rounds > 0 && len(r.Voters()) >= 3) {
+		return
+	}
+	for i := 0; i < r.Setup.Lag.Rounds && settles(r); i++ {
+		leader := r.Leader().Process
+		l := &lag{run: r, chance: chance, leader: leader, term: leader.Term}
+		l.follower = followers(r, chance)[0]
 		r.On.CatchingUp.Add(l.catchingUp)
 		l.course()
-		l.end()
-		Recover(r, "after a follower was away")
+		l.over = true
+		r.await("the writers", func() bool { return l.writing == 0 })
+		Repair(r, "after a follower was away")
 	}
-}
-
-// begin finds the leader and a follower.
-func (l *lag) begin() bool {
-	r := l.run
-	s := r.Leader()
-	if s == nil {
-		return false
-	}
-	l.leader, l.term = s.Process, s.Process.Member.Status().Term
-	n := l.chance.Intn(len(r.Seats))
-	for i := range r.Seats {
-		if f := r.Seats[(n+i)%len(r.Seats)]; f != s && f.Process != nil {
-			l.follower = f
-		}
-	}
-	return l.follower != nil
 }
 
 // course lets a follower be away while others write, and then waits until it is level.
@@ -88,7 +71,7 @@ func (l *lag) course() {
 	for range l.writing {
 		l.write(r.Clients.Add())
 	}
-	f.Host.SetSlowness(r.Setup.Lag.Slowness)
+	defer r.Effects.SlowDisk(f.Host, r.Setup.Lag.Slowness).Release()
 	away, long, how := l.chance.Duration(200*time.Millisecond, 3*time.Second), l.chance.Permille(600), l.chance.Intn(3)
 	if long {
 		// So long that the leader does not wait for it any more.
@@ -96,7 +79,7 @@ func (l *lag) course() {
 	}
 	r.Story.Highlight("follower %s misses %v of writes, and must catch up", f.Name, away)
 	comeBack := l.leave(how)
-	r.Advance(r.World.Now()+away, nil)
+	r.sleep(away)
 	if r.Setup.Lag.Rotten {
 		// The leader finds out as it reads old entries back for the follower, which must be level all the same.
 		r.Story.Say("old entries rot on %s, who leads", l.leader.Seat.Name)
@@ -115,8 +98,8 @@ func (l *lag) course() {
 			f.Name, away, levelWithin, r.Clients.Positions())
 		return
 	}
-	r.Advance(r.World.Now()+levelAfter, nil)
-	if l.steady() {
+	r.sleep(levelAfter)
+	if !r.skipIf(!l.steady(), verdict.LeaderChange) {
 		r.Counts.Lags++
 		r.Counts.LagSnapshots += uint64(min(l.snapshots, 1))
 	}
@@ -131,12 +114,9 @@ func (l *lag) leave(how int) (comeBack func()) {
 	f := l.follower
 	switch how {
 	case 0:
-		f.Host.Pause()
-		epoch := f.Host.Epoch()
-		return func() { f.Resume(epoch) }
+		return l.run.Effects.Pause(f.Host).Release
 	case 1:
-		f.Isolate(true)
-		return func() { f.Isolate(false) }
+		return l.run.Effects.Isolate(f.Host).Release
 	default:
 		f.Crash(l.chance.Permille(500))
 		return func() { f.Start(false) }
@@ -194,21 +174,9 @@ func (l *lag) steady() bool {
 	return l.leader.Seat.Process == l.leader && l.leader.Role == node.Leader && l.leader.Term == l.term
 }
 
-// end lets the writers end.
-func (l *lag) end() {
-	l.over = true
-	l.run.Advance(l.run.World.Now()+client.ServeWithin, func() bool { return l.writing == 0 })
-	l.follower.Host.SetSlowness(100)
-	fault.MendDisks(l.leader.Seat, fault.AnyDefect)
-}
-
 // catchingUp counts what a follower is sent when it is back.
 func (l *lag) catchingUp(follower port.MemberID, snapshot bool) {
-	switch {
-	case !l.back || follower != l.follower.Peer.ID:
-	case snapshot:
+	if l.back && snapshot && follower == l.follower.Peer.ID {
 		l.snapshots++
-	default:
-		l.logs++
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // A survivor with damaged disks starts with --repair-from-peers, and only the second history has a
@@ -26,9 +27,9 @@ type lastCopy struct {
 }
 
 // damage damages a survivor's disks so that it cannot start. It reports whether it did.
-func (p *split) damage(s *cluster.Seat) (undo func(), damaged bool) {
+func (p *split) damage(s *cluster.Seat) bool {
 	s.Crash(false)
-	restore, damaged := fault.DamageFatally(s, p.chance)
+	_, damaged := fault.DamageFatally(s, p.chance)
 	state := cluster.Local[lastCopy](s)
 	state.damaged = damaged
 	p.rival.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
@@ -41,11 +42,7 @@ func (p *split) damage(s *cluster.Seat) (undo func(), damaged bool) {
 			p.checkInPlace(s)
 		}
 	})
-	return func() {
-		p.checkInPlace(s)
-		state.damaged = false
-		restore()
-	}, damaged
+	return damaged
 }
 
 // checkInPlace fails the run if a survivor's data directory has become another member's.
@@ -60,7 +57,7 @@ func (p *split) checkInPlace(s *cluster.Seat) {
 // damagedSurvivor also does what the server does: after a refusal for damage it starts again, to
 // ask for a repair.
 var damagedSurvivor = cluster.Excuse{
-	Why: "its disks are damaged, and only another history could repair it",
+	Why: verdict.OtherHistory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
 		state := cluster.Local[lastCopy](s)
 		switch {

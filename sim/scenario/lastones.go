@@ -25,25 +25,19 @@ import (
 // lastOnes has the cluster go on from one member, in some runs.
 func lastOnes(r *Run) {
 	chance := r.World.Stream("last ones")
-	if r.Failure != nil || !chance.Permille(300) || len(r.Present()) < 2 || r.Counts.LastOnes > 0 {
+	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.awaitAgreement() {
 		return
 	}
 	var history uint64
 	if l := r.Leader(); l != nil {
 		history = l.Process.Member.Status().HistoryID
 	}
-	r.Clients.Quiet = false
-	w := &lastWrites{run: r, chance: chance}
-	for range 2 + chance.Intn(3) {
-		w.add(r.Clients.PickMember(chance))
-	}
-	r.Advance(r.World.Now()+chance.Duration(50*time.Millisecond, 2*time.Second), nil)
+	w := startWriters(r, chance)
 	long := w.outrun()
 	if r.Failure != nil {
 		return
 	}
 	r.Story.Highlight("quorum loss: all members but one are lost for good")
-	fault.MendValues(r.Cluster) // nobody could send what is damaged
 	for _, s := range r.Seats {
 		s.Crash(chance.Permille(700))
 		s.StartPlanned = true
@@ -98,11 +92,8 @@ const promiseFlagIsUsedUp = "a flag that has done its work does nothing more"
 
 // flagStays adds a member, and starts the first one again with --force-new-cluster still given.
 func flagStays(r *Run, left *cluster.Seat) {
-	if !addLearner(r) {
-		return
-	}
-	left.Crash(false)
-	left.StartSoon()
+	addLearner(r)
+	left.Restart(false)
 	if Recover(r, "with a flag that was not dropped"); r.Failure == nil && len(r.Present()) < 2 {
 		r.Failf(promiseFlagIsUsedUp,
 			"%s has thrown out the member that was added since --force-new-cluster was given", left.Name)
@@ -115,6 +106,17 @@ type lastWrites struct {
 	chance  *prng.Source
 	writing int
 	over    bool
+}
+
+// startWriters adds some, and lets them write for a moment.
+func startWriters(r *Run, chance *prng.Source) *lastWrites {
+	r.Clients.Quiet = false
+	w := &lastWrites{run: r, chance: chance}
+	for range 2 + chance.Intn(3) {
+		w.add(r.Clients.PickMember(chance))
+	}
+	r.sleep(chance.Duration(50*time.Millisecond, time.Second))
+	return w
 }
 
 // add has one more client write: to this member first, and to another one where it is refused.
@@ -147,14 +149,13 @@ func (w *lastWrites) outrun() *cluster.Seat {
 		return nil
 	}
 	r.Story.Say("%s, who leads, is cut off", l.Name)
-	l.Isolate(true)
+	defer r.Effects.Isolate(l.Host).Release()
 	for range 8 {
 		w.add(l)
 	}
 	leaders := r.Counts.Leaders
 	r.Advance(r.World.Now()+5*r.Setup.ElectionTimeout(), func() bool { return r.Counts.Leaders != leaders })
-	r.Advance(r.World.Now()+w.chance.Duration(0, 50*time.Millisecond), nil)
-	l.Isolate(false)
+	r.sleep(w.chance.Duration(0, 50*time.Millisecond))
 	return l
 }
 
@@ -202,6 +203,7 @@ func refound(r *Run, first *cluster.Seat, chance *prng.Source) *cluster.Seat {
 		}
 		how := boot.Recovery{Refounding: offline.Refounding{Cluster: id}, Others: others,
 			WALDir: s.Flags.WALDir, Logger: s.Logger(), Means: offline.Means{Observer: s.Observer()}}
+		how.Means.SegmentBytes = r.Setup.Node.SegmentBytes
 		done, err := boot.Recover(s.Host.Tree(), dir, how)
 		if err == nil {
 			r.Story.Say("%s begins cluster %x, with all up to entry %d", s.Name, id, done.Index)

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/lessor"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -20,17 +21,17 @@ var markLateRenewal = mark.New("a lease's deadline passes while its renewal wait
 // lost until just after it. The lease must survive. The history alone can't show this, because it
 // does not record when a renewal reached the leader.
 func LateRenewal(r *Run) {
-	if r.Failure != nil || len(r.Voters()) < 2 || !r.World.Stream("late renewal").Permille(300) {
+	if !r.begin(len(r.Voters()) >= 2) {
 		return
 	}
-	defer setWeather(r, quickWeather(r))()
+	defer quicken(r)()
 	if !settles(r) {
 		return
 	}
 	l := r.Leader()
 	leaders := r.Counts.Leaders
 	rec := leaseAboutToExpire(r, l)
-	if rec == nil || r.Counts.Leaders != leaders {
+	if r.skipIf(rec == nil || r.Counts.Leaders != leaders, verdict.NotReached) {
 		return
 	}
 	r.Story.Highlight("lease %x is renewed at %s just before it expires", rec.ID, l.Name)
@@ -49,7 +50,7 @@ func LateRenewal(r *Run) {
 	}
 	member := l.Process.Member
 	l.Host.Do(0, world.Request, func() { member.Renew(rec.ID, renewed) })
-	r.Advance(r.World.Now()+r.Setup.Ticks(4), nil)
+	r.sleep(r.Setup.Ticks(4))
 	lost = false
 	Recover(r, "after a late renewal")
 }
@@ -83,7 +84,7 @@ func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
 		if left <= 0 {
 			return nil
 		}
-		r.Advance(r.World.Now()+r.Setup.Ticks(1), nil)
+		r.sleep(r.Setup.Ticks(1))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -24,19 +24,20 @@ import (
 // one value is lost, and nothing else: who reads the key is told so, all others are served, writes go
 // on, and a put of the key ends it.
 
-// LosesValue damages one value of a member that is alone, in most runs that have such a member, and
-// holds it to that.
+// LosesValue damages one value of a member that is alone, and holds it to that.
 func LosesValue(r *Run) {
 	chance := r.World.Stream("lost value")
-	if r.Failure != nil || len(r.Present()) != 1 || !chance.Permille(800) {
+	if !r.begin(len(r.Present()) == 1 && hasValueFiles(r.Present()[0])) {
 		return
 	}
 	s := r.Present()[0]
 	clearAlarms(r, s)
 	lost := loseValue(s, chance)
-	if lost == nil {
+	if r.skipIf(lost == nil, verdict.NotReached) {
 		return
 	}
+	r.destroyed = true
+	defer r.awaitAgreement()
 	r.Counts.LostValues++
 	c := r.Clients.Add()
 	c.At = s
@@ -61,7 +62,7 @@ func LosesValue(r *Run) {
 		{read(lost.Key), false},
 		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, false},
 	} {
-		err := insist(c, step.request, group)
+		err := insist(r, c, step.request, group)
 		if r.Failure != nil {
 			return
 		}
@@ -76,7 +77,6 @@ func LosesValue(r *Run) {
 			return
 		}
 	}
-	fault.MendValues(r.Cluster) // older revisions still lack it
 }
 
 // overwritten reports whether a key no longer has a damaged value.
@@ -126,19 +126,14 @@ func loseValue(s *cluster.Seat, chance *prng.Source) *mvccpb.KeyValue {
 }
 
 // insist makes a request until it is answered, or refused for a value.
-func insist(c *client.Client, m proto.Message, group string) error {
-	r := c.Run
-	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; r.Advance(r.World.Now()+100*time.Millisecond, nil) {
-		over := false
-		c.Done = func(bool) { over = true }
-		op := c.Send(m, group)
-		r.WidenWindows() // with a tiny one a long list takes longer than any client waits
-		r.Advance(until, func() bool { return over })
-		var unread *statemachine.ValueError
-		if o := &r.History[op]; r.Failure != nil || o.Response != nil || errors.As(o.Err, &unread) {
+func insist(r *Run, c *client.Client, m proto.Message, group string) error {
+	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
+		o := r.request(c, m, group)
+		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*statemachine.ValueError)) {
 			return o.Err
 		}
+		r.sleep(100 * time.Millisecond)
 	}
-	r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("a client of the only member waits for more than %v", client.ServeWithin), Subject: r.Waiting()})
+	r.Failf("liveness", "a client of the only member waits for more than %v", client.ServeWithin)
 	return nil
 }

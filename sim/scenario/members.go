@@ -1,12 +1,18 @@
 package scenario
 
 import (
+	"fmt"
 	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -17,58 +23,62 @@ import (
 // an odd one to the next even one, or back. The others are a majority of both, and must serve.
 func DiesWithinChange(r *Run) {
 	chance := r.World.Stream("dies within a change")
-	if !r.MembersChange() || r.Failure != nil || len(r.Voters()) < 3 || !chance.Permille(500) {
-		return
-	}
-	fault.MendValues(r.Cluster)
-	var dead *cluster.Seat
-	change, ready := nextChange(r, chance)
 	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
 	lacksHints := func(s *cluster.Seat) bool { return s.Reads != 0 && s.Reads < format.Departures }
-	if !ready || slices.ContainsFunc(r.Present(), lacksHints) {
+	if !r.begin(len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), lacksHints)) {
 		return
 	}
+	r.AllowChanges()
+	if len(r.Voters())%2 == 1 {
+		addLearner(r)
+	}
+	if !r.awaitAgreement() || !settles(r) {
+		return
+	}
+	change := statemachine.MemberChange{Kind: statemachine.Remove}
+	change.Member.ID = uint64(followers(r, chance)[0].Peer.ID)
+	if len(r.Voters())%2 == 1 {
+		change.Kind, change.Member.ID = statemachine.Promote, uint64(learner(r).Peer.ID)
+	}
+	var dead *cluster.Seat
+	voters := len(r.Voters())
 	r.Faults.KillWithinChange(chance, func(s *cluster.Seat) { dead, s.Absent = s, true })
-	askForChange(r, change)
-	r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return !r.Faults.AwaitsChange() })
-	if r.Faults.EndMidChange(); dead == nil {
+	changeUntil(r, change.Kind, change.Member, func() bool {
+		return !r.Faults.AwaitsChange() || len(r.Voters()) != voters
+	})
+	r.sleep(r.Setup.Ticks(6))
+	r.Faults.EndMidChange()
+	if r.skipIf(dead == nil, verdict.NotReached) {
 		return
 	}
 	Recover(r, "without a leader that has died within a change of the members")
-	dead.Absent = dead.Gone
+	bringBack(r)
+}
+
+// bringBack starts the members that a scenario has kept down.
+func bringBack(r *Run) {
+	for _, s := range r.Seats {
+		s.Absent = s.Gone
+	}
 	r.StartAll()
-	Recover(r, "after that leader is back")
+	Recover(r, "after all members are back")
 }
 
-// nextChange returns the removal of one of an even number of voters, or else the promotion of a
-// learner, which it adds if there is none. ready says that all members run, and have begun.
-func nextChange(r *Run, chance *prng.Source) (change statemachine.MemberChange, ready bool) {
-	if len(r.Voters())%2 == 1 && learner(r) < 0 {
-		addLearner(r)
+// learner returns one, or nil.
+func learner(r *Run) *cluster.Seat {
+	for _, s := range r.Seats {
+		if s.Learner && !s.Removed {
+			return s
+		}
 	}
-	begun := r.Advance(r.World.Now()+client.AgreeWithin, func() bool {
-		return r.Leader() != nil && !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool {
-			return s.Process == nil || r.Checks.Committed(s.Process) < r.Checks.Committed(r.Leader().Process)
-		})
-	})
-	if voters := r.Voters(); begun && len(voters)%2 == 0 {
-		voters = slices.DeleteFunc(voters, func(s *cluster.Seat) bool { return s == r.Leader() })
-		change.Kind, change.Member.ID = statemachine.Remove, uint64(voters[chance.Intn(len(voters))].Peer.ID)
-	} else if begun && learner(r) >= 0 {
-		change.Kind, change.Member.ID = statemachine.Promote, uint64(r.Seats[learner(r)].Peer.ID)
-	}
-	return change, change.Kind != 0
+	return nil
 }
 
-func learner(r *Run) int {
-	return slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return s.Learner && !s.Removed })
-}
-
-// addLearner asks for one, and says whether it has come.
-func addLearner(r *Run) bool {
-	askForChange(r, statemachine.MemberChange{Kind: statemachine.AddLearner,
-		Member: statemachine.MemberInfo{PeerURLs: []string{"http://last.simulated:2380"}}})
-	return r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return learner(r) >= 0 })
+// addLearner adds a learner, unless there is one.
+func addLearner(r *Run) {
+	url := fmt.Sprintf("http://learner%d.simulated:2380", len(r.Seats))
+	member := statemachine.MemberInfo{PeerURLs: []string{url}}
+	changeUntil(r, statemachine.AddLearner, member, func() bool { return learner(r) != nil })
 }
 
 // addVoter adds a voter, and waits until it counts.
@@ -105,32 +115,112 @@ func askForChange(r *Run, change statemachine.MemberChange) {
 	}
 }
 
-// WithoutSome holds the members that a changed cluster has come to to the promise that any majority of them serves, whoever learns.
+// WithoutSome stops as many voters as the cluster tolerates. The others must serve.
 func WithoutSome(r *Run) {
-	if !r.MembersChange() || r.Failure != nil {
+	if r.begin(len(r.Voters()) >= 3) {
+		stopMinority(r, r.World.Stream("without some"))
+		bringBack(r)
+	}
+}
+
+func stopMinority(r *Run, chance *prng.Source) {
+	voters := shuffled(r.Voters(), chance)
+	for _, s := range voters[:(len(voters)-1)/2] {
+		r.Story.Highlight("%s stays down", s.Name)
+		s.Absent = true
+		s.Crash(chance.Permille(300))
+	}
+	Recover(r, "without a minority")
+}
+
+// UnsafeChanges asks a cluster with a bare quorum for membership changes that would cost it that
+// quorum. It must refuse them.
+func UnsafeChanges(r *Run) {
+	if n := len(r.Voters()); !r.begin(n >= 3 && n%2 == 1 &&
+		r.Setup.Limits.StrictReconfig && learner(r) == nil) {
 		return
 	}
-	begun := func() bool {
-		return !slices.ContainsFunc(r.Voters(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().Applied == 0 })
-	}
-	if !r.Advance(r.World.Now()+client.ServeWithin, begun) { // the last one may have been added just now
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: "a member that was added last does not begin: " + r.Clients.Positions()})
-		return
-	}
-	chance, voters := r.World.Stream("without some"), r.Voters()
-	down := chance.Intn((len(voters)-1)/2 + 1)
-	chance.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
-	for _, s := range r.Seats {
-		if absent := s.Learner && chance.Permille(500) || slices.Contains(voters[:down], s); absent && !s.Removed {
-			r.Story.Highlight("%s stays down", s.Name)
-			s.Absent = true
-			s.Crash(chance.Permille(300))
+	chance, c := r.World.Stream("unsafe changes"), r.Clients.Add()
+	r.AllowChanges()
+	addLearner(r)
+	unstarted := r.Seats[len(r.Seats)-1]
+	unstarted.Absent = true
+	stopMinority(r, chance)
+	r.sleep(10 * time.Second) // until the connections to them have timed out
+	c.Move()
+	needed := r.Clients.PickMember(chance)
+	for _, request := range []proto.Message{
+		&pb.MemberPromoteRequest{ID: uint64(unstarted.Peer.ID)},
+		&pb.MemberRemoveRequest{ID: uint64(needed.Peer.ID)},
+	} {
+		answered := !r.Clients.Introduce(c)
+		c.Invoke(client.AgreeWithin, request, func(client.Reply) { answered = true })
+		if r.await("a refusal", func() bool { return answered }) &&
+			(needed.Removed || !unstarted.Learner) {
+			r.Failf("a change that would cost the quorum is refused", "%T has taken effect", request)
 		}
 	}
-	Recover(r, "without some of the members that the cluster has come to")
-	for _, s := range r.Seats {
-		s.Absent = s.Gone
+	bringBack(r)
+}
+
+// Replaced wipes a voter, which is refused. The operator then removes it and adds a member at its
+// address, which must start on the files that the refused start has left.
+func Replaced(r *Run) {
+	old := shuffled(r.Voters(), r.World.Stream("replaced"))[0]
+	if !r.begin(r.MembersChange() && !slices.ContainsFunc(r.Voters(), unpublished) &&
+		r.Clients.Damage.MayWipe(old)) {
+		return
 	}
-	r.StartAll()
-	Recover(r, "after these are back")
+	old.Flags.RepairFromPeers = false
+	refusals := r.Counts.Barred
+	r.Faults.Empty(old, false)
+	r.await("the wiped member's refusal", func() bool { return r.Counts.Barred > refusals })
+	old.Crash(false)
+	old.Absent = true
+	at := slices.IndexFunc(r.Members, func(m statemachine.MemberInfo) bool {
+		return m.ID == uint64(old.Peer.ID)
+	})
+	member := statemachine.MemberInfo{PeerURLs: r.Members[at].PeerURLs}
+	seats := len(r.Seats)
+	removeMember(r, old)
+	changeUntil(r, statemachine.AddVoter, member, func() bool { return len(r.Seats) > seats })
+	if r.Failure != nil {
+		return
+	}
+	added := r.Seats[seats]
+	added.Absent = true // it must not start on a machine of its own
+	addedBy := r.Checks.Next - 1
+	lags := func(s *cluster.Seat) bool {
+		return s.Process == nil || r.Checks.Reached(s.Process) < addedBy
+	}
+	r.await("the addition", func() bool { return !slices.ContainsFunc(r.Present(), lags) })
+	r.sleep(r.Setup.Ticks(1)) // until they have published it
+	repaired := r.Counts.Repaired
+	old.Absent = false
+	old.Flags.JoinExisting = true
+	old.Start(false)
+	if r.Failure == nil && r.Counts.Repaired == repaired {
+		r.Failf("markers never keep a new member out", "%s does not start as %s", old.Name, added.Name)
+	}
+	added.Absent = false
+	added.Start(false)
+	Recover(r, "after a member was replaced manually")
+}
+
+// RevertedDisk starts a voter from an old copy of its disks, while clients write. It must lose
+// none of their writes, and exit once a peer exposes it. The operator then replaces it.
+func RevertedDisk(r *Run) {
+	chance := r.World.Stream("reverted disk")
+	s := shuffled(r.Voters(), chance)[0]
+	if !r.begin(len(r.Voters()) >= 3) {
+		return
+	}
+	r.Clients.Quiet = false
+	r.Faults.Revert(s, 3*time.Second, chance)
+	for range 12 {
+		audit(r, r.Clients.PickMember(chance), func() {})
+		r.sleep(800 * time.Millisecond)
+	}
+	r.skipIf(!damage.Damaged(s), verdict.UnsafeOldCopy)
+	Repair(r, "after a member has started from an old copy")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // pastLooks is how many points in time are looked at on each member.
@@ -18,14 +19,11 @@ const pastLooks = 12
 
 // PastLeads holds what each member's disks hold of the past to the promise that the state can be wound back to any point of it.
 func PastLeads(r *Run) {
-	if r.Failure != nil || r.Setup.Node.RetainLog == (node.Retained{}) {
+	if !r.begin(r.Setup.Node.RetainLog != (node.Retained{})) {
 		return
 	}
 	chance := r.World.Stream("winding back")
-	for _, s := range r.Seats {
-		if s.Absent || s.Starts == 0 || s.Process == nil {
-			continue
-		}
+	for _, s := range r.Present() {
 		p := node.Ports{WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable()}
 		last := s.Process.Member.Status().Applied
 		for range pastLooks {
@@ -54,6 +52,10 @@ func windBack(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 		return
 	}
 	r.Counts.WoundBack++
+	if !verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		verdict.WrongClock) {
+		verdict.PointInTime.Pass(&r.Counts)
+	}
 	index, _ := machine.Applied()
 	switch hash, known := r.Checks.States.At(index); {
 	case at.Index != 0 && index != at.Index:
@@ -102,7 +104,8 @@ func tooEarly(r *Run, index, last uint64, t time.Time) string {
 // owed says why a member's disks must lead back to an entry; empty: they need not.
 func owed(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
 	keep := r.Setup.Node.RetainLog.For
-	if keep == 0 || at.Index <= s.Installed || at.Index == 0 || s.FoundDamage {
+	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts,
+		at.Index <= s.Installed || s.FoundDamage, verdict.RetentionGap) {
 		return "" // the past ends where the disk has lost it
 	}
 	snapshots, err := snapshot.List(d)

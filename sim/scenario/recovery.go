@@ -14,6 +14,8 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -21,9 +23,8 @@ import (
 
 // raised says whether the cluster's format version is the newest that all members read. Nobody knows that of members that are away.
 func raised(r *Run) bool {
-	if slices.ContainsFunc(r.Seats, func(s *cluster.Seat) bool { return s.Absent && !s.Removed }) {
-		return true
-	}
+	absent := slices.ContainsFunc(r.Seats,
+		func(s *cluster.Seat) bool { return s.Absent && !s.Removed })
 	present, to := r.Present(), format.Newest
 	for _, s := range present {
 		if s.Reads != 0 {
@@ -32,7 +33,7 @@ func raised(r *Run) bool {
 	}
 	for _, s := range present {
 		if s.Process == nil || s.Process.Member.Status().Format < to {
-			return false
+			return s.Process != nil && verdict.AbsentMember.If(&r.Counts, absent)
 		}
 	}
 	return true
@@ -53,12 +54,7 @@ func Recover(r *Run, when string) {
 			audit(r, s, func() { left-- })
 		}
 	}
-	waited := r.World.Now()
-	if !r.Advance(waited+client.ServeWithin/3, func() bool { return left == 0 }) {
-		makeRoom(r)
-	}
-	if !r.Advance(waited+client.ServeWithin, func() bool { return left == 0 }) {
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: not every member serves within %v", when, client.ServeWithin), Subject: r.Clients.Waiting()})
+	if !r.await("every member to serve "+when, func() bool { return left == 0 }) {
 		return
 	}
 	r.Clients.Quiet = true
@@ -77,20 +73,21 @@ func Recover(r *Run, when string) {
 	}
 	compare(r, when)
 	if r.Failure == nil {
+		verdict.Recovery.Pass(&r.Counts)
 		for _, f := range r.On.Recovered {
 			f()
 		}
 	}
 }
 
-// makeRoom ends the want of room on the disks. A leader without room for old entries sends a slow follower one snapshot after the other, for as long as clients write.
-func makeRoom(r *Run) {
-	for _, s := range r.Seats {
-		s.Host.Disk("wal").Tight(false)
+// Repair is Recover for a cluster that may have damage. The product repairs what it can, and then
+// the operator replaces the disks that are still damaged. Afterwards all members are intact.
+func Repair(r *Run, when string) {
+	Recover(r, when)
+	if r.Failure == nil && r.Faults.ReplaceDamagedDisks() {
+		Recover(r, "after the damaged disks were replaced")
 	}
-	if r.Clients.Plan != nil {
-		actor.CallOperator(r.Actors)
-	}
+	r.Clients.Damage.EndChanges()
 }
 
 // audit has a client of its own write and read through one member until both work.
@@ -129,7 +126,7 @@ func agreed(r *Run) bool {
 	}
 	var first uint64
 	for i, s := range r.Present() {
-		if s.Process == nil {
+		if s.Process == nil || s.Pending {
 			return false
 		}
 		st := s.Process.Member.Status()
@@ -188,11 +185,9 @@ func compare(r *Run, when string) {
 				present[0].Name, first.Revision(), first.StateHash(), s.Name, v.Revision(), v.StateHash())
 			return
 		}
-		// A value that is damaged on a disk can't be compared before it is mended, which is a promise of its
-		// own. HashKV compares all the same, by checksums.
 		historyA, unreadA := firstHistory()
 		historyB, unreadB := v.ScanHistoryHash()
-		if historyA != historyB && unreadA == nil && unreadB == nil {
+		if historyA != historyB || unreadA != nil || unreadB != nil {
 			r.Failf("replica equality", "%s: the history of %s has hash %x, that of %s %x", when,
 				present[0].Name, historyA, s.Name, historyB)
 			return
@@ -209,10 +204,18 @@ func compare(r *Run, when string) {
 
 // LosesPower has all members lose their power at once, and recover from nothing but what their disks hold.
 func LosesPower(r *Run) {
+	if !r.begin(true) {
+		return
+	}
+	chance := r.World.Stream("damage at rest")
+	if s := r.Clients.PickMember(chance); chance.Permille(200) && r.Clients.Damage.MayDamage(s) {
+		r.sleep(fault.RestAfter(r.Cluster) + time.Second)
+		fault.Damage(s, &fault.Harm{Kind: fault.FlipLast, Chance: chance}, true)
+		Repair(r, "after a member was damaged at rest")
+	}
 	r.Story.Highlight("all members lose power at once")
 	for _, s := range r.Seats {
-		s.Crash(true)
-		s.StartSoon()
+		s.Restart(true)
 	}
 	Recover(r, "after a loss of power of all members")
 }
@@ -237,7 +240,7 @@ func forsaken(s *cluster.Seat) bool {
 // parted says whether every removed member has found out.
 func parted(r *Run) bool {
 	for _, s := range r.Seats {
-		if s.Removed && !s.Gone && !forsaken(s) {
+		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, forsaken(s)) {
 			return false
 		}
 	}
@@ -259,7 +262,7 @@ func readsValues(r *Run, when string) {
 	if !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }) {
 		return
 	}
-	for until := r.World.Now() + mendWithin; r.Failure == nil; r.Advance(r.World.Now()+time.Second, nil) {
+	for until := r.World.Now() + mendWithin; r.Failure == nil; r.sleep(time.Second) {
 		s, err := unreadValue(r)
 		if err == nil {
 			return
@@ -292,7 +295,7 @@ func historyAges(r *Run, when string) {
 				"%s: after %v, history takes %d bytes of %s's memory, and may take %d",
 				when, ageWithin, s.Process.Member.History(), s.Name, most)
 		}
-		r.Advance(r.World.Now()+time.Second, nil)
+		r.sleep(time.Second)
 	}
 }
 

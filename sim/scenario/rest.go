@@ -5,11 +5,9 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/workload"
 )
 
@@ -20,15 +18,18 @@ const collectWithin = time.Minute
 // files, a last compaction comes before, perhaps of a store that was emptied, perhaps with a crash.
 func Rest(r *Run) {
 	chance := r.World.Stream("rest")
-	if r.Failure == nil && r.Setup.Node.Limits.ValueFileBytes > 0 && chance.Permille(500) {
+	if !r.begin(true) {
+		return
+	}
+	defer r.awaitAgreement()
+	if r.Setup.Node.Limits.ValueFileBytes > 0 && chance.Permille(500) {
 		compactsAll(r, chance.Permille(600))
 		if s := r.Present()[chance.Intn(len(r.Present()))]; chance.Permille(300) {
-			s.Crash(chance.Permille(500))
-			s.StartSoon()
+			s.Restart(chance.Permille(500))
 		}
 		restsCramped(r)
 	}
-	for until := r.World.Now() + collectWithin; r.Failure == nil; r.Advance(r.World.Now()+time.Second, nil) {
+	for until := r.World.Now() + collectWithin; r.Failure == nil; r.sleep(time.Second) {
 		wrong := ""
 		for _, s := range r.Present() {
 			wrong = cmp.Or(wrong, r.Checks.TakesTooMuch(s))
@@ -53,30 +54,21 @@ func restsCramped(r *Run) {
 		if s.Process != nil {
 			spare := chance.Between(0, 2*check.Stored(s.Process)+1)
 			r.Story.Highlight("%s must collect garbage with %d bytes of free space", s.Name, spare)
-			fault.DisksOf(s).DiskFault = true
-			s.Host.Disk("snap").Fill(spare)
+			defer r.Effects.FillDisk(s.Host, "snap", spare).Release()
 		}
 	}
-	r.Advance(r.World.Now()+r.Setup.Ticks(2*check.CollectTicks), nil)
-	fault.RepairAllDisks(r.Faults)
+	r.sleep(r.Setup.Ticks(2 * check.CollectTicks))
 }
 
 // compactsAll has a client compact all history, after it has deleted all keys if it is to.
 func compactsAll(r *Run, deletes bool) {
 	c := r.Clients.Add()
-	c.At = servesNow(r, r.Present()[0])
-	ask := func(m proto.Message, group string) { // where one fails, there is less garbage
-		over := false
-		c.Done = func(bool) { over = true }
-		c.Send(m, group)
-		r.Advance(r.World.Now()+client.ServeWithin, func() bool { return over })
-	}
 	if deletes {
 		for _, step := range workload.Clearance(&r.Setup.Mix) {
-			ask(step.Message, step.Group)
+			r.request(c, step.Message, step.Group)
 		}
 	}
-	ask(&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("the last one")}, "a")
-	ask(&pb.CompactionRequest{Revision: c.Seen}, "")
-	r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) })
+	r.request(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("the last one")}, "a")
+	r.request(c, &pb.CompactionRequest{Revision: c.Seen}, "")
+	r.awaitAgreement()
 }

@@ -1,13 +1,26 @@
-// Package scenario puts a simulated run together, and has what follows its time of trouble: each file
-// brings about one situation while all else is well, and holds the cluster to what it promises then.
+// Package scenario assembles a simulated run, and has the scenarios that follow its random faults.
+//
+// A scenario states its precondition with begin. It then finds a healthy cluster with a stable
+// leader, intact disks and no active fault, so it never has to guess what the cluster owes. After
+// that, a step that times out fails the run, and only an exemption can skip its verdict.
 package scenario
 
 import (
+	"fmt"
+
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -19,6 +32,13 @@ type Run struct {
 	Clients *client.Clients
 	Actors  *actor.Actors
 	Faults  *fault.Injector
+
+	// check is the scenario in progress, which has begun or was skipped.
+	check          verdict.Check
+	begun, skipped bool
+	// destroyed is set once a disaster has left no cluster for other scenarios.
+	destroyed bool
+	electedAt time.Duration
 }
 
 // New returns a run whose founders have seats, and have not started. With telling it has a story.
@@ -32,6 +52,78 @@ func New(s setup.Setup, tracer *world.Tracer, telling bool) *Run {
 	r.Actors, r.Faults = actor.New(r.Clients), fault.New(r.Clients)
 	r.Excuses = append(r.Excuses, wrongState, damagedSurvivor)
 	r.On.Receiving.Add(mishears)
+	r.On.Elected.Add(func(*cluster.Process) { r.electedAt = r.World.Now() })
 	r.AddSeats()
 	return r
 }
+
+// Play runs a scenario, counts its verdict, and reports whether its precondition held.
+func (r *Run) Play(name string, scenario func(*Run)) bool {
+	r.check, r.begun, r.skipped = verdict.Check(name), false, false
+	scenario(r)
+	if r.begun && !r.skipped {
+		r.check.Pass(&r.Counts)
+	}
+	return r.begun
+}
+
+// begin reports whether a scenario is to run.
+func (r *Run) begin(precondition bool) bool {
+	r.begun = precondition && r.Failure == nil && !r.destroyed
+	return r.begun
+}
+
+// skipIf gives up the scenario's verdict if an exemption applies.
+func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
+	r.skipped = r.skipped || r.check.SkipIf(&r.Counts, applies, e)
+	return applies
+}
+
+// sleep lets time pass.
+func (r *Run) sleep(d time.Duration) { r.Advance(r.World.Now()+d, nil) }
+
+// await waits for something that a healthy cluster owes, and fails the run if it does not happen.
+func (r *Run) await(what string, done func() bool) bool {
+	if !r.Advance(r.World.Now()+client.ServeWithin, done) {
+		r.Fail(&cluster.Failure{Promise: "liveness", Subject: r.Clients.Waiting(),
+			Story: fmt.Sprintf("waited %v for %s: %s",
+				client.ServeWithin, what, r.Clients.Positions())})
+	}
+	return r.Failure == nil
+}
+
+// awaitAgreement waits until all members have the same entries, and no request is in flight.
+func (r *Run) awaitAgreement() bool {
+	return r.await("the members to agree", func() bool { return agreed(r) })
+}
+
+// settles waits until one leader has been in office for four election timeouts.
+func settles(r *Run) bool {
+	return r.await("a stable leader", func() bool {
+		return r.World.Now()-r.electedAt > 4*r.Setup.ElectionTimeout() && r.Leader() != nil
+	})
+}
+
+// request sends a request, and waits for its outcome.
+func (r *Run) request(c *client.Client, m proto.Message, group string) *linearizability.Operation {
+	c.Done = func(bool) {}
+	op := c.Send(m, group)
+	r.Clients.WidenWindows() // with a tiny one a long list takes longer than any client waits
+	r.await("a response", func() bool { return c.Op < 0 })
+	return &r.Clients.History[op]
+}
+
+// shuffled returns members in a random order.
+func shuffled(seats []*cluster.Seat, chance *prng.Source) []*cluster.Seat {
+	chance.Shuffle(len(seats), func(i, j int) { seats[i], seats[j] = seats[j], seats[i] })
+	return seats
+}
+
+// followers returns the voters other than the leader, in a random order.
+func followers(r *Run, chance *prng.Source) []*cluster.Seat {
+	leads := func(s *cluster.Seat) bool { return s == r.Leader() }
+	return slices.DeleteFunc(shuffled(r.Voters(), chance), leads)
+}
+
+// unpublished reports whether a member is not ready for clients yet.
+func unpublished(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }

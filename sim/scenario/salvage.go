@@ -75,18 +75,16 @@ func (d *rotten) before() (last uint64) {
 
 // Salvage saves what is intact of a damaged log.
 func Salvage(r *Run) {
-	if r.Failure != nil {
+	if !r.begin(true) {
 		return
 	}
 	chance := r.World.Stream("salvage")
-	s := r.Seats[chance.Below(uint64(len(r.Seats)))]
-	if s.Absent || s.Starts == 0 || s.Process == nil || s.FoundDamage {
-		return
-	}
+	s := shuffled(r.Present(), chance)[0]
 	log := s.Host.Disk("wal").Durable()
 	about, err := wal.Verify(log)
-	if err != nil || about.Stop.Offset == 0 {
-		return // a member that is new
+	if err != nil {
+		r.Failf("recoverability", "the WAL of %s does not verify: %v", s.Name, err)
+		return
 	}
 	bad := rotten{Disk: log, name: about.Segments[chance.Below(uint64(len(about.Segments)))]}
 	bad.at, bad.fails = int64(chance.Below(uint64(about.Stop.Offset))), chance.Below(2) == 0

@@ -2,7 +2,7 @@ package scenario
 
 import (
 	"cmp"
-	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,21 +17,17 @@ import (
 // Scrub damages the disks of a minority, and waits until nothing there is damaged any more.
 func Scrub(r *Run) {
 	chance := r.World.Stream("scrubs")
-	if r.Failure != nil || r.Setup.Node.ScrubInterval == 0 || !settles(r) {
+	if !r.begin(r.Setup.Node.ScrubInterval > 0) || !settles(r) {
 		return
 	}
-	present := r.Present()
-	chance.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
+	present := shuffled(r.Present(), chance)
 	hurt := present[:max(1, (len(present)-1)/2)]
-	r.Advance(r.World.Now()+fault.RestAfter(r.Cluster), nil) // what the members have to say of their rest is written
+	r.sleep(fault.RestAfter(r.Cluster)) // what the members have to say of their rest is written
 	r.Story.Highlight("a minority's disks are corrupted: the scrubber must repair them")
 	r.Counts.Scrubs++
 	written, values := true, r.World.Stream("scrubs of values")
-	fault.MendValues(r.Cluster) // what is left of these from earlier on
 	for _, s := range hurt {
 		s.Host.Disk("wal").Tight(false) // a new segment needs room
-		// What is written over soon, or never used, is not looked for: damage to the reach from earlier on may be there for good.
-		s.Host.Disk("snap").Mend(func(d world.Defect) bool { return d.File == wal.ReachName })
 		written = hurtAtRest(s, chance) && written
 		if len(present) > 1 && values.Permille(600) {
 			fault.HurtValue(s, values)
@@ -39,32 +35,18 @@ func Scrub(r *Run) {
 	}
 	if !written { // a write is to get lost, so there must be one
 		r.Clients.Quiet = false
-		audit(r, servesNow(r, hurt[0]), func() { r.Clients.Quiet = true })
+		audit(r, r.Clients.PickMember(chance), func() { r.Clients.Quiet = true })
 	}
 	most := scrubWithin(r, hurt)
-	if r.Advance(r.World.Now()+most, func() bool {
-		for _, s := range hurt {
-			if unmended(s) || s.Host.Disk("wal").Misdirects("wal-") {
-				return false
-			}
-		}
-		return r.Clients.Quiet
-	}) || r.Failure != nil {
-		return
+	damaged := func(s *cluster.Seat) bool {
+		return unmended(s) || s.Host.Disk("wal").Misdirects("wal-")
 	}
-	if !r.Clients.Quiet {
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("while the disks of a minority are damaged, a client waits for more than %v", most), Subject: r.Clients.Waiting()})
-		return
-	}
-	for _, s := range hurt {
-		if s.Host.Disk("wal").Misdirects("wal-") {
-			r.Failf("liveness", "after %v, %s has not written to its log what a client wrote", most, s.Name)
-			return
-		}
-		if unmended(s) {
-			r.Failf("damage at rest is found and mended", "after %v, %s still has damage on its disks: log %v, snapshots %v", most, s.Name,
-				s.Host.Disk("wal").Defects(), s.Host.Disk("snap").Defects())
-		}
+	r.await("a write beside damaged disks", func() bool { return r.Clients.Quiet })
+	r.Advance(r.World.Now()+most, func() bool { return !slices.ContainsFunc(hurt, damaged) })
+	if i := slices.IndexFunc(hurt, damaged); i >= 0 {
+		s := hurt[i]
+		r.Failf("damage at rest is found and mended", "after %v, %s still has damage: WAL %v, others %v",
+			most, s.Name, s.Host.Disk("wal").Defects(), s.Host.Disk("snap").Defects())
 	}
 }
 
@@ -108,16 +90,6 @@ func lostSettleMark(log *world.Disk, d world.Defect) bool {
 		return nil
 	})
 	return err == nil && full && end == d.Off
-}
-
-// servesNow returns the member, or one that votes where it is a learner: a learner serves nobody.
-func servesNow(r *Run, s *cluster.Seat) *cluster.Seat {
-	for _, o := range r.Present() {
-		if s.Learner && !o.Learner {
-			s = o
-		}
-	}
-	return s
 }
 
 // hurtAtRest damages a member's log or its snapshot in one place. It returns false where the damage is that the next write of the log gets lost.

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/effect"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -41,20 +41,14 @@ type split struct {
 // SecondHistory has wiped members bootstrap again, and the operator recover the first history.
 func SecondHistory(r *Run) {
 	chance := r.World.Stream("second history")
-	often := chance.Permille(400) || r.Checks.Older != 0 // few clusters are upgraded
-	if r.Failure != nil || !often || r.Setup.Members < 3 ||
-		!r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
-		return
-	}
 	p := &split{Run: r, chance: chance}
 	wiped := p.chooseSides()
-	if wiped == nil {
+	if !r.begin(wiped != nil) || !r.awaitAgreement() {
 		return
 	}
 	history := p.survivors[0].Process.Member.Status().HistoryID
 	markUpgradedSurvivor.HitIf(history == 0)
 	r.Counts.SecondHistories++
-	fault.MendValues(r.Cluster) // nobody could send what is damaged
 	if r.World.Stream("removed before the second history").Permille(300) {
 		// The second bootstrap brings this id back, and the survivors must not stop its member.
 		p.removed = wiped[0].Peer.ID
@@ -63,15 +57,12 @@ func SecondHistory(r *Run) {
 		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return wiped[0].Gone })
 		Recover(r, "after a member was removed")
 	}
-	isolated := chance.Permille(400)
-	p.separate(wiped, isolated)
+	cuts := p.separate(wiped, chance.Permille(400))
 	defer p.rival.Close()
 	p.bootstrap()
-	if isolated {
-		p.isolate(false)
-	}
+	cuts.Release()
 	p.meet()
-	if r.Failure == nil {
+	if r.Failure == nil && !r.destroyed {
 		p.recover(history, wiped)
 	}
 }
@@ -80,7 +71,7 @@ func SecondHistory(r *Run) {
 // that are left are too few to bootstrap.
 func (p *split) chooseSides() (wiped []*cluster.Seat) {
 	voters := p.Voters()
-	if slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
+	if p.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
 		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
 	}) {
 		return nil
@@ -89,7 +80,9 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 	majority := p.Setup.Members/2 + 1
 	need := majority + p.chance.Intn(p.Setup.Members-majority)
 	for _, s := range voters {
-		if atInitialAddress(p.Run, s) && len(wiped) < min(need, len(voters)-1) {
+		// The flags of the very first start must still fit it.
+		initial := s.Joins == nil && slices.Equal(s.Flags.AdvertisePeerURLs, s.Peer.PeerURLs)
+		if initial && len(wiped) < min(need, len(voters)-1) {
 			wiped = append(wiped, s)
 		} else if len(p.survivors) < max(1, (len(voters)-1)/2) {
 			p.survivors = append(p.survivors, s)
@@ -101,16 +94,9 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 	return wiped
 }
 
-// atInitialAddress reports whether the flags of the very first start still fit a member.
-func atInitialAddress(r *Run, s *cluster.Seat) bool {
-	return s.Joins == nil && slices.ContainsFunc(r.Setup.Node.Bootstrap, func(first node.Peer) bool {
-		return first.ID == s.Peer.ID && slices.Equal(first.PeerURLs, s.Peer.PeerURLs)
-	})
-}
-
 // separate takes the survivors away, and gives the wiped members' machines to a rival cluster. All
 // other members are lost for good.
-func (p *split) separate(wiped []*cluster.Seat, isolated bool) {
+func (p *split) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
 	p.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, p.survivors)
 	p.rival = p.NewRival()
 	p.rival.Setup.Publishing = true
@@ -121,23 +107,15 @@ func (p *split) separate(wiped []*cluster.Seat, isolated bool) {
 		case slices.Contains(wiped, s):
 			p.rival.Occupy(s).Flags.RepairFromPeers = repair
 		case !slices.Contains(p.survivors, s):
-			s.Gone = true
-			s.Absent = true
-			s.Crash(false)
-		case !isolated:
+			s.Retire()
+		case isolated:
+			cuts = append(cuts, p.Effects.Isolate(s.Host)...)
+		default:
 			s.Absent = true
 			s.Crash(p.chance.Permille(500))
 		}
 	}
-	if isolated {
-		p.isolate(true)
-	}
-}
-
-func (p *split) isolate(cut bool) {
-	for _, s := range p.survivors {
-		s.Isolate(cut)
-	}
+	return cuts
 }
 
 // bootstrap starts the wiped members, and lets their history grow: often far enough that it would
@@ -157,18 +135,14 @@ func (p *split) bootstrap() {
 }
 
 func (p *split) awaitRivalLeader() {
-	waits := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
-	if !p.Advance(p.World.Now()+client.ServeWithin, func() bool {
-		return !slices.ContainsFunc(p.rival.Seats, waits) && p.rival.Leader() != nil
-	}) {
-		p.Failf("liveness", "the second history has no leader after %v", client.ServeWithin)
-	}
+	p.await("a leader of the second history", func() bool {
+		return !slices.ContainsFunc(p.rival.Seats, unpublished) && p.rival.Leader() != nil
+	})
 }
 
 func (p *split) restart(s *cluster.Seat) {
 	if s != nil {
-		s.Crash(p.chance.Permille(500))
-		s.StartSoon()
+		s.Restart(p.chance.Permille(500))
 	}
 }
 
@@ -181,7 +155,7 @@ func (p *split) writeToRival(i int) {
 			member.Propose(node.Rank{}, request, func(node.Applied, error) {})
 		})
 	}
-	p.Advance(p.World.Now()+2*p.Setup.DiskMost, nil)
+	p.sleep(2 * p.Setup.DiskMost)
 }
 
 // meet brings the survivors back, the first one often with damaged disks.
@@ -191,11 +165,7 @@ func (p *split) meet() {
 	}
 	p.Story.Highlight("the two histories meet")
 	p.checkApart()
-	undoDamage := func() {}
-	damaged := false
-	if p.chance.Permille(400) {
-		undoDamage, damaged = p.damage(p.survivors[0])
-	}
+	damaged := p.chance.Permille(300) && p.damage(p.survivors[0])
 	for _, s := range p.survivors {
 		s.Absent = false
 		s.Flags.RepairFromPeers = damaged || p.chance.Permille(500)
@@ -203,7 +173,7 @@ func (p *split) meet() {
 	}
 	for i := range 1 + p.chance.Intn(8) {
 		p.writeToRival(i)
-		p.Advance(p.World.Now()+p.chance.Duration(0, p.Setup.ElectionTimeout()), nil)
+		p.sleep(p.chance.Duration(0, p.Setup.ElectionTimeout()))
 		if all := slices.Concat(p.survivors, p.rival.Seats); p.chance.Permille(200) {
 			p.restart(all[p.chance.Intn(len(all))])
 		}
@@ -214,14 +184,15 @@ func (p *split) meet() {
 		s.Absent = true
 		s.Crash(false)
 	}
-	undoDamage()
+	p.checkInPlace(p.survivors[0])
+	p.destroyed = damaged // only offline tools can use what is left: see Salvage
 }
 
 // recover follows the runbook: one survivor goes on alone, and the others rejoin as new members.
 func (p *split) recover(history uint64, wiped []*cluster.Seat) {
 	p.Story.Highlight("the operator stops all members, and recovers the first history")
 	// Starts that were planned come due, and find their seats absent.
-	p.Advance(p.World.Now()+time.Second, nil)
+	p.sleep(time.Second)
 	for _, s := range p.survivors {
 		s.Absent = false
 		s.StartPlanned = true

@@ -21,10 +21,9 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/sim/actor"
-	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
@@ -50,15 +49,13 @@ type sequel struct {
 // Sequel has another cluster begin with the data of this one.
 func Sequel(r *Run) {
 	chance, alone := r.World.Stream("sequel"), len(r.Seats) == 1
-	damaged := func(s *cluster.Seat) bool {
-		return s.Closed || s.ValuesDamaged || s.MayBeDamaged || check.Defective(s)
-	}
 	often := alone || r.Setup.Users || r.Bucket != nil ||
 		chance.Permille(120) // few runs have users, or one member
-	if r.Failure != nil || !often ||
-		slices.ContainsFunc(r.Seats, damaged) || r.Leader() == nil {
+	if !r.begin(often) || !settles(r) {
 		return
 	}
+	defer func() { r.destroyed = true }()
+	verdict.SuccessorCluster.If(&r.Counts, true)
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
 	q := &sequel{chance: chance}
 	v := r.Leader().Process.Member.AcquireView()
@@ -69,7 +66,7 @@ func Sequel(r *Run) {
 	switch {
 	case r.Bucket != nil && !r.Setup.Users && chance.Permille(250):
 		q.wipe(r)
-	case r.Bucket != nil && chance.Permille(400) && catchesUp(r):
+	case hasBackups(r) && chance.Permille(400) && catchesUp(r):
 		q.restoreShipped(r)
 	case alone && !q.auth && chance.Permille(700):
 		q.damage(r)
@@ -81,7 +78,7 @@ func Sequel(r *Run) {
 	default:
 		q.restore(r, file)
 	}
-	if q.Run != nil {
+	if !r.skipIf(q.Run == nil, verdict.NotReached) {
 		q.live(r)
 	}
 }
@@ -92,6 +89,7 @@ func (q *sequel) begin(first *Run, members int) {
 	s := first.Setup
 	s.Seed, s.Members, s.Drift = q.chance.Uint64(), members, make([]int64, members)
 	s.Publishing, s.Ways, s.Asked = true, false, 0
+	s.GrowTo = 0
 	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec,
 		"pause": 3 * sec}
 	q.truth, q.Run = first.Checks.Truth(), New(s, nil, first.Story.Telling)
@@ -149,7 +147,7 @@ func (q *sequel) restore(r *Run, file []byte) {
 func (q *sequel) damage(r *Run) {
 	from, runs := r.Seats[0], q.chance.Permille(400)
 	// Of what was written just before the end nobody can tell whether it was synced.
-	r.Advance(r.World.Now()+fault.RestAfter(r.Cluster), nil)
+	r.sleep(fault.RestAfter(r.Cluster))
 	early := world.New(0, nil).AddHost(0, 0).Tree()
 	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
 	if early.Copy(from.Host.Tree(), snapshots, snapshots); runs {
@@ -168,7 +166,7 @@ func (q *sequel) damage(r *Run) {
 		harm := fault.Harm{Kind: fault.FlipAny, Chance: q.chance}
 		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))
 	}
-	if q.chance.Permille(100) {
+	if q.chance.Permille(300) {
 		what = "has lost its log and its snapshots"
 		_ = errors.Join(s.Host.Tree().RemoveAll(fault.LogDir(s)), s.Host.Tree().RemoveAll(snapshots))
 	}
@@ -259,11 +257,7 @@ func (q *sequel) live(first *Run) {
 	q.Advance(q.chance.Duration(time.Second, 8*time.Second), nil)
 	q.Faults.Heal()
 	Recover(q.Run, "after its faults end")
-	waits := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
-	joined := func() bool { return !slices.ContainsFunc(q.Present(), waits) }
-	if !q.Advance(q.World.Now()+client.ServeWithin, joined) {
-		q.Failf("liveness", "a member does not get ready for clients within %v", client.ServeWithin)
-	}
+	q.await("ready members", func() bool { return !slices.ContainsFunc(q.Present(), unpublished) })
 	first.Story.Highlight("disaster recovery: a successor cluster runs, with its own faults")
 	first.Counts.Sequels++
 	first.World.Note(world.Judged, 0, q.World.Fingerprint(), 0)

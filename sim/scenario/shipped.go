@@ -9,12 +9,14 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -33,13 +35,14 @@ func shipping(r *Run) (s statemachine.Shipping) {
 	return s
 }
 
-// catchesUp waits until all that was written by now counts as shipped. It is false where the
-// cluster has no backups, as its format version is held back.
+// hasBackups reports whether the run has a bucket, and a format that can use it.
+func hasBackups(r *Run) bool {
+	return r.Bucket != nil && r.Leader() != nil &&
+		r.Leader().Process.Member.Status().Format >= format.Backups
+}
+
+// catchesUp waits until all that was written by now counts as shipped.
 func catchesUp(r *Run) bool {
-	if r.Failure != nil || r.Bucket == nil || r.Leader() == nil ||
-		r.Leader().Process.Member.Status().Format < format.Backups {
-		return false
-	}
 	written := shipping(r).Written
 	for end := r.World.Now() + shipsWithin; r.Failure == nil; {
 		if s := shipping(r); s.Shipped > 0 && s.Shipped >= written {
@@ -47,7 +50,7 @@ func catchesUp(r *Run) bool {
 		} else if r.World.Now() > end {
 			r.Failf("backups go on", "after %v without trouble they stand at %+v", shipsWithin, s)
 		}
-		r.Advance(r.World.Now()+r.Setup.Ticks(1), nil)
+		r.sleep(r.Setup.Ticks(1))
 	}
 	return false
 }
@@ -55,8 +58,11 @@ func catchesUp(r *Run) bool {
 // Ships holds a cluster in a calm time to its promises: a write is in the bucket within the
 // interval, members say truly how old the rest is, and an idle cluster uploads nothing.
 func Ships(r *Run) {
-	if r.Bucket == nil || !settles(r) || !catchesUp(r) {
+	if !r.begin(hasBackups(r)) || !settles(r) || !catchesUp(r) {
 		return
+	}
+	if slices.Contains(backupFailures(r), "objects_missing") {
+		r.Failf(reportsPromise, "objects are reported missing, but none was deleted")
 	}
 	leaders := r.Counts.Leaders
 	writeToShip(r)
@@ -64,8 +70,8 @@ func Ships(r *Run) {
 	// A survey may come first, and the leader's clock may be slow.
 	interval, then := r.Setup.ShipInterval(), shipping(r)
 	within := interval + interval/20 + r.Setup.Ticks(4) + 4*world.BucketTakes
-	r.Advance(r.World.Now()+within, nil)
-	if r.Counts.Leaders != leaders || then.History == "" {
+	r.sleep(within)
+	if r.skipIf(r.Counts.Leaders != leaders || then.History == "", verdict.LeaderChange) {
 		return
 	}
 	if r.Checks.Restorable(then.History) < then.Written {
@@ -74,9 +80,9 @@ func Ships(r *Run) {
 	if !catchesUp(r) {
 		return
 	}
-	r.Advance(r.World.Now()+3*interval+time.Second, nil) // a base may be due, and etcd's file
+	r.sleep(3*interval + time.Second) // a base may be due, and etcd's file
 	then, shipped := shipping(r), r.Counts.Shipped
-	r.Advance(r.World.Now()+3*interval+time.Second, nil)
+	r.sleep(3*interval + time.Second)
 	if shipping(r).Written == then.Written && !then.Behind() && r.Counts.Leaders == leaders {
 		idles(r, r.Counts.Shipped-shipped)
 	}
@@ -84,12 +90,8 @@ func Ships(r *Run) {
 
 // writeToShip puts a key, and waits for the response.
 func writeToShip(r *Run) {
-	answered := false
-	c := r.Clients.Add()
-	c.At = servesNow(r, r.Present()[0])
-	c.Done = func(bool) { answered = true }
-	c.Send(&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("to be shipped")}, "a")
-	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return answered })
+	r.request(r.Clients.Add(),
+		&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("ship")}, "a")
 }
 
 // idles looks at a cluster in which nothing was written while it has uploaded so many objects.
@@ -109,14 +111,18 @@ const shippedLooks = 2
 
 // ShippedLeads restores moments that the bucket offers, and verifies all of it.
 func ShippedLeads(r *Run) {
-	if r.Failure != nil || r.Bucket == nil {
+	if !r.begin(r.Bucket != nil) {
 		return
 	}
 	chance := r.World.Stream("restoring")
 	all, _ := archive.List(r.Bucket) // it is well
 	for _, catalog := range all {
 		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
-		for _, s := range catalog.Spans() {
+		spans := catalog.Spans()
+		for i, s := range spans {
+			if i > 0 && !mayLoseLog(r, spans[i-1].To.Index, s.From.Index) {
+				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
+			}
 			restores(r, from, offline.Moment{Index: s.To.Index})
 			for range shippedLooks {
 				index := chance.Between(int64(s.From.Index), int64(s.To.Index))
@@ -149,7 +155,9 @@ func namesEntries(err error) bool {
 // restores compares the state of a moment with the one that the cluster had.
 func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 	machine, _, err := from.StateAt(at, statemachine.Outside{})
-	if err != nil && r.WrongClocks && !at.Time.IsZero() && namesEntries(err) {
+	inexact := verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		verdict.WrongClock)
+	if err != nil && inexact && namesEntries(err) {
 		return
 	}
 	if err != nil {
@@ -157,6 +165,9 @@ func restores(r *Run, from *offline.Shipped, at offline.Moment) {
 		return
 	}
 	r.Counts.Restored++
+	if !inexact {
+		verdict.PointInTime.Pass(&r.Counts)
+	}
 	index, _ := machine.Applied()
 	why := ""
 	switch hash, known := r.Checks.States.At(index); {
@@ -216,4 +227,17 @@ func (q *sequel) restoreShipped(r *Run) {
 			q.Failf(restoresPromise, "%s: %v", s.Name, err)
 		}
 	}
+}
+
+// mayLoseLog reports whether a leader may have lacked the entries between two indexes before it
+// could upload them: after a fault, or as they exceed what it retains.
+func mayLoseLog(r *Run, from, to uint64) bool {
+	size := 0
+	for _, a := range r.Checks.Log {
+		if from < a.Index && a.Index <= to {
+			size += proto.Size(a.Request)
+		}
+	}
+	return r.Counts.Struck["bucket"]+r.Counts.Installed+r.World.Counts.DefectsMet > 0 ||
+		r.Setup.TightDisks || r.World.Counts.DiskFull > 0 || int64(size) > r.Setup.Node.RetainBytes
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -39,32 +39,35 @@ type stretches struct {
 	readers int // that have no answer yet
 }
 
-// LosesStretches damages stretches in half of the runs that have values in files.
+// LosesStretches damages stretches of value files, on any number of members.
 func LosesStretches(r *Run) {
 	c := &stretches{run: r, chance: r.World.Stream("stretches"), hit: map[*cluster.Seat][]statemachine.Stored{}}
-	filed := func(s *cluster.Seat) bool { return s.Process != nil && len(check.ValueFiles(s)) > 0 }
-	if r.Failure != nil || !slices.ContainsFunc(r.Present(), filed) || !c.chance.Permille(500) || !settles(r) {
+	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !settles(r) {
 		return
 	}
-	fault.MendValues(r.Cluster)
+	defer liveness.Steady(r.Cluster)() // a reader gives up on a peer that is silent for a moment
 	// A value that is on its way to another place could be hit there, and the run would not know.
 	busy := func(s *cluster.Seat) bool { return s.Process == nil || s.Host.LanesBusy() }
-	if !r.Advance(r.World.Now()+5*time.Second, func() bool { return agreed(r) && !slices.ContainsFunc(r.Present(), busy) }) {
+	if !r.await("idle disks",
+		func() bool { return agreed(r) && !slices.ContainsFunc(r.Present(), busy) }) {
 		return
 	}
 	present := r.Present()
 	r.Story.Highlight("value files are corrupted, truncated or deleted")
 	c.strike(present)
-	r.Advance(r.World.Now()+c.within(present), nil)
+	r.sleep(c.within(present))
+	for repaired := uint64(0); repaired < r.Counts.Scrubbed; r.sleep(3 * time.Second) {
+		repaired = r.Counts.Scrubbed // thousands of values take longer, but must not stall
+	}
 	c.judge(present)
-	fault.MendValues(r.Cluster)
-	Recover(r, "after stretches of values were damaged")
+	r.destroyed = true
+	r.awaitAgreement()
 }
 
 // strike damages the members' disks, and has each member meet some of the damage.
 func (c *stretches) strike(present []*cluster.Seat) {
 	c.chance.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
-	// The run can't give such files back. So another member stays whole, and no past needs them.
+	// Another member stays whole then, and no retained snapshot needs these files.
 	if len(present) > 1 && c.run.Setup.Node.RetainLog == (node.Retained{}) && c.chance.Permille(500) {
 		c.bereave(present[0])
 		present = present[2:]
@@ -218,3 +221,5 @@ func (c *stretches) judge(present []*cluster.Seat) {
 		r.Failf(stretchPromise, "the snapshot of %s still names values in files that are cut or deleted", s.Name)
 	}
 }
+
+func hasValueFiles(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }

@@ -45,7 +45,7 @@ func (q *sequel) restoreAsEtcd(s *cluster.Seat, file []byte) {
 func (q *sequel) takeOver(s *cluster.Seat, label string, how boot.Restoration) (err error) {
 	tree, f := s.Host.Tree(), s.Flags
 	fuse := q.chance.Intn(takeoverStepsMax)
-	for alive := false; !alive; fuse += 1 + q.chance.Intn(3+fuse/takeoverStepsMax) {
+	for alive := false; !alive; fuse += 1 + q.chance.Intn(3+fuse/8+len(q.truth.Log())/100) {
 		start := boot.Start{Flags: f, Machine: tree, Logger: s.Logger(),
 			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
 			OpenEtcd: func() (*boot.Etcd, error) {

@@ -2,7 +2,6 @@ package scenario
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
@@ -29,23 +28,19 @@ const (
 // listens there yet or not.
 func Travels(r *Run) {
 	w := r.Faults.Ways
-	if w == nil || r.Failure != nil {
-		return
-	}
-	if !r.MembersChange() && len(r.Seats) > 1 {
+	if r.begin(w != nil && r.Setup.Turnover == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
+		len(r.Seats) > 1) {
 		startOneWay(r)
 		w.OpenAll()
 		relocate(r)
 	}
-	w.OpenAll()
 }
 
 // startOneWay has all members start anew where each two of them reach each other from one side. At
 // first a minority may be out of reach.
 func startOneWay(r *Run) {
 	w := r.Faults.Ways
-	all := slices.Clone(r.Seats)
-	w.Chance.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	all := shuffled(r.Present(), w.Chance)
 	far := all[:w.Chance.Intn((len(all)+1)/2)]
 	w.OpenAll()
 	type way struct{ from, to *cluster.Seat }
@@ -66,8 +61,7 @@ func startOneWay(r *Run) {
 	crowds := w.Chance.Permille(300)
 	pause := w.Chance.Duration(time.Millisecond, 15*time.Millisecond)
 	for _, s := range r.Seats {
-		s.Crash(false)
-		s.StartSoon()
+		s.Restart(false)
 		r.After(time.Second, func() {
 			if crowds {
 				w.Crowd(s, 2000, pause)
@@ -89,7 +83,7 @@ func startOneWay(r *Run) {
 // Or the addresses are wrong, and the operator takes them back.
 func relocate(r *Run) {
 	w := r.Faults.Ways
-	r.Advance(r.World.Now()+leadWithin/4, nil) // whoever could not dial does so now
+	r.sleep(leadWithin / 4) // whoever could not dial does so now
 	wrong := w.Chance.Permille(500)
 	urls := make([]string, len(r.Seats))
 	for i, s := range r.Seats {
@@ -115,8 +109,7 @@ func relocate(r *Run) {
 		}
 		s.Peer.PeerURLs = []string{urls[i]}
 		w.Place(s)
-		s.Crash(false)
-		s.StartSoon()
+		s.Restart(false)
 		Recover(r, "after a member has moved to its new address")
 	}
 }

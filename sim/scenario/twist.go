@@ -12,35 +12,30 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // twists does all that. It says whether it has come to it: then members are missing, and the run is over.
 func twists(r *Run) bool {
 	chance := r.World.Stream("twists")
-	if r.Failure != nil || r.Setup.Node.CompareInterval == time.Hour || !chance.Permille(700) || !settles(r) {
+	healthy := shuffled(r.Voters(), chance)
+	if r.Setup.Node.CompareInterval == time.Hour || len(healthy) < 3 ||
+		slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
+			return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
+		}) || !r.begin(true) {
 		return false
 	}
-	healthy := slices.DeleteFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
-	if len(healthy) < 3 || slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
-		return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
-	}) {
-		return false
-	}
-	chance.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })
 	n := 1 + chance.Intn((len(healthy)-1)/2)
 	wrong, healthy := healthy[:n], healthy[n:]
-	fault.MendValues(r.Cluster) // those who are wrong may be needed for what is damaged
 	for _, s := range wrong {
 		r.Story.Highlight("%s is restarted without clients, to have its memory corrupted", s.Name)
 		s.Closed = true
-		s.Crash(false) // ends the streams of clients
-		s.StartSoon()
+		s.Restart(false) // ends the streams of clients
 	}
 	// A leader is told nothing that it could mishear, and a candidate may become one.
 	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
-	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) ||
+	if !r.awaitAgreement() ||
 		!settles(r) || slices.ContainsFunc(wrong, mayLead) {
 		for _, s := range wrong {
 			s.Closed = false
@@ -72,6 +67,7 @@ func twists(r *Run) bool {
 	}
 	r.Counts.Twisted += uint64(n)
 	Recover(r, "after the states of a minority went wrong")
+	r.destroyed = true
 	return true
 }
 
@@ -100,14 +96,13 @@ func mishears(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
 // TwistsOrLoses ends the run with members whose memory fails, or with one member that is left.
 func TwistsOrLoses(r *Run) {
 	if !twists(r) {
-		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) // time may have passed, in which clients went on with what they had begun
 		lastOnes(r)
 	}
 }
 
 // wrongState has a member stay away that has found out.
 var wrongState = cluster.Excuse{
-	Why: "its memory fails, and it has found out that its state is wrong",
+	Why: verdict.CorruptMemory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
 		named := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
 		s.Absent = s.Absent || named

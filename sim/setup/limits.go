@@ -44,3 +44,8 @@ func (c *Setup) pickDoubts() {
 		c.Holders, c.Lockers, c.Candidates = 0, 0, 0
 	}
 }
+
+// HasQuota reports whether the quota is small enough for a run to use it up.
+func (c *Setup) HasQuota() bool {
+	return c.Mix.Alarms || c.Limits.QuotaBytes != call.DefaultLimits().QuotaBytes
+}

@@ -81,3 +81,57 @@ const (
 	// wait as make the same work as floodPending small ones.
 	FloodLarge, floodPendingBytes = 4 << 10, floodPending / 3 * FloodLarge
 )
+
+// LoadSetup describes a write load that lasts as long as the faults.
+type LoadSetup struct {
+	// Rate is the mean rate of acknowledged writes that the load aims at, per second. It sends at
+	// PeakRate while it is behind, as after an outage. 0 means no load.
+	Rate, PeakRate int
+	// Burst is how many requests are sent at once.
+	Burst int
+	// Keys is the size of the key space, and ValueBytes that of the largest value.
+	Keys, ValueBytes int
+}
+
+// pickLoad makes about half of the runs short and busy. The others have the time for slow
+// processes, and limits too small for any load.
+func (c *Setup) pickLoad(faults []Rate) {
+	s := prng.New(c.Seed, "load")
+	if c.Mix.Alarms || c.Lag.Rounds > 0 || c.Floods || !s.Permille(900) {
+		return
+	}
+	l := &c.Load
+	l.Rate = 70 << s.Weighted([]int{20, 4, 2, 1})
+	l.PeakRate = l.Rate << (3 + s.Intn(3))
+	l.Burst = 1 << s.Weighted([]int{1, 1, 2, 3, 4, 3, 2, 1})
+	l.Keys = []int{10, 100, 600, 2500}[s.Weighted([]int{3, 2, 2, 3})]
+	l.ValueBytes = min(16<<s.Intn(10), 64<<10/l.Keys)
+
+	c.Trouble = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
+	c.Think /= 3
+	c.Turnover /= 2
+	c.FaultSpeedup = 4
+	for _, f := range faults {
+		if mean := c.Faults[f.Name]; mean > 0 {
+			c.Faults[f.Name] = mean / 2
+		}
+	}
+
+	// Limits that are meant for a few keys would spend the whole run on snapshots and tiny files.
+	c.usualPace()
+	n, limits := &c.Node, &c.Node.Limits
+	n.MaxPendingRequests = 0
+	n.SegmentBytes = max(n.SegmentBytes, 32<<10)
+	n.SnapshotBytes *= 4
+	n.SnapshotEntries *= 4
+	n.ChunkBytes *= 4
+	limits.ValueFileBytes *= 16
+	limits.ValueMemory *= 16
+	limits.ScrubBytes *= 16
+	limits.CompactEvents *= 64
+	limits.SnapshotBlockBytes = min(16*limits.SnapshotBlockBytes, 256<<10)
+	n.ScrubInterval *= 4
+	n.CompareHistory *= 4
+	limits.SnapshotFillBytes *= 16
+	limits.ColdReadBytes *= 64
+}

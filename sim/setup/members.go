@@ -86,3 +86,15 @@ func (c *Setup) pickTurnover() {
 	// Clients look for those who vote now, and not for the first few. The one that lags must be a founder.
 	c.Asked, c.Lag = 0, LagSetup{}
 }
+
+// pickGrowth makes most single members grow into a cluster. The others mostly stay alone.
+func (c *Setup) pickGrowth() {
+	s := prng.New(c.Seed, "growth")
+	switch {
+	case c.Members > 1:
+	case c.Turnover > 0 && s.Permille(850):
+		c.GrowTo = 3 + 2*s.Weighted([]int{4, 1})
+	default:
+		c.Turnover = 0
+	}
+}

@@ -19,6 +19,8 @@ import (
 type Setup struct {
 	Seed    uint64
 	Members int
+	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
+	GrowTo int
 	// Chance, if not 0, has what happens by chance within the world follow from place and time, and
 	// from this number (World.ByPlace).
 	Chance uint64
@@ -30,11 +32,13 @@ type Setup struct {
 	Clients  int
 	Patience time.Duration // how long a client waits for an answer
 	Think    time.Duration // mean time between an answer and the next request of a client
-	OpsMost  int           // requests of all clients together: a history can be judged only if it has an end
+	OpsMost  int           // successful requests of all clients together, after which the faults end
 	Mix      workload.Mix
 	Limits   call.Limits // of requests, at every member
 	// Watchers, Holders (of leases), Lockers and Candidates (of an election) are further clients.
 	Watchers, Holders, Lockers, Candidates int
+	// Load is a sustained write load beside these clients.
+	Load LoadSetup
 	// LongLeases: leases outlive the leaders that grant them.
 	LongLeases bool
 	// ClientLoss is how many requests of 1,000, and how many answers, are lost between clients and members while there is trouble.
@@ -44,6 +48,8 @@ type Setup struct {
 	Trouble time.Duration
 	Fair    world.Weather
 	Faults  Rates
+	// FaultSpeedup, if not 0, divides the drawn durations of faults and of downtimes.
+	FaultSpeedup int
 	// Asked is how many members clients go to. The others propose nothing until they lead, so there is nothing by which anybody could remember
 	// them. Zero: clients go to all members.
 	Asked int
@@ -97,7 +103,7 @@ const DriftMost = 30_000
 func Draw(seed uint64, faults []Rate) Setup {
 	s := prng.New(seed, "setup")
 	c := Setup{Seed: seed, Faults: make(Rates), LateStarts: true, OlderBuilds: true, Infancy: true}
-	c.Members = []int{1, 3, 5}[s.Weighted([]int{2, 14, 4})]
+	c.Members = []int{1, 3, 5}[s.Weighted([]int{4, 12, 4})]
 	for range c.Members {
 		c.Drift = append(c.Drift, s.Between(-DriftMost, DriftMost))
 	}
@@ -155,6 +161,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 	if succession > 0 {
 		delete(c.Faults, "restart") // see pickPosts
 		c.Faults["depose"] = succession
+		c.OpsMost *= 2 // nearly all requests succeed, and the run must outlast its leases
 		c.pickSwarm(faults)
 		return c
 	}
@@ -170,6 +177,8 @@ func Draw(seed uint64, faults []Rate) Setup {
 	c.pickSwarm(faults)
 	c.pickPast()
 	c.pickFlood()
+	c.pickGrowth()
+	c.pickLoad(faults)
 	return c
 }
 
@@ -245,3 +254,8 @@ func (c *Setup) RequestTimeout() time.Duration {
 
 // Ticks is the time of so many ticks.
 func (c *Setup) Ticks(n int) time.Duration { return time.Duration(n) * c.Node.TickInterval }
+
+// FaultTime scales the duration of a fault to the length of the run.
+func (c *Setup) FaultTime(d time.Duration) time.Duration {
+	return d / time.Duration(max(1, c.FaultSpeedup))
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
@@ -75,6 +76,8 @@ func Move(r *scenario.Run) {
 			Lane: m.Seat.Host.LaneApart("follow", time.Millisecond, 30*time.Millisecond)}
 	})
 	p.listen()
+	verdict.SuccessorCluster.If(&r.Counts, true)
+	verdict.Check("move").Pass(&r.Counts)
 	p.live()
 	p.report()
 }
@@ -85,6 +88,7 @@ func (p *pair) newRun() *scenario.Run {
 	s.Seed, s.Members, s.Drift = p.chance.Uint64(), members, make([]int64, members)
 	s.Publishing, s.Ways, s.Asked, s.Backups = true, false, 0, false
 	s.Faults = setup.Rates{}
+	s.GrowTo = 0
 	for _, name := range []string{"crash", "partition", "usurper", "pause", "blackout"} {
 		if p.chance.Permille(400) {
 			s.Faults[name] = p.chance.Duration(3*time.Second, 25*time.Second)
@@ -111,14 +115,7 @@ func (p *pair) live() {
 	p.advance(p.chance.Duration(5*time.Second, troubleMost), p.over)
 	p.healed, p.cut, p.restAt = true, false, p.now()+troubleMost/2
 	for _, r := range []*scenario.Run{p.source, p.shadow} {
-		for _, s := range r.Seats {
-			s.Absent = false // Heal chooses among all
-		}
 		r.Faults.Heal()
-		for _, s := range r.Seats {
-			s.Absent = cluster.Local[stopped](s).is // none stays down but by the operator's hand
-		}
-		r.StartAll()
 	}
 	if !p.advance(movesWithin, p.over) {
 		p.failf("a move comes to an end", "%v after the last fault the shadow stands at %+v",

@@ -29,6 +29,8 @@ type Disk struct {
 	// It may be done in part all the same.
 	FailAt  int
 	FailErr error
+	// ErrorRate is how many of 1,000 such operations of a running member fail with an I/O error.
+	ErrorRate int
 	// Spare, unless 0, is what Room says, true or not. Negative: the disk can't tell.
 	Spare int64
 
@@ -195,6 +197,10 @@ func (d *Disk) SyncDir() error {
 func (d *Disk) count(op string) error {
 	if d.Ops++; d.OnOp != nil {
 		d.OnOp(op)
+	}
+	if d.ErrorRate > 0 && d.host.working() && d.chance.Permille(d.ErrorRate) {
+		d.hurts++
+		return fmt.Errorf("%s: %w", op, errIO)
 	}
 	if d.Ops != d.FailAt {
 		return nil

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -41,10 +42,11 @@ type Host struct {
 	// slowUntil is when the last work is due that began on a slow disk. That may be after the fault.
 	slowUntil int64
 
-	drift    int64 // parts per million that the host's clock runs fast
-	limps    []int // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
-	hung     *Lane // see Hang; nil: none
-	slowness int   // disk latency in percent of normal
+	drift    int64  // parts per million that the host's clock runs fast
+	limps    []int  // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
+	hung     *Lane  // see Hang; nil: none
+	stalled  uint64 // a bit for each lane, see SetLaneStalled
+	slowness int    // disk latency in percent of normal
 
 	fuse      int    // disk operations until the host dies in one; negative: never
 	fuseNames bool   // only operations that change names count
@@ -177,6 +179,27 @@ func (h *Host) Limp(lane, percent int) {
 	h.limps[lane], h.unrest = percent, h.w.now
 }
 
+// SetLaneSlowness is Limp without an effect on the other lanes. 0 restores the normal latency.
+func (h *Host) SetLaneSlowness(lane, percent int) {
+	for len(h.limps) <= lane {
+		h.limps = append(h.limps, 0)
+	}
+	h.limps[lane] = percent
+	if slices.Max(h.limps) == 0 {
+		h.limps = nil
+	}
+	h.unrest = h.w.now
+}
+
+// SetLaneStalled stops or resumes a lane's I/O. Unlike Hang, it outlasts a restart.
+func (h *Host) SetLaneStalled(lane int, stalled bool) {
+	h.stalled &^= 1 << lane
+	if stalled {
+		h.stalled |= 1 << lane
+	}
+	h.unrest = h.w.now
+}
+
 // Heal ends Limp.
 func (h *Host) Heal() {
 	if h.limps != nil {
@@ -203,7 +226,7 @@ func (h *Host) Unhang() {
 
 // Calm is for how long the host has lived without a pause, and its disks with their normal speed.
 func (h *Host) Calm() time.Duration {
-	if !h.up || h.paused || h.slowness != 100 || len(h.limps) > 0 || h.Hangs() {
+	if !h.up || h.paused || h.slowness > 100 || len(h.limps) > 0 || h.stalled != 0 || h.Hangs() {
 		return 0
 	}
 	return time.Duration(max(0, h.w.now-max(h.unrest, h.slowUntil)))

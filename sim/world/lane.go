@@ -26,7 +26,7 @@ const heldPause = 50 * time.Millisecond
 // SetWait has each piece of work that begins from now on wait for d.
 func (l *Lane) SetWait(d time.Duration) { l.least, l.most = d, d }
 
-func (l *Lane) hangs() bool { return l.host.hung == l }
+func (l *Lane) hangs() bool { return l.host.hung == l || l.host.stalled>>l.index&1 != 0 }
 
 type job struct{ work, done func() }
 

@@ -51,7 +51,6 @@ type Recorder struct {
 	term        uint64 // of the latest election
 	part        string // the latest scenario
 	recovery    int    // index of the latest recovery's event
-	budgetUsed  bool
 	recoveries  int
 	hashes      int // state hashes that members have reported
 	beforeCrash world.Counts
@@ -62,7 +61,7 @@ func Record(run *client.Clients) *Recorder {
 	r := &Recorder{run: run}
 	run.Story.OnHighlight = r.highlight
 	on := &run.On
-	on.Stepped.Add(r.stepped)
+	on.Stepped.Add(r.settle)
 	on.Recovered.Add(r.recovered)
 	on.RoleChanged.Add(r.roleChanged)
 	on.Reconfigured.Add(r.reconfigured)
@@ -111,15 +110,6 @@ func (r *Recorder) add(c class, format string, args ...any) {
 	}
 	text := r.run.Named(fmt.Sprintf(format, rounded...))
 	r.events = append(r.events, event{at: r.run.World.Now(), class: c, kind: format, text: text})
-}
-
-// stepped notes the end of the main workload, after which a flat commit index is not an outage.
-func (r *Recorder) stepped() {
-	if !r.budgetUsed && !r.run.Healed && r.run.Plan == nil && r.run.HistoryFull() {
-		r.budgetUsed = true
-		r.add(milestone, "-- the main workload ends, after %s", count(len(r.run.History), "request"))
-	}
-	r.settle()
 }
 
 // settle gives new events their state. That waits for the end of the step, because a fault is

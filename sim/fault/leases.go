@@ -14,6 +14,66 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
+type upheaval struct {
+	*Injector
+	session *client.Session // asks for leases in upheavals
+}
+
+func newUpheavals(r *Injector) actions {
+	if deposes(r) {
+		return actions{}
+	}
+	u := &upheaval{r, r.clients.AddSession("upheaval", client.SessionIDs+500)}
+	return actions{strike: u.upheavals}
+}
+
+// upheavals have leaders succeed each other quickly, and clients ask about leases all that time: each session that keeps a lease renews it again and again, a lease is
+// ended and granted anew, and the history is compacted. So such requests come right before, while and right after a member is elected.
+func (r *upheaval) upheavals(f *strike) bool {
+	election, at := r.Setup.ElectionTimeout(), time.Duration(0)
+	for range 1 + f.below("more", 3) {
+		r.Effects.After(at, func() { r.overthrow(f, election) })
+		for range 5 {
+			r.Effects.After(at+f.rest().Duration(0, 3*election), func() { r.clamour(f) })
+		}
+		at += f.rest().Duration(election, 4*election)
+	}
+	return true
+}
+
+// overthrow takes the leader away until there is time for an election.
+func (r *upheaval) overthrow(f *strike, election time.Duration) {
+	l := r.Leader()
+	if l == nil || l.Host.Paused() {
+		return
+	}
+	r.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
+	if f.rest().Permille(300) {
+		l.Restart(f.rest().Permille(300))
+		return
+	}
+	r.Effects.Pause(l.Host).For(f.rest().Duration(election, 3*election))
+}
+
+// clamour has many clients ask about their leases at once.
+func (r *upheaval) clamour(f *strike) {
+	own := r.session
+	for _, s := range r.clients.Sessions {
+		if s.Keeping && f.rest().Permille(700) {
+			s.RenewOnce(s.Lease, func(*leases.Answer) {})
+		}
+	}
+	switch {
+	case own.Client.Op >= 0 || r.clients.HistoryFull():
+	case f.rest().Permille(200):
+		own.Ask("", &pb.CompactionRequest{Revision: max(1, own.Seen-f.rest().Between(0, 5))}, func(int, bool) {})
+	case own.Keeping && f.rest().Permille(600):
+		own.Revoke(func() {})
+	default:
+		own.Grant(&pb.LeaseGrantRequest{ID: 78, TTL: f.rest().Between(1, 10)}, func(bool) {})
+	}
+}
+
 var markFailedTwice = mark.Rare("a leader fails right after it has renewed a lease that a former one had kept")
 
 type secondFailure struct {
@@ -39,9 +99,8 @@ func (r *secondFailure) failsTwice(f *strike) bool {
 	}
 	r.Story.Highlight("leader %s fails, and so will its successor", l.Name)
 	l.Crash(power)
-	l.StartPlanned = true
 	chance := f.course("second failure")
-	r.After(chance.Duration(50*time.Millisecond, time.Second), func() { l.Start(false) })
+	l.StartAfter(chance.Duration(50*ms, sec))
 	r.awaitSuccessor(chance, l, r.World.Now()+6*r.Setup.ElectionTimeout())
 	return true
 }
@@ -63,24 +122,19 @@ func (r *secondFailure) grantForLong() {
 
 // awaitSuccessor looks for another leader than that one, and has it fail.
 func (r *secondFailure) awaitSuccessor(chance *prng.Source, former *cluster.Seat, until time.Duration) {
-	r.After(5*time.Millisecond, func() {
+	r.Effects.After(5*time.Millisecond, func() {
 		l, s := r.Leader(), r.session
 		switch {
-		case r.Healed || r.World.Now() > until:
+		case r.World.Now() > until:
 			return
 		case l == nil || l == former || l.Host.Paused():
 			r.awaitSuccessor(chance, former, until)
 			return
 		}
-		res := l.Process
 		fail := func(wait time.Duration) {
-			r.After(wait, func() {
-				if l.Process == res && !r.Healed {
-					r.Story.Highlight("new leader %s fails too", l.Name)
-					l.Crash(false)
-					l.StartSoon()
-				}
-			})
+			if !r.Healed { // the renewal may be answered after the faults
+				r.Effects.After(wait, func() { crash(l, false, ", like the leader before it") })
+			}
 		}
 		if s.Lease == nil || s.Lease.Grant.Until == leases.Forever || s.Client.Op >= 0 {
 			fail(chance.Duration(0, 100*time.Millisecond))

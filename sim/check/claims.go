@@ -1,0 +1,70 @@
+package check
+
+import (
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/sim/internal/verdict"
+)
+
+// A member acts on its own bookkeeping, and reports it in metrics. A wrong figure seldom has a
+// consequence within a run, so this file compares the figures with the simulated disk.
+
+const promiseClaims = "a member's claims about its disk are true"
+
+// largeStore is the number of live keys above which a run counts as large.
+const largeStore = 2000
+
+// claims is what has been checked of one process.
+type claims struct {
+	checkedAt time.Duration
+	snapshot  uint64
+	wasFull   bool
+}
+
+// checkClaims checks a member's status, once per tick.
+func (r *life) checkClaims() {
+	c, s := r.checks, r.Seat
+	if r.Failed || c.World.Now() < r.claims.checkedAt+c.Setup.Ticks(1) {
+		return
+	}
+	r.claims.checkedAt = c.World.Now()
+	v := r.Member.AcquireView()
+	defer v.Release()
+	if v.Keys() > largeStore {
+		c.Counts.LargeRuns = 1
+	}
+
+	status := r.Member.Status()
+	faulty := s.Refusals() > s.RefusalsAtStart || s.MayBeDamaged || s.ValuesDamaged || s.FoundDamage
+	r.claims.wasFull = r.claims.wasFull || s.Host.Disk("snap").Bounded()
+	switch {
+	case status.SnapshotsFailed > 0 && !faulty && !r.claims.wasFull && !Defective(s):
+		c.Failf(promiseClaims, "%s reports a failed snapshot, but no I/O has failed", s.Name)
+	case s.Reads != 0 && status.Format > s.Reads:
+		c.Failf("an older build refuses a newer format", "%s reads format %d, and runs on format %d",
+			s.Name, s.Reads, status.Format)
+	case status.SnapshotIndex > r.claims.snapshot:
+		r.claims.snapshot = status.SnapshotIndex
+		verdict.SnapshotClaim.Pass(&c.Counts)
+		_, durable := s.Host.Disk("snap").Peek()
+		covers := func(file snapshot.Info) bool { return file.Index >= status.SnapshotIndex }
+		if !slices.ContainsFunc(listSnapshots(durable), covers) {
+			r.failAt(status.SnapshotIndex, promiseClaims,
+				"reports a snapshot of entry %d, which is not durable", status.SnapshotIndex)
+		}
+	}
+}
+
+// checkSyncedClaim compares what a member calls fsynced with an image of its disks after a power
+// loss.
+func (r *life) checkSyncedClaim(image *node.Member) {
+	verdict.SyncClaim.Pass(&r.checks.Counts)
+	status := r.Member.Status()
+	if synced, last := status.Applied-status.Unsynced, image.Progress().Last; last < synced {
+		r.failAt(synced, promiseClaims, "reports entry %d as fsynced; its WAL ends at %d",
+			synced, last)
+	}
+}

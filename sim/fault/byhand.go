@@ -1,0 +1,60 @@
+package fault
+
+import (
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// These functions undo faults by hand, for the playground and for programs that script a cluster.
+// No seed calls them, and a batch fails if one undoes damage.
+
+// RepairDisks ends the full disks and I/O errors of a member.
+func RepairDisks(s *cluster.Seat) {
+	for _, name := range cluster.DiskNames {
+		s.Host.Disk(name).Drain()
+		s.Host.Disk(name).FailSyncs(0)
+		s.Host.Disk(name).FailWrites(0)
+	}
+	if DisksOf(s).DiskFault {
+		s.Cluster.Story.Say("the disks of %s are well again", s.Name)
+		DisksOf(s).DiskFault = false
+	}
+}
+
+// RepairAllDisks is RepairDisks for all members.
+func RepairAllDisks(r *Injector) {
+	for _, s := range r.Seats {
+		RepairDisks(s)
+	}
+}
+
+// MendDisks removes the defects of a member's disks that match.
+func MendDisks(s *cluster.Seat, match func(world.Defect) bool) {
+	s.Cluster.Counts.UndoneDamage++
+	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // the member may have read them already
+	for _, name := range cluster.DiskNames {
+		s.Host.Disk(name).Mend(match)
+		s.Host.Disk(name).Direct()
+	}
+}
+
+// AnyDefect makes MendDisks remove all defects.
+func AnyDefect(world.Defect) bool { return true }
+
+// MendValues removes the defects of all members' value files.
+func MendValues(c *cluster.Cluster) {
+	for _, s := range c.Seats {
+		MendDisks(s, func(d world.Defect) bool { return check.IsValueFile(d.File) })
+	}
+}
+
+// PutDisksBack undoes a wipe. The member must be down.
+func PutDisksBack(s *cluster.Seat) {
+	s.Cluster.Story.Say("%s gets its disks back", s.Name)
+	s.Cluster.Counts.UndoneDamage++
+	s.PutBack()
+	s.PutBack = nil
+	s.LacksUpTo = 0
+	*DisksOf(s) = Disks{operator: DisksOf(s).operator}
+}

@@ -1,0 +1,109 @@
+package fault
+
+import (
+	"errors"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/internal/verdict"
+)
+
+// The simulated operator follows "Replace a member" in docs/disaster-recovery.md. Apart from the
+// product's own repairs, that is the only way in which a cluster gets rid of damage.
+
+// damageExcuse lets a damaged member exit or refuse to start, and calls the operator.
+func (r *Injector) damageExcuse(
+	e verdict.Exemption, expected func(s *cluster.Seat, err error, starting bool) bool,
+) cluster.Excuse {
+	applies := func(s *cluster.Seat, err error, starting bool) bool {
+		if !expected(s, err, starting) {
+			return false
+		}
+		if starting && !r.ByHand {
+			r.repair(s, err)
+		}
+		return true
+	}
+	return cluster.Excuse{Why: e.Name, Applies: applies}
+}
+
+// repair restarts a refused member with --repair-from-peers. While faults last, its supervisor
+// often restarts it unchanged first, and it must refuse again.
+func (r *Injector) repair(s *cluster.Seat, refusal error) {
+	chance := DisksOf(s).operator
+	if !r.Healed && chance.Permille(400) {
+		if chance.Permille(600) {
+			eraseVerdict(s)
+		}
+		return
+	}
+	r.AllowChanges()
+	switch {
+	case boot.Repairable(s.Host.Tree(), refusal):
+	case damage.Wiped(s):
+		refusal = nil
+	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, node.ErrStaleData),
+		errors.Is(refusal, datadir.ErrWALPlace): // the flag leaves data alone that may be intact
+		r.replaceDisk(s)
+		refusal = nil
+	default:
+		r.Failf("damage is named", "--repair-from-peers would ignore this refusal: %v", refusal)
+	}
+	s.StartPlanned = true
+	r.After(0, func() {
+		r.Story.Say("%s starts with --repair-from-peers", s.Name)
+		s.Repair(refusal)
+	})
+}
+
+// replaceDisk gives a member an empty disk, and the flag that forbids a bootstrap.
+func (r *Injector) replaceDisk(s *cluster.Seat) {
+	s.Flags.JoinExisting = true
+	r.Empty(s, false)
+}
+
+// ReplaceDamagedDisks has the operator replace the members that run on damaged disks, and reports
+// whether there were any. Call it once the product has had the time for its own repairs.
+func (r *Injector) ReplaceDamagedDisks() (replaced bool) {
+	for _, s := range r.Present() {
+		switch {
+		case !damage.Corrupt(s):
+		case s.MayBeDamaged || check.Defective(s) || DisksOf(s).forgot > 0:
+			r.replaceDisk(s)
+			replaced = true
+		default:
+			damage.RecordRepair(s)
+		}
+	}
+	return replaced
+}
+
+// listenToVerdicts checks that a member which has found its disks stale never starts on them again.
+func listenToVerdicts(r *Injector) {
+	r.On.Failed.Add(func(p *cluster.Process, err error) {
+		if errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData) {
+			DisksOf(p.Seat).condemned = true
+		}
+	})
+	r.On.Started.Add(func(p *cluster.Process) {
+		if DisksOf(p.Seat).condemned {
+			r.Failf("a verdict survives a restart",
+				"%s has found its disks stale, and starts on them again", p.Seat.Name)
+		}
+	})
+}
+
+// eraseVerdict deletes the record of a verdict, as an ephemeral volume does at each restart. Without
+// that no run would reach the defences that lie behind the verdict.
+func eraseVerdict(s *cluster.Seat) {
+	s.Cluster.Story.Say("%s loses the record that its disks are stale", s.Name)
+	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.StaleName)
+	_ = s.Host.Tree().Remove(path) // it may be gone already
+	DisksOf(s).condemned = false
+}

@@ -1,0 +1,299 @@
+// Package liveness checks that a quorum makes progress while the other members stay faulty.
+//
+// When the random faults end, Check picks a core: a quorum of intact voters. It heals only the core
+// and the links within it. Every other fault becomes permanent, and no damage is repaired. The core
+// must then settle, keep one leader, and serve its clients in time. The idea is from the liveness
+// mode of TigerBeetle's simulator.
+//
+// Concurrency: none. It runs on the goroutine of its cluster.
+package liveness
+
+import (
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+const (
+	promiseServes = "a healthy quorum serves"
+	promiseLeader = "a healthy quorum keeps its leader"
+
+	// inFlight is for how long a message from before the heal may still arrive.
+	inFlight = 5 * time.Second
+	// window is for how many election timeouts the settled core is observed.
+	window = 6
+)
+
+// core is the part of the cluster that is healed.
+type core struct {
+	*client.Clients
+	// candidates are all members, in the order in which they are added if needed.
+	candidates []*cluster.Seat
+	members    []*cluster.Seat
+	probes     []*probe
+	// changedAt is when the members or the core last changed.
+	changedAt time.Duration
+	// leaders counts the elections before ledSince.
+	leaders  uint64
+	ledSince time.Duration
+}
+
+// Check runs the liveness check. The faults must be frozen. Outside the core they stay active.
+func Check(clients *client.Clients) {
+	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats)}
+	chance := c.World.Stream("core")
+	chance.Shuffle(len(c.candidates), func(i, j int) {
+		c.candidates[i], c.candidates[j] = c.candidates[j], c.candidates[i]
+	})
+	if i := slices.Index(c.candidates, c.Leader()); i >= 0 && chance.Permille(500) {
+		c.candidates = append(slices.Delete(c.candidates, i, i+1), c.Leader())
+	}
+	for _, s := range c.Seats {
+		s.Absent = true // once down, it stays down
+	}
+	c.addQuorum(c.Rosters.Now().Voters)
+	c.Story.Highlight("only %v are healed, and must serve", c.members)
+	c.breakOutsiders(chance)
+	c.On.Reconfigured.Add(func(_ *cluster.Process, change cluster.Change) {
+		if change.Newest {
+			c.changedAt = c.World.Now()
+		}
+	})
+	defer Steady(c.Cluster)()
+
+	deadline := c.World.Now() + client.ServeWithin
+	c.Advance(c.World.Now()+inFlight, nil)
+	for c.settle(deadline) && !c.observe() {
+	}
+	for _, p := range c.probes {
+		p.stop()
+	}
+	for _, s := range c.Seats {
+		s.Absent = s.Gone
+	}
+}
+
+// Steady takes away the background noise under which no deadline holds, until undo is called: lost
+// messages, and spikes of disk latency.
+func Steady(c *cluster.Cluster) (undo func()) {
+	lossless := c.Setup.Fair
+	lossless.Loss = 0
+	restore := c.Effects.SetBaseline(lossless)
+	c.World.SteadyDisks(true)
+	return func() {
+		restore()
+		c.World.SteadyDisks(false)
+	}
+}
+
+// addQuorum extends the core to a majority of some voters. If too few of them have joined, as in
+// a bootstrap, all undamaged members are needed.
+func (c *core) addQuorum(voters []uint64) {
+	need := len(voters)/2 + 1
+	for _, s := range c.candidates {
+		if need > 0 && damage.Intact(s) && slices.Contains(voters, uint64(s.Peer.ID)) {
+			c.add(s)
+			need--
+		}
+	}
+	for _, s := range c.Seats {
+		if (need > 0 || !c.Checks.Serving()) && !damage.Damaged(s) && !s.Gone {
+			c.add(s)
+		}
+	}
+}
+
+func (c *core) add(s *cluster.Seat) {
+	if slices.Contains(c.members, s) {
+		return
+	}
+	c.Story.Say("%s is in the core", s.Name)
+	c.members = append(c.members, s)
+	c.changedAt = c.World.Now()
+	s.Absent = false
+	var hosts []*world.Host
+	for _, member := range c.members {
+		hosts = append(hosts, member.Host)
+	}
+	c.Effects.Heal(hosts)
+	c.StartAll()
+}
+
+func (c *core) outsiders() []*cluster.Seat {
+	return slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
+		return !s.Absent || s.Process == nil
+	})
+}
+
+// breakOutsiders adds a permanent fault to most running members outside the core. Few of the
+// random faults are active at any one moment.
+func (c *core) breakOutsiders(chance *prng.Source) {
+	for _, s := range c.outsiders() {
+		switch chance.Weighted([]int{2, 3, 1, 1, 3}) {
+		case 1:
+			c.Story.Highlight("%s's WAL hangs for good", s.Name)
+			c.Effects.StallLane(s.Host, cluster.WALLane)
+		case 2:
+			c.Story.Highlight("%s stays down", s.Name)
+			s.Crash(chance.Permille(500))
+		case 3:
+			c.Story.Highlight("%s is paused for good", s.Name)
+			c.Effects.Pause(s.Host)
+		case 4:
+			c.Story.Highlight("%s is partly partitioned for good", s.Name)
+			for _, cut := range c.Effects.Isolate(s.Host) {
+				if chance.Permille(400) {
+					effect.Handle{cut}.Release()
+				}
+			}
+		}
+	}
+}
+
+// settle waits until one leader has served every voter of the core.
+func (c *core) settle(deadline time.Duration) bool {
+	for c.Failure == nil {
+		c.adapt()
+		since := max(c.changedAt, c.ledSince)
+		waiting := slices.IndexFunc(c.probes, func(p *probe) bool {
+			return !p.seat.Removed && (p.succeededAt <= since || p.seat.Host.Calm() == 0)
+		})
+		quiet := c.World.Now()-since > 2*c.Setup.ElectionTimeout()
+		switch {
+		case c.World.Now() > deadline && waiting >= 0:
+			c.Failf(promiseServes, "%v after %v were healed, %v; %s", client.ServeWithin, c.members,
+				c.probes[waiting], c.Positions())
+		case c.World.Now() > deadline:
+			c.Failf(promiseLeader, "%v after %v were healed, they have no stable leader: %s",
+				client.ServeWithin, c.members, c.Positions())
+		case waiting < 0 && quiet && c.Leader() != nil && !c.isSlow(c.Leader()):
+			return true
+		}
+		c.Advance(c.World.Now()+c.Setup.Ticks(2), nil)
+	}
+	return false
+}
+
+// adapt follows the membership changes that were in flight, and applies the exemptions.
+func (c *core) adapt() {
+	now := c.World.Now()
+	if c.leaders != c.Counts.Leaders {
+		c.leaders = c.Counts.Leaders
+		c.ledSince = now
+	}
+	c.addQuorum(c.Rosters.Now().Voters)
+	index, previous := c.Damage.LastChange()
+	informed := func(s *cluster.Seat) bool {
+		return s.Process != nil && !s.Removed && c.Checks.Reached(s.Process) >= index
+	}
+	// Older builds do not tell each other that a change is committed.
+	if !slices.ContainsFunc(c.members, informed) || c.Checks.Older != 0 && c.MembersChange() {
+		c.addQuorum(previous)
+	}
+	for _, s := range c.Voters() {
+		probed := slices.ContainsFunc(c.probes, func(p *probe) bool { return p.seat == s })
+		if !probed && slices.Contains(c.members, s) {
+			c.probes = append(c.probes, newProbe(c.Clients, s))
+		}
+	}
+
+	for _, s := range c.outsiders() {
+		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
+		if verdict.SlowLeader.If(&c.Counts, leads && c.isSlow(s)) ||
+			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
+			c.Story.Highlight("the operator stops %s", s.Name)
+			s.Crash(false)
+			c.changedAt = now
+		}
+	}
+	for _, s := range c.Seats {
+		if verdict.FullDisk.If(&c.Counts, s.Absent && !s.Removed && c.holdsAlarm(s)) {
+			c.add(s)
+		}
+	}
+}
+
+// isSlow reports whether a member outside the core has a fault with which a leader stays in
+// office. It must lose office if it is paused, its WAL hangs, or it cannot reach a quorum.
+func (c *core) isSlow(s *cluster.Seat) bool {
+	faults := c.Effects.On(s.Host)
+	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: cluster.WALLane}
+	net := c.World.Net()
+	reachable := slices.DeleteFunc(c.Voters(), func(o *cluster.Seat) bool {
+		return net.Blocked(o.Host, s.Host) || net.Blocked(s.Host, o.Host) ||
+			o.Process == nil || o.Host.Paused()
+	})
+	return s.Absent && len(faults) > 0 && !s.Host.Paused() && !slices.Contains(faults, hung) &&
+		len(reachable) > len(c.Voters())/2
+}
+
+// campaigns reports whether a member's term is ahead of the leader's, or about to be.
+func (c *core) campaigns(s *cluster.Seat) bool {
+	leader := c.Leader()
+	return s.Process.Role == node.Candidate || leader != nil && s.Process.Term > leader.Process.Term
+}
+
+// holdsAlarm reports whether a member with a full disk has raised NOSPACE.
+func (c *core) holdsAlarm(s *cluster.Seat) bool {
+	leader := c.Leader()
+	if leader == nil || !c.Effects.Has(s.Host, effect.FullDisk) {
+		return false
+	}
+	v := leader.Process.Member.AcquireView()
+	defer v.Release()
+	return slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
+		return a.GetMemberID() == uint64(s.Peer.ID)
+	})
+}
+
+// observe holds the settled core to its deadlines. It returns false if the core must settle again:
+// the members have changed, or a term from the time of the faults has reached it only now.
+func (c *core) observe() (decided bool) {
+	began, leader := c.World.Now(), c.Leader().Process
+	term := leader.Term
+	c.Story.Say("the core has settled under %s", leader.Seat.Name)
+	ahead := slices.ContainsFunc(c.outsiders(), func(s *cluster.Seat) bool {
+		return s.Process.Term > term && !s.Host.Paused()
+	})
+	end := began + window*c.Setup.ElectionTimeout()
+	waits := func(p *probe) bool {
+		return !p.seat.Removed && (p.roundAt < end || p.succeededAt < began)
+	}
+	for c.Failure == nil && slices.ContainsFunc(c.probes, waits) {
+		c.Advance(c.World.Now()+c.Setup.Ticks(1), nil)
+		c.adapt()
+		deposed := leader.Seat.Process != leader || leader.Role != node.Leader || leader.Term != term
+		if c.changedAt > began || verdict.LateTerm.If(&c.Counts, deposed && ahead) {
+			return false
+		}
+		if deposed {
+			c.Failf(promiseLeader, "%s has lost office in term %d, although %v are healthy",
+				leader.Seat.Name, term, c.members)
+		}
+		for _, p := range c.probes {
+			if waits(p) && c.World.Now() > began+client.ServeWithin ||
+				p.failedAt > began && !p.seat.Removed {
+				c.Failf(promiseServes, "%v are healthy and %s leads, but %v",
+					c.members, leader.Seat, p)
+			}
+		}
+	}
+	faulty := slices.ContainsFunc(c.Seats, func(s *cluster.Seat) bool {
+		return s.Absent && !s.Removed && (s.Process == nil || len(c.Effects.On(s.Host)) > 0)
+	})
+	if faulty {
+		verdict.FaultyOutsider.Pass(&c.Counts)
+	}
+	verdict.CoreLiveness.Pass(&c.Counts)
+	return true
+}

@@ -1,0 +1,115 @@
+package verdict
+
+import (
+	"fmt"
+
+	"github.com/detcd/detcd/sim/counts"
+)
+
+// The checks that count verdicts. A scenario counts under its name in plans.
+const (
+	CoreLiveness   Check = "core liveness"
+	FaultyOutsider Check = "beside a faulty member"
+	CoreRequest    Check = "core requests"
+	Recovery       Check = "recovery"
+	Replay         Check = "log replay"
+	Porcupine      Check = "porcupine"
+	LeaseDeadline  Check = "lease deadlines"
+	ImageBoot      Check = "image boots"
+	ImageElection  Check = "image elections"
+	ImageForce     Check = "forced images"
+	DamagedStart   Check = "damaged starts"
+	SnapshotClaim  Check = "snapshot claims"
+	SyncClaim      Check = "fsync claims"
+	Garbage        Check = "garbage bound"
+	PointInTime    Check = "past states"
+)
+
+// MinRuns is the smallest batch to which the floors apply. In fewer runs, chance could miss them.
+const MinRuns = 500
+
+// Floor is the least that a check must do in a batch.
+type Floor struct {
+	Check Check
+	// Verdicts is per 1,000 runs.
+	Verdicts uint64
+	// Percent is the share of verdicts among verdicts and skips.
+	Percent uint64
+}
+
+// Floors has a row for each check. Each leaves room for chance in MinRuns seeds. Never lower one
+// to make a batch pass: find out why the check has stopped deciding.
+var Floors = []Floor{
+	{CoreLiveness, 1000, 100},
+	{FaultyOutsider, 600, 100},
+	{CoreRequest, 100000, 98},
+	{Recovery, 3000, 100},
+	{Replay, 1000, 100},
+	{Porcupine, 600000, 75},
+	{LeaseDeadline, 12000, 80},
+	{ImageBoot, 50000, 95},
+	{ImageElection, 120, 30},
+	{ImageForce, 3000, 95},
+	{DamagedStart, 500, 97},
+	{SnapshotClaim, 50000, 100},
+	{SyncClaim, 50000, 100},
+	{Garbage, 18000, 50},
+	{PointInTime, 4000, 75},
+	{"calm", 400, 100},
+	{"expiries", 950, 100},
+	{"ships", 200, 95},
+	{"remains", 1000, 100},
+	{"travels", 4, 100},
+	{"without some", 4, 100},
+	{"dies within a change", 60, 90},
+	{"replaced", 14, 100},
+	{"reverted disk", 40, 80},
+	{"unsafe changes", 16, 100},
+	{"emptied bucket", 14, 80},
+	{"scrubs", 120, 100},
+	{"unproved", 20, 80},
+	{"late renewal", 40, 80},
+	{"failover", 20, 100},
+	{"hung leader", 24, 100},
+	{"flood", 20, 100},
+	{"lag", 20, 75},
+	{"clean stop", 20, 90},
+	{"power loss", 1000, 100},
+	{"past", 60, 100},
+	{"shipped", 220, 100},
+	{"salvage", 1000, 100},
+	{"anew", 400, 95},
+	{"rest", 1000, 100},
+	{"lost value", 6, 40},
+	{"stretches", 120, 100},
+	{"second history", 70, 100},
+	{"first member", 18, 100},
+	{"last ones", 120, 100},
+	{"wiped majority", 50, 100},
+	{"sequel", 160, 90},
+	{"move", 70, 100},
+}
+
+// Missed describes each floor and load target that a batch has missed.
+func Missed(n *counts.Counts, runs uint64) (missed []string) {
+	if runs < MinRuns {
+		return nil
+	}
+	require := func(met bool, format string, args ...any) {
+		if !met {
+			missed = append(missed, fmt.Sprintf(format, args...))
+		}
+	}
+	for _, f := range Floors {
+		verdicts, skips := n.Verdicts[string(f.Check)], n.Skips[string(f.Check)]
+		require(verdicts*1000 >= f.Verdicts*runs, "%s: %d verdicts in %d runs, below %d per 1,000",
+			f.Check, verdicts, runs, f.Verdicts)
+		require(verdicts*100 >= f.Percent*(verdicts+skips),
+			"%s: %d verdicts and %d skips, below %d%%", f.Check, verdicts, skips, f.Percent)
+	}
+	require(3*n.BusyRuns >= runs, "%d of %d runs were busy, below a third", n.BusyRuns, runs)
+	require(10*n.LargeRuns >= runs, "%d of %d runs were large, below a tenth", n.LargeRuns, runs)
+	require(20*n.IdleFaultMillis < n.FaultMillis, "5%% or more of the fault time had no workload")
+	require(n.UndoneDamage == 0, "damage was undone %d times", n.UndoneDamage)
+	return missed
+}

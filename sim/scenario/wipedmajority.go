@@ -1,0 +1,96 @@
+package scenario
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/effect"
+)
+
+const promiseForced = "a forced start keeps all that the survivor had"
+
+var (
+	markQuorumWiped = mark.New("a majority of the voters is wiped, and must not bootstrap")
+	markLossyForce  = mark.New("a forced start loses committed entries")
+)
+
+// WipedMajority wipes all members but one, which may lag, while clients write. The wiped ones must
+// stay out. The operator then forces a new cluster from the survivor, and loses only what
+// docs/disaster-recovery.md states: the entries that it did not have on disk.
+func WipedMajority(r *Run) {
+	if !r.begin(len(r.Voters()) >= 2 && r.Clients.Damage.HasDiskIDs()) {
+		return
+	}
+	r.destroyed = true
+	chance := r.World.Stream("wiped majority")
+	survivor := shuffled(r.Voters(), chance)[0]
+	writers := startWriters(r, chance)
+	writers.add(survivor)
+	var lag effect.Handle
+	switch chance.Intn(3) {
+	case 0:
+		lag = r.Effects.Isolate(survivor.Host)
+	case 1:
+		lag = r.Effects.StallLane(survivor.Host, cluster.WALLane)
+	}
+	r.sleep(chance.Duration(0, 4*r.Setup.ElectionTimeout()))
+	writers.over = true
+
+	r.Story.Highlight("quorum loss: all members but %s are wiped", survivor.Name)
+	markQuorumWiped.Hit()
+	survivor.Crash(chance.Permille(700))
+	survivor.StartAfter(chance.Duration(0, 4*time.Second))
+	lag.Release()
+	for _, s := range r.Present() {
+		if s != survivor {
+			s.Flags.JoinExisting = true // for a second bootstrap, see SecondHistory
+			r.Faults.Empty(s, true)
+		}
+	}
+	leaders := r.Counts.Leaders
+	r.sleep(10 * time.Second)
+	if r.Counts.Leaders != leaders {
+		r.Failf("no member comes back without its data", "a leader is elected without a quorum")
+	}
+	survivor.Crash(false)
+	fault.RearmForce(survivor)
+	for _, s := range r.Seats {
+		s.Retire()
+	}
+	forceFrom(r, survivor)
+	r.sleep(time.Second) // until the watchers have noticed
+}
+
+// forceFrom starts a survivor with --force-new-cluster. Its log may diverge from the committed one,
+// so it runs as a history of its own.
+func forceFrom(r *Run, survivor *cluster.Seat) {
+	log, err := wal.Verify(survivor.Host.Disk("wal").Durable())
+	if err != nil {
+		r.Failf(promiseForced, "the WAL of %s does not verify: %v", survivor.Name, err)
+		return
+	}
+	end := log.End()
+	markLossyForce.HitIf(r.Checks.CommittedEnd().Later(end))
+	forced := r.NewRival()
+	defer forced.Close()
+	s := forced.Adopt(survivor)
+	s.Flags.ForceNewCluster = true
+	var term uint64
+	forced.On.Committed.Add(func(_ *cluster.Process, e node.LogEntry) { term = e.Term })
+	forced.On.Applied.Add(func(_ *cluster.Process, state node.StateMark) {
+		hash, known := r.Checks.States.At(state.Index)
+		shared := known && state.Index <= end.Index && term == r.Checks.CommittedTerm(state.Index)
+		if shared && hash != state.Hash || state.Index == end.Index && term != end.Term {
+			r.Failf(promiseForced, "%s has another state after entry %d", s.Name, state.Index)
+		}
+	})
+	s.Start(true)
+	r.await("the forced member to lead", func() bool {
+		return forced.Leader() != nil && s.Process.Member.Status().Applied > end.Index
+	})
+	s.Retire()
+}

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"crypto/rand"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/sim/counts"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/setup"
+)
+
+// A wrong excuse hides bugs, so each must stand in the table that the summary counts.
+func TestExcuses_AreExemptions(t *testing.T) {
+	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
+	for _, e := range scenario.New(setup.Draw(1, nil), nil, false).Excuses {
+		named := func(x verdict.Exemption) bool { return x.Name == e.Why }
+		if !slices.ContainsFunc(verdict.Exemptions, named) {
+			t.Errorf("sim/internal/verdict lacks the excuse %q", e.Why)
+		}
+	}
+}
+
+func TestFloors_CoverEveryScenario(t *testing.T) {
+	for _, p := range slices.Concat(steadyChecks, scenarios, dataChecks, disasters, migrations) {
+		covers := func(f verdict.Floor) bool { return string(f.Check) == p.Name && f.Verdicts > 0 }
+		if !slices.ContainsFunc(verdict.Floors, covers) {
+			t.Errorf("the scenario %q has no floor", p.Name)
+		}
+	}
+}
+
+func TestFloors_FailABatchThatChecksTooLittle(t *testing.T) {
+	for want, weaken := range map[string]func(*counts.Counts){
+		"":                         func(*counts.Counts) {},
+		"calm: 0 verdicts":         func(n *counts.Counts) { delete(n.Verdicts, "calm") },
+		"1000000 skips, below 80%": func(n *counts.Counts) { n.Skips.Add("lease deadlines", 1e6) },
+		"busy":                     func(n *counts.Counts) { n.BusyRuns = 333 },
+		"large":                    func(n *counts.Counts) { n.LargeRuns = 99 },
+		"no workload":              func(n *counts.Counts) { n.IdleFaultMillis = 5 },
+		"undone":                   func(n *counts.Counts) { n.UndoneDamage = 1 },
+	} {
+		batch := Totals{Runs: 1000}
+		batch.Counts = counts.Counts{BusyRuns: 334, LargeRuns: 100, FaultMillis: 100}
+		for _, f := range verdict.Floors {
+			batch.Counts.Verdicts.Add(string(f.Check), f.Verdicts)
+		}
+		weaken(&batch.Counts)
+		got := strings.Join(batch.MissedFloors(), "; ")
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("missed floors: %q, want %q", got, want)
+		}
+	}
+}

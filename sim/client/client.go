@@ -211,6 +211,9 @@ func (c *Client) take(op int, a Answer, epoch uint32) {
 	if a.asked != nil {
 		o.Request = a.asked
 	}
+	if a.by != nil {
+		o.By = *a.by
+	}
 	o.Err, o.Index, o.Position, o.Incarnation = a.Err, a.index, a.position, uint64(epoch)
 	if isOne(a.Err, rpctypes.ErrGRPCUserEmpty) && r.ranOut(o.By, r.Now()) {
 		o.By = model.Caller{} // a member that does not know yet that authentication is on takes no notice of such a token
@@ -313,6 +316,8 @@ type Answer struct {
 	authRevision uint64
 	// asked, if not nil, is what the answer is to, where the request left that open.
 	asked proto.Message
+	// by, if not nil, replaces the caller in the history.
+	by *model.Caller
 }
 
 type connectionError struct{}

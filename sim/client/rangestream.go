@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/workload"
@@ -48,10 +49,20 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	l.Finished = func(err error) {
 		if a.Response = all; err != nil && pinned != nil {
 			*a = Answer{Certain: true, index: appliedBy(e.To.Process.Member), asked: pinned}
+			// Permissions were checked at the stream's start, and may have changed since.
+			if on, revision := authOf(e.To.Process); on {
+				a.by = &model.Caller{User: RootUser, Revision: revision}
+			}
 			if run.isUnread(e.To, err) || lacksMemory(err) {
 				a.index = 0 // the answer says nothing of the state
 			}
 		}
 		finished(err)
 	}
+}
+
+func authOf(p *cluster.Process) (enabled bool, revision uint64) {
+	v := p.Member.AcquireView()
+	defer v.Release()
+	return v.Auth()
 }

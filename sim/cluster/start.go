@@ -161,9 +161,10 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 // no longer starts once its successor has. A successor waits for a repair on that machine.
 func (s *Seat) claimAddress() bool {
 	seats := s.Cluster.Seats
+	urls := func(s *Seat) []string { return slices.Concat(s.listedAt, s.repairURLs) }
 	for i, other := range seats {
 		switch {
-		case s.Cluster.ByHand || !overlap(s.listedAt, other.listedAt):
+		case s.Cluster.ByHand || !overlap(urls(s), urls(other)):
 		case i > slices.Index(seats, s) && s.Removed && other.Starts > 0:
 			s.Retire()
 			return false

@@ -69,7 +69,7 @@ func TestCommandLine(t *testing.T) {
 		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
 		// sim/mutants reads these two lines.
 		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan broke the promise of `, "^$"},
-		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,20}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
+		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
 		{"-seed=42 -limit=1ns", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
@@ -96,8 +96,13 @@ func TestJSON_IsTheOnlyOutput(t *testing.T) {
 	}
 }
 
-func TestVerdict_FailsIfManySeedsMissAMark(t *testing.T) {
-	for seeds, want := range map[uint64]string{sim.ManySeeds - 1: "PASS", sim.ManySeeds: "FAIL"} {
+func TestVerdict_FailsIfManySeedsMissAFloorOrAMark(t *testing.T) {
+	for seeds, want := range map[uint64]string{
+		499:               "PASS",
+		500:               "FAIL: all 500 seeds passed, but checked too little",
+		sim.ManySeeds - 1: "FAIL: all 2999 seeds passed, but checked too little",
+		sim.ManySeeds:     "FAIL: all 3000 seeds passed, but missed 1 of the coverage marks",
+	} {
 		m := &many{flags: flags{from: 1, seeds: seeds}}
 		m.sum.Totals = sim.Totals{Runs: seeds, Marks: sim.Marks{{Name: "never reached"}}}
 		if got := m.verdict(); !strings.HasPrefix(got, "\n"+want) {

@@ -97,12 +97,12 @@ func (m *many) verdict() string {
 	switch {
 	case ran == 0:
 		return "\nNo seeds were run.\n"
-	case len(m.missedFloors()) > 0:
-		return fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
-			strings.Join(m.missedFloors(), "\n  "))
 	case missed > 0:
 		return fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
 			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
+	case len(m.missedFloors()) > 0:
+		return fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
+			strings.Join(m.missedFloors(), "\n  "))
 	case len(m.failed) == 0:
 		return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
 			ran, m.flags.seeds, m.flags.from, m.flags.from+ran-1)

@@ -184,6 +184,7 @@ func (p *split) meet() {
 		s.Absent = true
 		s.Crash(false)
 	}
+	p.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
 	p.checkInPlace(p.survivors[0])
 	p.destroyed = damaged // only offline tools can use what is left: see Salvage
 }
@@ -191,8 +192,6 @@ func (p *split) meet() {
 // recover follows the runbook: one survivor goes on alone, and the others rejoin as new members.
 func (p *split) recover(history uint64, wiped []*cluster.Seat) {
 	p.Story.Highlight("the operator stops all members, and recovers the first history")
-	// Starts that were planned come due, and find their seats absent.
-	p.sleep(time.Second)
 	for _, s := range p.survivors {
 		s.Absent = false
 		s.StartPlanned = true

@@ -202,7 +202,7 @@ func compare(r *Run, when string) {
 	}
 }
 
-// LosesPower has all members lose their power at once, and recover from nothing but what their disks hold.
+// LosesPower cuts the power of all members at once. In some runs, one is first damaged at rest.
 func LosesPower(r *Run) {
 	if !r.begin(true) {
 		return

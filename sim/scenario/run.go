@@ -1,8 +1,8 @@
 // Package scenario assembles a simulated run, and has the scenarios that follow its random faults.
 //
-// A scenario states its precondition with begin. It then finds a healthy cluster with a stable
-// leader, intact disks and no active fault, so it never has to guess what the cluster owes. After
-// that, a step that times out fails the run, and only an exemption can skip its verdict.
+// A scenario states its precondition with begin. It then finds a repaired cluster without active
+// faults, so it never has to guess what the cluster owes. After that, an await that times out fails
+// the run, and only an exemption can skip its verdict.
 package scenario
 
 import (

@@ -83,7 +83,7 @@ func startOneWay(r *Run) {
 // Or the addresses are wrong, and the operator takes them back.
 func relocate(r *Run) {
 	w := r.Faults.Ways
-	r.sleep(leadWithin / 4) // whoever could not dial does so now
+	r.sleep(leadWithin / 4) // until failed dials have been retried
 	wrong := w.Chance.Permille(500)
 	urls := make([]string, len(r.Seats))
 	for i, s := range r.Seats {

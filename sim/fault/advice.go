@@ -82,8 +82,14 @@ var hurriedOperator = cluster.Excuse{
 	},
 }
 
+var unfinishedRepair = regexp.MustCompile("is not finished.*start with --repair-from-peers")
+
 // follow does one of the things that a message says. False: there is none that can be done.
 func (m *mess) follow(s *cluster.Seat, why error) bool {
+	if !s.Flags.RepairFromPeers && unfinishedRepair.MatchString(why.Error()) {
+		s.Flags.RepairFromPeers = true // it was set for one start only
+		return true
+	}
 	first := DisksOf(s).operator.Intn(len(advices))
 	for _, a := range slices.Concat(advices[first:], advices[:first]) {
 		if words := a.says.FindStringSubmatch(why.Error()); words != nil &&

@@ -138,6 +138,9 @@ func (c *memberCopy) fail(promise, format string, args ...any) {
 // stored is what a member's start has found.
 func stored(m *node.Member) replicas.Stored {
 	p := m.Progress()
+	if p.Commit == 0 && m.TermOf(p.Last) == 1 {
+		p.OpenChanges = 0 // with part of the bootstrap it has no configuration, and cannot campaign
+	}
 	return replicas.Stored{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, OpenChanges: p.OpenChanges}
 }
 

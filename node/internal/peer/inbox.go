@@ -133,7 +133,25 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	if in.hooks.Obsolete(from, msg) {
 		return nil
 	}
+	if in.splitsBootstrap(msg) {
+		msg.Commit = new(uint64)
+	}
 	return in.Step(from, msg)
+}
+
+// splitsBootstrap reports whether a message could commit only some of a cluster's first entries.
+// These add the initial members one by one, so a prefix is a configuration that never existed, in
+// which this member might elect itself. They are committed with the first leader's entry instead.
+func (in *Inbox) splitsBootstrap(msg *raftpb.Message) bool {
+	switch entries := msg.GetEntries(); {
+	case in.log.DurableHardState().GetCommit() > 0 || msg.GetCommit() == 0:
+		return false
+	case msg.GetType() == raftpb.MsgHeartbeat:
+		return in.log.TermOf(msg.GetCommit()) == core.FirstTerm
+	case len(entries) > 0:
+		return entries[len(entries)-1].GetTerm() == core.FirstTerm
+	}
+	return msg.GetLogTerm() == core.FirstTerm
 }
 
 // detachResent copies entries out of a message that repeats earlier ones. Raft keeps only the new

@@ -86,7 +86,7 @@ var parts = map[string]map[string][]string{
 		"netio/door/wire":      {},
 		"netio/door/listen":    {},
 		"netio/door/rpcserver": {"netio/door/listen"},
-		"netio/door/services": {"netio/door/wire", "netio/door/listen", "netio/door/rpcserver",
+		"netio/door/services": {"netio/door/listen", "netio/door/rpcserver",
 			"netio/door/internal/delivery"},
 		"netio/door/web": {"netio/door/listen", "netio/door/web/inspectgw",
 			"netio/door/internal/delivery"},
@@ -182,12 +182,14 @@ func TestArrows_WhatABrowserRunsHasNoNetwork(t *testing.T) {
 // them that it may import. The member, and all that it is made of, import none: it takes requests, and
 // knows nothing of callers, tokens, the gate, and tools that read its disk.
 var aboveMember = map[string][]string{
-	"node/call":    {},
-	"node/serve":   {"node/call"},
-	"node/token":   {"node/call"},
-	"node/offline": {},
-	"node/datadir": {},
-	"node/boot":    {"node/call", "node/datadir", "node/offline"},
+	"node/call":            {},
+	"node/serve":           {"node/call"},
+	"node/frontend":        {"node/call", "node/serve", "node/frontend/encode"},
+	"node/frontend/encode": {"node/call"},
+	"node/token":           {"node/call"},
+	"node/offline":         {},
+	"node/datadir":         {},
+	"node/boot":            {"node/call", "node/datadir", "node/offline"},
 }
 
 func TestArrows_TheMemberKnowsNothingAboveIt(t *testing.T) {

@@ -35,6 +35,8 @@ type Status struct {
 	Unsynced uint64
 	// Short says that there is too little memory or disk to store more.
 	Short bool
+	// Backpressure reports that storage lags behind the writes, so large ones should wait.
+	Backpressure bool
 	// Installing says that another member's snapshot is on its way here, or being put in place.
 	Installing bool
 	// Leases counts what happened to leases; LeasesHeld are those whose deadlines this member keeps, as leader.
@@ -106,6 +108,7 @@ func (m *Member) Status() Status {
 		Stalled:          m.log.Stalled(),
 		Unsynced:         applied - min(applied, m.log.SyncedIndex()),
 		Short:            m.spaceMonitor.Reason() != "",
+		Backpressure:     m.storage.Lags(m.spaceMonitor.ReplayTarget()),
 		Installing:       m.storage.Transfers().Installing(),
 		Leases:           m.leaseLeader.Counts(),
 		LeasesHeld:       m.leaseLeader.Len(),

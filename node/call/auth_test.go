@@ -116,3 +116,37 @@ func TestAuthenticate_ThePasswordChangesMeanwhile(t *testing.T) {
 		t.Errorf("%v, error %v", resp, err)
 	}
 }
+
+func errorOf[Req, Resp any](
+	g *call.Gate, m *fakeMember, who call.Caller, u *call.Unary[Req, Resp], r Req,
+) (err error) {
+	var p call.Pending[Req, Resp]
+	defer p.Release()
+	for p.Begin(g, m, who, u, r); p.Next().Kind == call.Linearize; {
+		p.Resume(call.Result{View: m.AcquireView()})
+	}
+	if need := p.Next(); need.Kind == call.Work {
+		p.Resume(call.Result{})
+	}
+	_, _, err = p.Answer()
+	return err
+}
+
+func TestCertificate_WithoutAUserMayMonitor(t *testing.T) {
+	g, c := withPasswords(t)
+	m := c.members[0]
+	who := call.Caller{Caller: statemachine.Caller{User: "probe", AuthRevision: statemachine.Certified}}
+	err := errors.Join(errorOf(g, m, who, &call.Status, &pb.StatusRequest{}),
+		errorOf(g, m, who, &call.LeaseGrant, &pb.LeaseGrantRequest{TTL: 10}))
+	if err != nil {
+		t.Error(err)
+	}
+	for _, err := range []error{
+		errorOf(g, m, who, &call.Put, &pb.PutRequest{Key: []byte("k")}),
+		errorOf(g, m, who, &call.Alarm, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE}),
+	} {
+		if !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
+			t.Errorf("got %v, want permission denied", err)
+		}
+	}
+}

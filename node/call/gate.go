@@ -62,24 +62,11 @@ type Local interface {
 
 // Gate is where every call of the API enters, whatever it came through: gRPC, JSON, the services for
 // locks and elections, or a simulated client. A call is a Unary (Pending), a Stream (Open), or a
-// function that waits for others, such as Lock. All take the same steps:
+// function that waits for others, such as Lock. admission.go lists the checks in order.
 //
-//  1. Is this member one to ask (enter)? One whose state is corrupt is not, and a learner serves
-//     little. A client may ask for a member that knows of a leader (Caller.RequiresLeader): that
-//     comes with the call and, as in etcd, is looked at before the request.
-//  2. Is the request well-formed (Unary.Begin)? What no member would take certainly has no effect.
-//     The call of a client that waits no longer (Caller.Patience) ends here, too.
-//  3. Who is the caller (Tokens)? That costs more, and what follows may depend on it.
-//  4. Can this member write (refuseWrite), and is there room (findRoom)? Two refusals come
-//     later: the member's, when too many requests wait in it, and the log's, while an alarm is up
-//     (statemachine/alarm.go).
-//  5. Which way does it go (Need): through the log, by a linearized read, by asking the leader, or
-//     from what is at hand?
-//  6. May the caller do that (Unary.May)? That is judged by the very state that the call takes
-//     effect in, or is answered from: for what goes through the log, at its place there
-//     (statemachine/access.go). Such a call is also judged before, so that nothing comes into the
-//     log that is for nobody. Renewals, and what Step.Judged names, are judged at their place alone.
-//  7. The answer gets its header (Unary.Finish) last, from the state that the way has led to.
+// A call is finally authorized (Unary.May) by the state that it takes effect in, or is answered
+// from. For a write that is its place in the log (statemachine/access.go). Two more refusals follow
+// admission: the member's, when too many requests wait in it, and the log's, during an alarm.
 //
 // A Gate must not be changed once calls pass it.
 type Gate struct {
@@ -134,7 +121,7 @@ var (
 	markCorrupt  = mark.Staged("a member whose state is known to be corrupt refuses a call")
 )
 
-// enter is the first step. learners says that learners serve the call. Where the call is to wait
+// enter checks the member. learners says that learners serve the call. Where the call is to wait
 // for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
 func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
 	learners bool) (awaits bool, _ error) {
@@ -172,7 +159,7 @@ func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
 
 var markBehind = mark.Rare("a member is shown a token that is newer than its state")
 
-// know is the third step: it finds whose the token is. For the calls that go through the log it also brings the caller up to date: a proof that is valid by this member's state
+// know finds whose the token is. For the calls that go through the log it also brings the caller up to date: a proof that is valid by this member's state
 // is as good as a new one. So the callers of a batch are few. level says that the member holds everything that was acknowledged before the call: then no token can be newer.
 func (g *Gate) know(who *Caller, at Local, level bool) error {
 	if who.known || who.Token == "" || g.Tokens == nil {
@@ -202,7 +189,7 @@ func (g *Gate) know(who *Caller, at Local, level bool) error {
 	return nil
 }
 
-// Prove takes the third step ahead, for a call that begins in one of the member's turns: there is no time there to look at signatures. What it has found counts once the step comes. behind
+// Prove authenticates ahead, for a call that begins in one of the member's turns: there is no time there to look at signatures. What it has found counts once the step comes. behind
 // says that the member must catch up first, by a linearized read; level, that it has done so.
 func (g *Gate) Prove(who Caller, at Local, level bool) (_ Caller, behind bool) {
 	err := g.know(&who, at, level)
@@ -263,7 +250,7 @@ func (g *Gate) log(msg string, kv ...any) {
 	}
 }
 
-// pass is the third step for a call that is no Unary. It returns the caller of the calls that this one makes on its way, each of which is judged.
+// pass authenticates a call that is no Unary. It returns the caller of the calls that this one makes on its way, each of which is judged.
 func (g *Gate) pass(who Caller, at Local) (Caller, error) {
 	if err := g.know(&who, at, false); err != nil {
 		return who, err

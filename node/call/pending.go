@@ -1,11 +1,8 @@
 package call
 
 import (
-	"errors"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/lessor"
 	"github.com/detcd/detcd/node/port"
@@ -180,7 +177,6 @@ type Pending[Req, Resp any] struct {
 	stage    stage
 	first    bool // see node.Rank
 	raising  bool // the space is used up: what is applied is the alarm
-	weighed  bool // there is memory for the answer of a write
 	viewless bool // see Unpin
 	shadow   bool // the member followed another cluster as the call came
 	need     Need
@@ -191,18 +187,6 @@ type Pending[Req, Resp any] struct {
 	err      error
 }
 
-// stage is what a call waits for before its way begins.
-type stage uint8
-
-const (
-	onItsWay     stage = iota
-	awaitsLeader       // the client requires a leader, and there is none yet
-	catchesUp          // the member does not know yet what the caller's token rests on
-	isJudged           // a linearized view says whether the caller may make the call
-	isPrepared         // the request is completed
-	isWeighed          // there is memory for the answer of a write
-)
-
 // Begin takes a call through the gate as far as the way: see Gate.
 func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, Resp], r Req) {
 	p.gate, p.at, p.method, p.request = g, at, u, r
@@ -212,168 +196,11 @@ func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, 
 	p.grant.hook = memoryHook{memory: g.Memory, from: int64(g.Limits.largeAnswer())}
 	p.outcome.grant = &p.grant
 	p.who = who
-	s := at.Status()
-	p.shadow = s.Follow.Phase.Follows()
-	awaits, err := g.enter(who, &s, u.Method, u.scopeOf(r), u.Learners != nil && u.Learners(r))
-	switch {
-	case err != nil:
-		p.err = err
-	case awaits:
-		p.waitFor(awaitsLeader, AwaitLeader)
-	default:
-		p.look()
-	}
+	p.admit(false, nil)
 }
 
-// look takes the steps from the request's shape to the way.
-func (p *Pending[Req, Resp]) look() {
-	if p.step, p.err = p.method.Begin(p.gate.Limits, p.request); p.err != nil {
-		return
-	}
-	// A client may make requests and reset them at once, as fast as it can send. What each costs is then a goroutine, and little more.
-	if p.err = Impatient(p.who.gone(), p.step.Kind); p.err != nil {
-		return
-	}
-	if p.shadow {
-		if p.err = refuseInShadow(&p.step.Need, p.at); p.err != nil {
-			return
-		}
-	}
-	p.first = p.method.Mends != nil && p.method.Mends(p.request)
-	if !p.method.Anonymous {
-		p.err = p.gate.know(&p.who, p.at, false)
-	}
-	switch {
-	case p.err == nil:
-		p.goOn()
-	case errors.Is(p.err, ErrBehind):
-		p.waitFor(catchesUp, Linearize)
-	}
-}
-
-func (p *Pending[Req, Resp]) waitFor(s stage, kind Kind) {
-	p.stage, p.need, p.err = s, Need{Kind: kind}, nil
-}
-
-// goOn takes a call on whose caller is known.
-func (p *Pending[Req, Resp]) goOn() {
-	p.first = p.first || p.who.administers(p.at)
-	if p.step.ranged && p.grant.metered() || p.mustBeJudged() {
-		p.waitFor(isJudged, Linearize)
-		return
-	}
-	p.complete()
-}
-
-var markDoubted = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
-
-// mustBeJudged says whether a linearized view has to judge the caller before the way begins. Mostly that is not needed: what takes effect elsewhere is judged there, and is let through where
-// this member's own state allows it. Only a newer state can refuse it. So who may not write fills nobody's log.
-func (p *Pending[Req, Resp]) mustBeJudged() bool {
-	switch p.step.Kind {
-	case Work, Linearize, TimeToLive:
-		return p.step.Look != nil // else the answer's view judges
-	}
-	v := p.at.AcquireView()
-	defer v.Release()
-	if on, _ := v.Auth(); !on {
-		return false
-	}
-	doubted := p.judgeEarly(v) != nil
-	markDoubted.HitIf(doubted)
-	return doubted || p.step.Judged
-}
-
-// judgeEarly refuses who may not make a call that has another effect than its answer.
-func (p *Pending[Req, Resp]) judgeEarly(v *statemachine.View) error {
-	if p.step.Look != nil {
-		return p.step.Look(v)
-	}
-	a := v.Access(p.who.Caller)
-	switch p.step.Kind {
-	case Propose:
-		return a.Request(p.step.Request)
-	case ChangeMembers:
-		return a.Admin()
-	}
-	return p.method.May(a, p.request)
-}
-
-// complete has a request completed, if that takes work, and sends the call on its way.
-func (p *Pending[Req, Resp]) complete() {
-	if p.err = p.gate.refuseWrite(p.step.Kind, p.at); p.err != nil {
-		return
-	}
-	if p.step.brings && p.grant.metered() && !p.weighed {
-		p.weighed = true
-		p.stage, p.need = isWeighed, p.work()
-		p.step.Effort = p.need.Effort // for the answer, too: by then a delete has left nothing to weigh
-		return
-	}
-	if p.step.Prepare != nil && p.stage != isPrepared {
-		p.waitFor(isPrepared, Work)
-		p.need.Effort = Hashing
-		if p.step.Known != nil && p.step.Known(p.gate.Secrets) {
-			p.need.Effort = Brief
-		}
-		return
-	}
-	p.stage = onItsWay
-	if raise, ok := p.findRoom(); ok {
-		p.setOut(raise)
-	}
-}
-
-// advance ends a stage before the way.
-func (p *Pending[Req, Resp]) advance(r Result) {
-	p.need = Need{}
-	if r.View != nil {
-		defer r.View.Release()
-	}
-	if p.err = Impatient(p.unproposed(r.Err), Linearize); p.err != nil {
-		return
-	}
-	switch p.stage {
-	case awaitsLeader:
-		p.stage = onItsWay
-		p.look()
-	case catchesUp:
-		p.err = p.gate.know(&p.who, p.at, true)
-		if p.stage = onItsWay; p.err == nil {
-			p.goOn()
-		}
-	case isJudged:
-		if p.err = p.judgeEarly(r.View); p.err == nil {
-			p.complete()
-		}
-	case isWeighed:
-		if p.step.Bytes, p.err = p.weigh(); p.err == nil {
-			p.complete()
-		}
-		p.repeatAfterWait()
-	case isPrepared:
-		if p.err = p.step.Prepare(p.gate.Secrets); p.err == nil {
-			p.complete()
-		}
-	}
-}
-
-// unproposed turns the error of a read that a write has waited for into that of a write which has not
-// left its member. Clients make a write again after those alone.
-func (p *Pending[Req, Resp]) unproposed(err error) error {
-	switch {
-	case err == nil, p.step.Kind != Propose:
-		return err
-	case errors.Is(err, node.ErrStopped):
-		return node.ErrElsewhere
-	case timedOut(err):
-		return node.ErrNotProposed
-	}
-	return err
-}
-
-// setOut is the first part of the way.
-func (p *Pending[Req, Resp]) setOut(raise *pb.InternalRaftRequest) {
+// route sends an admitted call to the log, the leader or a view. raise is proposed in its place.
+func (p *Pending[Req, Resp]) route(raise *pb.InternalRaftRequest) {
 	p.need = p.step.Need
 	switch p.need.Kind {
 	case Work:
@@ -404,8 +231,8 @@ func (p *Pending[Req, Resp]) Next() Need {
 
 // Resume goes on with what came of the wait for Next. With Work, r is empty, or the error with which the client's patience has ended.
 func (p *Pending[Req, Resp]) Resume(r Result) {
-	if p.stage != onItsWay {
-		p.advance(r)
+	if p.stage != admitted {
+		p.resumeAdmission(r)
 		return
 	}
 	had := p.need.Kind

@@ -45,7 +45,7 @@ func (p *Pending[Req, Resp]) rank() node.Rank {
 	rank := node.Rank{Client: p.who.Client(), Address: p.who.Address, First: p.first}
 	// Who logs in, or asks about members, needs no source that may be gone.
 	rank.Local = p.need.Kind == Linearize &&
-		(p.stage != onItsWay || p.method.scopeOf(p.request) != scopeData)
+		(p.stage != admitted || p.method.scopeOf(p.request) != scopeData)
 	if !p.raising { // the alarm is not the client's to give up
 		rank.Patience = p.who.Patience
 	}

@@ -28,7 +28,7 @@ var (
 	markSpared = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
 )
 
-// findRoom is the gate's fourth step. It judges a request that is about to be proposed, by the
+// checkQuota is the last stage of admission. It judges a request that is about to be proposed, by the
 // member's own state. So the quota is approximate, as etcd's is.
 //
 // Where the quota is used up, the alarm for space comes first: raise is to be proposed in place of
@@ -37,48 +37,46 @@ var (
 // the same goes on to the log, which has the last word (statemachine/reserve.go). The rest is
 // refused here: it would take room in the log.
 //
-// The caller may make the request: else anybody could raise the alarm. ok is false where the call
-// does not go on yet, or has failed.
-func (p *Pending[Req, Resp]) findRoom() (raise *pb.InternalRaftRequest, ok bool) {
+// The caller may make the request: else anybody could raise the alarm.
+func (p *Pending[Req, Resp]) checkQuota(
+	linearized *statemachine.View,
+) (raise *pb.InternalRaftRequest, _ error) {
+	if linearized != nil {
+		if err := p.judgeEarly(linearized); err != nil {
+			return nil, err
+		}
+	}
 	if p.step.Kind != Propose {
-		return nil, true
+		return nil, nil
 	}
 	cost := storageCost(p.step.Request)
 	if cost == 0 {
-		return nil, true
+		return nil, nil
 	}
 	v := p.at.AcquireView()
 	defer v.Release()
 	short, over := p.at.Status().Short, p.gate.overQuota(cost, v)
 	if !short && !over {
-		return nil, true
+		return nil, nil
 	}
 	self, reserve := uint64(p.at.Status().ID), p.gate.Limits.reserve()
 	if over && v.LacksAlarm(self, reserve) {
 		markQuota.Hit()
-		return statemachine.RaiseNoSpace(self, v.Format(), reserve), true
+		return statemachine.RaiseNoSpace(self, v.Format(), reserve), nil
 	}
 	if v.Spares(p.step.Request) {
-		return nil, true
+		return nil, nil
 	}
 	markShort.HitIf(short)
-	return nil, p.doubtRoom()
+	if linearized != nil {
+		return nil, rpctypes.ErrGRPCNoSpace
+	}
+	markDoubtedRoom.Hit()
+	p.need.Kind = Linearize // this member may not know yet what has made room
+	return nil, nil
 }
 
 var markDoubtedRoom = mark.New("a request that there is no room for waits for a newer state to say so")
-
-// doubtRoom refuses a request, once a linearized view has said that there is no room: this member may
-// not know yet what made some. It returns false.
-func (p *Pending[Req, Resp]) doubtRoom() bool {
-	if p.step.Judged {
-		p.err = rpctypes.ErrGRPCNoSpace
-		return false
-	}
-	markDoubtedRoom.Hit()
-	p.step.Judged = true
-	p.waitFor(isJudged, Linearize)
-	return false
-}
 
 // goesOnRaised takes what came of an alarm that was proposed in place of the request. It says whether
 // the call goes on all the same.
@@ -100,7 +98,7 @@ func (p *Pending[Req, Resp]) goesOnRaised(r *Result) bool {
 	}
 	markSpared.Hit()
 	p.first = p.who.administers(p.at) // the alarm went first
-	p.setOut(nil)
+	p.route(nil)
 	return true
 }
 

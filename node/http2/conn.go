@@ -21,6 +21,9 @@ type Config struct {
 	// StreamWindow is how many bytes of a request's body may be under way or not consumed, at least
 	// 65,535. Default: 256 KiB.
 	StreamWindow int
+	// InitialWindow is the part of StreamWindow that a request starts with. It bounds what a paused
+	// stream can send. Default: all of it.
+	InitialWindow int
 	// ConnWindow is how many bytes of all bodies together may be under way, at least 65,535. It
 	// opens as they come, so that a body which is not consumed holds up no other. That ends where
 	// 8 times as much is not consumed. Default: 4 MiB.
@@ -65,6 +68,8 @@ func (c *Config) setDefaults() {
 	setDefault(&c.PingAfter, 2*time.Hour)
 	setDefault(&c.PingTimeout, 20*time.Second)
 	c.StreamWindow = min(max(c.StreamWindow, firstWindow), maxWindow)
+	setDefault(&c.InitialWindow, c.StreamWindow)
+	c.InitialWindow = min(max(c.InitialWindow, 1), c.StreamWindow)
 	c.ConnWindow = min(max(c.ConnWindow, firstWindow), maxWindow)
 }
 

@@ -6,18 +6,31 @@ import "encoding/binary"
 type inbound struct {
 	left     int // what it may send now
 	consumed int // what it will be told of that it may send again
+	window   int // its current size
+	paused   bool
 }
 
-// consume returns how much the client is to be told of at once: small steps are put together.
-func (q *inbound) consume(n, window int) int {
-	if q.consumed += n; q.consumed < window/2 {
-		return 0
+// replenish returns what was consumed to the client, and opens the stream's window fully.
+func (c *Conn) replenish(s *stream) {
+	q := &s.quota
+	n := q.consumed + c.config.StreamWindow - q.window
+	if n > 0 && !q.paused && !s.heardAll && !s.deaf() {
+		*q = inbound{left: q.left + n, window: c.config.StreamWindow}
+		c.out.ready = appendNumber(c.out.ready, frameWindow, s.ID, uint32(n))
 	}
-	n = q.consumed
-	q.left += n
-	q.consumed = 0
-	return n
 }
+
+// Pause withholds the window updates of one stream, or with false sends them at once. The other
+// streams are not affected.
+func (c *Conn) Pause(name Stream, paused bool) {
+	if s := c.streams.get(name); s != nil && c.err == nil {
+		s.quota.paused = paused
+		c.replenish(s)
+	}
+}
+
+// InitialWindow returns Config.InitialWindow, or its default.
+func (c *Conn) InitialWindow() int { return c.config.InitialWindow }
 
 // Consumed lets the client send as many more bytes of body as the owner has dealt with. Each byte
 // of Event.Data must be consumed once, also those of a request that is over.
@@ -27,9 +40,9 @@ func (c *Conn) Consumed(name Stream, n int) {
 	}
 	c.held -= n
 	c.openWindow()
-	if s := c.streams.get(name); s != nil && !s.heardAll && !s.deaf() {
-		if grant := s.quota.consume(n, c.config.StreamWindow); grant > 0 {
-			c.out.ready = appendNumber(c.out.ready, frameWindow, s.ID, uint32(grant))
+	if s := c.streams.get(name); s != nil {
+		if s.quota.consumed += n; s.quota.consumed >= s.quota.window/2 {
+			c.replenish(s)
 		}
 	}
 }
@@ -85,7 +98,7 @@ func (c *Conn) beginBody(h header) {
 		c.sendReset(h.stream, StreamClosed)
 	case s.heardAll || s.aborted:
 		c.abort(s, StreamClosed)
-	case h.length > s.quota.left:
+	case h.length > s.quota.left+max(firstWindow-c.config.InitialWindow, 0): // sent before SETTINGS
 		c.abort(s, FlowControlError)
 	default:
 		s.quota.left -= h.length

@@ -231,7 +231,7 @@ func (c *Conn) begin(fields []hpack.HeaderField) {
 		s := c.streams.add(id)
 		s.heardAll = b.end
 		s.missing = r.Length
-		s.quota.left = c.config.StreamWindow
+		s.quota = inbound{left: c.config.InitialWindow, window: c.config.InitialWindow}
 		s.window = c.out.firstWindow
 		r.Fields = fields
 		c.in.requests = append(c.in.requests, *r)

@@ -293,7 +293,7 @@ func (c *Conn) sendSettings() {
 	if c.config.MaxStreams <= math.MaxInt32 { // clients in Java read a larger number as negative
 		b = appendSetting(b, settingMaxStreams, c.config.MaxStreams)
 	}
-	b = appendSetting(b, settingInitialWindow, uint32(c.config.StreamWindow))
+	b = appendSetting(b, settingInitialWindow, uint32(c.config.InitialWindow))
 	b = appendSetting(b, settingMaxHeaderList, uint32(c.config.MaxHeaderBytes))
 	b[start+2] = byte(len(b) - start - headerBytes)
 	if more := c.config.ConnWindow - firstWindow; more > 0 {

@@ -29,7 +29,7 @@ type Config struct {
 }
 
 // A Gatherer decides on the memory of single messages that come in pieces. Its methods may be
-// called within Receive, and must not call the Conn.
+// called within Receive, and must not end a request.
 type Gatherer interface {
 	// Gather is called before each piece, with the bytes that the message has and will have. Until
 	// reserved is true, the message gets no more room than it needs. A refusal ends the call.

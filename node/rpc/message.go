@@ -147,7 +147,7 @@ func (c *Conn) complete(r *Request, message []byte, more int, end bool) {
 func (c *Conn) call(r *Request, message []byte) {
 	c.consume(r)
 	c.count(r, 0)
-	r.told, r.reading.over = true, true
+	r.told, r.reading.over, r.reading.message = true, true, nil
 	c.tell(Event{Kind: Call, Request: r, Data: message, Compressed: r.reading.compressed})
 }
 

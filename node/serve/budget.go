@@ -2,22 +2,22 @@ package serve
 
 import (
 	"cmp"
+	"container/list"
 	"slices"
 	"time"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node/port"
 )
 
-// Share is a part of a Budget. Each kind of memory has its own, so that a call which holds one kind
-// never waits for the same kind, and large transfers never delay small ones.
+// Share says what memory is used for. All shares draw from one pool.
 type Share uint8
 
 // Shares of a budget.
 const (
 	// Calls is the state of calls and streams, including small requests.
 	Calls Share = iota
-	// Writes is large requests, and the responses of writes. Those are never dropped, so they must
-	// not be able to block reads.
+	// Writes is large requests, their copies on the way through Raft, and responses of writes.
 	Writes
 	// SmallReads and LargeReads are responses to reads, and watch events.
 	SmallReads
@@ -25,9 +25,6 @@ const (
 	// Buffers is output buffers of connections, which work without them too.
 	Buffers
 )
-
-// sixteenths are the sizes of the shares.
-var sixteenths = [...]int64{Calls: 3, Writes: 4, SmallReads: 1, LargeReads: 7, Buffers: 1}
 
 // BudgetConfig configures a Budget.
 type BudgetConfig struct {
@@ -39,59 +36,108 @@ type BudgetConfig struct {
 	// StallTimeout is how long a client may hold memory without progress while other calls wait for
 	// it; 5 s if 0.
 	StallTimeout time.Duration
-	// Fits reports whether the process has room for memory that the budget does not cover: a
-	// response larger than its share, or the connection behind a new stream. Nil means yes.
+	// Fits measures whether the process has room for memory that the pool does not cover: a new
+	// stream or, without SetCeiling, an oversized response. Nil means yes.
 	Fits func(bytes int64) bool
+	// Log, unless nil, reports refusals and evictions.
+	Log port.Logger
 }
 
-// Budget bounds the memory that the calls of one member hold. DESIGN.md explains the rules. Any
-// goroutine may call its methods. A nil Budget grants everything.
+// Budget is the memory pool of one member's calls. DESIGN.md explains the rules. Any goroutine may
+// call its methods. A nil Budget grants everything.
 type Budget struct {
 	// Refused counts requests that were refused for lack of memory, and Evicted stalled transfers
 	// that were ended.
 	Refused, Evicted atomic.Int64
 
-	config BudgetConfig
-	shares [len(sixteenths)]share
+	config                 BudgetConfig
+	size, ceiling, streams atomic.Int64
+	// used is the sum of held, without the reserve.
+	used atomic.Int64
+	held [reserve + 1][Buffers + 1]atomic.Int64
+	// waiting counts queued slots. It rises before used is read, and a release lowers used before
+	// it reads waiting, so no wakeup is lost.
+	waiting atomic.Int64
+	nextLog atomic.Int64 // a port.Instant
+
+	// The host's lock guards the rest, and all slots and lanes.
+	lanes   map[laneKey]*lane   // looked up, never ranged
+	rounds  [work + 1]list.List // of the lanes with a queue
+	stalled list.List           // of slots, the longest stalled first
+	armed   bool                // a timer will look at stalled
 }
 
 // NewBudget returns a budget of which nothing is reserved.
 func NewBudget(c BudgetConfig) *Budget {
 	c.Small = cmp.Or(c.Small, 64<<10)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 5*time.Second)
-	b := &Budget{config: c}
-	for i := range b.shares {
-		b.shares[i].budget = b
-		b.shares[i].name = Share(i)
-		b.shares[i].accounts = map[string]*account{}
-	}
-	b.Resize(c.Bytes)
+	b := &Budget{config: c, lanes: map[laneKey]*lane{}}
+	b.size.Store(c.Bytes)
 	return b
 }
 
 // Resize changes the size. What is reserved beyond it stays so until it is released.
 func (b *Budget) Resize(bytes int64) {
-	for i := range b.shares {
-		s := &b.shares[i]
-		size := max(bytes/16*sixteenths[i], 4)
-		if s.size.Swap(size) != size {
-			s.settle(nil, 0)
-		}
+	if b.size.Swap(bytes) != bytes {
+		b.update(func() {})
 	}
 }
 
-// Usage returns the reserved bytes of a share, and its size.
+// SetCeiling sets how much all calls may hold while an oversized response exceeds the pool.
+func (b *Budget) SetCeiling(bytes int64) { b.ceiling.Store(max(bytes, 1)) }
+
+// Usage returns the reserved bytes of a share, and the size of the pool.
 func (b *Budget) Usage(s Share) (used, size int64) {
-	return b.shares[s].used.Load(), b.shares[s].size.Load()
+	for stage := range b.held {
+		used += b.held[stage][s].Load()
+	}
+	return used, b.size.Load()
 }
+
+// ReserveUsed returns how much of the reserve for small calls is held.
+func (b *Budget) ReserveUsed() int64 { return b.heldIn(reserve) }
 
 // Waiting returns the clients that wait for memory, the longest waiting first.
 func (b *Budget) Waiting() (all []Queue) {
-	for i := range b.shares {
-		all = b.shares[i].appendQueues(all)
+	host := b.config.Host
+	host.Lock()
+	defer host.Unlock()
+	index := map[string]int{}
+	for stage := range b.rounds {
+		for e := b.rounds[stage].Front(); e != nil; e = e.Next() {
+			l := e.Value.(*lane)
+			if _, known := index[l.client]; !known {
+				index[l.client] = len(all)
+				all = append(all, Queue{Client: l.client})
+			}
+			q := &all[index[l.client]]
+			q.Requests += l.queue.Len()
+			q.Oldest = max(q.Oldest, host.Now().Sub(l.queue.Front().Value.(*slot).since))
+		}
 	}
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
+}
+
+// Refuse records that a client's request is refused, as so many bytes are not available.
+func (b *Budget) Refuse(client string, bytes int64) {
+	markRequestRefused.Hit()
+	b.Refused.Add(1)
+	b.warn(client, bytes)
+}
+
+// warnInterval limits the rate of warnings.
+const warnInterval = 10 * time.Second
+
+// warn logs the real cause, which the client's error may not name.
+func (b *Budget) warn(client string, bytes int64) {
+	now, next := int64(b.config.Host.Now()), b.nextLog.Load()
+	if b.config.Log != nil && now >= next && b.nextLog.CompareAndSwap(next, now+int64(warnInterval)) {
+		b.config.Log.Log(port.Warn, "out of memory for requests: refusing new ones, or ending those "+
+			"of stalled clients. Raise the memory limit, or send fewer large requests at once",
+			"client", client, "request-bytes", bytes, "reserved-bytes", b.used.Load(),
+			"pool-bytes", b.size.Load(), "refused-total", b.Refused.Load())
+	}
 }
 
 // Mode says what Reserve does if memory is short.
@@ -99,15 +145,15 @@ type Mode uint8
 
 // Modes of a Claim.
 const (
-	// IfSpare fails unless the share has plenty of room. It is for optional memory.
+	// IfSpare fails unless the pool has plenty of room. It is for optional memory.
 	IfSpare Mode = iota
-	// NoWait fails instead of waiting.
+	// NoWait fails instead of waiting. It is for what is in memory already.
 	NoWait
 	// Exempt is NoWait without the limit per client.
 	Exempt
 	// Wait queues the claim behind those of its client.
 	Wait
-	// WaitFirst queues the claim ahead of all others.
+	// WaitFirst may use the reserve, or else queues the claim ahead of all others.
 	WaitFirst
 )
 
@@ -119,6 +165,8 @@ type Claim struct {
 	// Client is whose turn the claim takes.
 	Client string
 	Owner  Owner
+	// Upload marks a request that has yet to be received. Its call may wait again while it holds this.
+	Upload bool
 }
 
 // Owner holds a Reservation. Its methods are called without the host's lock, and must not block.
@@ -130,41 +178,39 @@ type Owner interface {
 }
 
 // Reserve fills an empty reservation, and reports whether the memory is held. A claim that waits
-// stays in r until it is released. A claim is charged three quarters of its share at most.
+// stays in r until it is released.
 func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
 	if b == nil {
 		return true
 	}
-	s := &b.shares[c.Share]
-	soft := s.soft()
-	if c.Mode != IfSpare {
-		c.Bytes = min(c.Bytes, soft)
+	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
+	held = b.reserveFast(r, &c) || c.Mode != IfSpare && b.reserveSlow(r, &c)
+	if !held && c.Mode < Wait {
+		*r = Reservation{}
 	}
-	for s.waiting.Load() == 0 {
-		used := s.used.Load()
-		if used+c.Bytes > soft {
-			break
-		}
-		if s.used.CompareAndSwap(used, used+c.Bytes) {
-			*r = Reservation{share: s, bytes: c.Bytes}
-			return true
-		}
-	}
-	return c.Mode != IfSpare && s.reserve(r, &c)
+	return held
 }
 
 // IsLarge reports whether a request or response of this size counts as large.
 func (b *Budget) IsLarge(bytes int64) bool { return b != nil && bytes > b.config.Small }
 
-// RequestClaim returns the claim for a call whose request has this encoded size. The request is in
-// memory twice: as it arrived or as a log entry, and decoded.
+// RequestClaim returns the claim for a call whose request has this encoded size.
 func (b *Budget) RequestClaim(size int64) Claim {
-	c := Claim{Share: Calls, Bytes: b.config.Small/callPart + 2*size, Mode: NoWait}
+	c := Claim{Share: Calls, Bytes: b.config.Small/callPart + size, Mode: NoWait}
 	if b.IsLarge(size) {
 		c.Share = Writes
+	} else if b.isFree(size) {
+		c.Bytes += writeCopies * size
 	}
 	return c
 }
+
+// writeCopies is how often a leader copies a request: into the log entry, the WAL buffer, the
+// messages to two followers, and the store.
+const writeCopies = 5
+
+// isFree reports whether a response, or the copies of a request, are part of RequestClaim.
+func (b *Budget) isFree(size int64) bool { return size <= b.config.Small/freePart }
 
 // Parts of BudgetConfig.Small.
 const (
@@ -177,61 +223,10 @@ const (
 	streamPart = 4
 )
 
-func (b *Budget) fits(bytes int64) bool { return b.config.Fits == nil || b.config.Fits(bytes) }
-
-// Reservation is memory that is held or awaited. It belongs to one goroutine at a time, and can be
-// moved by assignment. The zero value is empty.
-type Reservation struct {
-	share *share
-	bytes int64
-	slot  *slot // nil unless it was made under contention, or has stalled
-}
-
-// Held reports whether r has its memory.
-func (r *Reservation) Held() bool { return r.share != nil && !r.Waits() }
-
-// Waits reports whether r is queued.
-func (r *Reservation) Waits() bool { return r.slot != nil && !r.slot.granted.Load() }
-
-// Bytes returns how much r holds.
-func (r *Reservation) Bytes() int64 {
-	if r.Waits() {
-		return 0
+// fits reports whether the process has room for so many bytes of calls, which may exceed the pool.
+func (b *Budget) fits(bytes int64) bool {
+	if ceiling := b.ceiling.Load(); ceiling > 0 || bytes <= b.size.Load() {
+		return bytes <= max(ceiling, b.size.Load())
 	}
-	return r.bytes
-}
-
-// Take moves the reservation out of r.
-func (r *Reservation) Take() (taken Reservation) {
-	taken, *r = *r, Reservation{}
-	return taken
-}
-
-// covers reports whether r holds all that a claim would be charged.
-func (r *Reservation) covers(b *Budget, c Claim) bool {
-	s := &b.shares[c.Share]
-	return r.Held() && r.share == s && r.bytes >= min(c.Bytes, s.soft())
-}
-
-// Shrink releases what a held reservation has beyond so many bytes.
-func (r *Reservation) Shrink(bytes int64) {
-	if bytes >= r.bytes {
-		return
-	}
-	r.share.used.Add(bytes - r.bytes)
-	r.bytes = bytes
-	if r.slot != nil || r.share.waiting.Load() > 0 {
-		r.share.settle(r.slot, bytes)
-	}
-}
-
-// Release returns the memory, or ends the wait for it. It leaves r empty.
-func (r *Reservation) Release() {
-	switch was := r.Take(); {
-	case was.share == nil:
-	case was.slot != nil:
-		was.share.release(was.slot, was.bytes)
-	default:
-		was.Shrink(0)
-	}
+	return b.config.Fits == nil || b.config.Fits(bytes)
 }

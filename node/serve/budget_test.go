@@ -37,7 +37,7 @@ type holder struct {
 func (h *holder) Wake()  { h.woken = true }
 func (h *holder) Evict() { h.evicted = true }
 
-// testBudget has 400 bytes for writes, of which 300 need no turn. Up to 10 are small.
+// testBudget has 352 bytes for work, and a reserve of 64. Up to 10 are small.
 type testBudget struct {
 	*Budget
 	host *timers
@@ -45,42 +45,29 @@ type testBudget struct {
 
 func newTestBudget() testBudget {
 	h := new(timers)
-	return testBudget{NewBudget(BudgetConfig{Host: h, Bytes: 1600, Small: 10}), h}
+	return testBudget{NewBudget(BudgetConfig{Host: h, Bytes: 512, Small: 10}), h}
 }
 
 func (b testBudget) claim(client string, bytes int64, mode Mode) *holder {
 	h := new(holder)
-	b.Reserve(&h.Reservation, Claim{Share: Writes, Bytes: bytes, Mode: mode, Client: client, Owner: h})
+	share := LargeReads
+	if !b.IsLarge(bytes) {
+		share = map[bool]Share{false: Calls, true: SmallReads}[mode >= Wait]
+	}
+	b.Reserve(&h.Reservation, Claim{Share: share, Bytes: bytes, Mode: mode, Client: client, Owner: h})
 	return h
 }
 
-// flood makes claims until one has to wait, and returns those that are held.
-func (b testBudget) flood(client string, bytes int64) (held []*holder, waits *holder) {
-	for {
-		h := b.claim(client, bytes, Wait)
-		if !h.Held() {
-			return held, h
-		}
-		held = append(held, h)
-	}
-}
-
 func TestBudget_AFloodLeavesRoomForOthers(t *testing.T) {
-	b := newTestBudget()
-	held, _ := b.flood("a", 20)
-	if len(held) != 16 {
-		t.Errorf("one client holds %d claims, want three quarters and one more", len(held))
+	b, held := newTestBudget(), 0
+	for b.claim("a", 8, NoWait).Held() {
+		held += 8
 	}
-	for _, client := range []string{"b", "c", "d"} {
-		if !b.claim(client, 20, NoWait).Held() {
-			t.Errorf("client %s is refused", client)
-		}
+	if held != 512-64+8 {
+		t.Errorf("one client holds %d bytes, want all but 7/8 of the reserve", held)
 	}
-	if b.claim("a", 20, NoWait).Held() || !b.claim("a", 20, Exempt).Held() {
-		t.Error("only an exempt claim is to pass the limit per client")
-	}
-	if b.claim("e", 1, Exempt).Held() {
-		t.Error("a claim is granted beyond the size of the share")
+	if !b.claim("b", 8, NoWait).Held() || !b.claim("a", 8, Exempt).Held() {
+		t.Error("another client, or an urgent request, is refused")
 	}
 }
 
@@ -89,7 +76,7 @@ func TestBudget_ClientsTakeTurns(t *testing.T) {
 	last := b.claim("a", 300, Wait)
 	a1, a2, b1 := b.claim("a", 300, Wait), b.claim("a", 300, Wait), b.claim("b", 300, Wait)
 	event := b.claim("a", 300, WaitFirst)
-	for i, next := range []*holder{event, b1, a1, a2} {
+	for i, next := range []*holder{event, a1, b1, a2} {
 		last.Release()
 		if !next.Held() || !next.woken {
 			t.Fatalf("turn %d: held %v, woken %v", i, next.Held(), next.woken)
@@ -98,15 +85,29 @@ func TestBudget_ClientsTakeTurns(t *testing.T) {
 	}
 }
 
-func TestBudget_OnlySmallClaimsOvertakeALargeOne(t *testing.T) {
+func TestBudget_OvertakersLeaveRoomForTheHead(t *testing.T) {
 	b := newTestBudget()
-	first := b.claim("a", 200, Wait)
-	large := b.claim("b", 1000, Wait)
-	if medium, small := b.claim("c", 50, Wait), b.claim("d", 10, Wait); medium.Held() || !small.Held() {
-		t.Errorf("beside a waiting claim: medium %v, small %v", medium.Held(), small.Held())
+	first, head := b.claim("a", 150, Wait), b.claim("b", 250, Wait)
+	if fits, excess := b.claim("c", 100, Wait), b.claim("d", 50, Wait); !fits.Held() || excess.Held() {
+		t.Errorf("beside a waiting claim: the first %v, the second %v", fits.Held(), excess.Held())
 	}
-	if first.Release(); large.Bytes() != 300 {
-		t.Errorf("a claim larger than its share holds %d bytes", large.Bytes())
+	if !b.claim("b", 10, Wait).Held() || !b.claim("b", 20, WaitFirst).Held() {
+		t.Error("a small call or a live event waits behind its client's list")
+	}
+	if first.Release(); !head.Held() {
+		t.Error("the head waits for those that came later")
+	}
+}
+
+func TestBudget_UnreadResponsesOfWritesBlockNoRead(t *testing.T) {
+	b := newTestBudget()
+	var unread, next Reservation
+	write := Claim{Share: Writes, Bytes: 300, Mode: Wait}
+	b.Reserve(&unread, write)
+	b.Reserve(&next, write)
+	read := b.claim("b", 300, Wait)
+	if unread.park(); !read.Held() || next.Held() {
+		t.Errorf("granted: the read %v, another write %v", read.Held(), next.Held())
 	}
 }
 
@@ -169,12 +170,13 @@ func TestBudget_BooksBalance(t *testing.T) {
 				held += h.Bytes()
 				waits = waits || h.Waits()
 			}
-			if used, size := b.Usage(Writes); used != held || used > size || waits && used == 0 {
+			used, size := b.used.Load()+b.ReserveUsed(), b.size.Load()
+			if used != held || used > 2*size || waits && b.heldIn(work) == 0 { // one claim may run alone
 				t.Fatalf("seed %d: %d of %d used, %d held, waits %v", seed, used, size, held, waits)
 			}
 		}
-		if s := &b.shares[Writes]; len(s.accounts) > 0 || s.round.Len() > 0 || s.blocked {
-			t.Fatalf("seed %d: %d clients are remembered", seed, len(s.accounts))
+		if len(b.lanes) > 0 || b.rounds[work].Len() > 0 {
+			t.Fatalf("seed %d: %d clients are remembered", seed, len(b.lanes))
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Call struct {
 	aside bool
 	// effort is that of what the call does now. It is Brief while the call waits for its member.
 	effort call.Effort
+	// inBurst keeps a permit through the brief steps between two requests.
+	inBurst bool
 	// effect reports that the call may have changed something, so its response is never dropped.
 	effect bool
 	// stalled reports that the call holds memory while it waits for its client. See Evict.
@@ -203,7 +205,7 @@ func (c *Call) interrupted(why error) error {
 func (c *Call) finish(err error) {
 	c.ticket.leave()
 	c.job.release(c)
-	c.memory.release()
+	c.memory.release(c.carrier.Budget)
 	c.job = nil
 	c.link.Finish(err)
 }
@@ -229,7 +231,7 @@ func (c *Call) mayAt(e call.Effort, at *places) bool {
 		return false
 	}
 	if at == nil {
-		if c.ticket.works { // a watch stream that is queued keeps its turn while it sends events
+		if c.ticket.works && !c.inBurst { // a watch stream that is queued keeps its turn while it sends events
 			c.ticket.leave()
 		}
 		return true

@@ -38,6 +38,8 @@ type Config struct {
 // Carrier carries the calls of one member.
 type Carrier struct {
 	Config
+	// Serving is what Health reports.
+	Serving atomic.Bool
 	// Watches counts what all watch streams do.
 	Watches                WatchCounts
 	long, hashing, backups places

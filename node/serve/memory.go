@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
@@ -31,12 +32,29 @@ type memory struct {
 	// backlog, unless nil, is for the next long step of a watch stream. That keeps its turn while
 	// the stream sends new events.
 	backlog *Reservation
+	// copies is what the request takes in addition if it is proposed.
+	copies int64
+	// stream reports that the call counts in Budget.streams.
+	stream bool
+	// delays counts how often the write has waited for storage, and delayed that it does now.
+	delays  uint8
+	delayed atomic.Bool
 }
 
-func (m *memory) release() {
+func (m *memory) release(b *Budget) {
+	if m.stream {
+		b.streams.Add(-1)
+	}
 	m.releaseBacklog()
 	m.response.Release()
 	m.request.Release()
+}
+
+// parkUpload is for a call that may wait for its client, or for other clients, forever.
+func (m *memory) parkUpload() {
+	if m.request.stage == upload {
+		m.request.park()
+	}
 }
 
 func (m *memory) releaseBacklog() {
@@ -70,7 +88,7 @@ func (c *Call) Memory() CallMemory {
 		Response: m.response.Bytes(),
 	}
 	if m.response.Held() {
-		have.ResponseShare = m.response.share.name
+		have.ResponseShare = m.response.share
 	}
 	if m.backlog != nil {
 		have.Total += m.backlog.Bytes()
@@ -78,7 +96,7 @@ func (c *Call) Memory() CallMemory {
 	for _, r := range []*Reservation{m.backlog, &m.response} {
 		if r != nil && r.Waits() {
 			have.Waits = true
-			have.AwaitedShare = r.share.name
+			have.AwaitedShare = r.share
 		}
 	}
 	return have
@@ -101,9 +119,12 @@ func (c *Call) admit(urgent bool) error {
 	if b == nil {
 		return nil
 	}
+	if !b.isFree(size) {
+		m.copies = writeCopies * size
+	}
 	claim := b.RequestClaim(size)
-	if m.request.covers(b, claim) || m.request.share == &b.shares[Writes] && !b.IsLarge(size) {
-		m.request.Shrink(2 * claim.Bytes) // JSON of unknown length has reserved for the largest
+	if m.request.Bytes() >= claim.Bytes {
+		m.request.Shrink(jsonRequestCopies * claim.Bytes) // its length may have been unknown
 		return nil
 	}
 	m.request.Release() // it was compressed
@@ -114,27 +135,27 @@ func (c *Call) admit(urgent bool) error {
 	if b.Reserve(&m.request, claim) {
 		return nil
 	}
-	return b.refuse(node.ErrElsewhere)
+	b.Refuse(c.client, claim.Bytes)
+	return node.ErrElsewhere
 }
 
-// admitStream charges a stream. It may never end, so it gets only memory that is spare.
+// jsonRequestCopies bounds what a transport keeps of a request while its call runs.
+const jsonRequestCopies = 5
+
+// admitStream admits a call that may never end, and so is not charged to the pool. The estimate
+// assumes a connection per stream, and the measurement may be stale, so either one admits it.
 func (c *Call) admitStream() error {
 	b := c.carrier.Budget
 	if b == nil {
 		return nil
 	}
-	claim := b.RequestClaim(0)
-	claim.Mode = IfSpare
-	if b.fits(b.config.Small/streamPart) && b.Reserve(&c.memory.request, claim) {
+	c.memory.stream = true
+	bytes := b.config.Small / streamPart
+	if b.streams.Add(1)*bytes <= b.ceiling.Load()/2 || b.config.Fits == nil || b.config.Fits(bytes) {
 		return nil
 	}
-	return b.refuse(call.ErrStreamMemory)
-}
-
-func (b *Budget) refuse(err error) error {
-	markRequestRefused.Hit()
-	b.Refused.Add(1)
-	return err
+	b.Refuse(c.client, bytes)
+	return call.ErrStreamMemory
 }
 
 // responder implements call.Reserver.
@@ -144,34 +165,50 @@ type responder Call
 func (r *responder) Reserve(bytes int64, write bool) error {
 	c := (*Call)(r)
 	b, m := c.carrier.Budget, &c.memory
-	if bytes <= b.config.Small/freePart {
-		m.response.Release()
-		return nil
-	}
 	claim := c.responseClaim(bytes, Wait)
 	if write {
 		claim.Share = Writes
+		claim.Bytes += m.copies
 	}
-	// If requests filled the share and then waited for it, none would ever proceed.
-	mayWait := m.request.share != &b.shares[claim.Share]
-	whole := claim
-	if !mayWait {
-		_, size := b.Usage(claim.Share)
-		claim.Bytes = min(bytes, max(size-m.request.bytes, 1)) // alone, the call always fits
-		claim.Mode = Exempt
-	}
-	switch held := c.obtain(&m.response, claim); {
-	case !held && mayWait:
-		return call.ErrMemoryWait
-	case !held:
-		return b.refuse(node.ErrElsewhere)
-	case !b.allows(whole):
-		markTooLarge.Hit()
+	if b.isFree(claim.Bytes) {
 		m.response.Release()
-		return b.refuse(call.ErrMemory)
+		return nil
 	}
-	m.response.Shrink(bytes)
-	return nil
+	if b.fits(bytes) {
+		if !c.obtain(&m.response, claim) || write && c.delayWrite() {
+			return call.ErrMemoryWait
+		}
+		// A claim that is granted alone may exceed the pool. The headroom covers a moderate one.
+		if m.response.Shrink(claim.Bytes); bytes <= b.part(spareLevel) || b.fits(b.used.Load()) {
+			return nil
+		}
+	}
+	markTooLarge.Hit()
+	m.response.Release()
+	b.Refuse(c.client, bytes)
+	return call.ErrMemory
+}
+
+// delaysMax delays make a stall timeout. After that a write goes on, as the disk may hang.
+const delaysMax = 250
+
+var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
+
+// delayWrite slows an import down to what storage takes. Otherwise unwritten values would fill the
+// memory, and a WAL too large to replay would raise NOSPACE for everyone.
+func (c *Call) delayWrite() bool {
+	k, m := c.carrier, &c.memory
+	if m.request.share != Writes || m.delays == delaysMax || !k.Member.Status().Backpressure {
+		return false
+	}
+	markWriteDelayed.Hit()
+	m.delays++
+	m.delayed.Store(true)
+	k.Host.After(k.Budget.config.StallTimeout/delaysMax, func() {
+		m.delayed.Store(false)
+		c.Wake()
+	})
+	return true
 }
 
 // Release implements call.Reserver.
@@ -185,16 +222,11 @@ func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 	return claim
 }
 
-// allows reports whether a response can be made. One that its share cannot hold runs alone.
-func (b *Budget) allows(c Claim) bool {
-	return !b.IsLarge(c.Bytes) || c.Bytes <= b.shares[c.Share].soft() || b.fits(c.Bytes)
-}
-
 // obtain reports whether next holds a claim. If not, and the claim waits, the call is woken.
 func (c *Call) obtain(next *Reservation, claim Claim) (held bool) {
 	b := c.carrier.Budget
 	switch {
-	case next.covers(b, claim):
+	case next.Bytes() >= claim.Bytes:
 		return true
 	case next.Waits():
 		return false
@@ -216,7 +248,14 @@ func (c *Call) stall() {
 	if m.backlog != nil && m.backlog.Held() {
 		m.backlog.Release() // it could not be used before the client reads on
 	}
-	if c.carrier.Budget == nil || c.effect {
+	if c.effect {
+		m.response.Shrink(max(m.response.bytes-m.copies, 0))
+		m.copies = 0
+		m.parkUpload()
+		m.response.park()
+		return
+	}
+	if c.carrier.Budget == nil || c.effort == call.Backup { // which holds next to nothing
 		return
 	}
 	sent, blocked := int64(0), true

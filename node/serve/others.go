@@ -49,6 +49,7 @@ func (t *inTurns[M, Req]) prepare(c *Call) (ready bool, err error) {
 		if t.request, err = receiveOne[M, Req](c, nil); t.request == nil {
 			return false, err
 		}
+		c.memory.parkUpload()
 	}
 	if !t.proved {
 		c.who, t.proved = t.proof.prove(c, c.who)
@@ -130,6 +131,12 @@ type observing struct {
 func (o *observing) step(c *Call) (next, error) {
 	if ready, err := o.prepare(c); !ready {
 		return pause, err
+	}
+	if m := &c.memory; !m.stream && m.copies == 0 { // a large request stays charged
+		m.request.Release()
+		if err := c.admitStream(); err != nil {
+			return done, err
+		}
 	}
 	if !o.wait.begun() && len(o.told) > 0 {
 		return o.tell(c)

@@ -10,17 +10,17 @@ var markEvicted = mark.Rare("a stalled transfer is ended, as another call needs 
 
 // Stall reports that a held reservation waits for its client, which has moved so many bytes so far.
 // Unless that number grows, or Resume is called, the owner is evicted after the stall timeout, as
-// soon as another call needs memory of the same share.
+// soon as another call lacks memory.
 func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	if !r.Held() {
 		return
 	}
 	if r.slot == nil {
-		r.slot = new(slot)
+		r.slot = &slot{laneKey: r.budget.keyOf(client, r), bytes: r.bytes}
 		r.slot.granted.Store(true)
 	}
-	s, t := r.share, r.slot
-	c := &s.budget.config
+	b, t := r.budget, r.slot
+	c := &b.config
 	if t.stalling && progress-t.progress <= c.Small/progressPart {
 		return
 	}
@@ -28,12 +28,11 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	t.progress = progress
 	c.Host.Lock()
 	defer c.Host.Unlock()
-	s.unstall(t)
+	b.unstall(t)
 	t.owner = o
-	t.client = client
 	t.since = c.Host.Now()
-	t.stalled = s.stalled.PushBack(t)
-	s.arm()
+	t.stalled = b.stalled.PushBack(t)
+	b.arm()
 }
 
 // Resume takes Stall back. An eviction may still be on its way.
@@ -42,54 +41,61 @@ func (r *Reservation) Resume() {
 		return
 	}
 	r.slot.stalling = false
-	host := r.share.budget.config.Host
+	host := r.budget.config.Host
 	host.Lock()
 	defer host.Unlock()
-	r.share.unstall(r.slot)
+	r.budget.unstall(r.slot)
 }
 
-func (s *share) unstall(t *slot) {
+func (b *Budget) unstall(t *slot) {
 	if t.stalled != nil {
-		s.stalled.Remove(t.stalled)
+		b.stalled.Remove(t.stalled)
 		t.stalled = nil
 	}
 }
 
+// eviction is a copy of a stalled slot, for use without the lock.
+type eviction struct {
+	owner  Owner
+	client string
+	bytes  int64
+}
+
 // expire returns the owners that have stalled for too long. It is called when memory is lacking.
-func (s *share) expire() (evicted []Owner) {
-	c := &s.budget.config
-	for s.stalled.Len() > 0 {
-		t := s.stalled.Front().Value.(*slot)
+func (b *Budget) expire() (evicted []eviction) {
+	c := &b.config
+	for b.stalled.Len() > 0 {
+		t := b.stalled.Front().Value.(*slot)
 		if c.Host.Now().Sub(t.since) < c.StallTimeout {
 			break
 		}
 		markEvicted.Hit()
-		s.unstall(t)
-		if a := s.accounts[t.client]; a != nil {
-			a.stalls = true
+		b.unstall(t)
+		if l := b.lanes[t.laneKey]; l != nil {
+			l.stalls = true
 		}
-		evicted = append(evicted, t.owner)
+		evicted = append(evicted, eviction{t.owner, t.client, t.bytes})
 	}
-	s.arm()
+	b.arm()
 	return evicted
 }
 
 // arm sets a timer for the next stall timeout, if calls are waiting.
-func (s *share) arm() {
-	if s.armed || s.stalled.Len() == 0 || s.waiting.Load() == 0 {
+func (b *Budget) arm() {
+	if b.armed || b.stalled.Len() == 0 || b.waiting.Load() == 0 {
 		return
 	}
-	c := &s.budget.config
-	s.armed = true
-	left := c.StallTimeout - c.Host.Now().Sub(s.stalled.Front().Value.(*slot).since)
+	c := &b.config
+	b.armed = true
+	left := c.StallTimeout - c.Host.Now().Sub(b.stalled.Front().Value.(*slot).since)
 	c.Host.After(max(left, time.Millisecond), func() {
-		var evicted []Owner
+		var evicted []eviction
 		c.Host.Lock()
-		s.armed = false
-		if s.waiting.Load() > 0 {
-			evicted = s.expire()
+		b.armed = false
+		if b.waiting.Load() > 0 {
+			evicted = b.expire()
 		}
 		c.Host.Unlock()
-		notify(nil, evicted)
+		b.notify(nil, evicted)
 	})
 }

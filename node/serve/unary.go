@@ -113,7 +113,7 @@ func (o *opening[M, Req, Resp]) meet(c *Call, need call.Need) (got call.Result, 
 		if at == nil && need.Kind == call.Work && need.Bytes > 0 {
 			at = &c.carrier.reading
 		}
-		if m.response.Waits() || !c.mayAt(need.Effort, at) {
+		if m.response.Waits() || m.delayed.Load() || !c.mayAt(need.Effort, at) {
 			o.pending.Unpin()
 			return got, false
 		}

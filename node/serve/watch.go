@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"io"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -10,6 +11,7 @@ import (
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -40,6 +42,9 @@ type watching struct {
 	request *pb.WatchRequest
 	proof   catchUp
 	silent  bool // the client sends no more requests
+	// recent counts the requests since the stream has last been idle, and last is the time of the latest.
+	recent int
+	last   port.Instant
 	progress
 	counted struct{ watchers, behind, pending int }
 }
@@ -69,9 +74,10 @@ func (w *watching) step(c *Call) (next, error) {
 		return w.tell(c)
 	}
 	w.forget(c)
+	wasAside := c.aside
 	handled, err := w.takeRequest(c)
-	if err != nil {
-		return done, err
+	if err != nil || c.aside != wasAside {
+		return pause, err
 	}
 	if w.takeProgress(c) || handled || w.news.Swap(false) {
 		w.pace.fresh = true
@@ -165,7 +171,7 @@ func (w *watching) forget(c *Call) {
 	if w.sent == 0 {
 		return
 	}
-	if w.count(c, w.counted.watchers, w.counted.behind, 0); c.aside {
+	if w.count(c, w.counted.watchers, w.counted.behind, 0); c.aside && !c.inBurst {
 		c.link.Flush()
 	}
 	clear(w.out)
@@ -200,9 +206,13 @@ func (w *watching) count(c *Call, watchers, behind, pending int) {
 	}
 }
 
+// After burstFrom requests without a gap, those of a stream are long work. Clients take turns at
+// that, so one that creates watches in a loop delays only itself.
+const burstFrom, burstGap = 4, 100 * time.Millisecond
+
 // takeRequest hands the client's next request to the stream. False: there is none.
 func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
-	if w.silent {
+	if c.inBurst = false; w.silent {
 		return false, nil
 	}
 	if w.request == nil {
@@ -215,7 +225,16 @@ func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
 			return false, err
 		}
 		w.request = r
+		if w.recent++; c.carrier.Host.Now().Sub(w.last) > burstGap {
+			w.recent = 1
+		}
 	}
+	if w.recent > burstFrom {
+		if c.inBurst = c.may(call.Long); !c.inBurst {
+			return false, nil
+		}
+	}
+	w.last = c.carrier.Host.Now()
 	if w.request.GetCreateRequest() != nil {
 		if _, known := w.proof.prove(c, c.who); !known { // what the token rests on
 			return false, nil

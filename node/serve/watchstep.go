@@ -55,7 +55,7 @@ func (w *watching) take(c *Call, scope watch.Scope, effort call.Effort) bool {
 		if scope == watch.AllWatchers {
 			m.response = m.backlog.Take()
 		}
-		if used := c.copied(step.Memory); len(step.Out) > 0 && used > b.config.Small/freePart {
+		if used := c.copied(step.Memory); len(step.Out) > 0 && !b.isFree(used) {
 			m.response.Shrink(used)
 		} else {
 			m.response.Release()
@@ -88,13 +88,10 @@ func (p *pace) after(scope watch.Scope, step *watch.Step) {
 	p.overloaded = p.backlog && step.Live
 }
 
-// Memory for a step, in multiples of BudgetConfig.Small.
-const (
-	// ampleStep is enough for a step of watch.ChunkBytesDefault.
-	ampleStep = 32
-	// scarceStep is for watchers that catch up while memory is short.
-	scarceStep = 2
-)
+// ampleStep is the memory for a step of watch.ChunkBytesDefault, in multiples of
+// BudgetConfig.Small. While memory is short, steps are small calls: clientv3's locks wait through a
+// watch that starts in the past.
+const ampleStep = 32
 
 // reserve returns how much memory a step may use, or false if it has to wait for that.
 func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
@@ -109,7 +106,7 @@ func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 		}
 		return int(small / factor), true
 	}
-	claim := c.responseClaim(scarceStep*small, Wait)
+	claim := c.responseClaim(small, Wait)
 	r := m.backlog
 	if scope == watch.LiveWatchers {
 		claim = c.responseClaim(small, WaitFirst)
@@ -123,7 +120,7 @@ func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 			claim.Mode = WaitFirst
 		}
 	}
-	if r.share == nil {
+	if r.budget == nil {
 		b.Reserve(r, c.responseClaim(max(ampleStep*small, claim.Bytes), IfSpare))
 	}
 	if r.Held() && r.bytes >= claim.Bytes {
@@ -131,7 +128,7 @@ func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 	}
 	held = c.obtain(r, claim)
 	if !held && r != m.backlog {
-		m.releaseBacklog() // a call must not hold memory of a share that it waits for
+		m.releaseBacklog() // a call must not hold memory of a stage that it waits for
 	}
 	return memory, held
 }
@@ -142,5 +139,5 @@ func (c *Call) copied(bytes int) int64 { return int64(bytes) * (1 + c.who.Copies
 // allowsWhole reports whether a revision of this size can be sent as one message.
 func (c *Call) allowsWhole(bytes int) bool {
 	b := c.carrier.Budget
-	return b == nil || c.who.Copies == 0 || b.allows(c.responseClaim(c.copied(bytes), Wait))
+	return b == nil || c.who.Copies == 0 || b.fits(c.copied(bytes))
 }

@@ -2,16 +2,10 @@ package client
 
 import (
 	"errors"
-	"slices"
-	"strconv"
 	"time"
 
-	"google.golang.org/grpc/status"
-
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -20,13 +14,15 @@ import (
 const (
 	// usualBudget and shortBudget are its sizes, in multiples of what counts as small there.
 	// Calm times have an ample one, as no request may be refused then.
-	usualBudget, shortBudget, calmBudget = 24, 6, 1 << 16
+	usualBudget, shortBudget, calmBudget = 32, 12, 1 << 16
 	// stallTimeout is less than some clients stall.
 	stallTimeout = time.Second
 
 	promiseBudget  = "calls hold no more memory than the budget, and return all of it"
 	promiseCharged = "the memory of a response is reserved before it is made"
 	promiseWaits   = "a call waits for memory only while another one holds it"
+	promiseSmall   = "a small call does not wait behind large ones"
+	promiseUpload  = "an upload is refused only if there is no memory for it to wait"
 	promiseStalls  = "a stalled read does not keep memory for which others wait"
 	promiseEvicted = "only a read whose client has stalled is ended to free memory"
 )
@@ -35,9 +31,8 @@ const (
 type budget struct {
 	*serve.Budget
 	small int64
-	sizes [serve.Buffers + 1]int64 // the largest that the shares have been
-	// arriving is what connections have reserved for requests that come in pieces.
-	arriving int64
+	// size is the largest that the pool has been, and largest the most that a call has held.
+	size, largest int64
 }
 
 func (k *carrier) newBudget() {
@@ -53,12 +48,12 @@ func (k *carrier) newBudget() {
 	k.checkBudget()
 }
 
-func (b *budget) resize(bytes int64) {
-	b.Resize(bytes)
-	for s := range b.sizes {
-		_, size := b.Usage(serve.Share(s))
-		b.sizes[s] = max(b.sizes[s], size)
+func (b *budget) charged() (sum, size int64) {
+	for s := serve.Calls; s <= serve.Buffers; s++ {
+		used, pool := b.Usage(s)
+		sum, size = sum+used, pool
 	}
+	return sum, size
 }
 
 // checkBudget follows the shortages, and compares the budget's books with those of the calls.
@@ -67,29 +62,30 @@ func (k *carrier) checkBudget() {
 	if b.Budget == nil {
 		return
 	}
-	var charged int64
-	for s := serve.Calls; s <= serve.Buffers; s++ {
-		used, _ := b.Usage(s)
-		charged += used
+	charged, _ := b.charged()
+	var held, inCalls int64
+	for _, c := range k.conns {
+		held += c.Reserved()
 	}
-	held := b.arriving
-	var awaited [serve.Buffers + 1]bool
+	awaited := false
 	for _, l := range k.links { // a sum has no order
-		m := l.call.Memory()
+		m := l.front.Call.Memory()
 		held += m.Total
-		awaited[m.AwaitedShare] = awaited[m.AwaitedShare] || m.Waits
-	}
-	if charged != held {
-		k.failBudget(promiseBudget, "%d bytes are reserved, and calls hold %d", charged, held)
-	}
-	for s, waits := range awaited {
-		if used, _ := b.Usage(serve.Share(s)); waits && used == 0 {
-			k.failBudget(promiseWaits, "calls wait for share %d, which is empty", s)
+		if awaited = awaited || m.Waits; !m.Waits || m.Response > 0 {
+			inCalls += m.Total
 		}
+		b.largest = max(b.largest, m.Total)
+	}
+	// Each stage may exceed the pool by one claim, and so may unread responses of writes.
+	if charged != held || charged > b.size*5/4+4*max(b.largest, 11*b.small) {
+		k.failBudget(promiseBudget, "%d of %d bytes are reserved, and calls hold %d", charged, b.size, held)
+	}
+	if awaited && inCalls == 0 {
+		k.failBudget(promiseWaits, "all calls that hold memory wait for more")
 	}
 	for _, l := range k.open() {
-		m := l.call.Memory()
-		blocks := m.Response > 0 && awaited[m.ResponseShare] && l.stalledAt != 0 && !l.call.Writes()
+		m := l.front.Call.Memory()
+		blocks := m.Response > 0 && awaited && l.stalledAt != 0 && !l.front.Call.Writes()
 		if !blocks || l.blocking.stall != l.stalledAt {
 			l.blocking = blocking{stall: l.stalledAt, since: k.ran}
 		} else if k.ran-l.blocking.since > 2*stallTimeout {
@@ -103,17 +99,30 @@ func (k *carrier) checkBudget() {
 	if k.clients.Healed || k.clients.Calm.On {
 		size = calmBudget * b.small
 	}
-	b.resize(size)
+	b.Resize(size)
+	b.size = max(b.size, size)
 }
 
-// checkShares follows each run of a call. What was reserved before a shortage may stay.
-func (k *carrier) checkShares() {
+// checkWait follows each run of a call.
+func (k *carrier) checkWait(l *Link) {
+	m := l.front.Call.Memory()
+	if m.Waits && m.AwaitedShare == serve.SmallReads && k.budget.ReserveUsed() == 0 {
+		k.fail(l, promiseSmall, "it waits for memory, and the reserve is unused")
+	}
+}
+
+// checkRefusals has a connection receive some bytes.
+func (k *carrier) checkRefusals(receive func()) {
 	b := &k.budget
-	for s := serve.Calls; b.Budget != nil && s <= serve.Buffers; s++ {
-		used, _ := b.Usage(s)
-		if used < 0 || used > b.sizes[s] {
-			k.failBudget(promiseBudget, "share %d has %d of %d bytes reserved", s, used, b.sizes[s])
-		}
+	if b.Budget == nil {
+		receive()
+		return
+	}
+	refused := b.Refused.Load()
+	before, size := b.charged()
+	receive()
+	if after, _ := b.charged(); b.Refused.Load() > refused && max(before, after) < size/2 {
+		k.failBudget(promiseUpload, "%d of %d bytes are reserved", after, size)
 	}
 }
 
@@ -137,7 +146,7 @@ func (k *carrier) failBudget(promise, format string, args ...any) {
 }
 
 // Request implements serve.Meter.
-func (l *Link) Request() (size int64, reserved serve.Reservation) { return l.requestBytes, reserved }
+func (l *Link) Request() (size int64, reserved serve.Reservation) { return l.front.Request() }
 
 // Progress implements serve.Meter. A message moves only when Push says so.
 func (l *Link) Progress() (sent int64, blocked bool) { return 0, true }
@@ -150,7 +159,7 @@ func lacksMemory(err error) bool {
 // checkCharged is told the size of the key-values or events that are being sent.
 func (l *Link) checkCharged(bytes int) {
 	b := &l.of.budget
-	if b.Budget != nil && int64(bytes) > b.small/64 && l.call.Memory().Response == 0 {
+	if b.Budget != nil && int64(bytes) > b.small/64 && l.front.Call.Memory().Response == 0 {
 		l.of.fail(l, promiseCharged, "it sends %d bytes, and holds none", bytes)
 	}
 }
@@ -161,53 +170,7 @@ func (l *Link) checkEviction(err error) {
 		return
 	}
 	stalled := l.of.Now().Sub(l.stalledAt)
-	if l.call.Writes() || l.stalledAt == 0 || stalled < stallTimeout {
-		l.of.fail(l, promiseEvicted, "it is ended after %v. It writes: %v", stalled, l.call.Writes())
-	}
-}
-
-// gatherer implements rpc.Gatherer for a connection, which refuses calls in the midst of their
-// requests then. The windows must add up all the same.
-type gatherer struct {
-	wire   *byteConn
-	budget *budget
-	held   map[*rpc.Request]*serve.Reservation // ranged only to release all
-}
-
-// Gather implements rpc.Gatherer.
-func (g *gatherer) Gather(r *rpc.Request, _, size int) (reserved bool, _ *status.Status) {
-	number, _ := r.Field(numberField)
-	n, err := strconv.Atoi(number)
-	if err != nil || g.held[r] != nil || g.wire.of.run.Healed { // a stream, or a later piece
-		return true, nil
-	}
-	memory := new(serve.Reservation)
-	if !g.budget.Reserve(memory, g.budget.RequestClaim(int64(size))) {
-		g.wire.of.sent[n].turnedAway = true
-		return false, status.Convert(node.ErrElsewhere)
-	}
-	g.held[r] = memory
-	g.budget.arriving += memory.Bytes()
-	return true, nil
-}
-
-// Forget implements rpc.Gatherer.
-func (g *gatherer) Forget(r *rpc.Request) {
-	if memory := g.held[r]; memory != nil {
-		delete(g.held, r)
-		g.budget.arriving -= memory.Bytes()
-		memory.Release()
-	}
-}
-
-// close releases what is left when the connection is lost.
-func (g *gatherer) close() {
-	var all []*rpc.Request
-	for r := range g.held {
-		all = append(all, r)
-	}
-	slices.SortFunc(all, func(a, b *rpc.Request) int { return int(a.ID) - int(b.ID) })
-	for _, r := range all {
-		g.Forget(r)
+	if l.front.Call.Writes() || l.stalledAt == 0 || stalled < stallTimeout {
+		l.of.fail(l, promiseEvicted, "it is ended after %v. It writes: %v", stalled, l.front.Call.Writes())
 	}
 }

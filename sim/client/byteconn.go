@@ -9,10 +9,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
-	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/rpcclient"
@@ -28,7 +28,6 @@ type byteConn struct {
 	chance *prng.Source
 
 	client *rpcclient.Client
-	calls  []*byteCall // for which the client waits
 	// streams are those that the client has.
 	streams []*byteStream
 	over    bool // the client knows that the connection is lost
@@ -36,13 +35,13 @@ type byteConn struct {
 	up, down time.Duration
 
 	// The member's side. res is the life that has taken the connection; nil: none has yet.
-	res      *cluster.Process
-	server   *rpc.Conn
-	shut     bool // nobody is there who reads what comes
-	in       rpc.Batch
-	gatherer gatherer
-	working  []*byteCall // calls that the member has begun
-	serving  []*byteStream
+	res     *cluster.Process
+	front   *frontend.Conn
+	server  *rpc.Conn // front.RPC
+	shut    bool      // nobody is there who reads what comes
+	in      frontend.Batch
+	tasks   []frontend.Task
+	reading bool
 	// leaving is called once the connection has ended, as its member stops; nil: it does not.
 	leaving func()
 	unread  []byte // what waits until the writer has room
@@ -95,16 +94,6 @@ func (s *byteCalls) findWire(c *Connection, to *cluster.Seat) *byteConn {
 	return w
 }
 
-// send sends a call.
-func (w *byteConn) send(p *byteCall) {
-	p.wire, p.stream = w, w.client.Call(p.method.Path, p.fields(), p.sent)
-	w.calls = append(w.calls, p)
-	w.sendUp()
-	if p.LostThere {
-		w.breakSoon()
-	}
-}
-
 // breakSoon loses the connection in a moment.
 func (w *byteConn) breakSoon() {
 	w.of.run.World.After(w.chance.Duration(0, 3*w.of.run.Setup.Fair.DelayMost), world.Client, w.lose)
@@ -119,50 +108,22 @@ func (w *byteConn) end(p Reply) {
 	}
 	w.over = true
 	w.of.wires = slices.DeleteFunc(w.of.wires, func(o *byteConn) bool { return o == w })
-	calls := w.calls
-	w.calls = nil
-	for _, c := range calls {
-		if p.Lost {
+	for _, b := range slices.Clone(w.streams) {
+		if p.Lost && b.call != nil {
 			w.of.run.Counts.PostsLost++
 		}
-		c.End(p)
-	}
-	for _, b := range slices.Clone(w.streams) {
-		b.lose()
+		b.lose(p)
 	}
 	if left := w.leaving; left != nil {
 		w.leaving = nil
 		left()
 	} else if w.res != nil && w.res == w.to.Process {
-		w.to.Host.Do(w.chance.Duration(0, time.Second), world.Request, w.abandoned)
+		w.to.Host.Do(w.chance.Duration(0, time.Second), world.Request, w.front.Close)
 	}
-}
-
-// abandoned is called in a turn when the member finds that the connection is lost.
-func (w *byteConn) abandoned() {
-	for _, p := range slices.Clone(w.working) {
-		p.abandoned()
-	}
-	for _, b := range slices.Clone(w.serving) {
-		b.abandoned()
-	}
-	w.gatherer.close()
 }
 
 func (w *byteConn) dropStream(b *byteStream) {
 	w.streams = slices.DeleteFunc(w.streams, func(o *byteStream) bool { return o == b })
-}
-
-func (w *byteConn) stopServing(b *byteStream) {
-	w.serving = slices.DeleteFunc(w.serving, func(o *byteStream) bool { return o == b })
-}
-
-func (w *byteConn) forget(p *byteCall) {
-	w.calls = slices.DeleteFunc(w.calls, func(o *byteCall) bool { return o == p })
-}
-
-func (w *byteConn) worked(p *byteCall) {
-	w.working = slices.DeleteFunc(w.working, func(o *byteCall) bool { return o == p })
 }
 
 // travel hands on bytes in pieces, each at its time. What is on its way arrives after last.
@@ -214,12 +175,10 @@ func (w *byteConn) arrive(b []byte) {
 		w.refuse()
 		return
 	case w.res == nil:
-		config := w.of.server
-		if b := &lifeOf(w.to.Process).carrier.budget; b.Budget != nil {
-			w.gatherer = gatherer{wire: w, budget: b, held: map[*rpc.Request]*serve.Reservation{}}
-			config.Gatherer = &w.gatherer
-		}
-		w.res, w.server = w.to.Process, rpc.New(w.to.Host.Clock().Now(), config)
+		k := lifeOf(w.to.Process).carrier
+		w.front = frontend.NewConn(w, frontend.ConnConfig{
+			Config: w.of.server, Budget: k.budget.Budget, Client: strconv.Itoa(w.number)})
+		w.res, w.server, k.conns = w.to.Process, w.front.RPC, append(k.conns, w.front)
 	}
 	if len(w.unread) > 0 || w.server.Full() {
 		w.unread = append(w.unread, b...)
@@ -230,49 +189,45 @@ func (w *byteConn) arrive(b []byte) {
 
 // read has the member's side take in bytes, and the time.
 func (w *byteConn) read(b []byte) {
-	w.server.Receive(w.to.Host.Clock().Now(), b, &w.in)
-	for i := range w.in.Events {
-		w.take(&w.in.Events[i])
+	w.reading = true
+	lifeOf(w.res).carrier.checkRefusals(func() { w.front.Receive(w.Now(), b, &w.in) })
+	if err := w.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
+		w.fail("the member ends it: %v", err)
+	}
+	for _, s := range w.in.Streams {
+		n, _ := strconv.Atoi(s.Field(streamField))
+		w.of.streams[n].begins(w, s)
 	}
 	clear(b) // nothing may be kept of it
-	w.wakeWriters()
-	w.flush()
+	w.runTasks()
 	w.setAlarm()
 }
 
-// take has the member deal with what has come, in a turn.
-func (w *byteConn) take(e *rpc.Event) {
-	switch {
-	case e.Kind == rpc.Gone && errors.Is(w.server.Err(), http2.ErrShutdown):
-		return
-	case e.Kind == rpc.Call, e.Kind == rpc.Opened:
-		w.gatherer.Forget(e.Request) // the call reserves for itself
-		w.of.begin(w, e)
-		return
-	case e.Kind == rpc.Gone:
-	case e.Request.ID == 0: // the member has ended it since these bytes were read
-		return
-	case e.Kind == rpc.Message:
-		e.Request.Owner.(*byteStream).hears(e)
-		return
-	case e.Kind == rpc.Closed:
-		e.Request.Owner.(*byteStream).closes()
-		return
-	case e.Kind == rpc.Aborted, e.Kind == rpc.Late:
-		if owner, ok := e.Request.Owner.(interface{ abandoned() }); ok {
-			owner.abandoned()
-		}
-		return
+// Soon implements frontend.Transport, like the methods below.
+func (w *byteConn) Soon(t frontend.Task, _ bool) {
+	if w.tasks = append(w.tasks, t); !w.reading {
+		w.inTurn(w.runTasks)
 	}
-	w.fail("an event of kind %d came of what a client has sent: %v", e.Kind, w.server.Err())
 }
 
-// wakeWriters has streams go on that have waited for room.
-func (w *byteConn) wakeWriters() {
-	for _, name := range slices.Clone(w.server.Writable()) {
-		if at := slices.IndexFunc(w.serving, func(b *byteStream) bool { return b.request.Stream == name }); at >= 0 {
-			w.serving[at].goOn()
-		}
+func (w *byteConn) Now() port.Instant { return w.to.Host.Clock().Now() }
+func (*byteConn) Lock()               {}
+func (*byteConn) Unlock()             {}
+
+func (w *byteConn) runTasks() {
+	for i := 0; i < len(w.tasks); i++ {
+		w.tasks[i].Run()
+	}
+	w.tasks, w.reading = nil, false
+	w.Flush()
+}
+
+// inTurn calls fn in the process that has the connection. One that is exiting has no more turns.
+func (w *byteConn) inTurn(fn func()) {
+	if w.leaving != nil {
+		w.of.run.World.After(0, world.Answer, fn)
+	} else if w.res == w.to.Process {
+		w.to.Host.Do(0, world.Request, fn)
 	}
 }
 
@@ -301,18 +256,18 @@ func (w *byteConn) setAlarm() {
 	clock.After(at.Sub(clock.Now()), ring)
 }
 
-// flush sends what the member has to say, as soon as the client has what was sent before.
-func (w *byteConn) flush() {
+// Flush sends what the member has to say, as soon as the client has what was sent before.
+func (w *byteConn) Flush() {
 	if w.over || w.writing {
 		return
 	}
 	if w.server.Pending() == 0 {
-		if w.server.Err() != nil {
+		if w.front.Drained(); w.server.Err() != nil {
 			w.bye()
 		}
 		return
 	}
-	out := w.server.Output(w.buffer)
+	out := w.front.Output(w.buffer)
 	w.buffer, w.writing = nil, true
 	w.travel(out, &w.down, func(after time.Duration, piece []byte, end bool) {
 		w.of.run.World.After(after, world.Answer, func() {
@@ -339,15 +294,7 @@ func (w *byteConn) deliver(b []byte) {
 	for _, a := range answers {
 		if at := slices.IndexFunc(w.streams, func(b *byteStream) bool { return b.id == a.Stream }); at >= 0 {
 			w.streams[at].takes(a)
-			continue
 		}
-		at := slices.IndexFunc(w.calls, func(p *byteCall) bool { return p.stream == a.Stream })
-		if at < 0 {
-			continue // the connection was lost as the client took another answer
-		}
-		p := w.calls[at]
-		w.forget(p)
-		p.isAnswered(a)
 	}
 }
 
@@ -356,24 +303,14 @@ func (w *byteConn) goOn() {
 	if w.leaving == nil && w.res != w.to.Process {
 		return
 	}
-	w.flush()
-	read := func() {
-		b := w.unread
-		w.unread = nil
-		w.read(b)
+	w.Flush()
+	if !w.over && !w.server.Full() && len(w.unread) > 0 {
+		w.inTurn(func() {
+			b := w.unread
+			w.unread = nil
+			w.read(b)
+		})
 	}
-	switch {
-	case w.over || w.server.Full() || len(w.unread) == 0 && !w.waits():
-	case w.leaving != nil:
-		read()
-	default:
-		w.to.Host.Do(0, world.Request, read)
-	}
-}
-
-// waits says whether a stream waits for the writer, or for the client's windows.
-func (w *byteConn) waits() bool {
-	return slices.ContainsFunc(w.serving, func(b *byteStream) bool { return b.full })
 }
 
 // leave ends the connections of a member that has stopped, as its process does before it ends: whoever
@@ -415,11 +352,13 @@ const leavesWithin = 3 * time.Second
 
 func (w *byteConn) leave(ended func()) {
 	w.leaving, w.wake = ended, 0
-	for _, b := range slices.Clone(w.serving) {
-		b.cutShort(rpctypes.ErrGRPCStopped)
+	for _, b := range slices.Clone(w.streams) {
+		if !b.method.Unary {
+			b.finish(rpctypes.ErrGRPCStopped, func() {})
+		}
 	}
 	w.server.Shutdown(w.to.Host.Clock().Now())
-	w.flush()
+	w.runTasks()
 	w.setAlarm()
 	w.of.run.World.After(leavesWithin, world.Client, w.lose)
 }
@@ -427,8 +366,10 @@ func (w *byteConn) leave(ended func()) {
 // bye ends a connection that its member has ended in good order: nobody waits for anything any more.
 func (w *byteConn) bye() {
 	w.of.run.Counts.Goodbyes++
-	if n := len(w.calls); n > 0 {
-		w.calls[0].fail("its connection has ended in good order, and %d calls have no answer", n)
+	for _, b := range w.streams {
+		if b.method.Unary {
+			b.fail("its connection has ended in good order, and it has no answer")
+		}
 	}
 	w.lose()
 }
@@ -440,15 +381,12 @@ func (w *byteConn) takes() time.Duration {
 	if window == 0 {
 		window = 1 << 14
 	}
-	for _, p := range w.calls {
-		bytes += len(p.message)
-	}
 	for _, b := range w.streams {
 		for _, p := range b.down {
 			bytes += len(p.bytes)
 		}
 	}
-	trips := (2 + len(w.calls)) * (10 + 8*bytes/window)
+	trips := (2 + len(w.streams)) * (10 + 8*bytes/window)
 	return time.Second/2 + time.Duration(trips)*w.of.run.Setup.Fair.DelayMost
 }
 
@@ -477,16 +415,17 @@ func (s *byteCalls) restless() string {
 		if w.res == nil || w.res != w.to.Process {
 			continue
 		}
-		waits := 0 // for other clients, with all right
-		for _, p := range w.working {
-			if p.forOthers {
-				waits++
+		open, calls, room := w.server.Open(), 0, w.client.Room()
+		for _, b := range w.streams {
+			if b.stream != nil && (!b.method.Unary || b.call.forOthers) {
+				open-- // it may stay open
+			} else if b.method.Unary {
+				calls++
 			}
 		}
-		open, room := w.server.Open()-waits-len(w.serving), w.client.Room()
-		if len(w.calls) > waits || open > 0 || w.writing || w.server.Pending() > 0 || room < max(w.of.server.ConnWindow, firstRoom)/2 {
+		if calls > 0 || open > 0 || w.writing || w.server.Pending() > 0 || room < max(w.of.server.ConnWindow, firstRoom)/2 {
 			return fmt.Sprintf("a connection to %s: clients wait for %d answers, %d requests are open, %d bytes wait for the writer, and clients may send %d bytes",
-				w.to.Name, len(w.calls)-waits, open, w.server.Pending(), room)
+				w.to.Name, calls, open, w.server.Pending(), room)
 		}
 		if in, held, out := w.server.Windows(); in != room || held != 0 || out != w.client.Left() {
 			return fmt.Sprintf("a connection to %s: it takes %d bytes, has not consumed %d, and may send %d. Its clients count %d, 0 and %d",

@@ -2,16 +2,19 @@ package client
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"strconv"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/http2"
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/rpcclient"
 )
@@ -21,8 +24,9 @@ import (
 type byteStream struct {
 	wire   *byteConn
 	name   string
-	method *rpc.Method
-	said   *said // with the header fields
+	method *frontend.Method
+	call   *byteCall // nil unless the stream is that of one call
+	said   *said     // with the header fields
 	id     uint32
 	res    *cluster.Process // the life that may serve it; nil: any
 
@@ -33,12 +37,13 @@ type byteStream struct {
 	last  *farewell // with what the member has ended it
 
 	// The member's side.
-	came    bool
-	request *rpc.Request // nil: it has not come, or is over
-	up      []parcel     // what the client has said and has not come
-	unsent  []parcel     // what waits until the client's windows have room
-	full    bool         // so it is
-	link    *Link        // the call; nil: it has not begun
+	came     bool
+	stream   *frontend.Stream // nil: it has not come, or is over
+	received []byte           // the last request
+	up       []parcel         // what the client has said and has not come
+	unsent   []parcel         // what waits until the client's windows have room
+	full     bool             // a message has left in part
+	link     *Link            // the call; nil: it has not begun
 }
 
 // parcel is a message on its way, and what is done where it comes.
@@ -58,10 +63,12 @@ const streamField = "simulated-stream"
 
 // open opens a stream to a member as bytes.
 func (s *byteCalls) open(c *Connection, to *cluster.Seat, with *said) *byteStream {
-	b := &byteStream{wire: s.wireOf(c, to), name: strconv.Itoa(len(s.streams)), method: methodsByPath[with.path], said: with}
+	b := &byteStream{wire: s.wireOf(c, to), name: strconv.Itoa(len(s.streams)), method: frontend.Lookup(with.path), said: with}
 	s.streams = append(s.streams, b)
-	s.run.Counts.ByteStreams++
-	b.id = b.wire.client.OpenStream(with.path, append(b.said.fields(), hpack.HeaderField{Name: streamField, Value: b.name}))
+	if !b.method.Unary {
+		s.run.Counts.ByteStreams++
+		b.id = b.wire.client.OpenStream(with.path, b.fields())
+	}
 	b.wire.streams = append(b.wire.streams, b)
 	return b
 }
@@ -70,16 +77,22 @@ func (b *byteStream) fail(format string, args ...any) {
 	b.wire.fail("stream %s, %s: %s", b.name, b.method.Path, fmt.Sprintf(format, args...))
 }
 
+func (b *byteStream) fields() []hpack.HeaderField {
+	return append(b.said.fields(), hpack.HeaderField{Name: streamField, Value: b.name})
+}
+
 // say takes a message to the member, and has arrive called there in a turn.
-func (b *byteStream) say(m proto.Message, arrive func()) {
+func (b *byteStream) say(message []byte, arrive func()) {
 	if b.gone {
 		return
 	}
-	p := parcel{encode(m), arrive}
-	b.up = append(b.up, p)
-	b.wire.client.Say(b.id, p.bytes)
-	if b.method.Single {
-		b.wire.client.SaidAll(b.id)
+	b.up = append(b.up, parcel{message, arrive})
+	if client := b.wire.client; b.method.Unary {
+		timeout := strconv.FormatInt(b.call.patience.Milliseconds(), 10) + "m"
+		fields := append(b.fields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})
+		b.id = client.Call(b.method.Path, fields, message)
+	} else if client.Say(b.id, message); b.method.Single {
+		client.SaidAll(b.id)
 	}
 	b.wire.sendUp()
 }
@@ -101,11 +114,13 @@ func (b *byteStream) hangUp() {
 }
 
 // lose tells the client that the stream is over.
-func (b *byteStream) lose() {
+func (b *byteStream) lose(r Reply) {
 	if !b.gone {
 		b.gone = true
 		b.wire.dropStream(b)
-		if b.ended != nil {
+		if b.call != nil {
+			b.call.End(r)
+		} else if b.ended != nil {
 			b.ended()
 		}
 	}
@@ -113,130 +128,143 @@ func (b *byteStream) lose() {
 
 // takes takes what has come to the client.
 func (b *byteStream) takes(a rpcclient.Answer) {
-	switch {
-	case a.More && (len(b.down) == 0 || !bytes.Equal(a.Message, b.down[0].bytes)):
-		b.fail("a message of %d bytes has come to the client, and %d others are under way", len(a.Message), len(b.down))
-	case a.More:
+	reset := a.Refused || a.Reset
+	if a.More || b.method.Unary && !reset && len(b.down) > 0 {
+		if len(b.down) == 0 || !bytes.Equal(a.Message, b.down[0].bytes) {
+			b.fail("a message of %d bytes has come to the client, and %d others are under way",
+				len(a.Message), len(b.down))
+			return
+		}
 		p := b.down[0]
 		b.down = b.down[1:]
-		p.arrive()
-	case a.Refused, a.Reset:
-		b.lose()
+		if p.arrive(); a.More {
+			return
+		}
+	}
+	switch {
+	case !b.came && a.Refused:
+		b.lose(Reply{Refused: true})
+	case !b.came && a.Code == uint32(codes.Unavailable):
+		b.lose(Reply{Refused: true}) // see carrier.checkRefusals
+	case a.Refused && b.last != nil && b.last.Code() == codes.Unavailable:
+		b.last.arrive()
+	case reset || b.came && b.stream == nil && b.last == nil:
+		if b.method.Unary && !b.call.isOver() {
+			b.fail("it was reset. The member has begun it: %v", b.came)
+		}
 	case b.last == nil || len(b.down) > 0 || a.Code != uint32(b.last.Code()) || a.Text != b.last.Message():
 		b.fail("it ends with code %d, %q, and %d messages have not come. The member has ended it: %v", a.Code, a.Text, len(b.down), b.last)
 	default:
 		b.last.arrive()
-		b.lose()
 	}
+	b.lose(Reply{Lost: true})
 }
 
 // begins has the member take the stream, in a turn.
-func (b *byteStream) begins(w *byteConn, e *rpc.Event) {
-	token, _ := e.Request.Field(rpctypes.TokenFieldNameGRPC)
-	if b.wire != w || b.came || b.method != e.Request.Method || token != b.said.shown.Token {
-		b.fail("it has come to %s, for %s, with token %q", w.to.Name, e.Request.Method.Path, token)
+func (b *byteStream) begins(w *byteConn, s *frontend.Stream) {
+	token := frontend.Caller(s, "").Token
+	if b.wire != w || b.came || s.Method().Owner != b.method || token != b.said.shown.Token {
+		b.fail("it has come to %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
 		return
 	}
-	if b.came = true; b.res != nil && b.res != w.res || w.leaving != nil {
-		w.server.Drop(e.Request, http2.Cancel) // the member that the client has meant lives no more
-		return
-	}
-	b.request = e.Request
-	e.Request.Owner = b
-	w.serving = append(w.serving, b)
-	if e.Kind == rpc.Call {
-		b.hears(e)
+	b.came, b.stream = true, s
+	s.Own(b)
+	switch p := b.call; {
+	case p != nil && w.leaving != nil:
+		p.Refuse()
+	case p != nil && p.Over == nil && !p.evenLate, b.res != nil && b.res != w.res, w.leaving != nil:
+		b.abandon()
+	default:
+		b.Run()
 	}
 }
 
-// hears takes a message that has come to the member, in a turn.
-func (b *byteStream) hears(e *rpc.Event) {
-	if len(b.up) == 0 || !bytes.Equal(e.Data, b.up[0].bytes) {
-		b.fail("a message of %d bytes has come to the member, and %d others are under way", len(e.Data), len(b.up))
-		return
+// Wake implements frontend.Waker.
+func (b *byteStream) Wake() { b.wire.Soon(b, true) }
+
+// Run hands what has happened on the stream to its call, in a turn.
+func (b *byteStream) Run() {
+	if b.stream != nil && b.stream.Ended() != nil {
+		b.abandon()
 	}
-	b.wire.server.Consumed(e.Request.Stream, e.Size)
-	p := b.up[0]
-	b.up = b.up[1:]
-	b.wire.of.beginning = began{b.said, e.Request}
-	p.arrive()
-	b.wire.of.beginning = began{}
+	for b.stream != nil && b.last == nil {
+		message, came, err := b.stream.Receive()
+		if err == io.EOF && b.link != nil && !b.link.saidAll {
+			b.link.Ask()
+		}
+		if !came && (err == nil || err == io.EOF) {
+			break
+		}
+		if len(b.up) == 0 || !bytes.Equal(message, b.up[0].bytes) {
+			b.fail("a message of %d bytes has come to the member, and %d others are under way: %v",
+				len(message), len(b.up), err)
+			return
+		}
+		p := b.up[0]
+		b.up, b.received, b.wire.of.beginning = b.up[1:], p.bytes, b
+		p.arrive()
+		b.wire.of.beginning = nil
+	}
+	if b.full {
+		if b.send(); !b.full {
+			b.link.wake()
+		}
+	}
 }
 
 // serve has a call answer the stream.
 func (b *byteStream) serve(l *Link) { b.link, l.bytes = l, b }
 
-// closes notes that the client has no more to say, in a turn.
-func (b *byteStream) closes() {
-	if b.link != nil {
-		b.link.Ask()
-	}
-}
-
-// answer takes a message from the member to the client, and has arrive called there. It is called in a
-// turn.
-func (b *byteStream) answer(m proto.Message, arrive func()) {
-	if b.request != nil && b.last == nil {
-		b.unsent = append(b.unsent, parcel{encode(m), arrive})
+// answer takes the call's last message to the client, and has arrive called there. It is called in
+// a turn.
+func (b *byteStream) answer(arrive func()) {
+	if b.stream != nil && b.last == nil {
+		b.unsent = append(b.unsent, parcel{b.link.encoded.Bytes(), arrive})
 		b.send()
 	}
 }
 
 // finish ends the stream from the member's side, in a turn.
 func (b *byteStream) finish(err error, arrive func()) {
-	if b.request != nil && b.last == nil {
+	if b.stream != nil && b.last == nil {
 		b.last = &farewell{status.Convert(err), arrive}
 		b.send()
 	}
 }
 
-// cutShort ends the stream from the member's side, without what has yet to be sent.
-func (b *byteStream) cutShort(err error) {
-	b.unsent = nil
-	b.finish(err, func() {})
-	if b.request != nil {
-		b.send()
-	}
-}
-
-// send sends what there is room for.
+// send sends what there is room for. The status follows all messages, unless the call is evicted.
 func (b *byteStream) send() {
-	server := b.wire.server
-	for len(b.unsent) > 0 && !b.full {
-		p := b.unsent[0]
-		b.unsent = b.unsent[1:]
-		b.down = append(b.down, p)
-		prefix := rpc.Prefix(len(p.bytes), false)
-		server.Header(b.request, nil)
-		b.full = !server.Data(b.request.Stream, false, prefix[:], p.bytes)
+	for progress := port.Moving; progress != port.Stalled && (b.full || len(b.unsent) > 0); {
+		if b.stream.Ended() != nil {
+			b.Wake()
+			return
+		}
+		if !b.full {
+			p := b.unsent[0]
+			b.unsent, b.down = b.unsent[1:], append(b.down, p)
+			_ = b.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(p.bytes)}))
+		}
+		progress, _ = b.stream.Push() // neither fails for a small message in memory
+		b.full = progress != port.Sent
 	}
-	if b.last != nil && len(b.unsent) == 0 {
-		request := b.request
-		b.leave()
-		server.Finish(request, b.last.Status, nil)
+	if b.last != nil && (!b.full || errors.Is(b.last.Err(), serve.ErrStalled)) {
+		b.leave(b.last.Status)
 	}
-	b.wire.flush()
-}
-
-// goOn is called in a turn when the client's windows have room again.
-func (b *byteStream) goOn() {
-	b.full = false
-	if b.send(); !b.full {
-		b.link.wake()
-	}
+	b.wire.Flush()
 }
 
 // leave ends what the member knows of the stream.
-func (b *byteStream) leave() {
-	b.wire.stopServing(b)
-	b.request, b.unsent = nil, nil
+func (b *byteStream) leave(s *status.Status) {
+	stream := b.stream
+	b.stream, b.unsent, b.full = nil, nil, false
+	stream.Finish(s)
 	b.link.leave()
 }
 
-// abandoned is called in a turn when the member knows that nobody is there any more.
-func (b *byteStream) abandoned() {
-	if request := b.request; request != nil {
-		b.leave()
-		b.wire.server.Drop(request, http2.NoError)
+// abandon is called in a turn when the member knows that nobody is there any more.
+func (b *byteStream) abandon() {
+	if b.last = nil; b.call != nil {
+		b.call.cancel()
 	}
+	b.leave(status.New(codes.DeadlineExceeded, "abandoned"))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
@@ -20,11 +21,10 @@ import (
 // carrier is the process around a member in one life, as production's serve.Carrier sees it. What
 // goroutines do there are events here.
 type carrier struct {
-	// methods have the jobs that this member uses again; looked up, never ranged.
-	methods map[string]*serve.Method
 	*node.Member
 	clients *Clients
-	calls   *serve.Carrier
+	api     *frontend.Server
+	conns   []*frontend.Conn
 	budget  budget
 	res     *cluster.Process
 	chance  *prng.Source
@@ -56,10 +56,10 @@ const largePinned = 2 * time.Second
 
 func newCarrier(r *Clients, res *cluster.Process) *carrier {
 	s := res.Seat
-	k := &carrier{clients: r, Member: res.Member, res: res, links: make(map[*serve.Call]*Link), methods: map[string]*serve.Method{},
+	k := &carrier{clients: r, Member: res.Member, res: res, links: make(map[*serve.Call]*Link),
 		chance: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
 	k.newBudget()
-	k.calls = serve.New(serve.Config{
+	k.api = frontend.NewServer(serve.Config{
 		Budget: k.budget.Budget,
 		Gate:   r.newGate(), Member: k, Host: k, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
 		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
@@ -68,7 +68,7 @@ func newCarrier(r *Clients, res *cluster.Process) *carrier {
 		WatchStepped: func(w *watch.Stream, out []watch.Response, more bool) {
 			k.running.watches.stepped(w, out, more)
 		},
-	})
+	}, func() serve.Pool { return new(spare) })
 	return k
 }
 
@@ -197,7 +197,7 @@ func (k *carrier) runIfDue(l *Link) {
 	if l.due {
 		at := slices.Index(k.due, l)
 		l.due, k.due = false, slices.Delete(k.due, at, at+1)
-		k.run(l, l.call.Run)
+		k.run(l, l.front.Call.Run)
 	}
 }
 
@@ -205,17 +205,17 @@ func (k *carrier) runIfDue(l *Link) {
 func (k *carrier) run(l *Link, goOn func()) {
 	outer := k.running
 	if k.running = l; l.watches != nil {
-		k.calls.Watch = l.watches.options // each stream has sizes of its own
+		k.api.Watch = l.watches.options // each stream has sizes of its own
 	}
 	goOn()
 	if k.running = outer; outer == nil {
 		k.checkPlaces(l)
-		k.checkShares()
+		k.checkWait(l)
 	}
 	if l.due {
 		return
 	}
-	switch has, waits := l.call.Place(); {
+	switch has, waits := l.front.Call.Place(); {
 	case has || waits && l.over:
 		k.fail(l, promisePlaces, "it has stopped with a place (%v), or in the queue for one", has)
 	case l.left && !l.over:
@@ -227,8 +227,8 @@ func (k *carrier) run(l *Link, goOn func()) {
 
 // checkPlaces is called when no call runs. A place is taken only by one that was handed it, and woken.
 func (k *carrier) checkPlaces(last *Link) {
-	if len(k.due) == 0 && k.calls.PlacesTaken() > 0 {
-		k.fail(last, promisePlaces, "after it has stopped, %d calls have a place or wait for one, and none is to run", k.calls.PlacesTaken())
+	if len(k.due) == 0 && k.api.PlacesTaken() > 0 {
+		k.fail(last, promisePlaces, "after it has stopped, %d calls have a place or wait for one, and none is to run", k.api.PlacesTaken())
 	}
 }
 
@@ -278,7 +278,7 @@ func (k *carrier) holds() string {
 		if !l.wanted() {
 			return fmt.Sprintf("the call %s of client %d, who has gone", l.method.Path, l.conn.ID)
 		}
-		if m := l.call.Memory(); m.Waits || m.Response > 0 {
+		if m := l.front.Call.Memory(); m.Waits || m.Response > 0 {
 			return fmt.Sprintf("memory for the call %s of client %d: %+v", l.method.Path, l.conn.ID, m)
 		}
 		if l.watches != nil {
@@ -288,7 +288,7 @@ func (k *carrier) holds() string {
 	if left := k.unanswered(); len(left) > 0 {
 		return fmt.Sprintf("%s of client %d, without an answer", left[0].about, left[0].link.conn.ID)
 	}
-	n := &k.calls.Watches
+	n := &k.api.Watches
 	got := [...]int64{n.Streams.Load(), n.Watchers.Load(), n.Behind.Load(), n.Pending.Load()}
 	if want := [...]int64{int64(streams), int64(watchers), 0, 0}; got != want {
 		return fmt.Sprintf("%v streams, watchers, watchers that are behind and unsent events by its own count, and clients have %v", got, want)
@@ -296,7 +296,7 @@ func (k *carrier) holds() string {
 	if k.budget.Budget != nil && k.holdsResponses() {
 		return "memory for responses"
 	}
-	if n := k.calls.PlacesTaken(); n > 0 {
+	if n := k.api.PlacesTaken(); n > 0 {
 		return fmt.Sprintf("%d places for long work, or waits for one", n)
 	}
 	return ""

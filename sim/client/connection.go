@@ -180,16 +180,17 @@ func (e *Call) Open(path string, who call.Caller) *Link {
 	l := e.conn.Link(e.To.Process, path, who)
 	e.Link, l.patience, l.Quit = l, e, e.GiveUp
 	l.wanted = func() bool { return e.Over != nil }
-	if e.bytes != nil && e.bytes.parts != nil {
-		e.bytes.parts.serve(l)
+	if e.bytes != nil && e.bytes.renewals == nil {
+		l.Sent = e.part
+		e.bytes.stream.serve(l)
 	}
 	return l
 }
 
 // part takes one message of the answer to the client, in a turn.
 func (e *Call) part(m proto.Message) {
-	if e.bytes != nil && e.bytes.parts != nil {
-		e.bytes.parts.answer(m, func() {})
+	if e.bytes != nil && e.bytes.renewals == nil {
+		e.bytes.stream.answer(func() {})
 	}
 	if e.Hears != nil {
 		e.Hears(m)
@@ -294,7 +295,7 @@ func (s *Stream) Stands() bool { return s.lives() && !s.cut && (s.bytes == nil |
 func (s *Stream) Ask(r proto.Message) {
 	if s.bytes != nil {
 		s.inFlight++
-		s.bytes.say(r, func() {
+		s.bytes.say(encode(r), func() {
 			s.inFlight--
 			s.arrive(r)
 		})
@@ -355,11 +356,11 @@ func (s *Stream) turn(at time.Duration, fn func()) {
 	})
 }
 
-// Answer takes an answer to the client.
-func (s *Stream) Answer(r proto.Message, arrive func()) {
+// Answer takes the response that the call has just sent to the client.
+func (s *Stream) Answer(_ proto.Message, arrive func()) {
 	if s.bytes != nil {
 		s.inFlight++
-		s.bytes.answer(r, func() {
+		s.bytes.answer(func() {
 			s.inFlight--
 			arrive()
 		})

@@ -1,14 +1,16 @@
 package client
 
 import (
+	"bytes"
 	"io"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
@@ -16,13 +18,13 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Link is one call at its member, and the door's side of it. Its owner sets the functions that it
+// Link adds checks and a rough client to a frontend.Link. Its owner sets the functions that it
 // needs, and then gives it the client's first message. All of it happens in turns.
 type Link struct {
-	call    serve.Call
+	front   frontend.Link
 	of      *carrier
 	conn    *Connection
-	method  *serve.Method
+	method  *frontend.Method
 	who     call.Caller
 	number  int
 	watches *watchStream // nil: it is no stream of watches
@@ -43,7 +45,7 @@ type Link struct {
 	made, Sent func(proto.Message)
 	Finished   func(error)
 
-	inbox []proto.Message
+	inbox [][]byte
 	// saidAll: no more requests come. left: the member knows that the client has gone.
 	begun, saidAll, left, over bool
 	// due: it is to run. aside: it does so aside.
@@ -52,16 +54,16 @@ type Link struct {
 	awaits bool
 	// questions is how many things it has asked that its member has not answered.
 	questions int
-	// out is the answer that is being sent. It is whole once rest has nothing more to add.
+	// The response that is being sent moves from unread to encoded, and is then decoded into out.
+	unread  frontend.Message
+	encoded *bytes.Buffer
 	out     proto.Message
-	rest    func() (whole bool, err error)
 	sending bool
 	// The client reads nothing until stalled. alarm is when the call is woken for that.
 	stalled, alarm time.Duration
 	// stalledAt is since when Push has found the client stalled, or 0.
-	stalledAt    port.Instant
-	blocking     blocking
-	requestBytes int64
+	stalledAt port.Instant
+	blocking  blocking
 	// quitsIn is after how many more steps the client goes away; 0: it does not.
 	quitsIn int
 }
@@ -72,10 +74,11 @@ var _ serve.Link = (*Link)(nil)
 func (c *Connection) Link(at *cluster.Process, path string, who call.Caller) *Link {
 	k := lifeOf(at).carrier
 	k.made++
+	c.Run.Counts.Called.Add(path, 1)
 	if n := c.Run.Setup.Rough.Copying; n > 0 && c.ID%n == 0 {
 		who.Copies = 3
 	}
-	l := &Link{of: k, conn: c, method: k.method(path), who: who, number: k.made}
+	l := &Link{of: k, conn: c, method: frontend.Lookup(path), who: who, number: k.made}
 	l.wanted = func() bool { return !l.left }
 	if c.StallsFor > 0 {
 		l.StallFor(k.chance.Duration(0, c.StallsFor))
@@ -94,20 +97,27 @@ func (l *Link) Ask(requests ...proto.Message) {
 
 // take hands over requests. The first one begins the call.
 func (l *Link) take(requests ...proto.Message) {
-	if l.inbox = append(l.inbox, requests...); l.begun {
+	for _, r := range requests {
+		if l.bytes != nil {
+			l.inbox = append(l.inbox, l.bytes.received)
+		} else {
+			l.inbox = append(l.inbox, encode(r))
+		}
+	}
+	if l.begun {
 		l.wake()
 		return
 	}
 	k := l.of
-	l.begun, k.links[&l.call] = true, l
-	k.calls.Open(&l.call, l.method, l.who, l)
-	k.run(l, func() { k.calls.Begin([]*serve.Call{&l.call}, nil) })
+	l.begun, k.links[&l.front.Call] = true, l
+	k.api.Open(&l.front, l, tap{Link: l}, l.method, l.who)
+	k.run(l, func() { k.api.Begin([]*serve.Call{&l.front.Call}, nil) })
 }
 
 // wake does nothing where there is no call, or no member any more.
 func (l *Link) wake() {
 	if l != nil && l.of.lives() {
-		l.call.Wake()
+		l.front.Call.Wake()
 	}
 }
 
@@ -125,8 +135,8 @@ func (l *Link) step() {
 	if l.Quit == nil || l.left || l.over || !l.of.rough() {
 		return
 	}
-	has, waits := l.call.Place()
-	waits = waits || l.call.Memory().Waits
+	has, waits := l.front.Call.Place()
+	waits = waits || l.front.Call.Memory().Waits
 	if l.quitsIn--; l.quitsIn == 0 || (has || waits) && l.of.chance.Permille(l.conn.Run.Setup.Rough.Quits/2) {
 		l.Quit()
 		l.leave()
@@ -141,8 +151,8 @@ func (l *Link) works() {
 
 // idle says whether the call has nothing to do that it knows of.
 func (l *Link) idle() bool {
-	_, waits := l.call.Place()
-	return !l.due && !l.sending && !waits && !l.call.Memory().Waits && len(l.inbox) == 0
+	_, waits := l.front.Call.Place()
+	return !l.due && !l.sending && !waits && !l.front.Call.Memory().Waits && len(l.inbox) == 0
 }
 
 // StallFor has the client read nothing for a while.
@@ -179,16 +189,11 @@ func (l *Link) Ended() error {
 }
 
 // Receive implements serve.Link.
-func (l *Link) Receive(m proto.Message) (came bool, _ error) {
-	if len(l.inbox) == 0 {
-		if l.saidAll {
-			return false, io.EOF
-		}
-		return false, nil
+func (l *Link) Receive(m proto.Message) (bool, error) {
+	if came, err := l.front.Receive(m); !came {
+		return false, err
 	}
-	proto.Merge(m, l.inbox[0])
-	l.requestBytes = int64(proto.Size(m))
-	if l.inbox = l.inbox[1:]; l.taken != nil {
+	if l.taken != nil {
 		l.taken()
 	}
 	l.step()
@@ -199,37 +204,43 @@ func (l *Link) Receive(m proto.Message) (came bool, _ error) {
 func (l *Link) Ready(int64) bool { return true }
 
 // Send implements serve.Link.
-func (l *Link) Send(answer any) (err error) {
-	if l.over || l.sending {
-		l.of.fail(l, promiseLink, "it sends an answer. It is finished: %v", l.over)
-	}
+func (l *Link) Send(answer any) error {
 	switch a := answer.(type) {
 	case call.RangeAnswer:
 		l.checkCharged(a.Result.Size())
-		if err = a.Result.Unpack(); err != nil {
-			return err
-		}
-		l.out = a.Response()
 	case *call.Chunk:
 		if a.Result != nil {
 			l.checkCharged(a.Result.Size())
 		}
-		l.out = new(pb.RangeStreamResponse)
-		err = proto.Unmarshal(a.Append(nil, l.of.Status()), l.out)
-	case *watch.Response:
-		l.checkCharged(len(a.Events))
-		l.out, l.rest = l.watches.message(a)
-	default:
-		l.out = answer.(proto.Message)
 	}
-	if l.sending = true; l.made != nil {
+	err := l.front.Send(answer)
+	for err == nil && l.out == nil {
+		err = l.readSome()
+	}
+	if err == nil && l.made != nil {
 		l.made(l.out)
 	}
 	return err
 }
 
-// Tell implements serve.Link.
-func (l *Link) Tell(out []watch.Response) (int, error) { return 1, l.Send(&out[0]) }
+// Tell implements serve.Link. The events of a large response are read as it is pushed.
+func (l *Link) Tell(out []watch.Response) (int, error) {
+	l.checkCharged(len(out[0].Events))
+	return l.front.Tell(out[:1])
+}
+
+// readSome takes a piece of the response, and decodes that once it is whole.
+func (l *Link) readSome() error {
+	if err := l.unread.WriteSome(l.encoded); err != nil || l.unread.Left() > 0 {
+		return err
+	}
+	l.unread.Free()
+	l.out = responseTypes[l.method.Index].New().Interface()
+	if err := proto.Unmarshal(l.encoded.Bytes(), l.out); err != nil {
+		l.of.fail(l, promiseLink, "its response cannot be decoded: %v", err)
+	}
+	return nil
+}
 
 // Push implements serve.Link.
 func (l *Link) Push() (port.Progress, error) {
@@ -249,11 +260,10 @@ func (l *Link) push() (port.Progress, error) {
 	if l.works(); l.stalls() {
 		return port.Stalled, nil
 	}
-	if l.rest != nil {
-		if whole, err := l.rest(); !whole {
+	if l.unread.Left() > 0 {
+		if err := l.readSome(); l.out == nil {
 			return port.Moving, err
 		}
-		l.rest = nil
 	}
 	if l.out != nil && l.of.rough() && l.of.chance.Permille(300) {
 		return port.Moving, nil
@@ -279,7 +289,8 @@ func (l *Link) Finish(err error) {
 	}
 	l.checkEviction(err)
 	l.over = true
-	delete(l.of.links, &l.call)
+	delete(l.of.links, &l.front.Call)
+	l.front.Finish(err)
 	l.Finished(err)
 }
 
@@ -289,7 +300,7 @@ func (l *Link) Soon(c *serve.Call) { l.of.schedule(l.of.links[c], false) }
 // Awaits implements serve.Link.
 func (l *Link) Awaits(need call.Need) {
 	needsPlace := need.Effort >= call.Long || need.Kind == call.Work && need.Bytes > 0
-	if has, _ := l.call.Place(); has != needsPlace || need.Effort > call.Brief && !l.aside {
+	if has, _ := l.front.Call.Place(); has != needsPlace || need.Effort > call.Brief && !l.aside {
 		l.of.fail(l, promisePlaces, "it begins work of effort %d. It has a place: %v. It runs aside: %v", need.Effort, has, l.aside)
 	}
 	l.noteWait(true)
@@ -316,3 +327,39 @@ func (l *Link) Decided(o *call.Outcome, err error) {
 		l.decided(o, err)
 	}
 }
+
+// tap is the frontend.ByteStream below a Link. Clients see what they decode from the product's
+// bytes, whether or not these cross a connection.
+type tap struct{ *Link }
+
+func (t tap) Receive() (message []byte, came bool, err error) {
+	if came = len(t.inbox) > 0; came {
+		message, t.inbox = t.inbox[0], t.inbox[1:]
+	} else if t.saidAll {
+		err = io.EOF
+	}
+	return message, came, err
+}
+
+func (t tap) Send(m frontend.Message) error {
+	if t.over || t.sending {
+		t.of.fail(t.Link, promiseLink, "it sends an answer. It is finished: %v", t.over)
+	}
+	t.unread, t.encoded, t.sending = m, bytes.NewBuffer(make([]byte, 0, m.Left())), true
+	return nil
+}
+
+func (t tap) TakeMemory() (reserved serve.Reservation) {
+	if t.bytes != nil && t.bytes.stream != nil {
+		reserved = t.bytes.stream.TakeMemory()
+	}
+	return reserved
+}
+
+// The Link and its owner do the rest themselves.
+
+func (tap) Own(frontend.Waker)    {}
+func (tap) Soon(frontend.Task)    {}
+func (tap) Finish(*status.Status) {}
+func (tap) Field(string) string   { return "" }
+func (tap) Copies() int64         { return 0 }

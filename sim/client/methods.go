@@ -3,22 +3,28 @@ package client
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/inspectpb"
-	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// carried are the methods that clients call, by their path; looked up, never ranged.
-var carried = byPath(serve.Methods...)
-
-func byPath(methods ...*serve.Method) map[string]*serve.Method {
-	all := make(map[string]*serve.Method)
-	for _, m := range methods {
-		all[m.Path] = m
+// responseTypes is by frontend.Method.Index. methodsByRequest has the methods with one response per
+// request; it is looked up, never ranged.
+var responseTypes, methodsByRequest = func() (
+	types []protoreflect.MessageType, byRequest map[protoreflect.FullName]*frontend.Method,
+) {
+	byRequest = map[protoreflect.FullName]*frontend.Method{}
+	for _, m := range frontend.Methods {
+		t, _ := protoregistry.GlobalTypes.FindMessageByName(m.Descriptor.Output().FullName())
+		if types = append(types, t); m.Single == m.Unary {
+			byRequest[m.Descriptor.Input().FullName()] = m
+		}
 	}
-	return all
-}
+	return types, byRequest
+}()
 
 // pathOf is the method that a call with this request calls.
 func pathOf(request proto.Message) string {
@@ -29,12 +35,6 @@ func pathOf(request proto.Message) string {
 		return pb.Maintenance_Snapshot_FullMethodName
 	}
 	return methodsByRequest[request.ProtoReflect().Descriptor().FullName()].Path
-}
-
-// inParts says whether a method answers its one request by several messages. As bytes such a call
-// has a stream of its own. Its reply has all of it, and comes with the end of the stream.
-func inParts(path string) bool {
-	return path == pb.KV_RangeStream_FullMethodName || path == pb.Maintenance_Snapshot_FullMethodName
 }
 
 // onlyReads says whether a request has no effect, however it ends.
@@ -63,16 +63,6 @@ func (recorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 func (recorder) Others() []*inspectpb.Numbers { return nil }
 
 func (recorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
-
-// method counts a call, and returns its method. Jobs are used again, as in production.
-func (k *carrier) method(path string) *serve.Method {
-	k.clients.Counts.Called.Add(path, 1)
-	if k.methods[path] == nil {
-		own := *carried[path]
-		own.Spare, k.methods[path] = new(spare), &own
-	}
-	return k.methods[path]
-}
 
 // spare implements serve.Pool. The last one that was put is the next.
 type spare []any

@@ -27,17 +27,14 @@ func (s *byteCalls) renew(p *byteCall) {
 	if at >= 0 {
 		r = s.renewals[at]
 	} else {
-		r = &renewals{byteStream: s.open(p.conn, p.To, &said{path: p.method.Path, shown: p.said.shown}), conn: p.conn}
+		r = &renewals{byteStream: s.open(p.conn, p.To, &said{path: p.said.path, shown: p.said.shown}), conn: p.conn}
 		r.ended = r.over
 		s.renewals = append(s.renewals, r)
 	}
-	p.wire, p.renewals = r.wire, r
+	p.stream, p.renewals = r.byteStream, r
 	p.evenLate = true // a member renews whatever has come
 	r.asked = append(r.asked, p)
-	r.say(p.said.message, p.Arrive)
-	if p.LostThere {
-		r.wire.breakSoon()
-	}
+	r.say(encode(p.said.message), p.Arrive)
 }
 
 // renew hands a request to the stream's call, in a turn. The first one begins that.
@@ -54,10 +51,10 @@ func (r *renewals) renew(at *cluster.Process, who call.Caller, request proto.Mes
 
 // tell sends what the member says to a renewal, in a turn. An error ends the stream.
 func (r *renewals) tell(p *byteCall) {
-	if m, err := p.given.said(); err != nil {
+	if err := p.given.failure(); err != nil {
 		r.finish(err, func() { r.came(p) })
 	} else {
-		r.answer(m, func() { r.came(p) })
+		r.answer(func() { r.came(p) })
 	}
 }
 

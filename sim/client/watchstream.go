@@ -137,23 +137,6 @@ func (s *watchStream) stepped(w *watch.Stream, out []watch.Response, more bool) 
 	s.tellStep(before, out)
 }
 
-// message makes a response's message. The events of a large one are read as it is sent, by rest.
-func (s *watchStream) message(r *watch.Response) (_ proto.Message, rest func() (whole bool, err error)) {
-	st := s.Res.Member.Status()
-	m := r.Message(&pb.ResponseHeader{ClusterId: st.ClusterID, MemberId: uint64(st.ID), RaftTerm: st.Term})
-	if r.Large == nil {
-		return m, nil
-	}
-	left, next := r.Large.Pieces()
-	return m, func() (bool, error) {
-		piece, err := next()
-		if left -= len(piece); err == nil {
-			err = proto.UnmarshalOptions{Merge: true}.Unmarshal(piece, m)
-		}
-		return left == 0 && err == nil, err
-	}
-}
-
 // tell takes a response to the client.
 func (s *watchStream) tell(m proto.Message) {
 	resp, from, applied := m.(*pb.WatchResponse), s.applied, s.applied

@@ -25,7 +25,7 @@ type Rate struct {
 func (c *Setup) pickMemory() {
 	s := prng.New(c.Seed, "scarce memory")
 	large, mean := int(s.Between(300, 4000)), s.Duration(5*time.Second, 20*time.Second)
-	if s.Permille(200) {
+	if s.Permille(150) || c.Posts.Lines > 0 && s.Permille(400) { // uploads need connections
 		c.Limits.LargeAnswer, c.Faults["shortage of memory"] = large, mean
 	}
 }

@@ -278,13 +278,13 @@ func (a *answer) data(b []byte, end bool) error {
 			c.mu.Unlock()
 			return errAborted
 		}
-		n := c.room(name, len(b))
+		n := c.front.Room(name, len(b))
 		all := n == len(b)
 		c.rpc.Data(name, end && all, b[:n])
 		b = b[n:]
 		full := !all && c.rpc.Room(name) == 0
 		if full {
-			c.await(name, signal(a.room))
+			c.front.Await(name, signal(a.room))
 		}
 		c.mu.Unlock()
 		if all && a.over {

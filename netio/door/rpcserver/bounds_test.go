@@ -2,36 +2,16 @@ package rpcserver
 
 import (
 	"bytes"
-	"math"
 	"net"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"golang.org/x/net/http2"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/node/rpc"
 )
-
-// A truncated length would let the client take the start of the response for all of it.
-func TestSend_RefusesAMessageThatOverflowsItsPrefix(t *testing.T) {
-	if strconv.IntSize < 64 {
-		t.Skip("no message is that large")
-	}
-	size := int64(math.MaxUint32)
-	var s sending
-	if err := s.begin(InPieces(int(size), nil), false); err != nil {
-		t.Errorf("the largest message: %v", err)
-	}
-	err := s.begin(InPieces(int(size+1), nil), false)
-	if status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("one byte more: prefix %v, error %v", s.prefix, err)
-	}
-}
 
 // hookedConn calls before ahead of each write.
 type hookedConn struct {

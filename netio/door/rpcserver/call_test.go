@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/frontend"
 	ours "github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 )
@@ -27,7 +28,7 @@ type answering struct {
 }
 
 func answerWith(c *Call, b []byte) {
-	own(c, func() Message { return Whole(mem.BufferSlice{mem.SliceBuffer(b)}) }).Run()
+	own(c, func() Message { return frontend.Whole(mem.BufferSlice{mem.SliceBuffer(b)}) }).Run()
 }
 
 func own(c *Call, message func() Message) *answering {
@@ -51,7 +52,7 @@ func (a *answering) Run() {
 			a.made, err = true, a.call.Send(a.message())
 		}
 		if a.over = err != nil || progress == port.Sent; a.over {
-			a.call.Finish(StatusOf(err))
+			a.call.Finish(frontend.StatusOf(err))
 		} else if progress == port.Stalled {
 			return
 		}
@@ -89,9 +90,9 @@ func TestCalls_AreAnsweredBesideOthers(t *testing.T) {
 				b, n := append([]byte(nil), got...), begun.Add(1)
 				a := own(c, func() Message {
 					if n%2 == 0 {
-						return Whole(mem.BufferSlice{mem.SliceBuffer(b[:len(b)/2]), mem.SliceBuffer(b[len(b)/2:])})
+						return frontend.Whole(mem.BufferSlice{mem.SliceBuffer(b[:len(b)/2]), mem.SliceBuffer(b[len(b)/2:])})
 					}
-					return InPieces(len(b), func() (piece []byte, _ error) {
+					return frontend.InPieces(len(b), func() (piece []byte, _ error) {
 						piece, b = b[:min(len(b), 7000)], b[min(len(b), 7000):]
 						return piece, nil
 					})
@@ -152,7 +153,7 @@ func TestCalls_WhosePiecesDoNotFitFail(t *testing.T) {
 		d := diverted(t, ways[0], ours.Config{}, func(c *Call) {
 			rest := b
 			own(c, func() Message {
-				return InPieces(size, func() (piece []byte, _ error) {
+				return frontend.InPieces(size, func() (piece []byte, _ error) {
 					piece, rest = rest, nil
 					return piece, nil
 				})

@@ -3,7 +3,6 @@ package rpcserver
 import (
 	"context"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,10 +11,10 @@ import (
 
 	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
-	"github.com/detcd/detcd/node/serve"
 )
 
 // restAfter is how long a connection without requests keeps its memory.
@@ -30,7 +29,7 @@ type Peer struct {
 	TLS *credentials.TLSInfo
 }
 
-// conn is one connection.
+// conn is the frontend.Transport of one socket.
 type conn struct {
 	server *Server
 	socket *socket
@@ -41,29 +40,19 @@ type conn struct {
 	end context.CancelFunc
 
 	tasks tasks
-	// resume wakes a reader that waits for memory.
-	resume signal
 
-	mu  sync.Mutex
-	rpc *rpc.Conn
+	mu    sync.Mutex
+	front *frontend.Conn
+	rpc   *rpc.Conn // front.RPC
 	// writing: a goroutine writes, and will see what is added.
 	writing bool
 	broken  bool      // nothing more can be written
 	spare   []byte    // an empty buffer for what is to be written
 	drained sync.Cond // the output has room, or the connection is broken
-	// waiting are those who have more to send than there is room for.
-	waiting map[http2.Stream]Waker
-	// calls are the gRPC calls under way, in no order.
-	calls []*Call
-	// streams counts those of them that are not unary.
-	streams  int
-	arrivals arrivals
-	// buffers is held while the output is larger than narrowOutput.
-	buffers   serve.Reservation
-	maxOutput int // of the connection's configuration
-	timer     *time.Timer
-	wakeAt    port.Instant // when timer goes off
-	used      port.Instant // when something last came
+
+	timer  *time.Timer
+	wakeAt port.Instant // when timer goes off
+	used   port.Instant // when something last came
 }
 
 func newConn(s *Server, inner net.Conn, open Scope) *conn {
@@ -80,19 +69,15 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	c.drained.L = &c.mu
 	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
 	config.Grower = c
-	if s.budget != nil {
-		c.arrivals.conn = c
-		c.resume = make(signal, 1)
-		config.Gatherer = &c.arrivals
-	}
 	if c.peer.TLS != nil {
 		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
 	}
 	if open.GRPC {
 		config.Find = s.find
 	}
-	c.rpc = rpc.New(s.now(), config)
-	c.maxOutput = c.rpc.MaxOutput()
+	c.front = frontend.NewConn(c, frontend.ConnConfig{
+		Config: config, Budget: s.config.Budget, Client: c.peer.Host, HTTP: c.handleHTTP})
+	c.rpc = c.front.RPC
 	return c
 }
 
@@ -105,17 +90,10 @@ func (c *conn) read() {
 		if i == nil {
 			return
 		}
-		ended, waits := c.receive(i, i.buf[:n])
+		c.receive(i, i.buf[:n])
 		intakes.put(i)
 		if err != nil {
 			return
-		}
-		if ended {
-			c.mu.Lock()
-			c.endAll()
-			c.mu.Unlock()
-		} else if waits {
-			c.awaitMemory()
 		}
 	}
 }
@@ -125,82 +103,89 @@ func (c *conn) leave() {
 	_ = c.socket.Close()
 	c.mu.Lock()
 	c.broken = true
-	c.endAll()
+	c.end()
+	c.front.Close()
 	c.drained.Broadcast()
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	for len(c.calls) > 0 {
+	for c.front.Streams() > 0 {
 		c.drained.Wait()
 	}
-	c.arrivals.close()
-	c.buffers.Release()
 	c.mu.Unlock()
 	c.server.remove(c)
 }
 
-// endAll tells all requests that nobody waits for their answers. The connection is locked.
-func (c *conn) endAll() {
-	c.end()
-	for _, call := range c.calls {
-		if !call.gone.Swap(true) {
-			call.Wake()
-		}
-	}
-}
-
-// receive deals with what has come. It returns whether the connection has ended, and whether a
-// request waits for memory.
-func (c *conn) receive(i *intake, b []byte) (ended, waits bool) {
+// receive handles what was read.
+func (c *conn) receive(i *intake, b []byte) {
 	c.tasks.expect()
 	c.mu.Lock()
-	c.used = c.server.now()
-	c.rpc.Receive(c.used, b, &i.in)
-	for k := range i.in.Events {
-		c.handle(&i.in.Events[k], i)
-	}
-	c.arrivals.refuseDue()
-	c.wakeWaiting()
+	c.used = c.Now()
+	c.advance(c.used, b, i)
 	c.arm()
 	c.mu.Unlock()
-	if len(i.calls) > 0 {
-		c.server.config.Begin(i.calls)
-	}
+	c.start(i.in.Streams)
 	c.attend() // the reader waits for no write: a renewal of a lease may be what comes next
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {
-		c.arrivals.parkWaiting() // nobody would use their memory, or report that they stall
-		c.drained.Wait()         // a client that does not read its answers can't ask for more
+		c.drained.Wait() // a client that does not read its answers can't ask for more
 	}
-	return c.rpc.Err() != nil, len(c.arrivals.waiting) > 0
 }
 
-// handle deals with an event, under the lock.
-func (c *conn) handle(e *rpc.Event, i *intake) {
-	r := e.Request
-	switch e.Kind {
-	case rpc.Call, rpc.Opened:
-		switch call := c.admit(e); {
-		case call == nil:
-		case call.method.diverted != nil:
-			i.calls = append(i.calls, call)
+// advance passes bytes and time to the frontend, under the lock.
+func (c *conn) advance(now port.Instant, b []byte, i *intake) {
+	if c.front.Receive(now, b, &i.in); c.rpc.Err() != nil {
+		c.end()
+	}
+}
+
+// start starts the calls of one read together, so that they share a turn of the member.
+func (c *conn) start(streams []*frontend.Stream) {
+	var diverted []*Call
+	api := streams[:0]
+	for _, s := range streams {
+		switch m, registered := s.Method().Owner.(*method); {
+		case !registered:
+			api = append(api, s)
+		case m.diverted != nil:
+			diverted = append(diverted, &Call{s, c, m})
 		default:
-			c.startHandler(call)
+			c.startHandler(&Call{s, c, m})
 		}
-	case rpc.Plain:
-		c.newExchange(r, e.End).start()
-	case rpc.Gone:
-		c.endAll()
-	default:
-		if r.Owner != nil {
-			r.Owner.(owner).take(e)
-		}
+	}
+	if len(api) > 0 {
+		c.server.config.Start(api, &c.peer)
+	}
+	if len(diverted) > 0 {
+		c.server.config.Begin(diverted)
 	}
 }
 
-// owner is who serves a request. take is called under the connection's lock.
-type owner interface{ take(*rpc.Event) }
+// handleHTTP is frontend.ConnConfig.HTTP.
+func (c *conn) handleHTTP(e *rpc.Event) {
+	if e.Kind == rpc.Plain {
+		c.newExchange(e.Request, e.End).start()
+	} else {
+		e.Request.Owner.(*exchange).take(e)
+	}
+}
+
+// Soon implements frontend.Transport, like the methods below.
+func (c *conn) Soon(t Task, urgent bool) {
+	when := afterCalls
+	if urgent {
+		when = withCalls
+	}
+	if c.tasks.add(t, when) {
+		c.server.writers.add(c, when)
+	}
+}
+
+func (c *conn) Lock()             { c.mu.Lock() }
+func (c *conn) Unlock()           { c.mu.Unlock() }
+func (c *conn) Now() port.Instant { return c.server.now() }
+func (c *conn) Flush()            { c.send(false) }
 
 // arm sets the timer to when the connection must be looked at.
 func (c *conn) arm() {
@@ -222,19 +207,14 @@ func (c *conn) tick() {
 	defer intakes.put(i)
 	c.mu.Lock()
 	now := c.server.now()
-	c.rpc.Receive(now, nil, &i.in)
-	for k := range i.in.Events {
-		c.handle(&i.in.Events[k], i)
-	}
-	c.arrivals.refuseDue()
-	c.wakeWaiting()
+	c.advance(now, nil, i)
 	rests := c.used.Add(restAfter) <= now
 	if rests {
 		c.socket.settle()
 	}
 	if rests && c.rpc.Pending() == 0 && !c.writing {
-		c.rpc.Output(nil)
-		c.spare, c.calls = nil, slices.Clone(c.calls)
+		c.front.Trim()
+		c.spare = nil
 	}
 	if c.rpc.Err() == nil && !c.broken {
 		at := c.rpc.Wake()

@@ -138,7 +138,7 @@ func (x *exchange) parse() (*http.Request, error) {
 	return r.WithContext(ctx), nil
 }
 
-// take implements owner.
+// take is called under the connection's lock.
 func (x *exchange) take(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Body:

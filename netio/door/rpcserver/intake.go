@@ -3,7 +3,7 @@ package rpcserver
 import (
 	"sync"
 
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/frontend"
 )
 
 // readBytes is how much is read at a time: one call of the system brings many small requests.
@@ -11,9 +11,8 @@ const readBytes = 64 << 10
 
 // intake is what one read needs. Connections on which nothing comes have none.
 type intake struct {
-	buf   [readBytes]byte
-	in    rpc.Batch
-	calls []*Call
+	buf [readBytes]byte
+	in  frontend.Batch
 }
 
 // intakePool keeps some intakes for use again. A sync.Pool would lose them whenever garbage is collected,
@@ -30,19 +29,19 @@ const keptIntakes = 16
 
 func (p *intakePool) get() *intake {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if n := len(p.spare); n > 0 {
 		i := p.spare[n-1]
 		p.spare[n-1] = nil
 		p.spare = p.spare[:n-1]
+		p.mu.Unlock()
 		return i
 	}
+	p.mu.Unlock() // an allocation may have to help the collector
 	return new(intake)
 }
 
 func (p *intakePool) put(i *intake) {
-	clear(i.calls)
-	i.calls = i.calls[:0]
+	clear(i.in.Streams)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.spare) < keptIntakes {

@@ -14,7 +14,7 @@ import (
 
 // Metadata is what handlers see of the request's header, until Finish.
 func (c *Call) Metadata() metadata.MD {
-	r := c.request
+	r := c.Request()
 	md := make(metadata.MD, len(r.Head.Fields)+1)
 	md[":authority"] = []string{r.Head.Authority}
 	for _, f := range r.Head.Fields {

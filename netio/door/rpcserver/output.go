@@ -3,8 +3,7 @@ package rpcserver
 import (
 	"sync"
 
-	"github.com/detcd/detcd/node/http2"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/frontend"
 )
 
 // A connection has two buffers for its output: one is filled while the other is written. Its own
@@ -16,42 +15,17 @@ import (
 const (
 	// littleOutput is what a connection's own begins with, and ownOutput how far it is to grow.
 	littleOutput, ownOutput = 1 << 10, 8 << 10
-	// narrowOutput is http2.Config.MaxOutput without a wide buffer. It fits twice ownOutput.
-	narrowOutput = 15 << 10
-	// wideOutput has room for the default of http2.Config.MaxOutput, and for a frame that passes it.
-	wideOutput = 288 << 10
+	wideOutput              = frontend.WideOutput
 )
 
 var wideOutputs = sync.Pool{New: func() any { return new([wideOutput]byte) }}
-
-// room returns how many of the bytes that a stream has left it may send now. The connection is
-// locked.
-func (c *conn) room(name http2.Stream, left int) int {
-	room := min(left, c.rpc.Room(name), writtenAtOnce)
-	budget := c.server.budget
-	if budget == nil || c.buffers.Held() || c.rpc.Pending()+room <= narrowOutput {
-		return room
-	}
-	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * wideOutput, Mode: serve.IfSpare}
-	if !c.broken && budget.Reserve(&c.buffers, claim) {
-		return room
-	}
-	c.rpc.SetMaxOutput(min(c.maxOutput, narrowOutput))
-	return min(room, c.rpc.Room(name))
-}
-
-// drainedOutput is called when all output is written. The connection is locked.
-func (c *conn) drainedOutput() {
-	c.buffers.Release()
-	c.rpc.SetMaxOutput(c.maxOutput)
-}
 
 // Grow implements http2.Grower. The connection is locked.
 func (c *conn) Grow(b []byte, n int) []byte {
 	switch need := len(b) + n; {
 	case need <= ownOutput || need > wideOutput:
 		return b
-	case c.server.budget != nil && !c.buffers.Held():
+	case !c.front.Wide():
 		return append(make([]byte, 0, max(need, 2*ownOutput)), b...)
 	}
 	wide := append(wideOutputs.Get().(*[wideOutput]byte)[:0], b...)

@@ -1,12 +1,9 @@
-// Package rpcserver serves gRPC, and other requests over HTTP/2, on sockets. It joins connections of
-// package node/rpc, which have no socket, to real ones: a goroutine reads each connection, and
-// whoever has something to say writes. TLS lies below it, and HTTP/1 is for net/http.
+// Package rpcserver serves gRPC, and other requests over HTTP/2, on sockets. It is the transport of
+// package frontend: a goroutine reads each connection, and whoever has something to say writes. TLS
+// lies below it, and HTTP/1 is for net/http.
 //
-// Each gRPC call is a Call, whose methods never wait. All calls that one read has brought go to
-// Config.Begin together, and need no goroutine (Server.Divert). What they wait for ends elsewhere,
-// as in a turn of the member, and there Call.Soon leaves the rest to whoever writes next. Services
-// that are not detcd's own, such as health checks, have handlers as in the gRPC library, each with
-// a goroutine that owns its Call.
+// The calls of the API need no goroutine, and go to Config.Start. Other services, such as
+// reflection, have handlers as in the gRPC library, each with a goroutine.
 //
 // Concurrency: all methods of a Server may be called by any goroutine, but for those that say what is
 // served. These come before Serve.
@@ -14,16 +11,15 @@ package rpcserver
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
@@ -48,6 +44,8 @@ type Config struct {
 	// Unary and Stream are called around each handler. Nil: nothing is.
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
+	// Start, unless nil, starts the calls of frontend.Methods that one read has brought.
+	Start func([]*frontend.Stream, *Peer)
 	// Begin begins calls of the methods that Divert has named. It must not block. Where a method takes
 	// one message, that is valid until Begin returns, unless the call Compresses.
 	Begin func([]*Call)
@@ -62,7 +60,6 @@ type Server struct {
 	methods  map[string]*method
 	began    time.Time
 	writers  writers
-	budget   *serve.Budget
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
@@ -85,7 +82,7 @@ type method struct {
 // New returns a server that serves nothing yet.
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
-		conns: map[*conn]struct{}{}, began: time.Now(), budget: c.Budget}
+		conns: map[*conn]struct{}{}, began: time.Now()}
 	s.writers.init()
 	return s
 }
@@ -125,18 +122,13 @@ func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo {
 
 // find is rpc.Config.Find.
 func (s *Server) find(path string) (*rpc.Method, string) {
+	if m := frontend.Lookup(path); m != nil && s.config.Start != nil {
+		return &m.Method, ""
+	}
 	if m := s.methods[path]; m != nil {
 		return &m.Method, ""
 	}
-	name, slash := strings.CutPrefix(path, "/")
-	at := strings.LastIndexByte(name, '/')
-	if !slash || at < 0 {
-		return nil, fmt.Sprintf("malformed method name: %q", path)
-	}
-	if s.services[name[:at]] == nil {
-		return nil, fmt.Sprintf("unknown service %v", name[:at])
-	}
-	return nil, fmt.Sprintf("unknown method %v for service %v", name[at+1:], name[:at])
+	return nil, frontend.Unknown(path, func(service string) bool { return s.services[service] != nil })
 }
 
 func (s *Server) now() port.Instant { return port.Instant(time.Since(s.began)) }
@@ -213,7 +205,6 @@ func (s *Server) Close() {
 	s.closing = true
 	for c := range s.conns {
 		_ = c.socket.Close()
-		c.end() // its reader may be waiting for memory
 	}
 	s.mu.Unlock()
 	s.running.Wait()

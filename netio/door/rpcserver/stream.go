@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -44,17 +45,19 @@ func (s signal) Wake() {
 	}
 }
 
-// startHandler has a call's handler serve it. The connection is locked.
+// startHandler has a call's handler serve it.
 func (c *conn) startHandler(call *Call) {
 	s := &stream{call: call, news: make(signal, 1), room: make(signal, 1)}
 	ctx := metadata.NewIncomingContext(c.ctx, call.Metadata())
 	ctx = grpc.NewContextWithServerTransportStream(ctx, transportStream{s})
-	if call.deadline != 0 && call.deadline != port.Instant(1<<63-1) {
-		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.began.Add(time.Duration(call.deadline)))
+	if at := call.Request().Deadline; at != 0 && at != port.Instant(1<<63-1) {
+		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.began.Add(time.Duration(at)))
 	} else {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 	}
+	call.Retain()
 	call.Own(s)
+	s.Wake() // the client may have gone already
 	c.server.running.Go(s.run)
 }
 
@@ -71,19 +74,11 @@ func (s *stream) run() {
 	err := s.serve(s.call.method, &s.call.conn.server.config)
 	st := s.failed.Load()
 	if st == nil {
-		st = StatusOf(err)
+		st = frontend.StatusOf(err)
 	}
 	s.call.Finish(st)
 	s.cancel()
 	s.call.Flush()
-}
-
-// StatusOf is the status that an error stands for; nil is success.
-func StatusOf(err error) *status.Status {
-	if s, ok := status.FromError(err); ok {
-		return s
-	}
-	return status.FromContextError(err)
 }
 
 func (s *stream) serve(m *method, config *Config) error {
@@ -134,7 +129,7 @@ func (s *stream) RecvMsg(m any) error {
 		if came {
 			s.call.Flush() // the window
 			codec := s.call.conn.server.config.Codec
-			return s.note(Unreadable(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
+			return s.note(frontend.Unreadable(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
 		}
 		if err == nil {
 			err = s.await(s.news)
@@ -157,7 +152,7 @@ func (s *stream) send(m any) error {
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
-	err = s.call.Send(Whole(data))
+	err = s.call.Send(frontend.Whole(data))
 	for progress := port.Moving; err == nil && progress != port.Sent; {
 		if err = s.over(); err != nil {
 			break
@@ -192,24 +187,14 @@ func (s *stream) addHeader(md metadata.MD, send bool) error {
 	if err := Validate(md); err != nil {
 		return err
 	}
-	c := s.call
-	c.conn.mu.Lock()
-	defer c.conn.mu.Unlock()
-	if c.headed || c.request == nil {
+	if !s.call.AddHeader(fieldsOf(md), send) {
 		return errHeaderSent
-	}
-	if c.header, c.headerSet = append(c.header, fieldsOf(md)...), true; send {
-		c.beginAnswer()
 	}
 	return nil
 }
 
 // SetTrailer implements grpc.ServerStream.
-func (s *stream) SetTrailer(md metadata.MD) {
-	s.call.conn.mu.Lock()
-	defer s.call.conn.mu.Unlock()
-	s.call.trailer = append(s.call.trailer, fieldsOf(md)...)
-}
+func (s *stream) SetTrailer(md metadata.MD) { s.call.AddTrailer(fieldsOf(md)) }
 
 // transportStream is what functions such as grpc.SetHeader find in a context.
 type transportStream struct{ *stream }

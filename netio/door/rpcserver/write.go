@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -17,6 +16,9 @@ func (c *conn) write() { c.send(true) }
 // send is write. Where a caller that is not patient would have to wait, a goroutine goes on.
 func (c *conn) send(patient bool) {
 	c.mu.Lock()
+	if c.broken {
+		c.drained.Broadcast() // see leave
+	}
 	if c.writing || c.broken {
 		c.mu.Unlock()
 		return
@@ -42,9 +44,8 @@ func (c *conn) writeOn(patient bool) {
 		if c.spare == nil {
 			c.spare = make([]byte, 0, littleOutput)
 		}
-		b := c.rpc.Output(c.spare)
+		b := c.front.Output(c.spare)
 		c.spare = nil
-		c.wakeWaiting()
 		c.drained.Broadcast()
 		c.mu.Unlock()
 		done, err := c.socket.write(b)
@@ -59,7 +60,7 @@ func (c *conn) writeOn(patient bool) {
 		c.written(b, err)
 	}
 	c.writing = false
-	c.drainedOutput()
+	c.front.Drained()
 	if c.rpc.Err() != nil && !c.broken {
 		c.socket.endOutput()
 	}
@@ -70,6 +71,7 @@ func (c *conn) writeOn(patient bool) {
 func (c *conn) written(b []byte, err error) {
 	if err != nil {
 		c.broken = true
+		c.front.Close()
 		c.drained.Broadcast()
 		_ = c.socket.Close() // which ends the reader
 		return
@@ -84,34 +86,6 @@ func (c *conn) drain(b []byte) {
 	c.written(b, err)
 	c.writeOn(true)
 }
-
-// await has room woken once the stream has room, or is over. The connection is locked.
-func (c *conn) await(name http2.Stream, room Waker) {
-	if c.waiting == nil {
-		c.waiting = map[http2.Stream]Waker{}
-	}
-	c.waiting[name] = room
-	c.rpc.Await(name)
-	if len(c.arrivals.waiting) > 0 {
-		c.resume.Wake() // the reader must not miss a window update
-	}
-}
-
-// wakeWaiting tells those for whom there is room now. The connection is locked.
-func (c *conn) wakeWaiting() {
-	if len(c.waiting) == 0 {
-		return
-	}
-	for _, name := range c.rpc.Writable() {
-		if room := c.waiting[name]; room != nil {
-			delete(c.waiting, name)
-			room.Wake()
-		}
-	}
-}
-
-// Task is the rest of a call.
-type Task interface{ Run() }
 
 // tasks are what is left to do for calls whose wait is over.
 type tasks struct {
@@ -342,3 +316,10 @@ func (q *connQueue) pop() *conn {
 	}
 	return c
 }
+
+// Hold has nobody woken for what Call.Soon leaves, until Release is called.
+func (s *Server) Hold() { s.writers.hold() }
+
+// Release ends Hold. As long as free says that the caller has nothing else to do, it runs such tasks
+// itself; the rest is for others. It does not wait for clients.
+func (s *Server) Release(free func() bool) { s.writers.help(free) }

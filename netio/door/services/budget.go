@@ -2,6 +2,7 @@ package services
 
 import (
 	"math"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -9,27 +10,37 @@ import (
 )
 
 const (
-	// limitPart is the part of a memory limit that calls may hold. Data may take half of it.
-	limitPart = 3
-	// budgetMin keeps room for the largest value, however low the limit.
-	budgetMin = 32 << 20
-	// unlimitedBudget applies without a memory limit. It bounds what floods and stalled clients
-	// take; a single response may still be larger.
-	unlimitedBudget = 2 << 30
+	// poolMin keeps room for the largest value, however low the limit.
+	poolMin = 32 << 20
+	// poolMax applies without a memory limit. It bounds what floods and stalled clients take; a
+	// single response may still be larger.
+	poolMax = 2 << 30
+	// What an idle member, a watch stream and a watcher take.
+	processBytes, streamBytes, watcherBytes = 16 << 20, 4 << 10, 1 << 10
+	resizeInterval                          = 250 * time.Millisecond
 )
 
 // Budget returns the memory budget of all calls.
 func (srv *Server) Budget() *serve.Budget { return srv.budget }
 
-func (srv *Server) budgetBytes() int64 {
-	if srv.config.MemoryLimit == nil {
-		return unlimitedBudget
+// resizePool gives calls what the data leaves of the memory limit.
+func (srv *Server) resizePool() {
+	pool, ceiling := int64(poolMax), int64(math.MaxInt64)
+	if get := srv.config.MemoryLimit; get != nil && get() != math.MaxInt64 {
+		w := &srv.frontend.Watches
+		watches := w.Streams.Load()*streamBytes + w.Watchers.Load()*watcherBytes
+		pool, ceiling = poolSize(get(), srv.backend.Status().Memory+watches)
 	}
-	limit := srv.config.MemoryLimit()
-	if limit == math.MaxInt64 {
-		return unlimitedBudget
-	}
-	return max(limit/limitPart, budgetMin)
+	srv.budget.SetCeiling(ceiling)
+	srv.budget.Resize(pool)
+}
+
+// poolSize returns the pool, and the ceiling for an oversized response, which may use the headroom.
+func poolSize(limit, data int64) (pool, ceiling int64) {
+	garbage := limit / 4
+	// An incoming Raft snapshot shares the store's budget, half of the limit, with the old state.
+	snapshot := min(data, max(limit/2-data, limit/8))
+	return max(limit-data-processBytes-garbage-snapshot, poolMin), limit/10*9 - data - processBytes
 }
 
 var shareNames = [...]string{
@@ -47,7 +58,7 @@ var (
 	reservedDesc = prometheus.NewDesc("detcd_request_memory_bytes",
 		"Memory that requests and responses in flight have reserved.", []string{"share"}, nil)
 	budgetDesc = prometheus.NewDesc("detcd_request_memory_limit_bytes",
-		"Memory that requests and responses in flight may reserve.", []string{"share"}, nil)
+		"Memory that requests and responses in flight may reserve, in all shares together.", []string{"share"}, nil)
 )
 
 // Describe implements prometheus.Collector.

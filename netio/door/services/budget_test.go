@@ -2,8 +2,10 @@ package services
 
 import (
 	"context"
+	"fmt"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,19 +17,21 @@ import (
 
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/netio/door/internal/delivery"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 )
 
-// exhaust reserves all of a share, until release is called.
+// exhaust reserves all that a share can get, until release is called. With LargeReads that leaves
+// the reserve.
 func exhaust(t *testing.T, srv *Server, share serve.Share) (release func()) {
 	var most, rest serve.Reservation
 	_, size := srv.budget.Usage(share)
-	claim := serve.Claim{Share: share, Bytes: size, Mode: serve.Exempt}
-	held := srv.budget.Reserve(&most, claim)
-	claim.Bytes -= most.Bytes()
-	if !held || !srv.budget.Reserve(&rest, claim) {
-		t.Fatalf("share %d is in use", share)
+	claim := serve.Claim{Share: serve.LargeReads, Bytes: size / 4 * 3, Mode: serve.Wait}
+	held := share == serve.SmallReads && len(srv.budget.Waiting()) > 0 || srv.budget.Reserve(&most, claim)
+	claim.Share, claim.Bytes = serve.SmallReads, size/32*3
+	if !held || share != serve.LargeReads && !srv.budget.Reserve(&rest, claim) {
+		t.Fatal("the pool is in use")
 	}
 	return func() {
 		most.Release()
@@ -123,22 +127,16 @@ func TestBudget_AStalledReadIsEndedAndAStalledWriteIsNot(t *testing.T) {
 	write := unread(t, address, pb.KV_DeleteRange_FullMethodName,
 		&pb.DeleteRangeRequest{Key: from, RangeEnd: to, PrevKv: true}, deleted)
 
+	lackMemory := func() {
+		srv.budget.Reserve(new(serve.Reservation), serve.Claim{Bytes: 1 << 30, Mode: serve.NoWait})
+	}
 	doortest.Until(t, ctx, "the read is evicted", func() bool {
-		for _, share := range []serve.Share{serve.Calls, serve.Writes, serve.LargeReads} {
-			var first, second serve.Reservation
-			claim := serve.Claim{Share: share, Bytes: 1 << 30, Mode: serve.NoWait}
-			srv.budget.Reserve(&first, claim)
-			srv.budget.Reserve(&second, claim) // fails
-			first.Release()
-		}
+		lackMemory()
 		used, _ := srv.budget.Usage(serve.LargeReads)
 		return used == 0
 	})
 	time.Sleep(4 * srv.config.stallTimeout)
-	var r serve.Reservation
-	for range 2 {
-		srv.budget.Reserve(&r, serve.Claim{Share: serve.Writes, Bytes: 1 << 30, Mode: serve.NoWait})
-	}
+	lackMemory()
 	if err := write(); err != nil || len(deleted.PrevKvs) != 3000 {
 		t.Errorf("the write has %d values, error %v", len(deleted.PrevKvs), err)
 	}
@@ -150,7 +148,7 @@ func TestBudget_AStalledReadIsEndedAndAStalledWriteIsNot(t *testing.T) {
 // The stream's other watcher waits for memory to catch up, as behind lists.
 func TestBudget_LiveEventsDoNotWaitBehindLists(t *testing.T) {
 	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
-	b.Put("old", "v")
+	b.Put("old", strings.Repeat("v", 100<<10))
 	srv, address := withLeastBudget(t, b)
 	release := exhaust(t, srv, serve.LargeReads)
 	s, err := pb.NewWatchClient(bare(t, address)).Watch(ctx)
@@ -184,11 +182,11 @@ func TestBudget_ALiveEventThatALongStepLeavesDoesNotWaitBehindLists(t *testing.T
 	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
 	srv, address := withLeastBudget(t, b)
 	var running, queued serve.Reservation
-	list := serve.Claim{Share: serve.LargeReads, Bytes: 1 << 30, Mode: serve.Wait}
+	list := serve.Claim{Share: serve.LargeReads, Bytes: poolMin / 2, Mode: serve.Wait}
 	list.Owner = idleOwner{}
 	srv.budget.Reserve(&running, list)
 	steps := 0
-	srv.carrier.WatchStepped = func(_ *watch.Stream, out []watch.Response, _ bool) {
+	srv.frontend.WatchStepped = func(_ *watch.Stream, out []watch.Response, _ bool) {
 		if len(out) == 0 || out[0].EventCount == 0 {
 			return
 		}
@@ -241,4 +239,68 @@ func TestBudget_AJSONResponseIsChargedUntilItsRequestEnds(t *testing.T) {
 	}
 	d.Close()
 	doortest.Until(t, ctx, "the memory is released", released)
+}
+
+// clientv3's locks wait through such a watch.
+func TestBudget_AWatchFromThePastIsASmallCall(t *testing.T) {
+	b := doortest.NewSingle()
+	revision := b.Put("lock", "v")
+	srv, address := withLeastBudget(t, b)
+	defer exhaust(t, srv, serve.LargeReads)()
+	s, err := pb.NewWatchClient(bare(t, address)).Watch(doortest.Bounded(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{s, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("lock"), StartRevision: revision})
+	b.Put("lock", strings.Repeat("v", 100<<10))
+	for events := 0; events < 2; events += len(w.next().Events) {
+	}
+}
+
+// The client does not retry, has a watch open, and sends more than the pool at once.
+func TestBudget_ABurstOfWritesWaits(t *testing.T) {
+	ctx := doortest.Bounded(t)
+	srv, address := openedServer(t, doortest.NewSingle(), func(c *Config) {
+		c.MemoryLimit = func() int64 { return 1 }
+	})
+	defer closed(srv, ctx)
+	conn := bare(t, address)
+	if _, err := pb.NewWatchClient(conn).Watch(ctx); err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	for range 40 {
+		all.Go(func() {
+			r := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
+			if _, err := pb.NewKVClient(conn).Put(ctx, r); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// Kubernetes lists through RangeStream, which clientv3 does not retry.
+func TestRangeStream_IsRetriedByGRPCAndOutlastsAStop(t *testing.T) {
+	b := doortest.NewSingle()
+	for i := range 100 {
+		b.Put(fmt.Sprint("k", i), strings.Repeat("v", 10<<10))
+	}
+	attempts := make(chan error, 2)
+	attempts <- node.ErrElsewhere
+	attempts <- nil
+	srv, address := openedServer(t, b, func(c *Config) {
+		c.Admit = func(string) error { return <-attempts }
+	})
+	defer closed(srv, doortest.Bounded(t))
+	chunk := new(pb.RangeStreamResponse)
+	read := unread(t, address, pb.KV_RangeStream_FullMethodName,
+		&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, chunk)
+	srv.EndStreams()
+	for keys := 0; keys < 100; keys += len(chunk.RangeResponse.Kvs) {
+		if err := read(); err != nil {
+			t.Fatalf("after %d keys: %v", keys, err)
+		}
+	}
 }

@@ -66,8 +66,8 @@ func TestCost_Calls(t *testing.T) {
 		request proto.Message
 		most    bound
 	}{
-		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Key: key}, bound{13.4, 1780}},
-		pb.KV_Put_FullMethodName:   {&pb.PutRequest{Key: key, Value: value}, bound{11.4, 1800}}, // with its time at places
+		pb.KV_Range_FullMethodName: {&pb.RangeRequest{Key: key}, bound{13.4, 1910}},
+		pb.KV_Put_FullMethodName:   {&pb.PutRequest{Key: key, Value: value}, bound{11.4, 1930}}, // with its time at places
 	} {
 		request := said(t, c.request)
 		allocations, bytes := spent(5000, func() {

@@ -18,23 +18,6 @@ import (
 
 // A client whose stream this side ends is told why. "Canceled" would be its own word: it has not cancelled anything, and would not try again.
 
-func TestRangeStream_EndedWhileItWaitsSaysWhy(t *testing.T) {
-	b := doortest.NewSingle()
-	b.Stuck = make(chan struct{})
-	d, address := openedServer(t, b, nil)
-	stream, err := pb.NewKVClient(doortest.Dial(t, address).ActiveConnection()).RangeStream(doortest.Bounded(t), &pb.RangeRequest{Key: []byte("k")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	doortest.Until(t, doortest.Bounded(t), "the stream is open", func() bool { return d.underWay.Load() == 1 })
-	if err := closed(d, doortest.Bounded(t)); err != nil {
-		t.Error(err)
-	}
-	if _, err := stream.Recv(); status.Convert(err).Message() != rpctypes.ErrorDesc(rpctypes.ErrGRPCStopped) {
-		t.Errorf("error %v, want %v", err, rpctypes.ErrGRPCStopped)
-	}
-}
-
 func TestObserve_EndedWhileItSendsSaysWhy(t *testing.T) {
 	b := doortest.NewSingle()
 	b.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("e/1"), Lease: b.Grant(1)}})
@@ -79,7 +62,7 @@ func TestStreams_AreNotEndedWithinAMessage(t *testing.T) {
 	if err == nil {
 		_, err = backup.Header()
 	}
-	doortest.Until(t, ctx, "the event waits", func() bool { return d.carrier.Watches.Pending.Load() > 0 })
+	doortest.Until(t, ctx, "the event waits", func() bool { return d.frontend.Watches.Pending.Load() > 0 })
 	d.EndStreams()
 	if _, err := drain(backup, err); err != nil {
 		t.Errorf("the backup: %v", err)

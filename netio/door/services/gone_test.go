@@ -1,7 +1,6 @@
 package services
 
 import (
-	"context"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/call"
 )
 
 // Clients may make requests and reset them at once. What nobody waits for any more must not take the time of others.
@@ -24,7 +24,7 @@ func TestDoor_ARequestOfAStreamThatIsGoneIsNotBegun(t *testing.T) {
 	b.OnLinearize = func() { t.Error("a read was begun") }
 	before := b.Status().Applied
 	for _, path := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName} {
-		err := all.call(&line{ended: context.Canceled}, path, said(t, &pb.PutRequest{Key: []byte("a")}))
+		err := all.call(&line{ended: call.ErrClientGone}, path, said(t, &pb.PutRequest{Key: []byte("a")}))
 		if status.Code(err) != codes.Canceled {
 			t.Errorf("%s: error %v", path, err)
 		}
@@ -37,7 +37,7 @@ func TestDoor_ARequestOfAStreamThatIsGoneIsNotBegun(t *testing.T) {
 func TestDoor_AViewIsNotReadForAStreamThatIsGone(t *testing.T) {
 	b := doortest.NewSingle()
 	all, l := linesTo(t, b, nil), new(line)
-	b.OnLinearize = func() { l.ended = context.Canceled }
+	b.OnLinearize = func() { l.ended = call.ErrClientGone }
 	err := all.call(l, pb.KV_Range_FullMethodName, said(t, &pb.RangeRequest{Key: []byte("a")}))
 	if status.Code(err) != codes.Canceled || all.answers > 0 {
 		t.Errorf("error %v, %d answers", err, all.answers)

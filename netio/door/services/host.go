@@ -11,30 +11,32 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 )
 
 const (
+	defaultElectionTimeout  = time.Second
 	defaultProgressInterval = 10 * time.Minute
 	progressIntervalMin     = 100 * time.Millisecond
 	// defaultLargePinned is serve.Config.LargePinned.
 	defaultLargePinned = time.Minute
 )
 
-// newCarrier returns what carries the calls. Each kind of long work gets half of the processors.
-func (srv *Server) newCarrier() *serve.Carrier {
+// newFrontend returns what serves the calls. Each kind of long work gets half of the processors.
+func (srv *Server) newFrontend() *frontend.Server {
 	c := &srv.config
 	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), progressIntervalMin)
-	return serve.New(serve.Config{
+	return frontend.NewServer(serve.Config{
 		Gate: srv.gate, Member: srv.backend, Host: &srv.host, Places: max(1, runtime.GOMAXPROCS(0)/2),
 		Budget:          srv.budget,
 		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
 		Watch: watch.Options{FragmentBytes: MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
 		// Streams that began together are to be told at different times.
 		ProgressInterval: func() time.Duration { return progress + rand.N(progress/10) },
-	})
+	}, func() serve.Pool { return new(sync.Pool) })
 }
 
 // host implements serve.Host by goroutines and the system's clock.

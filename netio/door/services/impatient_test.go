@@ -1,7 +1,6 @@
 package services
 
 import (
-	"context"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/call"
 )
 
 func TestErrors_OfImpatientClients(t *testing.T) {
@@ -25,7 +25,7 @@ func TestErrors_OfImpatientClients(t *testing.T) {
 	}
 	put := func(why error) error { return impatient(pb.KV_Put_FullMethodName, why) }
 	read := func(why error) error { return impatient(pb.KV_Range_FullMethodName, why) }
-	ended, late := context.Canceled, context.DeadlineExceeded
+	ended, late := call.ErrClientGone, call.ErrClientLate
 	for _, c := range []struct {
 		name      string
 		got, want error

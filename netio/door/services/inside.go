@@ -77,7 +77,7 @@ func (in *Inside) Close() error {
 
 func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
 	m := in.srv.methods.byName[path]
-	if m == nil || m.carried == nil {
+	if m == nil || m.api == nil {
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %s", path)
 	}
 	header, _ := metadata.FromOutgoingContext(ctx)
@@ -106,7 +106,7 @@ func (in *Inside) begin(p *pipe) error {
 			return node.ErrElsewhere
 		}
 	}
-	c := in.srv.open(p, p.method, jsonCopies)
+	c := in.srv.open(p, &p.peer, p.method)
 	gone := context.AfterFunc(p.ctx, c.Wake)
 	closed := context.AfterFunc(in.open, c.Wake)
 	delivered := func() bool { return false }
@@ -119,7 +119,7 @@ func (in *Inside) begin(p *pipe) error {
 		closed()
 		in.running.Done()
 	}
-	in.srv.carrier.Begin([]*serve.Call{c}, nil)
+	in.srv.frontend.Begin([]*serve.Call{c}, nil)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -18,14 +19,14 @@ import (
 type lines struct {
 	srv     *Server
 	header  metadata.MD
-	due     chan rpcserver.Task
+	due     chan frontend.Task
 	answers int // that were sent on all of them
 	calls   [1]*serve.Call
 	asks    []call.Wait
 }
 
 func newLines(srv *Server) *lines {
-	return &lines{srv: srv, header: metadata.MD{}, due: make(chan rpcserver.Task, 1000)}
+	return &lines{srv: srv, header: metadata.MD{}, due: make(chan frontend.Task, 1000)}
 }
 
 // until runs what is due until something holds.
@@ -38,8 +39,8 @@ func (s *lines) until(holds func() bool) {
 // begin begins a call on a line. Its request may come later.
 func (s *lines) begin(l *line, path string, request []byte) {
 	l.lines, l.request, l.over = s, request, false
-	s.calls[0] = s.srv.open(l, s.srv.methods.byName[path], 0)
-	s.asks = s.srv.carrier.Begin(s.calls[:], s.asks)
+	s.calls[0] = s.srv.open(l, &linePeer, s.srv.methods.byName[path])
+	s.asks = s.srv.frontend.Begin(s.calls[:], s.asks)
 }
 
 // call makes a call on a line, and returns how it has ended.
@@ -52,7 +53,7 @@ func (s *lines) call(l *line, path string, request []byte) error {
 // line is one of them. Its client takes whatever is sent.
 type line struct {
 	*lines
-	owner   rpcserver.Waker
+	owner   frontend.Waker
 	request []byte
 	ended   error
 	over    bool
@@ -61,15 +62,14 @@ type line struct {
 
 var linePeer = rpcserver.Peer{Host: "a line"}
 
-func (l *line) Own(w rpcserver.Waker)        { l.owner = w }
-func (l *line) Peer() *rpcserver.Peer        { return &linePeer }
+func (l *line) Own(w frontend.Waker)         { l.owner = w }
+func (l *line) Copies() int64                { return 0 }
 func (l *line) Field(name string) string     { return first(l.header, name) }
-func (l *line) Metadata() metadata.MD        { return l.header }
-func (l *line) Err() error                   { return l.ended }
+func (l *line) Ended() error                 { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
 func (l *line) Progress() (int64, bool)      { return 0, true }
 func (l *line) Flush()                       {}
-func (l *line) Soon(t rpcserver.Task)        { l.due <- t }
+func (l *line) Soon(t frontend.Task)         { l.due <- t }
 func (l *line) Finish(s *status.Status)      { l.over, l.status = true, s }
 
 func (l *line) TakeMemory() (none serve.Reservation) { return none }
@@ -79,7 +79,7 @@ func (l *line) Receive() (b []byte, came bool, _ error) {
 	return b, b != nil, nil
 }
 
-func (l *line) Send(m rpcserver.Message) error {
+func (l *line) Send(m frontend.Message) error {
 	m.Free()
 	l.answers++
 	return nil

@@ -2,88 +2,59 @@ package services
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/rpcserver"
-	"github.com/detcd/detcd/netio/door/wire"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
 )
 
-// way is how the bytes of a call come and go: over a connection (rpcserver.Call, which says what
-// each method does), or within the process (pipe).
-type way interface {
-	Own(rpcserver.Waker)
-	Peer() *rpcserver.Peer
-	Field(name string) string
-	Metadata() metadata.MD
-	Err() error
-	Receive() (message []byte, came bool, err error)
-	TakeMemory() serve.Reservation
-	Progress() (sent int64, blocked bool)
-	Send(rpcserver.Message) error
-	Push() (port.Progress, error)
-	Flush()
-	Soon(rpcserver.Task)
-	Finish(*status.Status)
-}
-
-// link implements serve.Link for any way. It turns bytes into messages and back, and counts.
+// link adds metrics, traces and the log of slow calls to a frontend.Link.
 type link struct {
-	way
-	call   serve.Call
+	frontend.Link
 	srv    *Server
+	peer   *rpcserver.Peer
 	method *method
 	start  time.Time
 	waits  waitLog
 	traced *tracing.Request
 	// counted: the call's end is in the metrics. That of a unary call is when its answer is made.
 	counted bool
-	// plain: messages leave as the bytes that they are encoded to.
-	plain bool
-	// requestBytes is the size of the last message that was received.
-	requestBytes int32
-	watch        *wire.WatchEncoder
 }
 
 var _ serve.Meter = (*link)(nil)
 
-// gzipCopies and jsonCopies are call.Caller.Copies. gzip's buffer grows by doubling. The gateway
-// gathers a response, decodes it, and writes its text twice, each into a growing buffer.
-const gzipCopies, jsonCopies = 2, 8
-
-// open makes a call of what has come by a way.
-func (srv *Server) open(w way, m *method, copies int64) *serve.Call {
-	l := &link{way: w, srv: srv, method: m, start: time.Now(), plain: copies == 0}
-	who := srv.caller(w.Field, w.Peer())
-	who.Copies = copies
-	srv.carrier.Open(&l.call, m.carried, who, l)
-	srv.begun(m, w.Field)
-	switch {
-	case m.carried.Path == serve.Snapshot.Path: // a backup may use the time that a stop has
-	case m.kind != unaryKind:
-		if !srv.streams.enter(&l.call, who.RequiresLeader) {
-			l.call.End(rpctypes.ErrGRPCStopped)
+// open makes a call of a stream. Without a token, the caller is whom its certificate names.
+func (srv *Server) open(b frontend.ByteStream, from *rpcserver.Peer, m *method) *serve.Call {
+	l := &link{srv: srv, peer: from, method: m, start: time.Now()}
+	who := frontend.Caller(b, from.Host)
+	if who.Token == "" && srv.config.ClientTLS.ClientCertAuth && from.TLS != nil {
+		chains := from.TLS.State.VerifiedChains
+		if len(chains) > 0 && chains[0][0].Subject.CommonName != "" {
+			who.User, who.AuthRevision = chains[0][0].Subject.CommonName, statemachine.Certified
 		}
-	case srv.config.Tracer != nil:
-		ctx := metadata.NewIncomingContext(context.Background(), w.Metadata())
+	}
+	srv.begun(m, b.Field(rpctypes.MetadataClientAPIVersionKey))
+	if srv.config.Tracer != nil && m.kind == unaryKind && m.service != healthService {
+		md := metadata.Pairs("traceparent", b.Field("traceparent"), "tracestate", b.Field("tracestate"))
+		ctx := metadata.NewIncomingContext(context.Background(), md)
 		l.traced = srv.config.Tracer.Begin(ctx, m.service+"/"+m.name, l.start)
 	}
-	w.Own(&l.call)
-	return &l.call
+	srv.frontend.Open(&l.Link, l, b, m.api, who)
+	return &l.Call
 }
+
+const healthService = "grpc.health.v1.Health"
 
 // burst is room for the calls that one read has brought.
 type burst struct {
@@ -93,110 +64,43 @@ type burst struct {
 
 var bursts = sync.Pool{New: func() any { return new(burst) }}
 
-// begin is rpcserver.Config.Begin.
-func (srv *Server) begin(calls []*rpcserver.Call) {
+// start is rpcserver.Config.Start.
+func (srv *Server) start(streams []*frontend.Stream, from *rpcserver.Peer) {
 	b := bursts.Get().(*burst)
-	for _, c := range calls {
-		copies := int64(0)
-		if c.Compresses() {
-			copies = gzipCopies
-		}
-		b.calls = append(b.calls, srv.open(c, c.Method().(*method), copies))
+	for _, s := range streams {
+		m := srv.methods.api[s.Method().Owner.(*frontend.Method).Index]
+		b.calls = append(b.calls, srv.open(s, from, m))
 	}
-	b.asks = srv.carrier.Begin(b.calls, b.asks)
+	b.asks = srv.frontend.Begin(b.calls, b.asks)
 	clear(b.calls)
 	b.calls = b.calls[:0]
 	bursts.Put(b)
 }
 
-// Ended implements node.Patience. Package call knows no contexts.
-func (l *link) Ended() error {
-	switch err := l.Err(); {
-	case err == nil:
-		return nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return call.ErrClientLate
-	}
-	return call.ErrClientGone
-}
-
 // Receive implements serve.Link.
 func (l *link) Receive(m proto.Message) (bool, error) {
-	b, came, err := l.way.Receive()
+	came, err := l.Link.Receive(m)
 	if came {
 		l.method.received.Add(1)
-		l.requestBytes = int32(len(b))
-		err = rpcserver.Unreadable(l.srv.codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m))
 	}
-	return came && err == nil, err
+	return came, err
 }
 
-// Ready implements serve.Link.
-func (l *link) Ready(int64) bool { return true }
-
-// Request implements serve.Meter.
-func (l *link) Request() (size int64, reserved serve.Reservation) {
-	return int64(l.requestBytes), l.TakeMemory()
-}
-
-// Send implements serve.Link. What the state machine stores is written out as it is.
+// Send implements serve.Link.
 func (l *link) Send(answer any) error {
-	srv := l.srv
-	switch a := answer.(type) {
-	case call.RangeAnswer:
-		answer = wire.EncodeRange(wire.HeaderOf(a.Header), a.Result)
-	case *call.Chunk:
-		answer = wire.EncodeChunk(a, srv.backend.Status())
-	default:
-		srv.traffic.countAnswer(answer)
-	}
+	l.srv.traffic.countAnswer(answer)
 	if l.method.sent.Add(1); l.method.kind == unaryKind {
 		l.count(nil)
 	}
-	return l.send(answer)
+	return l.Link.Send(answer)
 }
 
-// Tell implements serve.Link. On a connection small responses are encoded together: thousands of
-// watchers may be told one event.
-func (l *link) Tell(out []watch.Response) (taken int, _ error) {
-	if l.watch == nil {
-		l.watch = new(wire.WatchEncoder)
-	}
-	s := l.srv.backend.Status()
-	h := wire.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
-	if l.plain && len(out) > 1 {
-		if data, n := l.watch.EncodeSmall(l.srv.codec, h, out); n > 0 {
-			l.method.sent.Add(uint64(n))
-			return n, l.way.Send(rpcserver.Framed(data))
-		}
-	}
-	l.method.sent.Add(1)
-	return 1, l.send(l.watch.Encode(h, &out[0]))
+// Tell implements serve.Link.
+func (l *link) Tell(out []watch.Response) (int, error) {
+	taken, err := l.Link.Tell(out)
+	l.method.sent.Add(uint64(taken))
+	return taken, err
 }
-
-func (l *link) send(answer any) error {
-	srv := l.srv
-	if size, next := srv.codec.InPieces(answer); next != nil {
-		return l.way.Send(rpcserver.InPieces(size, next))
-	}
-	data, err := srv.codec.Marshal(answer)
-	if err != nil {
-		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
-	}
-	return l.way.Send(rpcserver.Whole(data))
-}
-
-// Push implements serve.Link.
-func (l *link) Push() (port.Progress, error) {
-	progress, err := l.way.Push()
-	if progress == port.Sent && l.watch != nil {
-		l.watch.Forget()
-	}
-	return progress, err
-}
-
-// Soon implements serve.Link.
-func (l *link) Soon(c *serve.Call) { l.way.Soon(c) }
 
 // Awaits implements serve.Link.
 func (l *link) Awaits(need call.Need) {
@@ -210,19 +114,16 @@ func (l *link) Resumed(entry uint64) { l.waits.end(entry) }
 
 // Decided implements serve.Link.
 func (l *link) Decided(_ *call.Outcome, err error) {
-	l.srv.traffic.countDecided(l.method.carried.Path, l.start, &l.waits, err)
+	l.srv.traffic.countDecided(l.method.api.Path, l.start, &l.waits, err)
 }
 
 // Finish implements serve.Link.
 func (l *link) Finish(err error) {
-	st := rpcserver.StatusOf(err)
-	if l.count(st); l.method.kind != unaryKind {
-		l.srv.streams.leave(&l.call)
-	}
-	if err == nil && l.method.carried.Path == serve.Snapshot.Path {
+	l.count(frontend.StatusOf(err))
+	if err == nil && l.method.api.Path == serve.Snapshot.Path {
 		l.srv.traffic.backup.Store(time.Now().Unix())
 	}
-	l.way.Finish(st)
+	l.Link.Finish(err)
 }
 
 // count tells the metrics, the trace and the log of slow calls how the call has ended.
@@ -237,6 +138,6 @@ func (l *link) count(st *status.Status) {
 		l.srv.trace(l.traced, l.start, l.start.Add(took), &l.waits, st.Err())
 	}
 	if l.srv.isSlow(l.method, took) {
-		l.srv.warnSlow(l.Peer().Addr, l.method, l.start, took, &l.waits, st.Err())
+		l.srv.warnSlow(l.peer.Addr, l.method, l.start, took, &l.waits, st.Err())
 	}
 }

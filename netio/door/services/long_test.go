@@ -14,9 +14,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 )
@@ -56,10 +58,10 @@ func takePlacesFor(t *testing.T, d *Server, effort call.Effort) (leave func()) {
 		<-left
 		return call.RangeAnswer{}, io.EOF
 	}
-	m := &method{kind: unaryKind, carried: serve.Unary(&endless)}
-	for range d.carrier.Places {
-		l := &line{lines: newLines(d), request: said(t, &pb.RangeRequest{Key: []byte("k"), Serializable: true})}
-		d.carrier.Begin([]*serve.Call{d.open(l, m, 1)}, nil)
+	for range d.frontend.Places {
+		c := new(serve.Call)
+		d.frontend.Carrier.Open(c, serve.Unary(&endless), call.Caller{Copies: 1}, new(emptyRequest))
+		d.frontend.Begin([]*serve.Call{c}, nil)
 		select {
 		case <-held:
 		case <-doortest.Bounded(t).Done():
@@ -71,7 +73,7 @@ func takePlacesFor(t *testing.T, d *Server, effort call.Effort) (leave func()) {
 
 // queued is how many calls of the test's clients wait for their turn.
 func queued(d *Server) int {
-	for _, q := range d.carrier.Waiting() {
+	for _, q := range d.frontend.Waiting() {
 		if q.Client == here {
 			return q.Requests
 		}
@@ -238,7 +240,7 @@ func openedWithHistory(t *testing.T) (b *doortest.Single, d *Server, address str
 // holdsNoPlace checks a stream of watches whose client reads no more, before and after its end.
 func holdsNoPlace(t *testing.T, d *Server, end func()) {
 	t.Helper()
-	ctx, now := doortest.Bounded(t), &d.carrier.Watches
+	ctx, now := doortest.Bounded(t), &d.frontend.Watches
 	doortest.Until(t, ctx, "events wait", func() bool { return now.Pending.Load() > 0 })
 	takePlaces(t, d)()
 	end()
@@ -281,7 +283,7 @@ func TestLong_AStreamHoldsNoPlaceOnceNoWatchCatchesUp(t *testing.T) {
 		w := watcher{stream, t}
 		w.create(&pb.WatchCreateRequest{WatchId: 1, Key: []byte("new")})
 		w.create(&pb.WatchCreateRequest{WatchId: 2, Key: []byte("old"), StartRevision: 1})
-		doortest.Until(t, ctx, "events wait", func() bool { return d.carrier.Watches.Pending.Load() > 0 })
+		doortest.Until(t, ctx, "events wait", func() bool { return d.frontend.Watches.Pending.Load() > 0 })
 		b.Put("new", strings.Repeat("v", 4*window))
 		stop := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 2}}
 		if err := w.Send(&pb.WatchRequest{RequestUnion: stop}); err != nil {
@@ -293,3 +295,12 @@ func TestLong_AStreamHoldsNoPlaceOnceNoWatchCatchesUp(t *testing.T) {
 		holdsNoPlace(t, d, cancel)
 	}
 }
+
+// emptyRequest is the link of a call that fails, and has no client.
+type emptyRequest struct{ frontend.Link }
+
+func (*emptyRequest) Receive(proto.Message) (bool, error)     { return true, nil }
+func (*emptyRequest) Request() (_ int64, _ serve.Reservation) { return }
+func (*emptyRequest) Ended() error                            { return nil }
+func (*emptyRequest) Flush()                                  {}
+func (*emptyRequest) Finish(error)                            {}

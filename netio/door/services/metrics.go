@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/frontend"
 )
 
 // Kinds of methods, as the metrics name them.
@@ -22,9 +22,9 @@ const codeCount = int(codes.Unauthenticated) + 1
 // method counts the calls of one gRPC method. On the hot path counters are plain atomics; they become metrics when somebody asks.
 type method struct {
 	service, name, kind string
-	finite              bool          // it does not go on for ever
-	waits               bool          // for other clients: it may take as long as they like
-	carried             *serve.Method // nil: it is none of the API, and has a handler
+	finite              bool             // it does not go on for ever
+	waits               bool             // for other clients: it may take as long as they like
+	api                 *frontend.Method // nil: it is none of the API, and has a handler
 	started             atomic.Uint64
 	received, sent      atomic.Uint64
 	handled             [codeCount]atomic.Uint64
@@ -36,6 +36,7 @@ type method struct {
 // methods is every method that is served, by its full name.
 type methods struct {
 	all       []*method
+	api       []*method // by frontend.Method.Index
 	byName    map[string]*method
 	histogram *prometheus.HistogramVec
 	requests  *prometheus.HistogramVec
@@ -130,11 +131,11 @@ func (m *methods) Collect(c chan<- prometheus.Metric) {
 }
 
 // begun counts a call that begins.
-func (srv *Server) begun(m *method, f fields) {
+func (srv *Server) begun(m *method, version string) {
 	if m.started.Add(1); m.finite {
 		srv.underWay.Add(1)
 	}
-	if clients := srv.traffic.clients.of(f.version()); m.kind == unaryKind {
+	if clients := srv.traffic.clients.of(version); m.kind == unaryKind {
 		clients.unary.Add(1)
 	} else {
 		clients.stream.Add(1)
@@ -195,7 +196,7 @@ func (t *traffic) init() {
 // register adds what the services measure to r.
 func (srv *Server) register(r *prometheus.Registry) {
 	r.MustRegister(srv.methods)
-	t, w := &srv.traffic, &srv.carrier.Watches
+	t, w := &srv.traffic, &srv.frontend.Watches
 	r.MustRegister(
 		t.leaseTTL, t.hash, t.hashKV, t.rangeTimes, &t.clients, waitMetrics{srv},
 		budgetMetrics{srv.budget},
@@ -221,8 +222,8 @@ func (srv *Server) register(r *prometheus.Registry) {
 		gauge("etcd_debugging_mvcc_pending_events_total", "Total number of pending events to be sent.", &w.Pending),
 	)
 	r.MustRegister(
-		counter("etcd_network_client_grpc_received_bytes_total", "The total number of bytes received from grpc clients.", &srv.codec.Received),
-		counter("etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to grpc clients.", &srv.codec.Sent),
+		counter("etcd_network_client_grpc_received_bytes_total", "The total number of bytes received from grpc clients.", &srv.frontend.Codec.Received),
+		counter("etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to grpc clients.", &srv.frontend.Codec.Sent),
 	)
 }
 

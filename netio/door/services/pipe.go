@@ -17,19 +17,21 @@ import (
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/door/rpcserver"
-	"github.com/detcd/detcd/netio/door/wire"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 )
 
-// pipe is the way of a call within the process. It holds one message in each direction.
+// pipe is the frontend.ByteStream of a call within the process. It holds one message in each direction.
 type pipe struct {
 	srv    *Server
 	method *method
 	ctx    context.Context
 	header metadata.MD
 	peer   rpcserver.Peer
-	owner  rpcserver.Waker
+	owner  frontend.Waker
 	leave  func()
 	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
 	delivery *delivery.Delivery
@@ -46,7 +48,7 @@ type pipe struct {
 	decoded bool
 
 	// These belong to the call. gathered is what was made of an answer that comes in pieces.
-	out          rpcserver.Message
+	out          frontend.Message
 	gathered     bytes.Buffer
 	handed, said bool
 }
@@ -62,11 +64,9 @@ type answer = mem.BufferSlice
 // heldFrom is the size up to which net/http buffers a response, so that its write cannot block.
 const heldFrom = 1 << 10
 
-func (p *pipe) Own(w rpcserver.Waker)         { p.owner = w }
-func (p *pipe) Peer() *rpcserver.Peer         { return &p.peer }
-func (p *pipe) Metadata() metadata.MD         { return p.header }
+func (p *pipe) Own(w frontend.Waker)          { p.owner = w }
 func (p *pipe) Flush()                        {}
-func (p *pipe) Soon(t rpcserver.Task)         { go t.Run() }
+func (p *pipe) Soon(t frontend.Task)          { go t.Run() }
 func (p *pipe) TakeMemory() serve.Reservation { return p.memory.Take() }
 
 func (p *pipe) Progress() (sent int64, blocked bool) {
@@ -78,7 +78,21 @@ func (p *pipe) Progress() (sent int64, blocked bool) {
 
 func (p *pipe) Field(name string) string { return first(p.header, name) }
 
-func (p *pipe) Err() error {
+// Copies is high, as the gateway gathers a response, decodes it, and writes its text twice, each
+// into a growing buffer.
+func (p *pipe) Copies() int64 { return 8 }
+
+func (p *pipe) Ended() error {
+	switch p.contextErr() {
+	case nil:
+		return nil
+	case context.DeadlineExceeded:
+		return call.ErrClientLate
+	}
+	return call.ErrClientGone
+}
+
+func (p *pipe) contextErr() error {
 	if p.delivery != nil && p.unread.Load() { // the gateway writes on after the call's deadline
 		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.open.Err())
 	}
@@ -97,7 +111,7 @@ func (p *pipe) Receive() ([]byte, bool, error) {
 	}
 }
 
-func (p *pipe) Send(m rpcserver.Message) error {
+func (p *pipe) Send(m frontend.Message) error {
 	p.out, p.handed = m, false
 	return nil
 }
@@ -115,7 +129,7 @@ func (p *pipe) Push() (port.Progress, error) {
 			}
 			data = answer{mem.SliceBuffer(p.gathered.Bytes())}
 		}
-		p.out, p.gathered, p.handed = rpcserver.Message{}, bytes.Buffer{}, true
+		p.out, p.gathered, p.handed = frontend.Message{}, bytes.Buffer{}, true
 		size := data.Len()
 		p.unread.Store(p.method.kind != unaryKind || p.delivery != nil && size > heldFrom)
 		if p.delivery != nil && size >= delivery.Large {
@@ -179,7 +193,7 @@ func (a asking) Header() (metadata.MD, error) {
 	select {
 	case <-a.begun:
 	case <-a.over:
-		if !a.said && a.method.carried.Path == serve.Watch.Path {
+		if !a.said && a.method.api.Path == serve.Watch.Path {
 			return nil, a.status.Err()
 		}
 		if !a.said {
@@ -216,13 +230,13 @@ func (a asking) RecvMsg(m any) error {
 		}
 		data = <-a.answers
 	}
-	err := wire.DecodeAnswer(data, m.(proto.Message))
+	err := encode.DecodeAnswer(data, m.(proto.Message))
 	data.Free()
 	a.decoded = true
 	if a.delivery == nil {
 		a.giveBack()
 	}
-	return rpcserver.Unreadable(err)
+	return frontend.Unreadable(err)
 }
 
 func (a asking) giveBack() {
@@ -230,4 +244,11 @@ func (a asking) giveBack() {
 	if a.unread.Swap(false) {
 		a.owner.Wake()
 	}
+}
+
+func first(md metadata.MD, name string) string {
+	if v := md[name]; len(v) > 0 {
+		return v[0]
+	}
+	return ""
 }

@@ -41,7 +41,7 @@ func TestRangeStream_WaitsForTheClient(t *testing.T) {
 		b.InTurn(func() { pinned, _ = b.Machine.PinnedViews() })
 		return pinned == 0
 	})
-	if sent := d.codec.Sent.Load(); sent > keys*uint64(len(value)) {
+	if sent := d.frontend.Codec.Sent.Load(); sent > keys*uint64(len(value)) {
 		t.Errorf("%d bytes were made for clients that have read a part", sent)
 	}
 	for i := range keys {

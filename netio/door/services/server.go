@@ -1,10 +1,6 @@
-// Package services is the gRPC services of the etcd API: their names and counts (services.go), and the
-// link between the bytes of a call and node/serve, which carries it (link.go). The bytes come over a
-// connection (package rpcserver), or from the gateway within the process (inside.go). Messages are
-// encoded by package wire.
-//
-// It decides nothing about a call. It counts calls, warns of slow ones, and ends streams when the
-// doors close or there is no leader for too long.
+// Package services runs node/frontend in a real process, and adds metrics, traces and the log of
+// slow calls. Requests come over a connection (package rpcserver), or from the gateway within the
+// process (inside.go).
 //
 // Concurrency: all methods of a Server may be called by any goroutine.
 package services
@@ -19,15 +15,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/rpcserver"
-	"github.com/detcd/detcd/netio/door/wire"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -69,26 +64,24 @@ type Config struct {
 
 // Server is the services of one member.
 type Server struct {
-	config  Config
-	gate    *call.Gate
-	backend Backend
-	log     *zap.Logger
-	slow    slowLog
-	codec   *wire.Codec
-	methods *methods
-	traffic traffic
-	host    host
-	carrier *serve.Carrier
-	budget  *serve.Budget
+	config   Config
+	gate     *call.Gate
+	backend  Backend
+	log      *zap.Logger
+	slow     slowLog
+	methods  *methods
+	traffic  traffic
+	host     host
+	frontend *frontend.Server
+	budget   *serve.Budget
 
 	// clients serves those who come by the doors, inside the gateway.
 	clients *rpcserver.Server
 	inside  Inside
-	health  *health.Server
-	streams streams
+
 	// underWay counts the requests that are being answered; streams that would go on for ever do not count.
 	underWay atomic.Int64
-	// end ends what watches the leader.
+	// end ends the background work.
 	end     context.CancelFunc
 	running sync.WaitGroup
 }
@@ -98,16 +91,15 @@ func New(c Config, b Backend) *Server {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
 	}
-	srv := &Server{config: c, backend: b, log: c.Logger, codec: wire.NewCodec(), methods: newMethods(c.ExtensiveMetrics)}
+	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethods(c.ExtensiveMetrics)}
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
 	srv.slow.log, srv.host.log = c.Logger, c.Logger
 	srv.budget = serve.NewBudget(serve.BudgetConfig{
-		Host: &srv.host, Bytes: srv.budgetBytes(), Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
+		Host: &srv.host, Log: srv.gate.Log, Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
 	})
-	srv.carrier = srv.newCarrier()
-	srv.health = health.NewServer()
-	srv.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
+	srv.frontend = srv.newFrontend()
+	srv.resizePool()
 	srv.newServer()
 	srv.inside.srv = srv
 	srv.inside.open, srv.inside.cutOff = context.WithCancel(context.Background())
@@ -116,7 +108,7 @@ func New(c Config, b Backend) *Server {
 	srv.register(c.Registry)
 	ctx, end := context.WithCancel(context.Background())
 	srv.end = end
-	srv.running.Go(func() { srv.watchLeader(ctx) })
+	srv.running.Go(func() { srv.tick(ctx) })
 	srv.running.Go(func() { srv.prepareUsage(ctx) })
 	return srv
 }
@@ -128,7 +120,7 @@ func (srv *Server) Gate() *call.Gate { return srv.gate }
 func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.clients.GetServiceInfo() }
 
 // MessageBytes bounds a message of a client.
-func MessageBytes(l call.Limits) int { return l.MaxRequestBytes + requestOverhead }
+func MessageBytes(l call.Limits) int { return frontend.MessageBytes(l) }
 
 // Serve answers what comes in on l, until Close. It blocks. For says what the listener is open for.
 func (srv *Server) Serve(l net.Listener, open rpcserver.Scope) error {
@@ -139,19 +131,16 @@ func (srv *Server) Serve(l net.Listener, open rpcserver.Scope) error {
 func (srv *Server) Inside() *Inside { return &srv.inside }
 
 // Unready takes Ready back.
-func (srv *Server) Unready() {
-	srv.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-}
+func (srv *Server) Unready() { srv.frontend.SetServing(false) }
 
 // Ready has gRPC's health checks say that the member serves clients.
-func (srv *Server) Ready() { srv.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING) }
+func (srv *Server) Ready() { srv.frontend.SetServing(true) }
 
 // EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
 func (srv *Server) EndStreams() {
 	srv.clients.Goodbye()
-	srv.health.Shutdown()
 	srv.end()
-	srv.streams.stop()
+	srv.frontend.Stop()
 }
 
 // Close ends the services, after EndStreams. Requests under way may finish until ctx is done; what is left then is cut off, and the answer is false.
@@ -164,19 +153,26 @@ func (srv *Server) Close(ctx context.Context) (finished bool) {
 	return finished
 }
 
-const (
-	// requestOverhead is what a gRPC message may be larger than the request limit, as in etcd: so that a request that is
-	// a little too large gets etcd's own error.
-	requestOverhead = 512 << 10
-	// What a client may send of one request, and on one connection, before it hears that the server has taken it.
-	streamWindow, connWindow = 1 << 20, 4 << 20
-)
+// tick drives the frontend, and follows the memory limit and the data size, until ctx ends.
+func (srv *Server) tick(ctx context.Context) {
+	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-election:
+			srv.frontend.Tick()
+		case <-resize:
+			srv.resizePool()
+		}
+	}
+}
 
 // limits are those of a connection. The server pings a client as configured or, if one of the two
 // settings is 0, as gRPC has it (after 2 h, and for 20 s). So does etcd: a client that answers late is not
 // cut off by an interval alone.
 func limits(c *config.Member) http2.Config {
-	l := http2.Config{MaxStreams: c.MaxConcurrentStreams, StreamWindow: streamWindow, ConnWindow: connWindow, MinPing: c.KeepAliveMinTime}
+	l := frontend.Windows()
+	l.MaxStreams, l.MinPing = c.MaxConcurrentStreams, c.KeepAliveMinTime
 	if c.KeepAliveInterval > 0 && c.KeepAliveTimeout > 0 {
 		l.PingAfter, l.PingTimeout = c.KeepAliveInterval, c.KeepAliveTimeout
 	}
@@ -186,21 +182,20 @@ func limits(c *config.Member) http2.Config {
 // newServer makes the server of all services.
 func (srv *Server) newServer() {
 	s := rpcserver.New(rpcserver.Config{
-		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.codec,
-		Unary: srv.interceptUnary, Stream: srv.interceptStream, Begin: srv.begin, ConnContext: srv.config.ConnContext,
+		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
+		Stream: srv.interceptStream, Start: srv.start, ConnContext: srv.config.ConnContext,
 		Budget: srv.budget,
 	})
 	for _, d := range described {
 		s.RegisterService(d, nil)
 	}
-	healthpb.RegisterHealthServer(s, srv.health)
+	s.RegisterService(&healthpb.Health_ServiceDesc, nil)
 	registerReflection(s)
 	srv.methods.add(s.GetServiceInfo())
-	for _, carried := range serve.Methods {
-		m := srv.methods.byName[carried.Path]
-		own := *carried
-		own.Spare, m.carried = new(sync.Pool), &own
-		s.Divert(carried.Path, m)
+	for _, api := range frontend.Methods {
+		m := srv.methods.byName[api.Path]
+		m.api = api
+		srv.methods.api = append(srv.methods.api, m)
 	}
 	srv.clients = s
 }

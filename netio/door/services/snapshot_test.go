@@ -45,7 +45,7 @@ func TestSnapshot_WaitsForTheClient(t *testing.T) {
 		for b.Machine.CompactStep(1000) {
 		}
 	})
-	if sent := d.codec.Sent.Load(); sent > keys*uint64(len(value))/2 {
+	if sent := d.frontend.Codec.Sent.Load(); sent > keys*uint64(len(value))/2 {
 		t.Errorf("%d bytes were made for a client that has read a part", sent)
 	}
 

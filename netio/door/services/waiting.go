@@ -46,7 +46,7 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 // waiting are the clients that wait in the member, and those that wait for their turn here.
 func (srv *Server) waiting() (all []node.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
-	all = appendQueues(all, srv.carrier.Waiting(), forTurn)
+	all = appendQueues(all, srv.frontend.Waiting(), forTurn)
 	return appendQueues(all, srv.budget.Waiting(), forMemory)
 }
 

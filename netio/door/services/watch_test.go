@@ -216,7 +216,7 @@ func TestWatch_EndsWithTheMember(t *testing.T) {
 	if _, err := w.Recv(); status.Convert(err).Message() != rpctypes.ErrorDesc(rpctypes.ErrGRPCStopped) {
 		t.Errorf("error %v, want %v", err, rpctypes.ErrGRPCStopped)
 	}
-	if n := d.carrier.Watches.Watchers.Load() + d.carrier.Watches.Streams.Load() + d.carrier.Watches.Pending.Load(); n != 0 {
+	if n := d.frontend.Watches.Watchers.Load() + d.frontend.Watches.Streams.Load() + d.frontend.Watches.Pending.Load(); n != 0 {
 		t.Errorf("%d watchers, streams and events are left over in the metrics", n)
 	}
 }
@@ -233,7 +233,7 @@ func TestWatch_SlowClientsDoNotHoldUpTheEnd(t *testing.T) {
 	for range 4 {
 		b.Put("k", value)
 	}
-	doortest.Until(t, doortest.Bounded(t), "something waits for the client", func() bool { return d.carrier.Watches.Pending.Load() > 0 })
+	doortest.Until(t, doortest.Bounded(t), "something waits for the client", func() bool { return d.frontend.Watches.Pending.Load() > 0 })
 	// With all the time there is: only a door that waits for the client takes it.
 	if err := closed(d, doortest.Bounded(t)); err != nil {
 		t.Errorf("requests were cut off: %v", err)

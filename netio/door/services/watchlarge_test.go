@@ -45,7 +45,10 @@ func TestWatch_ALargeRevision(t *testing.T) {
 				s := newPackedStore(t)
 				srv, address := openedServer(t, s.Single, func(c *Config) {
 					if test.tight {
-						c.Gate.Memory = tightMemory{}
+						c.MemoryLimit = func() int64 { return 1 }
+						if door == "gzip" { // the smallest pool holds that; this tests the deprecated hook
+							c.Gate.Memory = tightMemory{}
+						}
 					}
 				})
 				t.Cleanup(func() { closed(srv, doortest.Bounded(t)) })
@@ -102,7 +105,7 @@ func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
 	w := watchAll(t, pb.NewWatchClient(conn), false)
 	s.Apply(deleteAll)
 	ctx := doortest.Bounded(t)
-	doortest.Until(t, ctx, "events wait", func() bool { return srv.carrier.Watches.Pending.Load() > 0 })
+	doortest.Until(t, ctx, "events wait", func() bool { return srv.frontend.Watches.Pending.Load() > 0 })
 	s.Apply(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: s.Put("x", "")}})
 	doortest.Until(t, ctx, "no view is pinned", func() bool {
 		others := 0

@@ -96,8 +96,14 @@ func (s *Server) bounded(next http.Handler) http.Handler {
 		r, body := newRequestBody(w, r, limit)
 		defer body.cancel()
 		w = meteredAnswer{w, memory.delivery}
+		if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok && r.ProtoMajor == 1 {
+			listen.Unsent(conn) // or a slow reader would seem stalled while megabytes drain
+		}
 		if !endless[r.URL.Path] {
 			body.memory = memory
+			if r.URL.Path == "/v3/kv/txn" {
+				body.ops = &opCounter{limit: max(s.config.MaxTxnOps, minOpsLimit)}
+			}
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -105,9 +111,6 @@ func (s *Server) bounded(next http.Handler) http.Handler {
 		if r.ProtoMajor > 1 { // requests and answers are apart from each other there
 			next.ServeHTTP(w, r)
 			return
-		}
-		if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok {
-			listen.Unsent(conn)
 		}
 		answer := newDuplexAnswer(w, body)
 		next.ServeHTTP(answer, r)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -32,7 +33,9 @@ type requestBody struct {
 	// endless bodies bring message after message, and may be silent for as long as they like.
 	endless bool
 	// memory is that of a single message; nil otherwise.
-	memory  *bodyMemory
+	memory *bodyMemory
+	// ops, unless nil, counts the operations of a transaction.
+	ops     *opCounter
 	ended   atomic.Bool
 	cancel  context.CancelFunc
 	failure atomic.Pointer[status.Status]
@@ -92,6 +95,9 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		b.memory.read += int64(n)
 	}
 	switch {
+	case b.ops != nil && b.ops.exceeded(p[:n]):
+		b.fail(status.Convert(rpctypes.ErrGRPCTooManyOps))
+		return 0, rpctypes.ErrGRPCTooManyOps
 	case errors.Is(err, io.EOF):
 		b.ended.Store(true)
 		if !b.endless {

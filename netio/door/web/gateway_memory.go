@@ -10,13 +10,12 @@ import (
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/shares"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
 
-// bodyCopies is how many times more memory a request takes as JSON than as a message: the decoder
-// buffers its text, and copies it.
-const bodyCopies = 2
+// bodyCopies is how many times its length a JSON request takes: the decoder buffers its text and
+// copies it, and the message is encoded and decoded again.
+const bodyCopies = 4
 
 // bodyMemory reserves the memory of a large request before it is read.
 type bodyMemory struct {
@@ -24,8 +23,6 @@ type bodyMemory struct {
 	delivery *delivery.Delivery
 	ctx      context.Context
 	client   string
-	// mayWait is false for HTTP/2, where unread bodies use up the window that other requests need.
-	mayWait bool
 	// size is the declared length, or else the limit. read is how much has come.
 	size, read int64
 	declared   bool
@@ -40,7 +37,7 @@ func (s *Server) newDelivery(
 	d, ctx := delivery.New(r.Context(), w)
 	m := &bodyMemory{
 		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),
-		mayWait: r.ProtoMajor == 1, size: limit, declared: r.ContentLength >= 0,
+		size: limit, declared: r.ContentLength >= 0,
 	}
 	m.socket, _ = r.Body.(*io.PipeReader)
 	if m.declared {
@@ -78,15 +75,8 @@ func (m *bodyMemory) beforeRead() *status.Status {
 		claim := m.budget.RequestClaim(bodyCopies * m.size)
 		claim.Client = m.client
 		claim.Owner = m
-		if m.mayWait {
-			claim.Mode = serve.Wait
-		}
-		switch {
-		case m.budget.Reserve(r, claim):
-		case !m.mayWait:
-			m.budget.Refused.Add(1)
-			return status.Convert(node.ErrElsewhere)
-		default:
+		claim.Mode, claim.Upload = serve.Wait, true
+		if !m.budget.Reserve(r, claim) {
 			select {
 			case <-m.granted:
 			case <-m.ctx.Done():
@@ -125,4 +115,36 @@ func (a meteredAnswer) Write(p []byte) (written int, err error) {
 			return written, err
 		}
 	}
+}
+
+// minOpsLimit leaves a transaction that is cheap to decode to the gate, and its order of errors.
+const minOpsLimit = 10_000
+
+// opCounter finds an overlong array in JSON text. Decoded, each "{}," would take a hundred bytes.
+type opCounter struct {
+	limit, depth    int
+	commas          [64]int // of the open arrays and objects; deeper ones share the last
+	quoted, escaped bool
+}
+
+func (c *opCounter) exceeded(text []byte) bool {
+	for _, b := range text {
+		switch commas := &c.commas[min(c.depth, len(c.commas)-1)]; {
+		case c.escaped:
+			c.escaped = false
+		case b == '"':
+			c.quoted = !c.quoted
+		case c.quoted:
+			c.escaped = b == '\\'
+		case b == '[' || b == '{':
+			c.depth++
+		case b == ']' || b == '}':
+			*commas, c.depth = 0, max(c.depth-1, 0)
+		case b == ',':
+			if *commas++; *commas >= c.limit {
+				return true
+			}
+		}
+	}
+	return false
 }

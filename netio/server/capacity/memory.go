@@ -47,6 +47,10 @@ func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
 // percent of its snapshot a start has read.
 func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loaded func() int64) {
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.budget)
+	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
+		part := int(max(limit/32, 4<<20))
+		limits.AppendsUnderWayBytes, limits.RunAheadBytes, limits.SwampedBytes = part, part, part
+	}
 	fit := &fitting{bounds: *m.bounds.Load(), log: m.log, loaded: loaded}
 	ports.LogFits, ports.StateFits, ports.Budget, ports.FreeMemory = fit.logFits, fit.stateFits, m.Budget, m.free
 	ports.BothFit = func(states int64) error { return holdsBoth(m.bounds.Load().hard, states) }

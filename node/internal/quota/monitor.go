@@ -63,10 +63,11 @@ type SpaceMonitor struct {
 	hooks   Hooks
 	propose func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
-	lowOnSpace  bool   // see LowOnSpace
-	lowOnMemory bool   // see LowOnMemory
-	reason      string // see Reason
-	proposing   bool   // a proposal to raise the alarm is in flight
+	lowOnSpace   bool   // see LowOnSpace
+	lowOnMemory  bool   // see LowOnMemory
+	reason       string // see Reason
+	replayTarget int64  // see ReplayTarget
+	proposing    bool   // a proposal to raise the alarm is in flight
 
 	// disks is the last measurement.
 	disks space.Disks
@@ -98,6 +99,9 @@ func (m *SpaceMonitor) LowOnSpace() bool { return m.lowOnSpace }
 
 // LowOnMemory reports that a restart may lack the memory to replay the WAL.
 func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
+
+// ReplayTarget returns the WAL growth at which writes should slow down, well before the alarm.
+func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, space.Unbounded) }
 
 // Reason describes the shortage that was measured last, or is empty.
 func (m *SpaceMonitor) Reason() string { return m.reason }
@@ -176,7 +180,8 @@ func (m *SpaceMonitor) check() {
 	wasLow := m.reason != ""
 	m.reason = cmp.Or(limit.Shortage(&use, wasLow), m.disks.Shortage(&use, wasLow))
 	m.lowOnSpace = m.reason != ""
-	m.lowOnMemory = limit.Crowded(&use)
+	m.replayTarget = (limit.Bytes - use.Memory) / 3
+	m.lowOnMemory = limit.Crowded(&use) || use.Log > m.replayTarget
 	if m.lowOnSpace && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
 		m.raiseAlarm(view, use.Reserve)
 	}

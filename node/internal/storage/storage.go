@@ -234,6 +234,11 @@ func (s *Storage) Install(a *transfer.Arrived) {
 // EntryApplied counts an entry towards the next snapshot.
 func (s *Storage) EntryApplied(e *raftpb.Entry) { s.snapshots.countEntry(raftlog.EntryBytes(e)) }
 
+// Lags reports Backpressure, or that the WAL has outgrown replayTarget during a snapshot.
+func (s *Storage) Lags(replayTarget int64) bool {
+	return s.Backpressure() || s.snapshots.busy && s.ReplayBytes() > replayTarget
+}
+
 // Backpressure reports that values arrive faster than the disk takes them.
 func (s *Storage) Backpressure() bool { return s.values.backpressure() }
 

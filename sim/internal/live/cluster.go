@@ -91,10 +91,10 @@ func New(config Config) (*Cluster, error) {
 	c.sim.ByHand = true
 	c.sim.World.SteadyDisks(true)
 	on := &c.sim.On
-	on.Started.Add(c.startFrontend)
-	on.TurnEnded.Add(func(p *cluster.Process) bool { return frontendOf(p).runCalls() })
+	on.Started.Add(c.startServer)
+	on.TurnEnded.Add(func(p *cluster.Process) bool { return serverOf(p).runCalls() })
 	on.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		frontendOf(p).setLeader(s.Leader)
+		serverOf(p).setLeader(s.Leader)
 	})
 	c.sim.Guarded(c.bootstrap)
 	if c.sim.Failure != nil {
@@ -122,7 +122,7 @@ func (c *Cluster) bootstrap() {
 		switch leader := c.leader(); {
 		case !c.healthy():
 		case leader != chosen:
-			frontendOf(leader.Process).Turn(func(m call.Replica) {
+			serverOf(leader.Process).Turn(func(m call.Replica) {
 				handOver := call.Need{Kind: call.HandOver, Member: chosen.Peer.ID}
 				call.NewQuestion(func(call.Result) {}).Ask(m, handOver) // repeated if it fails
 			})

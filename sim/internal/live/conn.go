@@ -43,7 +43,7 @@ func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
 	n.transmit(nil, func() {
 		ok := serves(member) && !n.aborted && !h.cluster.closing
 		if ok {
-			n.session = frontendOf(member.Process).accept(n)
+			n.session = serverOf(member.Process).accept(n)
 		}
 		n.transmit(nil, func() { accepted <- ok })
 	})
@@ -78,8 +78,8 @@ func (n *conn) toClient(data []byte) {
 
 // atMember calls fn in a turn of the member, unless the process that accepted has exited.
 func (n *conn) atMember(fn func(*session)) {
-	if s := n.session; s != nil && n.member.Process == s.frontend.process {
-		s.frontend.After(0, func() { fn(s) })
+	if s := n.session; s != nil && n.member.Process == s.server.process {
+		s.server.After(0, func() { fn(s) })
 	}
 }
 

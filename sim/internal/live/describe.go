@@ -35,27 +35,6 @@ func describeRange(key, end []byte) string {
 	return quote(key) + ".." + quote(end)
 }
 
-// peekRequest decodes a request whose arguments the timeline shows, and returns nil for others.
-// That cannot wait for Receive, as an injected error keeps the request from the member.
-func peekRequest(method string, data []byte) (m proto.Message) {
-	switch method {
-	case pb.KV_Range_FullMethodName:
-		m = new(pb.RangeRequest)
-	case pb.KV_Put_FullMethodName:
-		m = new(pb.PutRequest)
-	case pb.KV_DeleteRange_FullMethodName:
-		m = new(pb.DeleteRangeRequest)
-	case pb.KV_Txn_FullMethodName:
-		m = new(pb.TxnRequest)
-	case pb.Lease_LeaseRevoke_FullMethodName:
-		m = new(pb.LeaseRevokeRequest)
-	}
-	if m == nil || proto.Unmarshal(data, m) != nil {
-		return nil
-	}
-	return m
-}
-
 func describeArguments(m proto.Message) string {
 	switch r := m.(type) {
 	case *pb.RangeRequest:
@@ -118,10 +97,8 @@ func (l *link) observeRequest(m proto.Message) {
 	}
 }
 
-func (l *link) observeResponse(m proto.Message) {
+func (l *link) observeResponse(m any) {
 	switch r := m.(type) {
-	case *pb.WatchResponse:
-		l.observeWatch(r)
 	case *pb.LeaseKeepAliveResponse:
 		if r.TTL <= 0 {
 			l.emit(ErrorEvent, "LeaseKeepAlive %x: lease not found", r.ID)
@@ -129,8 +106,8 @@ func (l *link) observeResponse(m proto.Message) {
 	case *pb.LeaseGrantResponse:
 		l.host.cluster.leases.track(r.ID, l.host)
 		l.result = fmt.Sprintf("lease %x, TTL %ds", r.ID, r.TTL)
-	case *pb.RangeResponse:
-		l.result = fmt.Sprintf("count %d, revision %d", r.Count, r.Header.GetRevision())
+	case call.RangeAnswer:
+		l.result = fmt.Sprintf("count %d, revision %d", r.Result.Count, r.Header.GetRevision())
 	case *pb.TxnResponse:
 		l.result = fmt.Sprintf("succeeded=%t, revision %d", r.Succeeded, r.Header.GetRevision())
 	case interface{ GetHeader() *pb.ResponseHeader }:
@@ -156,7 +133,7 @@ func (l *link) observeWatch(r *pb.WatchResponse) {
 
 func (l *link) observeEnd(err error) {
 	switch {
-	case !l.unary && (err == nil || l.ended == call.ErrClientGone):
+	case !l.method.Unary && (err == nil || l.Ended() == call.ErrClientGone):
 		// The client closed its stream.
 	case err == nil:
 		l.emit(CallEvent, "%s → %s", l.summary, l.result)

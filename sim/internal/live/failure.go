@@ -101,11 +101,11 @@ func (l *link) rejects(request proto.Message) bool {
 	txn, _ := request.(*pb.TxnRequest)
 	writes := slices.Contains(writeMethods, l.method.Path) || txnWrites(txn)
 	switch in := &l.host.injected; {
-	case !l.unary:
+	case !l.method.Unary:
 	case in.request != nil:
 		l.failure.err = in.request
 		in.request = nil
-	case writes && l.token() != "": // a restarted etcd member has forgotten its tokens
+	case writes && l.hasToken: // a restarted etcd member has forgotten its tokens
 		l.maybeFail(append([]failure{{err: rpctypes.ErrGRPCInvalidAuthToken}}, rejections...))
 	case writes:
 		l.maybeFail(rejections)
@@ -121,7 +121,7 @@ func txnWrites(txn *pb.TxnRequest) bool {
 
 // wrote reports whether a call that has its response went through the Raft log.
 func (l *link) wrote() bool {
-	return l.call.Writes() || slices.Contains(composedWrites, l.method.Path)
+	return l.Call.Writes() || slices.Contains(composedWrites, l.method.Path)
 }
 
 // withholds decides whether a unary call loses its response.
@@ -130,7 +130,7 @@ func (l *link) withholds() bool {
 	case l.wrote() && in.drop:
 		in.drop = false
 		l.failure.err = status.Error(codes.Unavailable, "the response is dropped")
-		l.session.flush() // other calls have their responses already
+		l.session.Flush() // other calls have their responses already
 		l.session.conn.reset()
 	case l.wrote() && in.response != nil:
 		l.failure.err = in.response
@@ -151,15 +151,15 @@ func (l *link) maybeFail(failures []failure) {
 
 // setLeader fails the calls that etcd would fail when a member's leader changes: writes that went
 // to the old leader time out, and reads that wait for the new one are rejected.
-func (f *frontend) setLeader(leader port.MemberID) {
+func (f *server) setLeader(leader port.MemberID) {
 	old := f.leader
 	if leader == old {
 		return
 	}
 	f.leader = leader
-	for l := range f.links {
+	for _, l := range f.links {
 		switch {
-		case !l.unary:
+		case !l.method.Unary:
 			continue
 		case l.awaiting == call.Propose && old != 0:
 			l.failure = failure{err: rpctypes.ErrGRPCTimeoutDueToLeaderFail, timesOut: true}
@@ -168,6 +168,6 @@ func (f *frontend) setLeader(leader port.MemberID) {
 		default:
 			continue
 		}
-		l.call.End(l.failure.err)
+		l.Call.End(l.failure.err)
 	}
 }

@@ -25,7 +25,7 @@ func (t *leaseTracker) forget(id int64) { delete(t.owners, id) }
 
 // check looks for expired leases, if a member's state is the newest so far. That state has seen the
 // grant of every tracked lease.
-func (t *leaseTracker) check(f *frontend) {
+func (t *leaseTracker) check(f *server) {
 	applied := f.Status().Applied
 	if applied <= t.applied {
 		return

@@ -1,37 +1,30 @@
 package live
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 )
 
-// link implements serve.Link for one gRPC call.
+// link adds the timeline and injected errors to a frontend.Link.
 type link struct {
-	call                  serve.Call
-	session               *session
-	host                  *Host
-	request               *rpc.Request
-	method                *serve.Method
-	began                 port.Instant
-	unary, requiresLeader bool
-
-	inbox []received
-	ended error // why the client no longer waits
-	// running holds from the start of call until Finish. The status may be sent later.
-	running, stalled, completed bool
+	frontend.Link
+	session             *session
+	host                *Host
+	stream              *frontend.Stream
+	method              *frontend.Method
+	began               port.Instant
+	hasToken, completed bool
 	// awaiting is what the call waits for in the member.
 	awaiting   call.Kind
 	linearized bool
@@ -41,99 +34,37 @@ type link struct {
 	summary, result string
 }
 
-var _ serve.Link = (*link)(nil)
-
-// received is a client's message, or the reason that no more follow.
-type received struct {
-	data []byte
-	err  error
-}
-
-func (s *session) newLink(r *rpc.Request) *link {
-	leader, _ := r.Field(rpctypes.MetadataRequireLeaderKey)
-	l := &link{
-		session: s, host: s.conn.host, request: r, method: r.Method.Owner.(*serve.Method),
-		began: s.frontend.Now(), unary: r.Method.Unary,
-		requiresLeader: leader == rpctypes.MetadataHasLeader,
-	}
-	r.Owner = l
+func (s *session) start(stream *frontend.Stream) {
+	m, who := stream.Method().Owner.(*frontend.Method), frontend.Caller(stream, s.conn.host.name)
+	l := &link{session: s, host: s.conn.host, stream: stream, method: m, began: s.Now(),
+		hasToken: who.Token != "", summary: path.Base(m.Path)}
 	s.links = append(s.links, l)
-	return l
+	s.api.Open(&l.Link, l, stream, m, who)
+	s.api.Begin([]*serve.Call{&l.Call}, nil)
 }
 
-func (l *link) enqueue(data []byte, err error) { l.inbox = append(l.inbox, received{data, err}) }
-
-// begin starts the call, unless a fault rejects it.
-func (l *link) begin() {
-	var request proto.Message
-	if len(l.inbox) > 0 {
-		request = peekRequest(l.method.Path, l.inbox[0].data)
-	}
-	l.summary = strings.TrimSpace(path.Base(l.method.Path) + " " + describeArguments(request))
-	if l.rejects(request) {
-		l.Finish(nil)
-		return
-	}
-	who := call.Caller{Token: l.token(), Address: l.host.name, RequiresLeader: l.requiresLeader}
-	carrier := l.session.frontend.carrier
-	l.running = true
-	carrier.Open(&l.call, l.method, who, l)
-	carrier.Begin([]*serve.Call{&l.call}, nil)
-}
-
-func (l *link) token() string {
-	token, found := l.request.Field(rpctypes.TokenFieldNameGRPC)
-	if !found {
-		token, _ = l.request.Field(rpctypes.TokenFieldNameSwagger)
-	}
-	return strings.TrimPrefix(token, "Bearer ")
-}
-
-// wake follows each event of the client.
-func (l *link) wake() {
-	if l.running {
-		l.call.Wake()
-	} else if l.ended != nil {
-		l.complete(l.failure.err)
-	}
-}
-
-// Receive implements serve.Link.
+// Receive implements serve.Link. A fault may reject the request before the member sees it.
 func (l *link) Receive(m proto.Message) (bool, error) {
-	if len(l.inbox) == 0 {
-		return false, nil
+	if came, err := l.Link.Receive(m); !came {
+		return false, err
 	}
-	next := l.inbox[0]
-	if next.err != nil {
-		return false, next.err
-	}
-	l.inbox = l.inbox[1:]
-	if err := proto.Unmarshal(next.data, m); err != nil {
-		return false, status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+	l.summary = strings.TrimSpace(l.summary + " " + describeArguments(m))
+	if l.rejects(m) {
+		return false, l.failure.err
 	}
 	l.observeRequest(m)
 	return true, nil
 }
 
 // Send implements serve.Link.
-func (l *link) Send(answer any) error {
-	switch a := answer.(type) {
-	case *call.Chunk:
-		if a.Result != nil {
-			if err := a.Result.Unpack(); err != nil {
-				return err
-			}
-		}
-		return l.send(a.Response(l.session.frontend.Status()))
-	case call.RangeAnswer:
-		if err := a.Result.Unpack(); err != nil {
-			return err
-		}
-		return l.send(a.Response())
-	case *pb.MemberListResponse:
-		return l.send(l.withEndpoints(a))
+func (l *link) Send(response any) error {
+	if list, ok := response.(*pb.MemberListResponse); ok {
+		response = l.withEndpoints(list)
 	}
-	return l.send(answer.(proto.Message))
+	if l.observeResponse(response); l.method.Unary && l.withholds() {
+		return l.failure.err
+	}
+	return l.Link.Send(response)
 }
 
 // withEndpoints lists the host's own endpoints, for clients that follow the member list.
@@ -151,68 +82,37 @@ func (l *link) withEndpoints(list *pb.MemberListResponse) *pb.MemberListResponse
 
 // Tell implements serve.Link.
 func (l *link) Tell(responses []watch.Response) (taken int, err error) {
-	s := l.session.frontend.Status()
 	for part, err := range responses[0].Messages() {
 		if err == nil {
-			header := pb.ResponseHeader{
-				ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm()}
-			err = l.send(part.Message(&header))
-		}
-		if err != nil {
-			return 0, err
+			l.observeWatch(part.Message(nil))
 		}
 	}
-	return 1, nil
-}
-
-func (l *link) send(m proto.Message) error {
-	l.observeResponse(m)
-	if l.unary && l.withholds() {
-		return nil
-	}
-	data, err := proto.Marshal(m)
-	if err != nil {
-		return err
-	}
-	server, prefix := l.session.server, rpc.Prefix(len(data), false)
-	server.Header(l.request, nil)
-	l.stalled = !server.Data(l.request.Stream, false, prefix[:], data)
-	return nil
-}
-
-// Push implements serve.Link.
-func (l *link) Push() (port.Progress, error) {
-	if l.stalled {
-		return port.Stalled, nil
-	}
-	return port.Sent, nil
+	return l.Link.Tell(responses[:1])
 }
 
 // Finish implements serve.Link.
 func (l *link) Finish(err error) {
-	l.running = false
-	f := l.session.frontend
-	switch {
-	case l.failure.err == nil:
-		l.complete(err)
-	case l.failure.timesOut && l.ended == nil:
-		wait := l.began.Add(requestTimeout).Sub(f.Now())
-		f.After(max(wait, 0), func() { l.complete(l.failure.err) })
-	default:
-		l.complete(l.failure.err)
-	}
-}
-
-// complete sends the status, unless that was done.
-func (l *link) complete(err error) {
-	if l.completed {
-		return
-	}
-	l.completed = true
 	s := l.session
 	s.links = slices.DeleteFunc(s.links, func(o *link) bool { return o == l })
-	l.observeEnd(err)
-	s.server.Finish(l.request, status.Convert(err), nil)
+	l.failure.err = cmp.Or(l.failure.err, err)
+	if !l.failure.timesOut || l.Ended() != nil {
+		l.complete()
+		return
+	}
+	l.stream.Own(l)
+	s.After(max(l.began.Add(requestTimeout).Sub(s.Now()), 0), l.complete)
+}
+
+// Wake implements frontend.Waker while a timeout is delayed: the client has given up.
+func (l *link) Wake() { l.session.After(0, l.complete) }
+
+// complete sends the status, unless that was done.
+func (l *link) complete() {
+	if !l.completed {
+		l.completed = true
+		l.observeEnd(l.failure.err)
+		l.Link.Finish(l.failure.err)
+	}
 }
 
 // Awaits implements serve.Link.
@@ -221,11 +121,5 @@ func (l *link) Awaits(need call.Need) {
 	l.linearized = l.linearized || need.Kind == call.Linearize
 }
 
-// The rest of serve.Link.
-
-func (l *link) Resumed(uint64)             { l.awaiting = call.Nothing }
-func (l *link) Ended() error               { return l.ended }
-func (l *link) Soon(c *serve.Call)         { l.session.frontend.Aside(c) }
-func (*link) Ready(int64) bool             { return true }
-func (*link) Flush()                       {}
-func (*link) Decided(*call.Outcome, error) {}
+// Resumed implements serve.Link.
+func (l *link) Resumed(uint64) { l.awaiting = call.Nothing }

@@ -35,7 +35,7 @@ func (c *Cluster) leader() *cluster.Seat {
 // following counts the members without faults that follow a leader, including itself.
 func (c *Cluster) following(leader *cluster.Seat) (n int) {
 	for _, s := range c.sim.Seats {
-		if !faulty(s) && frontendOf(s.Process).leader == leader.Peer.ID {
+		if !faulty(s) && serverOf(s.Process).leader == leader.Peer.ID {
 			n++
 		}
 	}
@@ -73,7 +73,7 @@ func (c *Cluster) describe(s *cluster.Seat) string {
 func (c *Cluster) kill(s *cluster.Seat) {
 	c.emit(FaultEvent, "kill %s", c.describe(s))
 	if s.Process != nil {
-		for _, session := range frontendOf(s.Process).sessions {
+		for _, session := range serverOf(s.Process).sessions {
 			session.conn.reset()
 		}
 	}

@@ -124,7 +124,7 @@ func (c *Cluster) atLeader(
 		if leader := c.leader(); leader != nil && leader.Process != current.at {
 			a := &attempt{at: leader.Process, pending: results}
 			current = a
-			frontendOf(a.at).Turn(func(m call.Replica) {
+			serverOf(a.at).Turn(func(m call.Replica) {
 				submit(m, func(err error) {
 					a.pending--
 					if a.err == nil {

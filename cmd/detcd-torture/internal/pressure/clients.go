@@ -94,10 +94,11 @@ func (sizeOnly) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// list reads all keys, which must take at least so many bytes.
-func list(ctx context.Context, c *grpc.ClientConn, least int) error {
-	var size int
-	err := c.Invoke(ctx, pb.KV_Range_FullMethodName, everything, &size, grpc.ForceCodecV2(sizeOnly{}))
+// list reads so many keys, each with a value of at least valueSize.
+func list(ctx context.Context, c *grpc.ClientConn, keys, valueSize int) error {
+	size, least := 0, keys*valueSize
+	r := &pb.RangeRequest{Key: everything.Key, RangeEnd: everything.RangeEnd, Limit: int64(keys)}
+	err := c.Invoke(ctx, pb.KV_Range_FullMethodName, r, &size, grpc.ForceCodecV2(sizeOnly{}))
 	if err == nil && size < least {
 		err = fmt.Errorf("a list has %d bytes, not %d", size, least)
 	}

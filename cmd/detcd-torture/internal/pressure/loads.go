@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -16,21 +18,22 @@ import (
 )
 
 type load struct {
-	name string
-	run  func(*member) error
+	name    string
+	members int
+	run     func(*member) error
 }
 
 var loads = []load{
-	{"one list of 84 MB", func(m *member) error { return m.lists(1, 90_000, 900) }},
-	{"1,000 lists of 9 MB", func(m *member) error { return m.lists(1000, 30_000, 280) }},
-	{"16 JSON lists of 3 MB", (*member).jsonLists},
-	{"100 puts of 1 MiB by clientv3", (*member).parallelPuts},
-	{"200 connections put 1 MiB", (*member).putsOnConnections},
-	{"200 JSON puts of 1 MiB", (*member).jsonPuts},
-	{"200 websocket puts of 1 MiB", (*member).socketPuts},
-	{"20 unread RangeStreams", (*member).unreadStreams},
-	{"300 watchers resume", (*member).resumingWatchers},
-	{"1,000 connections stop reading", (*member).stalledConnections},
+	{"one list of 84 MB", 1, func(m *member) error { return m.lists(1, 90_000, 900) }},
+	{"1,000 lists of 9 MB", 1, func(m *member) error { return m.lists(1000, 30_000, 280) }},
+	{"16 JSON lists of 3 MB", 1, (*member).jsonLists},
+	{"three members, mixed, with a snapshot", 3, (*member).mixed},
+	{"three members import 600 MiB", 3, func(m *member) error { return m.grpcPuts(600, 4, 200) }},
+	{"200 JSON puts of 1 MiB", 1, (*member).jsonPuts},
+	{"200 websocket puts of 1 MiB", 1, (*member).socketPuts},
+	{"20 unread RangeStreams", 1, (*member).unreadStreams},
+	{"300 watchers resume", 1, (*member).resumingWatchers},
+	{"1,000 connections stop reading", 1, (*member).stalledConnections},
 }
 
 func (m *member) lists(clients, keys, size int) error {
@@ -38,7 +41,7 @@ func (m *member) lists(clients, keys, size int) error {
 		return err
 	}
 	conns := m.dial(clients)
-	return parallel(clients, func(i int) error { return list(m.ctx, conns[i], keys*size) })
+	return parallel(clients, func(i int) error { return list(m.ctx, conns[i], keys, size) })
 }
 
 func (m *member) post(path, body string, response any) error {
@@ -91,21 +94,62 @@ func (m *member) puts(n int, put func(i int, key, value string) error) error {
 	return nil
 }
 
-func (m *member) parallelPuts() error {
-	return m.puts(100, func(_ int, key, value string) error {
-		_, err := m.client.Put(m.ctx, key, value)
+// grpcPuts makes n puts, so many at a time.
+func (m *member) grpcPuts(n, connections, atOnce int) error {
+	conns, permits := m.dial(connections), make(chan struct{}, atOnce)
+	return m.puts(n, func(i int, key, value string) error {
+		permits <- struct{}{}
+		defer func() { <-permits }()
+		r := &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
+		_, err := pb.NewKVClient(conns[i%connections]).Put(m.ctx, r)
 		return err
 	})
 }
 
-func (m *member) putsOnConnections() error {
-	conns := m.dial(200)
-	return m.puts(len(conns), func(i int, key, value string) error {
-		r := &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
-		_, err := pb.NewKVClient(conns[i]).Put(m.ctx, r)
+// mixed stores as much as docs/sizing.md allows, and then lists and puts at two members. The third
+// is down until it needs a snapshot, and catches up under that load.
+func (m *member) mixed() error {
+	const keys, size, page, clients = 115_000, 900, 10_000, 120
+	if err := m.fill(keys, size); err != nil {
 		return err
-	})
+	}
+	late, value := m.members[2], []byte(random(1<<20))
+	conns := append(m.dial(clients/2), m.members[1].dial(clients/2)...)
+	round := func() error {
+		return parallel(clients, func(i int) (err error) {
+			if i%2 == 0 {
+				return list(m.ctx, conns[i], page, size)
+			}
+			r := &pb.PutRequest{Key: fmt.Append(nil, "large", i), Value: value}
+			_, err = pb.NewKVClient(conns[i]).Put(m.ctx, r)
+			return err
+		})
+	}
+	err := errors.Join(round(), late.check())
+	late.process.Kill()
+	for i := 0; i < 6 && err == nil; i++ {
+		err = round()
+	}
+	started := make(chan error, 1)
+	go func() { started <- startAll([]*member{late}) }()
+	for i := 0; i < 6 && len(started) == 0 && err == nil; i++ {
+		err = round()
+	}
+	if err = errors.Join(err, <-started); err != nil {
+		return err
+	}
+	r, err := http.Get(late.url() + "/metrics")
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	if metrics, _ := io.ReadAll(r.Body); !snapshotReceived.Match(metrics) {
+		return errors.New("the third member has caught up without a snapshot")
+	}
+	return list(m.ctx, late.dial(1)[0], page, size)
 }
+
+var snapshotReceived = regexp.MustCompile(`\netcd_network_snapshot_receive_success\S* [1-9]`)
 
 func (m *member) jsonPuts() error {
 	return m.puts(200, func(_ int, key, value string) error {
@@ -217,5 +261,5 @@ func (m *member) stalledConnections() error {
 	if r := <-events; len(r.Events) == 0 {
 		return fmt.Errorf("a watch has no events: %v", r.Err())
 	}
-	return list(ctx, other, keys*size)
+	return list(ctx, other, keys, size)
 }

@@ -1,5 +1,5 @@
-// Package pressure runs a member under a memory limit of 256 MiB, with loads that need far more.
-// Every client that reads its responses must succeed, and the member must survive.
+// Package pressure runs members under a memory limit of 256 MiB, with loads that need far more.
+// Every client that reads its responses must succeed, without retries, and all members must survive.
 //
 // Concurrency: Run is for one caller at a time.
 package pressure
@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,7 @@ const (
 	loadTimeout = 5 * time.Minute
 )
 
-// Run runs the loads whose names match, each against a new member in a directory under dir. The
+// Run runs the loads whose names match, each against a new cluster in a directory under dir. The
 // directory of a failed load is kept.
 func Run(ctx context.Context, server, dir string, only *regexp.Regexp, out io.Writer) (err error) {
 	for _, l := range loads {
@@ -58,22 +59,20 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	m, err := start(ctx, server, dir)
+	members, err := newCluster(ctx, server, dir, l.members)
 	if err != nil {
 		return "", err
 	}
-	began := time.Now()
-	err = l.run(m)
-	_, peak := m.process.Memory()
-	switch bug := m.bug.Load(); {
-	case bug != nil:
-		err = *bug
-	case !m.process.Runs():
-		err = errors.Join(errors.New("the member has died"), err)
-	case m.group == "" && peak > limit:
-		err = errors.Join(fmt.Errorf("the member has taken %d MiB", peak>>20), err)
+	m, began := members[0], time.Now()
+	if err = startAll(members); err == nil {
+		err = l.run(m)
 	}
-	m.close()
+	var peak int64
+	for _, m := range members {
+		err = errors.Join(m.check(), err)
+		peak = max(peak, m.peak)
+		m.close()
+	}
 	if err != nil {
 		return "", fmt.Errorf("%w (log in %s)", err, dir)
 	}
@@ -85,10 +84,13 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 	return fmt.Sprintf("passed in %v, peak %d MiB, %s", took, peak>>20, by), os.RemoveAll(dir)
 }
 
-// member is the server of one load, with its clients.
+// member is a server of one load, with its clients.
 type member struct {
 	ctx     context.Context
 	process *cluster.Member
+	members []*member // of its cluster
+	command []string
+	peak    int64
 	address string
 	group   string // the directory of its cgroup, or empty
 	client  *clientv3.Client
@@ -96,42 +98,69 @@ type member struct {
 	bug     atomic.Pointer[error]
 }
 
-func start(ctx context.Context, server, dir string) (_ *member, err error) {
-	m := &member{ctx: ctx}
-	var peer string
-	for _, address := range []*string{&m.address, &peer} {
+// newCluster returns members that are not running yet.
+func newCluster(ctx context.Context, server, dir string, size int) ([]*member, error) {
+	var addresses, initial []string
+	for i := range 2 * size {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
-		*address = l.Addr().String()
-		m.closers = append(m.closers, l)
+		defer l.Close()
+		if addresses = append(addresses, l.Addr().String()); i < size {
+			initial = append(initial, fmt.Sprintf("m%d=http://%s", i, addresses[i]))
+		}
 	}
-	m.closeClients()
-	data := filepath.Join(dir, "data")
-	args := []string{"--name", "m", "--data-dir", data, "--initial-cluster", "m=http://" + peer,
-		"--listen-peer-urls", "http://" + peer, "--initial-advertise-peer-urls", "http://" + peer,
-		"--listen-client-urls", m.url(), "--advertise-client-urls", m.url()}
-	cmd := exec.Command(server, append(args, "--memory-limit", strconv.Itoa(limit))...)
-	if m.group = newGroup(); m.group != "" {
-		join := []string{"-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.group, server}
-		cmd = exec.Command("sh", append(join, args...)...)
+	members := make([]*member, size)
+	for i := range members {
+		m := &member{ctx: ctx, members: members, address: addresses[size+i], group: newGroup()}
+		name, peer, _ := strings.Cut(initial[i], "=")
+		data := filepath.Join(dir, name)
+		m.command = []string{server, "--memory-limit", strconv.Itoa(limit)}
+		if m.group != "" {
+			m.command = []string{"sh", "-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.group, server}
+		}
+		m.command = append(m.command, "--name", name, "--data-dir", data,
+			"--initial-cluster", strings.Join(initial, ","),
+			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--listen-client-urls", m.url(), "--advertise-client-urls", m.url())
+		m.process = cluster.Unmanaged(name, data, func(err error) { m.bug.Store(&err) })
+		members[i] = m
 	}
-	cmd.Env = processtest.Environ()
-	m.process = cluster.Unmanaged("m", data, func(err error) { m.bug.Store(&err) })
-	if err = m.process.StartCommand(cmd); err == nil {
-		m.client, err = clientv3.New(clientv3.Config{Endpoints: []string{m.address},
-			Logger: zap.NewNop()})
+	return members, nil
+}
+
+// startAll starts members, and waits until they serve.
+func startAll(members []*member) error {
+	return parallel(len(members), func(i int) (err error) {
+		m := members[i]
+		cmd := exec.Command(m.command[0], m.command[1:]...)
+		cmd.Env = processtest.Environ()
+		if err = m.process.StartCommand(cmd); err == nil {
+			m.client, err = clientv3.New(clientv3.Config{Endpoints: []string{m.address},
+				Logger: zap.NewNop()})
+		}
+		if err == nil {
+			m.closers = append(m.closers, m.client)
+			_, err = m.client.Get(m.ctx, "ready")
+		}
+		return err
+	})
+}
+
+// check reports whether the member has survived within its limit.
+func (m *member) check() error {
+	_, peak := m.process.Memory()
+	m.peak = max(m.peak, peak)
+	switch bug := m.bug.Load(); {
+	case bug != nil:
+		return *bug
+	case !m.process.Runs():
+		return errors.New("a member has died")
+	case m.group == "" && peak > limit:
+		return fmt.Errorf("a member has taken %d MiB", peak>>20)
 	}
-	if err == nil {
-		m.closers = append(m.closers, m.client)
-		_, err = m.client.Get(ctx, "ready")
-	}
-	if err != nil {
-		m.close()
-		return nil, err
-	}
-	return m, nil
+	return nil
 }
 
 func (m *member) url() string { return "http://" + m.address }

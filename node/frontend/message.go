@@ -1,4 +1,4 @@
-package rpcserver
+package frontend
 
 import (
 	"io"
@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Message is an encoded answer, of which a part may have left. Large ones have hundreds of
+// Message is an encoded response, of which a part may have left. Large ones have hundreds of
 // thousands of parts.
 type Message struct {
 	all, rest mem.BufferSlice
@@ -67,7 +67,7 @@ func (m *Message) take(most int) []byte {
 	return b
 }
 
-// writtenAtOnce is how much of a large answer is copied for one write: it is to stay in the
+// writtenAtOnce is how much of a large response is copied for one write: it is to stay in the
 // processor's cache. The kernel cuts a write into packets of just under 64 KiB. This fills two,
 // with the frames' headers; a power of two would add a packet for the last few bytes.
 const writtenAtOnce = 126 << 10

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/token"
@@ -24,46 +24,51 @@ import (
 const (
 	tokenTTL         = 5 * time.Minute
 	progressInterval = 10 * time.Minute
-	// leaderlessMax election timeouts without a leader end the streams that require one.
-	leaderlessMax = 3
+	minPing          = 5 * time.Second
 )
 
-// frontend is the client API server of one member process. It stands in for netio/door, with events
-// in place of goroutines.
-type frontend struct {
+// poolBytes is that of a member without a memory limit.
+const poolBytes = 2 << 30
+
+// server runs the frontend of one member process, with events in place of goroutines.
+type server struct {
 	*node.Member
 	cluster  *Cluster
 	process  *cluster.Process
-	carrier  *serve.Carrier
+	api      *frontend.Server
+	links    []*link // of the running calls
 	sessions []*session
 	leader   port.MemberID
 	// runnable are the calls that were woken. asked reports that they called the member.
-	runnable []*serve.Call
+	runnable []frontend.Task
 	asked    bool
 }
 
 var (
-	_ serve.Host   = (*frontend)(nil)
-	_ serve.Member = (*frontend)(nil)
+	_ serve.Host   = (*server)(nil)
+	_ serve.Member = (*server)(nil)
 )
 
-func frontendOf(p *cluster.Process) *frontend { return cluster.Local[frontend](p) }
+func serverOf(p *cluster.Process) *server { return cluster.Local[server](p) }
 
-func (c *Cluster) startFrontend(p *cluster.Process) {
-	f := frontendOf(p)
+func (c *Cluster) startServer(p *cluster.Process) {
+	f := serverOf(p)
 	f.Member, f.cluster, f.process = p.Member, c, p
 	now := func() time.Time { return cluster.CalendarBegins.Add(c.sim.World.Now()) }
-	f.carrier = serve.New(serve.Config{
+	f.api = frontend.NewServer(serve.Config{
+		Budget: serve.NewBudget(serve.BudgetConfig{Host: f, Bytes: poolBytes}),
 		Gate: &call.Gate{
 			Limits: c.sim.Setup.Limits, Admit: admit, Secrets: passwords{},
 			Tokens: token.NewSimple(c.sim.Setup.Node.ClusterID, tokenTTL, now),
 		},
 		Member: f, Host: f, Places: 1, ElectionTimeout: electionTimeout, LargePinned: time.Minute,
 		Watch: watch.Options{
-			FragmentBytes: messageBytes, Encodings: new(watch.Encodings)},
+			FragmentBytes: frontend.MessageBytes(c.sim.Setup.Limits),
+			Encodings:     new(watch.Encodings)},
 		ProgressInterval: func() time.Duration { return progressInterval },
-	})
-	f.monitorLeader(0)
+	}, nil)
+	f.api.SetServing(true)
+	f.After(electionTimeout, f.tick)
 }
 
 // admit refuses the calls that would change the cluster's members.
@@ -74,42 +79,18 @@ func admit(method string) error {
 	return nil
 }
 
-// monitorLeader ends the streams that require a leader, once there has been none for too long.
-func (f *frontend) monitorLeader(leaderless int) {
-	f.After(electionTimeout, func() {
-		leaderless++
-		if s := f.Status(); s.Leader != 0 || s.ExpectsLeader {
-			leaderless = 0
-		}
-		if leaderless >= leaderlessMax {
-			for l := range f.links {
-				if l.requiresLeader && !l.unary {
-					l.call.End(rpctypes.ErrGRPCNoLeader)
-				}
-			}
-		}
-		f.monitorLeader(leaderless)
-	})
-}
-
-// links yields the calls that are running.
-func (f *frontend) links(yield func(*link) bool) {
-	for _, s := range f.sessions {
-		for _, l := range s.links {
-			if l.running && !yield(l) {
-				return
-			}
-		}
-	}
+func (f *server) tick() {
+	f.api.Tick()
+	f.After(electionTimeout, f.tick)
 }
 
 // runCalls follows each turn. It reports whether the member needs another one.
-func (f *frontend) runCalls() bool {
+func (f *server) runCalls() bool {
 	f.asked = false
 	f.cluster.leases.check(f)
 	for {
 		for _, s := range f.sessions {
-			s.flush()
+			s.Flush()
 		}
 		if len(f.runnable) == 0 {
 			return f.asked
@@ -122,7 +103,7 @@ func (f *frontend) runCalls() bool {
 }
 
 // Ask implements serve.Member.
-func (f *frontend) Ask(waits []call.Wait) {
+func (f *server) Ask(waits []call.Wait) {
 	f.asked = true
 	for _, w := range waits {
 		call.NewQuestion(w.For.Resumed).Ask(f.Member, w.Need)
@@ -130,33 +111,36 @@ func (f *frontend) Ask(waits []call.Wait) {
 }
 
 // Turn implements serve.Member.
-func (f *frontend) Turn(fn func(call.Replica)) bool {
+func (f *server) Turn(fn func(call.Replica)) bool {
 	f.After(0, func() { fn(f.Member) })
 	return true
 }
 
 // Attach implements watch.Port.
-func (f *frontend) Attach(i *watch.Interest, from int64) {
+func (f *server) Attach(i *watch.Interest, from int64) {
 	f.After(0, func() { f.Watch().Attach(i, from) })
 }
 
 // Detach implements watch.Port.
-func (f *frontend) Detach(i *watch.Interest) { f.After(0, func() { f.Watch().Detach(i) }) }
+func (f *server) Detach(i *watch.Interest) { f.After(0, func() { f.Watch().Detach(i) }) }
 
 // After implements serve.Host. fn runs in a turn of the member.
-func (f *frontend) After(d time.Duration, fn func()) (stop func()) {
+func (f *server) After(d time.Duration, fn func()) (stop func()) {
 	f.process.Seat.Host.Do(d, world.Request, func() { fn() })
 	return func() { fn = func() {} }
 }
 
+// Soon implements frontend.Transport for all sessions.
+func (f *server) Soon(t frontend.Task, _ bool) { f.runnable = append(f.runnable, t) }
+
 // The rest of serve.Host. The cluster's lock is always held, and a panic fails the cluster.
 
-func (f *frontend) Now() port.Instant   { return f.process.Seat.Host.Clock().Now() }
-func (f *frontend) Aside(c *serve.Call) { f.runnable = append(f.runnable, c) }
-func (*frontend) Panicked(value any)    { panic(value) }
-func (*frontend) Yield()                {}
-func (*frontend) Lock()                 {}
-func (*frontend) Unlock()               {}
+func (f *server) Now() port.Instant   { return f.process.Seat.Host.Clock().Now() }
+func (f *server) Aside(c *serve.Call) { f.runnable = append(f.runnable, c) }
+func (*server) Panicked(value any)    { panic(value) }
+func (*server) Yield()                {}
+func (*server) Lock()                 {}
+func (*server) Unlock()               {}
 
 // passwords implements call.Secrets at bcrypt's lowest cost, to keep tests fast.
 type passwords struct{}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -34,9 +35,10 @@ func (*budgetHost) After(d time.Duration, fn func()) (stop func()) {
 var largeRequest = framed(strings.Repeat("v", 300<<10))
 
 func withBudget(t *testing.T, stallTimeout time.Duration) (*serve.Budget, dialer) {
-	b := serve.NewBudget(serve.BudgetConfig{Host: new(budgetHost), Bytes: 4 << 20,
+	b := serve.NewBudget(serve.BudgetConfig{Host: new(budgetHost), Bytes: 1 << 20,
 		StallTimeout: stallTimeout})
-	return b, divertedWithin(t, ways[0], Config{Budget: b}, func(c *Call) { answerWith(c, nil) })
+	config := Config{Budget: b, HTTP2: frontend.Windows()}
+	return b, divertedWithin(t, ways[0], config, func(c *Call) { answerWith(c, nil) })
 }
 
 // upload sends the bytes [from, to) of largeRequest.
@@ -61,41 +63,63 @@ func reserved(b *serve.Budget) bool {
 	return used > 0
 }
 
-func TestArrivals_WaitIfNothingElseNeedsTheConnection(t *testing.T) {
-	b, d := withBudget(t, time.Hour)
-	first, second := d.byHand(t), d.byHand(t)
-	first.upload(1, 0, 100)
-	eventually(t, func() bool { return reserved(b) })
-	second.upload(1, 0, 100)
-	eventually(t, func() bool { return len(b.Waiting()) == 1 })
-	first.upload(1, 100, len(largeRequest))
-	first.expect(t, 1, "grpc-status=0")
-	second.upload(1, 100, len(largeRequest))
-	second.expect(t, 1, "grpc-status=0")
-	eventually(t, func() bool { return !reserved(b) })
+// awaitWindow reads until the server lets a stream send more.
+func (p *byHand) awaitWindow(t *testing.T, id uint32) {
+	t.Helper()
+	for {
+		f, err := p.ReadFrame()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, ok := f.(*http2.WindowUpdateFrame); ok && f.Header().StreamID == id {
+			return
+		}
+	}
 }
 
-// The first request can become whole only if the reader goes on past the second.
-func TestArrivals_AreRefusedWhereWaitingWouldDeadlock(t *testing.T) {
+func TestUploads_WaitWithoutBlockingTheirConnection(t *testing.T) {
 	b, d := withBudget(t, time.Hour)
 	p := d.byHand(t)
 	p.upload(1, 0, 100)
-	p.upload(3, 0, len(largeRequest))
-	p.upload(1, 100, len(largeRequest))
-	p.expect(t, 3, "there is no connection available")
-	p.expect(t, 1, "grpc-status=0")
+	p.awaitWindow(t, 1)
+	p.upload(3, 0, 64<<10)
 	p.upload(5, 0, 100)
-	eventually(t, func() bool { return reserved(b) })
+	p.request(7, false)
+	p.WriteData(7, true, framed("small"))
+	p.expect(t, 7, "grpc-status=0")
+	if w := b.Waiting(); len(w) != 1 || w[0].Requests != 2 {
+		t.Fatalf("waiting: %+v", w)
+	}
 	p.WriteRSTStream(5, http2.ErrCodeCancel)
+	p.upload(1, 100, len(largeRequest))
+	p.awaitWindow(t, 3)
+	p.upload(3, 64<<10, len(largeRequest))
+	p.expect(t, 3, "grpc-status=0")
 	eventually(t, func() bool { return !reserved(b) })
 }
 
-func TestArrivals_ThatStallAreRefusedWhenOthersWait(t *testing.T) {
+func TestUploads_AreRefusedOnlyWhenTheirWindowsFillThePool(t *testing.T) {
+	b, d := withBudget(t, time.Hour)
+	p := d.byHand(t)
+	for i := range uint32(12) {
+		p.upload(2*i+1, 0, 100)
+	}
+	p.expect(t, 23, "there is no connection available")
+	if n := b.Refused.Load(); n != 1 {
+		t.Errorf("%d uploads are refused", n)
+	}
+	p.Conn.Close()
+	eventually(t, func() bool { return !reserved(b) })
+}
+
+func TestUploads_ThatStallAreRefusedWhenOthersWait(t *testing.T) {
 	b, d := withBudget(t, 200*time.Millisecond)
 	stalled, other := d.byHand(t), d.byHand(t)
 	stalled.upload(1, 0, 100)
 	eventually(t, func() bool { return reserved(b) })
-	other.upload(1, 0, len(largeRequest))
+	other.upload(1, 0, 100)
+	other.awaitWindow(t, 1)
+	other.upload(1, 100, len(largeRequest))
 	other.expect(t, 1, "grpc-status=0")
 	stalled.expect(t, 1, "there is no connection available")
 }

@@ -1,4 +1,4 @@
-package wire
+package encode
 
 import (
 	"bytes"
@@ -34,7 +34,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 			h := Header{1, 2, 3, 4}
 			want := result.Response()
 			want.Header = h.message()
-			e := EncodeRange(h, result)
+			e := Range(h, result)
 			got := &pb.RangeResponse{}
 			if err := proto.Unmarshal(e.data.Materialize(), got); err != nil {
 				t.Fatal(err)
@@ -54,7 +54,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 			e.data.Free()
 			for _, last := range []bool{false, true} {
 				chunk := call.Chunk{Result: result, Last: last, Revision: 7, Count: 9, More: true}
-				e := EncodeChunk(&chunk, node.Status{ID: 1, ClusterID: 2, Standing: node.Standing{Term: 3}})
+				e := Chunk(&chunk, node.Status{ID: 1, ClusterID: 2, Standing: node.Standing{Term: 3}})
 				if want := chunk.Append(nil, node.Status{ID: 1, ClusterID: 2, Standing: node.Standing{Term: 3}}); !bytes.Equal(e.data.Materialize(), want) {
 					t.Errorf("chunk, last %v: it is another one", last)
 				}
@@ -69,7 +69,7 @@ func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
 	for _, keysOnly := range []bool{false, true} {
 		result, h := rangeOf(t, 250_000, 10, keysOnly), Header{1, 2, 3, 4}
 		want := appendRange(nil, h, result)
-		size, next := NewCodec().InPieces(EncodeRange(h, result))
+		size, next := NewCodec().InPieces(Range(h, result))
 		if next == nil || size != len(want) {
 			t.Fatalf("keys only %v: %d bytes come in pieces, want %d", keysOnly, size, len(want))
 		}
@@ -107,7 +107,7 @@ func TestAnswers_TakeNoMoreMemoryThanTheyCountFor(t *testing.T) {
 	for _, size := range []int{20_000, 33_000, 60_000, 200_000} {
 		kv := &mvccpb.KeyValue{Value: make([]byte, size)}
 		for name, answer := range map[string]any{
-			"a range":  EncodeRange(Header{}, rangeOf(t, size/1000, 1000, false)),
+			"a range":  Range(Header{}, rangeOf(t, size/1000, 1000, false)),
 			"a put":    &pb.PutResponse{PrevKv: kv},
 			"a delete": &pb.DeleteRangeResponse{PrevKvs: []*mvccpb.KeyValue{kv}},
 		} {

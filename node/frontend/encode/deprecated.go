@@ -1,21 +1,9 @@
-package wire
+package encode
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/detcd/detcd/statemachine"
 )
-
-// AppendSmallRange appends a range response if it fits into b's capacity, and else returns nil.
-//
-// Deprecated: detcd no longer uses it.
-func AppendSmallRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
-	if r.Packed() || rangeSizeAtMost(r) > cap(b)-len(b) {
-		return nil
-	}
-	return appendRange(b, h, r)
-}
 
 // AppendSmall appends v if it is a keep-alive response.
 //

@@ -1,4 +1,4 @@
-package wire
+package encode
 
 import (
 	"google.golang.org/grpc/mem"

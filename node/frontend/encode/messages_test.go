@@ -1,4 +1,4 @@
-package wire
+package encode
 
 import (
 	"bytes"
@@ -234,7 +234,7 @@ func TestEncodeRange_IsTheMessage(t *testing.T) {
 		want := result.Response()
 		want.Header = h.message()
 		got := &pb.RangeResponse{}
-		data := EncodeRange(h, result).data
+		data := Range(h, result).data
 		if err := proto.Unmarshal(data.Materialize(), got); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%v: got %v, error %v; want %v", r, got, err, want)
 		}

@@ -1,7 +1,8 @@
-package wire
+package encode
 
 import (
 	"bytes"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/mem"
@@ -102,4 +103,27 @@ func readOp(data []byte, op *pb.RequestOp) bool {
 		return false
 	}
 	return err == nil && !r.Next() && !r.Bad
+}
+
+// TooManyOps applies etcd's limit to an encoded transaction. Decoded, an operation of two bytes
+// takes a hundred.
+func TooManyOps(data []byte, limit int) bool {
+	var counts [3]int
+	for r := pbfield.Read(data); r.Next(); {
+		if r.Field >= pbfield.Bytes|1 && r.Field <= pbfield.Bytes|3 {
+			counts[r.Field-(pbfield.Bytes|1)]++
+		}
+	}
+	if limit -= slices.Max(counts[:]); limit < 0 {
+		return true
+	}
+	for r := pbfield.Read(data); r.Next(); {
+		isOp := r.Field == pbfield.Bytes|2 || r.Field == pbfield.Bytes|3
+		for op := pbfield.Read(r.Bytes); isOp && op.Next(); {
+			if op.Field == pbfield.Bytes|4 && TooManyOps(op.Bytes, limit) {
+				return true
+			}
+		}
+	}
+	return false
 }

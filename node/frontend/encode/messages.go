@@ -1,4 +1,4 @@
-package wire
+package encode
 
 import (
 	"errors"
@@ -149,8 +149,8 @@ func (h Header) appendFields(dst []byte) []byte {
 	return pbfield.AppendInt(dst, 4, int64(h.Term))
 }
 
-// EncodeRange writes a RangeResponse around key-values that the state machine holds encoded already.
-func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
+// Range writes a RangeResponse around key-values that the state machine holds encoded already.
+func Range(h Header, r *statemachine.RangeResult) *Encoded {
 	if r.Packed() || manySmall(r) {
 		return (&laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
@@ -163,8 +163,8 @@ func EncodeRange(h Header, r *statemachine.RangeResult) *Encoded {
 // rangeSizeAtMost bounds a RangeResponse: its header, the key-values, more and count.
 func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Size() + 2 + 11 }
 
-// EncodeChunk writes a RangeStreamResponse as EncodeRange does a RangeResponse.
-func EncodeChunk(c *call.Chunk, s node.Status) *Encoded {
+// Chunk writes a RangeStreamResponse as Range does a RangeResponse.
+func Chunk(c *call.Chunk, s node.Status) *Encoded {
 	if size := c.Size(); size > pieceSize {
 		before, after := c.Around(s)
 		return inParts(before, c.Result, size, after)

@@ -1,10 +1,10 @@
-// Package wire writes and reads by hand, for speed, the messages of the hot path: puts, ranges, renewals of leases, and what watchers are sent. What comes out is
+// Package encode writes and reads by hand, for speed, the messages of the hot path: puts, ranges, renewals of leases, and what watchers are sent. What comes out is
 // what every protobuf library reads and writes; all other messages go through gRPC's own codec.
 //
 // It knows bytes, and decides nothing. Services use a Codec for all messages, and give it answers that are encoded already (Encoded).
 //
 // Concurrency: a Codec and the functions may be used by any goroutine; a WatchEncoder belongs to one stream.
-package wire
+package encode
 
 import (
 	"errors"
@@ -49,7 +49,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *Encoded:
 		if data = m.data; m.later != nil {
-			err = errors.New("wire: cannot marshal a chunked message as a whole")
+			err = errors.New("encode: cannot marshal a chunked message as a whole")
 		}
 	case *pb.PutResponse:
 		data = encodePut(m)
@@ -64,7 +64,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	case proto.Message:
 		data, err = marshalAny(m)
 	default:
-		err = fmt.Errorf("wire: %T is not a protobuf message", v)
+		err = fmt.Errorf("encode: %T is not a protobuf message", v)
 	}
 	c.Sent.Add(uint64(data.Len()))
 	return data, err

@@ -1,4 +1,4 @@
-package rpcserver
+package frontend
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// sending is the answer that a call is sending. It waits there, and not in the connection, for as
+// sending is the response that a call is sending. It waits there, and not in the connection, for as
 // long as the client takes: so none is ever thrown away.
 type sending struct {
 	message Message
@@ -39,19 +39,19 @@ func (s *sending) begin(m Message, compressed bool) error {
 	return nil
 }
 
-// Send takes the next answer, once the last one is sent. Push moves it.
-func (c *Call) Send(m Message) (err error) {
-	if err := c.out.begin(m, false); err != nil {
+// Send takes the next response, once the last one is sent. Push moves it.
+func (s *Stream) Send(m Message) (err error) {
+	if err := s.out.begin(m, false); err != nil {
 		return err
 	}
-	if c.compressor != nil && m.left > 0 {
-		c.out.packed = new(bytes.Buffer)
-		c.out.packer, err = c.compressor.Compress(c.out.packed)
+	if s.compressor != nil && m.left > 0 {
+		s.out.packed = new(bytes.Buffer)
+		s.out.packer, err = s.compressor.Compress(s.out.packed)
 	}
 	return uncompressed(err)
 }
 
-// pack compresses a piece of the answer. Its size has to be known before its first byte leaves.
+// pack compresses a piece of the response. Its size has to be known before its first byte leaves.
 func (s *sending) pack() error {
 	if err := s.message.WriteSome(s.packer); err != nil || s.message.left > 0 {
 		return err
@@ -71,38 +71,38 @@ func uncompressed(err error) error {
 	return status.Errorf(codes.Internal, "grpc: error while compressing: %v", err)
 }
 
-// Push moves a bounded piece of the answer into the connection's output. It may wait for the disk.
-func (c *Call) Push() (port.Progress, error) {
-	out := &c.out
+// Push moves a bounded piece of the response into the connection's output. It may wait for the disk.
+func (s *Stream) Push() (port.Progress, error) {
+	out := &s.out
 	if out.packer != nil {
 		return port.Moving, out.pack()
 	}
 	if err := out.message.fill(); err != nil {
 		return port.Moving, err
 	}
-	n := c.conn
-	n.mu.Lock()
-	progress := c.sendPart()
-	due := n.rpc.Pending() >= min(writtenAtOnce, n.rpc.MaxOutput())
-	n.mu.Unlock()
+	c := s.conn
+	c.transport.Lock()
+	progress := s.sendPart()
+	due := c.RPC.Pending() >= min(writtenAtOnce, c.RPC.MaxOutput())
+	c.transport.Unlock()
 	if progress == port.Sent {
 		out.message.Free()
 	}
 	if due {
-		c.Flush()
+		s.Flush()
 	}
 	return progress, nil
 }
 
-// sendPart sends as much of the answer as there is room for. The connection is locked.
-func (c *Call) sendPart() port.Progress {
-	n, name, out := c.conn, c.request.Stream, &c.out
-	if n.broken || !n.rpc.Answerable(name) {
-		c.gone.Store(true)
+// sendPart sends as much of the response as there is room for. The connection is locked.
+func (s *Stream) sendPart() port.Progress {
+	c, name, out := s.conn, s.request.Stream, &s.out
+	if c.closed || !c.RPC.Answerable(name) {
+		s.gone.Store(true)
 		return port.Moving // the owner finds that out
 	}
-	c.beginAnswer()
-	for room := n.room(name, len(out.before)+out.message.left); room > 0; {
+	s.sendHeader()
+	for room := c.Room(name, len(out.before)+out.message.left); room > 0; {
 		var parts [64][]byte
 		size := min(len(out.before), room)
 		parts[0], out.before = out.before[:size], out.before[size:]
@@ -113,8 +113,8 @@ func (c *Call) sendPart() port.Progress {
 			}
 			size += len(parts[count])
 		}
-		n.rpc.Data(name, false, parts[:count]...)
-		c.sent += int64(size)
+		c.RPC.Data(name, false, parts[:count]...)
+		s.sent += int64(size)
 		if room -= size; count < len(parts) {
 			break
 		}
@@ -122,22 +122,22 @@ func (c *Call) sendPart() port.Progress {
 	switch {
 	case len(out.before) == 0 && out.message.left == 0:
 		return port.Sent
-	case n.rpc.Room(name) > 0:
+	case c.RPC.Room(name) > 0:
 		return port.Moving
 	}
-	n.await(name, c)
+	c.Await(name, s)
 	return port.Stalled
 }
 
-// beginAnswer sends the header, unless that was done. The connection is locked.
-func (c *Call) beginAnswer() {
-	if c.headed {
+// sendHeader sends the header, unless that was done. The connection is locked.
+func (s *Stream) sendHeader() {
+	if s.headed {
 		return
 	}
-	fields := c.header
-	c.headed, c.header = true, nil
-	if c.compressor != nil {
-		fields = append(fields, hpack.HeaderField{Name: "grpc-encoding", Value: c.request.Encoding})
+	fields := s.header
+	s.headed, s.header = true, nil
+	if s.compressor != nil {
+		fields = append(fields, hpack.HeaderField{Name: "grpc-encoding", Value: s.request.Encoding})
 	}
-	c.conn.rpc.Header(c.request, fields)
+	s.conn.RPC.Header(s.request, fields)
 }

@@ -1,0 +1,235 @@
+package frontend
+
+import (
+	"container/list"
+	"io"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	_ "google.golang.org/grpc/encoding/gzip"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// Transport is the process around a Conn. It passes what it reads to Conn.Receive, calls that
+// without bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
+type Transport interface {
+	// Lock and Unlock guard the Conn.
+	Lock()
+	Unlock()
+	Now() port.Instant
+	// Flush starts writing the output. It is called without the lock.
+	Flush()
+	// Soon runs a task later, without the lock, and then flushes. Its caller may hold the lock of any
+	// connection. Urgent tasks should go first.
+	Soon(t Task, urgent bool)
+}
+
+// Task is work that does not block.
+type Task interface{ Run() }
+
+// Waker is notified of a change. It must not block.
+type Waker interface{ Wake() }
+
+// ConnConfig configures a Conn.
+type ConnConfig struct {
+	rpc.Config
+	// Budget, unless nil, is charged for uploads and output buffers, in the name of Client.
+	Budget *serve.Budget
+	Client string
+	// HTTP gets the events of requests that are not gRPC, under the lock. See rpc.Config.Plain.
+	HTTP func(*rpc.Event)
+}
+
+// Conn is the server side of one connection. Its methods need the transport's lock.
+type Conn struct {
+	// RPC is the protocol state, for the transport's timer, shutdown and plain HTTP.
+	RPC *rpc.Conn
+
+	transport             Transport
+	budget                *serve.Budget
+	client                string
+	http                  func(*rpc.Event)
+	maxMessage, maxOutput int
+
+	streams []*Stream // in no order
+	uploads list.List
+	blocked map[http2.Stream]Waker // looked up, never ranged
+	// buffers is held while the output is larger than narrowOutput.
+	buffers serve.Reservation
+	closed  bool
+}
+
+// NewConn returns a connection whose settings are in the output.
+func NewConn(t Transport, config ConnConfig) *Conn {
+	c := &Conn{transport: t, budget: config.Budget, client: config.Client, http: config.HTTP,
+		maxMessage: config.MaxMessage}
+	if c.budget != nil {
+		config.Gatherer = (*gatherer)(c)
+	}
+	c.RPC = rpc.New(t.Now(), config.Config)
+	c.maxOutput = c.RPC.MaxOutput()
+	return c
+}
+
+// Batch is what one read has brought. Connections can share one.
+type Batch struct {
+	// Streams are the new calls. The transport must start them before it reuses the bytes read.
+	Streams []*Stream
+	events  rpc.Batch
+}
+
+// Receive handles the client's bytes, if any, and expired deadlines.
+func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
+	in.Streams = in.Streams[:0]
+	if c.closed {
+		return
+	}
+	c.RPC.Receive(now, b, &in.events)
+	for i := range in.events.Events {
+		switch e := &in.events.Events[i]; {
+		case e.Kind == rpc.Gone, e.Request.ID == 0:
+		case e.Request.Method == nil:
+			c.http(e)
+		case e.Kind != rpc.Call && e.Kind != rpc.Opened:
+			e.Request.Owner.(*Stream).handle(e)
+		case c.accept(e):
+			in.Streams = append(in.Streams, e.Request.Owner.(*Stream))
+		}
+	}
+	if c.wakeBlocked(); c.RPC.Err() != nil {
+		c.Close()
+	}
+}
+
+// accept gives a request its Stream, or ends it.
+func (c *Conn) accept(e *rpc.Event) bool {
+	r := e.Request
+	s := &Stream{conn: c, request: r, method: r.Method, deadline: r.Deadline, index: len(c.streams)}
+	if r.Encoding != "" {
+		s.compressor = encoding.GetCompressor(r.Encoding)
+	}
+	switch {
+	case !c.RPC.Answerable(r.Stream): // it was reset at once
+		c.RPC.Drop(r, http2.NoError)
+		return false
+	case r.Encoding != "" && s.compressor == nil:
+		const unknown = "grpc: Decompressor is not installed for grpc-encoding %q"
+		c.RPC.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
+		return false
+	case e.Kind == rpc.Call:
+		s.only, s.hasOnly, s.closed = received{data: e.Data, compressed: e.Compressed}, true, io.EOF
+		if u, ok := r.Owner.(*upload); ok {
+			s.memory = u.complete()
+		} else if s.compressor != nil {
+			s.Retain()
+		}
+	}
+	r.Owner = s
+	c.streams = append(c.streams, s)
+	return true
+}
+
+func (c *Conn) remove(s *Stream) {
+	last := len(c.streams) - 1
+	c.streams[s.index], c.streams[last].index = c.streams[last], s.index
+	c.streams[last], c.streams = nil, c.streams[:last]
+}
+
+// Close cancels all calls, and releases the connection's memory. It may be called again.
+func (c *Conn) Close() {
+	c.closed = true
+	for _, s := range c.streams {
+		if !s.gone.Swap(true) {
+			s.Wake()
+		}
+	}
+	for c.uploads.Len() > 0 {
+		c.uploads.Back().Value.(*upload).release()
+	}
+	c.buffers.Release()
+}
+
+// Streams returns the number of unfinished calls.
+func (c *Conn) Streams() int { return len(c.streams) }
+
+// Reserved returns the memory that no call has taken over. No call may be running.
+func (c *Conn) Reserved() int64 {
+	bytes := c.buffers.Bytes()
+	for _, s := range c.streams {
+		bytes += s.memory.Bytes()
+	}
+	for e := c.uploads.Front(); e != nil; e = e.Next() {
+		u := e.Value.(*upload)
+		bytes += u.memory.Bytes() + u.window.Bytes()
+	}
+	return bytes
+}
+
+// Sizes of output buffers. A transport fills one while it writes another.
+const (
+	// narrowOutput is http2.Config.MaxOutput while there is no memory for more.
+	narrowOutput = 15 << 10
+	// WideOutput holds the default of http2.Config.MaxOutput, and a frame that passes it.
+	WideOutput = 288 << 10
+)
+
+// Output returns the bytes to write, in exchange for an empty buffer.
+func (c *Conn) Output(empty []byte) []byte {
+	b := c.RPC.Output(empty)
+	c.wakeBlocked()
+	return b
+}
+
+// Drained must be called when all output is written.
+func (c *Conn) Drained() {
+	c.buffers.Release()
+	c.RPC.SetMaxOutput(c.maxOutput)
+}
+
+// Trim frees the buffers of an idle connection without output.
+func (c *Conn) Trim() {
+	c.RPC.Output(nil)
+	c.streams = slices.Clone(c.streams)
+}
+
+// Wide reports whether the transport may use buffers of WideOutput.
+func (c *Conn) Wide() bool { return c.budget == nil || c.buffers.Held() }
+
+// Room returns how many of a stream's remaining bytes it may send now.
+func (c *Conn) Room(name http2.Stream, left int) int {
+	room := min(left, c.RPC.Room(name), writtenAtOnce)
+	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * WideOutput, Mode: serve.IfSpare}
+	if c.Wide() || c.RPC.Pending()+room <= narrowOutput ||
+		!c.closed && c.budget.Reserve(&c.buffers, claim) {
+		return room
+	}
+	c.RPC.SetMaxOutput(min(c.maxOutput, narrowOutput))
+	return min(room, c.RPC.Room(name))
+}
+
+// Await wakes w once the stream has room, or is over.
+func (c *Conn) Await(name http2.Stream, w Waker) {
+	if c.blocked == nil {
+		c.blocked = map[http2.Stream]Waker{}
+	}
+	c.blocked[name] = w
+	c.RPC.Await(name)
+}
+
+func (c *Conn) wakeBlocked() {
+	if len(c.blocked) == 0 {
+		return
+	}
+	for _, name := range c.RPC.Writable() {
+		if w := c.blocked[name]; w != nil {
+			delete(c.blocked, name)
+			w.Wake()
+		}
+	}
+}

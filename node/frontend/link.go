@@ -1,0 +1,144 @@
+package frontend
+
+import (
+	"container/list"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend/encode"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/watch"
+)
+
+// ByteStream moves the encoded messages of one call. Stream documents the methods. The JSON gateway
+// has an implementation without a connection.
+type ByteStream interface {
+	Own(Waker)
+	Field(name string) string
+	Copies() int64
+	Ended() error
+	Receive() (message []byte, came bool, err error)
+	TakeMemory() serve.Reservation
+	Progress() (sent int64, blocked bool)
+	Send(Message) error
+	Push() (port.Progress, error)
+	Flush()
+	Soon(Task)
+	Finish(*status.Status)
+}
+
+// Link implements serve.Link and serve.Meter on a ByteStream. Metrics, checks and injected errors
+// embed it, and override methods. See Server.Open.
+type Link struct {
+	Call serve.Call
+
+	server       *Server
+	stream       ByteStream
+	watch        *encode.WatchEncoder
+	element      *list.Element // in Server.endless
+	requestBytes int32
+	// buffered reports that messages are compressed or converted one by one.
+	buffered, requiresLeader bool
+}
+
+// countOpsFrom is the size from which a transaction is checked before it is decoded.
+const countOpsFrom = 16 << 10
+
+// Receive implements serve.Link.
+func (l *Link) Receive(m proto.Message) (bool, error) {
+	b, came, err := l.stream.Receive()
+	if !came {
+		return false, err
+	}
+	_, txn := m.(*pb.TxnRequest)
+	if txn && len(b) > countOpsFrom && encode.TooManyOps(b, l.server.Gate.Limits.MaxTxnOps) {
+		return false, rpctypes.ErrGRPCTooManyOps
+	}
+	l.requestBytes = int32(len(b))
+	err = Unreadable(l.server.Codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m))
+	return err == nil, err
+}
+
+// Request implements serve.Meter.
+func (l *Link) Request() (size int64, reserved serve.Reservation) {
+	return int64(l.requestBytes), l.stream.TakeMemory()
+}
+
+// Send implements serve.Link. Key-values are sent as the state machine stores them.
+func (l *Link) Send(response any) error {
+	switch r := response.(type) {
+	case call.RangeAnswer:
+		response = encode.Range(encode.HeaderOf(r.Header), r.Result)
+	case *call.Chunk:
+		response = encode.Chunk(r, l.server.Member.Status())
+	}
+	if size, next := l.server.Codec.InPieces(response); next != nil {
+		return l.stream.Send(InPieces(size, next))
+	}
+	data, err := l.server.Codec.Marshal(response)
+	if err != nil {
+		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	}
+	return l.stream.Send(Whole(data))
+}
+
+// Tell implements serve.Link. Small responses are encoded together, as thousands of watchers may
+// get one event.
+func (l *Link) Tell(out []watch.Response) (taken int, _ error) {
+	if l.watch == nil {
+		l.watch = new(encode.WatchEncoder)
+	}
+	s := l.server.Member.Status()
+	h := encode.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
+	if !l.buffered && len(out) > 1 {
+		if data, n := l.watch.EncodeSmall(l.server.Codec, h, out); n > 0 {
+			return n, l.stream.Send(Framed(data))
+		}
+	}
+	return 1, l.Send(l.watch.Encode(h, &out[0]))
+}
+
+// Push implements serve.Link.
+func (l *Link) Push() (port.Progress, error) {
+	progress, err := l.stream.Push()
+	if progress == port.Sent && l.watch != nil {
+		l.watch.Forget()
+	}
+	return progress, err
+}
+
+// Finish implements serve.Link.
+func (l *Link) Finish(err error) {
+	if s := l.server; l.element != nil {
+		s.Host.Lock()
+		s.endless.Remove(l.element)
+		s.Host.Unlock()
+	}
+	l.stream.Finish(StatusOf(err))
+}
+
+// StatusOf returns the status that an error stands for; nil is success.
+func StatusOf(err error) *status.Status {
+	if s, ok := status.FromError(err); ok {
+		return s
+	}
+	return status.FromContextError(err)
+}
+
+// The rest of serve.Link and serve.Meter.
+
+func (l *Link) Progress() (sent int64, blocked bool) { return l.stream.Progress() }
+func (l *Link) Ended() error                         { return l.stream.Ended() }
+func (l *Link) Flush()                               { l.stream.Flush() }
+func (l *Link) Soon(c *serve.Call)                   { l.stream.Soon(c) }
+func (*Link) Ready(int64) bool                       { return true }
+func (*Link) Awaits(call.Need)                       {}
+func (*Link) Resumed(uint64)                         {}
+func (*Link) Decided(*call.Outcome, error)           {}

@@ -1,0 +1,72 @@
+package frontend
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// Method is a gRPC method that a Server serves. It is its own rpc.Method.Owner.
+type Method struct {
+	rpc.Method
+	Descriptor protoreflect.MethodDescriptor
+	// Index is its position in Methods.
+	Index int
+	// Endless reports that a call runs for as long as its client likes.
+	Endless bool
+	handler *serve.Method
+}
+
+// Methods are etcd's API, detcd's additions, and gRPC's health service. They must not be changed.
+var Methods, byPath = describe(slices.Concat(serve.Methods, serve.Health))
+
+func describe(handlers []*serve.Method) (all []*Method, byPath map[string]*Method) {
+	byPath = map[string]*Method{}
+	for i, h := range handlers {
+		name := protoreflect.FullName(strings.ReplaceAll(h.Path[1:], "/", "."))
+		d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
+		if err != nil {
+			panic(err)
+		}
+		m := &Method{Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
+		m.Method = rpc.Method{Path: h.Path, Owner: m,
+			Single: !m.Descriptor.IsStreamingClient(), Unary: !m.Descriptor.IsStreamingServer()}
+		m.Endless = !m.Unary && h != serve.RangeStream && h != serve.Snapshot
+		all, byPath[h.Path] = append(all, m), m
+	}
+	return all, byPath
+}
+
+// Lookup returns the method of a path, or nil.
+func Lookup(path string) *Method { return byPath[path] }
+
+// Find is rpc.Config.Find for Methods.
+func Find(path string) (_ *rpc.Method, missing string) {
+	if m := byPath[path]; m != nil {
+		return &m.Method, ""
+	}
+	return nil, Unknown(path, func(service string) bool {
+		return slices.ContainsFunc(Methods, func(m *Method) bool {
+			return string(m.Descriptor.Parent().FullName()) == service
+		})
+	})
+}
+
+// Unknown returns grpc-go's error text for a path that names no method.
+func Unknown(path string, served func(service string) bool) string {
+	name, slash := strings.CutPrefix(path, "/")
+	switch at := strings.LastIndexByte(name, '/'); {
+	case !slash || at < 0:
+		return fmt.Sprintf("malformed method name: %q", path)
+	case !served(name[:at]):
+		return fmt.Sprintf("unknown service %v", name[:at])
+	default:
+		return fmt.Sprintf("unknown method %v for service %v", name[at+1:], name[:at])
+	}
+}

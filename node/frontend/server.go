@@ -1,0 +1,136 @@
+// Package frontend is the server side of client connections. Production, the simulator and detcdtest
+// all run it, and add only a Transport.
+//
+//	bytes ── Conn ── Stream ── Link ── serve.Call
+//
+// A Conn turns bytes and time into Streams, with flow control and request memory. A Link decodes
+// the requests of one Stream, and encodes its responses. Nothing here blocks or starts a goroutine.
+package frontend
+
+import (
+	"container/list"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend/encode"
+	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/serve"
+)
+
+const (
+	// requestOverhead lets a request that is a little too large get etcd's own error.
+	requestOverhead = 512 << 10
+	// leaderlessMax election timeouts without a leader end the streams that require one, as in etcd.
+	leaderlessMax = 3
+)
+
+// MessageBytes bounds a client's message.
+func MessageBytes(l call.Limits) int { return l.MaxRequestBytes + requestOverhead }
+
+// Windows returns the flow control windows of a client connection. The initial one is etcd's.
+func Windows() http2.Config {
+	return http2.Config{InitialWindow: 64 << 10, StreamWindow: 1 << 20, ConnWindow: 4 << 20}
+}
+
+// Server is what the connections of one member share. Any goroutine may call it.
+type Server struct {
+	*serve.Carrier
+	// Codec encodes all messages, and counts their bytes.
+	Codec    *encode.Codec
+	handlers []serve.Method // by Method.Index
+
+	// The host's lock guards the rest.
+	endless    list.List // of the Links that only this side may ever end
+	leaderless int
+	stopped    bool
+}
+
+// NewServer returns a server that is not serving yet. newPool, unless nil, lets calls reuse memory.
+func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
+	s := &Server{Carrier: serve.New(c), Codec: encode.NewCodec()}
+	for _, m := range Methods {
+		s.handlers = append(s.handlers, *m.handler)
+		if newPool != nil {
+			s.handlers[m.Index].Spare = newPool()
+		}
+	}
+	return s
+}
+
+// SetServing sets what health checks report, until Stop.
+func (s *Server) SetServing(serving bool) {
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	s.Serving.Store(serving && !s.stopped)
+	for l := range s.links {
+		l.Call.Wake()
+	}
+}
+
+// Tick must be called once per election timeout.
+func (s *Server) Tick() {
+	status := s.Member.Status()
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	if s.leaderless++; status.Leader != 0 || status.ExpectsLeader {
+		s.leaderless = 0
+	}
+	if s.leaderless < leaderlessMax {
+		return
+	}
+	for l := range s.links {
+		if l.requiresLeader {
+			l.Call.End(rpctypes.ErrGRPCNoLeader)
+		}
+	}
+}
+
+// Stop ends the endless streams, and those that come later. Lists and snapshots may finish.
+func (s *Server) Stop() {
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	s.stopped = true
+	s.Serving.Store(false)
+	for l := range s.links {
+		l.Call.End(rpctypes.ErrGRPCStopped)
+	}
+}
+
+func (s *Server) links(yield func(*Link) bool) {
+	for e := s.endless.Front(); e != nil && yield(e.Value.(*Link)); e = e.Next() {
+	}
+}
+
+// Open makes l the link of a new call, which Begin then starts. The call uses interceptor, which is
+// l itself or wraps it.
+func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, who call.Caller) {
+	l.server, l.stream = s, b
+	l.buffered, l.requiresLeader = who.Copies > 0, who.RequiresLeader
+	s.Carrier.Open(&l.Call, &s.handlers[m.Index], who, interceptor)
+	b.Own(&l.Call)
+	if m.Endless {
+		s.Host.Lock()
+		defer s.Host.Unlock()
+		if l.element = s.endless.PushBack(l); s.stopped {
+			l.Call.End(rpctypes.ErrGRPCStopped)
+		}
+	}
+}
+
+// Caller reads the caller from a request's header. A token comes as etcd's client sends it, or as
+// in HTTP, with or without the word Bearer.
+func Caller(b ByteStream, address string) call.Caller {
+	who := call.Caller{
+		Address: address, Token: b.Field(rpctypes.TokenFieldNameGRPC), Copies: b.Copies(),
+		RequiresLeader: b.Field(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader,
+	}
+	if who.Token == "" {
+		who.Token = b.Field(rpctypes.TokenFieldNameSwagger)
+		if scheme, token, ok := strings.Cut(who.Token, " "); ok && strings.EqualFold(scheme, "Bearer") {
+			who.Token = token
+		}
+	}
+	return who
+}

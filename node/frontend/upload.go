@@ -1,0 +1,115 @@
+package frontend
+
+import (
+	"container/list"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/serve"
+)
+
+// upload is a request that arrives in pieces. It reserves its memory at its length prefix. While it
+// waits, its stream gets no window updates, and the connection's other calls go on.
+type upload struct {
+	conn    *Conn
+	request *rpc.Request // nil once it is complete or over
+	element *list.Element
+	// window covers what the client can send while memory is awaited.
+	memory, window serve.Reservation
+	received       int64
+	evicted        atomic.Bool
+}
+
+// noMemory has the one text after which etcd's client retries a write.
+var noMemory = status.Convert(node.ErrElsewhere)
+
+var markUploadWaits = mark.Rare("an upload waits for memory")
+
+// gatherer implements rpc.Gatherer.
+type gatherer Conn
+
+// Gather implements rpc.Gatherer.
+func (g *gatherer) Gather(r *rpc.Request, have, size int) (reserved bool, _ *status.Status) {
+	u, known := r.Owner.(*upload)
+	if !known {
+		u = &upload{conn: (*Conn)(g), request: r}
+		r.Owner, u.element = u, g.uploads.PushBack(u)
+		if !u.reserve(int64(size)) {
+			g.budget.Refuse(g.client, int64(size))
+			return false, noMemory
+		}
+	}
+	u.received = int64(have)
+	u.memory.Stall(u, g.client, u.received)
+	return u.memory.Held(), nil
+}
+
+// Forget implements rpc.Gatherer.
+func (*gatherer) Forget(r *rpc.Request) {
+	if u, ok := r.Owner.(*upload); ok {
+		u.release()
+	}
+}
+
+// reserve reports false if there is not even memory for the request to wait.
+func (u *upload) reserve(size int64) bool {
+	c := u.conn
+	claim, window := c.budget.RequestClaim(size), int64(c.RPC.InitialWindow())
+	claim.Client, claim.Owner = c.client, u
+	if size <= window || !c.budget.IsLarge(size) {
+		return c.budget.Reserve(&u.memory, claim)
+	}
+	claim.Mode, claim.Upload = serve.Wait, true
+	held := c.budget.Reserve(&u.memory, claim)
+	markUploadWaits.HitIf(!held)
+	c.RPC.Pause(u.request.Stream, !held)
+	return held || c.budget.Reserve(&u.window,
+		serve.Claim{Share: serve.Writes, Bytes: window, Mode: serve.NoWait, Client: c.client})
+}
+
+// Wake implements serve.Owner.
+func (u *upload) Wake() { u.conn.transport.Soon(u, true) }
+
+// Evict implements serve.Owner.
+func (u *upload) Evict() {
+	u.evicted.Store(true)
+	u.Wake()
+}
+
+// Run implements Task. It acts on a grant or an eviction.
+func (u *upload) Run() {
+	c := u.conn
+	c.transport.Lock()
+	defer c.transport.Unlock()
+	switch {
+	case u.request == nil:
+	case u.evicted.Load():
+		c.budget.Evicted.Add(1)
+		c.RPC.Finish(u.request, noMemory, nil)
+	default:
+		u.window.Release()
+		u.memory.Stall(u, c.client, u.received)
+		c.RPC.Pause(u.request.Stream, false)
+	}
+}
+
+// complete hands the memory over to the call.
+func (u *upload) complete() (memory serve.Reservation) {
+	if u.memory.Held() {
+		u.memory.Resume()
+		memory = u.memory.Take()
+	}
+	u.release()
+	return memory
+}
+
+func (u *upload) release() {
+	u.request = nil
+	u.conn.uploads.Remove(u.element)
+	u.memory.Release()
+	u.window.Release()
+}

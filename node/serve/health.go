@@ -1,0 +1,54 @@
+package serve
+
+import (
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+)
+
+// Health is gRPC's health service, which reports Carrier.Serving. It bypasses the gate, as probes
+// have no credentials. A watch looks again whenever its call is woken.
+var Health = []*Method{
+	{Path: healthpb.Health_Check_FullMethodName, job: func() job { return new(health) }},
+	{Path: healthpb.Health_List_FullMethodName, job: func() job { return &health{list: true} }},
+	{Path: healthpb.Health_Watch_FullMethodName, job: func() job { return &health{watch: true} }},
+}
+
+type health struct {
+	endless
+	list, watch bool
+	request     *healthpb.HealthCheckRequest
+	sent        healthpb.HealthCheckResponse_ServingStatus
+}
+
+func (h *health) step(c *Call) (_ next, err error) {
+	if h.request == nil {
+		urgent := func(*healthpb.HealthCheckRequest) bool { return !h.watch }
+		if h.request, err = receiveOne(c, urgent); h.request == nil {
+			return pause, err
+		}
+		c.memory.parkUpload()
+	}
+	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
+	if c.carrier.Serving.Load() {
+		r.Status = healthpb.HealthCheckResponse_SERVING
+	}
+	switch known := h.request.Service == ""; {
+	case h.list:
+		all := map[string]*healthpb.HealthCheckResponse{"": r}
+		return c.send(&healthpb.HealthListResponse{Statuses: all}, done)
+	case !h.watch && known:
+		return c.send(r, done)
+	case !h.watch:
+		return done, status.Error(codes.NotFound, "unknown service")
+	case !known:
+		r.Status = healthpb.HealthCheckResponse_SERVICE_UNKNOWN
+	}
+	if r.Status == h.sent {
+		return pause, nil
+	}
+	h.sent = r.Status
+	return c.send(r, goOn)
+}
+
+func (*health) release(*Call) {}

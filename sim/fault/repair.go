@@ -38,7 +38,7 @@ func (r *Injector) damageExcuse(
 func (r *Injector) repair(s *cluster.Seat, refusal error) {
 	chance := DisksOf(s).operator
 	if !r.Healed && chance.Permille(400) {
-		if chance.Permille(600) {
+		if chance.Permille(600) && !s.Removed { // only a refusal makes the operator finish a repair
 			eraseVerdict(s)
 		}
 		return

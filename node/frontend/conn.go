@@ -59,7 +59,9 @@ type Conn struct {
 
 	streams []*Stream // in no order
 	uploads list.List
-	blocked map[http2.Stream]Waker // looked up, never ranged
+	// uploaded is the progress of all uploads, as a client spreads its bandwidth over them.
+	uploaded int64
+	blocked  map[http2.Stream]Waker // looked up, never ranged
 	// buffers is held while the output is larger than narrowOutput.
 	buffers serve.Reservation
 	closed  bool

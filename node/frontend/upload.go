@@ -20,8 +20,9 @@ type upload struct {
 	element *list.Element
 	// window covers what the client can send while memory is awaited.
 	memory, window serve.Reservation
-	received       int64
-	evicted        atomic.Bool
+	// have is what has arrived, and seen is Conn.uploaded at the last look.
+	have, seen int64
+	evicted    atomic.Bool
 }
 
 // noMemory has the one text after which etcd's client retries a write.
@@ -43,8 +44,9 @@ func (g *gatherer) Gather(r *rpc.Request, have, size int) (reserved bool, _ *sta
 			return false, noMemory
 		}
 	}
-	u.received = int64(have)
-	u.memory.Stall(u, g.client, u.received)
+	g.uploaded += int64(have) - u.have
+	u.have, u.seen = int64(have), g.uploaded
+	u.memory.Stall(u, g.client, u.seen)
 	return u.memory.Held(), nil
 }
 
@@ -87,12 +89,15 @@ func (u *upload) Run() {
 	defer c.transport.Unlock()
 	switch {
 	case u.request == nil:
-	case u.evicted.Load():
+	case u.evicted.Swap(false) && c.uploaded-u.seen < int64(c.RPC.InitialWindow())/4:
+		c.budget.Refuse(c.client, u.memory.Bytes())
 		c.budget.Evicted.Add(1)
 		c.RPC.Finish(u.request, noMemory, nil)
 	default:
 		u.window.Release()
-		u.memory.Stall(u, c.client, u.received)
+		u.seen = c.uploaded
+		u.memory.Resume()
+		u.memory.Stall(u, c.client, u.seen)
 		c.RPC.Pause(u.request.Stream, false)
 	}
 }

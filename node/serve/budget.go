@@ -39,7 +39,7 @@ type BudgetConfig struct {
 	// Fits measures whether the process has room for memory that the pool does not cover: a new
 	// stream or, without SetCeiling, an oversized response. Nil means yes.
 	Fits func(bytes int64) bool
-	// Log, unless nil, reports refusals and evictions.
+	// Log, unless nil, reports refusals.
 	Log port.Logger
 }
 
@@ -119,22 +119,19 @@ func (b *Budget) Waiting() (all []Queue) {
 	return all
 }
 
-// Refuse records that a client's request is refused, as so many bytes are not available.
-func (b *Budget) Refuse(client string, bytes int64) {
-	markRequestRefused.Hit()
-	b.Refused.Add(1)
-	b.warn(client, bytes)
-}
-
 // warnInterval limits the rate of warnings.
 const warnInterval = 10 * time.Second
 
-// warn logs the real cause, which the client's error may not name.
-func (b *Budget) warn(client string, bytes int64) {
+// Refuse counts a refusal for lack of so many bytes, and logs it: the client's error may not name
+// the cause.
+func (b *Budget) Refuse(client string, bytes int64) {
+	markRequestRefused.Hit()
+	b.Refused.Add(1)
+
 	now, next := int64(b.config.Host.Now()), b.nextLog.Load()
 	if b.config.Log != nil && now >= next && b.nextLog.CompareAndSwap(next, now+int64(warnInterval)) {
-		b.config.Log.Log(port.Warn, "out of memory for requests: refusing new ones, or ending those "+
-			"of stalled clients. Raise the memory limit, or send fewer large requests at once",
+		b.config.Log.Log(port.Warn, "out of memory for requests: refusing some. "+
+			"Raise the memory limit, or send fewer large requests at once",
 			"client", client, "request-bytes", bytes, "reserved-bytes", b.used.Load(),
 			"pool-bytes", b.size.Load(), "refused-total", b.Refused.Load())
 	}
@@ -182,6 +179,9 @@ type Owner interface {
 func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
 	if b == nil {
 		return true
+	}
+	if c.Mode >= Wait && !c.Upload {
+		c.Bytes = min(c.Bytes, b.part(claimMax))
 	}
 	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
 	held = b.reserveFast(r, &c) || c.Mode != IfSpare && b.reserveSlow(r, &c)

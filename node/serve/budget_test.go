@@ -87,7 +87,7 @@ func TestBudget_ClientsTakeTurns(t *testing.T) {
 
 func TestBudget_OvertakersLeaveRoomForTheHead(t *testing.T) {
 	b := newTestBudget()
-	first, head := b.claim("a", 150, Wait), b.claim("b", 250, Wait)
+	first, head := b.claim("a", 150, Wait), b.claim("b", 220, Wait)
 	if fits, excess := b.claim("c", 100, Wait), b.claim("d", 50, Wait); !fits.Held() || excess.Held() {
 		t.Errorf("beside a waiting claim: the first %v, the second %v", fits.Held(), excess.Held())
 	}
@@ -178,5 +178,14 @@ func TestBudget_BooksBalance(t *testing.T) {
 		if len(b.lanes) > 0 || b.rounds[work].Len() > 0 {
 			t.Fatalf("seed %d: %d clients are remembered", seed, len(b.lanes))
 		}
+	}
+}
+
+func TestBudget_AnOversizedResponseLeavesRoom(t *testing.T) {
+	b := newTestBudget()
+	slow, huge := b.claim("a", 11, Wait), b.claim("b", 10_000, Wait)
+	second, page := b.claim("b", 10_000, Wait), b.claim("b", 30, Wait)
+	if !slow.Held() || !huge.Held() || second.Held() || !page.Held() {
+		t.Errorf("granted: the first %v, the second %v, a page %v", huge.Held(), second.Held(), page.Held())
 	}
 }

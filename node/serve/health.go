@@ -17,31 +17,35 @@ var Health = []*Method{
 type health struct {
 	endless
 	list, watch bool
-	request     *healthpb.HealthCheckRequest
+	known       bool // the service
 	sent        healthpb.HealthCheckResponse_ServingStatus
 }
 
-func (h *health) step(c *Call) (_ next, err error) {
-	if h.request == nil {
-		urgent := func(*healthpb.HealthCheckRequest) bool { return !h.watch }
-		if h.request, err = receiveOne(c, urgent); h.request == nil {
+func (h *health) step(c *Call) (next, error) {
+	if !h.opened {
+		r, err := receiveOne(c, func(*healthpb.HealthCheckRequest) bool { return true })
+		if r != nil && h.watch {
+			c.memory.request.Release()
+			err = c.admitStream()
+		}
+		if r == nil || err != nil {
 			return pause, err
 		}
-		c.memory.parkUpload()
+		h.opened, h.known = true, r.Service == ""
 	}
 	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
 	if c.carrier.Serving.Load() {
 		r.Status = healthpb.HealthCheckResponse_SERVING
 	}
-	switch known := h.request.Service == ""; {
+	switch {
 	case h.list:
 		all := map[string]*healthpb.HealthCheckResponse{"": r}
 		return c.send(&healthpb.HealthListResponse{Statuses: all}, done)
-	case !h.watch && known:
+	case !h.watch && h.known:
 		return c.send(r, done)
 	case !h.watch:
 		return done, status.Error(codes.NotFound, "unknown service")
-	case !known:
+	case !h.known:
 		r.Status = healthpb.HealthCheckResponse_SERVICE_UNKNOWN
 	}
 	if r.Status == h.sent {

@@ -178,8 +178,8 @@ func (r *responder) Reserve(bytes int64, write bool) error {
 		if !c.obtain(&m.response, claim) || write && c.delayWrite() {
 			return call.ErrMemoryWait
 		}
-		// A claim that is granted alone may exceed the pool. The headroom covers a moderate one.
-		if m.response.Shrink(claim.Bytes); bytes <= b.part(spareLevel) || b.fits(b.used.Load()) {
+		m.response.Shrink(claim.Bytes)
+		if excess := bytes - m.response.bytes; excess <= 0 || b.fits(b.used.Load()+excess) {
 			return nil
 		}
 	}
@@ -226,7 +226,7 @@ func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 func (c *Call) obtain(next *Reservation, claim Claim) (held bool) {
 	b := c.carrier.Budget
 	switch {
-	case next.Bytes() >= claim.Bytes:
+	case next.Held() && next.bytes >= min(claim.Bytes, b.part(claimMax)):
 		return true
 	case next.Waits():
 		return false
@@ -249,8 +249,6 @@ func (c *Call) stall() {
 		m.backlog.Release() // it could not be used before the client reads on
 	}
 	if c.effect {
-		m.response.Shrink(max(m.response.bytes-m.copies, 0))
-		m.copies = 0
 		m.parkUpload()
 		m.response.park()
 		return

@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -48,6 +49,11 @@ func (t *inTurns[M, Req]) prepare(c *Call) (ready bool, err error) {
 	if t.request == nil {
 		if t.request, err = receiveOne[M, Req](c, nil); t.request == nil {
 			return false, err
+		}
+		if b, r := c.carrier.Budget, &c.memory.request; r.stage == upload &&
+			b.heldIn(parked) > b.part(parkedMax)/2 {
+			b.Refuse(c.client, r.bytes)
+			return false, node.ErrElsewhere
 		}
 		c.memory.parkUpload()
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"math"
+	"math/bits"
 
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
@@ -37,8 +38,11 @@ const (
 	spareLevel = 6
 	// These bound memory that makes no progress by itself.
 	uploadsMax, parkedMax, buffersMax = 6, 4, 1
-	// overtakeMin may always overtake a waiting claim.
-	overtakeMin = 1
+	// claimMax is the most that work is charged. A larger response takes the rest from the headroom,
+	// one at a time, and leaves room for the largest write.
+	claimMax = 7
+	// writesMin is granted to writes at any level, so that slow readers cannot stop them.
+	writesMin = 1
 )
 
 func (c *Claim) stage() stage {
@@ -57,6 +61,8 @@ type laneKey struct {
 	share        Share
 	stage        stage
 	small, first bool
+	// magnitude keeps a page from waiting behind a whole list.
+	magnitude uint8
 }
 
 // lane is one kind of claims of one client, while it waits or holds some of the reserve.
@@ -118,21 +124,27 @@ func (b *Budget) take(s stage, share Share, bytes, level int64) bool {
 
 // reserveFast grants a claim without the lock, while memory is free.
 func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
-	level := levels[r.stage]
+	level := b.part(levels[r.stage])
 	switch {
 	case r.stage == upload, r.stage == work && b.waiting.Load() > 0,
 		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.part(buffersMax):
 		return false
 	case c.Mode == IfSpare && c.Share != Buffers:
-		level = spareLevel
+		level = b.part(spareLevel)
+	case r.stage == resident && c.Mode != IfSpare: // some headroom is spent before a refusal
+		level += min(max(b.ceiling.Load()-b.size.Load(), 0)/4, b.part(8))
 	}
-	return b.take(r.stage, c.Share, c.Bytes, b.part(level))
+	return b.take(r.stage, c.Share, c.Bytes, level)
 }
 
 func (b *Budget) keyOf(client string, r *Reservation) laneKey {
 	small := r.share == Calls || r.share == SmallReads ||
 		r.share == Writes && r.stage == work && !b.IsLarge(r.bytes/writeCopies)
-	return laneKey{client: client, share: r.share, stage: r.stage, small: small}
+	key := laneKey{client: client, share: r.share, stage: r.stage, small: small}
+	if !small && r.stage != resident {
+		key.magnitude = uint8(bits.Len64(uint64(r.bytes)) / 3)
+	}
+	return key
 }
 
 // reserveSlow is Reserve under contention.
@@ -140,8 +152,7 @@ func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	t := &slot{laneKey: b.keyOf(c.Client, r), bytes: c.Bytes}
 	t.first = c.Mode == WaitFirst || c.Mode == Exempt
 	r.slot = t
-	var woken []Owner
-	var evicted []eviction
+	var woken, evicted []Owner
 	b.config.Host.Lock()
 	if t.lane = b.lanes[t.laneKey]; t.lane == nil {
 		t.lane = &lane{laneKey: t.laneKey}
@@ -164,7 +175,7 @@ func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 		evicted = b.expire()
 	}
 	b.config.Host.Unlock()
-	b.notify(woken, evicted)
+	notify(woken, evicted)
 	return held
 }
 
@@ -174,16 +185,15 @@ func (b *Budget) update(change func()) {
 	change()
 	woken := b.dispatch(nil)
 	b.config.Host.Unlock()
-	b.notify(woken, nil)
+	notify(woken, nil)
 }
 
-func (b *Budget) notify(woken []Owner, evicted []eviction) {
+func notify(woken, evicted []Owner) {
 	for _, o := range woken {
 		o.Wake()
 	}
-	for _, e := range evicted {
-		b.warn(e.client, e.bytes)
-		e.owner.Evict()
+	for _, o := range evicted {
+		o.Evict()
 	}
 }
 
@@ -223,11 +233,14 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 // for the calls that came before it.
 func (b *Budget) grant(t, head *slot) bool {
 	level := b.part(levels[t.stage])
-	room := level
+	room, writes := level, b.held[t.stage][Writes].Load()+b.heldIn(parked)
+	if t.share == Writes && writes+t.bytes <= b.part(writesMin) {
+		level = math.MaxInt64
+	}
 	if t.stage == upload {
 		room = b.part(uploadsMax)
 	}
-	if head != nil && head.overtaken+t.bytes > max(room-head.bytes, b.part(overtakeMin)) ||
+	if head != nil && head.overtaken+t.bytes > room-head.bytes ||
 		t.stage == upload && b.heldIn(upload)+t.bytes > room ||
 		!b.take(t.stage, t.share, t.bytes, level) {
 		return false

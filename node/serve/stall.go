@@ -16,12 +16,12 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 		return
 	}
 	if r.slot == nil {
-		r.slot = &slot{laneKey: r.budget.keyOf(client, r), bytes: r.bytes}
+		r.slot = &slot{laneKey: r.budget.keyOf(client, r)}
 		r.slot.granted.Store(true)
 	}
 	b, t := r.budget, r.slot
 	c := &b.config
-	if t.stalling && progress-t.progress <= c.Small/progressPart {
+	if t.stalling && progress-t.progress < c.Small/progressPart {
 		return
 	}
 	t.stalling = true
@@ -54,15 +54,8 @@ func (b *Budget) unstall(t *slot) {
 	}
 }
 
-// eviction is a copy of a stalled slot, for use without the lock.
-type eviction struct {
-	owner  Owner
-	client string
-	bytes  int64
-}
-
 // expire returns the owners that have stalled for too long. It is called when memory is lacking.
-func (b *Budget) expire() (evicted []eviction) {
+func (b *Budget) expire() (evicted []Owner) {
 	c := &b.config
 	for b.stalled.Len() > 0 {
 		t := b.stalled.Front().Value.(*slot)
@@ -74,7 +67,7 @@ func (b *Budget) expire() (evicted []eviction) {
 		if l := b.lanes[t.laneKey]; l != nil {
 			l.stalls = true
 		}
-		evicted = append(evicted, eviction{t.owner, t.client, t.bytes})
+		evicted = append(evicted, t.owner)
 	}
 	b.arm()
 	return evicted
@@ -89,13 +82,13 @@ func (b *Budget) arm() {
 	b.armed = true
 	left := c.StallTimeout - c.Host.Now().Sub(b.stalled.Front().Value.(*slot).since)
 	c.Host.After(max(left, time.Millisecond), func() {
-		var evicted []eviction
+		var evicted []Owner
 		c.Host.Lock()
 		b.armed = false
 		if b.waiting.Load() > 0 {
 			evicted = b.expire()
 		}
 		c.Host.Unlock()
-		b.notify(nil, evicted)
+		notify(nil, evicted)
 	})
 }

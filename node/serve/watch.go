@@ -42,7 +42,7 @@ type watching struct {
 	request *pb.WatchRequest
 	proof   catchUp
 	silent  bool // the client sends no more requests
-	// recent counts the requests since the stream has last been idle, and last is the time of the latest.
+	// recent counts the requests of a burst, and last is when the latest was handled.
 	recent int
 	last   port.Instant
 	progress
@@ -206,9 +206,9 @@ func (w *watching) count(c *Call, watchers, behind, pending int) {
 	}
 }
 
-// After burstFrom requests without a gap, those of a stream are long work. Clients take turns at
-// that, so one that creates watches in a loop delays only itself.
-const burstFrom, burstGap = 4, 100 * time.Millisecond
+// A stream may make burstFrom requests at once, and one per requestInterval. More are long work.
+// Clients take turns at that, so one that creates watches in a loop delays only itself.
+const burstFrom, requestInterval = 4, 25 * time.Millisecond
 
 // takeRequest hands the client's next request to the stream. False: there is none.
 func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
@@ -225,9 +225,8 @@ func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
 			return false, err
 		}
 		w.request = r
-		if w.recent++; c.carrier.Host.Now().Sub(w.last) > burstGap {
-			w.recent = 1
-		}
+		earned := c.carrier.Host.Now().Sub(w.last) / requestInterval
+		w.recent = min(w.recent-int(min(earned, time.Duration(w.recent))), burstFrom) + 1
 	}
 	if w.recent > burstFrom {
 		if c.inBurst = c.may(call.Long); !c.inBurst {

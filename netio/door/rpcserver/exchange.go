@@ -29,6 +29,10 @@ type exchange struct {
 	cancel  context.CancelFunc
 	body    body
 	answer  answer
+	// Until the handler reads, its stream is paused and takes none of the connection's window: it may
+	// be waiting for memory that other requests hold. prepaid is what has come meanwhile.
+	paused  bool
+	prepaid int
 }
 
 // newExchange is called under the connection's lock. ended says that the request has no body.
@@ -38,6 +42,9 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *exchange {
 	x.body.news, x.body.ended = make(chan struct{}, 1), ended
 	x.answer.room = make(chan struct{}, 1)
 	r.Owner = x
+	if x.paused = c.server.config.Budget != nil; x.paused {
+		c.rpc.Pause(r.Stream, true)
+	}
 	return x
 }
 
@@ -143,6 +150,10 @@ func (x *exchange) take(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Body:
 		x.body.add(e)
+		if x.paused {
+			x.prepaid += e.Size
+			x.conn.rpc.Consumed(e.Request.Stream, e.Size)
+		}
 	case rpc.Aborted:
 		x.cancel()
 	}
@@ -271,7 +282,12 @@ func (x *exchange) consumed(n int) {
 	}
 	x.conn.mu.Lock()
 	if x.request != nil {
-		x.conn.rpc.Consumed(x.request.Stream, n)
+		paid := min(n, x.prepaid)
+		x.prepaid -= paid
+		if x.conn.rpc.Consumed(x.request.Stream, n-paid); x.paused {
+			x.paused = false
+			x.conn.rpc.Pause(x.request.Stream, false)
+		}
 	}
 	x.conn.mu.Unlock()
 	x.conn.write()

@@ -25,17 +25,24 @@ import (
 // exhaust reserves all that a share can get, until release is called. With LargeReads that leaves
 // the reserve.
 func exhaust(t *testing.T, srv *Server, share serve.Share) (release func()) {
-	var most, rest serve.Reservation
+	var held [3]serve.Reservation
 	_, size := srv.budget.Usage(share)
-	claim := serve.Claim{Share: serve.LargeReads, Bytes: size / 4 * 3, Mode: serve.Wait}
-	held := share == serve.SmallReads && len(srv.budget.Waiting()) > 0 || srv.budget.Reserve(&most, claim)
-	claim.Share, claim.Bytes = serve.SmallReads, size/32*3
-	if !held || share != serve.LargeReads && !srv.budget.Reserve(&rest, claim) {
-		t.Fatal("the pool is in use")
+	reserve := func(i int, share serve.Share, bytes int64) {
+		if !srv.budget.Reserve(&held[i], serve.Claim{Share: share, Bytes: bytes, Mode: serve.Wait}) {
+			t.Fatal("the pool is in use")
+		}
+	}
+	if len(srv.budget.Waiting()) == 0 {
+		reserve(0, serve.Writes, size/16*7)
+		reserve(1, serve.Writes, size/16*4)
+	}
+	if share != serve.LargeReads {
+		reserve(2, serve.SmallReads, size/32*3)
 	}
 	return func() {
-		most.Release()
-		rest.Release()
+		for i := range held {
+			held[i].Release()
+		}
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/shares"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -23,6 +25,8 @@ type bodyMemory struct {
 	delivery *delivery.Delivery
 	ctx      context.Context
 	client   string
+	// window is what a client can send while it waits. With HTTP/1 that stays in the kernel.
+	window int64
 	// size is the declared length, or else the limit. read is how much has come.
 	size, read int64
 	declared   bool
@@ -38,6 +42,9 @@ func (s *Server) newDelivery(
 	m := &bodyMemory{
 		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),
 		size: limit, declared: r.ContentLength >= 0,
+	}
+	if r.ProtoMajor > 1 {
+		m.window = int64(frontend.Windows().InitialWindow)
 	}
 	m.socket, _ = r.Body.(*io.PipeReader)
 	if m.declared {
@@ -77,6 +84,13 @@ func (m *bodyMemory) beforeRead() *status.Status {
 		claim.Owner = m
 		claim.Mode, claim.Upload = serve.Wait, true
 		if !m.budget.Reserve(r, claim) {
+			var window serve.Reservation
+			defer window.Release()
+			claim = serve.Claim{Share: serve.Writes, Bytes: m.window, Mode: serve.NoWait, Client: m.client}
+			if m.window > 0 && !m.budget.Reserve(&window, claim) {
+				m.budget.Refuse(m.client, m.size)
+				return status.Convert(node.ErrElsewhere)
+			}
 			select {
 			case <-m.granted:
 			case <-m.ctx.Done():

@@ -1,13 +1,13 @@
 package pressure
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"regexp"
+	"os"
 	"strings"
 	"time"
 
@@ -116,18 +116,26 @@ func (m *member) mixed() error {
 	late, value := m.members[2], []byte(random(1<<20))
 	conns := append(m.dial(clients/2), m.members[1].dial(clients/2)...)
 	round := func() error {
+		// The WAL is kept for followers up to the size of the state, so that must stay small.
+		r, err := m.client.Get(m.ctx, "revision")
+		if err == nil {
+			_, err = m.client.Compact(m.ctx, r.Header.Revision)
+		}
+		if err != nil {
+			return err
+		}
 		return parallel(clients, func(i int) (err error) {
 			if i%2 == 0 {
 				return list(m.ctx, conns[i], page, size)
 			}
-			r := &pb.PutRequest{Key: fmt.Append(nil, "large", i), Value: value}
+			r := &pb.PutRequest{Key: fmt.Append(nil, "large", i%8), Value: value}
 			_, err = pb.NewKVClient(conns[i]).Put(m.ctx, r)
 			return err
 		})
 	}
 	err := errors.Join(round(), late.check())
 	late.process.Kill()
-	for i := 0; i < 6 && err == nil; i++ {
+	for i := 0; i < 7 && err == nil; i++ {
 		err = round()
 	}
 	started := make(chan error, 1)
@@ -138,18 +146,11 @@ func (m *member) mixed() error {
 	if err = errors.Join(err, <-started); err != nil {
 		return err
 	}
-	r, err := http.Get(late.url() + "/metrics")
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	if metrics, _ := io.ReadAll(r.Body); !snapshotReceived.Match(metrics) {
+	if log, _ := os.ReadFile(late.process.Log()); !bytes.Contains(log, []byte("installed snapshot")) {
 		return errors.New("the third member has caught up without a snapshot")
 	}
 	return list(m.ctx, late.dial(1)[0], page, size)
 }
-
-var snapshotReceived = regexp.MustCompile(`\netcd_network_snapshot_receive_success\S* [1-9]`)
 
 func (m *member) jsonPuts() error {
 	return m.puts(200, func(_ int, key, value string) error {

@@ -121,7 +121,7 @@ func newCluster(ctx context.Context, server, dir string, size int) ([]*member, e
 			m.command = []string{"sh", "-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.group, server}
 		}
 		m.command = append(m.command, "--name", name, "--data-dir", data,
-			"--initial-cluster", strings.Join(initial, ","),
+			"--initial-cluster", strings.Join(initial, ","), "--snapshot-catchup-entries", "10",
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--listen-client-urls", m.url(), "--advertise-client-urls", m.url())
 		m.process = cluster.Unmanaged(name, data, func(err error) { m.bug.Store(&err) })

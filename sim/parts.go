@@ -90,6 +90,7 @@ var scenarios = []Part{
 	drawn(3, "replaced", Strikes, scenario.Replaced),
 	drawn(3, "reverted disk", Strikes, scenario.RevertedDisk),
 	drawn(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
+	drawn(2, "learners", Strikes, scenario.Learners),
 	drawn(4, "emptied bucket", Strikes, scenario.EmptiesBucket),
 	drawn(10, "scrubs", Strikes, scenario.Scrub),
 	drawn(2, "unproved", Strikes, scenario.Unproved),

@@ -136,6 +136,8 @@ func (s *Seat) begin(mayDie bool, flags boot.Flags, damage error) {
 	fuse := -1
 	if n, die := s.fuses.Intn(25), s.fuses.Permille(150); die && mayDie {
 		fuse = n
+	} else if mayDie && flags.RepairFromPeers && s.fuses.Permille(300) {
+		fuse = s.fuses.Intn(100) // a repair takes many more steps
 	}
 	var who boot.Identity
 	var err error

@@ -37,13 +37,9 @@ type lag struct {
 	over      bool // writers are to end
 	back      bool // the follower is back
 	snapshots int  // begun since the follower is back
-	marks     []lagMark
-}
-
-// lagMark is what the leader had applied at a time.
-type lagMark struct {
-	at    time.Duration
-	index uint64
+	// target is what the leader had applied at targetAt.
+	target   uint64
+	targetAt time.Duration
 }
 
 // Lag holds the cluster to this promise: under steady load, a follower that was away is level soon after its return, with at most one snapshot.
@@ -156,17 +152,10 @@ func (l *lag) level() bool {
 	if r.Leader() == nil || l.follower.Process == nil {
 		return false
 	}
-	now := r.World.Now()
-	if n := len(l.marks); n == 0 || now-l.marks[n-1].at >= levelSlack/10 {
-		l.marks = append(l.marks, lagMark{now, r.Leader().Process.Member.Status().Applied})
+	if now := r.World.Now(); now-l.targetAt >= levelSlack {
+		l.target, l.targetAt = r.Leader().Process.Member.Status().Applied, now
 	}
-	own := l.follower.Process.Member.Status().Applied
-	for i := len(l.marks) - 1; i >= 0 && now-l.marks[i].at <= levelSlack; i-- {
-		if own >= l.marks[i].index {
-			return true
-		}
-	}
-	return false
+	return l.follower.Process.Member.Status().Applied >= l.target
 }
 
 // steady says whether one leader has led all the time. Another one begins to bring the follower level from the start, so nothing is promised then.

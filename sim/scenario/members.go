@@ -163,6 +163,22 @@ func UnsafeChanges(r *Run) {
 	bringBack(r)
 }
 
+// Learners adds two learners in a row, which a leader with PromoteLearners must both promote. A
+// sole voter must refuse its own removal beside a learner, or Raft panics.
+func Learners(r *Run) {
+	if !r.begin(r.Setup.Node.PromoteLearners || len(r.Voters()) == 1) {
+		return
+	}
+	r.AllowChanges()
+	for range 2 {
+		if addLearner(r); len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
+			sole := statemachine.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
+			askForChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
+		}
+		Recover(r, "after a learner was added")
+	}
+}
+
 // Replaced wipes a voter, which is refused. The operator then removes it and adds a member at its
 // address, which must start on the files that the refused start has left.
 func Replaced(r *Run) {

@@ -112,16 +112,21 @@ func TestGateway_ABurstOverHTTP2Waits(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	client := http.Client{Transport: transport, Timeout: 2 * time.Minute}
 	body := `{"key":"YQ=="` + strings.Repeat(" ", 150_000) + `}`
-	put := func() {
-		r, err := client.Post("http://"+address+"/v3/kv/put", "", strings.NewReader(body))
+	put := func(body io.Reader) {
+		r, err := client.Post("http://"+address+"/v3/kv/put", "", body)
 		if err != nil || r.Body.Close() != nil || r.StatusCode != http.StatusOK {
 			t.Errorf("response %v, error %v", r, err)
 		}
 	}
-	put()
+	put(strings.NewReader(body))
 	var all sync.WaitGroup
 	for range 800 {
-		all.Go(put)
+		all.Go(func() { put(strings.NewReader(body)) })
+	}
+	all.Wait()
+	body = strings.Repeat(" ", 1<<20) + body
+	for range 50 {
+		all.Go(func() { put(io.MultiReader(strings.NewReader(body))) }) // without a length
 	}
 	all.Wait()
 }

@@ -54,7 +54,9 @@ type Budget struct {
 	size, ceiling, streams atomic.Int64
 	// used is the sum of held, without the reserve.
 	used atomic.Int64
-	held [reserve + 1][Buffers + 1]atomic.Int64
+	// excess is what an oversized response takes beyond its charge.
+	excess atomic.Int64
+	held   [reserve + 1][Buffers + 1]atomic.Int64
 	// waiting counts queued slots. It rises before used is read, and a release lowers used before
 	// it reads waiting, so no wakeup is lost.
 	waiting atomic.Int64
@@ -179,9 +181,6 @@ type Owner interface {
 func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
 	if b == nil {
 		return true
-	}
-	if c.Mode >= Wait && !c.Upload {
-		c.Bytes = min(c.Bytes, b.part(claimMax))
 	}
 	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
 	held = b.reserveFast(r, &c) || c.Mode != IfSpare && b.reserveSlow(r, &c)

@@ -189,3 +189,31 @@ func TestBudget_AnOversizedResponseLeavesRoom(t *testing.T) {
 		t.Errorf("granted: the first %v, the second %v, a page %v", huge.Held(), second.Held(), page.Held())
 	}
 }
+
+func TestBudget_AnOversizedResponseStaysBelowTheCeiling(t *testing.T) {
+	b := newTestBudget()
+	b.SetCeiling(1000)
+	other, huge := b.claim("a", 100, Wait), b.claim("b", 950, Wait)
+	waited := huge.Waits()
+	other.Release()
+	next := b.claim("a", 100, Wait)
+	if !waited || !huge.Held() || next.Held() {
+		t.Errorf("it has waited: %v; granted: %v, and the next one %v", waited, huge.Held(), next.Held())
+	}
+	if huge.Release(); !next.Held() {
+		t.Error("its excess is not released")
+	}
+}
+
+func TestBudget_SlowClientsDoNotStopWrites(t *testing.T) {
+	b := newTestBudget()
+	write := func(client string, bytes int64, upload bool) bool {
+		return b.Reserve(new(Reservation),
+			Claim{Share: Writes, Bytes: bytes, Mode: Wait, Client: client, Upload: upload})
+	}
+	for write("importer", 20, true) {
+	}
+	if b.claim("reader", 190, Wait); !write("other", 20, true) || !write("other", 100, false) {
+		t.Error("the write waits")
+	}
+}

@@ -189,8 +189,8 @@ func (r *responder) Reserve(bytes int64, write bool) error {
 	return call.ErrMemory
 }
 
-// delaysMax delays make a stall timeout. After that a write goes on, as the disk may hang.
-const delaysMax = 250
+// A write is delayed for 3/5 of the stall timeout at most: the disk may hang, and etcdctl waits 5 s.
+const delaysMax, delaysPerTimeout = 150, 250
 
 var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 
@@ -204,7 +204,7 @@ func (c *Call) delayWrite() bool {
 	markWriteDelayed.Hit()
 	m.delays++
 	m.delayed.Store(true)
-	k.Host.After(k.Budget.config.StallTimeout/delaysMax, func() {
+	k.Host.After(k.Budget.config.StallTimeout/delaysPerTimeout, func() {
 		m.delayed.Store(false)
 		c.Wake()
 	})
@@ -226,7 +226,7 @@ func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 func (c *Call) obtain(next *Reservation, claim Claim) (held bool) {
 	b := c.carrier.Budget
 	switch {
-	case next.Held() && next.bytes >= min(claim.Bytes, b.part(claimMax)):
+	case next.Held() && next.claimed() >= claim.Bytes:
 		return true
 	case next.Waits():
 		return false

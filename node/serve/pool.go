@@ -41,7 +41,7 @@ const (
 	// claimMax is the most that work is charged. A larger response takes the rest from the headroom,
 	// one at a time, and leaves room for the largest write.
 	claimMax = 7
-	// writesMin is granted to writes at any level, so that slow readers cannot stop them.
+	// writesMin and one more write are granted at any level, so that slow readers cannot stop them.
 	writesMin = 1
 )
 
@@ -65,12 +65,13 @@ type laneKey struct {
 	magnitude uint8
 }
 
-// lane is one kind of claims of one client, while it waits or holds some of the reserve.
+// lane is one kind of claims of one client, while it waits, or holds uploads or some of the
+// reserve.
 type lane struct {
 	laneKey
-	reserved int64
-	queue    list.List
-	turn     *list.Element // in Budget.rounds
+	held  int64
+	queue list.List
+	turn  *list.Element // in Budget.rounds
 	// stalls reports that the client has lost a stalled call. More of its queue may stall, each for
 	// a timeout, so every other grant goes to its newest slot.
 	stalls, newest bool
@@ -79,11 +80,11 @@ type lane struct {
 // slot is the shared state of a Reservation.
 type slot struct {
 	laneKey
-	owner     Owner
-	bytes     int64
-	lane      *lane
-	granted   atomic.Bool
-	inReserve bool
+	owner         Owner
+	bytes, excess int64
+	lane          *lane
+	granted       atomic.Bool
+	inReserve     bool
 	// overtook is the waiting slot that this one has passed. overtaken is what such slots hold.
 	overtook  *slot
 	overtaken int64
@@ -111,6 +112,11 @@ func (b *Budget) heldIn(s stage) (bytes int64) {
 	return bytes
 }
 
+// belowCeiling returns how far the pool may fill beside an oversized response.
+func (b *Budget) belowCeiling() int64 {
+	return max(cmp.Or(b.ceiling.Load(), math.MaxInt64), b.size.Load()) - b.excess.Load()
+}
+
 // take books bytes, unless that fills the pool beyond a level.
 func (b *Budget) take(s stage, share Share, bytes, level int64) bool {
 	for used := b.used.Load(); used+bytes <= level; used = b.used.Load() {
@@ -126,7 +132,7 @@ func (b *Budget) take(s stage, share Share, bytes, level int64) bool {
 func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
 	level := b.part(levels[r.stage])
 	switch {
-	case r.stage == upload, r.stage == work && b.waiting.Load() > 0,
+	case r.stage == upload, r.stage == work && (b.waiting.Load() > 0 || c.Bytes > b.part(claimMax)),
 		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.part(buffersMax):
 		return false
 	case c.Mode == IfSpare && c.Share != Buffers:
@@ -134,7 +140,7 @@ func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
 	case r.stage == resident && c.Mode != IfSpare: // some headroom is spent before a refusal
 		level += min(max(b.ceiling.Load()-b.size.Load(), 0)/4, b.part(8))
 	}
-	return b.take(r.stage, c.Share, c.Bytes, level)
+	return b.take(r.stage, c.Share, c.Bytes, min(level, b.belowCeiling()))
 }
 
 func (b *Budget) keyOf(client string, r *Reservation) laneKey {
@@ -151,7 +157,10 @@ func (b *Budget) keyOf(client string, r *Reservation) laneKey {
 func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	t := &slot{laneKey: b.keyOf(c.Client, r), bytes: c.Bytes}
 	t.first = c.Mode == WaitFirst || c.Mode == Exempt
-	r.slot = t
+	if r.slot = t; t.stage == work {
+		r.bytes = min(c.Bytes, b.part(claimMax))
+		t.bytes, t.excess = r.bytes, c.Bytes-r.bytes
+	}
 	var woken, evicted []Owner
 	b.config.Host.Lock()
 	if t.lane = b.lanes[t.laneKey]; t.lane == nil {
@@ -213,6 +222,9 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 			leads := head == nil && (t.share != Writes || b.heldIn(parked) <= b.part(parkedMax))
 			if b.grant(t, head) || b.grantReserve(t) ||
 				leads && b.heldIn(s) <= t.overtaken && b.grantAlone(t) {
+				if b.excess.Add(t.excess); s == upload {
+					l.held += t.bytes
+				}
 				l.newest = l.stalls && !l.newest
 				round.MoveToBack(e)
 				b.dequeue(t)
@@ -232,13 +244,16 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 // grant books a slot that fits. Those that overtake the head leave room for it, so it waits only
 // for the calls that came before it.
 func (b *Budget) grant(t, head *slot) bool {
-	level := b.part(levels[t.stage])
-	room, writes := level, b.held[t.stage][Writes].Load()+b.heldIn(parked)
-	if t.share == Writes && writes+t.bytes <= b.part(writesMin) {
+	room := b.part(levels[t.stage])
+	level := min(room, b.belowCeiling()-t.excess)
+	if t.share == Writes && t.excess == 0 &&
+		b.held[t.stage][Writes].Load()+b.heldIn(parked) < b.part(writesMin) {
 		level = math.MaxInt64
 	}
 	if t.stage == upload {
-		room = b.part(uploadsMax)
+		if room = b.part(uploadsMax); t.lane.held > 0 {
+			room -= b.part(writesMin) // for other clients, as this one may be slow
+		}
 	}
 	if head != nil && head.overtaken+t.bytes > room-head.bytes ||
 		t.stage == upload && b.heldIn(upload)+t.bytes > room ||
@@ -271,12 +286,12 @@ func (b *Budget) grantReserve(t *slot) bool {
 		return false
 	}
 	l, exempt := t.lane, t.first && t.stage == resident
-	if l.reserved > 0 && l.reserved+t.bytes > size/8 && !exempt || b.heldIn(reserve)+t.bytes > level {
+	if l.held > 0 && l.held+t.bytes > size/8 && !exempt || b.heldIn(reserve)+t.bytes > level {
 		return false
 	}
 	markReserve.Hit()
 	b.held[reserve][t.share].Add(t.bytes)
-	l.reserved += t.bytes
+	l.held += t.bytes
 	t.inReserve = true
 	return true
 }
@@ -304,7 +319,7 @@ func (b *Budget) dequeue(t *slot) {
 
 // tidy forgets a lane that holds and awaits nothing.
 func (b *Budget) tidy(l *lane) {
-	if l.reserved == 0 && l.queue.Len() == 0 && b.lanes[l.laneKey] == l {
+	if l.held == 0 && l.queue.Len() == 0 && b.lanes[l.laneKey] == l {
 		delete(b.lanes, l.laneKey)
 	}
 }

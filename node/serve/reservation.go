@@ -24,6 +24,14 @@ func (r *Reservation) Bytes() int64 {
 	return r.bytes
 }
 
+// claimed returns what a held reservation stands for, which may exceed its charge.
+func (r *Reservation) claimed() int64 {
+	if r.slot == nil {
+		return r.bytes
+	}
+	return r.bytes + r.slot.excess
+}
+
 // Take moves the reservation out of r.
 func (r *Reservation) Take() (taken Reservation) {
 	taken, *r = *r, Reservation{}
@@ -66,14 +74,19 @@ func (r *Reservation) Release() {
 func (r *Reservation) free(bytes int64) {
 	b, t := r.budget, r.slot
 	r.bytes -= bytes
-	if t != nil && t.inReserve {
-		b.held[reserve][r.share].Add(-bytes)
-		t.lane.reserved -= bytes
-		b.tidy(t.lane)
-		return
-	}
-	if t != nil && t.overtook != nil {
-		t.overtook.overtaken -= bytes
+	if t != nil {
+		b.excess.Add(-t.excess)
+		if t.excess = 0; t.inReserve || t.stage == upload {
+			t.lane.held -= bytes
+			b.tidy(t.lane)
+		}
+		if t.inReserve {
+			b.held[reserve][r.share].Add(-bytes)
+			return
+		}
+		if t.overtook != nil {
+			t.overtook.overtaken -= bytes
+		}
 	}
 	b.held[r.stage][r.share].Add(-bytes)
 	b.used.Add(-bytes)
@@ -85,11 +98,11 @@ func (r *Reservation) park() {
 	if !r.Held() || r.stage == parked || r.slot != nil && r.slot.inReserve {
 		return
 	}
-	b, bytes := r.budget, r.bytes
+	b, bytes := r.budget, r.claimed()
 	b.update(func() {
 		b.used.Add(bytes)
 		b.held[parked][r.share].Add(bytes)
-		r.free(bytes)
+		r.free(r.bytes)
 		*r = Reservation{budget: b, bytes: bytes, share: r.share, stage: parked}
 	})
 }

@@ -29,10 +29,10 @@ type exchange struct {
 	cancel  context.CancelFunc
 	body    body
 	answer  answer
-	// Until the handler reads, its stream is paused and takes none of the connection's window: it may
-	// be waiting for memory that other requests hold. prepaid is what has come meanwhile.
-	paused  bool
-	prepaid int
+	// Until the handler has read half a window, its stream is paused and takes none of the
+	// connection's window: it may be waiting for memory. prepaid is what has come meanwhile.
+	paused        bool
+	prepaid, read int
 }
 
 // newExchange is called under the connection's lock. ended says that the request has no body.
@@ -284,7 +284,8 @@ func (x *exchange) consumed(n int) {
 	if x.request != nil {
 		paid := min(n, x.prepaid)
 		x.prepaid -= paid
-		if x.conn.rpc.Consumed(x.request.Stream, n-paid); x.paused {
+		x.conn.rpc.Consumed(x.request.Stream, n-paid)
+		if x.read += n; x.paused && x.read >= x.conn.rpc.InitialWindow()/2 {
 			x.paused = false
 			x.conn.rpc.Pause(x.request.Stream, false)
 		}

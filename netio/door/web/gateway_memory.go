@@ -64,6 +64,7 @@ func (m *bodyMemory) Wake() { close(m.granted) }
 // Evict implements serve.Owner. Its caller may hold the lock of an HTTP/2 connection.
 func (m *bodyMemory) Evict() {
 	m.budget.Evicted.Add(1)
+	m.budget.Refuse(m.client, m.size)
 	go func() {
 		m.delivery.EvictRequest()
 		if m.socket != nil && m.delivery.Evicted() {
@@ -77,7 +78,11 @@ func (m *bodyMemory) evicted() bool { return m != nil && m.granted != nil && m.d
 // beforeRead returns why the body cannot be read on, or nil.
 func (m *bodyMemory) beforeRead() *status.Status {
 	r := &m.delivery.Request
-	if m.granted == nil && (m.budget.IsLarge(m.read) || m.declared && m.budget.IsLarge(m.size)) {
+	size := m.size
+	if !m.declared && (m.window == 0 || m.read < m.window/8) { // before its window opens
+		size = m.read
+	}
+	if m.granted == nil && m.budget.IsLarge(size) {
 		m.granted = make(chan struct{})
 		claim := m.budget.RequestClaim(bodyCopies * m.size)
 		claim.Client = m.client

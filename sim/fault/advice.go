@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/boot"
@@ -82,11 +83,9 @@ var hurriedOperator = cluster.Excuse{
 	},
 }
 
-var unfinishedRepair = regexp.MustCompile("is not finished.*start with --repair-from-peers")
-
 // follow does one of the things that a message says. False: there is none that can be done.
 func (m *mess) follow(s *cluster.Seat, why error) bool {
-	if !s.Flags.RepairFromPeers && unfinishedRepair.MatchString(why.Error()) {
+	if !s.Flags.RepairFromPeers && strings.Contains(why.Error(), "this member is not finished") {
 		s.Flags.RepairFromPeers = true // it was set for one start only
 		return true
 	}

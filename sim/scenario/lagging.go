@@ -33,13 +33,12 @@ type lag struct {
 	follower  *cluster.Seat
 	leader    *cluster.Process
 	term      uint64
-	writing   int  // writers that are not done
-	over      bool // writers are to end
-	back      bool // the follower is back
-	snapshots int  // begun since the follower is back
-	// target is what the leader had applied at targetAt.
-	target   uint64
-	targetAt time.Duration
+	writing   int    // writers that are not done
+	over      bool   // writers are to end
+	back      bool   // the follower is back
+	snapshots int    // begun since the follower is back
+	target    uint64 // what the leader had applied at targetAt
+	targetAt  time.Duration
 }
 
 // Lag holds the cluster to this promise: under steady load, a follower that was away is level soon after its return, with at most one snapshot.
@@ -86,13 +85,9 @@ func (l *lag) course() {
 	r.Story.Say("%s is back", f.Name)
 	comeBack()
 	level := r.Advance(r.World.Now()+levelWithin, l.level)
-	if r.Failure != nil {
-		return
-	}
-	if !level && l.steady() {
+	if r.Failure == nil && !level && l.steady() {
 		r.Failf("catching up", "%s was away for %v and is not level %v after it was back: %s",
 			f.Name, away, levelWithin, r.Clients.Positions())
-		return
 	}
 	r.sleep(levelAfter)
 	if !r.skipIf(!l.steady(), verdict.LeaderChange) {

@@ -56,8 +56,9 @@ func LosesStretches(r *Run) {
 	r.Story.Highlight("value files are corrupted, truncated or deleted")
 	c.strike(present)
 	r.sleep(c.within(present))
-	for repaired := uint64(0); repaired < r.Counts.Scrubbed; r.sleep(3 * time.Second) {
-		repaired = r.Counts.Scrubbed // thousands of values take longer, but must not stall
+	for more := true; more; { // thousands of values take longer, but must not stall
+		files := r.Counts.Scrubbed
+		more = r.Advance(r.World.Now()+mendWithin, func() bool { return r.Counts.Scrubbed > files })
 	}
 	c.judge(present)
 	r.destroyed = true
@@ -190,14 +191,14 @@ func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
 	return kv == nil && err == nil && v.CompactRevision() > version.Revision.Main
 }
 
-// within is the time for two quick passes over all values, and for what these find to be mended.
+// within is the time for two quick passes over all values.
 func (c *stretches) within(present []*cluster.Seat) (most time.Duration) {
 	n := &c.run.Setup.Node
 	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*c.run.Setup.DiskMost
 	for _, s := range present {
 		most = max(most, 2*time.Duration(2+s.Host.Disk("snap").Used()/bytes)*step)
 	}
-	return most + mendWithin
+	return most
 }
 
 // judge reads all values on all members.

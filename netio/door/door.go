@@ -88,8 +88,7 @@ func New(c Config, b Backend) (*Door, error) {
 	var err error
 	d.web, err = web.New(web.Config{
 		Member: c.Member, Astray: c.Astray, Registry: c.Registry,
-		MessageBytes: services.MessageBytes(c.Limits),
-		MaxTxnOps:    c.Limits.MaxTxnOps, Exemplars: c.Tracer != nil,
+		MessageBytes: services.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
 		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: d.services.Budget(),
 	}, b, d.services.Inside())
 	if err != nil {

@@ -102,7 +102,7 @@ func (s *Server) bounded(next http.Handler) http.Handler {
 		if !endless[r.URL.Path] {
 			body.memory = memory
 			if r.URL.Path == "/v3/kv/txn" {
-				body.ops = &opCounter{limit: max(s.config.MaxTxnOps, minOpsLimit)}
+				body.ops = &opCounter{limit: max(int(s.config.MaxTxnOps), minOpsLimit)}
 			}
 			next.ServeHTTP(w, r)
 			return

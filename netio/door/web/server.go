@@ -36,8 +36,6 @@ type Config struct {
 	config.Member
 	// MessageBytes bounds a message of a client, as gRPC does.
 	MessageBytes int
-	// MaxTxnOps is call.Limits.MaxTxnOps.
-	MaxTxnOps int
 	// Budget is charged for large requests while they are read. Nil means no bound.
 	Budget *serve.Budget
 	// HealthTimeout bounds the read that /health makes.

@@ -66,6 +66,7 @@ func (k *carrier) checkBudget() {
 	var held, inCalls int64
 	for _, c := range k.conns {
 		held += c.Reserved()
+		b.largest = max(b.largest, k.clients.bytes.largest) // an upload has no call yet
 	}
 	awaited := false
 	for _, l := range k.links { // a sum has no order
@@ -76,8 +77,8 @@ func (k *carrier) checkBudget() {
 		}
 		b.largest = max(b.largest, m.Total)
 	}
-	// Each stage may exceed the pool by one claim, and so may unread responses of writes.
-	if charged != held || charged > b.size*5/4+4*max(b.largest, 11*b.small) {
+	// Each stage may exceed the pool by one claim, and so may writes and their unread responses.
+	if charged != held || charged > b.size*5/4+5*b.largest {
 		k.failBudget(promiseBudget, "%d of %d bytes are reserved, and calls hold %d", charged, b.size, held)
 	}
 	if awaited && inCalls == 0 {

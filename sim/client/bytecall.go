@@ -52,10 +52,11 @@ type byteCall struct {
 
 // byteCalls are the calls that go as bytes.
 type byteCalls struct {
-	run    *Clients
-	wires  []*byteConn // those that clients use
-	made   int         // connections, all in all
-	server rpc.Config
+	run     *Clients
+	wires   []*byteConn // those that clients use
+	made    int         // connections, all in all
+	server  rpc.Config
+	largest int64 // of the requests so far
 	// streams are those that were opened, by number, and renewals those of them that go on and are for that.
 	streams  []*byteStream
 	renewals []*renewals

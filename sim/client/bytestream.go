@@ -87,6 +87,7 @@ func (b *byteStream) say(message []byte, arrive func()) {
 		return
 	}
 	b.up = append(b.up, parcel{message, arrive})
+	b.wire.of.largest = max(b.wire.of.largest, int64(len(message)))
 	if client := b.wire.client; b.method.Unary {
 		timeout := strconv.FormatInt(b.call.patience.Milliseconds(), 10) + "m"
 		fields := append(b.fields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})

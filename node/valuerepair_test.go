@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
@@ -125,6 +126,7 @@ func TestMending_LosesOnlyWhatAllHaveLost(t *testing.T) {
 // The only member with intact values has a slow disk, and all others request them at once. Its
 // backlog is far longer than the timeout of a request.
 func TestMending_WaitsForABusyPeer(t *testing.T) {
+	mark.Named("requests for a value time out at a peer that responds about others").Expect(t)
 	const n = 40
 	c := newCluster(t, 5, func(c *Config) {
 		outsiding(c)

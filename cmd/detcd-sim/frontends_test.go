@@ -36,7 +36,9 @@ func TestFrontends_GiveTheSameResponses(t *testing.T) {
 		h := detcdtest.Start(t, detcdtest.Config{}).Host("app")
 		checkFrontend(t, h.Endpoints()[0], h.Dial)
 	})
-	t.Run("serve", func(t *testing.T) { checkFrontend(t, startServe(t, "-faults=none").members[0], tcp) })
+	t.Run("serve", func(t *testing.T) {
+		checkFrontend(t, startServe(t, "-faults=none").members[0], tcp)
+	})
 }
 
 func checkFrontend(
@@ -48,7 +50,9 @@ func checkFrontend(
 	defer transport.CloseIdleConnections()
 	const kv, auth, health = "etcdserverpb.KV/", "etcdserverpb.Auth/", "grpc.health.v1.Health/"
 	get := &pb.RangeRequest{Key: []byte("k")}
-	put := func(size int) proto.Message { return &pb.PutRequest{Key: get.Key, Value: make([]byte, size)} }
+	put := func(size int) proto.Message {
+		return &pb.PutRequest{Key: get.Key, Value: make([]byte, size)}
+	}
 	var login pb.AuthenticateResponse
 	for _, row := range []struct {
 		method  string

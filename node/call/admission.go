@@ -174,8 +174,9 @@ func (p *Pending[Req, Resp]) prepare(waited bool) error {
 
 var markDoubted = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
 
-// mustBeJudged says whether a linearized view has to judge the caller before the way begins. Mostly that is not needed: what takes effect elsewhere is judged there, and is let through where
-// this member's own state allows it. Only a newer state can refuse it. So who may not write fills nobody's log.
+// mustBeJudged reports whether a linearized view must authorize the caller first. A write that the
+// local state allows goes on, as the log authorizes it. One that it denies may be allowed by a newer
+// state, but must not reach the log otherwise.
 func (p *Pending[Req, Resp]) mustBeJudged() bool {
 	switch p.step.Kind {
 	case Work, Linearize, TimeToLive:

@@ -79,7 +79,8 @@ func (k *carrier) checkBudget() {
 	}
 	// Each stage may exceed the pool by one claim, and so may writes and their unread responses.
 	if charged != held || charged > b.size*5/4+5*b.largest {
-		k.failBudget(promiseBudget, "%d of %d bytes are reserved, and calls hold %d", charged, b.size, held)
+		k.failBudget(promiseBudget, "%d of %d bytes are reserved, and calls hold %d",
+			charged, b.size, held)
 	}
 	if awaited && inCalls == 0 {
 		k.failBudget(promiseWaits, "all calls that hold memory wait for more")

@@ -58,7 +58,8 @@ var (
 	reservedDesc = prometheus.NewDesc("detcd_request_memory_bytes",
 		"Memory that requests and responses in flight have reserved.", []string{"share"}, nil)
 	budgetDesc = prometheus.NewDesc("detcd_request_memory_limit_bytes",
-		"Memory that requests and responses in flight may reserve, in all shares together.", []string{"share"}, nil)
+		"Memory that requests and responses in flight may reserve, in all shares together.",
+		[]string{"share"}, nil)
 )
 
 // Describe implements prometheus.Collector.

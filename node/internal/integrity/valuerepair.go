@@ -489,7 +489,7 @@ func (r *ValueRepair) sendRequest(d *damagedValue) {
 	r.ports.Network.Send(d.peer, port.Normal, request.encode())
 }
 
-var markPeerBusy = mark.Rare("requests for a value time out at a peer that responds about others")
+var markPeerBusy = mark.Staged("requests for a value time out at a peer that responds about others")
 
 // awaitsBusyPeer reports whether an attempt continues although its requests have timed out. It does
 // if one of the peers has recently responded about another value: the request may be in its queue.

@@ -21,7 +21,7 @@ var (
 		"a leader's raise of the format version comes to nothing, or nobody knows")
 	markDowngradeEnabled = mark.Rare(
 		"the format version is not looked at, since a downgrade is enabled")
-	markUpgradeOverwritten = mark.Rare(
+	markUpgradeOverwritten = mark.Staged(
 		"a raise of the format version is written over by another leader's entries")
 	markUpgradeInSnapshot = mark.Rare("a member learns of a newer format version from a snapshot")
 	markLeavingIgnored    = mark.Staged(

@@ -20,6 +20,7 @@ type formatRecorder struct {
 func (r *formatRecorder) SetFormats(f port.Formats) { r.needs = f.Needs }
 
 func TestFormats_AnEarlierUpgradeOutlivesAnOverwrittenOne(t *testing.T) {
+	markUpgradeOverwritten.Expect(t)
 	owner := core.NewOwner(core.Config{KnownFormat: format.Newest}, nil, nil, false, nil)
 	owner.SetMachine(statemachine.New())
 	network := &formatRecorder{}

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // askedMembers are the members that top and report ask, each for itself. People start these in an
@@ -177,7 +179,7 @@ func (m *askedMembers) greet(ctx context.Context, one *askedMember) {
 			err = m.askStatus(ctx, one)
 		} else if !errors.Is(refused, rpctypes.ErrAuthNotEnabled) {
 			// Without a majority, what has worked without a login will do.
-			if why := m.explainLogin(refused); err != nil || !why.noLogin {
+			if why := m.explainLogin(refused); err != nil || !why.noLogin || m.isNoUser(ctx, one) {
 				one.status, one.list, one.failed = nil, nil, why
 				return
 			}
@@ -235,6 +237,15 @@ func (m *askedMembers) askStatus(ctx context.Context, one *askedMember) (err err
 	list, _ := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
 	one.list = list.GetMembers()
 	return nil
+}
+
+// isNoUser reports whether the certificate names no user. It gets a member's status, but no more.
+func (m *askedMembers) isNoUser(ctx context.Context, one *askedMember) bool {
+	ctx, cancel := context.WithTimeout(ctx, m.patience)
+	defer cancel()
+	inspect := inspectpb.NewInspectClient(one.client.ActiveConnection())
+	_, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{})
+	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied)
 }
 
 // login gets a token. A member that knows no leader refuses it at once.

@@ -65,8 +65,9 @@ func TestMemory_NearItsLimitAMemberRefusesLargeReads(t *testing.T) {
 	if _, err := client.Get(ctx, "a/", clientv3.WithPrefix()); err != nil {
 		t.Errorf("a large read: %v", err)
 	}
-	asJSON, err := http.Post("http://"+c.members[0].client+"/v3/kv/range", "application/json",
-		strings.NewReader(`{"key":"YS8=","range_end":"YTA="}`))
+	const list = `{"request_range":{"key":"YS8=","range_end":"YTA="}}` // three exceed the smallest pool
+	asJSON, err := http.Post("http://"+c.members[0].client+"/v3/kv/txn", "application/json",
+		strings.NewReader(`{"success":[`+list+","+list+","+list+`]}`))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -93,6 +93,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	b.left -= int64(n)
 	if b.memory != nil {
 		b.memory.read += int64(n)
+		b.memory.reading.Store(false)
 	}
 	switch {
 	case b.ops != nil && b.ops.exceeded(p[:n]):

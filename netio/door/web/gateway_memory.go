@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 
 	"google.golang.org/grpc/status"
 
@@ -31,7 +32,10 @@ type bodyMemory struct {
 	size, read int64
 	declared   bool
 	granted    chan struct{}
-	socket     *io.PipeReader // the body, if it comes from a websocket
+	// reading is set while the handler waits for the client. An eviction at another time is spared:
+	// the member itself is slow.
+	reading, spared atomic.Bool
+	socket          *io.PipeReader // the body, if it comes from a websocket
 }
 
 // newDelivery has the memory of a request and its response charged to the budget.
@@ -63,6 +67,9 @@ func (m *bodyMemory) Wake() { close(m.granted) }
 
 // Evict implements serve.Owner. Its caller may hold the lock of an HTTP/2 connection.
 func (m *bodyMemory) Evict() {
+	if m.spared.Store(true); !m.reading.Load() {
+		return
+	}
 	m.budget.Evicted.Add(1)
 	m.budget.Refuse(m.client, m.size)
 	go func() {
@@ -102,6 +109,9 @@ func (m *bodyMemory) beforeRead() *status.Status {
 				return status.FromContextError(m.ctx.Err())
 			}
 		}
+	}
+	if m.reading.Store(true); m.spared.Swap(false) {
+		r.Resume()
 	}
 	r.Stall(m, m.client, m.read)
 	return nil

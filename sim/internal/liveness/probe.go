@@ -121,6 +121,8 @@ func (p *probe) mayRefuse(err error) bool {
 		return s.Users
 	case errors.Is(err, rpctypes.ErrGRPCNoSpace), errors.Is(err, rpctypes.ErrGRPCCorrupt):
 		return s.HasQuota()
+	case errors.Is(err, rpctypes.ErrGRPCCompacted):
+		return true // a compaction overtook the new watch, which the check of watches confirms
 	case errors.Is(err, errCanceled):
 		return s.Users || s.Limits.LargeAnswer > 0
 	}
@@ -183,6 +185,8 @@ func (p *probe) watch() {
 			events = e.GetKv().GetModRevision()
 		}
 		switch {
+		case r.GetCompactRevision() > 0:
+			p.step("watch", nil)(rpctypes.ErrGRPCCompacted)
 		case r.GetCanceled():
 			p.step("watch", nil)(fmt.Errorf("%w: %v", errCanceled, r))
 		case r.GetCreated():

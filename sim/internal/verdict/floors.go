@@ -65,6 +65,7 @@ var Floors = []Floor{
 	{"replaced", 14, 100},
 	{"reverted disk", 40, 80},
 	{"unsafe changes", 16, 100},
+	{"learners", 16, 100},
 	{"emptied bucket", 14, 80},
 	{"scrubs", 120, 100},
 	{"unproved", 20, 80},

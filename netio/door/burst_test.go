@@ -1,6 +1,6 @@
 //go:build !race
 
-// With the race detector, parsing this much JSON takes minutes.
+// With the race detector the member is so slow that it evicts some of these uploads as stalled.
 
 package door
 

@@ -1,5 +1,5 @@
 // Package rpcserver serves gRPC, and other requests over HTTP/2, on sockets. It is the transport of
-// package frontend: a goroutine reads each connection, and whoever has something to say writes. TLS
+// package frontend: a goroutine reads each connection, and any goroutine with output writes it. TLS
 // lies below it, and HTTP/1 is for net/http.
 //
 // The calls of the API need no goroutine, and go to Config.Start. Other services, such as

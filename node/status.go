@@ -29,6 +29,8 @@ type Status struct {
 	// half a second or so (see Limits.ReadRetryTicks), ReadsFailed reads that were given up, and LateHeartbeats how often this member, as leader, sent its heartbeats more
 	// than two intervals after those before; all since the member was opened.
 	ProposalsFailed, SlowReads, ReadsFailed, LateHeartbeats uint64
+	// Health is the member's verdict on itself.
+	Health Health
 	// Stalled says that the disk of the log has not finished a write within an election timeout.
 	Stalled bool
 	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.

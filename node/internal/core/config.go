@@ -51,6 +51,9 @@ type Config struct {
 	ElectionTicks int
 	// DisablePreVote turns off the pre-vote phase of elections (etcd's --pre-vote=false).
 	DisablePreVote bool
+	// AvoidLeadership makes the member campaign last, and hand leadership to a healthy member that
+	// does not avoid it.
+	AvoidLeadership bool
 
 	// SnapshotBytes is the growth of the WAL that triggers a snapshot (default 64 MiB). If the
 	// previous snapshot is larger, its size applies instead.

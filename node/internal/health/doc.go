@@ -1,0 +1,2 @@
+// Package health decides whether a member can serve clients.
+package health

@@ -25,6 +25,7 @@ var layers = map[string]map[string]string{
 		"window":     "core",
 		"raftlog":    "core identity lineage",
 		"request":    "core wire state window raftlog",
+		"health":     "core wire",
 		"peer":       "core wire raftlog",
 		"storage":    "core state raftlog diskspace",
 		"integrity":  "core wire state raftlog storage",

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/health"
 	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/internal/lease"
@@ -51,6 +52,9 @@ type Member struct {
 	heartbeats      *peer.Heartbeats
 	leaderWait      *peer.LeaderWait
 
+	health   *health.Monitor
+	handover *health.Handover
+
 	scrubber         *integrity.Scrubber
 	valueRepair      *integrity.ValueRepair
 	pause            *integrity.Pause
@@ -96,6 +100,7 @@ type Member struct {
 func (m *Member) departed(id port.MemberID) {
 	m.peersChanged = true
 	m.leaseLeader.ForgetMember(id)
+	m.health.Forget(id)
 }
 
 // Receive takes a message from another member. Messages that make no sense are dropped.
@@ -155,6 +160,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.proposals.ReceiveLastRun(from, payload)
 	case wire.KindAhead:
 		return m.inbox.ReceiveAhead(from, payload)
+	case wire.KindPing:
+		return m.health.ReceivePing(from, payload)
 	case wire.KindHash:
 		return m.hashCheck.Receive(from, payload)
 	case wire.KindValue:
@@ -224,6 +231,7 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	m.hashCheck.Invalidate() // that run may have begun with another state
 	m.history.Handshake(from, f)
 	m.inbox.Handshake(from)
+	m.health.Forget(from)
 	m.formats.Handshake(from, f)
 	if m.bootstrap != nil && m.env.Err() == nil {
 		m.bootstrap.Handshake(from)

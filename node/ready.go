@@ -104,6 +104,10 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 	case uint64(m.env.ID()):
 		m.raft.StepLocal(msg)
 	default:
+		to := port.MemberID(msg.GetTo())
+		if m.withholds(to, msg) {
+			return
+		}
 		if msg.GetType() == raftpb.MsgSnap {
 			m.storage.Transfers().Start(msg)
 			return
@@ -113,8 +117,23 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		}
 		m.log.AssertDurable(msg)
 		m.proposals.SendLastRun(msg)
-		m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), wire.EncodeRaft(msg))
+		payload := wire.AddReport(wire.EncodeRaft(msg), m.health.ReportFor(msg))
+		m.network.Send(to, wire.RaftClass(msg), payload)
 	}
+}
+
+// withholds drops entries and snapshots for a follower whose disk is full, and reports whether it
+// did. Raft sends them again.
+func (m *Member) withholds(to port.MemberID, msg *raftpb.Message) bool {
+	snapshot := msg.GetType() == raftpb.MsgSnap
+	entries := msg.GetType() == raftpb.MsgApp && len(msg.GetEntries()) > 0
+	if !snapshot && !entries || !m.health.IsFull(to) {
+		return false
+	}
+	if snapshot {
+		m.raft.SnapshotSent(to, raft.SnapshotFailure)
+	}
+	return true
 }
 
 // deliver passes on the answers that waited for a write or an apply to be done.

@@ -18,6 +18,8 @@ type shutdown struct {
 	owner    *core.Owner
 	writer   *raftlog.Log
 	handOver func(to port.MemberID)
+	// successor returns the member that should lead next, or 0.
+	successor func() port.MemberID
 	// shutDown answers what waits, and closes the log.
 	shutDown func()
 	// flushBackup uploads the last writes. It follows the log's closing, after which none commits.
@@ -38,7 +40,7 @@ func (s *shutdown) ask(done func()) {
 		return
 	}
 	s.deadline = s.env.Now().Add(s.env.ElectionTimeout())
-	if to := s.env.Successor(0); to != 0 {
+	if to := s.successor(); to != 0 {
 		s.env.Log(port.Info, "transferring leadership", "to", to)
 		s.handOver(to)
 		return

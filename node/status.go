@@ -35,7 +35,8 @@ type Status struct {
 	Stalled bool
 	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.
 	Unsynced uint64
-	// Short says that there is too little memory or disk to store more.
+	// Short says that the cluster must store no more, as this member has too little memory, or too
+	// little disk space while it is needed for a quorum.
 	Short bool
 	// Backpressure reports that storage lags behind the writes, so large ones should wait.
 	Backpressure bool
@@ -107,9 +108,10 @@ func (m *Member) Status() Status {
 		SlowReads:        m.reads.Retries(),
 		ReadsFailed:      m.reads.Failures(),
 		LateHeartbeats:   m.heartbeats.Late(),
+		Health:           m.health.Verdict(),
 		Stalled:          m.log.Stalled(),
 		Unsynced:         applied - min(applied, m.log.SyncedIndex()),
-		Short:            m.spaceMonitor.Reason() != "",
+		Short:            m.spaceMonitor.NeedsAlarm(),
 		Backpressure:     m.storage.Lags(m.spaceMonitor.ReplayTarget()),
 		Installing:       m.storage.Transfers().Installing(),
 		Leases:           m.leaseLeader.Counts(),

@@ -70,6 +70,8 @@ func (m *Member) listTasks() tasks {
 		m.leaderTransfers,
 		m.formats,
 		m.log.StallTask(),
+		m.health,   // after the stall task, whose result it reads
+		m.handover, // after health
 		m.admission,
 		m.promotions,
 		m.autoCompactor,

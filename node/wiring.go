@@ -5,6 +5,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/health"
 	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/internal/lease"
 	"github.com/detcd/detcd/node/internal/membership"
@@ -108,8 +109,9 @@ func newMember(config Config, ports Ports) *Member {
 	m.wireStorage(c)
 	m.wireMembership(c)
 	m.wireServices(c)
+	m.wireHealth(c)
 	m.shutdown = shutdown{env: c, owner: m.env, writer: m.log, handOver: m.raft.TransferLeadership,
-		shutDown: m.shutDown, flushBackup: m.shipper.Flush}
+		successor: m.handover.Successor, shutDown: m.shutDown, flushBackup: m.shipper.Flush}
 	m.revisions = revisionSampler{env: c}
 	m.tasks = m.listTasks()
 	m.appliers = m.tasks.appliers()
@@ -129,7 +131,11 @@ func (m *Member) wireRequests(c *core.Env) {
 		PeerSupports: func(id port.MemberID, v format.Version) bool {
 			return m.formats.PeerSupports(id, v)
 		},
-		LogSuspect:   func() bool { return m.inbox.LogSuspect() },
+		LogSuspect: func() bool { return m.inbox.LogSuspect() },
+		CannotApply: func() bool {
+			cause := m.health.Verdict().Cause
+			return cause == WALStalled || cause == DiskFull
+		},
 		StillExpired: func(leases []int64) bool { return m.leaseLeader.StillExpired(leases) },
 		TrimCheckpoints: func(requests []*pb.InternalRaftRequest) bool {
 			return m.leaseLeader.TrimCheckpoints(requests)
@@ -141,16 +147,19 @@ func (m *Member) wireRequests(c *core.Env) {
 	m.backlog = request.NewBacklog(c, m.log)
 	m.appender = request.NewAppender(c, hooks, &m.raft)
 	m.proposals = request.NewProposals(c, ports, hooks, m.log, m.views, m.appender, m.backlog)
-	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.log, m.views, m.backlog)
+	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.views, m.backlog)
 }
 
 func (m *Member) wirePeers(c *core.Env) {
 	ports := &m.layers.peer
 	m.inbox = peer.NewInbox(c, ports, &m.raft, m.log, peer.Hooks{
 		Paused:       m.paused,
-		Backpressure: func() bool { return m.storage.Backpressure() },
+		Backpressure: func() bool { return m.storage.Backpressure() || m.space.DiskFull() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
-			return m.storage.Transfers().Obsolete(from, msg)
+			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
+		},
+		Heartbeat: func(from port.MemberID, msg *raftpb.Message, report []byte) error {
+			return m.health.Observe(from, msg, report)
 		},
 		Responded:       m.env.NoteResponse,
 		RejectEra:       m.history.RejectEra,
@@ -194,7 +203,7 @@ func (m *Member) wireMembership(c *core.Env) {
 	m.admission = membership.NewAdmission(c, ports, m.log, m.history, m.proposals)
 	m.changes = membership.NewChanges(c, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
 	m.removal = membership.NewRemoval(c, m.admission, m.retire)
-	m.departures = membership.NewDepartures(c, m.proposals, m.departed)
+	m.departures = membership.NewDepartures(c, ports, m.log, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(c, ports, m.changes)
 	m.startup = membership.NewStartup(c, ports, m.proposals, m.changes)
 	m.noQuorum = membership.NewQuorumWarning(c, ports, func() bool { return m.bootstrap == nil })
@@ -210,12 +219,13 @@ func (m *Member) wireServices(c *core.Env) {
 	})
 
 	m.spaceMonitor = quota.NewSpaceMonitor(c, &m.layers.quota, m.log, m.proposals, quota.Hooks{
-		Joining:     m.startup.Pending,
-		StateMemory: func() int64 { return m.machine.Memory() },
-		ReplayBytes: m.storage.ReplayBytes,
+		Joining:        m.startup.Pending,
+		StateMemory:    func() int64 { return m.machine.Memory() },
+		ReplayBytes:    m.storage.ReplayBytes,
+		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
 	})
 	m.space = m.spaceMonitor
-	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.lowOnSpace,
+	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.spaceMonitor.KeepsAlarm,
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(c, m.proposals)
 
@@ -226,8 +236,19 @@ func (m *Member) wireServices(c *core.Env) {
 	m.sourceReads = shadow.NewSourceReads(c, &m.layers.shadow, m.views, m.startup, m.Linearize)
 }
 
+func (m *Member) wireHealth(c *core.Env) {
+	m.health = health.NewMonitor(c, m.network, health.Hooks{
+		WALWait:   m.log.WriteWait,
+		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
+		LowOnDisk: m.spaceMonitor.LowOnDisk,
+		DiskFull:  m.spaceMonitor.DiskFull,
+	})
+	m.handover = health.NewHandover(c, m.health, m.raft.TransferLeadership)
+}
+
 // spaceVerdict is what the quota layer has concluded about memory and disk.
 type spaceVerdict interface {
 	LowOnSpace() bool
 	LowOnMemory() bool
+	DiskFull() bool
 }

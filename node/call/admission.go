@@ -17,6 +17,7 @@ type stage uint8
 const (
 	checkMember stage = iota
 	validate
+	checkHealth
 	authenticate
 	authorize
 	reserveMemory
@@ -36,6 +37,8 @@ func (p *Pending[Req, Resp]) admit(waited bool, v *statemachine.View) {
 			p.err = p.checkMember(waited)
 		case validate:
 			p.err = p.validate()
+		case checkHealth:
+			p.err = p.checkHealth(waited)
 		case authenticate:
 			p.err = p.authenticate(waited)
 		case authorize:
@@ -74,6 +77,7 @@ func (p *Pending[Req, Resp]) checkMember(waited bool) error {
 	}
 	s, u, r := p.at.Status(), p.method, p.request
 	p.shadow = s.Follow.Phase.Follows()
+	p.unhealthy = s.Health.Wait != 0
 	awaits, err := p.gate.enter(p.who, &s, u.Method, u.scopeOf(r), u.Learners != nil && u.Learners(r))
 	if awaits {
 		p.need.Kind = AwaitLeader

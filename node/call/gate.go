@@ -26,6 +26,8 @@ type Caller struct {
 	// Its call waits for one, for as long as the member expects one (node.Status.ExpectsLeader).
 	// Then it is refused.
 	RequiresLeader bool
+	// Retries reports that the client repeats a call at its next endpoint after ErrElsewhere.
+	Retries bool
 	// Patience ends with ErrClientGone or ErrClientLate; nil: it never does.
 	Patience node.Patience
 	// Pace lets others go on during a search; nil: it goes on without a break.
@@ -34,13 +36,16 @@ type Caller struct {
 	// whole, as for JSON. 0 means that it leaves as it is encoded.
 	Copies int64
 	// known: it has been found out already whose the token is; unproved is why nobody's, or nil.
-	known    bool
+	known bool
+	// inner marks a call that another call makes.
+	inner    bool
 	unproved error
 }
 
 // inside is the caller of the calls that a call makes on its way. The client's condition was checked as the first one entered, and who the caller is, too.
 func (c Caller) inside() Caller {
 	c.RequiresLeader, c.known, c.unproved = false, true, nil
+	c.inner = true
 	return c
 }
 

@@ -42,6 +42,8 @@ const (
 	AwaitValue
 	// InTurns: Need.Begin is to be called in a turn, and to call done in that one or a later one.
 	InTurns
+	// Backoff: some time is to pass before the client is sent elsewhere. Package serve waits.
+	Backoff
 )
 
 // Need is what a call waits for.
@@ -153,6 +155,8 @@ func (q *Question) Ask(m Replica, need Need) {
 		m.AwaitValue(need.Value, func() { q.done(Result{}) })
 	case InTurns:
 		need.Begin(m, func() { q.done(Result{}) })
+	case Backoff:
+		q.done(Result{})
 	case Tidy:
 		m.Tidy()
 		q.done(Result{})
@@ -172,19 +176,20 @@ type Pending[Req, Resp any] struct {
 	method  *Unary[Req, Resp]
 	request Req
 
-	who      Caller
-	step     Step
-	stage    stage
-	first    bool // see node.Rank
-	raising  bool // the space is used up: what is applied is the alarm
-	viewless bool // see Unpin
-	shadow   bool // the member followed another cluster as the call came
-	need     Need
-	awaited  awaited
-	outcome  Outcome
-	grant    grant
-	answer   Resp
-	err      error
+	who       Caller
+	step      Step
+	stage     stage
+	first     bool // see node.Rank
+	raising   bool // the space is used up: what is applied is the alarm
+	viewless  bool // see Unpin
+	shadow    bool // the member followed another cluster as the call came
+	unhealthy bool // the member redirected some calls as this one came
+	need      Need
+	awaited   awaited
+	outcome   Outcome
+	grant     grant
+	answer    Resp
+	err       error
 }
 
 // Begin takes a call through the gate as far as the way: see Gate.

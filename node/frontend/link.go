@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"container/list"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -46,6 +47,9 @@ type Link struct {
 	requestBytes int32
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
+	// resumes reports that the client reopens the stream at its next endpoint after ErrElsewhere.
+	// renews reports that it is a stream of lease renewals.
+	resumes, renews, watchesHealth bool
 }
 
 // countOpsFrom is the size from which a transaction is checked before it is decoded.
@@ -119,9 +123,18 @@ func (l *Link) Finish(err error) {
 	if s := l.server; l.element != nil {
 		s.Host.Lock()
 		s.endless.Remove(l.element)
+		l.element = nil
 		s.Host.Unlock()
 	}
 	l.stream.Finish(StatusOf(err))
+}
+
+// TimeLeft implements call.Timed.
+func (l *Link) TimeLeft() time.Duration {
+	if timed, ok := l.stream.(call.Timed); ok {
+		return timed.TimeLeft()
+	}
+	return 0
 }
 
 // StatusOf returns the status that an error stands for; nil is success.

@@ -12,7 +12,10 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/http2"
@@ -44,6 +47,7 @@ type Server struct {
 	// The host's lock guards the rest.
 	endless    list.List // of the Links that only this side may ever end
 	leaderless int
+	cause      node.HealthCause // at the last Tick
 	stopped    bool
 }
 
@@ -77,14 +81,39 @@ func (s *Server) Tick() {
 	if s.leaderless++; status.Leader != 0 || status.ExpectsLeader {
 		s.leaderless = 0
 	}
-	if s.leaderless < leaderlessMax {
+	changed := status.Health.Cause != s.cause
+	s.cause = status.Health.Cause
+	if s.leaderless < leaderlessMax && s.cause == node.Healthy && !changed {
 		return
 	}
 	for l := range s.links {
-		if l.requiresLeader {
+		switch {
+		case l.requiresLeader && s.leaderless >= leaderlessMax:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)
+		case l.leaves(status.Health):
+			markStreamRedirected.Hit()
+			l.Call.End(node.ErrElsewhere)
+		case changed && l.watchesHealth:
+			l.Call.Wake()
 		}
 	}
+}
+
+var markStreamRedirected = mark.New("an unhealthy member sends a stream elsewhere")
+
+// leaves reports whether a stream is better off at another member. Renewals need only the leader.
+// A watch that requires no leader stays, as it may be replaying history that this member has. Only
+// a full disk, at which etcd's member would have exited, ends the watches of all clients.
+func (l *Link) leaves(h node.Health) bool {
+	switch {
+	case h.Cause == node.DiskFull:
+		return !l.renews && !l.watchesHealth
+	case !l.resumes || !h.Redirects(0):
+		return false
+	case l.renews:
+		return h.Cause == node.NoQuorum
+	}
+	return l.requiresLeader && h.Cause != node.ReadStalled
 }
 
 // Stop ends the endless streams, and those that come later. Lists and snapshots may finish.
@@ -108,14 +137,45 @@ func (s *Server) links(yield func(*Link) bool) {
 func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, who call.Caller) {
 	l.server, l.stream = s, b
 	l.buffered, l.requiresLeader = who.Copies > 0, who.RequiresLeader
+	l.renews = m.handler == serve.KeepAlive
+	l.resumes = who.Retries && (l.renews || m.handler == serve.Watch)
+	l.watchesHealth = m.Path == healthpb.Health_Watch_FullMethodName
+	who.Retries = who.Retries && m.Unary || l.resumes // clientv3 repeats no other stream
+	redirect := m.Endless && l.leaves(s.Member.Status().Health) && s.expectsRecovery()
+	if redirect {
+		// "No leader" would end the watches of a client that this member has just sent away.
+		who.RequiresLeader = false
+	}
 	s.Carrier.Open(&l.Call, &s.handlers[m.Index], who, interceptor)
 	b.Own(&l.Call)
 	if m.Endless {
 		s.Host.Lock()
-		defer s.Host.Unlock()
-		if l.element = s.endless.PushBack(l); s.stopped {
+		l.element = s.endless.PushBack(l)
+		if s.stopped {
 			l.Call.End(rpctypes.ErrGRPCStopped)
 		}
+		s.Host.Unlock()
+	}
+	if redirect {
+		// Some versions of clientv3 reopen a stream without a pause.
+		s.Host.After(s.ElectionTimeout/10, func() { s.redirect(l) })
+	}
+}
+
+// expectsRecovery reports that streams which require a leader are not ended for lack of one yet.
+func (s *Server) expectsRecovery() bool {
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	return s.leaderless < leaderlessMax
+}
+
+// redirect ends a stream, unless it has ended or the member has recovered.
+func (s *Server) redirect(l *Link) {
+	health := s.Member.Status().Health
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	if l.element != nil && l.leaves(health) {
+		l.Call.End(node.ErrElsewhere)
 	}
 }
 
@@ -125,6 +185,8 @@ func Caller(b ByteStream, address string) call.Caller {
 	who := call.Caller{
 		Address: address, Token: b.Field(rpctypes.TokenFieldNameGRPC), Copies: b.Copies(),
 		RequiresLeader: b.Field(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader,
+		// clientv3 adds this header in the interceptor that retries.
+		Retries: b.Field(rpctypes.MetadataClientAPIVersionKey) != "",
 	}
 	if who.Token == "" {
 		who.Token = b.Field(rpctypes.TokenFieldNameSwagger)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"time"
 
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
@@ -109,6 +110,14 @@ func (s *Stream) Ended() error {
 		return call.ErrClientGone
 	}
 	return nil
+}
+
+// TimeLeft implements call.Timed.
+func (s *Stream) TimeLeft() time.Duration {
+	if s.deadline == 0 {
+		return 0
+	}
+	return max(s.deadline.Sub(s.conn.transport.Now()), 1)
 }
 
 func (s *Stream) handle(e *rpc.Event) {

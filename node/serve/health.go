@@ -4,10 +4,12 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/node"
 )
 
-// Health is gRPC's health service, which reports Carrier.Serving. It bypasses the gate, as probes
-// have no credentials. A watch looks again whenever its call is woken.
+// Health is gRPC's health service, which reports Carrier.Serving and the member's health. It
+// bypasses the gate, as probes have no credentials. A watch looks again whenever its call is woken.
 var Health = []*Method{
 	{Path: healthpb.Health_Check_FullMethodName, job: func() job { return new(health) }},
 	{Path: healthpb.Health_List_FullMethodName, job: func() job { return &health{list: true} }},
@@ -34,7 +36,7 @@ func (h *health) step(c *Call) (next, error) {
 		h.opened, h.known = true, r.Service == ""
 	}
 	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
-	if c.carrier.Serving.Load() {
+	if c.carrier.Serving.Load() && c.carrier.Member.Status().Health.Cause == node.Healthy {
 		r.Status = healthpb.HealthCheckResponse_SERVING
 	}
 	switch {

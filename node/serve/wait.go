@@ -34,7 +34,11 @@ func (w *wait) await(c *Call, need call.Need) (got call.Result, there bool) {
 		}
 		w.call = c
 		w.state.Store(asked)
-		c.asks = append(c.asks, call.Wait{Need: need, For: w})
+		if need.Kind == call.Backoff {
+			c.carrier.Host.After(c.backoff(), func() { w.Resumed(call.Result{}) })
+		} else {
+			c.asks = append(c.asks, call.Wait{Need: need, For: w})
+		}
 	case answered:
 		got, w.got = w.got, got
 		w.state.Store(unasked)

@@ -94,6 +94,7 @@ func (f *Files) frame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > known.bytes.Load() {
 		return nil, corrupt(p.File, p.Offset, "the file ends before the piece does")
 	}
+	defer f.inFlight.begin().Add(-1)
 	open, err := f.open(known)
 	if errors.Is(err, port.ErrNotExist) {
 		return nil, f.missing(p)

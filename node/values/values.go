@@ -88,16 +88,17 @@ type Options struct {
 
 // Files are the files of values on one disk.
 type Files struct {
-	disk    port.Disk
-	id      wal.Identity
-	options Options
-	table   atomic.Pointer[[]*file] // by number; a table is never changed, but replaced
-	handles handles
-	closed  atomic.Bool
-	decoder *zstd.Decoder
-	writer  writer
-	packer  packer
-	found   uint32 // files of higher numbers are of this run
+	disk     port.Disk
+	id       wal.Identity
+	options  Options
+	table    atomic.Pointer[[]*file] // by number; a table is never changed, but replaced
+	handles  handles
+	inFlight inFlight
+	closed   atomic.Bool
+	decoder  *zstd.Decoder
+	writer   writer
+	packer   packer
+	found    uint32 // files of higher numbers are of this run
 }
 
 // file is one file of values that somebody can read.

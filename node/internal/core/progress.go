@@ -17,6 +17,11 @@ import (
 //
 // Raft's RecentActive would not do: each quorum check clears it for all followers.
 func (e *Env) Successor(minMatch uint64) port.MemberID {
+	return e.SuccessorAmong(minMatch, func(port.MemberID) bool { return true })
+}
+
+// SuccessorAmong is Successor for the eligible voters.
+func (e *Env) SuccessorAmong(minMatch uint64, eligible func(port.MemberID) bool) port.MemberID {
 	if e.role != Leader {
 		return 0
 	}
@@ -26,6 +31,9 @@ func (e *Env) Successor(minMatch uint64) port.MemberID {
 		id := port.MemberID(peer)
 		at, responded := e.respondedAt[id]
 		if !responded || e.ticks-at > e.config.ElectionTicks || pr.IsLearner || pr.Match < minMatch {
+			return
+		}
+		if !eligible(id) {
 			return
 		}
 		if pr.Match > bestMatch || best != 0 && pr.Match == bestMatch && at > e.respondedAt[best] {

@@ -1,2 +1,15 @@
-// Package health decides whether a member can serve clients.
+// Package health decides whether a member can serve clients, and whether it should lead.
+//
+// Members add a report to one heartbeat per tick, and to its response. A report echoes the
+// receiver's last timestamp, so it proves a round trip without a message of its own. From these and
+// from its disks, Monitor derives the member's Verdict. Handover moves leadership away from a
+// member that is unhealthy, slow, or configured to avoid it.
+//
+// Invariants:
+//   - A verdict affects availability only. No write or read is correct because of it.
+//   - A member compares only timestamps of its own clock.
+//   - A member that hears from the leader redirects clients only while a quorum is healthy.
+//   - A build without reports ignores them, and is sent no pings.
+//
+// Concurrency: none. All methods run on the event loop.
 package health

@@ -28,7 +28,7 @@ var causes = [...]struct{ name, description string }{
 	Healthy:     {"healthy", "the member is healthy"},
 	NoQuorum:    {"no_quorum", "the member has lost contact with the leader or a quorum"},
 	WALStalled:  {"wal_stalled", "a WAL write has been stalled for longer than the election timeout"},
-	DiskFull:    {"disk_full", "the member's disk is full, and it takes no entries"},
+	DiskFull:    {"disk_full", "the member is out of disk space"},
 	Lagging:     {"lagging", "the member is too far behind the leader"},
 	ReadStalled: {"read_stalled", "a disk read has been stalled for longer than the election timeout"},
 }

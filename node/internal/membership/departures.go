@@ -4,9 +4,12 @@ import (
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -15,6 +18,9 @@ import (
 // before it applies its removal, it cannot report the outcome of its pending requests. On a busy
 // machine, a few hundred milliseconds are not enough to apply it.
 const departureTicks = 10
+
+// maxDepartureBytes bounds the entries that a removed member is sent per tick.
+const maxDepartureBytes = 4 << 20
 
 // Departures tracks recently removed members, and dismisses each once its vote is not needed.
 //
@@ -29,9 +35,15 @@ const departureTicks = 10
 // The replicated state lists the members whose farewell is pending. The transport stays connected
 // to them, for departureTicks at least, so that they learn that their removal is committed. After
 // that, the transport tells them that they are removed.
+//
+// Raft stops replicating to a member as the leader applies its removal, perhaps before it has sent
+// the commit index. The member would then forward writes until it is dismissed, and could not tell
+// their outcome. So the leader sends it the log up to the removal.
 type Departures struct {
 	core.NopTask
-	env *core.Env
+	env   *core.Env
+	ports *Ports
+	log   *raftlog.Log
 	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
 	// dismiss is called when a member is dismissed. The transport must then be updated.
@@ -45,18 +57,26 @@ type departure struct {
 	peer         port.Peer
 	ticks        int
 	proposedTerm uint64 // the term in which this member proposed the farewell, or 0
+	// index is a committed index that covers the removal. The member is assumed to have the
+	// entries up to match.
+	index, match uint64
 }
 
 // NewDepartures returns the task that dismisses removed members. dismiss is called for each.
-func NewDepartures(env *core.Env, p core.Proposer, dismiss func(port.MemberID)) *Departures {
-	return &Departures{env: env, propose: p.ProposeInTerm, dismiss: dismiss}
+func NewDepartures(
+	env *core.Env, ports *Ports, log *raftlog.Log, p core.Proposer, dismiss func(port.MemberID),
+) *Departures {
+	return &Departures{env: env, ports: ports, log: log, propose: p.ProposeInTerm, dismiss: dismiss}
 }
 
 // Sync starts to track the departing members of the replicated state that are not tracked yet.
 func (d *Departures) Sync() {
 	for _, m := range d.env.Machine().Departing() {
 		if id := port.MemberID(m.ID); id != d.env.ID() && d.find(id) == nil {
-			d.list = append(d.list, &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}})
+			applied, _ := d.env.Machine().Applied()
+			dep := &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}, index: applied, match: applied}
+			d.list = append(d.list, dep)
+			d.replicate(dep)
 		}
 	}
 }
@@ -83,8 +103,59 @@ func (d *Departures) Tick(port.Instant) {
 		return over
 	})
 	for _, dep := range d.list {
+		d.replicate(dep)
 		d.maybeProposeFarewell(dep)
 	}
+}
+
+var markRemovalReplicated = mark.Rare("a leader sends entries to a member that it has removed")
+
+// replicate makes the leader send a removed member its next entries, and their commit index. A
+// member that needs entries from the WAL gets none: it lags so far that it redirects its clients.
+func (d *Departures) replicate(dep *departure) {
+	if !d.env.IsLeaderIn(d.env.Term()) {
+		return
+	}
+	entries := d.log.EntriesAfter(dep.match)
+	logTerm, err := d.log.Storage().Term(dep.match)
+	if err != nil || dep.match < dep.index &&
+		(len(entries) == 0 || entries[0].GetIndex() != dep.match+1) {
+		return
+	}
+	n := 0
+	for bytes := 0; n < len(entries) && entries[n].GetIndex() <= dep.index; n++ {
+		bytes += len(entries[n].GetData())
+		if n > 0 && bytes > maxDepartureBytes {
+			break
+		}
+	}
+	markRemovalReplicated.HitIf(n > 0)
+	msg := &raftpb.Message{
+		Type:    raftpb.MsgApp.Enum(),
+		From:    new(uint64(d.env.ID())),
+		To:      new(uint64(dep.peer.ID)),
+		Term:    new(d.env.Term()),
+		Index:   &dep.match,
+		LogTerm: &logTerm,
+		Entries: entries[:n],
+		Commit:  &dep.index,
+	}
+	d.ports.Network.Send(dep.peer.ID, wire.RaftClass(msg), wire.EncodeRaft(msg))
+}
+
+// TakeResponse handles a removed member's response to an append, and reports whether msg was one.
+// Raft no longer knows that member.
+func (d *Departures) TakeResponse(from port.MemberID, msg *raftpb.Message) bool {
+	dep := d.find(from)
+	if dep == nil || msg.GetType() != raftpb.MsgAppResp {
+		return false
+	}
+	match := msg.GetIndex()
+	if msg.GetReject() {
+		match = msg.GetRejectHint()
+	}
+	dep.match = min(match, dep.index)
+	return true
 }
 
 func (d *Departures) find(id port.MemberID) *departure {

@@ -113,6 +113,9 @@ func (f *Failover) scheduleCampaign(leader port.MemberID, term uint64, wait time
 		// A learner does not campaign. It forgets the leader because it may be asked for its vote.
 		return
 	}
+	if f.env.Config().AvoidLeadership {
+		position += len(f.env.ConfState().GetVoters())
+	}
 	if f.env.Config().DisablePreVote {
 		// A candidate fsyncs its own vote before it requests votes. The others must wait for that.
 		position *= 2

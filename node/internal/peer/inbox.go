@@ -51,7 +51,8 @@ type Hooks struct {
 	Paused func() bool
 	// Backpressure reports that the member can take no more entries for now.
 	Backpressure func() bool
-	// Obsolete reports that a snapshot transfer has made a follower's response obsolete.
+	// Obsolete reports that a snapshot transfer or a removal has made a follower's response
+	// obsolete.
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
@@ -59,6 +60,8 @@ type Hooks struct {
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
 	// Responded records a follower's response to an append or a heartbeat.
 	Responded func(from port.MemberID)
+	// Heartbeat takes a heartbeat or its response after Raft, with its health report or nil.
+	Heartbeat func(from port.MemberID, msg *raftpb.Message, report []byte) error
 	// HandleReady processes Raft's Ready at once.
 	HandleReady func()
 }
@@ -93,6 +96,7 @@ func (in *Inbox) LogSuspect() bool { return in.logCheck == logSuspect }
 
 // Receive decodes and validates a Raft message from a peer, and passes it to Step.
 func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
+	encoded, report := wire.CutReport(encoded)
 	msg, err := wire.DecodeRaft(encoded)
 	if err != nil {
 		return err
@@ -136,7 +140,12 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	if in.splitsBootstrap(msg) {
 		msg.Commit = new(uint64)
 	}
-	return in.Step(from, msg)
+	err = in.Step(from, msg)
+	heartbeat := msg.GetType() == raftpb.MsgHeartbeat || msg.GetType() == raftpb.MsgHeartbeatResp
+	if err != nil || !heartbeat || in.env.Err() != nil {
+		return err
+	}
+	return in.hooks.Heartbeat(from, msg, report)
 }
 
 // splitsBootstrap reports whether a message could commit only some of a cluster's first entries.

@@ -24,7 +24,7 @@ import (
 type AlarmClearer struct {
 	core.NopTask
 	env        *core.Env
-	lowOnSpace func() bool
+	keepsAlarm func() bool // SpaceMonitor.KeepsAlarm
 	chunks     func(follower port.MemberID) uint32
 	propose    func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
@@ -54,10 +54,10 @@ const hungAfterTimeouts = 20
 // NewAlarmClearer returns the task that clears the NOSPACE alarm. chunks returns a follower's
 // progress in a snapshot transfer.
 func NewAlarmClearer(
-	env *core.Env, proposer core.Proposer, lowOnSpace func() bool,
+	env *core.Env, proposer core.Proposer, keepsAlarm func() bool,
 	chunks func(follower port.MemberID) uint32,
 ) *AlarmClearer {
-	return &AlarmClearer{env: env, propose: proposer.Propose, lowOnSpace: lowOnSpace, chunks: chunks}
+	return &AlarmClearer{env: env, propose: proposer.Propose, keepsAlarm: keepsAlarm, chunks: chunks}
 }
 
 // clearAfterTimeouts is the number of election timeouts for which there must be space. A large put
@@ -79,7 +79,7 @@ func (c *AlarmClearer) Tick(port.Instant) {
 		return
 	}
 	view := c.env.Machine().Published()
-	if stored, _ := view.Sizes(); c.lowOnSpace() || !BelowQuota(stored, quota) {
+	if stored, _ := view.Sizes(); c.keepsAlarm() || !BelowQuota(stored, quota) {
 		clear(c.inactiveTicks)
 		clear(c.ticksWithSpace)
 		return

@@ -3,6 +3,7 @@ package quota
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -44,6 +45,8 @@ type Hooks struct {
 	StateMemory func() int64
 	// ReplayBytes returns how many bytes of entries a restart would apply.
 	ReplayBytes func() int64
+	// QuorumHasSpace reports whether a quorum of healthy voters has disk space, once that is known.
+	QuorumHasSpace func() (has, known bool)
 }
 
 // walUsage is the part of raftlog.Log that measures its disk.
@@ -55,6 +58,9 @@ type walUsage interface {
 // SpaceMonitor is the task that checks whether the member has the memory and disk space to store
 // more data, and raises the NOSPACE alarm if it does not. It runs only if Ports.Space is set.
 // AlarmClearer clears the alarm.
+//
+// A full disk needs no alarm while a quorum has space. The member then takes no more entries, which
+// keeps its reserve, and the cluster goes on without it.
 type SpaceMonitor struct {
 	core.NopTask
 	env     *core.Env
@@ -63,9 +69,11 @@ type SpaceMonitor struct {
 	hooks   Hooks
 	propose func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
-	lowOnSpace   bool   // see LowOnSpace
-	lowOnMemory  bool   // see LowOnMemory
-	reason       string // see Reason
+	lowOnSpace   bool // see LowOnSpace
+	lowOnMemory  bool // see LowOnMemory
+	shortage     shortage
+	reason       string // describes the shortage, or is empty
+	diskFull     bool   // see DiskFull
 	replayTarget int64  // see ReplayTarget
 	proposing    bool   // a proposal to raise the alarm is in flight
 
@@ -103,8 +111,29 @@ func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
 // ReplayTarget returns the WAL growth at which writes should slow down, well before the alarm.
 func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, space.Unbounded) }
 
-// Reason describes the shortage that was measured last, or is empty.
-func (m *SpaceMonitor) Reason() string { return m.reason }
+// shortage is what a member lacks.
+type shortage struct{ memory, disk bool }
+
+// LowOnDisk reports that the last measurement found too little disk space.
+func (m *SpaceMonitor) LowOnDisk() bool { return m.shortage.disk }
+
+// DiskFull reports that the member must take no entries until it has disk space again.
+func (m *SpaceMonitor) DiskFull() bool {
+	has, _ := m.hooks.QuorumHasSpace()
+	return m.diskFull && has
+}
+
+// NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
+func (m *SpaceMonitor) NeedsAlarm() bool {
+	has, known := m.hooks.QuorumHasSpace()
+	return m.shortage.memory || m.shortage.disk && known && !has
+}
+
+// KeepsAlarm reports that this member must not clear an alarm: it needs one, or may.
+func (m *SpaceMonitor) KeepsAlarm() bool {
+	has, _ := m.hooks.QuorumHasSpace()
+	return m.lowOnSpace && !(m.shortage == shortage{disk: true} && has)
+}
 
 const (
 	// checkInterval is the interval at which the size of the state is compared with the free space.
@@ -115,7 +144,7 @@ const (
 
 // AfterApply measures the disks or checks the state against the last measurement, if either is due.
 func (m *SpaceMonitor) AfterApply(uint64) {
-	if m.ports.Space == nil || m.hooks.Joining() || m.env.Stopping() || m.env.Now() < m.checkAt {
+	if m.ports.Space == nil || m.env.Stopping() || m.env.Now() < m.checkAt {
 		return
 	}
 	m.checkAt = m.env.Now().Add(checkInterval)
@@ -178,12 +207,39 @@ func (m *SpaceMonitor) check() {
 	}
 	use.Stored, _ = view.Sizes()
 	wasLow := m.reason != ""
-	m.reason = cmp.Or(limit.Shortage(&use, wasLow), m.disks.Shortage(&use, wasLow))
+	disk := m.disks.Shortage(&use, wasLow)
+	if m.hooks.Joining() {
+		// It cannot raise the alarm yet, but catching up must not use up its reserve.
+		m.setShortage(view, "", disk)
+		return
+	}
+	m.setShortage(view, limit.Shortage(&use, wasLow), disk)
 	m.lowOnSpace = m.reason != ""
 	m.replayTarget = (limit.Bytes - use.Memory) / 3
 	m.lowOnMemory = limit.Crowded(&use) || use.Log > m.replayTarget
-	if m.lowOnSpace && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
+	if m.NeedsAlarm() && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
 		m.raiseAlarm(view, use.Reserve)
+	}
+}
+
+var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
+
+// setShortage records the descriptions of what is short. A member with an alarm of its own keeps
+// taking entries: the alarm bounds them, and it must apply the one that clears the alarm.
+func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string) {
+	m.shortage = shortage{memory: memory != "", disk: disk != ""}
+	m.reason = cmp.Or(memory, disk)
+	own := func(a *pb.AlarmMember) bool {
+		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == uint64(m.env.ID())
+	}
+	was := m.diskFull
+	covered, _ := m.hooks.QuorumHasSpace()
+	m.diskFull = m.shortage == shortage{disk: true} && covered && !m.proposing &&
+		!slices.ContainsFunc(view.Alarms(), own)
+	if m.diskFull && !was {
+		markDiskFull.Hit()
+		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
+			"is freed on its disk; the other members go on", "short-of", disk)
 	}
 }
 

@@ -103,7 +103,7 @@ func New(env *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 		snapshot:  hooks.Snapshot,
 	}
 	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l}
-	l.stall = stallTask{env: env, log: l, transferLeadership: raft.TransferLeadership}
+	l.stall = stallTask{env: env, log: l}
 	return l
 }
 

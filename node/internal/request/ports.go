@@ -27,6 +27,8 @@ type Hooks struct {
 	PeerSupports func(id port.MemberID, v format.Version) bool
 	// LogSuspect reports that this member may run on an old copy of its data.
 	LogSuspect func() bool
+	// CannotApply reports that the member applies no entries until its disk recovers.
+	CannotApply func() bool
 	// StillExpired reports whether the leader may still revoke these leases.
 	StillExpired func(leases []int64) bool
 	// TrimCheckpoints removes the checkpoints of revoked leases, and reports whether it did.

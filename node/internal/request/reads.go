@@ -9,7 +9,6 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/state"
 	"github.com/detcd/detcd/node/internal/window"
 	"github.com/detcd/detcd/node/port"
@@ -39,7 +38,7 @@ type Reads struct {
 	window           *window.Window[readRequest, *statemachine.View, readBatchState]
 	views            *state.Views
 	ports            *Ports
-	log              *raftlog.Log
+	cannotApply      func() bool // Hooks.CannotApply
 	backlog          *Backlog
 	// readAtSource is Hooks.ReadAtSource.
 	readAtSource func(done func(*statemachine.View, error))
@@ -65,15 +64,15 @@ type (
 
 // NewReads returns the linearizable read path of a member.
 func NewReads(
-	env *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, log *raftlog.Log,
-	views *state.Views, backlog *Backlog,
+	env *core.Env, ports *Ports, hooks *Hooks, raft *core.RawNode, views *state.Views,
+	backlog *Backlog,
 ) *Reads {
 	r := &Reads{
 		env:              env,
 		ports:            ports,
 		requestReadIndex: raft.RequestReadIndex,
 		views:            views,
-		log:              log,
+		cannotApply:      hooks.CannotApply,
 		backlog:          backlog,
 		readAtSource:     hooks.ReadAtSource,
 	}
@@ -85,6 +84,7 @@ func NewReads(
 		Timeout:            env.Config().RequestTimeout,
 		ExpireIndividually: true,
 		Retry:              retry,
+		Backoff:            true, // or no round trip above that time would ever confirm a read
 		RetryUnsent:        retry,
 		NumberedFrom:       env.Config().Limits.NumberedFrom,
 		Renumber:           true, // a late response must not confirm a retry
@@ -170,9 +170,8 @@ func (r *Reads) Serve() {
 	for b := range r.window.Parked {
 		if b.State.index > applied {
 			markReadIndexUnapplied.Hit()
-			if r.log.Stalled() {
-				// No more entries are applied until the disk responds. Fail now, so that the client
-				// can try another member.
+			if r.cannotApply() {
+				// Fail now, so that the client can try another member.
 				markReadStalled.Hit()
 				r.window.Fail(b, rpctypes.ErrGRPCTimeout)
 			}

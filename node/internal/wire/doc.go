@@ -2,7 +2,7 @@
 //
 // A message starts with one byte, its kind. Integers are little-endian.
 //
-//	KindRaft              a raftpb.Message
+//	KindRaft              a raftpb.Message, with a health report in some heartbeats: see AddReport
 //	KindForward           a statemachine.Envelope
 //	KindForwardIn         term uint64 | a statemachine.Envelope
 //	KindChunk             see package transfer
@@ -23,6 +23,7 @@
 //	                      key | key-value
 //	KindLastRun           term uint64 | incarnation uint64
 //	KindAhead             term uint64 | last index uint64
+//	KindPing              a health report: see package health
 //
 // A message also carries its history: see Seal.
 //

@@ -47,6 +47,8 @@ const (
 	// KindAhead tells a follower that it has committed entries which the leader lacks. Builds that
 	// do not know it log a warning.
 	KindAhead byte = 16
+	// KindPing measures the round trip between two members that both send health reports.
+	KindPing byte = 17
 )
 
 // ErrShortMessage is returned by the decoders of messages for a truncated payload.
@@ -84,6 +86,8 @@ func MessageKind(payload []byte) string {
 		return "last-run"
 	case KindAhead:
 		return "ahead"
+	case KindPing:
+		return "ping"
 	case KindHash:
 		return "hash"
 	case KindValue:

@@ -1,0 +1,63 @@
+package call
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+)
+
+// Timed is what a Caller's Patience implements if it knows the client's deadline.
+type Timed interface {
+	// TimeLeft returns the time until the deadline, or 0 if there is none.
+	TimeLeft() time.Duration
+}
+
+var (
+	markRedirected = mark.New("an unhealthy member sends a call elsewhere")
+	markRecovered  = mark.Rare("a member recovers while it delays a redirect")
+)
+
+// checkHealth sends a call to another member if it would time out here. The call has had no effect
+// yet, so clientv3 may repeat it even if it is a write.
+//
+// Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. The
+// exception is a full disk, which only an operator frees. etcd's member would have exited.
+func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
+	if !p.unhealthy || !p.redirects(p.at.Status().Health) {
+		markRecovered.HitIf(waited)
+		return nil
+	}
+	if p.who.Retries && !waited {
+		p.need.Kind = Backoff
+		return nil
+	}
+	markRedirected.Hit()
+	return node.ErrElsewhere
+}
+
+func (p *Pending[Req, Resp]) redirects(h node.Health) bool {
+	if h.Wait == 0 || !p.who.Retries && h.Cause != node.DiskFull || !p.suffersFrom(h.Cause) {
+		return false
+	}
+	var left time.Duration
+	if timed, ok := p.who.Patience.(Timed); ok {
+		left = timed.TimeLeft()
+	}
+	return h.Redirects(left)
+}
+
+// suffersFrom reports whether the call needs what the member lacks.
+func (p *Pending[Req, Resp]) suffersFrom(cause node.HealthCause) bool {
+	kind := p.step.Kind
+	switch {
+	case kind == Renew:
+		return cause == node.NoQuorum // it needs only the leader
+	case p.who.inner:
+		return false // an earlier part of the call may have had an effect
+	case cause == node.ReadStalled:
+		weighs := p.method.Weigh != nil && (kind != Propose || p.step.heavy)
+		return p.step.brings || weighs && p.effort() != Brief
+	}
+	return kind == Propose || kind == Linearize || kind == TimeToLive || kind == ChangeMembers
+}

@@ -1,0 +1,200 @@
+package health
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+)
+
+// Handover is the task that moves leadership to a better member. Its reasons are, in order:
+//
+//  1. The leader is unhealthy. It still sends heartbeats, so no election would start.
+//  2. Its round trip to a quorum is slow, and a survey shows that a follower's takes under half.
+//  3. It is configured to avoid leadership, and a survey shows a follower that would not be slow.
+//
+// Raft takes no proposals during a transfer, so attempts are spaced. If all members are equally
+// slow, none is better, and there is no transfer.
+type Handover struct {
+	core.NopTask
+	env      *core.Env
+	monitor  *Monitor
+	transfer func(to port.MemberID)
+	// retryAt delays the next attempt of an unhealthy leader.
+	retryAt port.Instant
+	// surveyAt delays the next survey, by backoff after an attempt. Both outlast a term, so that
+	// members cannot pass leadership back and forth.
+	surveyAt port.Instant
+	backoff  time.Duration
+}
+
+// Durations in election timeouts.
+const (
+	// retryTimeouts leaves as much time for writes as a failed transfer takes from them.
+	retryTimeouts = 2
+	// restTimeouts is the pause after a survey that has found no better member.
+	restTimeouts = 5
+	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
+	stableTimeouts = 10
+	minBackoff     = 10
+	maxBackoff     = 320
+)
+
+// slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
+// so less than two would be noise.
+func (h *Handover) slowRTT() time.Duration {
+	return max(h.env.ElectionTimeout()/5, 2*h.env.Config().TickInterval)
+}
+
+// NewHandover returns the task that gives up leadership. transfer starts a leadership transfer.
+func NewHandover(env *core.Env, monitor *Monitor, transfer func(to port.MemberID)) *Handover {
+	return &Handover{env: env, monitor: monitor, transfer: transfer}
+}
+
+var (
+	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
+	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on " +
+		"a disk")
+	markSlowLeader  = mark.Rare("a slow leader hands leadership to a faster member")
+	markNoneFaster  = mark.Rare("a survey finds no better leader")
+	markAvoidLeader = mark.Rare("a leader that avoids leadership hands it over")
+)
+
+// BeginTerm implements core.Task.
+func (h *Handover) BeginTerm(uint64) { h.retryAt = 0 }
+
+// Tick implements core.Task. It must follow Monitor.Tick.
+func (h *Handover) Tick(now port.Instant) {
+	if !h.env.IsLeader() || h.env.Stopping() || h.env.Err() != nil {
+		return
+	}
+	m := h.monitor
+	timeout := h.env.ElectionTimeout()
+	cause := m.verdict.Cause
+	if cause == Healthy && m.hooks.LowOnDisk() {
+		cause = DiskFull // another leader may find a quorum with space
+	}
+	if cause != Healthy {
+		m.survey = survey{}
+		h.leaveUnhealthy(now, cause)
+		return
+	}
+	slow := m.quorumRTT > h.slowRTT()
+	avoids := h.env.Config().AvoidLeadership && h.successor(0, h.isPreferred) != 0
+	switch {
+	case !slow && !avoids || now < h.surveyAt || h.hasOlderVoter():
+		m.survey = survey{}
+	case !m.survey.active:
+		m.survey = survey{active: true, since: now}
+	case m.survey.complete(now, timeout):
+		h.leaveSurveyed(now, slow)
+	}
+}
+
+// leaveUnhealthy tries to hand over to a healthy follower. After a stalled write, that follower
+// must have a clearly faster disk, and entries on it that this member lacks.
+func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
+	if cause == NoQuorum || now < h.retryAt {
+		return // without a quorum, Raft steps down
+	}
+	var minMatch uint64
+	if cause == WALStalled {
+		minMatch = h.env.MatchIndex(h.env.ID()) + 1
+	}
+	to := h.successor(minMatch, func(p *peer) bool {
+		if cause == WALStalled {
+			return isFit(p) && 2*p.report.walLatency < h.monitor.walLatency.value
+		}
+		return p.hasReport && isFit(p) && h.hasFastDisk(p)
+	})
+	if to == 0 {
+		markAllStalled.HitIf(cause == WALStalled)
+		return
+	}
+	markStalledLeader.HitIf(cause == WALStalled)
+	h.retryAt = now.Add(retryTimeouts * h.env.ElectionTimeout())
+	h.env.Log(port.Warn, "transferring leadership because "+cause.Description(), "to", to)
+	h.transfer(to)
+}
+
+// leaveSurveyed hands over if the survey shows a better follower. The margins keep the reasons from
+// alternating: a preferred follower will not find this member twice as fast.
+func (h *Handover) leaveSurveyed(now port.Instant, slow bool) {
+	m := h.monitor
+	timeout := h.env.ElectionTimeout()
+	to := h.successor(0, func(p *peer) bool {
+		rtt := p.report.quorumRTT
+		faster := slow && 2*rtt < m.quorumRTT
+		preferred := h.env.Config().AvoidLeadership && h.isPreferred(p) &&
+			rtt < max(h.slowRTT()/2, m.quorumRTT*3/2)
+		return p.report.flags.has(surveyed) && isFit(p) && h.hasFastDisk(p) && (faster || preferred)
+	})
+	if to == 0 {
+		// The followers' results take a round trip to arrive.
+		if now.Sub(m.survey.since) > (surveyTimeouts+1)*timeout {
+			markNoneFaster.Hit()
+			h.surveyAt = now.Add(restTimeouts * timeout)
+		}
+		return
+	}
+	if now.Sub(h.surveyAt) > maxBackoff*timeout {
+		h.backoff = 0
+	}
+	h.backoff = min(max(2*h.backoff, minBackoff*timeout), maxBackoff*timeout)
+	h.surveyAt = now.Add(h.backoff)
+	if slow {
+		markSlowLeader.Hit()
+		h.env.Log(port.Warn, "transferring leadership because this member is slow", "to", to,
+			"quorum-rtt", m.quorumRTT, "successor-quorum-rtt", m.peer(to).report.quorumRTT)
+	} else {
+		markAvoidLeader.Hit()
+		h.env.Log(port.Info, "transferring leadership because this member avoids it", "to", to)
+	}
+	h.transfer(to)
+}
+
+// Successor returns the best follower to lead after this member stops, or 0.
+func (h *Handover) Successor() port.MemberID {
+	if to := h.successor(0, func(p *peer) bool { return isFit(p) && h.hasFastDisk(p) }); to != 0 {
+		return to
+	}
+	return h.env.Successor(0)
+}
+
+// successor returns the best eligible follower, or 0. Those that avoid leadership come last.
+func (h *Handover) successor(minMatch uint64, eligible func(*peer) bool) port.MemberID {
+	for _, unwanted := range [...]flags{avoidsLeadership, 0} {
+		to := h.env.SuccessorAmong(minMatch, func(id port.MemberID) bool {
+			p := h.monitor.peer(id)
+			return !p.report.flags.has(unwanted) && eligible(p)
+		})
+		if to != 0 {
+			return to
+		}
+	}
+	return 0
+}
+
+// isFit reports whether nothing in a follower's report speaks against it as a leader.
+func isFit(p *peer) bool { return p.report.cause == Healthy && !p.report.flags.has(lowOnDisk) }
+
+func (h *Handover) hasFastDisk(p *peer) bool {
+	return p.report.walLatency <= max(h.env.ElectionTimeout()/2, h.monitor.walLatency.value)
+}
+
+// isPreferred reports whether a follower is worth leaving a working leader for.
+func (h *Handover) isPreferred(p *peer) bool {
+	return p.hasReport && !p.report.flags.has(avoidsLeadership) && isFit(p) &&
+		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
+}
+
+// hasOlderVoter reports whether a running voter would not understand pings.
+func (h *Handover) hasOlderVoter() bool {
+	for _, id := range h.env.ConfState().GetVoters() {
+		if p := h.monitor.peer(port.MemberID(id)); !p.hasReport && h.monitor.isFresh(p) {
+			return true
+		}
+	}
+	return false
+}

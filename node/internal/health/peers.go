@@ -1,0 +1,211 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// peer is what a member knows of another one's current process.
+type peer struct {
+	// report is its last one. hasReport is false for a build without reports.
+	report    report
+	hasReport bool
+	// heardAt is when its last heartbeat or response arrived, of those that have a report if any do.
+	heardAt port.Instant
+	// healthySince is when its reports last began to say so, without a gap.
+	healthySince port.Instant
+	// echoedAt is when the last complete round trip to it began, and rtt how long that took.
+	echoedAt port.Instant
+	rtt      time.Duration
+	// due is set if the next heartbeat or response to it takes a report.
+	due bool
+}
+
+func (m *Monitor) peer(id port.MemberID) *peer {
+	p := m.peers[id]
+	if p == nil {
+		p = new(peer)
+		m.peers[id] = p
+	}
+	return p
+}
+
+// Forget drops what is known of a peer that was removed, or may run another build now.
+func (m *Monitor) Forget(id port.MemberID) {
+	if p := m.peers[id]; p != nil && m.env.Machine().Removed(uint64(id)) {
+		delete(m.peers, id)
+	} else if p != nil {
+		p.hasReport = false
+	}
+}
+
+// sendsReports is false where tests simulate an older build.
+func (m *Monitor) sendsReports() bool { return m.env.Config().KnownFormat >= format.FileNames }
+
+// ReportFor returns the report to add to an outgoing Raft message, or nil. It is valid until the
+// next call.
+func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
+	if msg.GetType() != raftpb.MsgHeartbeat && msg.GetType() != raftpb.MsgHeartbeatResp {
+		return nil
+	}
+	p := m.peer(port.MemberID(msg.GetTo()))
+	if !p.due || !m.sendsReports() {
+		return nil
+	}
+	p.due = false
+	now := m.env.Now()
+	r := report{
+		stamp:      now,
+		echo:       p.report.stamp,
+		cause:      m.verdict.Cause,
+		quorumRTT:  m.quorumRTT,
+		walLatency: m.walLatency.value,
+		flags: lowOnDisk.when(m.hooks.LowOnDisk()) |
+			avoidsLeadership.when(m.env.Config().AvoidLeadership) |
+			surveyed.when(m.survey.complete(now, m.env.ElectionTimeout())),
+	}
+	if msg.GetType() == raftpb.MsgHeartbeat {
+		r.flags |= m.quorum | surveying.when(m.survey.active)
+		r.commit = m.env.Raft().BasicStatus().GetCommit()
+		r.silence = now.Sub(m.contactAt)
+	}
+	m.buffer = r.appendTo(m.buffer[:0])
+	return m.buffer
+}
+
+// Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.
+func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byte) error {
+	p := m.peer(from)
+	if !m.sendsReports() {
+		encoded = nil
+	}
+	if encoded == nil && p.hasReport {
+		return nil // it confirms a read
+	}
+	s := m.env.Raft().BasicStatus()
+	fromLeader := msg.GetType() == raftpb.MsgHeartbeat
+	if msg.GetTerm() != s.GetTerm() || fromLeader && s.Lead != uint64(from) {
+		return nil
+	}
+	now := m.env.Now()
+	r := report{echo: now, commit: msg.GetCommit()} // all that a build without reports shows
+	if encoded != nil {
+		var err error
+		r, err = decodeReport(encoded)
+		if err != nil {
+			return err
+		}
+	}
+	if r.cause != Healthy || !m.isFresh(p) {
+		p.healthySince = now
+	}
+	p.report = r
+	p.hasReport = encoded != nil
+	p.heardAt = now
+	if fromLeader {
+		p.due = p.hasReport
+		m.followLeader(&r)
+	} else {
+		p.noteEcho(r.echo, now)
+	}
+	return nil
+}
+
+// isFresh reports whether a peer was heard within an election timeout.
+func (m *Monitor) isFresh(p *peer) bool {
+	return p.heardAt != 0 && m.env.Now().Sub(p.heardAt) <= m.env.ElectionTimeout()
+}
+
+// noteEcho records a round trip. An echo from the future was meant for an earlier process.
+func (p *peer) noteEcho(echo, now port.Instant) {
+	if echo > p.echoedAt && echo <= now {
+		p.echoedAt = echo
+		p.rtt = now.Sub(echo)
+	}
+}
+
+// IsFull reports whether a follower has said that it takes no entries for lack of disk space.
+func (m *Monitor) IsFull(id port.MemberID) bool {
+	p := m.peers[id]
+	return p != nil && p.hasReport && p.report.cause == DiskFull
+}
+
+// ping starts a round trip to each other voter.
+func (m *Monitor) ping(now port.Instant) {
+	for _, id := range m.env.ConfState().GetVoters() {
+		if to := port.MemberID(id); to != m.env.ID() {
+			m.sendPing(to, report{stamp: now})
+		}
+	}
+}
+
+func (m *Monitor) sendPing(to port.MemberID, r report) {
+	m.network.Send(to, port.Urgent, r.appendTo([]byte{wire.KindPing}))
+}
+
+// ReceivePing handles a message of wire.KindPing.
+func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
+	r, err := decodeReport(payload[1:])
+	switch {
+	case err != nil:
+	case r.flags.has(pong):
+		m.peer(from).noteEcho(r.echo, m.env.Now())
+	default:
+		m.sendPing(from, report{echo: r.stamp, flags: pong})
+	}
+	return err
+}
+
+// quorumMax returns the largest measure among the quorum of voters with the smallest ones. This
+// member's is 0.
+func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
+	all := m.measures[:0]
+	for _, id := range m.env.ConfState().GetVoters() {
+		var d time.Duration
+		if port.MemberID(id) != m.env.ID() {
+			d = measure(m.peer(port.MemberID(id)))
+		}
+		all = append(all, d)
+	}
+	m.measures = all
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return all[len(all)/2]
+}
+
+// summarize returns the flags that a leader derives from the voters' reports. A build without
+// reports counts as unhealthy, so that clients and alarms are handled as it expects.
+func (m *Monitor) summarize(now port.Instant) flags {
+	var healthy, withSpace int
+	count := func(cause Cause, low bool) {
+		if cause == Healthy {
+			healthy++
+		}
+		if !low && (cause == Healthy || cause == ReadStalled) {
+			withSpace++
+		}
+	}
+	voters := m.env.ConfState().GetVoters()
+	for _, id := range voters {
+		if port.MemberID(id) == m.env.ID() {
+			count(m.verdict.Cause, m.hooks.LowOnDisk())
+			continue
+		}
+		p := m.peer(port.MemberID(id))
+		if p.heardAt < m.termAt && now.Sub(m.termAt) < m.env.ElectionTimeout() {
+			count(Healthy, false) // it has had no time to respond to this leader
+		} else if p.hasReport && m.isFresh(p) {
+			count(p.report.cause, p.report.flags.has(lowOnDisk))
+		}
+	}
+	return quorumHealthy.when(healthy > len(voters)/2) |
+		quorumHasSpace.when(withSpace > len(voters)/2)
+}

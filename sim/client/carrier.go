@@ -44,6 +44,8 @@ type carrier struct {
 	turned time.Duration
 	// closing: the member has stopped, and its calls give their last answers.
 	closing bool
+	// wasUnhealthy reports that the member has had cause to redirect a stream.
+	wasUnhealthy bool
 }
 
 var (
@@ -69,8 +71,17 @@ func newCarrier(r *Clients, res *cluster.Process) *carrier {
 			k.running.watches.stepped(w, out, more)
 		},
 	}, func() serve.Pool { return new(spare) })
+	k.After(s.Cluster.Setup.ElectionTimeout(), k.tick)
 	return k
 }
+
+func (k *carrier) tick() {
+	k.After(k.api.ElectionTimeout, k.tick)
+	k.noteHealth()
+	k.api.Tick()
+}
+
+func (k *carrier) noteHealth() { k.wasUnhealthy = k.wasUnhealthy || k.Status().Health.Wait != 0 }
 
 func (k *carrier) lives() bool { return k.res.Seat.Process == k.res }
 

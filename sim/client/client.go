@@ -73,12 +73,16 @@ func (r *Clients) addNobody() *Client {
 	s := r.World.Stream("client " + strconv.Itoa(id))
 	c := &Client{Connection: Connection{Run: r, ID: id, Chance: s, Part: r.Part}, Op: -1}
 	c.requiresLeader = r.World.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
+	c.Retries = r.World.Stream("retries " + strconv.Itoa(id)).Permille(500)
 	c.Workload = workload.New(r.Setup.Mix, r.World.Stream("requests "+strconv.Itoa(id)))
 	c.Workload.NameValues(strconv.Itoa(id) + ".")
 	c.Move()
 	r.clients = append(r.clients, c)
 	return c
 }
+
+// RequireLeader sets whether the client wants no response from a member without a leader.
+func (c *Client) RequireLeader(on bool) { c.requiresLeader = on }
 
 // Think has the client make its next request after a while.
 func (c *Client) Think() {

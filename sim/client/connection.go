@@ -32,6 +32,9 @@ type Connection struct {
 	StallsFor time.Duration
 	// MinPatience is the least time for which the client waits for a response.
 	MinPatience time.Duration
+	// Retries marks a client that identifies as clientv3, which an unhealthy member redirects.
+	// WatchRequiresLeader makes its watches require a leader.
+	Retries, WatchRequiresLeader bool
 }
 
 // Move has the connection lead to another member, or to the same one again.
@@ -135,6 +138,11 @@ func (e *Call) Ended() error {
 		return call.ErrClientLate
 	}
 	return nil
+}
+
+// TimeLeft implements call.Timed.
+func (e *Call) TimeLeft() time.Duration {
+	return max(e.patience-time.Duration(e.conn.Run.Now()-e.asked), 1)
 }
 
 // NewCall makes a call ready that has yet to set out. The client's patience begins now.

@@ -78,6 +78,7 @@ func (c *Connection) Link(at *cluster.Process, path string, who call.Caller) *Li
 	if n := c.Run.Setup.Rough.Copying; n > 0 && c.ID%n == 0 {
 		who.Copies = 3
 	}
+	who.Retries = c.Retries
 	l := &Link{of: k, conn: c, method: frontend.Lookup(path), who: who, number: k.made}
 	l.wanted = func() bool { return !l.left }
 	if c.StallsFor > 0 {
@@ -110,6 +111,9 @@ func (l *Link) take(requests ...proto.Message) {
 	}
 	k := l.of
 	l.begun, k.links[&l.front.Call] = true, l
+	if l.method.Endless {
+		k.noteHealth()
+	}
 	k.api.Open(&l.front, l, tap{Link: l}, l.method, l.who)
 	k.run(l, func() { k.api.Begin([]*serve.Call{&l.front.Call}, nil) })
 }
@@ -186,6 +190,14 @@ func (l *Link) Ended() error {
 		return call.ErrClientGone
 	}
 	return nil
+}
+
+// TimeLeft implements call.Timed.
+func (l *Link) TimeLeft() time.Duration {
+	if timed, ok := l.patience.(call.Timed); ok {
+		return timed.TimeLeft()
+	}
+	return 0
 }
 
 // Receive implements serve.Link.

@@ -324,15 +324,24 @@ func (s *watchStream) countPacks(resp *pb.WatchResponse) {
 
 // WatchKey watches one key at the client's member, which must be running, until cancel is called.
 func (c *Client) WatchKey(key []byte, heard func(*pb.WatchResponse)) (cancel func()) {
+	cancel, _ = c.WatchKeyUntilEnd(key, heard)
+	return cancel
+}
+
+// WatchKeyUntilEnd is WatchKey. open reports whether the stream has neither ended nor been lost.
+func (c *Client) WatchKeyUntilEnd(
+	key []byte, heard func(*pb.WatchResponse),
+) (cancel func(), open func() bool) {
 	r := c.Run
 	w := &Watcher{Connection: c.Connection, Packs: c.Chance, Heard: heard, once: true}
 	r.Watchers = append(r.Watchers, w)
 	w.Stream = NewWatchStream(w)
 	w.Create(&pb.WatchCreateRequest{Key: key}, nil)
-	return func() {
+	cancel = func() {
 		r.Watchers = slices.DeleteFunc(r.Watchers, func(other *Watcher) bool { return other == w })
 		if w.Stream != nil {
 			w.hangUp()
 		}
 	}
+	return cancel, func() bool { return w.Stream != nil && w.Stream.Stands() }
 }

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
@@ -62,7 +64,8 @@ func NewWatchStream(w *Watcher) *watchStream {
 
 // begin makes the stream's call at the member, in a turn.
 func (s *watchStream) begin() *Link {
-	l := s.w.Link(s.Res, serve.Watch.Path, call.Caller{Token: s.show.Token})
+	l := s.w.Link(s.Res, serve.Watch.Path,
+		call.Caller{Token: s.show.Token, RequiresLeader: s.w.WatchRequiresLeader})
 	l.watches, l.stalled, l.Sent, l.Finished = s, s.slowUntil, s.tell, s.end
 	if !s.w.follows {
 		l.quitsIn *= 4 // a stream takes many more steps than other calls
@@ -158,7 +161,9 @@ func (s *watchStream) end(err error) {
 	evicted := errors.Is(err, serve.ErrStalled) // see Link.checkEviction
 	cut := s.steppedAt != 0 && (run.World.Now()-s.steppedAt >= largePinned || s.To.ValuesDamaged) &&
 		strings.Contains(status.Convert(err).Message(), "cannot finish sending revision")
-	if !s.link.left && !refused && !cut && !evicted {
+	redirected := errors.Is(err, node.ErrElsewhere) && s.link.of.wasUnhealthy ||
+		errors.Is(err, rpctypes.ErrGRPCNoLeader) && s.w.WatchRequiresLeader
+	if !s.link.left && !refused && !cut && !evicted && !redirected {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.w.ID, err)
 	}
 	s.Finish(err, func() {})

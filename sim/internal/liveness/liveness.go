@@ -5,6 +5,10 @@
 // must then settle, keep one leader, and serve its clients in time. The idea is from the liveness
 // mode of TigerBeetle's simulator.
 //
+// A client with all endpoints must be served too, although it also calls the faulty members. In half
+// of the runs those get their last fault only after the core has settled. That client's calls must
+// then succeed from three election timeouts later on.
+//
 // Concurrency: none. It runs on the goroutine of its cluster.
 package liveness
 
@@ -15,6 +19,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/damage"
@@ -25,13 +30,18 @@ import (
 )
 
 const (
-	promiseServes = "a healthy quorum serves"
-	promiseLeader = "a healthy quorum keeps its leader"
+	promiseServes   = "a healthy quorum serves"
+	promiseLeader   = "a healthy quorum keeps its leader"
+	promiseRedirect = "one sick member fails no client"
+	promiseAlarm    = "a full disk stops no quorum that has space"
+	promiseHandover = "a sick leader hands over"
 
 	// inFlight is for how long a message from before the heal may still arrive.
 	inFlight = 5 * time.Second
 	// window is for how many election timeouts the settled core is observed.
 	window = 6
+	// redirectWithin is after how many election timeouts a sick member must fail no more calls.
+	redirectWithin = 3
 )
 
 // core is the part of the cluster that is healed.
@@ -41,6 +51,13 @@ type core struct {
 	candidates []*cluster.Seat
 	members    []*cluster.Seat
 	probes     []*probe
+	balancer   *balancer
+	// promisedFrom is from when the balancer's calls must succeed; 0: they need not yet.
+	promisedFrom time.Duration
+	// distant are the members whose links are all slow.
+	distant []*cluster.Seat
+	// processes counts the running members.
+	processes int
 	// changedAt is when the members or the core last changed.
 	changedAt time.Duration
 	// leaders counts the elections before ledSince.
@@ -63,18 +80,32 @@ func Check(clients *client.Clients) {
 	}
 	c.addQuorum(c.Rosters.Now().Voters)
 	c.Story.Highlight("only %v are healed, and must serve", c.members)
-	c.breakOutsiders(chance)
+	late := chance.Permille(500)
+	if !late {
+		c.breakOutsiders(chance)
+	}
 	c.On.Reconfigured.Add(func(_ *cluster.Process, change cluster.Change) {
 		if change.Newest {
-			c.changedAt = c.World.Now()
+			c.noteChange()
 		}
 	})
 	defer Steady(c.Cluster)()
 
 	deadline := c.World.Now() + client.ServeWithin
 	c.Advance(c.World.Now()+inFlight, nil)
+	c.balancer = newBalancer(c.Clients, c.endpoints)
 	for c.settle(deadline) && !c.observe() {
 	}
+	if late && c.Failure == nil && len(c.outsiders()) > 0 {
+		c.breakOutsiders(chance)
+		c.adapt()
+		c.changedAt = c.World.Now()
+		c.promisedFrom = c.changedAt + redirectWithin*c.Setup.ElectionTimeout()
+		deadline = c.changedAt + client.ServeWithin
+		for c.settle(deadline) && !c.observe() {
+		}
+	}
+	c.balancer.stop()
 	for _, p := range c.probes {
 		p.stop()
 	}
@@ -119,7 +150,7 @@ func (c *core) add(s *cluster.Seat) {
 	}
 	c.Story.Say("%s is in the core", s.Name)
 	c.members = append(c.members, s)
-	c.changedAt = c.World.Now()
+	c.noteChange()
 	s.Absent = false
 	var hosts []*world.Host
 	for _, member := range c.members {
@@ -127,6 +158,21 @@ func (c *core) add(s *cluster.Seat) {
 	}
 	c.Effects.Heal(hosts)
 	c.StartAll()
+}
+
+// noteChange records an event that may fail calls. The core must settle again.
+func (c *core) noteChange() {
+	c.changedAt = c.World.Now()
+	c.promisedFrom = 0
+}
+
+// endpoints returns the voters that the balancer calls. A frozen process cannot redirect a client.
+func (c *core) endpoints() []*cluster.Seat {
+	return slices.DeleteFunc(c.Voters(), func(s *cluster.Seat) bool {
+		return s.Process == nil || s.Host.Paused() || !client.IsOpen(s) || s.Absent &&
+			(damage.Damaged(s) || verdict.ErraticMember.If(&c.Counts, c.hasErraticLinks(s) ||
+				c.Effects.Has(s.Host, effect.SlowDisk, effect.SlowLane, effect.FailingDisk)))
+	})
 }
 
 func (c *core) outsiders() []*cluster.Seat {
@@ -139,7 +185,7 @@ func (c *core) outsiders() []*cluster.Seat {
 // random faults are active at any one moment.
 func (c *core) breakOutsiders(chance *prng.Source) {
 	for _, s := range c.outsiders() {
-		switch chance.Weighted([]int{2, 3, 1, 1, 3}) {
+		switch chance.Weighted([]int{1, 3, 1, 1, 3, 3, 2}) {
 		case 1:
 			c.Story.Highlight("%s's WAL hangs for good", s.Name)
 			c.Effects.StallLane(s.Host, cluster.WALLane)
@@ -156,8 +202,40 @@ func (c *core) breakOutsiders(chance *prng.Source) {
 					effect.Handle{cut}.Release()
 				}
 			}
+		case 5:
+			c.Story.Highlight("%s's disk is full for good", s.Name)
+			c.Effects.FillDisk(s.Host, "snap", 0)
+		case 6:
+			c.makeDistant(s)
 		}
 	}
+}
+
+// makeDistant delays all messages of a member, so much that it must not lead.
+func (c *core) makeDistant(s *cluster.Seat) {
+	if c.hasErraticLinks(s) {
+		return
+	}
+	delay := max(c.Setup.ElectionTimeout()/4, c.Setup.Ticks(3)/2)
+	c.Story.Highlight("%s's messages are delayed by %v for good", s.Name, delay)
+	c.distant = append(c.distant, s)
+	for _, other := range c.Seats {
+		for class := port.Urgent; class <= port.Bulk && other != s; class++ {
+			c.Effects.Delay(s.Host, other.Host, class, delay)
+			c.Effects.Delay(other.Host, s.Host, class, delay)
+		}
+	}
+}
+
+// hasErraticLinks reports whether a random fault loses or delays some messages of a member.
+func (c *core) hasErraticLinks(s *cluster.Seat) bool {
+	return slices.ContainsFunc(c.Effects.On(s.Host), func(e effect.Target) bool {
+		uniform := slices.ContainsFunc(c.distant, func(d *cluster.Seat) bool {
+			return d.Host == e.Host || d.Host == e.Peer
+		})
+		return e.Kind == effect.LossyLink || e.Kind == effect.NoisyLink ||
+			e.Kind == effect.SlowLink && !uniform
+	})
 }
 
 // settle waits until one leader has served every voter of the core.
@@ -166,17 +244,26 @@ func (c *core) settle(deadline time.Duration) bool {
 		c.adapt()
 		since := max(c.changedAt, c.ledSince)
 		waiting := slices.IndexFunc(c.probes, func(p *probe) bool {
-			return !p.seat.Removed && (p.succeededAt <= since || p.seat.Host.Calm() == 0)
+			return c.owes(p) && (p.succeededAt <= since || p.seat.Host.Calm() == 0)
 		})
 		quiet := c.World.Now()-since > 2*c.Setup.ElectionTimeout()
+		leader := c.Leader()
+		staying := leader != nil && c.mustHandOver(leader)
+		alarm := slices.IndexFunc(c.Seats, c.holdsAlarm)
 		switch {
+		case c.World.Now() > deadline && staying:
+			c.Failf(promiseHandover, "%s still leads %v after %v were healed", leader.Name,
+				client.ServeWithin, c.members)
+		case c.World.Now() > deadline && alarm >= 0:
+			c.Failf(promiseAlarm, "%s keeps NOSPACE raised, although %v have space",
+				c.Seats[alarm].Name, c.members)
 		case c.World.Now() > deadline && waiting >= 0:
 			c.Failf(promiseServes, "%v after %v were healed, %v; %s", client.ServeWithin, c.members,
 				c.probes[waiting], c.Positions())
 		case c.World.Now() > deadline:
 			c.Failf(promiseLeader, "%v after %v were healed, they have no stable leader: %s",
 				client.ServeWithin, c.members, c.Positions())
-		case waiting < 0 && quiet && c.Leader() != nil && !c.isSlow(c.Leader()):
+		case waiting < 0 && quiet && leader != nil && !staying && alarm < 0:
 			return true
 		}
 		c.Advance(c.World.Now()+c.Setup.Ticks(2), nil)
@@ -207,34 +294,59 @@ func (c *core) adapt() {
 		}
 	}
 
+	mixed := c.Checks.Older != 0
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
-		if verdict.SlowLeader.If(&c.Counts, leads && c.isSlow(s)) ||
+		if verdict.ErraticMember.If(&c.Counts, leads && c.hasErraticLinks(s)) ||
+			verdict.MixedBuilds.If(&c.Counts, mixed && (leads && c.isFaulty(s) || c.holdsAlarm(s))) ||
 			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
 			s.Crash(false)
-			c.changedAt = now
+			c.noteChange()
 		}
 	}
-	for _, s := range c.Seats {
-		if verdict.FullDisk.If(&c.Counts, s.Absent && !s.Removed && c.holdsAlarm(s)) {
-			c.add(s)
-		}
+	c.checkBalancer(mixed)
+}
+
+// checkBalancer fails the run if a promised call has failed. A member's exit is a new fault.
+func (c *core) checkBalancer(mixed bool) {
+	running := len(slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
+		return s.Process == nil
+	}))
+	if running != c.processes && c.promisedFrom != 0 {
+		c.promisedFrom = c.World.Now() + redirectWithin*c.Setup.ElectionTimeout()
+	}
+	c.processes = running
+	failed := c.promisedFrom != 0 && c.balancer.failedFrom >= c.promisedFrom
+	if failed && !verdict.MixedBuilds.If(&c.Counts, mixed) {
+		c.Failf(promiseRedirect, "%v are healthy, but a client with all endpoints %s (last at %s)",
+			c.members, c.balancer.problem, c.balancer.seat.Name)
 	}
 }
 
-// isSlow reports whether a member outside the core has a fault with which a leader stays in
-// office. It must lose office if it is paused, its WAL hangs, or it cannot reach a quorum.
-func (c *core) isSlow(s *cluster.Seat) bool {
-	faults := c.Effects.On(s.Host)
+func (c *core) isFaulty(s *cluster.Seat) bool { return s.Absent && len(c.Effects.On(s.Host)) > 0 }
+
+// mustHandOver reports whether a member has a fault with which it must not stay the leader.
+func (c *core) mustHandOver(s *cluster.Seat) bool {
+	if !c.isFaulty(s) {
+		return false
+	}
 	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: cluster.WALLane}
-	net := c.World.Net()
-	reachable := slices.DeleteFunc(c.Voters(), func(o *cluster.Seat) bool {
-		return net.Blocked(o.Host, s.Host) || net.Blocked(s.Host, o.Host) ||
-			o.Process == nil || o.Host.Paused()
-	})
-	return s.Absent && len(faults) > 0 && !s.Host.Paused() && !slices.Contains(faults, hung) &&
-		len(reachable) > len(c.Voters())/2
+	return s.Host.Paused() || slices.Contains(c.Effects.On(s.Host), hung) ||
+		slices.Contains(c.distant, s) || c.hasErraticLinks(s) || c.Checks.Older != 0 ||
+		s.Process.Member.Status().Health.Cause == node.DiskFull
+}
+
+// owes reports whether a member of the core must serve its own clients. Under a faulty leader,
+// which may not reach it, it may instead know that it is unhealthy, and redirect them.
+func (c *core) owes(p *probe) bool {
+	leader := c.Leader()
+	if leader != nil && c.isFaulty(leader) && p.seat.Process != nil &&
+		p.seat.Process.Member.Status().Health.Cause != node.Healthy {
+		p.excusedAt = c.World.Now()
+		return false
+	}
+	return !p.seat.Removed
 }
 
 // campaigns reports whether a member's term is ahead of the leader's, or about to be.
@@ -243,15 +355,17 @@ func (c *core) campaigns(s *cluster.Seat) bool {
 	return s.Process.Role == node.Candidate || leader != nil && s.Process.Term > leader.Process.Term
 }
 
-// holdsAlarm reports whether a member with a full disk has raised NOSPACE.
+// holdsAlarm reports whether a member outside the core has raised NOSPACE for its full disk, rather
+// than for the quota.
 func (c *core) holdsAlarm(s *cluster.Seat) bool {
 	leader := c.Leader()
-	if leader == nil || !c.Effects.Has(s.Host, effect.FullDisk) {
+	if leader == nil || !s.Absent || !c.Effects.Has(s.Host, effect.FullDisk) {
 		return false
 	}
 	v := leader.Process.Member.AcquireView()
 	defer v.Release()
-	return slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
+	stored, _ := v.Sizes()
+	return stored < c.Setup.Node.AlarmQuota/8*7 && slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
 		return a.GetMemberID() == uint64(s.Peer.ID)
 	})
 }
@@ -261,19 +375,26 @@ func (c *core) holdsAlarm(s *cluster.Seat) bool {
 func (c *core) observe() (decided bool) {
 	began, leader := c.World.Now(), c.Leader().Process
 	term := leader.Term
+	if c.promisedFrom == 0 {
+		c.promisedFrom = began
+	}
 	c.Story.Say("the core has settled under %s", leader.Seat.Name)
 	ahead := slices.ContainsFunc(c.outsiders(), func(s *cluster.Seat) bool {
 		return s.Process.Term > term && !s.Host.Paused()
 	})
 	end := began + window*c.Setup.ElectionTimeout()
 	waits := func(p *probe) bool {
-		return !p.seat.Removed && (p.roundAt < end || p.succeededAt < began)
+		return c.owes(p) && (p.roundAt < end || p.succeededAt < began)
 	}
-	for c.Failure == nil && slices.ContainsFunc(c.probes, waits) {
+	for c.Failure == nil && (slices.ContainsFunc(c.probes, waits) || c.balancer.roundAt < end) {
 		c.Advance(c.World.Now()+c.Setup.Ticks(1), nil)
 		c.adapt()
 		deposed := leader.Seat.Process != leader || leader.Role != node.Leader || leader.Term != term
+		if deposed && c.isFaulty(leader.Seat) {
+			return false // it has handed over, or lost its quorum
+		}
 		if c.changedAt > began || verdict.LateTerm.If(&c.Counts, deposed && ahead) {
+			c.promisedFrom = 0
 			return false
 		}
 		if deposed {
@@ -282,7 +403,7 @@ func (c *core) observe() (decided bool) {
 		}
 		for _, p := range c.probes {
 			if waits(p) && c.World.Now() > began+client.ServeWithin ||
-				p.failedAt > began && !p.seat.Removed {
+				p.failedAt > began && c.owes(p) && p.excusedAt < p.failedFrom {
 				c.Failf(promiseServes, "%v are healthy and %s leads, but %v",
 					c.members, leader.Seat, p)
 			}

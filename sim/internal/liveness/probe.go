@@ -27,15 +27,23 @@ type probe struct {
 	seat        *cluster.Seat
 	key         []byte
 	cancelWatch func()
+	check       verdict.Check
+	deadline    time.Duration // of each step
+	retries     bool          // see client.Connection.Retries
+	// round begins a round.
+	round func()
 	// steps counts the steps that have begun or ended, so that a late response is ignored.
 	steps   int
 	stopped bool
 
 	// roundAt is when the current round began, and succeededAt when the last complete one did.
 	roundAt, succeededAt time.Duration
-	// failedAt is when a step last timed out or was unavailable. problem is the last error.
-	failedAt time.Duration
-	problem  string
+	// failedAt is when a step last timed out or was unavailable, and failedFrom when that step began.
+	// problem is the last error.
+	failedAt, failedFrom time.Duration
+	problem              string
+	// excusedAt is when its member last did not owe it service.
+	excusedAt time.Duration
 }
 
 const (
@@ -45,24 +53,38 @@ const (
 )
 
 var (
-	errDeadline = fmt.Errorf("no response in %v", client.CalmWithin)
+	errDeadline = errors.New("no response in time")
 	errCanceled = errors.New("the member has canceled it")
 )
 
 func newProbe(c *client.Clients, s *cluster.Seat) *probe {
+	p := newSession(c, "probe of "+s.Name, 900+s.Host.Index(), s.Name)
+	p.moveTo(s)
+	p.nextRound()
+	return p
+}
+
+// newSession returns a probe that has no member yet.
+func newSession(c *client.Clients, name string, id int, key string) *probe {
 	p := &probe{
-		Session:     c.AddSession("probe of "+s.Name, client.SessionIDs+900+s.Host.Index()),
-		seat:        s,
-		key:         []byte(probeGroup + "/" + s.Name),
+		Session:     c.AddSession(name, client.SessionIDs+id),
+		check:       verdict.CoreRequest,
+		deadline:    client.CalmWithin,
+		key:         []byte(probeGroup + "/" + key),
 		cancelWatch: func() {},
 		problem:     "has not finished a round",
 	}
+	p.round = p.pinnedRound
+	return p
+}
+
+func (p *probe) moveTo(s *cluster.Seat) {
+	p.seat = s
 	for _, conn := range []*client.Connection{&p.Connection, p.Calls} {
 		conn.At = s
-		conn.MinPatience = client.CalmWithin
+		conn.MinPatience = p.deadline
+		conn.Retries = p.retries
 	}
-	p.nextRound()
-	return p
 }
 
 func (p *probe) String() string { return "a client of " + p.seat.Name + " " + p.problem }
@@ -78,38 +100,47 @@ func (p *probe) nextRound() {
 	p.Run.World.After(p.Chance.Duration(0, probePause), world.Client, func() {
 		p.roundAt = p.Run.World.Now()
 		switch {
-		case p.stopped || p.seat.Removed:
+		case p.stopped:
 		case p.Op >= 0:
 			p.nextRound()
-		case p.Lease == nil || p.Lease.ID == 0:
-			p.grant()
 		default:
-			p.renew()
+			p.round()
 		}
 	})
+}
+
+func (p *probe) pinnedRound() {
+	switch {
+	case p.seat.Removed:
+	case p.Lease == nil || p.Lease.ID == 0:
+		p.grant(p.step("grant a lease", p.pinnedRound))
+	default:
+		p.renew(p.step("renew a lease", p.watch))
+	}
 }
 
 // step begins a step, and returns the function that ends it. After an error the round ends.
 func (p *probe) step(what string, next func()) (done func(error)) {
 	p.steps++
-	step, counts := p.steps, &p.Run.Counts
+	step, counts, began := p.steps, &p.Run.Counts, p.Run.World.Now()
 	done = func(err error) {
 		if p.steps != step {
 			return
 		}
 		p.steps++
 		if err == nil {
-			verdict.CoreRequest.Pass(counts)
+			p.check.Pass(counts)
 			next()
 			return
 		}
 		p.problem = fmt.Sprintf("cannot %s: %v", what, err)
-		if !verdict.CoreRequest.SkipIf(counts, p.mayRefuse(err), verdict.RefusedProbe) {
+		if !p.check.SkipIf(counts, p.mayRefuse(err), verdict.RefusedProbe) {
 			p.failedAt = p.Run.World.Now()
+			p.failedFrom = began
 		}
 		p.nextRound()
 	}
-	p.Run.World.After(client.CalmWithin, world.Client, func() { done(errDeadline) })
+	p.Run.World.After(p.deadline, world.Client, func() { done(errDeadline) })
 	return done
 }
 
@@ -137,16 +168,16 @@ func (p *probe) outcome(op int, ok bool) error {
 	return cmp.Or(p.Run.History[op].Err, errDeadline)
 }
 
-func (p *probe) grant() {
-	done, op := p.step("grant a lease", p.renew), len(p.Run.History)
+func (p *probe) grant(done func(error)) {
+	op := len(p.Run.History)
 	p.Grant(&pb.LeaseGrantRequest{TTL: 3600}, func(ok bool) {
 		p.Abandon() // the rounds renew it
 		done(p.outcome(op, ok))
 	})
 }
 
-func (p *probe) renew() {
-	done, lease, now := p.step("renew a lease", p.watch), p.Lease, p.Run.Now()
+func (p *probe) renew(done func(error)) {
+	lease, now := p.Lease, p.Run.Now()
 	i := len(lease.Renewals)
 	lease.Renewals = append(lease.Renewals, leases.Answer{Act: leases.Act{
 		Asked: now, Until: leases.Forever, Outcome: linearizability.Unknown}})
@@ -156,8 +187,11 @@ func (p *probe) renew() {
 		if response != nil && response.GetTTL() == 0 {
 			p.Lease = nil // another client has revoked it, which the check of leases confirms
 		}
-		if err, _ := reply.Value.(error); reply.Got {
+		err, _ := reply.Value.(error)
+		if reply.Got {
 			done(err)
+		} else if reply.Refused || reply.Lost {
+			done(client.ErrConnection)
 		}
 	})
 }
@@ -205,6 +239,9 @@ func (p *probe) read() {
 }
 
 func (p *probe) request(what string, request proto.Message, next func()) {
-	done := p.step(what, next)
+	p.send(request, p.step(what, next))
+}
+
+func (p *probe) send(request proto.Message, done func(error)) {
 	p.Ask(probeGroup, request, func(op int, ok bool) { done(p.outcome(op, ok)) })
 }

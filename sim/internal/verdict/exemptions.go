@@ -67,10 +67,10 @@ var (
 
 // A liveness check is skipped or relaxed.
 var (
-	SlowLeader = exemption("slow leader",
-		"a degraded leader outside the core keeps its quorum, and is stopped")
-	FullDisk = exemption("full disk",
-		"a member outside the core keeps NOSPACE raised, and is healed")
+	ErraticMember = exemption("erratic member",
+		"a member outside the core delays or loses only some messages or I/O")
+	MixedBuilds = exemption("mixed builds",
+		"an older build neither reports its health nor hands over")
 	NoPreVote = exemption("no pre-vote",
 		"a member outside the core disrupts the leader, and is stopped")
 	LateTerm = exemption("late term",

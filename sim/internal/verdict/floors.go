@@ -11,6 +11,7 @@ const (
 	CoreLiveness   Check = "core liveness"
 	FaultyOutsider Check = "beside a faulty member"
 	CoreRequest    Check = "core requests"
+	AllEndpoints   Check = "all endpoints"
 	Recovery       Check = "recovery"
 	Replay         Check = "log replay"
 	Porcupine      Check = "porcupine"
@@ -43,6 +44,7 @@ var Floors = []Floor{
 	{CoreLiveness, 1000, 100},
 	{FaultyOutsider, 600, 100},
 	{CoreRequest, 100000, 98},
+	{AllEndpoints, 30000, 95},
 	{Recovery, 3000, 100},
 	{Replay, 1000, 100},
 	{Porcupine, 600000, 75},

@@ -250,17 +250,21 @@ func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
 			v.silence = errors.Join(v.silence, fmt.Errorf("%s: %w", u, err))
 			continue
 		}
-		list := memberList{url: u, cluster: cluster, members: members}
-		v.lists = append(v.lists, list)
+		v.lists = append(v.lists, memberList{url: u, cluster: cluster, members: members})
 		v.Answered = true
-		for _, m := range members {
+	}
+	if v.Disk == identity.Empty && !s.known {
+		removed = slices.Concat(removed, v.movedAway())
+	}
+	for _, list := range v.lists {
+		for _, m := range list.members {
 			listing := identity.Unstarted
 			if len(m.GetClientURLs()) > 0 {
 				listing = identity.Started
 			}
 			switch id := port.MemberID(m.GetID()); {
 			case slices.Contains(removed, id):
-			case id == v.own && cluster == v.cluster:
+			case id == v.own && list.cluster == v.cluster:
 				v.Own = max(v.Own, listing)
 			case reachedAt(m, own) && listing > v.Other:
 				v.Other = listing
@@ -285,6 +289,23 @@ func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
 		v.Own = identity.Started
 	}
 	return nil
+}
+
+// movedAway returns the members that a peer lists elsewhere, while it lists a new member at this
+// address. A lagging peer may still list one of them here, but its data is intact.
+func (v *survey) movedAway() (ids []port.MemberID) {
+	awaited := func(m *pb.Member) bool { return reachedAt(m, v.urls) && len(m.GetClientURLs()) == 0 }
+	for _, list := range v.lists {
+		if !slices.ContainsFunc(list.members, awaited) {
+			continue
+		}
+		for _, m := range list.members {
+			if !reachedAt(m, v.urls) {
+				ids = append(ids, port.MemberID(m.GetID()))
+			}
+		}
+	}
+	return ids
 }
 
 // askToBeReplaced asks the peers that have answered, until one replaces a member. It returns the

@@ -1,12 +1,14 @@
 package boot
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -91,5 +93,46 @@ func TestBegin_AnInterruptedJoinKeepsItsID(t *testing.T) {
 	}
 	if who, err := s.Begin(nil); err != nil || who.Self != newID {
 		t.Errorf("it is %+v: %v", who, err)
+	}
+}
+
+// lists is a cluster in which the peer at each URL has its own member list.
+type lists struct {
+	twoPeers
+	at    map[string][]*pb.Member
+	asked []port.MemberID // to be replaced
+}
+
+func (l *lists) Inquire(url string) (uint64, []*pb.Member, error) { return 7, l.at[url], nil }
+
+func (l *lists) AskToBeReplaced(_ string, _ uint64, old port.MemberID, _ Wish) (string, error) {
+	l.asked = append(l.asked, old)
+	return "", errors.New("no response")
+}
+
+// Member 2 has moved from e's address, and a new member was added there. Peer b knows of neither.
+func TestRepair_SparesAMemberThatHasMovedAway(t *testing.T) {
+	started := func(id uint64, url string) *pb.Member {
+		return &pb.Member{ID: id, Name: url, PeerURLs: []string{url}, ClientURLs: []string{url}}
+	}
+	a, b := started(3, "http://a:1"), started(4, "http://b:1")
+	peers := &lists{twoPeers: twoPeers{round: 1}, at: map[string][]*pb.Member{
+		"http://a:1": {a, b, started(2, "http://moved:1"), {ID: newID, PeerURLs: []string{"http://e:1"}}},
+		"http://b:1": {a, b, started(2, "http://e:1")},
+	}}
+	host := world.New(1, nil).AddHost(1, 0)
+	host.Begin()
+	tree := host.Tree()
+	unlocked := datadir.Options{Lock: func(string) error { return nil }}
+	s := &Start{Machine: tree, Logger: peers, Others: peers,
+		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
+		Flags: Flags{Name: "e", DataDir: "/data", JoinExisting: true, RepairFromPeers: true,
+			InitialCluster: "a=http://a:1,b=http://b:1,m=http://moved:1,e=http://e:1"}}
+	if err := s.open(); err != nil {
+		t.Fatal(err)
+	}
+	who, err := s.repair(0, 0, nil)
+	if who != nil || err != nil || len(peers.asked) > 0 {
+		t.Errorf("want an ordinary join; got %+v, %v, and requests to replace %v", who, err, peers.asked)
 	}
 }

@@ -62,6 +62,9 @@ func (s *byteCalls) wireOf(c *Connection, to *cluster.Seat) *byteConn {
 // calmWindow is that of clients in a calm time. With a tiny one an answer takes longer than is owed.
 const calmWindow = 1 << 16
 
+// calmByteTime is how long the socket of such a time takes to accept a byte.
+const calmByteTime = time.Microsecond
+
 // WidenWindows is for the beginning of a calm time.
 func (r *Clients) WidenWindows() {
 	if r.bytes == nil {
@@ -241,6 +244,9 @@ func (w *byteConn) setAlarm() {
 	if w.wake != 0 && w.wake <= at {
 		return
 	}
+	if w.server.Err() != nil && at <= w.Now() {
+		return // as in production: a closed connection no longer handles its deadlines
+	}
 	w.wake = at
 	clock := w.to.Host.Clock()
 	ring := func() {
@@ -256,7 +262,8 @@ func (w *byteConn) setAlarm() {
 	clock.After(at.Sub(clock.Now()), ring)
 }
 
-// Flush sends what the member has to say, as soon as the client has what was sent before.
+// Flush sends what the member has to say, as soon as the socket has taken what was sent before.
+// Outside calm times, that is only when the client has it.
 func (w *byteConn) Flush() {
 	if w.over || w.writing {
 		return
@@ -269,13 +276,21 @@ func (w *byteConn) Flush() {
 	}
 	out := w.front.Output(w.buffer)
 	w.buffer, w.writing = nil, true
+	// With a tiny output, a wait for each delivery would allow only some KB/s.
+	buffered := w.of.run.Calm.On && w.of.server.MaxOutput > 0 && w.of.server.MaxOutput < calmWindow/16
+	if buffered {
+		w.of.run.World.After(time.Duration(len(out))*calmByteTime, world.Answer, func() {
+			w.writing = false
+			w.goOn()
+		})
+	}
 	w.travel(out, &w.down, func(after time.Duration, piece []byte, end bool) {
 		w.of.run.World.After(after, world.Answer, func() {
 			if w.over {
 				return
 			}
 			w.deliver(piece)
-			if end {
+			if end && !buffered {
 				w.buffer, w.writing = out[:0], false
 				w.goOn()
 			}

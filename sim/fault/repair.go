@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"path/filepath"
+	"time"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
@@ -33,6 +34,12 @@ func (r *Injector) damageExcuse(
 	return cluster.Excuse{Why: e.Name, Applies: applies}
 }
 
+// lastRepair is when a member was last started with --repair-from-peers.
+type lastRepair struct{ at time.Duration }
+
+// restartPause is how long a supervisor waits before it repeats a start that has failed at once.
+const restartPause = 200 * time.Millisecond
+
 // repair restarts a refused member with --repair-from-peers. While faults last, its supervisor
 // often restarts it unchanged first, and it must refuse again.
 func (r *Injector) repair(s *cluster.Seat, refusal error) {
@@ -56,7 +63,13 @@ func (r *Injector) repair(s *cluster.Seat, refusal error) {
 		r.Failf("damage is named", "--repair-from-peers would ignore this refusal: %v", refusal)
 	}
 	s.StartPlanned = true
-	r.After(0, func() {
+	var pause time.Duration
+	last := cluster.Local[lastRepair](s)
+	if last.at == r.World.Now() {
+		pause = restartPause // it was refused at once, for example as no peer is up
+	}
+	last.at = r.World.Now() + pause
+	r.After(pause, func() {
 		r.Story.Say("%s starts with --repair-from-peers", s.Name)
 		s.Repair(refusal)
 	})

@@ -234,14 +234,6 @@ func (c *Conn) Output(empty []byte) []byte {
 	return b
 }
 
-// Discard drops what has come and will come of a request that the owner was not told of. The owner
-// ends it later, by Finish.
-func (c *Conn) Discard(r *Request) {
-	c.consume(r)
-	r.reading.over = true
-	r.reading.message = nil
-}
-
 // refuse answers a request that is not served.
 func (c *Conn) refuse(r *Request, httpStatus string, code codes.Code, text string) {
 	c.finish(r, httpStatus, status.New(code, text), nil)

@@ -2,6 +2,16 @@ package rpc
 
 import "google.golang.org/grpc/status"
 
+// Discard drops what has come and will come of a request that the owner was not told of. The owner
+// ends it later, by Finish.
+//
+// Deprecated: call Finish at once, which drops the rest of the request too.
+func (c *Conn) Discard(r *Request) {
+	c.consume(r)
+	r.reading.over = true
+	r.reading.message = nil
+}
+
 // askRefusal consults Config.Refusal if a single message has grown.
 func (c *Conn) askRefusal(r *Request) *status.Status {
 	m := &r.reading

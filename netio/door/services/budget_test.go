@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -285,6 +286,47 @@ func TestBudget_ABurstOfWritesWaits(t *testing.T) {
 			}
 		})
 	}
+	all.Wait()
+}
+
+// Large campaigns may hold only an eighth of the pool while they wait. Small ones must not count
+// towards that, nor be refused because of it. The client does not retry.
+func TestBudget_ContendersAreNotRefused(t *testing.T) {
+	const small, large = 200, 8
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	srv, address := openedServer(t, b, func(c *Config) {
+		c.MemoryLimit = func() int64 { return 256 << 20 }
+	})
+	defer closed(srv, ctx)
+	elections := v3electionpb.NewElectionClient(bare(t, address))
+	queued := make(chan struct{})
+	var all sync.WaitGroup
+	contenders := 0
+	campaign := func(count, bytes int) {
+		for range count {
+			contenders++
+			r := &v3electionpb.CampaignRequest{
+				Name: []byte("e"), Lease: b.Grant(int64(contenders)), Value: make([]byte, bytes),
+			}
+			all.Go(func() {
+				won, err := elections.Campaign(ctx, r)
+				if err == nil {
+					<-queued
+					_, err = elections.Resign(ctx, &v3electionpb.ResignRequest{Leader: won.Leader})
+				}
+				if err != nil {
+					t.Errorf("a campaign of %d bytes: %v", bytes, err)
+				}
+			})
+		}
+		doortest.Until(t, ctx, "all contenders are queued", func() bool {
+			return t.Failed() || b.Keys() == contenders
+		})
+	}
+	campaign(small, 100)
+	campaign(large, 512<<10)
+	campaign(small, 100)
+	close(queued)
 	all.Wait()
 }
 

@@ -1,7 +1,3 @@
-//go:build !race
-
-// With the race detector the member is so slow that it evicts some of these uploads as stalled.
-
 package door
 
 import (
@@ -13,17 +9,24 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/serve"
 )
 
-// Unread bodies must not use up the connection's window, which the admitted ones need.
+// http2Client sends all requests over one connection.
+func http2Client(t *testing.T) *http.Client {
+	transport := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	t.Cleanup(transport.CloseIdleConnections)
+	return &http.Client{Transport: transport, Timeout: 5 * time.Minute}
+}
+
+// Unread bodies must not use up the connection's window, which the admitted ones need. On a slow
+// member, a stream waits longer than the stall timeout for its turn, and must not be evicted.
 func TestGateway_ABurstOverHTTP2Waits(t *testing.T) {
 	_, address := openedDoor(t, doortest.NewSingle(), func(c *Config) {
 		c.MemoryLimit = func() int64 { return 256 << 20 }
 	})
-	transport := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1}
-	transport.Protocols.SetUnencryptedHTTP2(true)
-	defer transport.CloseIdleConnections()
-	client := http.Client{Transport: transport, Timeout: 2 * time.Minute}
+	client := http2Client(t)
 	body := `{"key":"YQ=="` + strings.Repeat(" ", 150_000) + `}`
 	put := func(body io.Reader) {
 		r, err := client.Post("http://"+address+"/v3/kv/put", "application/json", body)
@@ -42,4 +45,51 @@ func TestGateway_ABurstOverHTTP2Waits(t *testing.T) {
 		all.Go(func() { put(io.MultiReader(strings.NewReader(body))) }) // without a length
 	}
 	all.Wait()
+}
+
+// Small requests on the same connection are no progress of an upload.
+func TestGateway_AStalledUploadIsEvicted(t *testing.T) {
+	for name, client := range map[string]*http.Client{"HTTP/1": {}, "HTTP/2": http2Client(t)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d, address := openedDoor(t, doortest.NewSingle(), nil)
+			budget, url := d.services.Budget(), "http://"+address+"/v3/kv/put"
+			body, upload := io.Pipe()
+			defer upload.Close()
+			go func() { _, _ = io.WriteString(upload, strings.Repeat(" ", 200<<10)) }()
+			status := make(chan string, 1)
+			go func() { status <- postStatus(client, url, body) }()
+			doortest.Until(t, doortest.Bounded(t), "the upload has its memory", func() bool {
+				used, _ := budget.Usage(serve.Writes)
+				return used > 0
+			})
+			// Others must lack memory. Of two claims above the pool's size, the second one waits.
+			var first, second serve.Reservation
+			claim := serve.Claim{Share: serve.LargeReads, Bytes: 1 << 40, Mode: serve.Wait}
+			budget.Reserve(&first, claim)
+			defer first.Release()
+			budget.Reserve(&second, claim)
+			defer second.Release()
+			small := `{"key":"YQ=="` + strings.Repeat(" ", 10_000) + `}`
+			for len(status) == 0 {
+				if got := postStatus(client, url, strings.NewReader(small)); got != "200 OK" {
+					t.Fatalf("a small request: %s", got)
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			if got := <-status; got != "503 Service Unavailable" || budget.Evicted.Load() != 1 {
+				t.Errorf("the upload: %s; %d evictions", got, budget.Evicted.Load())
+			}
+		})
+	}
+}
+
+// postStatus returns the status of the response, or the error.
+func postStatus(client *http.Client, url string, body io.Reader) string {
+	r, err := client.Post(url, "application/json", body)
+	if err != nil {
+		return err.Error()
+	}
+	_ = r.Body.Close()
+	return r.Status
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -40,6 +41,8 @@ type conn struct {
 	end context.CancelFunc
 
 	tasks tasks
+	// uploadProgress is what body.UploadProgress returns.
+	uploadProgress atomic.Int64
 
 	mu    sync.Mutex
 	front *frontend.Conn

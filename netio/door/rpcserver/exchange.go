@@ -33,6 +33,8 @@ type exchange struct {
 	// connection's window: it may be waiting for memory. prepaid is what has come meanwhile.
 	paused        bool
 	prepaid, read int
+	// large is set if the body exceeds the initial window, or has no declared length.
+	large bool
 }
 
 // newExchange is called under the connection's lock. ended says that the request has no body.
@@ -41,6 +43,7 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *exchange {
 	x.body.x, x.answer.x = x, x
 	x.body.news, x.body.ended = make(chan struct{}, 1), ended
 	x.answer.room = make(chan struct{}, 1)
+	x.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
 	r.Owner = x
 	if x.paused = c.server.config.Budget != nil; x.paused {
 		c.rpc.Pause(r.Stream, true)
@@ -150,12 +153,21 @@ func (x *exchange) take(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Body:
 		x.body.add(e)
+		x.countProgress(len(e.Data))
 		if x.paused {
 			x.prepaid += e.Size
 			x.conn.rpc.Consumed(e.Request.Stream, e.Size)
 		}
 	case rpc.Aborted:
 		x.cancel()
+	}
+}
+
+// countProgress is called when bytes of the body arrive, and again when the handler reads them: on
+// a starved member, bodies that have arrived keep the other handlers from running.
+func (x *exchange) countProgress(bytes int) {
+	if x.large {
+		x.conn.uploadProgress.Add(int64(bytes))
 	}
 }
 
@@ -229,6 +241,10 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 }
 
+// UploadProgress grows with the bytes that the connection's large bodies move. The gateway uses it
+// to tell a stalled client from one that is busy with its other streams. It takes no lock.
+func (b *body) UploadProgress() int64 { return b.x.conn.uploadProgress.Load() }
+
 // nameTrailers puts the trailers that the client has declared to where the handler finds them.
 func (b *body) nameTrailers() {
 	for _, f := range b.trailers {
@@ -280,6 +296,7 @@ func (x *exchange) consumed(n int) {
 	if n == 0 {
 		return
 	}
+	x.countProgress(n)
 	x.conn.mu.Lock()
 	if x.request != nil {
 		paid := min(n, x.prepaid)

@@ -86,14 +86,14 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		b.expire(time.Now().Add(bodyTimeout))
 	}
 	if b.memory.evicted() { // the new deadline may have replaced the eviction's
+		b.memory.afterRead(0)
 		b.fail(status.Convert(node.ErrElsewhere))
 		return 0, node.ErrElsewhere
 	}
 	n, err := b.body.Read(p)
 	b.left -= int64(n)
 	if b.memory != nil {
-		b.memory.read += int64(n)
-		b.memory.reading.Store(false)
+		b.memory.afterRead(n)
 	}
 	switch {
 	case b.ops != nil && b.ops.exceeded(p[:n]):

@@ -5,7 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"sync"
 
 	"google.golang.org/grpc/status"
 
@@ -32,11 +32,28 @@ type bodyMemory struct {
 	size, read int64
 	declared   bool
 	granted    chan struct{}
-	// reading is set while the handler waits for the client. An eviction at another time is spared:
+	socket     *io.PipeReader // the body, if it comes from a websocket
+	shared     multiplexed    // nil unless other requests can share the connection
+
+	// mu guards the rest. While reading is set, it also guards read and the reservation.
+	mu sync.Mutex
+	// reading is set while the handler waits for the client. An eviction at another time is ignored:
 	// the member itself is slow.
-	reading, spared atomic.Bool
-	socket          *io.PipeReader // the body, if it comes from a websocket
+	reading bool
+	// timed is set while the stall timeout runs, and seen is the progress when it began.
+	timed bool
+	seen  int64
 }
+
+// multiplexed is a request body on an HTTP/2 connection. A client spreads its bandwidth over its
+// streams, so one of them has stalled only if the connection has.
+type multiplexed interface {
+	// UploadProgress grows with the bytes that the connection's large bodies move.
+	UploadProgress() int64
+}
+
+// minProgress is how many bytes restart the stall timeout.
+const minProgress = 16 << 10
 
 // newDelivery has the memory of a request and its response charged to the budget.
 func (s *Server) newDelivery(
@@ -51,6 +68,7 @@ func (s *Server) newDelivery(
 		m.window = int64(frontend.Windows().InitialWindow)
 	}
 	m.socket, _ = r.Body.(*io.PipeReader)
+	m.shared, _ = r.Body.(multiplexed)
 	if m.declared {
 		m.size = min(r.ContentLength, limit)
 	}
@@ -67,7 +85,7 @@ func (m *bodyMemory) Wake() { close(m.granted) }
 
 // Evict implements serve.Owner. Its caller may hold the lock of an HTTP/2 connection.
 func (m *bodyMemory) Evict() {
-	if m.spared.Store(true); !m.reading.Load() {
+	if !m.confirmStall() {
 		return
 	}
 	m.budget.Evicted.Add(1)
@@ -78,6 +96,36 @@ func (m *bodyMemory) Evict() {
 			_ = m.socket.Close() // it has no deadlines
 		}
 	}()
+}
+
+// confirmStall reports whether the client is to blame for an expired stall timeout. Otherwise the
+// timeout starts again, now or at the next read.
+func (m *bodyMemory) confirmStall() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case !m.reading:
+		m.timed = false
+	case m.progress()-m.seen >= minProgress:
+		m.restartTimeout()
+	default:
+		return true
+	}
+	return false
+}
+
+func (m *bodyMemory) progress() int64 {
+	if m.shared != nil {
+		return m.shared.UploadProgress()
+	}
+	return m.read
+}
+
+func (m *bodyMemory) restartTimeout() {
+	m.timed = true
+	m.seen = m.progress()
+	m.delivery.Request.Resume()
+	m.delivery.Request.Stall(m, m.client, m.seen)
 }
 
 func (m *bodyMemory) evicted() bool { return m != nil && m.granted != nil && m.delivery.Evicted() }
@@ -110,11 +158,21 @@ func (m *bodyMemory) beforeRead() *status.Status {
 			}
 		}
 	}
-	if m.reading.Store(true); m.spared.Swap(false) {
-		r.Resume()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reading = true
+	if m.granted != nil && (!m.timed || m.progress()-m.seen >= minProgress) {
+		m.restartTimeout()
 	}
-	r.Stall(m, m.client, m.read)
 	return nil
+}
+
+// afterRead must follow a successful beforeRead, before the handler touches the reservation again.
+func (m *bodyMemory) afterRead(bytes int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.reading = false
+	m.read += int64(bytes)
 }
 
 // meteredAnswer reports the progress of a response to its call.

@@ -75,7 +75,9 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	cfg, logger, err := configure(o, argErr, args, environ, person)
 	if err != nil {
 		// This configuration is always valid.
-		fallback, _, _ := logging.New(logging.Config{Format: logFormat("", nil, person)})
+		fallback, _, _ := logging.New(logging.Config{
+			Format: logFormat("", nil, person), Queued: true,
+		})
 		return fatal(fallback, "failed to verify flags", zap.Error(err))
 	}
 	defer logger.Sync()
@@ -128,7 +130,10 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	if o["log-format"].from == fromDefault {
 		format = logFormat(format, outputs, person)
 	}
-	logger, _, err := logging.New(logging.Config{Level: o.text("log-level"), Format: format, Outputs: outputs, Rotation: o.rotation()})
+	logger, _, err := logging.New(logging.Config{
+		Level: o.text("log-level"), Format: format, Outputs: outputs, Rotation: o.rotation(),
+		Queued: true,
+	})
 	if err != nil {
 		return server.Config{}, nil, err
 	}
@@ -148,6 +153,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	for _, n := range notes {
 		logger.Info(n, zap.String("data-dir", cfg.DataDir))
 	}
+	_ = logger.Sync() // the settings must be in the log if loading the data gets the process killed
 	return cfg, logger, nil
 }
 

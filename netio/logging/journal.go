@@ -23,10 +23,11 @@ type journalCore struct {
 	encoder  zapcore.Encoder
 	send     func(text string, p journal.Priority, fields map[string]string) error
 	fallback io.Writer
+	queue    *queue // nil: Write sends the line itself
 }
 
 // newJournal is the core for outputs that name the journal. As with etcd it is the only one, and must be there.
-func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEnabler) (zapcore.Core, error) {
+func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEnabler) (*journalCore, error) {
 	for _, o := range outputs {
 		if o != journalOutput {
 			return nil, fmt.Errorf("running with systemd/journal but other '--log-outputs' "+
@@ -38,7 +39,7 @@ func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEn
 		return nil, fmt.Errorf("can't find journal (%w)", err)
 	}
 	_ = c.Close()
-	return &journalCore{level, encoder, journal.Send, os.Stderr}, nil
+	return &journalCore{level, encoder, journal.Send, os.Stderr, nil}, nil
 }
 
 // With implements zapcore.Core.
@@ -65,19 +66,36 @@ func (c *journalCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	if err != nil {
 		return err
 	}
-	defer line.Free()
-	err = c.send(line.String(), priority(e.Level), map[string]string{
+	text := line.String()
+	line.Free()
+	if c.queue == nil {
+		return c.sendLine(e, text)
+	}
+	c.queue.add(len(text), func() error { return c.sendLine(e, text) })
+	if e.Level > zapcore.ErrorLevel { // the process may exit next
+		return c.Sync()
+	}
+	return nil
+}
+
+func (c *journalCore) sendLine(e zapcore.Entry, text string) error {
+	err := c.send(text, priority(e.Level), map[string]string{
 		"PACKAGE":           filepath.Base(filepath.Dir(e.Caller.File)),
 		"SYSLOG_IDENTIFIER": filepath.Base(os.Args[0]),
 	})
 	if err != nil {
-		_, err = c.fallback.Write(line.Bytes())
+		_, err = io.WriteString(c.fallback, text)
 	}
 	return err
 }
 
 // Sync implements zapcore.Core: the journal has what it was sent.
-func (c *journalCore) Sync() error { return nil }
+func (c *journalCore) Sync() error {
+	if c.queue == nil {
+		return nil
+	}
+	return c.queue.Sync()
+}
 
 func priority(l zapcore.Level) journal.Priority {
 	switch {

@@ -27,6 +27,9 @@ type Config struct {
 	Outputs []string
 	// Rotation, unless empty, has the one file among them rotated. It is JSON with maxsize in MiB, maxage in days, maxbackups, localtime and compress.
 	Rotation string
+	// Queued puts a bounded queue before each output, so that a blocked one drops lines and blocks no
+	// caller. Call the logger's Sync before the process exits.
+	Queued bool
 }
 
 // New returns a zap logger. Its level can be changed while it runs.
@@ -46,16 +49,26 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 		if err != nil {
 			return nil, level, err
 		}
+		if c.Queued {
+			direct := *core
+			core.queue = newQueue(&direct)
+		}
 		return zap.New(core, zap.AddCaller()), level, nil
 	}
 	paths, err := paths(c.Outputs)
 	if err != nil {
 		return nil, level, err
 	}
-	sink, err := open(paths, c.Rotation)
+	sinks, err := open(paths, c.Rotation)
 	if err != nil {
 		return nil, level, fmt.Errorf("open log output: %w", err)
 	}
+	if c.Queued {
+		for i := range sinks {
+			sinks[i] = newQueuedWriter(sinks[i], encoder)
+		}
+	}
+	sink := zapcore.NewMultiWriteSyncer(sinks...)
 	core := zapcore.NewCore(encoder, sink, level)
 	if c.Format == Person {
 		core = personCore{core}

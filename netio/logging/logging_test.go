@@ -138,7 +138,7 @@ func TestJournal_GetsLinesWithTheirPriority(t *testing.T) {
 		}
 		got = append(got, sent{text, p})
 		return nil
-	}, &aside}
+	}, &aside, nil}
 	l := zap.New(core).With(zap.String("who", "me"))
 	l.Debug("no")
 	l.Info("one")
@@ -154,6 +154,13 @@ func TestJournal_GetsLinesWithTheirPriority(t *testing.T) {
 	}
 	if !strings.Contains(aside.String(), "four") {
 		t.Errorf("what the journal did not take is lost: %q", aside.String())
+	}
+	full = false
+	direct := *core
+	core.queue = newQueue(&direct)
+	zap.New(core).DPanic("five")
+	if len(got) != 4 || got[3].p != journal.PriCrit {
+		t.Errorf("a queued line above level error is not sent at once: %v", got)
 	}
 }
 

@@ -12,10 +12,9 @@ import (
 )
 
 // open returns what the lines are written to. paths are zap's. With rotation, one of them must be a file: it is renamed when it has its size, and begins anew.
-func open(paths []string, rotation string) (zapcore.WriteSyncer, error) {
+func open(paths []string, rotation string) ([]zapcore.WriteSyncer, error) {
 	if rotation == "" {
-		sink, _, err := zap.Open(paths...)
-		return sink, err
+		return openEach(paths)
 	}
 	isFile := func(p string) bool { return p != "stderr" && p != "stdout" }
 	at := slices.IndexFunc(paths, isFile)
@@ -27,9 +26,21 @@ func open(paths []string, rotation string) (zapcore.WriteSyncer, error) {
 		return nil, fmt.Errorf("improperly formatted log rotation config: %w", err)
 	}
 	file.Filename = paths[at]
-	others, _, err := zap.Open(slices.Delete(slices.Clone(paths), at, at+1)...)
+	others, err := openEach(slices.Delete(slices.Clone(paths), at, at+1))
 	if err != nil {
 		return nil, err
 	}
-	return zap.CombineWriteSyncers(others, zapcore.AddSync(file)), nil
+	return append(others, zapcore.AddSync(file)), nil
+}
+
+// openEach keeps the outputs apart, so that a blocked one need not hold up the others.
+func openEach(paths []string) (sinks []zapcore.WriteSyncer, _ error) {
+	for _, path := range paths {
+		sink, _, err := zap.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		sinks = append(sinks, sink)
+	}
+	return sinks, nil
 }

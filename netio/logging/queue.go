@@ -1,0 +1,164 @@
+package logging
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+const (
+	// queueBytes bounds the lines that wait for one output. It holds a burst of some 15,000.
+	queueBytes = 4 << 20
+	// tailBytes is what Sync keeps of a backlog that a slow output would not take in time.
+	tailBytes = 8 << 10
+	// syncWait is how long Sync waits for the backlog, and then for its tail.
+	syncWait = 1500 * time.Millisecond
+)
+
+var errBlocked = errors.New("the log output is blocked")
+
+// queue decouples callers from one output, which may block for ever. When it is full it drops the
+// oldest lines, so that a fatal error is never dropped. Its goroutine runs only while lines wait.
+type queue struct {
+	// report writes how many lines were dropped, directly to the output.
+	report func(dropped int) error
+	wait   time.Duration
+
+	mu             sync.Mutex
+	lines          []queuedLine
+	bytes, dropped int
+	// idle is closed when the goroutine ends. It is nil while none runs.
+	idle chan struct{}
+	// blocked is set from a Sync that timed out until the next write returns.
+	blocked bool
+}
+
+type queuedLine struct {
+	bytes int
+	write func() error
+}
+
+// add never blocks.
+func (q *queue) add(bytes int, write func() error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.lines = append(q.lines, queuedLine{bytes, write})
+	q.bytes += bytes
+	q.trim(queueBytes)
+	if q.idle == nil {
+		q.idle = make(chan struct{})
+		go q.run()
+	}
+}
+
+// trim drops the oldest lines beyond limit. The newest one stays, whatever its size.
+func (q *queue) trim(limit int) {
+	for q.bytes > limit && len(q.lines) > 1 {
+		q.pop()
+		q.dropped++
+	}
+}
+
+func (q *queue) pop() queuedLine {
+	line := q.lines[0]
+	q.lines[0] = queuedLine{}
+	q.lines = q.lines[1:]
+	q.bytes -= line.bytes
+	return line
+}
+
+// run writes the lines. One that fails, as on a full disk, counts as dropped.
+func (q *queue) run() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.lines) > 0 {
+		line := q.pop()
+		dropped := q.dropped
+		q.dropped = 0
+		q.mu.Unlock()
+		if dropped > 0 {
+			err := q.report(dropped)
+			if err == nil {
+				dropped = 0
+			}
+		}
+		err := line.write()
+		if err != nil {
+			dropped++
+		}
+		q.mu.Lock()
+		q.dropped += dropped
+		q.blocked = false
+	}
+	close(q.idle)
+	q.idle = nil
+	q.lines = nil
+}
+
+// Sync waits until the output has taken all lines, for a bounded time. It precedes an exit, so the
+// last lines matter most: if the output is slow, the others are dropped.
+func (q *queue) Sync() error {
+	q.mu.Lock()
+	idle := q.idle
+	blocked := q.blocked
+	q.mu.Unlock()
+	if blocked {
+		return errBlocked
+	}
+	if idle == nil || closesWithin(idle, q.wait) {
+		return nil
+	}
+	q.mu.Lock()
+	q.trim(tailBytes)
+	q.mu.Unlock()
+	if closesWithin(idle, q.wait) {
+		return nil
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.blocked = q.idle != nil
+	return errBlocked
+}
+
+func closesWithin(c <-chan struct{}, d time.Duration) bool {
+	select {
+	case <-c:
+		return true
+	case <-time.After(d):
+		return false
+	}
+}
+
+// newQueue returns a queue that reports dropped lines to direct, a core without a queue.
+func newQueue(direct zapcore.Core) *queue {
+	return &queue{wait: syncWait, report: func(dropped int) error {
+		e := zapcore.Entry{Level: zapcore.WarnLevel, Time: time.Now(),
+			Message: "dropped log lines, as the log output was blocked or failing"}
+		return direct.Write(e, []zap.Field{zap.Int("dropped-lines", dropped)})
+	}}
+}
+
+// queuedWriter is a file or stream behind a queue.
+type queuedWriter struct {
+	*queue
+	out io.Writer
+}
+
+func newQueuedWriter(out zapcore.WriteSyncer, encoder zapcore.Encoder) queuedWriter {
+	return queuedWriter{newQueue(zapcore.NewCore(encoder, out, zapcore.WarnLevel)), out}
+}
+
+// Write implements io.Writer. zap passes one line, and reuses its buffer.
+func (w queuedWriter) Write(p []byte) (int, error) {
+	line := bytes.Clone(p)
+	w.add(len(line), func() error {
+		_, err := w.out.Write(line)
+		return err
+	})
+	return len(p), nil
+}

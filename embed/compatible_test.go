@@ -60,6 +60,7 @@ var everything = embed.Config{
 			MaxLearners:           int(0),
 			StrictReconfig:        bool(false),
 			PromoteLearners:       bool(false),
+			AvoidLeadership:       bool(false),
 			History:               node.History{Time: time.Duration(0), Revisions: int64(0)},
 			HeartbeatInterval:     time.Duration(0),
 			ElectionTimeout:       time.Duration(0),

@@ -94,6 +94,7 @@ func ownRows(t *testing.T) map[string]ownRow {
 		"alarm-auto-disarm":    {"false", "KeepAlarms", "true", nil, notBool},
 		"ui":                   {"true", "UI", "true", nil, notBool},
 		"learner-auto-promote": {"true", "PromoteLearners", "true", nil, notBool},
+		"avoid-leadership":     {"true", "AvoidLeadership", "true", nil, notBool},
 		"repair-from-peers":    {"true", "RepairFromPeers", "true", nil, notBool},
 
 		"memory-limit":        {"2GiB", "MemoryLimit", "2147483648", nil, []string{"512", "1.5"}},

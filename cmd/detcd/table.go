@@ -337,6 +337,10 @@ var table = []spec{
 		field: "PromoteLearners",
 		help: "Promote a learner automatically once it has kept up with the leader for 5 s. Set " +
 			"it on all members, because the leader's setting applies."},
+	{group: groupOwn, name: "avoid-leadership", kind: kindBool, def: "false",
+		field: "AvoidLeadership",
+		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
+			"flag. For a member in a distant site. It still leads if no such member is healthy."},
 	{group: groupOwn, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
 		help: "Memory limit, such as 2GiB. Requests in flight share a third of it. The member " +
 			"refuses to start if its data does not fit. 0 uses the cgroup limit or " +

@@ -60,8 +60,9 @@ type Member struct {
 	// MaxLearners and StrictReconfig are call.Limits'.
 	MaxLearners    int
 	StrictReconfig bool
-	// PromoteLearners and History are node.Config's.
+	// PromoteLearners, AvoidLeadership and History are node.Config's.
 	PromoteLearners bool
+	AvoidLeadership bool
 	History         node.History
 
 	HeartbeatInterval, ElectionTimeout time.Duration

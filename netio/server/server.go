@@ -239,6 +239,7 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		SnapshotEntries: c.SnapshotEntries,
 		CatchUpEntries:  c.CatchUpEntries,
 		PromoteLearners: c.PromoteLearners,
+		AvoidLeadership: c.AvoidLeadership,
 		History:         c.History,
 		AlarmQuota:      alarmQuota(c),
 		CompareInterval: c.CorruptCheckTime,

@@ -36,6 +36,8 @@ type Config struct {
 	HealthTimeout time.Duration
 	// Starting says what the member does that is not there yet; empty: it is there. Nil: it is there from the beginning. Until then the doors may serve Metrics alone.
 	Starting func() string
+	// Stuck returns an error while the event loop has stopped ticking. It may be nil.
+	Stuck func() error
 }
 
 // Traffic is what a listener is open for.
@@ -87,7 +89,7 @@ func New(c Config, b Backend) (*Door, error) {
 	d.services = services.New(c.Config, b)
 	var err error
 	d.web, err = web.New(web.Config{
-		Member: c.Member, Astray: c.Astray, Registry: c.Registry,
+		Member: c.Member, Astray: c.Astray, Stuck: c.Stuck, Registry: c.Registry,
 		MessageBytes: services.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
 		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: d.services.Budget(),
 	}, b, d.services.Inside())

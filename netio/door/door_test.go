@@ -2,11 +2,13 @@ package door
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +24,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node"
 )
 
 func TestKV_WithEtcdsClient(t *testing.T) {
@@ -251,13 +254,38 @@ func body(t *testing.T, method, url string, change func(*http.Request)) (int, st
 
 func TestHealth_SaysWhatIsWrong(t *testing.T) {
 	b := doortest.NewSingle()
-	url := "http://" + opened(t, b, nil)
+	var stuck atomic.Bool
+	url := "http://" + opened(t, b, func(c *Config) {
+		c.Stuck = func() error {
+			if stuck.Load() {
+				return errors.New("stuck")
+			}
+			return nil
+		}
+	})
 	expect := func(path string, code int, want string) {
 		t.Helper()
 		if got, text, _ := body(t, "GET", url+path, nil); got != code || strings.TrimSpace(text) != want {
 			t.Errorf("GET %s: %d %q, want %d %q", path, got, text, code, want)
 		}
 	}
+	for _, cause := range node.HealthCauses {
+		b.InTurn(func() { b.State.Health.Cause = cause })
+		why := cause.String() + ": " + cause.Description()
+		if cause == node.NoQuorum {
+			why = "etcdserver: request timed out (" + why + ")"
+		}
+		expect("/readyz/linearizable_read", 503, "[-]linearizable_read failed: "+why)
+		expect("/health", 503, `{"health":"false","reason":"RANGE ERROR:`+why+`"}`)
+		expect("/readyz?exclude=linearizable_read", 200, "ok")
+		expect("/health?serializable=true", 200, `{"health":"true","reason":""}`)
+		expect("/livez", 200, "ok")
+	}
+	b.InTurn(func() { b.State.Health.Cause = node.Healthy })
+	stuck.Store(true)
+	expect("/livez", 503, "[-]serializable_read failed: stuck")
+	expect("/health?serializable=true", 503, `{"health":"false","reason":"RANGE ERROR:stuck"}`)
+	stuck.Store(false)
 	expect("/health", 200, `{"health":"true","reason":""}`)
 	b.Apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}})
 	expect("/health", 503, `{"health":"false","reason":"ALARM NOSPACE"}`)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
@@ -75,7 +76,9 @@ func TestNoLeader_Answers(t *testing.T) {
 			return "ok", err
 		}},
 		{name: "readyz", want: "503 [-]linearizable_read failed: etcdserver: request timed out", ask: func(ctx context.Context) (any, error) {
-			return httpLine(ctx, m, "/readyz/linearizable_read?verbose")
+			line, err := httpLine(ctx, m, "/readyz/linearizable_read?verbose")
+			line, _, _ = strings.Cut(line, " (no_quorum: ") // detcd appends the cause
+			return line, err
 		}},
 		{name: "health", want: `503 {"health":"false","reason":"RAFT NO LEADER"}`, ask: func(ctx context.Context) (any, error) {
 			return httpLine(ctx, m, "/health")

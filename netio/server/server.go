@@ -77,6 +77,7 @@ type Server struct {
 	turns       recorder.Turns
 	files       files // whether they are where they were
 	driver      *driver.Driver
+	watchdog    driver.Watchdog
 	tracer      *tracing.Tracer // nil: nothing is traced
 	bucket      *bucket.Bucket  // nil: there are no backups
 	source      *source.Source  // nil: no cluster is followed
@@ -177,6 +178,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	if err := s.startMember(who); err != nil {
 		return nil, err
 	}
+	s.regularly(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
 	s.regularly(filesEvery, s.lookAtFiles)
 	s.regularly(time.Second, s.memory.Follow)
 	s.background.Go(s.join)
@@ -313,6 +315,7 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
 		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.starting,
+		Stuck: s.watchdog.Err,
 	}, s.driver)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -145,6 +147,10 @@ func (s *Server) ill(ctx context.Context, local bool, excluded []string) string 
 	if corrupt := pb.AlarmType_CORRUPT.String(); s.member.Status().Corrupt && !slices.Contains(excluded, corrupt) {
 		return "ALARM " + corrupt
 	}
+	stuck := s.checkLocalRead(ctx)
+	if stuck != nil {
+		return fmt.Sprintf("RANGE ERROR:%s", stuck)
+	}
 	if local {
 		return ""
 	}
@@ -167,8 +173,15 @@ func (s *Server) concerns(a *pb.AlarmMember) bool {
 	return a.GetAlarm() != pb.AlarmType_CORRUPT || a.GetMemberID() == 0 || a.GetMemberID() == uint64(s.member.Status().ID)
 }
 
-// checkLocalRead proves that a view can be read: it takes nothing but memory.
+// checkLocalRead proves that the event loop ticks and a view can be read. It ignores the health
+// verdict, as a restart cures none of its causes.
 func (s *Server) checkLocalRead(context.Context) error {
+	if s.config.Stuck != nil {
+		err := s.config.Stuck()
+		if err != nil {
+			return err
+		}
+	}
 	s.member.AcquireView().Release()
 	return nil
 }
@@ -184,8 +197,17 @@ func (s *Server) notReady() error {
 	return errNotReady
 }
 
-// errStalled is about a member that can't apply what its cluster writes.
-var errStalled = errors.New("a WAL write has been stalled for longer than the election timeout")
+// checkVerdict names the cause if the member is unhealthy. A quorum loss begins with etcd's text.
+func (s *Server) checkVerdict() error {
+	switch cause := s.member.Status().Health.Cause; cause {
+	case node.Healthy:
+		return nil
+	case node.NoQuorum:
+		return fmt.Errorf("%w (%s: %s)", rpctypes.ErrTimeout, cause, cause.Description())
+	default:
+		return fmt.Errorf("%s: %s", cause, cause.Description())
+	}
+}
 
 // checkReady is checkRead once clients are served.
 func (s *Server) checkReady(ctx context.Context) error {
@@ -197,23 +219,29 @@ func (s *Server) checkReady(ctx context.Context) error {
 
 // checkRead proves that this member and a quorum can serve a read. The error is etcd's text without the code: people and their monitors read it. The wait may be ended by
 // this server's clock or by the member's; both say the same.
+//
+// A healthy verdict does not replace the read: it notices a quorum loss 1.5 election timeouts later
+// than etcd's probe, and a shadow's read also needs the source.
 func (s *Server) checkRead(ctx context.Context) error {
 	if s.config.Astray != nil {
 		if err := s.config.Astray(); err != nil {
 			return err
 		}
 	}
-	if s.member.Status().Stalled {
-		return errStalled
+	err := s.checkVerdict()
+	if err != nil {
+		return err
 	}
 	got := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
-	switch {
-	case got.Err == nil:
+	if got.Err == nil {
 		got.View.Release()
-	case errors.Is(got.Err, context.DeadlineExceeded):
-		return rpctypes.ErrTimeout
+		return nil
 	}
-	return rpctypes.Error(got.Err)
+	err = rpctypes.Error(got.Err)
+	if errors.Is(got.Err, context.DeadlineExceeded) {
+		err = rpctypes.ErrTimeout
+	}
+	return cmp.Or(s.checkVerdict(), err) // the verdict may know the cause by now
 }
 
 func (s *Server) checkCorruption(context.Context) error {

@@ -42,6 +42,8 @@ type Config struct {
 	HealthTimeout time.Duration
 	// Astray says why the member can write nothing any more; nil: it can. Nil: it always can.
 	Astray func() error
+	// Stuck returns an error while the event loop has stopped ticking. It may be nil.
+	Stuck func() error
 	// Exemplars has /metrics name traces as examples, where OpenMetrics is asked for.
 	Exemplars bool
 	// Starting is the door's: see there.

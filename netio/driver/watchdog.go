@@ -1,0 +1,44 @@
+package driver
+
+import (
+	"errors"
+	"time"
+
+	"github.com/detcd/detcd/interleave/atomic"
+)
+
+// WatchdogInterval is how often Watchdog.Check must be called.
+const WatchdogInterval = time.Second
+
+// stuckChecks is generous, as a failed liveness probe kills the member. The longest heartbeat
+// interval is 10 s.
+const stuckChecks = 60
+
+var errStuck = errors.New("the event loop has not run for a minute")
+
+// Watchdog detects an event loop that has stopped ticking. It counts checks instead of time: while
+// the whole process is paused there are none, so a pause does not count. The zero value is ready.
+type Watchdog struct {
+	last   *Status // belongs to the caller of Check
+	missed atomic.Int64
+}
+
+// Check notes whether a started driver has ended a turn since the last call. A member that has
+// failed or stopped owes no ticks, and installing a snapshot may take any time.
+func (w *Watchdog) Check(d *Driver) {
+	now := d.status.Load() // each turn publishes a new one
+	if now != w.last || now.Failed != nil || now.Installing || d.over.Load() {
+		w.missed.Store(0)
+	} else {
+		w.missed.Add(1)
+	}
+	w.last = now
+}
+
+// Err returns an error while the event loop is stuck. Any goroutine may call it.
+func (w *Watchdog) Err() error {
+	if w.missed.Load() >= stuckChecks {
+		return errStuck
+	}
+	return nil
+}

@@ -34,6 +34,15 @@ groups:
           summary: Member {{ $labels.instance }} has no leader.
           description: It cannot serve writes or linearizable reads. Check for a network partition, quorum loss or a CORRUPT alarm.
 
+      # The average also catches a member whose verdict keeps changing.
+      - alert: DetcdMemberUnhealthy
+        expr: avg_over_time(detcd_unhealthy{job="detcd"}[5m]) > 0.25
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} is unhealthy ({{ $labels.cause }}).
+          description: Fault tolerance is reduced until it recovers. See docs/monitoring.md#health.
+
       # The range bridges restarts. Both sides fire, as neither can tell which one is right.
       - alert: DetcdDifferentHistories
         expr: max_over_time(detcd_foreign_peers{job="detcd"}[5m]) > 0

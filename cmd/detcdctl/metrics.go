@@ -121,6 +121,14 @@ func (o openMetrics) answers() (*pb.StatusResponse, *inspectpb.ActivityResponse)
 			Text: "A peer" + differentHistory, Advice: chooseHistory, Urgent: true,
 		})
 	}
+	for _, line := range o["detcd_unhealthy"].GetMetric() {
+		if line.GetGauge().GetValue() == 1 {
+			a.Problems = append(a.Problems, &inspectpb.Problem{
+				Text:   unhealthyPrefix + label(line, "cause") + ").",
+				Advice: "See docs/monitoring.md#health.", Urgent: true,
+			})
+		}
+	}
 	for _, peer := range o["etcd_network_active_peers"].GetMetric() {
 		id, _ := strconv.ParseUint(label(peer, "Remote"), 16, 64)
 		a.Members = append(a.Members, &inspectpb.Peer{Id: id, Reached: peer.GetGauge().GetValue() != 0})

@@ -20,6 +20,8 @@ const (
 		"the only copy. See docs/disaster-recovery.md#members-have-different-histories."
 	// differentHistory ends the problem of a member that drops a peer's messages.
 	differentHistory = " has a different history than this member."
+	// unhealthyPrefix begins the problem of an unhealthy member. Its cause and ")" follow.
+	unhealthyPrefix = "This member is unhealthy ("
 )
 
 // census is what the responses to top show about the membership.
@@ -116,6 +118,7 @@ func (c *census) covers(p show.TopProblem) bool {
 func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.TopProblem) {
 	c := takeCensus(all, t.Members)
 	rest = slices.DeleteFunc(slices.Clone(t.Problems), c.covers)
+	unhealthy := unhealthyMembers(rest)
 	v.Urgent = true
 	switch {
 	case len(c.responding) == 0:
@@ -143,6 +146,9 @@ func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.T
 	case len(c.missing) > 0:
 		v.Text = "Degraded: " + c.absence()
 		v.Advice = startMissing
+	case len(unhealthy) > 0:
+		v.Text = "Degraded: " + english.WordSeries(unhealthy, "and") +
+			english.PluralWord(len(unhealthy), " is", " are") + " unhealthy"
 	case slices.ContainsFunc(all, func(one memberAnswer) bool { return one.failed != nil }):
 		v.Text = "Degraded: not all endpoints returned their status"
 	case len(rest) > 0:
@@ -153,6 +159,22 @@ func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.T
 		v.Urgent = false
 	}
 	return v, rest
+}
+
+// unhealthyMembers returns names with causes, such as "m2 (lagging)".
+func unhealthyMembers(problems []show.TopProblem) (all []string) {
+	for _, p := range problems {
+		rest, found := strings.CutPrefix(p.Text, unhealthyPrefix)
+		if !found {
+			continue
+		}
+		cause, _, _ := strings.Cut(rest, ")")
+		for _, name := range p.Members {
+			all = append(all, name+" ("+cause+")")
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 func isSplit(p show.TopProblem) bool { return strings.HasSuffix(p.Text, differentHistory) }

@@ -67,6 +67,22 @@ func TestTop_VerdictOfDifferentHistories(t *testing.T) {
 	}
 }
 
+func TestTop_VerdictNamesUnhealthyMembers(t *testing.T) {
+	all := []memberAnswer{{
+		status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}, Leader: 1},
+		activity: &inspectpb.ActivityResponse{
+			Members:  []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true}},
+			Problems: []*inspectpb.Problem{{Text: unhealthyPrefix + "lagging): it is behind."}},
+		},
+	}}
+	got, rest := verdictOf(all, show.Top{
+		Members: []show.TopMember{{ID: 1, Name: "m1"}}, Problems: problemsOf(all),
+	})
+	if got.Text != "Degraded: m1 (lagging) is unhealthy" || !got.Urgent || len(rest) != 1 {
+		t.Errorf("the verdict is %+v, and the problems are %+v", got, rest)
+	}
+}
+
 // terminalOutput returns what a person sees of a command.
 func terminalOutput(endpoint string, args ...string) string {
 	a, stdout, stderr := inProcess("detcdctl")

@@ -55,6 +55,23 @@ tests:
               summary: Member c is down.
               description: The cluster stays available while it has quorum. If the member does not recover, see docs/disaster-recovery.md.
 
+  - name: one member lags; another one has lost the leader for a moment
+    interval: 1m
+    input_series:
+      - {series: 'detcd_unhealthy{job="detcd", instance="a", cause="lagging"}', values: 1x10}
+      - {series: 'detcd_unhealthy{job="detcd", instance="a", cause="no_quorum"}', values: 0x10}
+      - {series: 'detcd_unhealthy{job="detcd", instance="b", cause="no_quorum"}', values: 0x7 1 0 0}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{alertname="DetcdMemberUnhealthy"}', value: 1}]}
+    alert_rule_test:
+      - alertname: DetcdMemberUnhealthy
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: detcd, instance: a, cause: lagging, severity: warning}
+            exp_annotations:
+              summary: Member a is unhealthy (lagging).
+              description: Fault tolerance is reduced until it recovers. See docs/monitoring.md#health.
+
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m
     input_series:

@@ -94,6 +94,12 @@ func (m *Member) readStatus(s samples) {
 	s.flag("etcd_server_has_leader", now.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
 	s.flag("etcd_server_is_leader", now.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
 	s.flag("etcd_server_snapshot_apply_in_progress_total", now.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
+	for _, cause := range node.HealthCauses {
+		s.flag("detcd_unhealthy", now.Health.Cause == cause,
+			"1 if this member is unhealthy for this cause, else 0.", "cause", cause.String())
+	}
+	s.add(prometheus.GaugeValue, "detcd_lag_seconds", now.Health.Lag.Seconds(),
+		"Time since this member was last known to have applied all committed entries.", nil)
 	s.flag("detcd_files_astray", m.Astray() != nil,
 		"1 if writes are rejected because data files were deleted or moved, else 0.")
 	s.flag("detcd_snapshot_overdue", now.SnapshotOverdue,

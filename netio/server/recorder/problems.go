@@ -76,6 +76,7 @@ func (r *Recorder) condition(hour []point, members []*inspectpb.Peer) *condition
 func (c *condition) problems() []*inspectpb.Problem {
 	c.lookAtHistory()
 	c.lookAtCluster()
+	c.lookAtHealth()
 	c.lookAtSpace()
 	c.lookAtDisk()
 	c.lookAtCertificates()
@@ -121,7 +122,7 @@ func (c *condition) lookAtCluster() {
 			"This member's event loop has been blocked for %.0f s.",
 			c.stuck.Seconds())
 	}
-	if c.status.Leader == 0 && !c.status.ExpectsLeader {
+	if c.leaderless() {
 		c.urgent("An election needs quorum: start the members that are down, or check the network. "+
 			"If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
 			"No leader: writes and linearizable reads fail.")
@@ -178,6 +179,29 @@ func (c *condition) lookAtCluster() {
 	}
 }
 
+func (c *condition) leaderless() bool { return c.status.Leader == 0 && !c.status.ExpectsLeader }
+
+const slowDisk = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
+	"(--wal-dir)."
+
+var healthAdvice = map[node.HealthCause]string{
+	node.NoQuorum:    "Check that the other members are running, and the network between them.",
+	node.WALStalled:  slowDisk,
+	node.DiskFull:    "Free up disk space. The member then catches up automatically.",
+	node.Lagging:     "Check its network, CPU load and disk.",
+	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
+}
+
+// lookAtHealth reports the verdict, unless "No leader" has said the same. detcdctl top takes the
+// cause from the text.
+func (c *condition) lookAtHealth() {
+	cause := c.status.Health.Cause
+	if cause == node.Healthy || cause == node.NoQuorum && c.leaderless() {
+		return
+	}
+	c.urgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
+}
+
 func (c *condition) nameOf(id uint64) string {
 	for _, m := range c.members {
 		if m.GetId() == id && m.GetName() != "" {
@@ -216,8 +240,6 @@ func (c *condition) lookAtSpace() {
 }
 
 func (c *condition) lookAtDisk() {
-	const slow = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
-		"(--wal-dir)."
 	if c.astray {
 		c.urgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
 			"back, and the member resumes. See docs/corruption.md#missing-files.",
@@ -233,10 +255,9 @@ func (c *condition) lookAtDisk() {
 		c.say("Check free disk space, and the server log for I/O errors.",
 			"This member cannot write a snapshot, so its WAL is growing.")
 	}
-	if c.status.Stalled {
-		c.urgent(slow, "This member's WAL writes are stalled.")
-	} else if took := typical(c.hour, syncP99, 5*time.Minute); took > slowSync {
-		c.say(slow,
+	took := typical(c.hour, syncP99, 5*time.Minute)
+	if took > slowSync && c.status.Health.Cause != node.WALStalled {
+		c.say(slowDisk,
 			"This member's fsync latency (p99) is %.0f ms. Writes wait for it whenever the quorum "+
 				"needs this member.", took)
 	}

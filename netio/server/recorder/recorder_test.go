@@ -109,7 +109,10 @@ func TestProblems(t *testing.T) {
 		{"files were deleted or moved", true, func(c *condition) { c.astray = true }},
 		{"Corruption was found", true, func(c *condition) { c.damaged = 1 }},
 		{"cannot write a snapshot", false, func(c *condition) { c.status.SnapshotOverdue = true }},
-		{"WAL writes are stalled", true, func(c *condition) { c.status.Stalled = true }},
+		{"No leader: writes", true, func(c *condition) {
+			c.status.Leader = 0
+			c.status.Health.Cause = node.NoQuorum
+		}},
 		{"(p99) is 250 ms", false, func(c *condition) {
 			c.hour[0].values[syncP99] = 250
 			c.hour = slices.Repeat(c.hour, typicalPoints)
@@ -146,6 +149,15 @@ func TestProblems(t *testing.T) {
 		found := c.problems()
 		if len(found) != 1 || !strings.Contains(found[0].GetText(), one.want) || found[0].GetUrgent() != one.urgent || found[0].GetAdvice() == "" {
 			t.Errorf("want %q, found %v", one.want, found)
+		}
+	}
+	for _, cause := range node.HealthCauses {
+		c := well(now)
+		c.status.Health.Cause = cause
+		found := c.problems()
+		want := "This member is unhealthy (" + cause.String() + "): "
+		if len(found) != 1 || !strings.HasPrefix(found[0].GetText(), want) || found[0].GetAdvice() == "" {
+			t.Errorf("want %q, found %v", want, found)
 		}
 	}
 	c := well(now)

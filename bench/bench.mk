@@ -1,6 +1,6 @@
 # Benchmarks against stock etcd; included by the root Makefile. See bench/doc.go.
 
-.PHONY: bench bench-short bench-report bench-scale bench-steady bench-memory bench-kube bench-test
+.PHONY: bench bench-short bench-report bench-scale bench-steady bench-memory bench-kube bench-gray bench-test
 BENCHFLAGS ?=
 
 bench: ## benchmark detcd against etcd (BENCHFLAGS=-ops=put for one workload, -h for all flags)
@@ -25,6 +25,9 @@ bench-memory: ## measure memory and restart time with a million keys (KEYS=N, DE
 bench-kube: ## benchmark a Kubernetes workload on one member (NODES=1000; LIMIT=600 sets GOMEMLIMIT in MB)
 	cd bench && $(if $(filter-out 0,$(LIMIT)),GOMEMLIMIT=$(LIMIT)000000) go run . -ops=kube,beats -members=1 \
 		-nodes=$(or $(NODES),1000) $(BENCHFLAGS)
+
+bench-gray: ## measure how one sick member affects clients (5 minutes; needs Linux and root)
+	cd bench && go run . -ops=gray $(BENCHFLAGS)
 
 bench-test: ## test the load generator
 	cd bench && go vet ./... && go test -count=1 ./...

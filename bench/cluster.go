@@ -40,7 +40,7 @@ func startCluster(
 		return nil, err
 	}
 	c := &cluster{name: name}
-	addr := func(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+	addr := under.address
 	peerScheme := "http://"
 	if under.tls {
 		var flags []string
@@ -51,13 +51,14 @@ func startCluster(
 	}
 	var initial []string
 	for i := range members {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, peerScheme+addr(ports[3*i])))
+		initial = append(initial, fmt.Sprintf("m%d=%s", i, peerScheme+addr(i, ports[3*i])))
 	}
 	for i := range members {
-		peer, plain := peerScheme+addr(ports[3*i]), addr(ports[3*i+1])
+		peer := peerScheme + addr(i, ports[3*i])
+		plain := addr(i, ports[3*i+1])
 		client := "http://" + plain
 		if under.tls {
-			c.tlsAddrs = append(c.tlsAddrs, addr(ports[3*i+2]))
+			c.tlsAddrs = append(c.tlsAddrs, addr(i, ports[3*i+2]))
 			client += ",https://" + c.tlsAddrs[i]
 		}
 		id := fmt.Sprintf("%s-%d-%d", name, members, i)
@@ -68,7 +69,14 @@ func startCluster(
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", name,
 			"--initial-cluster-state", "new", "--quota-backend-bytes", "34359738368", "--log-level", "warn",
 		}, extra...))
-		if err := c.start(argv[0], argv[1:], filepath.Join(dir, id+".log"), plain); err != nil {
+		log := filepath.Join(dir, id+".log")
+		if under.hosts != nil {
+			argv, err = under.hosts.install(i, argv, filepath.Join(dir, id), log)
+		}
+		if err == nil {
+			err = c.start(argv[0], argv[1:], log, plain)
+		}
+		if err != nil {
 			c.stop()
 			return nil, err
 		}
@@ -81,7 +89,7 @@ func startCluster(
 }
 
 func (c *cluster) start(binary string, args []string, log, addr string) error {
-	out, err := os.Create(log)
+	out, err := openLog(log)
 	if err != nil {
 		return err
 	}
@@ -207,6 +215,11 @@ func freePorts(n int) ([]int, error) {
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil
+}
+
+// openLog appends, so that a restart keeps what the member has logged before.
+func openLog(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 }
 
 // tail returns the end of a log.

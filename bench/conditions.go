@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,6 +15,16 @@ type conditions struct {
 	tls bool
 	// fsync is added to every fsync of all members, and slowFsync to those of slowMember instead.
 	fsync, slowFsync time.Duration
+	// mixed replaces the binary of one member.
+	mixed mixedBuild
+	// hosts runs each member on a host of its own. Without it, all use 127.0.0.1.
+	hosts *hosts
+}
+
+// mixedBuild is another build for one member. The zero value is none.
+type mixedBuild struct {
+	binary string
+	member int
 }
 
 // slowMember is the index of the member that gets conditions.slowFsync.
@@ -38,6 +49,9 @@ func (c conditions) String() string {
 // that both servers meet the same disk unmodified. With --seccomp-bpf it stops no other system
 // call, and with -D the server stays the process that was started.
 func (c conditions) command(member int, argv []string) []string {
+	if c.mixed.binary != "" && member == c.mixed.member {
+		argv = append([]string{c.mixed.binary}, argv[1:]...)
+	}
 	delay := c.fsync
 	if member == slowMember && c.slowFsync > 0 {
 		delay = c.slowFsync
@@ -45,10 +59,25 @@ func (c conditions) command(member int, argv []string) []string {
 	if delay == 0 {
 		return argv
 	}
-	const syncs = "fsync,fdatasync"
-	return append([]string{
-		"strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", os.DevNull,
-		"-e", "signal=none", "-e", "trace=" + syncs,
-		"-e", fmt.Sprintf("inject=%s:delay_enter=%d", syncs, delay.Microseconds()),
-	}, argv...)
+	strace := []string{"strace", "-D", "--seccomp-bpf"}
+	return slices.Concat(strace, straceDelay(syncCalls, delay), argv)
+}
+
+// syncCalls are the system calls with which the servers make data durable.
+const syncCalls = "fsync,fdatasync"
+
+// straceDelay returns the arguments with which strace delays system calls, and prints nothing.
+func straceDelay(calls string, delay time.Duration) []string {
+	return []string{
+		"-f", "-qq", "-o", os.DevNull, "-e", "signal=none", "-e", "trace=" + calls,
+		"-e", fmt.Sprintf("inject=%s:delay_enter=%d", calls, delay.Microseconds()),
+	}
+}
+
+// address returns host:port for a member.
+func (c conditions) address(member, port int) string {
+	if c.hosts != nil {
+		return fmt.Sprintf("%v:%d", hostAddress(member), port)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", port)
 }

@@ -10,6 +10,8 @@ const (
 	nameDetcd    = "detcd"
 	nameBaseline = "baseline"
 	nameEtcd     = "etcd"
+	// nameMixed is detcd with one member of another build, as during a rolling upgrade.
+	nameMixed = "mixed"
 	// These two are detcd, for backupsLoad.
 	nameBackups   = "backups on"
 	nameNoBackups = "backups off"
@@ -27,6 +29,9 @@ type contender struct{ name, binary string }
 // contenders are those of this run, in the order of their lines.
 func (o options) contenders() []contender {
 	all := []contender{{nameDetcd, o.detcd}}
+	if o.mixed.binary != "" {
+		all = append(all, contender{nameMixed, o.detcd})
+	}
 	if o.baseline != "" {
 		all = append(all, contender{nameBaseline, o.baseline})
 	}
@@ -63,7 +68,7 @@ type reference struct {
 }
 
 var references = []reference{
-	{name: nameEtcd, with: []string{nameDetcd, nameBaseline}},
+	{name: nameEtcd, with: []string{nameDetcd, nameMixed, nameBaseline}},
 	{name: nameBaseline, with: []string{nameDetcd}, paired: true},
 	{name: nameNoBackups, with: []string{nameBackups}, paired: true},
 	{name: nameWatched, with: []string{nameShadowed}, paired: true},

@@ -13,6 +13,8 @@
 //   - failover: a leader that is gone (failover.go)
 //   - store: memory, backup and start of stores of several sizes (store.go)
 //   - kube, beats: the objects of a Kubernetes cluster, and its heartbeats (kube.go, beats.go)
+//   - idle: the CPU time of members without clients, if -ops names it (idle.go)
+//   - gray: one sick member, in namespaces and in parallel, if -ops names only it (gray.go)
 //
 // They check what they are sent: a server that drops an event, loses a lease or leaves out a key
 // fails the run, however fast it is.
@@ -27,7 +29,7 @@
 //
 // -baseline=BINARY adds another build of detcd as one more contender in every load (contender.go):
 // whoever changes detcd measures with the build from before, in the same run. With -etcd=none that
-// takes less time.
+// takes less time. -mixed=BINARY adds a cluster in which only one member runs that build.
 //
 // The folder is a Go module of its own, so that what only a benchmark needs never reaches detcd's
 // go.mod. Stock etcd is pinned in etcd.mod, with the versions of its libraries that it was released

@@ -42,6 +42,14 @@ func bench(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if o.gray.trial != "" {
+		return o.runTrial(ctx, jobs[0])
+	}
+	if o.ops == opGray {
+		if err := o.checkGray(); err != nil {
+			return err
+		}
+	}
 	if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return err
 	}
@@ -66,13 +74,21 @@ func bench(ctx context.Context, args []string) error {
 		about.etcd = strings.TrimPrefix(firstLine(ctx, o.etcd, "--version"), "etcd Version: ")
 	}
 	fmt.Print(about.markdown(), "\n")
-	outs, failed := o.runJobs(ctx, jobs)
+	var outs []outcome
+	var failed error
+	write := writePages
+	if o.ops == opGray {
+		outs, failed = o.runTrials(ctx, jobs, args)
+		write = writeGrayPages
+	} else {
+		outs, failed = o.runJobs(ctx, jobs)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	writeTables(os.Stdout, allTables(outs))
 	if o.report != "" {
-		failed = errors.Join(failed, writePages(o.report, about, outs))
+		failed = errors.Join(failed, write(o.report, about, outs))
 	}
 	return failed
 }
@@ -96,6 +112,11 @@ func (o *options) build(ctx context.Context) error {
 	if o.baseline != "" {
 		if _, err := os.Stat(o.baseline); err != nil {
 			return fmt.Errorf("-baseline: %w: name a detcd binary", err)
+		}
+	}
+	if o.mixed.binary != "" {
+		if _, err := os.Stat(o.mixed.binary); err != nil {
+			return fmt.Errorf("-mixed: %w: name a detcd binary", err)
 		}
 	}
 	if o.etcd == "" {

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 type options struct {
 	detcd, etcd string // binaries; empty: build them
 	baseline    string // another build of detcd; empty: none
+	mixed       mixedBuild
 	dir         string
 	serverFlags string
 	report      string
@@ -31,6 +33,7 @@ type options struct {
 	lease           leaseLoad
 	storeKeys       string
 	nodes           int
+	gray            grayOptions
 }
 
 const usualOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
@@ -42,6 +45,10 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.detcd, "detcd", "", "detcd binary (default: built from the folder above)")
 	f.StringVar(&o.etcd, "etcd", "", "stock etcd binary (default: built from etcd.mod); none: leave it out")
 	f.StringVar(&o.baseline, "baseline", "", "another detcd binary that runs beside, to compare with")
+	f.StringVar(&o.mixed.binary, "mixed", "",
+		"another detcd binary: adds a cluster in which one member runs it")
+	f.IntVar(&o.mixed.member, "mixed-member", 0,
+		"index of that member; in gray, 0 is the sick one, and 1 leads if 0 does not")
 	f.StringVar(&o.dir, "dir", filepath.Join("..", "tmp"), "directory for data, on a real disk")
 	f.StringVar(&o.serverFlags, "server-flags", "", "further flags for all servers, separated by spaces")
 	f.StringVar(&o.report, "report", "",
@@ -52,7 +59,8 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
-		"slowdisk is put and get at a member with slow fsyncs, and needs strace")
+		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
+		"idle is the CPU time without clients; gray is one sick member, runs alone, and needs root")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"how often each server gets each load; nosync and failover more often, store and kube once")
@@ -77,6 +85,12 @@ func parse(args []string) (o options, _ error) {
 	f.IntVar(&o.lease.pipeline, "lease-pipeline", 16, "lease: renewals that each has under way at a time")
 	f.StringVar(&o.storeKeys, "store-keys", "10000,100000,1000000", "store: numbers of keys; a load for each")
 	f.IntVar(&o.nodes, "nodes", 1000, "kube: number of Kubernetes nodes, with 30 pods each")
+	f.StringVar(&o.gray.faults, "gray-faults", grayFaultNames(), "gray: faults to inject")
+	f.StringVar(&o.gray.clients, "gray-clients", nameClientV3, "gray: some of clientv3, grpc "+
+		"(no retries), clientv3-one and grpc-one (only the sick member's endpoint)")
+	f.IntVar(&o.gray.parallel, "gray-parallel", 4, "gray: clusters that run at the same time")
+	f.StringVar(&o.gray.logs, "gray-logs", "", "gray: keep member and client logs in this directory")
+	f.StringVar(&o.gray.trial, "gray-trial", "", "internal: run one contender of gray")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -107,6 +121,10 @@ func (o options) validate() error {
 		return errors.New("-tls needs -client=clientv3")
 	case o.under.fsync < 0:
 		return errors.New("-fsync-delay must not be negative")
+	case o.gray.parallel < 1:
+		return errors.New("-gray-parallel must be positive")
+	case o.ops == opGray && (o.members != "3" || o.under != conditions{}):
+		return errors.New("-ops=gray takes no -members, -tls or -fsync-delay")
 	}
 	return nil
 }
@@ -121,6 +139,12 @@ func (o options) jobs() (all []job, _ error) {
 	sizes, err := numbers("-members", o.members)
 	if err != nil {
 		return nil, err
+	}
+	if o.mixed.member < 0 || o.mixed.member >= slices.Min(sizes) {
+		return nil, errors.New("-mixed-member: want an index from 0, below -members")
+	}
+	if o.ops == opGray {
+		return o.grayJobs()
 	}
 	for name := range strings.SplitSeq(o.ops, ",") {
 		works, err := o.workloads(name)
@@ -198,11 +222,15 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "steady":
 		return []workload{steadyLoad{rate: steadyRate, keys: o.keys.space,
 			valueBytes: o.keys.valueBytes, measure: o.measure}}, nil
+	case "idle":
+		return []workload{idleLoad{measure: o.measure, rest: o.rest()}}, nil
+	case opGray:
+		return nil, errors.New("-ops: gray cannot be combined with other loads")
 	case "beats":
 		return []workload{newBeatsLoad(o.measure)}, nil
 	}
 	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, "+
-		"slowdisk or some of %s", name, usualOps)
+		"slowdisk, idle, gray or some of %s", name, usualOps)
 }
 
 // callsLoads has a load for each entry of -clients.

@@ -45,6 +45,8 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 		"-ops=get", "-members=0", "-members=1 -ops=failover", "-clients=3/2", "-client=x", "-rounds=0",
 		"-watchers=5", "-watch-ahead=0", "-lease-streams=0", "-lease-pipeline=1001", "-store-keys=3,x",
 		"-tls", "-fsync-delay=-1s", "-members=2 -ops=slowdisk",
+		"-gray-faults=x -ops=gray", "-gray-clients=x -ops=gray", "-gray-parallel=0", "-ops=put,gray",
+		"-members=5 -ops=gray", "-mixed-member=3", "-report=.. -ops=gray -gray-faults=none",
 		"-report=.. -ops=put", "-report=.. -etcd=none", "-report=.. -detcd=another",
 	} {
 		flag, _, _ := strings.Cut(line, "=")
@@ -58,6 +60,7 @@ func TestJobs_OfMakeTargets(t *testing.T) {
 	for target, want := range map[string]string{
 		"bench-scale":          "10000000 keys of 256 bytes",
 		"bench-steady":         "100000 keys, 2000 calls/s",
+		"bench-gray":           "partial, clientv3",
 		"bench-memory KEYS=77": "77 keys of 256 bytes",
 		"bench-kube NODES=2":   "2 nodes, 60 pods",
 	} {

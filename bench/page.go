@@ -33,6 +33,9 @@ var pageLoads = []string{
 
 // pageJobs are what docs/benchmarks.md shows. No flag may change that, as the page's text tells it.
 func pageJobs(given options) ([]job, error) {
+	if given.ops == opGray {
+		return grayPageJobs(given)
+	}
 	o, err := parse([]string{fmt.Sprint("-short=", given.short)})
 	if err != nil {
 		return nil, err
@@ -65,11 +68,14 @@ func pageJobs(given options) ([]job, error) {
 	return slices.Insert(jobs, afterStores, largest...), nil
 }
 
+// headlinesHead begins the README's table.
+const headlinesHead = "| | detcd | etcd |\n|---|---|---|\n"
+
 // writePages writes the outcomes into docs/benchmarks.md, and what the README and the sizing table
 // repeat of them.
 func writePages(root string, a about, outs []outcome) error {
 	benchmarks := map[string]string{"about": a.markdown()}
-	readme := "| | detcd | etcd |\n|---|---|---|\n"
+	readme := headlinesHead
 	sizing := "| Keys | Memory used | Recommended | Restart time | Snapshot time |\n" +
 		"|---|---|---|---|---|\n"
 	for _, out := range outs {
@@ -99,7 +105,9 @@ func writePages(root string, a about, outs []outcome) error {
 				out.cell("back after a kill"), out.cell("backup"))
 		}
 	}
-	return errors.Join(
+	_, gray, err := readHeadlines(root)
+	readme += gray
+	return errors.Join(err,
 		fill(filepath.Join(root, "docs", "benchmarks.md"), benchmarks),
 		fill(filepath.Join(root, "README.md"), map[string]string{"headlines": readme}),
 		fill(filepath.Join(root, "docs", "sizing.md"), map[string]string{"sizing": sizing}))

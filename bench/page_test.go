@@ -44,12 +44,27 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 			outs = append(outs, madeUp(j, nameEtcd, 100))
 		}
 	}
+	grayJobs, err := jobsOf("-ops=gray -report=" + root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var grayOuts []outcome
+	for _, j := range grayJobs {
+		rounds := [][]figure{grayFigures([]float64{6, 0, 2e6, 3e9, 1, 0})}
+		grayOuts = append(grayOuts, newOutcome(j.members, j.work, nameDetcd, rounds, ""))
+	}
+	// This comes first, so that writePages must keep what it has written.
+	if err := writeGrayPages(root, about{}, grayOuts); err != nil {
+		t.Fatal(err)
+	}
 	if err := writePages(root, about{commit: "abc1234", disk: "a good one"}, outs); err != nil {
 		t.Fatal(err)
 	}
 	for i, wants := range [][]string{
-		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n"},
+		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n",
+			grayHeadline + " 6 | not run |\n"},
 		{
+			grayHeadline + " 6 | not run |\n", "| no fault | 6 / not run | 0 / not run | 2 ms /",
 			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
 			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
 		},

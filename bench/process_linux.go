@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // ticksPerSecond is the kernel's unit of CPU time in /proc; it is 100 on every Linux Go runs on.
@@ -62,3 +64,11 @@ func statusField(pid int, name string) (uint64, error) {
 
 // endWithParent has the kernel end a server when bench itself is killed.
 func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+
+// exactCPU reads the CPU clock of a process. The ticks of usage are too coarse for an idle one.
+func exactCPU(pid int) (time.Duration, error) {
+	clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
+	var t unix.Timespec
+	err := unix.ClockGettime(clock, &t)
+	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
+}

@@ -43,3 +43,9 @@ func anonymousMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
 // endWithParent: only Linux has a way.
 func endWithParent() *syscall.SysProcAttr { return nil }
+
+// exactCPU is only as exact as ps.
+func exactCPU(pid int) (time.Duration, error) {
+	cpu, _, err := usage(pid)
+	return cpu, err
+}

@@ -134,6 +134,9 @@ func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
 	if c, ok := j.work.(conditioned); ok {
 		under = c.conditions()
 	}
+	if e.name == nameMixed {
+		under.mixed = o.mixed
+	}
 	e.running, err = startCluster(ctx, e.name, e.binary, e.dir, j.members, flags, under)
 	if err != nil {
 		return err

@@ -91,6 +91,8 @@ var workloadTitles = map[string]string{
 	"failover": "A leader that is gone", "store": "Small and large stores",
 	"kube": "Kubernetes' objects", "beats": "Heartbeats of Kubernetes nodes",
 	"slowdisk": "Latency at a member with a slow disk",
+	"gray":     "Gray failures",
+	"idle":     "Idle members",
 	"steady":   "A mixed load at a fixed rate",
 	"backups":  "Puts with backups and without",
 	"shadow":   "Puts at a source with a shadow, and with a watcher of everything",

@@ -1,0 +1,270 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// sickMember is the index of the member that gets the fault. If it is a follower, member 1 leads.
+const sickMember = 0
+
+// grayFault is a row of the gray-failure table.
+type grayFault struct {
+	name   string // in -gray-faults
+	words  string // in docs/benchmarks.md
+	leads  bool   // the sick member is the leader
+	inject injector
+	// extraPuts is the rate of additional small puts, which are not measured.
+	extraPuts int
+	// coldReads directs the gets at values on disk. etcd skips such a row: it reads through mmap,
+	// which strace cannot delay.
+	coldReads bool
+}
+
+// injector causes a fault. One that must keep acting, or has something to undo, blocks until ctx
+// ends.
+type injector func(ctx context.Context, t *grayTrial) error
+
+var (
+	cutLink  = &impairment{loss: 1}
+	slowLink = &impairment{delay: 150 * time.Millisecond}
+)
+
+// grayFaults are all rows, in the order of the table.
+var grayFaults = []grayFault{
+	{name: "none", words: "no fault", inject: impairLinks(nil)},
+	{name: "partial", words: "follower cut from the leader only", inject: impairLinks(cutLink, 1)},
+	{name: "one-way", words: "leader receives nothing", leads: true, inject: dropInbound},
+	{name: "mtu", words: "leader loses packets above 1,000 B", leads: true,
+		inject: impairLinks(&impairment{maxBytes: 1000}, 1, 2)},
+	{name: "narrow-link", words: "follower's links at 200 kbit/s",
+		inject: impairLinks(&impairment{rate: 25_000}, 1, 2)},
+	{name: "hung-leader-disk", words: "leader's fsync hangs", leads: true,
+		inject: delaySyncs(time.Minute)},
+	{name: "hung-disk", words: "follower's fsync hangs", inject: delaySyncs(time.Minute)},
+	{name: "hung-log", words: "follower's fsync and server log hang", inject: hangDiskAndLog},
+	{name: "full-disk", words: "follower's disk is full", inject: exhaustDisk},
+	{name: "busy-disk", words: "follower's fsync takes 0.8 s, 500 more puts/s", extraPuts: 500,
+		inject: delaySyncs(800 * time.Millisecond)},
+	{name: "slow-reads", words: "leader's value reads take 0.2 s", leads: true, coldReads: true,
+		inject: delayValueReads(200 * time.Millisecond)},
+	{name: "hung-reads", words: "leader's value reads hang", leads: true, coldReads: true,
+		inject: delayValueReads(time.Minute)},
+	{name: "starved", words: "leader runs 50 ms in every 450", leads: true,
+		inject: suspend(400*time.Millisecond, 50*time.Millisecond)},
+	{name: "throttled", words: "leader nearly frozen, at 0.5% of a CPU", leads: true,
+		inject: throttle},
+	{name: "frozen", words: "follower frozen", inject: suspend(time.Hour, 0)},
+	{name: "slow-link", words: "leader at 300 ms RTT", leads: true,
+		inject: impairLinks(slowLink, 1, 2)},
+	{name: "lossy", words: "leader loses 15% of packets", leads: true,
+		inject: impairLinks(&impairment{loss: 0.15}, 1, 2)},
+	{name: "flapping", words: "follower cut off for 3 s in every 5", inject: flap},
+	{name: "crash-loop", words: "first leader killed every 4 s", leads: true, inject: crashLoop},
+	{name: "rolling", words: "rolling restart", leads: true, inject: rollingRestart},
+	// No member is better than another in these two, so handling a gray failure can only harm.
+	{name: "all-slow", words: "all links at 300 ms RTT", leads: true, inject: slowAllLinks},
+	{name: "all-cut", words: "total partition for 3 s", leads: true, inject: cutAllLinksBriefly},
+}
+
+func impairLinks(link *impairment, peers ...int) injector {
+	return func(_ context.Context, t *grayTrial) error {
+		t.hosts.impair(link, sickMember, peers...)
+		return nil
+	}
+}
+
+func dropInbound(_ context.Context, t *grayTrial) error {
+	t.hosts.links[1][sickMember].Store(cutLink)
+	t.hosts.links[2][sickMember].Store(cutLink)
+	return nil
+}
+
+func flap(ctx context.Context, t *grayTrial) error {
+	for ctx.Err() == nil {
+		t.hosts.impair(cutLink, sickMember, 1, 2)
+		sleep(ctx, 3*time.Second)
+		t.hosts.impair(nil, sickMember, 1, 2)
+		sleep(ctx, 2*time.Second)
+	}
+	return nil
+}
+
+func (h *hosts) impairAll(link *impairment) {
+	h.impair(link, 0, 1, 2)
+	h.impair(link, 1, 2)
+}
+
+func slowAllLinks(_ context.Context, t *grayTrial) error {
+	t.hosts.impairAll(slowLink)
+	return nil
+}
+
+func cutAllLinksBriefly(ctx context.Context, t *grayTrial) error {
+	t.hosts.impairAll(cutLink)
+	sleep(ctx, 3*time.Second)
+	t.hosts.impairAll(nil)
+	return nil
+}
+
+func delaySyncs(delay time.Duration) injector {
+	return func(ctx context.Context, t *grayTrial) error {
+		return t.strace(ctx, straceDelay(syncCalls, delay))
+	}
+}
+
+// delayValueReads names the value files, as Go's runtime also reads its cgroup with pread64.
+func delayValueReads(delay time.Duration) injector {
+	return func(ctx context.Context, t *grayTrial) error {
+		pattern := filepath.Join(t.hosts.dataDirs[sickMember], "member", "*", "*.val")
+		files, _ := filepath.Glob(pattern) // a bad pattern matches nothing
+		if len(files) == 0 {
+			return fmt.Errorf("no value file matches %s", pattern)
+		}
+		args := straceDelay("pread64", delay)
+		for _, file := range files {
+			args = append(args, "-P", file)
+		}
+		return t.strace(ctx, args)
+	}
+}
+
+// strace stays attached to the sick member until ctx ends or the member exits.
+func (t *grayTrial) strace(ctx context.Context, args []string) error {
+	pid := strconv.Itoa(t.cluster.pids()[sickMember])
+	cmd := exec.CommandContext(ctx, "strace", append(args, "-p", pid)...)
+	cmd.SysProcAttr = endWithParent()
+	text, err := cmd.CombinedOutput()
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("strace: %w: %s", err, text)
+	}
+	return nil
+}
+
+// hangDiskAndLog is a hung disk that also holds the server log.
+func hangDiskAndLog(ctx context.Context, t *grayTrial) error {
+	if err := t.hosts.blockLog(sickMember); err != nil {
+		return err
+	}
+	return delaySyncs(time.Minute)(ctx, t)
+}
+
+func exhaustDisk(_ context.Context, t *grayTrial) error {
+	return fillDisk(t.hosts.dataDirs[sickMember])
+}
+
+func suspend(stopped, running time.Duration) injector {
+	return func(ctx context.Context, t *grayTrial) error {
+		for ctx.Err() == nil {
+			resume, err := t.cluster.hold(sickMember)
+			if err != nil {
+				return err
+			}
+			sleep(ctx, stopped)
+			resume()
+			sleep(ctx, running)
+		}
+		return nil
+	}
+}
+
+// throttle gives the sick member 1 ms of CPU time in every 200 ms.
+func throttle(ctx context.Context, t *grayTrial) (err error) {
+	parent, v1, err := cpuCgroup()
+	if err != nil {
+		return err
+	}
+	group, err := os.MkdirTemp(parent, "bench-gray-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.Remove(group)) }()
+	set := func(file, value string) error {
+		return os.WriteFile(filepath.Join(group, file), []byte(value), 0)
+	}
+	if v1 {
+		err = errors.Join(set("cpu.cfs_period_us", "200000"), set("cpu.cfs_quota_us", "1000"))
+	} else {
+		err = set("cpu.max", "1000 200000")
+	}
+	pid := strconv.Itoa(t.cluster.pids()[sickMember])
+	err = errors.Join(err, set("cgroup.procs", pid))
+	if err == nil {
+		<-ctx.Done()
+	}
+	// Only an empty cgroup can be removed, and a throttled process would take long to exit.
+	_ = set("../cgroup.procs", pid) // it may have exited
+	return err
+}
+
+// cpuCgroup returns a cgroup whose children can have a CPU quota. With cgroup v2 that is the root,
+// as no other cgroup may have both processes and such children.
+func cpuCgroup() (dir string, v1 bool, _ error) {
+	const root = "/sys/fs/cgroup"
+	own, _ := os.ReadFile("/proc/self/cgroup") // then nothing matches
+	match := regexp.MustCompile(`:cpu(?:,cpuacct)?:(.*)`).FindSubmatch(own)
+	if match != nil {
+		return filepath.Join(root, "cpu", string(match[1])), true, nil
+	}
+	enabled, _ := os.ReadFile(filepath.Join(root, "cgroup.subtree_control"))
+	if !regexp.MustCompile(`\bcpu\b`).Match(enabled) {
+		return "", false, errors.New("the cpu controller in " + root)
+	}
+	return root, false, nil
+}
+
+func crashLoop(ctx context.Context, t *grayTrial) error {
+	for ctx.Err() == nil {
+		if err := t.restart(ctx, sickMember, syscall.SIGKILL, time.Second); err != nil {
+			return err
+		}
+		sleep(ctx, 3*time.Second)
+	}
+	return nil
+}
+
+func rollingRestart(ctx context.Context, t *grayTrial) error {
+	for i := sickMember; ctx.Err() == nil; i = (i + 1) % len(t.cluster.procs) {
+		if err := t.restart(ctx, i, syscall.SIGTERM, 0); err != nil {
+			return err
+		}
+		if err := t.cluster.awaitLeader(ctx); err != nil && ctx.Err() == nil {
+			return err
+		}
+		sleep(ctx, 3*time.Second)
+	}
+	return nil
+}
+
+// restart signals a member, and starts it again once it has been down for the given time.
+func (t *grayTrial) restart(ctx context.Context, i int, with os.Signal, down time.Duration) error {
+	t.log.Printf("member %d is %v", i, with)
+	if err := t.cluster.procs[i].Process.Signal(with); err != nil {
+		return fmt.Errorf("member %d: %w", i, err)
+	}
+	select {
+	case <-t.cluster.exited[i]:
+	case <-ctx.Done():
+		return nil
+	}
+	time.Sleep(down)
+	return t.cluster.revive(i)
+}
+
+// grayFaultNames lists the values of -gray-faults.
+func grayFaultNames() string {
+	var names []string
+	for _, f := range grayFaults {
+		names = append(names, f.name)
+	}
+	return strings.Join(names, ",")
+}

@@ -120,7 +120,8 @@ func (l grayLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 
 	started()
 	begin := time.Now()
-	t.log.Printf("fault %s begins at member %d; member %d leads", l.fault.name, sickMember, c.leader)
+	t.log.Printf("fault %s begins at member %d; the leader is %d",
+		l.fault.name, sickMember, c.leader)
 	injected := make(chan error, 1)
 	go func() { injected <- l.fault.inject(ctx, t) }()
 	// The fault outlasts the last deadline, so that its end rescues no request.

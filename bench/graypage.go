@@ -30,7 +30,8 @@ func grayPageJobs(given options) ([]job, error) {
 	o.gray.logs = given.gray.logs
 	if o != given || o.etcd == leftOut || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd under all faults: give it " +
-			"only -dir, -etcd=BINARY, -gray-parallel and -gray-logs, or for a trial -short and -detcd")
+			"only -dir, -etcd=BINARY, -gray-parallel and -gray-logs, " +
+			"or for a trial -short and -detcd")
 	}
 	return o.grayJobs()
 }

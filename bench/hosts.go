@@ -143,7 +143,8 @@ func (h *hosts) relay(from int) {
 			continue
 		}
 		wait := max(0, time.Until(busyUntil[to]))
-		if rand.Float64() < link.loss || link.maxBytes > 0 && n > link.maxBytes || wait > linkBuffer {
+		tooLarge := link.maxBytes > 0 && n > link.maxBytes
+		if rand.Float64() < link.loss || tooLarge || wait > linkBuffer {
 			continue
 		}
 		if link.rate > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -285,7 +286,11 @@ func TestIntake_WaitsForMemory(t *testing.T) {
 	}
 	f.cut = false
 	f.lines = nil // it has warned that it had no leader
-	if l.c.run(5 * time.Second); level(l, f)() || f.failed != nil || len(f.lines[port.Warn]) != 1 {
+	l.c.run(5 * time.Second)
+	warnings := slices.DeleteFunc(slices.Clone(f.lines[port.Warn]), func(line string) bool {
+		return strings.HasPrefix(line, "this member is unhealthy")
+	})
+	if level(l, f)() || f.failed != nil || len(warnings) != 1 {
 		t.Fatalf("level: %v; it fails with %v, and warns %q", level(l, f)(), f.failed, f.lines[port.Warn])
 	}
 	f.member.ports.BothFit = nil

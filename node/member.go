@@ -231,7 +231,6 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	m.hashCheck.Invalidate() // that run may have begun with another state
 	m.history.Handshake(from, f)
 	m.inbox.Handshake(from)
-	m.health.Forget(from)
 	m.formats.Handshake(from, f)
 	if m.bootstrap != nil && m.env.Err() == nil {
 		m.bootstrap.Handshake(from)

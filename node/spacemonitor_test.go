@@ -1,29 +1,26 @@
 package node
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/node/space"
 )
 
-func TestShortage_RaisesTheAlarmUntilThereIsRoom(t *testing.T) {
+func TestShortage_OfMemoryRaisesTheAlarmUntilThereIsRoom(t *testing.T) {
 	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 1 << 30 })
 	l := c.leader().raised()
-	f, limit := c.seat(l.id%3+1), space.Limit{Bytes: 1 << 30}
-	f.member.ports.Space = &SpacePorts{Lane: f.member.ports.ReachLane, MemoryLimit: func() space.Limit { return limit }}
-	l.apply(large("a"))
-	for _, step := range []struct {
-		memory, disk int64
-		want         string
-	}{{1 << 30, 1 << 30, ""}, {20_000, 1 << 30, "memory"}, {1 << 30, 1, "disk"}, {1 << 30, 1 << 30, ""}} {
-		limit.Bytes, f.size = step.memory, f.bytesOf("")+step.disk
+	f, limit := c.seat(l.id%3+1), space.Limit{}
+	f.member.ports.Space = &SpacePorts{Lane: f.member.ports.ReachLane,
+		MemoryLimit: func() space.Limit { return limit }}
+	for _, limit.Bytes = range []int64{1 << 30, 20_000, 1 << 30} {
+		if limit.Bytes == 1<<30 && len(l.alarms()) == 0 {
+			l.apply(large("a"))
+		}
 		c.run(6 * time.Second)
-		what, _, _ := strings.Cut(f.member.spaceMonitor.Reason(), ":")
-		short := step.want != ""
-		if what != step.want || f.member.Status().Short != short || (len(l.alarms()) == 1) != short {
-			t.Errorf("%+v: short of %q, and the alarms are %v", step, what, l.alarms())
+		short := limit.Bytes < 1<<30
+		if f.member.Status().Short != short || (len(l.alarms()) == 1) != short {
+			t.Errorf("with %d bytes, the alarms are %v", limit.Bytes, l.alarms())
 		}
 	}
 }

@@ -225,7 +225,7 @@ func (m *Member) wireServices(c *core.Env) {
 		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
 	})
 	m.space = m.spaceMonitor
-	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, m.spaceMonitor.KeepsAlarm,
+	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, func() bool { return m.space.KeepsAlarm() },
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(c, m.proposals)
 
@@ -251,4 +251,5 @@ type spaceVerdict interface {
 	LowOnSpace() bool
 	LowOnMemory() bool
 	DiskFull() bool
+	KeepsAlarm() bool
 }

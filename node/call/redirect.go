@@ -55,6 +55,9 @@ func (p *Pending[Req, Resp]) suffersFrom(cause node.HealthCause) bool {
 		return cause == node.NoQuorum // it needs only the leader
 	case p.who.inner:
 		return false // an earlier part of the call may have had an effect
+	case cause == node.DiskFull && kind == Work:
+		// Its state is frozen for as long as the disk is full, so a read or a backup would mislead.
+		return p.method.scopeOf(p.request) == scopeData || p.step.Effort == Backup
 	case cause == node.ReadStalled:
 		weighs := p.method.Weigh != nil && (kind != Propose || p.step.heavy)
 		return p.step.brings || weighs && p.effort() != Brief

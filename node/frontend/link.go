@@ -50,6 +50,8 @@ type Link struct {
 	// resumes reports that the client reopens the stream at its next endpoint after ErrElsewhere.
 	// renews reports that it is a stream of lease renewals.
 	resumes, renews, watchesHealth bool
+	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
+	redirected bool
 }
 
 // countOpsFrom is the size from which a transaction is checked before it is decoded.
@@ -57,6 +59,9 @@ const countOpsFrom = 16 << 10
 
 // Receive implements serve.Link.
 func (l *Link) Receive(m proto.Message) (bool, error) {
+	if l.redirected {
+		return false, nil // a new watch would begin at this member's stale revision
+	}
 	b, came, err := l.stream.Receive()
 	if !came {
 		return false, err

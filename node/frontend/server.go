@@ -145,6 +145,7 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	if redirect {
 		// "No leader" would end the watches of a client that this member has just sent away.
 		who.RequiresLeader = false
+		l.redirected = true
 	}
 	s.Carrier.Open(&l.Call, &s.handlers[m.Index], who, interceptor)
 	b.Own(&l.Call)
@@ -169,12 +170,11 @@ func (s *Server) expectsRecovery() bool {
 	return s.leaderless < leaderlessMax
 }
 
-// redirect ends a stream, unless it has ended or the member has recovered.
+// redirect ends a stream, unless it has ended.
 func (s *Server) redirect(l *Link) {
-	health := s.Member.Status().Health
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	if l.element != nil && l.leaves(health) {
+	if l.element != nil {
 		l.Call.End(node.ErrElsewhere)
 	}
 }

@@ -41,6 +41,8 @@ type Monitor struct {
 	// quorum is the leader's last summary, and quorumAt when it was made or heard; 0: never.
 	quorum   flags
 	quorumAt port.Instant
+	// spaceAt is when this leader last saw a healthy quorum with disk space.
+	spaceAt port.Instant
 
 	readTicks  int
 	walLatency peak

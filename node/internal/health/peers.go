@@ -23,6 +23,8 @@ type peer struct {
 	// echoedAt is when the last complete round trip to it began, and rtt how long that took.
 	echoedAt port.Instant
 	rtt      time.Duration
+	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
+	unreportedSince port.Instant
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }
@@ -36,14 +38,8 @@ func (m *Monitor) peer(id port.MemberID) *peer {
 	return p
 }
 
-// Forget drops what is known of a peer that was removed, or may run another build now.
-func (m *Monitor) Forget(id port.MemberID) {
-	if p := m.peers[id]; p != nil && m.env.Machine().Removed(uint64(id)) {
-		delete(m.peers, id)
-	} else if p != nil {
-		p.hasReport = false
-	}
-}
+// Forget drops what is known of a removed peer.
+func (m *Monitor) Forget(id port.MemberID) { delete(m.peers, id) }
 
 // sendsReports is false where tests simulate an older build.
 func (m *Monitor) sendsReports() bool { return m.env.Config().KnownFormat >= format.FileNames }
@@ -85,7 +81,10 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 	if !m.sendsReports() {
 		encoded = nil
 	}
-	if encoded == nil && p.hasReport {
+	now := m.env.Now()
+	if encoded != nil {
+		p.unreportedSince = 0
+	} else if !m.lacksReports(p, now) {
 		return nil // it confirms a read
 	}
 	s := m.env.Raft().BasicStatus()
@@ -93,7 +92,6 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 	if msg.GetTerm() != s.GetTerm() || fromLeader && s.Lead != uint64(from) {
 		return nil
 	}
-	now := m.env.Now()
 	r := report{echo: now, commit: msg.GetCommit()} // all that a build without reports shows
 	if encoded != nil {
 		var err error
@@ -115,6 +113,15 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 		p.noteEcho(r.echo, now)
 	}
 	return nil
+}
+
+// lacksReports takes a message without a report, and reports whether the peer runs a build without
+// them. One message proves nothing, as only one per tick has a report.
+func (m *Monitor) lacksReports(p *peer, now port.Instant) bool {
+	if p.unreportedSince == 0 {
+		p.unreportedSince = now
+	}
+	return now.Sub(p.unreportedSince) > m.env.ElectionTimeout()/2
 }
 
 // isFresh reports whether a peer was heard within an election timeout.
@@ -181,15 +188,20 @@ func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
 	return all[len(all)/2]
 }
 
+// spaceTimeouts is for how many election timeouts a quorum with space may be unhealthy.
+const spaceTimeouts = 3
+
 // summarize returns the flags that a leader derives from the voters' reports. A build without
 // reports counts as unhealthy, so that clients and alarms are handled as it expects.
 func (m *Monitor) summarize(now port.Instant) flags {
-	var healthy, withSpace int
+	var healthy, withSpace, full int
 	count := func(cause Cause, low bool) {
 		if cause == Healthy {
 			healthy++
 		}
-		if !low && (cause == Healthy || cause == ReadStalled) {
+		if low {
+			full++
+		} else if cause == Healthy || cause == ReadStalled {
 			withSpace++
 		}
 	}
@@ -206,6 +218,13 @@ func (m *Monitor) summarize(now port.Instant) flags {
 			count(p.report.cause, p.report.flags.has(lowOnDisk))
 		}
 	}
-	return quorumHealthy.when(healthy > len(voters)/2) |
-		quorumHasSpace.when(withSpace > len(voters)/2)
+	quorum := len(voters)/2 + 1
+	if withSpace >= quorum {
+		m.spaceAt = now
+	}
+	// A full member that resumes must take all that it has missed. So a voter with space may be
+	// away or slow for a moment.
+	recently := now.Sub(m.spaceAt) < spaceTimeouts*m.env.ElectionTimeout()
+	return quorumHealthy.when(healthy >= quorum) |
+		quorumHasSpace.when(recently && len(voters)-full >= quorum)
 }

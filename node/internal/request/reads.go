@@ -85,6 +85,7 @@ func NewReads(
 		ExpireIndividually: true,
 		Retry:              retry,
 		Backoff:            true, // or no round trip above that time would ever confirm a read
+		MaxRetry:           max(retry, env.ElectionTimeout()),
 		RetryUnsent:        retry,
 		NumberedFrom:       env.Config().Limits.NumberedFrom,
 		Renumber:           true, // a late response must not confirm a retry

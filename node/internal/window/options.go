@@ -46,6 +46,8 @@ type Options struct {
 	Retry time.Duration
 	// Backoff doubles that time after each retry.
 	Backoff bool
+	// MaxRetry, if not zero, limits that doubling.
+	MaxRetry time.Duration
 	// RetryUnsent is the time after which a batch that could not be sent is tried again. Zero means
 	// at the next tick.
 	RetryUnsent time.Duration

@@ -47,6 +47,9 @@ func (w *Window[Q, A, S]) retryDue(now port.Instant, b *Batch[Q, A, S]) bool {
 // nextRetryAfter returns a batch's retry interval after the next attempt.
 func (w *Window[Q, A, S]) nextRetryAfter(b *Batch[Q, A, S]) time.Duration {
 	if b.sent && w.options.Backoff {
+		if w.options.MaxRetry > 0 {
+			return min(2*b.retryAfter, w.options.MaxRetry)
+		}
 		return 2 * b.retryAfter
 	}
 	return b.retryAfter

@@ -1,0 +1,129 @@
+package node
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+func (s *seat) health() Health { return s.member.Status().Health }
+
+// delay gives the links of a member, or of all if id is 0, a round trip time.
+func (c *cluster) delay(id port.MemberID, rtt time.Duration) {
+	for _, a := range c.seats {
+		for _, b := range c.seats {
+			if a != b && (id == 0 || a.id == id || b.id == id) {
+				slow := world.Weather{DelayLeast: rtt / 2, DelayMost: rtt / 2}
+				c.world.Net().SetLinkWeather(a.host, b.host, slow)
+			}
+		}
+	}
+}
+
+func TestHealth_AFollowerCutFromTheLeaderRedirects(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1).raised()
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 2 && to == 1 }
+	c.run(2 * time.Second)
+	if h := c.seat(2).health(); h.Cause != NoQuorum || !h.Redirects(0) {
+		t.Errorf("the cut member has %+v", h)
+	}
+	if c.seat(1).health().Cause != Healthy || c.seat(3).health().Cause != Healthy {
+		t.Error("the others are unhealthy")
+	}
+	c.lose = nil
+	c.run(500 * time.Millisecond)
+	if h := c.seat(2).health(); h.Cause != Healthy {
+		t.Errorf("after the heal it has %+v", h)
+	}
+}
+
+func TestHandover_OnlyToAFasterMember(t *testing.T) {
+	for slow, transfers := range map[port.MemberID]uint64{0: 0, 1: 1, 2: 0} {
+		c := newCluster(t, 3, nil)
+		term := c.elect(1).raised().member.Status().Term
+		c.delay(slow, 300*time.Millisecond)
+		c.run(2 * time.Minute)
+		if got := c.leader().member.Status().Term - term; got != transfers {
+			t.Errorf("with slow links at member %d, there were %d elections", slow, got)
+		}
+	}
+}
+
+func TestHandover_HealthOutranksAvoidance(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1).raised()
+	c.seat(1).member.env.Config().AvoidLeadership = true
+	c.seat(3).member.env.Config().AvoidLeadership = true
+	c.until("the preferred member leads", c.seat(2).leads)
+	c.delay(2, 300*time.Millisecond)
+	c.until("it hands over as it is slow", func() bool { return c.seat(1).leads() || c.seat(3).leads() })
+	c.run(time.Second) // until the old leader knows
+	term := c.leader().member.Status().Term
+	c.run(2 * time.Minute)
+	if got := c.leader().member.Status().Term; got != term {
+		t.Errorf("there were %d more elections", got-term)
+	}
+}
+
+func TestReads_SucceedOverASlowLink(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1).raised()
+	c.delay(2, 700*time.Millisecond)
+	read := &outcome[*statemachine.View]{}
+	c.seat(2).turn(func() { c.seat(2).member.Linearize(Rank{}, read.is(c)) })
+	c.until("the read ends", read.come)
+	if read.err != nil {
+		t.Fatal(read.err)
+	}
+	read.value.Release()
+}
+
+func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 1 << 30 })
+	c.elect(1).raised().apply(large("a"))
+	for _, s := range c.seats {
+		s.size = 1 << 30
+		s.member.ports.Space = &SpacePorts{Lane: s.member.ports.ReachLane,
+			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} }}
+	}
+	c.run(2 * time.Second)
+	full := c.seat(1)
+	full.size = full.bytesOf("") + 1
+	c.run(6 * time.Second)
+	last := c.leader().apply(large("b"))
+	c.run(time.Second)
+	if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 ||
+		full.member.log.LastIndex() >= last.Index {
+		t.Fatalf("the full member has %+v, and the alarms are %v", full.health(), c.leader().alarms())
+	}
+	c.seat(2).size = c.seat(2).bytesOf("") + 1
+	c.run(6 * time.Second)
+	if len(c.leader().alarms()) == 0 {
+		t.Fatal("two of three disks are full, and there is no alarm")
+	}
+	full.size = 1 << 30
+	c.seat(2).size = 1 << 30
+	c.run(10 * time.Second)
+	if len(c.leader().alarms()) > 0 || full.member.Status().Applied < last.Index {
+		t.Fatalf("with space again it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
+	}
+}
+
+func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l, removed := c.elect(1).raised(), c.seat(2)
+	c.lose = func(_, to port.MemberID, _ []byte) bool { return to == removed.id }
+	l.changed(statemachine.Remove, removed.id)
+	c.lose = nil
+	write := removed.propose(put("k", 0))
+	c.until("the write ends", write.come)
+	if !errors.Is(write.err, ErrElsewhere) {
+		t.Errorf("the write ends with %v", write.err)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -80,6 +81,12 @@ func (s *watchStream) attached(from int64) {
 	v := s.Res.Member.AcquireView()
 	defer v.Release()
 	if v.CompactRevision() > from {
+		s.unsure()
+		return
+	}
+	events, err := v.Events(max(from, 1))
+	limit := cmp.Or(s.w.Run.Setup.Node.Limits.AttachEvents, 4096)
+	if verdict.LateAttach.If(&s.w.Run.Counts, err == nil && events.Remaining() > int64(limit)) {
 		s.unsure()
 	}
 }

@@ -61,6 +61,8 @@ var (
 		"outside its model or search limit; the log replay checks it")
 	SuccessorCluster = exemption("successor cluster",
 		"sequels and migrations have their own checks, without porcupine")
+	LateAttach = exemption("late attach",
+		"a compaction may end an idle watch that began amid too many events")
 	ExpiredToken = exemption("expired token",
 		"a token that may have expired may be refused")
 )

@@ -23,6 +23,9 @@ const rootsPromise = "no file goes that something leads to"
 type roots struct {
 	// removed are the files that it has removed in this life.
 	removed map[uint32]bool
+	// created is the file that it has created last, at createdAt.
+	created   string
+	createdAt time.Duration
 	// named has the files of each snapshot that was looked at; looked up, never ranged.
 	named map[snapshot.Info][]uint32
 	// slow is a view that somebody reads until slowUntil; nil: nobody does.
@@ -36,10 +39,17 @@ type guardedDisk struct {
 	of *life
 }
 
+// abandonsRescue reports whether a removal only takes back the copy of a deleted value file, which
+// the member has just failed to restore from its open descriptor.
+func (r *life) abandonsRescue(name string) bool {
+	return r.Seat.ValuesDamaged && r.roots.created == name &&
+		r.roots.createdAt == r.checks.World.Now()
+}
+
 // Remove implements port.Disk. What a start that is refused takes back is its own affair.
 func (d guardedDisk) Remove(name string) error {
 	r := d.of
-	if number, is := valueFileNumber(name); is && r.Member != nil {
+	if number, is := valueFileNumber(name); is && r.Member != nil && !r.abandonsRescue(name) {
 		if root := r.rootOf(number); root != "" {
 			r.checks.Failf(rootsPromise, "%s removes %s, though %s has values there", r.Seat.Name, name, root)
 		}

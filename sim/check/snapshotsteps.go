@@ -12,6 +12,8 @@ const stepWritesMost = 16 + 2
 
 // Create implements port.Disk. A received snapshot is exempt: its member applies nothing meanwhile.
 func (d guardedDisk) Create(name string, size int64) (port.File, error) {
+	d.of.roots.created = name
+	d.of.roots.createdAt = d.of.checks.World.Now()
 	f, err := d.Disk.Create(name, size)
 	r := d.of
 	if err != nil || !strings.HasPrefix(name, "snap-") || r.Member == nil ||

@@ -104,8 +104,8 @@ func tooEarly(r *Run, index, last uint64, t time.Time) string {
 // owed says why a member's disks must lead back to an entry; empty: they need not.
 func owed(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
 	keep := r.Setup.Node.RetainLog.For
-	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts,
-		at.Index <= s.Installed || s.FoundDamage, verdict.RetentionGap) {
+	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
+	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
 		return "" // the past ends where the disk has lost it
 	}
 	snapshots, err := snapshot.List(d)

@@ -19,6 +19,8 @@ import (
 // sector. Of the changes of names since the last SyncDir it keeps some and undoes some, each by itself. A killed process loses nothing, but what it
 // had not synced is still not durable.
 type Disk struct {
+	filled bool // see WasFilled
+
 	// OnRead, unless nil, is told of each read of n bytes.
 	OnRead func(file string, off, n int64)
 	// Ops counts the operations that change or sync something. OnOp, unless nil, is told of each
@@ -271,9 +273,17 @@ func (d *Disk) Syncs() uint64 { return d.syncs }
 // Hurts counts the operations that failed on demand: by Fill, FailSyncs or FailWrites.
 func (d *Disk) Hurts() uint64 { return d.hurts }
 
-// Fill leaves room for that many bytes more; Drain takes the bound away.
-func (d *Disk) Fill(spare int64) { d.limit = max(1, d.Used()+spare) }
-func (d *Disk) Drain()           { d.limit = 0 }
+// Fill leaves room for that many bytes more.
+func (d *Disk) Fill(spare int64) {
+	d.limit = max(1, d.Used()+spare)
+	d.filled = true
+}
+
+// Drain removes the bound of Fill.
+func (d *Disk) Drain() { d.limit = 0 }
+
+// WasFilled reports whether Fill was ever called.
+func (d *Disk) WasFilled() bool { return d.filled }
 
 // FailSyncs has the next n syncs fail, FailWrites the next n writes.
 func (d *Disk) FailSyncs(n int)  { d.syncFails, d.syncBytes = n, 0 }

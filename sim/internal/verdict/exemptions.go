@@ -52,7 +52,7 @@ var (
 	WrongClock = exemption("wrong wall clock",
 		"a restore by time may be refused, or give any past state")
 	RetentionGap = exemption("retention gap",
-		"history is lost before a received snapshot, or to corruption")
+		"history is lost before a received snapshot, to corruption, or on a full disk")
 	ForcedCommit = exemption("forced commit",
 		"a recovery commits the survivor's log without a quorum")
 	MemberRequest = exemption("member's request",

@@ -84,7 +84,8 @@ func TestReads_SucceedOverASlowLink(t *testing.T) {
 	read.value.Release()
 }
 
-func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
+// newMeasuredCluster returns three members that monitor their disks. Member 1 leads.
+func newMeasuredCluster(t *testing.T) *cluster {
 	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 1 << 30 })
 	c.elect(1).raised().apply(large("a"))
 	for _, s := range c.seats {
@@ -93,6 +94,31 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} }}
 	}
 	c.run(2 * time.Second)
+	return c
+}
+
+func TestFullDisk_ACompactionOnTheOthersFreesIt(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, full := c.seat(1), c.seat(2)
+	for range 300 {
+		l.apply(large("a"))
+	}
+	full.size = full.bytesOf("") + 2<<20
+	c.until("it takes no entries", func() bool { return full.health().Cause == DiskFull })
+	l.apply(large("a"))
+	c.run(5 * time.Second)
+	if h := full.health(); h.Cause != DiskFull {
+		t.Fatalf("before the compaction it has %+v", h)
+	}
+	last := l.apply(compact(l.member.machine.Revision(), true))
+	c.run(10 * time.Second)
+	if h := full.health(); h.Cause != Healthy || full.member.Status().Applied < last.Index {
+		t.Fatalf("after the compaction it has %+v", h)
+	}
+}
+
+func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
+	c := newMeasuredCluster(t)
 	full := c.seat(1)
 	full.size = full.bytesOf("") + 1
 	c.run(6 * time.Second)

@@ -223,6 +223,7 @@ func (m *Member) wireServices(c *core.Env) {
 		StateMemory:    func() int64 { return m.machine.Memory() },
 		ReplayBytes:    m.storage.ReplayBytes,
 		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
+		LeaderStored:   func() (int64, bool) { return m.health.LeaderStored() },
 	})
 	m.space = m.spaceMonitor
 	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, func() bool { return m.space.KeepsAlarm() },

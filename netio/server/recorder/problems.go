@@ -233,8 +233,8 @@ func (c *condition) lookAtSpace() {
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
 	if free := c.last(diskFree); free < diskCopies*data+diskSpare {
-		c.urgent("Free up disk space for two snapshots and the WAL. A member exits if its disk is "+
-			"full.",
+		c.urgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
+			"serves no clients.",
 			"This member has %.0f MiB of free disk space.", free/(1<<20))
 	}
 }

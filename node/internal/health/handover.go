@@ -114,7 +114,8 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 	}
 	markStalledLeader.HitIf(cause == WALStalled)
 	h.retryAt = now.Add(retryTimeouts * h.env.ElectionTimeout())
-	h.env.Log(port.Warn, "transferring leadership because "+cause.Description(), "to", to)
+	h.env.Log(port.Warn, "transferring leadership because this member is unhealthy", "to", to,
+		"cause", cause.String())
 	h.transfer(to)
 }
 

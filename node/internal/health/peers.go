@@ -70,6 +70,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.flags |= m.quorum | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
+		r.stored, _ = m.env.Machine().Published().Sizes()
 	}
 	m.buffer = r.appendTo(m.buffer[:0])
 	return m.buffer

@@ -47,6 +47,8 @@ type Hooks struct {
 	ReplayBytes func() int64
 	// QuorumHasSpace reports whether a quorum of healthy voters has disk space, once that is known.
 	QuorumHasSpace func() (has, known bool)
+	// LeaderStored returns the size of the leader's data, if its state is later than this member's.
+	LeaderStored func() (bytes int64, ok bool)
 }
 
 // walUsage is the part of raftlog.Log that measures its disk.
@@ -207,7 +209,7 @@ func (m *SpaceMonitor) check() {
 	}
 	use.Stored, _ = view.Sizes()
 	wasLow := m.reason != ""
-	disk := m.disks.Shortage(&use, wasLow)
+	disk := m.diskShortage(use, wasLow)
 	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.
 		m.setShortage(view, "", disk)
@@ -220,6 +222,15 @@ func (m *SpaceMonitor) check() {
 	if m.NeedsAlarm() && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
 		m.raiseAlarm(view, use.Reserve)
 	}
+}
+
+// diskShortage describes how disk space is short, if it is. A member that takes no entries would
+// never apply the compaction that frees its disk, so it counts on one that the leader has applied.
+func (m *SpaceMonitor) diskShortage(use space.Use, wasLow bool) string {
+	if stored, ok := m.hooks.LeaderStored(); ok {
+		use.Stored = min(use.Stored, stored)
+	}
+	return m.disks.Shortage(&use, wasLow)
 }
 
 var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
@@ -238,8 +249,8 @@ func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string)
 		!slices.ContainsFunc(view.Alarms(), own)
 	if m.diskFull && !was {
 		markDiskFull.Hit()
-		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
-			"is freed on its disk; the other members go on", "short-of", disk)
+		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until it has "+
+			"space again; the other members go on", "short-of", disk)
 	}
 }
 

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // TestNoLeader_Answers: what each call says where two of three members are gone, at once or when the member's patience has ended (7 s).
@@ -88,6 +91,53 @@ func TestNoLeader_Answers(t *testing.T) {
 			return fmt.Sprintf("%q", r.GetErrors()), err
 		}},
 	})
+}
+
+// The member is unhealthy, but these clients have no other endpoint. They must fare as with etcd.
+func TestNoLeader_AShortOutageFailsNoClient(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	m := c.members[0]
+	client, raw := newClient(t, m), pb.NewKVClient(dialRaw(t, m))
+	must[*clientv3.PutResponse](t)(client.Put(t.Context(), "before", ""))
+	events := client.Watch(t.Context(), "clientv3", clientv3.WithCreatedNotify())
+	<-events
+	for _, other := range c.others(m) {
+		other.signal(syscall.SIGSTOP)
+	}
+	eventually(t, "the member has no leader", func() error {
+		s, err := m.status()
+		if err == nil && len(s.Errors) == 0 {
+			err = fmt.Errorf("it follows %x", s.Leader)
+		}
+		return err
+	})
+	put := begin(t, "clientv3's put", func(ctx context.Context) (*clientv3.PutResponse, error) {
+		return client.Put(ctx, "clientv3", "")
+	})
+	rawPut := begin(t, "a put without retries", func(ctx context.Context) (*pb.PutResponse, error) {
+		return raw.Put(ctx, &pb.PutRequest{Key: []byte("raw")})
+	})
+	stale := begin(t, "a serializable read", func(ctx context.Context) (*clientv3.GetResponse, error) {
+		return client.Get(ctx, "before", clientv3.WithSerializable())
+	})
+	if got := must[*clientv3.GetResponse](t)(stale.result()); got.Count != 1 {
+		t.Errorf("the serializable read returns %v", got.Kvs)
+	}
+	time.Sleep(time.Second) // the puts reach the member
+	for _, other := range c.others(m) {
+		other.signal(syscall.SIGCONT)
+	}
+	must[*clientv3.PutResponse](t)(put.result())
+	must[*pb.PutResponse](t)(rawPut.result())
+	event := begin(t, "the watch", func(context.Context) (clientv3.WatchResponse, error) {
+		r := <-events
+		return r, r.Err()
+	})
+	r := must[clientv3.WatchResponse](t)(event.result())
+	if len(r.Events) != 1 || r.Events[0].Kv.Version != 1 {
+		t.Errorf("the watch delivers %v", r.Events)
+	}
 }
 
 // httpLine is the status of a page, and its first line.

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // mountSmall mounts a file system of the size given, in bytes, in memory. Only root can.
@@ -96,12 +100,53 @@ func putUntil(t *testing.T, c *cluster, prefix string, stop func() bool) map[str
 // as it had to write.
 func noticed(m *member) func() bool {
 	return func() bool {
-		return ended(m)() || strings.Contains(m.logText(), "disk space, and raised the NOSPACE alarm")
+		text := m.logText()
+		return ended(m)() || strings.Contains(text, "disk space, and raised the NOSPACE alarm") ||
+			strings.Contains(text, "low on disk space, and takes no entries")
 	}
 }
 
 func ended(m *member) func() bool {
 	return func() bool { return !m.process.Runs() }
+}
+
+// The first member to fill up takes no entries. It must take them again once a quorum needs it.
+func TestDiskFull_EqualDisksFillTogether(t *testing.T) {
+	t.Parallel()
+	long(t)
+	disks := []string{mountSmall(t, smallDisk), mountSmall(t, smallDisk), mountSmall(t, smallDisk)}
+	c := newCluster(t, 3)
+	for i, m := range c.members {
+		m.dir = filepath.Join(disks[i], "data")
+		m.flags = append(m.flags, "--data-dir", m.dir)
+		m.start()
+	}
+	c.awaitServing()
+	client := newClient(t, c.members...)
+	value := make([]byte, 256<<10)
+	var err error
+	for i := 0; !errors.Is(err, rpctypes.ErrNoSpace); i++ {
+		if i*len(value) > 2*smallDisk {
+			t.Fatalf("the disks cannot hold what was written, but the last error is %v", err)
+		}
+		rand.Read(value)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		_, err = client.Put(ctx, fmt.Sprint("large/", i), string(value))
+		cancel()
+		time.Sleep(10 * time.Millisecond)
+	}
+	eventually(t, "the keys are deleted and compacted", func() error {
+		r, err := client.Delete(t.Context(), "large/", clientv3.WithPrefix())
+		if err == nil {
+			_, err = client.Compact(t.Context(), r.Header.Revision)
+		}
+		if errors.Is(err, rpctypes.ErrCompacted) {
+			return nil
+		}
+		return err
+	})
+	awaitRoom(t, c)
+	equalMembers(t, c, putSome(t, c, "after", 20))
 }
 
 func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
@@ -135,6 +180,9 @@ func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
 				m.start()
 				m.awaitServing()
 			} else {
+				if members > 1 { // the others take new keys
+					maps.Copy(acked, putSome(t, c, "without", 20))
+				}
 				empty()
 			}
 			awaitRoom(t, c)

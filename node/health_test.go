@@ -153,3 +153,18 @@ func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
 		t.Errorf("the write ends with %v", write.err)
 	}
 }
+
+func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
+	c := newMeasuredCluster(t)
+	for _, s := range c.seats {
+		s.size = s.bytesOf("") + 1
+	}
+	c.run(8 * time.Second)
+	l := c.leader()
+	l.stall(time.Minute)
+	l.propose(put("k", 0))
+	c.run(3 * time.Second)
+	if l.member.Status().Leader == l.id {
+		t.Fatalf("it still leads, with %+v", l.health())
+	}
+}

@@ -93,7 +93,8 @@ func (h *Handover) Tick(now port.Instant) {
 }
 
 // leaveUnhealthy tries to hand over to a healthy follower. After a stalled write, that follower
-// must have a clearly faster disk, and entries on it that this member lacks.
+// must have a clearly faster disk, and entries on it that this member lacks. It may be low on disk
+// space if no other qualifies, as under the NOSPACE alarm.
 func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 	if cause == NoQuorum || now < h.retryAt {
 		return // without a quorum, Raft steps down
@@ -102,12 +103,18 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 	if cause == WALStalled {
 		minMatch = h.env.MatchIndex(h.env.ID()) + 1
 	}
+	faster := func(p *peer) bool { return 2*p.report.walLatency < h.monitor.walLatency.value }
 	to := h.successor(minMatch, func(p *peer) bool {
 		if cause == WALStalled {
-			return isFit(p) && 2*p.report.walLatency < h.monitor.walLatency.value
+			return isFit(p) && faster(p)
 		}
 		return p.hasReport && isFit(p) && h.hasFastDisk(p)
 	})
+	if to == 0 && cause == WALStalled {
+		to = h.successor(minMatch, func(p *peer) bool {
+			return p.report.cause == Healthy && faster(p)
+		})
+	}
 	if to == 0 {
 		markAllStalled.HitIf(cause == WALStalled)
 		return

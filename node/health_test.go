@@ -168,3 +168,21 @@ func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
 		t.Fatalf("it still leads, with %+v", l.health())
 	}
 }
+
+func TestFullDisk_TheLeaderReadsNoEntriesForIt(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, full := c.seat(1), c.seat(2)
+	l.member.env.Config().CatchUpEntries = 10
+	full.size = full.bytesOf("") + 1
+	c.run(3 * time.Second)
+	var last Applied
+	for range 200 {
+		last = l.apply(large("a"))
+		c.run(50 * time.Millisecond)
+	}
+	if _, total := l.member.log.CatchUps(); total > 0 {
+		t.Errorf("the leader began %d catch-ups of a member that takes no entries", total)
+	}
+	full.size = 1 << 30
+	c.until("it catches up", func() bool { return full.member.Status().Applied >= last.Index })
+}

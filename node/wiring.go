@@ -101,6 +101,8 @@ func newMember(config Config, ports Ports) *Member {
 		Paused:   m.paused,
 		Snapshot: func() (*raftpb.Snapshot, error) { return m.storage.OfferSnapshot() },
 		Closed:   m.shutdown.closed,
+
+		FollowerFull: func(id port.MemberID) bool { return m.health.IsFull(id) },
 	})
 	m.history = membership.NewHistory(c, m.log)
 	m.splitPorts()

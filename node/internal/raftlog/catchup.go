@@ -23,6 +23,7 @@ type catchUpTask struct {
 	raft    *core.RawNode
 	entries *entryStore
 	log     *Log
+	full    func(port.MemberID) bool // Hooks.FollowerFull
 	// readers has an element for each lagging follower, sorted by id.
 	readers []*followerReader
 	// missed is set if Raft has asked for entries that are neither in memory nor read yet.
@@ -58,6 +59,9 @@ func (c *catchUpTask) AfterApply(uint64) {
 		if port.MemberID(id) == c.env.ID() || pr.State == tracker.StateSnapshot ||
 			pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
 			return
+		}
+		if c.full(port.MemberID(id)) {
+			return // its entries would be withheld, and read again at each heartbeat
 		}
 		r := c.reader(port.MemberID(id))
 		if r == nil {

@@ -27,6 +27,8 @@ type Hooks struct {
 	Paused func() bool
 	// Snapshot implements raft.Storage.Snapshot.
 	Snapshot func() (*raftpb.Snapshot, error)
+	// FollowerFull reports that a follower takes no entries for lack of disk space.
+	FollowerFull func(port.MemberID) bool
 	// Closed is called when Close has finished.
 	Closed func()
 }
@@ -102,7 +104,8 @@ func New(env *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 		readOld:   l.catchUps.buffered,
 		snapshot:  hooks.Snapshot,
 	}
-	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l}
+	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l,
+		full: hooks.FollowerFull}
 	l.stall = stallTask{env: env, log: l}
 	return l
 }

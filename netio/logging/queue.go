@@ -32,6 +32,8 @@ type queue struct {
 	mu             sync.Mutex
 	lines          []queuedLine
 	bytes, dropped int
+	// added counts the bytes of all lines so far.
+	added int64
 	// idle is closed when the goroutine ends. It is nil while none runs.
 	idle chan struct{}
 	// blocked is set from a Sync that timed out until the next write returns.
@@ -49,16 +51,30 @@ func (q *queue) add(bytes int, write func() error) {
 	defer q.mu.Unlock()
 	q.lines = append(q.lines, queuedLine{bytes, write})
 	q.bytes += bytes
-	q.trim(queueBytes)
+	q.added += int64(bytes)
+	q.trim()
 	if q.idle == nil {
 		q.idle = make(chan struct{})
 		go q.run()
 	}
 }
 
-// trim drops the oldest lines beyond limit. The newest one stays, whatever its size.
-func (q *queue) trim(limit int) {
-	for q.bytes > limit && len(q.lines) > 1 {
+// trim drops the oldest lines beyond queueBytes. The newest one stays, whatever its size.
+func (q *queue) trim() {
+	for q.bytes > queueBytes && len(q.lines) > 1 {
+		q.pop()
+		q.dropped++
+	}
+}
+
+// trimBefore drops the backlog that had been added at mark, except for its tail and its last line.
+func (q *queue) trimBefore(mark int64) {
+	later := q.added - mark
+	for len(q.lines) > 0 {
+		backlog := int64(q.bytes) - later
+		if backlog <= max(tailBytes, int64(q.lines[0].bytes)) {
+			return
+		}
 		q.pop()
 		q.dropped++
 	}
@@ -101,11 +117,12 @@ func (q *queue) run() {
 }
 
 // Sync waits until the output has taken all lines, for a bounded time. It precedes an exit, so the
-// last lines matter most: if the output is slow, the others are dropped.
+// last lines before the call matter most: if the output is slow, the earlier ones are dropped.
 func (q *queue) Sync() error {
 	q.mu.Lock()
 	idle := q.idle
 	blocked := q.blocked
+	mark := q.added
 	q.mu.Unlock()
 	if blocked {
 		return errBlocked
@@ -114,7 +131,7 @@ func (q *queue) Sync() error {
 		return nil
 	}
 	q.mu.Lock()
-	q.trim(tailBytes)
+	q.trimBefore(mark)
 	q.mu.Unlock()
 	if closesWithin(idle, q.wait) {
 		return nil

@@ -75,3 +75,28 @@ func TestQueue_KeepsABurstInOrder(t *testing.T) {
 		}
 	}
 }
+
+// A member logs its fatal error before it closes the server, which goes on logging.
+func TestQueue_LaterLinesDoNotDisplaceAFatalError(t *testing.T) {
+	out := &gatedOutput{open: make(chan struct{})}
+	encoder, _ := newEncoder("json")
+	w := newQueuedWriter(zapcore.AddSync(out), encoder)
+	w.wait = 200 * time.Millisecond
+	log := zap.New(zapcore.NewCore(encoder, w, zap.InfoLevel))
+	log.Info("the output blocks on this line")
+	later := time.AfterFunc(w.wait/2, func() {
+		for range 100 {
+			log.Warn(strings.Repeat("x", 1000))
+		}
+	})
+	defer later.Stop()
+	log.DPanic("the cause") // it syncs, like a fatal error
+	w.mu.Lock()
+	idle := w.idle
+	w.mu.Unlock()
+	close(out.open)
+	<-idle
+	if !strings.Contains(strings.Join(out.lines, ""), "the cause") {
+		t.Error("the fatal error was dropped")
+	}
+}

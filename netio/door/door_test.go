@@ -338,3 +338,26 @@ func TestMetrics_CountCalls(t *testing.T) {
 		}
 	}
 }
+
+// The member is unhealthy only between two ticks of the frontend.
+func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
+	b := doortest.NewSingle()
+	address := opened(t, b, func(c *Config) { c.ElectionTimeout = 500 * time.Millisecond })
+	client := healthpb.NewHealthClient(doortest.Dial(t, address).ActiveConnection())
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	b.InTurn(func() { b.State.Health.Cause = node.Lagging })
+	stream, err := client.Watch(ctx, &healthpb.HealthCheckRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []healthpb.HealthCheckResponse_ServingStatus{
+		healthpb.HealthCheckResponse_NOT_SERVING, healthpb.HealthCheckResponse_SERVING,
+	} {
+		got, err := stream.Recv()
+		if err != nil || got.Status != want {
+			t.Fatalf("got %v and error %v, want %v", got, err, want)
+		}
+		b.InTurn(func() { b.State.Health.Cause = node.Healthy })
+	}
+}

@@ -47,7 +47,6 @@ type Server struct {
 	// The host's lock guards the rest.
 	endless    list.List // of the Links that only this side may ever end
 	leaderless int
-	cause      node.HealthCause // at the last Tick
 	stopped    bool
 }
 
@@ -81,11 +80,6 @@ func (s *Server) Tick() {
 	if s.leaderless++; status.Leader != 0 || status.ExpectsLeader {
 		s.leaderless = 0
 	}
-	changed := status.Health.Cause != s.cause
-	s.cause = status.Health.Cause
-	if s.leaderless < leaderlessMax && s.cause == node.Healthy && !changed {
-		return
-	}
 	for l := range s.links {
 		switch {
 		case l.requiresLeader && s.leaderless >= leaderlessMax:
@@ -93,8 +87,8 @@ func (s *Server) Tick() {
 		case l.leaves(status.Health):
 			markStreamRedirected.Hit()
 			l.Call.End(node.ErrElsewhere)
-		case changed && l.watchesHealth:
-			l.Call.Wake()
+		case l.watchesHealth:
+			l.Call.Wake() // it may have sent a verdict that no Tick has seen
 		}
 	}
 }

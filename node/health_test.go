@@ -186,3 +186,23 @@ func TestFullDisk_TheLeaderReadsNoEntriesForIt(t *testing.T) {
 	full.size = 1 << 30
 	c.until("it catches up", func() bool { return full.member.Status().Applied >= last.Index })
 }
+
+func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	removed := c.elect(2).raised()
+	c.lose = func(from, to port.MemberID, _ []byte) bool {
+		return from == removed.id || to == removed.id
+	}
+	for range 20 {
+		removed.propose(put("lost", 0))
+		c.run(5 * time.Millisecond)
+	}
+	c.until("it steps down", func() bool { return !removed.leads() })
+	c.leader().changed(statemachine.Remove, removed.id)
+	c.lose = nil
+	write := removed.propose(put("k", 0))
+	c.until("the write ends", write.come)
+	if !errors.Is(write.err, ErrElsewhere) {
+		t.Errorf("the write ends with %v", write.err)
+	}
+}

@@ -150,12 +150,24 @@ func (d *Departures) TakeResponse(from port.MemberID, msg *raftpb.Message) bool 
 	if dep == nil || msg.GetType() != raftpb.MsgAppResp {
 		return false
 	}
-	match := msg.GetIndex()
 	if msg.GetReject() {
-		match = msg.GetRejectHint()
+		dep.match = d.lastUpToTerm(min(msg.GetRejectHint(), dep.index), msg.GetLogTerm())
+	} else {
+		dep.match = min(msg.GetIndex(), dep.index)
 	}
-	dep.match = min(match, dep.index)
 	return true
+}
+
+// lastUpToTerm returns the last index, up to index, whose entry has no later term than term. As in
+// Raft, it skips the entries that conflict with those of a member that has rejected an append.
+func (d *Departures) lastUpToTerm(index, term uint64) uint64 {
+	for ; index > 0; index-- {
+		own, err := d.log.Storage().Term(index)
+		if err != nil || own <= term {
+			break
+		}
+	}
+	return index
 }
 
 func (d *Departures) find(id port.MemberID) *departure {

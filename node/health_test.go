@@ -153,3 +153,56 @@ func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
 		t.Errorf("the write ends with %v", write.err)
 	}
 }
+
+func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
+	c := newMeasuredCluster(t)
+	for _, s := range c.seats {
+		s.size = s.bytesOf("") + 1
+	}
+	c.run(8 * time.Second)
+	l := c.leader()
+	l.stall(time.Minute)
+	l.propose(put("k", 0))
+	c.run(3 * time.Second)
+	if l.member.Status().Leader == l.id {
+		t.Fatalf("it still leads, with %+v", l.health())
+	}
+}
+
+func TestFullDisk_TheLeaderReadsNoEntriesForIt(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, full := c.seat(1), c.seat(2)
+	l.member.env.Config().CatchUpEntries = 10
+	full.size = full.bytesOf("") + 1
+	c.run(3 * time.Second)
+	var last Applied
+	for range 200 {
+		last = l.apply(large("a"))
+		c.run(50 * time.Millisecond)
+	}
+	if _, total := l.member.log.CatchUps(); total > 0 {
+		t.Errorf("the leader began %d catch-ups of a member that takes no entries", total)
+	}
+	full.size = 1 << 30
+	c.until("it catches up", func() bool { return full.member.Status().Applied >= last.Index })
+}
+
+func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	removed := c.elect(2).raised()
+	c.lose = func(from, to port.MemberID, _ []byte) bool {
+		return from == removed.id || to == removed.id
+	}
+	for range 20 {
+		removed.propose(put("lost", 0))
+		c.run(5 * time.Millisecond)
+	}
+	c.until("it steps down", func() bool { return !removed.leads() })
+	c.leader().changed(statemachine.Remove, removed.id)
+	c.lose = nil
+	write := removed.propose(put("k", 0))
+	c.until("the write ends", write.come)
+	if !errors.Is(write.err, ErrElsewhere) {
+		t.Errorf("the write ends with %v", write.err)
+	}
+}

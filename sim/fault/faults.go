@@ -52,6 +52,8 @@ type actions struct {
 	strike func(*strike) bool
 	// begin, unless nil, is called once, when the first strike is scheduled.
 	begin func(*active)
+	// standing makes plans name the kind, whether it strikes or not.
+	standing bool
 }
 
 // stateless makes the actions of a kind that keeps nothing between its strikes.
@@ -59,6 +61,11 @@ func stateless(do func(*Injector, *strike) bool) func(*Injector) actions {
 	return func(r *Injector) actions {
 		return actions{strike: func(f *strike) bool { return do(r, f) }}
 	}
+}
+
+// standing returns the actions of a kind that changes a run even if it never strikes.
+func standing(r *Injector, do func(*Injector, *strike) bool) actions {
+	return actions{standing: true, strike: func(f *strike) bool { return do(r, f) }}
 }
 
 // active is a kind of fault in a run that has it.
@@ -85,6 +92,10 @@ func (r *Injector) Begin() {
 			r.next(f)
 		} else {
 			r.followFault(f)
+		}
+		if f.standing && r.clients.Notes != nil {
+			// A plan has only the kinds that it names. This time is never reached.
+			r.clients.Notes.Note(&plan.Event{At: time.Hour, What: f.name})
 		}
 		if f.begin != nil {
 			f.begin(f)

@@ -50,7 +50,7 @@ func newHurries(r *Injector) actions {
 		apart(s)
 	}
 	r.On.Seated.Add(apart)
-	return stateless(hurries)(r)
+	return standing(r, hurries)
 }
 
 func hurries(r *Injector, f *strike) bool {

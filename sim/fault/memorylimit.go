@@ -38,7 +38,7 @@ func newMemoryLimits(r *Injector) actions {
 		}
 		return false
 	})
-	return actions{strike: m.strike}
+	return actions{strike: m.strike, standing: true}
 }
 
 func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {

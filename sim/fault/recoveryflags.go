@@ -30,7 +30,7 @@ func newRecoveryFlags(r *Injector) actions {
 		s := p.Seat
 		markUnusedForce.HitIf(s.Flags.ForceNewCluster && s.Began && len(r.Voters()) > 1)
 	})
-	return stateless(changesFlags)(r)
+	return standing(r, changesFlags)
 }
 
 // changesFlags restarts a healthy member with one flag changed.

@@ -23,7 +23,7 @@ func newWrongClocks(r *Injector) actions {
 		skew(s)
 	}
 	r.On.Seated.Add(skew)
-	return stateless(stepsClock)(r)
+	return standing(r, stepsClock)
 }
 
 func drawClockError(chance *prng.Source) time.Duration {

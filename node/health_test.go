@@ -55,6 +55,22 @@ func TestHandover_OnlyToAFasterMember(t *testing.T) {
 	}
 }
 
+func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.Limits.AppendBytes = 1
+		c.Limits.AppendsUnderWay = 1
+	})
+	l := c.elect(1).raised()
+	c.delay(1, 300*time.Millisecond)
+	for range 150 {
+		l.propose(put("k", 0))
+		c.run(100 * time.Millisecond)
+	}
+	if l.leads() {
+		t.Error("the slow member still leads")
+	}
+}
+
 func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
@@ -95,26 +111,6 @@ func newMeasuredCluster(t *testing.T) *cluster {
 	}
 	c.run(2 * time.Second)
 	return c
-}
-
-func TestFullDisk_ACompactionOnTheOthersFreesIt(t *testing.T) {
-	c := newMeasuredCluster(t)
-	l, full := c.seat(1), c.seat(2)
-	for range 300 {
-		l.apply(large("a"))
-	}
-	full.size = full.bytesOf("") + 2<<20
-	c.until("it takes no entries", func() bool { return full.health().Cause == DiskFull })
-	l.apply(large("a"))
-	c.run(5 * time.Second)
-	if h := full.health(); h.Cause != DiskFull {
-		t.Fatalf("before the compaction it has %+v", h)
-	}
-	last := l.apply(compact(l.member.machine.Revision(), true))
-	c.run(10 * time.Second)
-	if h := full.health(); h.Cause != Healthy || full.member.Status().Applied < last.Index {
-		t.Fatalf("after the compaction it has %+v", h)
-	}
 }
 
 func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {

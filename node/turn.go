@@ -102,6 +102,7 @@ func (m *Member) tickRaft() {
 	}
 	if !m.pause.Active() {
 		m.raft.Tick()
+		m.handover.ExtendTransfer()
 		m.failover.Tick()
 	}
 	m.campaignAlone()

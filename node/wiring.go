@@ -225,7 +225,6 @@ func (m *Member) wireServices(c *core.Env) {
 		StateMemory:    func() int64 { return m.machine.Memory() },
 		ReplayBytes:    m.storage.ReplayBytes,
 		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
-		LeaderStored:   func() (int64, bool) { return m.health.LeaderStored() },
 	})
 	m.space = m.spaceMonitor
 	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, func() bool { return m.space.KeepsAlarm() },
@@ -246,7 +245,7 @@ func (m *Member) wireHealth(c *core.Env) {
 		LowOnDisk: m.spaceMonitor.LowOnDisk,
 		DiskFull:  m.spaceMonitor.DiskFull,
 	})
-	m.handover = health.NewHandover(c, m.health, m.raft.TransferLeadership)
+	m.handover = health.NewHandover(c, m.health, m.raft.TransferLeadership, m.log.LastIndex)
 }
 
 // spaceVerdict is what the quota layer has concluded about memory and disk.

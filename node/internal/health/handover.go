@@ -21,12 +21,22 @@ type Handover struct {
 	env      *core.Env
 	monitor  *Monitor
 	transfer func(to port.MemberID)
+	// lastIndex returns the end of this member's log.
+	lastIndex func() uint64
 	// retryAt delays the next attempt of an unhealthy leader.
 	retryAt port.Instant
 	// surveyAt delays the next survey, by backoff after an attempt. Both outlast a term, so that
 	// members cannot pass leadership back and forth.
 	surveyAt port.Instant
 	backoff  time.Duration
+	attempt  attempt
+}
+
+// attempt is a transfer in progress. Its target must have the log up to last, and had it up to
+// match when Raft was last asked.
+type attempt struct {
+	to          port.MemberID
+	last, match uint64
 }
 
 // Durations in election timeouts.
@@ -48,8 +58,10 @@ func (h *Handover) slowRTT() time.Duration {
 }
 
 // NewHandover returns the task that gives up leadership. transfer starts a leadership transfer.
-func NewHandover(env *core.Env, monitor *Monitor, transfer func(to port.MemberID)) *Handover {
-	return &Handover{env: env, monitor: monitor, transfer: transfer}
+func NewHandover(
+	env *core.Env, monitor *Monitor, transfer func(to port.MemberID), lastIndex func() uint64,
+) *Handover {
+	return &Handover{env: env, monitor: monitor, transfer: transfer, lastIndex: lastIndex}
 }
 
 var (
@@ -62,11 +74,39 @@ var (
 )
 
 // BeginTerm implements core.Task.
-func (h *Handover) BeginTerm(uint64) { h.retryAt = 0 }
+func (h *Handover) BeginTerm(uint64) {
+	h.retryAt = 0
+	h.attempt = attempt{}
+}
+
+func (h *Handover) begin(to port.MemberID) {
+	h.attempt = attempt{to, h.lastIndex(), h.env.MatchIndex(to)}
+	h.transfer(to)
+}
+
+var markTransferExtended = mark.Rare("a leadership transfer waits for a target that catches up")
+
+// ExtendTransfer restarts a transfer whose target still catches up. Raft gives up after an election
+// timeout, which a slow leader may need for its backlog alone. New proposals would wait behind that
+// backlog anyway. It must follow Raft's tick at once, or they would add to it.
+func (h *Handover) ExtendTransfer() {
+	a := &h.attempt
+	if a.to == 0 || h.env.Raft().BasicStatus().LeadTransferee != 0 {
+		return
+	}
+	match := h.env.MatchIndex(a.to)
+	if !h.env.IsLeader() || match <= a.match || match >= a.last || !isFit(h.monitor.peer(a.to)) {
+		*a = attempt{}
+		return
+	}
+	markTransferExtended.Hit()
+	a.match = match
+	h.transfer(a.to)
+}
 
 // Tick implements core.Task. It must follow Monitor.Tick.
 func (h *Handover) Tick(now port.Instant) {
-	if !h.env.IsLeader() || h.env.Stopping() || h.env.Err() != nil {
+	if !h.env.IsLeader() || h.env.Stopping() || h.env.Err() != nil || h.attempt.to != 0 {
 		return
 	}
 	m := h.monitor
@@ -108,7 +148,7 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 		if cause == WALStalled {
 			return isFit(p) && faster(p)
 		}
-		return p.hasReport && isFit(p) && h.hasFastDisk(p)
+		return p.hasReport && isFit(p) && (cause == DiskFull || h.hasFastDisk(p))
 	})
 	if to == 0 && cause == WALStalled {
 		to = h.successor(minMatch, func(p *peer) bool {
@@ -123,7 +163,7 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 	h.retryAt = now.Add(retryTimeouts * h.env.ElectionTimeout())
 	h.env.Log(port.Warn, "transferring leadership because this member is unhealthy", "to", to,
 		"cause", cause.String())
-	h.transfer(to)
+	h.begin(to)
 }
 
 // leaveSurveyed hands over if the survey shows a better follower. The margins keep the reasons from
@@ -159,7 +199,7 @@ func (h *Handover) leaveSurveyed(now port.Instant, slow bool) {
 		markAvoidLeader.Hit()
 		h.env.Log(port.Info, "transferring leadership because this member avoids it", "to", to)
 	}
-	h.transfer(to)
+	h.begin(to)
 }
 
 // Successor returns the best follower to lead after this member stops, or 0.

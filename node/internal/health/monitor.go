@@ -91,17 +91,6 @@ func (m *Monitor) QuorumHasSpace() (has, known bool) {
 	return m.quorum.has(quorumHasSpace), m.quorumAt != 0
 }
 
-// LeaderStored returns the size of the leader's data, if the leader has reported a later state than
-// this member's.
-func (m *Monitor) LeaderStored() (bytes int64, ok bool) {
-	p := m.peers[m.env.Leader()]
-	applied, _ := m.env.Machine().Applied()
-	if p == nil || !p.hasReport || !m.isFresh(p) || p.report.commit <= applied {
-		return 0, false
-	}
-	return p.report.stored, true
-}
-
 // BeginTerm implements core.Task. An election shows that there is a quorum, so clients need not
 // wait for the first round trips. Hearing from the same leader again shows nothing of the kind.
 func (m *Monitor) BeginTerm(term uint64) {

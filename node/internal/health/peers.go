@@ -24,7 +24,8 @@ type peer struct {
 	echoedAt port.Instant
 	rtt      time.Duration
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
-	unreportedSince port.Instant
+	// unreportedAt is when the last such message did.
+	unreportedSince, unreportedAt port.Instant
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }
@@ -70,7 +71,6 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.flags |= m.quorum | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
-		r.stored, _ = m.env.Machine().Published().Sizes()
 	}
 	m.buffer = r.appendTo(m.buffer[:0])
 	return m.buffer
@@ -119,10 +119,13 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 // lacksReports takes a message without a report, and reports whether the peer runs a build without
 // them. One message proves nothing, as only one per tick has a report.
 func (m *Monitor) lacksReports(p *peer, now port.Instant) bool {
-	if p.unreportedSince == 0 {
+	limit := m.env.ElectionTimeout() / 2
+	paused := p.hasReport && now.Sub(p.unreportedAt) > limit // it may have had no tick meanwhile
+	if p.unreportedSince == 0 || paused {
 		p.unreportedSince = now
 	}
-	return now.Sub(p.unreportedSince) > m.env.ElectionTimeout()/2
+	p.unreportedAt = now
+	return now.Sub(p.unreportedSince) > limit
 }
 
 // isFresh reports whether a peer was heard within an election timeout.

@@ -23,8 +23,6 @@ type report struct {
 	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
-	// stored is the size of a leader's data, as the quota counts it.
-	stored int64
 }
 
 type flags uint64
@@ -53,12 +51,12 @@ func (f flags) when(condition bool) flags {
 }
 
 // reportFields is the number of fields in a report.
-const reportFields = 9
+const reportFields = 8
 
 func (r *report) appendTo(b []byte) []byte {
 	for _, n := range [reportFields]uint64{
 		uint64(r.stamp), uint64(r.echo), uint64(r.cause), uint64(r.flags), r.commit,
-		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency), uint64(r.stored),
+		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -84,6 +82,5 @@ func decodeReport(b []byte) (report, error) {
 		silence:    time.Duration(n[5]),
 		quorumRTT:  time.Duration(n[6]),
 		walLatency: time.Duration(n[7]),
-		stored:     int64(n[8]),
 	}, nil
 }

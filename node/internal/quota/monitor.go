@@ -47,8 +47,6 @@ type Hooks struct {
 	ReplayBytes func() int64
 	// QuorumHasSpace reports whether a quorum of healthy voters has disk space, once that is known.
 	QuorumHasSpace func() (has, known bool)
-	// LeaderStored returns the size of the leader's data, if its state is later than this member's.
-	LeaderStored func() (bytes int64, ok bool)
 }
 
 // walUsage is the part of raftlog.Log that measures its disk.
@@ -84,6 +82,7 @@ type SpaceMonitor struct {
 	// snapshotIndex is the index of the latest snapshot when that measurement began. After a new
 	// snapshot the measurement is not used.
 	snapshotIndex uint64
+	replayBytes   int64        // Hooks.ReplayBytes when the last measurement began
 	measured      bool         // disks is set
 	measuring     bool         // a measurement is in flight
 	measureAt     port.Instant // the time of the next measurement
@@ -151,7 +150,9 @@ func (m *SpaceMonitor) AfterApply(uint64) {
 	}
 	m.checkAt = m.env.Now().Add(checkInterval)
 	current := m.measured && m.snapshotIndex == m.log.Snapshot().Index
-	if !m.measuring && (!current || m.env.Now() >= m.measureAt) {
+	// A member that catches up can write far more than its reserve in one interval.
+	grown := m.hooks.ReplayBytes()-m.replayBytes > diskspace.Disks(m.disks).Reserve()
+	if !m.measuring && (!current || grown || m.env.Now() >= m.measureAt) {
 		m.measure()
 	} else if current { // also while a measurement hangs
 		m.check()
@@ -165,6 +166,7 @@ func (m *SpaceMonitor) measure() {
 	index := m.log.Snapshot().Index
 	var disks space.Disks
 	m.measuring = true
+	m.replayBytes = m.hooks.ReplayBytes()
 	m.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
 		disks.Apart = m.ports.Space.Apart
 		m.disks = disks
@@ -209,7 +211,7 @@ func (m *SpaceMonitor) check() {
 	}
 	use.Stored, _ = view.Sizes()
 	wasLow := m.reason != ""
-	disk := m.diskShortage(use, wasLow)
+	disk := m.disks.Shortage(&use, wasLow)
 	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.
 		m.setShortage(view, "", disk)
@@ -222,15 +224,6 @@ func (m *SpaceMonitor) check() {
 	if m.NeedsAlarm() && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
 		m.raiseAlarm(view, use.Reserve)
 	}
-}
-
-// diskShortage describes how disk space is short, if it is. A member that takes no entries would
-// never apply the compaction that frees its disk, so it counts on one that the leader has applied.
-func (m *SpaceMonitor) diskShortage(use space.Use, wasLow bool) string {
-	if stored, ok := m.hooks.LeaderStored(); ok {
-		use.Stored = min(use.Stored, stored)
-	}
-	return m.disks.Shortage(&use, wasLow)
 }
 
 var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
@@ -249,8 +242,8 @@ func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string)
 		!slices.ContainsFunc(view.Alarms(), own)
 	if m.diskFull && !was {
 		markDiskFull.Hit()
-		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until it has "+
-			"space again; the other members go on", "short-of", disk)
+		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
+			"is freed on its disk; the other members go on", "short-of", disk)
 	}
 }
 

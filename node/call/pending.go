@@ -51,6 +51,7 @@ type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
 	Effort  Effort                  // with Work
+	Digest  uint32                  // with Backoff: equal for all attempts of a call
 	Bytes   int64                   // with Propose: the values that it reads; with Work: not 0 if it may read the disk
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew

@@ -1,7 +1,11 @@
 package call
 
 import (
+	"hash/crc32"
+	"strconv"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
@@ -30,10 +34,27 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	}
 	if p.who.Retries && !waited {
 		p.need.Kind = Backoff
+		p.need.Digest = p.digest()
 		return nil
 	}
 	markRedirected.Hit()
 	return node.ErrElsewhere
+}
+
+// maxDigestBytes is the size from which a request's digest covers only that size.
+const maxDigestBytes = 4 << 10
+
+// digest identifies a call across its attempts on one connection. Other calls may share it.
+func (p *Pending[Req, Resp]) digest() uint32 {
+	b := []byte(p.who.Address + p.method.Method)
+	if request, ok := any(p.request).(proto.Message); ok {
+		size := proto.Size(request)
+		b = strconv.AppendInt(b, int64(size), 10)
+		if size < maxDigestBytes {
+			b, _ = proto.MarshalOptions{}.MarshalAppend(b, request)
+		}
+	}
+	return crc32.ChecksumIEEE(b)
 }
 
 func (p *Pending[Req, Resp]) redirects(h node.Health) bool {

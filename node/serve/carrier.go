@@ -46,6 +46,8 @@ type Carrier struct {
 	// sending is for large responses, which free memory and so must not wait behind long work.
 	// reading bounds the threads that small reads block on the disk.
 	sending, reading places
+	// redirects is nil until the first redirect. The host's lock guards it.
+	redirects *redirectTimes
 }
 
 // readsPerPlace is how many small reads may wait for the disk, for each of Config.Places.

@@ -35,7 +35,7 @@ func (w *wait) await(c *Call, need call.Need) (got call.Result, there bool) {
 		w.call = c
 		w.state.Store(asked)
 		if need.Kind == call.Backoff {
-			c.carrier.Host.After(c.backoff(), func() { w.Resumed(call.Result{}) })
+			c.carrier.Host.After(c.backoff(need.Digest), func() { w.Resumed(call.Result{}) })
 		} else {
 			c.asks = append(c.asks, call.Wait{Need: need, For: w})
 		}

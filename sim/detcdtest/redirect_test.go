@@ -33,3 +33,23 @@ func TestRedirect_APartitionedMemberFailsNoClient(t *testing.T) {
 		wantVersion(t, c, "leased", 1)
 	})
 }
+
+// clientv3 gives up after 100 attempts. They must outlast an outage that its deadline would.
+func TestRedirect_RetriesLastUntilTheDeadline(t *testing.T) {
+	run(t, func(t *testing.T, c *detcdtest.Cluster) {
+		clients := []*clientv3.Client{c.Host("one").Client(c.Member(0)), c.Host("all").Client()}
+		for _, deadline := range []time.Duration{10 * time.Second, time.Minute} {
+			for _, client := range clients {
+				for i := range 3 {
+					c.Member(i).Partition()
+				}
+				time.Sleep(3 * time.Second)
+				time.AfterFunc(deadline-4*time.Second, c.Heal)
+				err := putWithin(t, client, deadline, "k")
+				if err != nil {
+					t.Fatalf("with %v and a deadline of %v: %v", client.Endpoints(), deadline, err)
+				}
+			}
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/internal/request"
@@ -242,6 +243,27 @@ func withAndWithoutAuthEnable(t *testing.T, test func(*testing.T, *pb.InternalRa
 		test(t, &pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{},
 			Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "key"}})
 	})
+}
+
+func TestAuthEnable_TimesOutIfTheDiskHangs(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1).raised()
+	s := c.seat(2)
+	const root = statemachine.RootName
+	s.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: root}})
+	s.apply(&pb.InternalRaftRequest{
+		AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: root, Role: root}})
+	c.run(time.Second)
+	s.slowWAL(time.Hour)
+	enable := s.propose(&pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{},
+		Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "key"}})
+	c.run(10 * time.Second)
+	if on, _ := s.member.machine.Published().Auth(); !on {
+		t.Fatal("authentication is off")
+	}
+	if !enable.come() || !errors.Is(enable.err, rpctypes.ErrGRPCTimeout) {
+		t.Errorf("answered: %v, with %v", enable.come(), enable.err)
+	}
 }
 
 // Proposals.Retire assumes that all applied batches have had their responses.

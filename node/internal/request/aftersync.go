@@ -3,6 +3,8 @@ package request
 import (
 	"slices"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -22,6 +24,17 @@ func (p *Proposals) respondAfterSync(r pendingProposal, a core.Applied) {
 			p.unsynced = slices.Delete(p.unsynced, i, i+1)
 			p.env.Later(func() { r.Done(a, nil) })
 		}
+	})
+}
+
+// expireUnsynced times out the waits of respondAfterSync, as the disk may hang.
+func (p *Proposals) expireUnsynced() {
+	p.unsynced = slices.DeleteFunc(p.unsynced, func(r *pendingProposal) bool {
+		expired := p.window.Expired(p.env.Now(), *r)
+		if expired {
+			p.env.Later(func() { r.Done(core.Applied{}, rpctypes.ErrGRPCTimeout) })
+		}
+		return expired
 	})
 }
 

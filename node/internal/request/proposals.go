@@ -173,6 +173,7 @@ func (p *Proposals) BeginTerm() {
 // Tick times out requests, and resends the batches that may have been lost.
 func (p *Proposals) Tick() {
 	p.expireDeferred()
+	p.expireUnsynced()
 	p.window.Tick(p.env.Now())
 }
 

@@ -81,6 +81,25 @@ func TestIntake_KeepsItsFiles(t *testing.T) {
 	f.checkSnapshots()
 }
 
+// An earlier transfer of the same snapshot has left its file, whose value files are garbage.
+func TestIntake_RemovesAnUnusedCopyOfItsSnapshot(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	l.c.run(5 * time.Second)
+	name := snapshot.Name(l.member.machine.Applied())
+	file, err := f.disk.Create(name, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file.Close()
+	files := len(f.names("values-"))
+	f.cut = false
+	f.stall(200 * time.Millisecond)
+	l.c.until("values arrive", func() bool { return len(f.names("values-")) > files })
+	if !f.member.Status().Installing || slices.Contains(f.names("snap-"), name) {
+		t.Errorf("the snapshots are %q", f.names("snap-"))
+	}
+}
+
 func TestIntake_LeavesNothingWhereThereIsNoRoom(t *testing.T) {
 	l, f := lagging(t, format.Newest)
 	c, files, before := l.c, f.names("values-"), f.bytesOf("values-")

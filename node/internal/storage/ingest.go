@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/node/values"
@@ -35,12 +37,28 @@ func (in *ingest) Write(p []byte) (int, error) {
 	if !in.started {
 		in.started = true
 		in.freeAtStart = core.FreeBytes(in.ports.SnapshotDisk)
+		if err := in.removeLeftover(); err != nil {
+			return 0, err
+		}
 		// Two states do not share a value file, because one of them will be deleted entirely.
 		if err := in.files.Rotate(); err != nil {
 			return 0, err
 		}
 	}
 	return in.restorer.Write(p)
+}
+
+// removeLeftover deletes the file of an earlier transfer of this snapshot, which Raft did not use.
+// The collector would spare it for its name, and delete the value files that it references.
+func (in *ingest) removeLeftover() error {
+	err := in.ports.SnapshotDisk.Remove(snapshot.Name(in.mark.Index, in.mark.Term))
+	if errors.Is(err, port.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return in.ports.SnapshotDisk.SyncDir()
 }
 
 // Finish implements transfer.Intake.

@@ -134,6 +134,7 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) {
 	if with == nil {
 		with = c.r.Clients.Add()
 		with.At = x
+		with.Retries = false
 		c.script.clients = append(c.script.clients, with)
 	}
 	op, group := 0, "s" // the group of all keys of scripts

@@ -88,6 +88,7 @@ var scenarios = []Part{
 	drawn(1, "without some", Strikes, scenario.WithoutSome),
 	drawn(4, "dies within a change", Strikes, scenario.DiesWithinChange),
 	drawn(3, "replaced", Strikes, scenario.Replaced),
+	drawn(3, "removed under load", Strikes, scenario.RemovedUnderLoad),
 	drawn(3, "reverted disk", Strikes, scenario.RevertedDisk),
 	drawn(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
 	drawn(2, "learners", Strikes, scenario.Learners),

@@ -19,7 +19,7 @@ import (
 // machine, a few hundred milliseconds are not enough to apply it.
 const departureTicks = 10
 
-// maxDepartureBytes bounds the entries that a removed member is sent per tick.
+// maxDepartureBytes bounds the entries that are kept for a removed member.
 const maxDepartureBytes = 4 << 20
 
 // Departures tracks recently removed members, and dismisses each once its vote is not needed.
@@ -60,6 +60,34 @@ type departure struct {
 	// index is a committed index that covers the removal. The member is assumed to have the
 	// entries up to match.
 	index, match uint64
+	// tail is the end of the log up to index, which a snapshot would drop from memory. It follows
+	// the entry at base, whose term is baseTerm.
+	tail           []*raftpb.Entry
+	base, baseTerm uint64
+}
+
+// keepTail copies the last entries up to dep.index that are in memory.
+func (d *Departures) keepTail(dep *departure) {
+	entries := d.log.EntriesAfter(0)
+	end := len(entries)
+	for end > 0 && entries[end-1].GetIndex() > dep.index {
+		end--
+	}
+	start := end
+	for bytes := 0; start > 0 && bytes < maxDepartureBytes; start-- {
+		bytes += len(entries[start-1].GetData())
+	}
+	dep.tail = slices.Clone(entries[start:end])
+	dep.base = dep.index - uint64(len(dep.tail))
+	dep.baseTerm, _ = d.log.Storage().Term(dep.base) // 0 matches no entry
+}
+
+// term returns the term of an entry from base to index.
+func (dep *departure) term(index uint64) uint64 {
+	if index == dep.base {
+		return dep.baseTerm
+	}
+	return dep.tail[index-dep.base-1].GetTerm()
 }
 
 // NewDepartures returns the task that dismisses removed members. dismiss is called for each.
@@ -74,8 +102,11 @@ func (d *Departures) Sync() {
 	for _, m := range d.env.Machine().Departing() {
 		if id := port.MemberID(m.ID); id != d.env.ID() && d.find(id) == nil {
 			applied, _ := d.env.Machine().Applied()
-			dep := &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}, index: applied, match: applied}
+			last, _ := d.log.Storage().LastIndex() // later entries may be applied, but no removal
+			index := min(applied, last)
+			dep := &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}, index: index, match: index}
 			d.list = append(d.list, dep)
+			d.keepTail(dep)
 			d.replicate(dep)
 		}
 	}
@@ -110,34 +141,22 @@ func (d *Departures) Tick(port.Instant) {
 
 var markRemovalReplicated = mark.Rare("a leader sends entries to a member that it has removed")
 
-// replicate makes the leader send a removed member its next entries, and their commit index. A
-// member that needs entries from the WAL gets none: it lags so far that it redirects its clients.
+// replicate makes the leader send a removed member the entries that it lacks, and their commit
+// index. One that needs more than the tail gets none: it lags so far that it redirects its clients.
 func (d *Departures) replicate(dep *departure) {
-	if !d.env.IsLeaderIn(d.env.Term()) {
+	if !d.env.IsLeaderIn(d.env.Term()) || dep.match < dep.base {
 		return
 	}
-	entries := d.log.EntriesAfter(dep.match)
-	logTerm, err := d.log.Storage().Term(dep.match)
-	if err != nil || dep.match < dep.index &&
-		(len(entries) == 0 || entries[0].GetIndex() != dep.match+1) {
-		return
-	}
-	n := 0
-	for bytes := 0; n < len(entries) && entries[n].GetIndex() <= dep.index; n++ {
-		bytes += len(entries[n].GetData())
-		if n > 0 && bytes > maxDepartureBytes {
-			break
-		}
-	}
-	markRemovalReplicated.HitIf(n > 0)
+	entries := dep.tail[dep.match-dep.base:]
+	markRemovalReplicated.HitIf(len(entries) > 0)
 	msg := &raftpb.Message{
 		Type:    raftpb.MsgApp.Enum(),
 		From:    new(uint64(d.env.ID())),
 		To:      new(uint64(dep.peer.ID)),
 		Term:    new(d.env.Term()),
 		Index:   &dep.match,
-		LogTerm: &logTerm,
-		Entries: entries[:n],
+		LogTerm: new(dep.term(dep.match)),
+		Entries: entries,
 		Commit:  &dep.index,
 	}
 	d.ports.Network.Send(dep.peer.ID, wire.RaftClass(msg), wire.EncodeRaft(msg))
@@ -151,7 +170,7 @@ func (d *Departures) TakeResponse(from port.MemberID, msg *raftpb.Message) bool 
 		return false
 	}
 	if msg.GetReject() {
-		dep.match = d.lastUpToTerm(min(msg.GetRejectHint(), dep.index), msg.GetLogTerm())
+		dep.match = dep.lastUpToTerm(min(msg.GetRejectHint(), dep.index), msg.GetLogTerm())
 	} else {
 		dep.match = min(msg.GetIndex(), dep.index)
 	}
@@ -160,12 +179,9 @@ func (d *Departures) TakeResponse(from port.MemberID, msg *raftpb.Message) bool 
 
 // lastUpToTerm returns the last index, up to index, whose entry has no later term than term. As in
 // Raft, it skips the entries that conflict with those of a member that has rejected an append.
-func (d *Departures) lastUpToTerm(index, term uint64) uint64 {
-	for ; index > 0; index-- {
-		own, err := d.log.Storage().Term(index)
-		if err != nil || own <= term {
-			break
-		}
+func (dep *departure) lastUpToTerm(index, term uint64) uint64 {
+	for index > dep.base && dep.term(index) > term {
+		index--
 	}
 	return index
 }

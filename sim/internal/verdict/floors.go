@@ -72,6 +72,7 @@ var Floors = []Floor{
 	{"scrubs", 120, 100},
 	{"unproved", 20, 80},
 	{"late renewal", 40, 80},
+	{"removed under load", 20, 80},
 	{"failover", 20, 100},
 	{"hung leader", 24, 100},
 	{"flood", 20, 100},

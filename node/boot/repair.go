@@ -476,7 +476,8 @@ func (s *Start) peersToAsk() (others, own []string, err error) {
 		}
 	}
 	if len(others) == 0 {
-		return nil, nil, fmt.Errorf("--repair-from-peers: --initial-cluster=%s names no other member that has the data", s.InitialCluster)
+		return nil, nil, fmt.Errorf("--repair-from-peers: --initial-cluster=%s names no other "+
+			"member that has the data. List the other members there, if there are any", s.InitialCluster)
 	}
 	first := s.round % len(others)
 	return slices.Concat(others[first:], others[:first]), byName[s.Name], s.Others.Prepare()

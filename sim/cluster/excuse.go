@@ -76,6 +76,9 @@ var notLetIn = Excuse{
 		if words := rightMembers.FindStringSubmatch(err.Error()); words != nil && s.Cluster.Healed {
 			s.advised = words[1]
 		}
+		if is && s.Cluster.Healed && strings.Contains(err.Error(), "List the other members") {
+			s.Flags.JoinExisting = true // see Seat.flags
+		}
 		if is && s.Removed {
 			s.Gone, s.Absent = true, true
 		}

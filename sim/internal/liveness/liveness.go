@@ -297,7 +297,8 @@ func (c *core) adapt() {
 	mixed := c.Checks.Older != 0
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
-		if verdict.ErraticMember.If(&c.Counts, leads && c.hasErraticLinks(s)) ||
+		erratic := leads && c.hasErraticLinks(s) || c.cannotCompact(s)
+		if verdict.ErraticMember.If(&c.Counts, erratic) ||
 			verdict.MixedBuilds.If(&c.Counts, mixed && (leads && c.isFaulty(s) || c.holdsAlarm(s))) ||
 			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
@@ -331,8 +332,7 @@ func (c *core) mustHandOver(s *cluster.Seat) bool {
 	if !c.isFaulty(s) {
 		return false
 	}
-	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: cluster.WALLane}
-	return s.Host.Paused() || slices.Contains(c.Effects.On(s.Host), hung) ||
+	return s.Host.Paused() || c.hasHungWAL(s) ||
 		slices.Contains(c.distant, s) || c.hasErraticLinks(s) || c.Checks.Older != 0 ||
 		s.Process.Member.Status().Health.Cause == node.DiskFull
 }
@@ -355,19 +355,33 @@ func (c *core) campaigns(s *cluster.Seat) bool {
 	return s.Process.Role == node.Candidate || leader != nil && s.Process.Term > leader.Process.Term
 }
 
-// holdsAlarm reports whether a member outside the core has raised NOSPACE for its full disk, rather
-// than for the quota.
+// holdsAlarm reports whether a member outside the core has raised NOSPACE for its full disk.
 func (c *core) holdsAlarm(s *cluster.Seat) bool {
+	return s.Absent && c.Effects.Has(s.Host, effect.FullDisk) && c.raisedBelowQuota(s)
+}
+
+// cannotCompact reports whether a member keeps NOSPACE raised as hung I/O pins its old versions. If
+// its WAL hangs, the leader must clear that alarm.
+func (c *core) cannotCompact(s *cluster.Seat) bool {
+	return c.Effects.Has(s.Host, effect.StalledLane) && !c.hasHungWAL(s) && c.raisedBelowQuota(s)
+}
+
+func (c *core) hasHungWAL(s *cluster.Seat) bool {
+	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: cluster.WALLane}
+	return slices.Contains(c.Effects.On(s.Host), hung)
+}
+
+// raisedBelowQuota reports whether a member has an alarm although the leader's data is small.
+func (c *core) raisedBelowQuota(s *cluster.Seat) bool {
 	leader := c.Leader()
-	if leader == nil || !s.Absent || !c.Effects.Has(s.Host, effect.FullDisk) {
+	if leader == nil {
 		return false
 	}
 	v := leader.Process.Member.AcquireView()
 	defer v.Release()
 	stored, _ := v.Sizes()
-	return stored < c.Setup.Node.AlarmQuota/8*7 && slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
-		return a.GetMemberID() == uint64(s.Peer.ID)
-	})
+	own := func(a *pb.AlarmMember) bool { return a.GetMemberID() == uint64(s.Peer.ID) }
+	return stored < c.Setup.Node.AlarmQuota/8*7 && slices.ContainsFunc(v.Alarms(), own)
 }
 
 // observe holds the settled core to its deadlines. It returns false if the core must settle again:

@@ -245,3 +245,22 @@ func TestRestore_MembersWithoutAQuorumOfOneBackupSayWhyTheyWait(t *testing.T) {
 		}
 	}
 }
+
+// The cluster knows that this member has started, so it must not come back as a candidate.
+func TestRestore_ALateMemberCrashesAsSoonAsItHasJoined(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	for _, s := range c.seats {
+		s.restore("a")
+	}
+	c.seat(1).open()
+	c.seat(2).open()
+	l, late := c.leader(), c.seat(3)
+	late.open()
+	c.until("it has joined", func() bool { return late.member.bootstrap == nil })
+	late.slowWAL(time.Hour)
+	late.propose(put("k", 0))
+	c.until("its write is applied", func() bool { return l.member.machine.HasProposed(3) })
+	late.kill()
+	late.open()
+	c.until("it is level", level(l, late))
+}

@@ -223,7 +223,13 @@ func (b *Bootstrap) decide() {
 	case identity.Join:
 		b.env.Log(port.Info, "the cluster is already bootstrapped, and has admitted this member: "+
 			"joining it", "told-by", d.By)
-		b.initLog(d.Genesis, b.hardState(0), nil, 0)
+		hs := b.hardState(0)
+		if b.base != 0 {
+			// A leader has admitted this member, so that term has begun. With the restored term it
+			// would restart as a candidate, which its peers refuse once it has proposed.
+			*hs.Term++
+		}
+		b.initLog(d.Genesis, hs, nil, 0)
 	case identity.Refuse:
 		b.halt(d.By)
 	case identity.UseLegacy:

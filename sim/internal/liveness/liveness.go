@@ -13,6 +13,7 @@
 package liveness
 
 import (
+	"reflect"
 	"slices"
 	"time"
 
@@ -84,8 +85,10 @@ func Check(clients *client.Clients) {
 	if !late {
 		c.breakOutsiders(chance)
 	}
-	c.On.Reconfigured.Add(func(_ *cluster.Process, change cluster.Change) {
-		if change.Newest {
+	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
+		// A lagging outsider reports the same members again with each snapshot that it installs.
+		repeated := p.Seat.Absent && reflect.DeepEqual(change.Before, change.Now)
+		if change.Newest && !repeated {
 			c.noteChange()
 		}
 	})

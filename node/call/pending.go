@@ -42,7 +42,7 @@ const (
 	AwaitValue
 	// InTurns: Need.Begin is to be called in a turn, and to call done in that one or a later one.
 	InTurns
-	// Backoff: some time is to pass before the client is sent elsewhere. Package serve waits.
+	// Backoff: package serve decides when to send the client elsewhere, by its earlier attempts.
 	Backoff
 )
 
@@ -51,6 +51,7 @@ type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
 	Effort  Effort                  // with Work
+	InTime  bool                    // with Backoff: the member would be slow, but meet the deadline
 	Digest  uint32                  // with Backoff: equal for all attempts of a call
 	Bytes   int64                   // with Propose: the values that it reads; with Work: not 0 if it may read the disk
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member

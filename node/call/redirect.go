@@ -22,19 +22,29 @@ var (
 	markRecovered  = mark.Rare("a member recovers while it delays a redirect")
 )
 
-// checkHealth sends a call to another member if it would time out here. The call has had no effect
+// checkHealth sends a call to another member if it would be slow here. The call has had no effect
 // yet, so clientv3 may repeat it even if it is a write.
 //
 // Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. The
 // exception is a full disk, which only an operator frees. etcd's member would have exited.
 func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
-	if !p.unhealthy || !p.redirects(p.at.Status().Health) {
-		markRecovered.HitIf(waited)
+	if !p.unhealthy {
 		return nil
 	}
+	h := p.at.Status().Health
+	if h.Wait == 0 || !p.who.Retries && h.Cause != node.DiskFull || !p.suffersFrom(h.Cause) {
+		markRecovered.HitIf(waited && h.Wait == 0)
+		return nil
+	}
+	late := h.Redirects(p.timeLeft())
+	if !late && p.step.Kind == Renew {
+		return nil // each redirect would cost its client a new stream
+	}
 	if p.who.Retries && !waited {
-		p.need.Kind = Backoff
-		p.need.Digest = p.digest()
+		p.need = Need{Kind: Backoff, Digest: p.digest(), InTime: !late}
+		return nil
+	}
+	if !late {
 		return nil
 	}
 	markRedirected.Hit()
@@ -57,15 +67,12 @@ func (p *Pending[Req, Resp]) digest() uint32 {
 	return crc32.ChecksumIEEE(b)
 }
 
-func (p *Pending[Req, Resp]) redirects(h node.Health) bool {
-	if h.Wait == 0 || !p.who.Retries && h.Cause != node.DiskFull || !p.suffersFrom(h.Cause) {
-		return false
-	}
-	var left time.Duration
+// timeLeft returns the time until the client's deadline, or 0.
+func (p *Pending[Req, Resp]) timeLeft() time.Duration {
 	if timed, ok := p.who.Patience.(Timed); ok {
-		left = timed.TimeLeft()
+		return timed.TimeLeft()
 	}
-	return h.Redirects(left)
+	return 0
 }
 
 // suffersFrom reports whether the call needs what the member lacks.

@@ -3,6 +3,7 @@ package serve
 import (
 	"time"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 )
@@ -15,19 +16,29 @@ func (c *Call) TimeLeft() time.Duration {
 	return 0
 }
 
-// redirectTimes holds, by digest, until when a call counts as a retry. A collision only delays a
-// redirect.
-type redirectTimes [4096]port.Instant
+// redirects holds, by digest, the recent attempts of calls at an unhealthy member. A collision only
+// makes a first attempt count as a later one.
+type redirects [4096]struct {
+	attempts int
+	until    port.Instant
+}
 
-// maxEndpoints is how many unhealthy members may delay a call before it comes back.
-const maxEndpoints = 7
+const (
+	// maxEndpoints is how many unhealthy members may delay a call before it comes back.
+	maxEndpoints = 7
+	// slowAttempts is how often a member that is merely slow redirects a call. clientv3 shares its
+	// round robin between calls, so a retry may come back although there are healthy endpoints.
+	slowAttempts = 6
+)
 
-// backoff returns for how long a redirect is delayed. A first attempt is not, so a client with a
-// healthy endpoint loses only a round trip.
+// backoff returns when the call goes on, and the error that ends it then. Without an error it is
+// judged again. A first attempt is redirected at once, so a client with a healthy endpoint loses
+// only a round trip.
 //
-// A call that comes back may have no such endpoint. clientv3 makes 100 attempts, nearly without a
-// pause, and they must last until its deadline, as a waiting call would have.
-func (c *Call) backoff(digest uint32) time.Duration {
+// A call that keeps coming back has no such endpoint. A member that would be in time then serves
+// it. Another one delays it: clientv3 makes 100 attempts, nearly without a pause, and they must last
+// until its deadline, as a waiting call would have.
+func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	k := c.carrier
 	now := k.Host.Now()
 	delay := k.ElectionTimeout
@@ -37,13 +48,20 @@ func (c *Call) backoff(digest uint32) time.Duration {
 	k.Host.Lock()
 	defer k.Host.Unlock()
 	if k.redirects == nil {
-		k.redirects = new(redirectTimes)
+		k.redirects = new(redirects)
 	}
-	until := &k.redirects[int(digest%uint32(len(k.redirects)))]
-	retry := now < *until
-	*until = max(*until, now.Add(maxEndpoints*delay+k.ElectionTimeout))
-	if !retry {
-		return 0
+	r := &k.redirects[need.Digest%uint32(len(k.redirects))]
+	if now >= r.until {
+		r.attempts = 0
 	}
-	return delay
+	r.attempts++
+	r.until = max(r.until, now.Add(maxEndpoints*delay+k.ElectionTimeout))
+	switch {
+	case r.attempts == 1, need.InTime && r.attempts <= slowAttempts:
+		return 0, node.ErrElsewhere
+	case need.InTime:
+		r.attempts = 0
+		return 0, nil
+	}
+	return delay, nil
 }

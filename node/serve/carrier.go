@@ -47,7 +47,7 @@ type Carrier struct {
 	// reading bounds the threads that small reads block on the disk.
 	sending, reading places
 	// redirects is nil until the first redirect. The host's lock guards it.
-	redirects *redirectTimes
+	redirects *redirects
 }
 
 // readsPerPlace is how many small reads may wait for the disk, for each of Config.Places.

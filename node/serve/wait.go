@@ -35,7 +35,8 @@ func (w *wait) await(c *Call, need call.Need) (got call.Result, there bool) {
 		w.call = c
 		w.state.Store(asked)
 		if need.Kind == call.Backoff {
-			c.carrier.Host.After(c.backoff(need.Digest), func() { w.Resumed(call.Result{}) })
+			delay, err := c.backoff(need)
+			c.carrier.Host.After(delay, func() { w.Resumed(call.Result{Err: err}) })
 		} else {
 			c.asks = append(c.asks, call.Wait{Need: need, For: w})
 		}

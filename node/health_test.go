@@ -78,7 +78,7 @@ func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	c.seat(3).member.env.Config().AvoidLeadership = true
 	c.until("the preferred member leads", c.seat(2).leads)
 	c.delay(2, 300*time.Millisecond)
-	c.until("it hands over as it is slow", func() bool { return c.seat(1).leads() || c.seat(3).leads() })
+	c.until("it hands over", func() bool { return c.seat(1).leads() || c.seat(3).leads() })
 	c.run(time.Second) // until the old leader knows
 	term := c.leader().member.Status().Term
 	c.run(2 * time.Minute)
@@ -133,7 +133,7 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 	c.seat(2).size = 1 << 30
 	c.run(10 * time.Second)
 	if len(c.leader().alarms()) > 0 || full.member.Status().Applied < last.Index {
-		t.Fatalf("with space again it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
+		t.Fatalf("with space it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
 	}
 }
 

@@ -118,7 +118,7 @@ func TestNoLeader_AShortOutageFailsNoClient(t *testing.T) {
 	rawPut := begin(t, "a put without retries", func(ctx context.Context) (*pb.PutResponse, error) {
 		return raw.Put(ctx, &pb.PutRequest{Key: []byte("raw")})
 	})
-	stale := begin(t, "a serializable read", func(ctx context.Context) (*clientv3.GetResponse, error) {
+	stale := begin(t, "a local read", func(ctx context.Context) (*clientv3.GetResponse, error) {
 		return client.Get(ctx, "before", clientv3.WithSerializable())
 	})
 	if got := must[*clientv3.GetResponse](t)(stale.result()); got.Count != 1 {

@@ -102,7 +102,7 @@ func noticed(m *member) func() bool {
 	return func() bool {
 		text := m.logText()
 		return ended(m)() || strings.Contains(text, "disk space, and raised the NOSPACE alarm") ||
-			strings.Contains(text, "low on disk space, and takes no entries")
+			strings.Contains(text, `"cause":"disk_full"`)
 	}
 }
 

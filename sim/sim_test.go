@@ -140,7 +140,7 @@ func inDir(dir string) func(string) (string, io.WriteCloser, error) {
 // showed: a seed shows something else as soon as the workload changes. Such a bug, and what few
 // seeds reach, has a plan in testdata/plans, or a test.
 var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 32, 34, 37,
-	39, 42, 50, 52, 53, 55, 57, 58, 72, 80000089, 110, 146, 243, 3092, 4091,
+	39, 42, 50, 52, 53, 55, 57, 58, 72, 76, 80000089, 110, 146, 243, 3092, 4091,
 	51, 69, 86, 91, 100, // users and roles
 	11, 31, 36, 44, // calls go as bytes
 	41, 102, // members keep the past

@@ -32,6 +32,8 @@ type balancer struct {
 	created    bool
 	isOpen     func() bool
 	closeWatch func()
+	// installed reports that the member of the current attempt has installed a snapshot since.
+	installed bool
 }
 
 // callTimeout is the default of etcdctl.
@@ -50,6 +52,9 @@ func newBalancer(c *client.Clients, endpoints func() []*cluster.Seat) *balancer 
 	b.WatchRequiresLeader = true
 	b.RequireLeader(false)
 	b.round = b.begin
+	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) {
+		b.installed = b.installed || p.Seat == b.seat
+	})
 	b.moveTo(c.Seats[0])
 	b.nextRound()
 	return b
@@ -81,12 +86,19 @@ func (b *balancer) call(what string, idempotent bool, send func(done func(error)
 		if b.steps != step || !b.next() {
 			return
 		}
+		b.installed = false
 		send(func(err error) {
 			refused := errors.Is(err, node.ErrElsewhere) || errors.Is(err, client.ErrConnection) ||
 				errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) ||
 				errors.Is(err, node.ErrNotProposed)
 			if refused || idempotent && status.Code(err) == codes.Unavailable {
 				b.Run.World.After(time.Millisecond, world.Client, attempt)
+				return
+			}
+			unknown := b.steps == step && b.installed && errors.Is(err, rpctypes.ErrGRPCTimeout)
+			if b.check.SkipIf(&b.Run.Counts, unknown, verdict.WriteInSnapshot) {
+				b.steps++
+				b.nextRound()
 				return
 			}
 			done(err)

@@ -71,6 +71,8 @@ var (
 var (
 	ErraticMember = exemption("erratic member",
 		"a member outside the core delays or loses only some messages or I/O")
+	WriteInSnapshot = exemption("write in a snapshot",
+		"a member that receives a forwarded write within a snapshot does not learn its result")
 	MixedBuilds = exemption("mixed builds",
 		"an older build neither reports its health nor hands over")
 	NoPreVote = exemption("no pre-vote",

@@ -53,7 +53,7 @@ func (r *Injector) repair(s *cluster.Seat, refusal error) {
 	r.AllowChanges()
 	switch {
 	case boot.Repairable(s.Host.Tree(), refusal):
-	case damage.Wiped(s):
+	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, node.ErrBootstrapped):
 		refusal = nil
 	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, node.ErrStaleData),
 		errors.Is(refusal, datadir.ErrWALPlace): // the flag leaves data alone that may be intact

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/damage"
 )
@@ -82,9 +84,19 @@ func (r *Injector) recordWipe(s *cluster.Seat, restore func()) {
 	}
 }
 
+// lacksWAL reports whether a fault has deleted a member's disks, or only its WAL. If the WAL had no
+// entries yet, --repair-from-peers treats the two alike.
+func lacksWAL(s *cluster.Seat) bool {
+	if damage.Wiped(s) {
+		return true
+	}
+	_, _, _, err := wal.Whose(s.Host.Disk("wal"))
+	return damage.Corrupt(s) && errors.Is(err, port.ErrNotExist)
+}
+
 // isWiped reports whether an error is the refusal of a member that has lost its disks.
 func isWiped(s *cluster.Seat, err error, _ bool) bool {
-	refused := damage.Wiped(s) && errors.Is(err, node.ErrBootstrapped)
+	refused := lacksWAL(s) && errors.Is(err, node.ErrBootstrapped)
 	if refused {
 		s.Cluster.Counts.Barred++
 	}

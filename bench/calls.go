@@ -24,8 +24,12 @@ const firstWarmUps = 4
 func (callsLoad) kind() string           { return "calls" }
 func (l callsLoad) lasts() time.Duration { return l.calls.warmUp + l.calls.measure }
 func (l callsLoad) load() string {
-	return fmt.Sprintf("%s, %d B, %d %s clients/%d connections%v", l.calls.op,
+	text := fmt.Sprintf("%s, %d B, %d %s clients/%d connections%v", l.calls.op,
 		l.calls.keys.valueBytes, l.calls.clients, l.client, l.calls.conns, l.under)
+	if l.calls.rate > 0 {
+		text += fmt.Sprintf(", %d/s", l.calls.rate)
+	}
+	return text
 }
 
 func (l callsLoad) conditions() conditions { return l.under }

@@ -56,6 +56,8 @@ type load struct {
 	measure time.Duration
 	// pause is the time between two calls of one client.
 	pause time.Duration
+	// rate, unless 0, limits the calls per second of all clients together.
+	rate int
 }
 
 // result is what one run measured.
@@ -111,6 +113,8 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 		firstErr atomic.Pointer[string]
 		wg       sync.WaitGroup
 	)
+	start := time.Now()
+	var scheduled atomic.Int64 // calls of a load with a rate
 	hists := make([]histogram, len(conns))
 	for i, c := range conns {
 		for j := range perConn {
@@ -118,6 +122,11 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 				request := l.newRequests(&next)
 				begin := time.Now()
 				for phase.Load() != stopping {
+					if l.rate > 0 {
+						due := time.Duration(scheduled.Add(1)) * time.Second / time.Duration(l.rate)
+						sleep(callCtx, time.Until(start.Add(due)))
+						begin = time.Now()
+					}
 					n, err := c.call(callCtx, j, l.op.method(), request())
 					if err == nil && l.op != opPut && n < l.keys.valueBytes {
 						err = fmt.Errorf("an answer of %d bytes holds no value", n)

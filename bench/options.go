@@ -26,7 +26,7 @@ type options struct {
 	ops, members    string
 	client, clients string
 	under           conditions
-	rounds          int
+	rounds, rate    int
 	measure, warm   time.Duration
 	keys            keys
 	watch           watchLoad
@@ -71,6 +71,7 @@ func parse(args []string) (o options, _ error) {
 		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3")
 	f.BoolVar(&o.under.tls, "tls", false,
 		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
+	f.IntVar(&o.rate, "rate", 0, "put, lrange, srange: calls per second of all clients (0: no limit)")
 	f.DurationVar(&o.under.fsync, "fsync-delay", 0,
 		"put, lrange, srange: time added to each fsync of all members; needs strace")
 	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange, srange: clients/connections of each load")
@@ -119,6 +120,8 @@ func (o options) validate() error {
 		return fmt.Errorf("-client=%s: want raw, grpc or clientv3", o.client)
 	case o.under.tls && o.client != nameClientV3:
 		return errors.New("-tls needs -client=clientv3")
+	case o.rate < 0:
+		return errors.New("-rate must not be negative")
 	case o.under.fsync < 0:
 		return errors.New("-fsync-delay must not be negative")
 	case o.gray.parallel < 1:
@@ -242,7 +245,8 @@ func (o options) callsLoads(kind op) (works []workload, _ error) {
 		if cmp.Or(err1, err2) != nil || conns < 1 || clients < conns || clients%conns != 0 {
 			return nil, fmt.Errorf("-clients: %q: want clients/connections, the first a multiple of the second", text)
 		}
-		l := load{op: kind, clients: clients, conns: conns, keys: o.keys, warmUp: o.warm, measure: o.measure}
+		l := load{op: kind, clients: clients, conns: conns, keys: o.keys, rate: o.rate,
+			warmUp: o.warm, measure: o.measure}
 		works = append(works, callsLoad{l, o.client, o.under})
 	}
 	return works, nil

@@ -28,6 +28,7 @@ var pageLoads = []string{
 	podSized + "-ops=put,lrange -clients=100/10 -client=grpc",
 	"-ops=put -clients=1000/100 -client=grpc",
 	"-ops=put,lrange -clients=1000/100",
+	"-ops=put -clients=1000/100 -client=grpc -rate=5000 -measure=10s",
 	"-ops=nosync,watch,lease,failover,store,kube,beats",
 }
 
@@ -183,6 +184,13 @@ func callsRows(w callsLoad) (place string, _ []pageRow) {
 		with = ", 1 client"
 	}
 	switch {
+	case w.calls.rate > 0:
+		at := fmt.Sprintf(" at %s %ss/s", grouped(w.calls.rate), call)
+		return "memory", []pageRow{
+			{"memory of three members" + at, "RSS", false},
+			{"achieved " + call + "s/s", "requests/s", false},
+			{"CPU per " + call + at, "server CPU/request", false},
+		}
 	case w.under.fsync > 0:
 		place = "disks"
 		with += fmt.Sprintf(", %d ms fsyncs", w.under.fsync.Milliseconds())

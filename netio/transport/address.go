@@ -66,7 +66,7 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 	if !a.secure {
 		return conn, nil
 	}
-	secure, err := credentials.Client(ctx, conn, a.host)
+	secure, err := credentials.Client(ctx, &corkedConn{Conn: conn}, a.host)
 	if err != nil {
 		_ = conn.Close()
 		return nil, &stoodError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
@@ -98,7 +98,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 		}
 		l = tuningListener{l}
 		if a.secure {
-			l = credentials.Listener(l)
+			l = credentials.Listener(corkingListener{l})
 		}
 		listeners = append(listeners, l)
 	}

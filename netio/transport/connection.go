@@ -122,7 +122,7 @@ func (p *peer) write(c *connection) error {
 			if err := c.SetWriteDeadline(time.Now().Add(p.t.config.WriteTimeout)); err != nil {
 				return err
 			}
-			n, err := c.Write(buffer)
+			n, err := writeBatch(c.Conn, buffer)
 			p.stats.sentBytes.Add(uint64(n))
 			if err != nil {
 				return err

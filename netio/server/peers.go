@@ -22,12 +22,22 @@ type peers struct {
 	gate *gate
 }
 
-var _ port.Network = (*peers)(nil)
+var (
+	_ port.Network         = (*peers)(nil)
+	_ port.EncodingNetwork = (*peers)(nil)
+)
 
 // SetPeers implements port.Network.
 func (p *peers) SetPeers(list []port.Peer) {
 	p.Transport.SetPeers(list)
 	p.gate.open()
+}
+
+// SendEncoded implements port.EncodingNetwork.
+func (p *peers) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	p.EncodeAndSend(to, class, size, encode)
 }
 
 // gate holds back whatever is to pass through it, until it is opened. It is never closed again.

@@ -252,7 +252,7 @@ func (b *between) send(messages int) {
 	for sender := range classes {
 		b.Go(fmt.Sprint("sender ", sender), func() {
 			for n := range messages {
-				b.ends[0].Send(2, port.Class(sender), message(sender, n))
+				encodeAndSend(b.ends[0], 2, port.Class(sender), message(sender, n))
 			}
 		})
 	}

@@ -42,6 +42,7 @@ type peer struct {
 	rest   []byte
 	// scratch is where direct writes put their frame together.
 	scratch []byte
+	arena   arena
 	reports reports
 }
 
@@ -56,7 +57,18 @@ func newPeer(t *Transport, q port.Peer) *peer {
 // send queues a message, or writes it at once if nothing else is being written.
 func (p *peer) send(class port.Class, payload []byte) {
 	p.mu.Lock()
+	p.sendAndUnlock(class, payload)
+}
+
+// sendEncoded is send for a message that is built in the arena.
+func (p *peer) sendEncoded(class port.Class, size int, encode func([]byte) []byte) {
+	p.mu.Lock()
+	p.sendAndUnlock(class, encode(p.arena.take(size)))
+}
+
+func (p *peer) sendAndUnlock(class port.Class, payload []byte) {
 	if p.sendDirectly(class, payload) {
+		p.arena.reset() // nothing is queued, and the writer has no frames
 		p.mu.Unlock()
 		return
 	}
@@ -78,6 +90,9 @@ func (p *peer) send(class port.Class, payload []byte) {
 func (p *peer) cut(c *connection, frames []frame.Frame, size int, maySleep bool) (_ []frame.Frame, stay bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.queues[port.Urgent].len()+p.queues[port.Normal].len()+p.queues[port.Bulk].len() == 0 {
+		p.arena.reset() // the frames of the last call have been copied
+	}
 	stay = p.out == c
 	if !stay && c.over {
 		return frames, false // they begin anew on another connection

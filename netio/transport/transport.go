@@ -165,12 +165,29 @@ func New(c Config) *Transport {
 
 // Send implements port.Network.
 func (t *Transport) Send(to port.MemberID, class port.Class, payload []byte) {
-	t.mu.RLock()
-	p, closed := t.peers[to], t.closed
-	t.mu.RUnlock()
-	if p != nil && !closed {
+	if p := t.recipient(to); p != nil {
 		p.send(class, payload)
 	}
+}
+
+// EncodeAndSend is port.EncodingNetwork.SendEncoded. It has another name, so that a type that embeds
+// the transport and overrides Send still sees all messages.
+func (t *Transport) EncodeAndSend(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	if p := t.recipient(to); p != nil {
+		p.sendEncoded(class, size, encode)
+	}
+}
+
+// recipient returns the peer with this id, or nil if it is unknown or the transport is closed.
+func (t *Transport) recipient(id port.MemberID) *peer {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.closed {
+		return nil
+	}
+	return t.peers[id]
 }
 
 // SetPeers implements port.Network.

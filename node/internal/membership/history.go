@@ -104,13 +104,27 @@ func (s sealer) Send(to port.MemberID, class port.Class, payload []byte) {
 	if id := uint64(s.history.id); id != 0 {
 		switch wire.Kind(payload) {
 		case wire.KindProbe, wire.KindProbeResp:
-		case wire.KindRaft, wire.KindForward, wire.KindForwardIn: // encoded anew for each send
+		case wire.KindRaft: // encoded anew for each send
 			payload = wire.Seal(payload, id)
 		default:
 			payload = wire.Seal(append(make([]byte, 0, len(payload)+wire.SealBytes), payload...), id)
 		}
 	}
 	s.Network.Send(to, class, payload)
+}
+
+// SendEncoded implements port.EncodingNetwork. size must include wire.SealBytes, and the message
+// must be no probe.
+func (s sealer) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	id := uint64(s.history.id)
+	port.SendEncoded(s.Network, to, class, size, func(b []byte) []byte {
+		if id == 0 {
+			return encode(b)
+		}
+		return wire.Seal(encode(b), id)
+	})
 }
 
 var markForeignMessage = mark.Rare("a member drops a message of another history")

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
 )
 
 // forward is the message in which a follower sends a batch to the leader.
@@ -20,8 +21,11 @@ func ForwardedBatch(payload []byte) []byte {
 	return f.batch
 }
 
-func (f forward) encode() []byte {
-	b := make([]byte, 0, 1+8+len(f.batch)+wire.SealBytes)
+func (f forward) send(n port.Network, leader port.MemberID, class port.Class) {
+	port.SendEncoded(n, leader, class, 1+8+len(f.batch)+wire.SealBytes, f.append)
+}
+
+func (f forward) append(b []byte) []byte {
 	if f.term == 0 {
 		b = append(b, wire.KindForward)
 	} else {

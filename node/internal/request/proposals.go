@@ -315,11 +315,11 @@ func (p *Proposals) Send(b *proposalBatch) bool {
 		}
 	case p.env.Machine().Format() >= format.Departures:
 		msg := forward{term: p.env.Term(), batch: b.State.encoded}
-		p.ports.Network.Send(p.env.Leader(), networkClass(b), msg.encode())
+		msg.send(p.ports.Network, p.env.Leader(), networkClass(b))
 	default:
 		lastTerm = math.MaxUint64 // a delayed message may reach the leader of any later term
 		msg := forward{batch: b.State.encoded}
-		p.ports.Network.Send(p.env.Leader(), networkClass(b), msg.encode())
+		msg.send(p.ports.Network, p.env.Leader(), networkClass(b))
 	}
 	if !b.State.sent {
 		b.State.sent = true

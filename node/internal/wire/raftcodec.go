@@ -5,6 +5,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
@@ -44,6 +45,17 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	if m.Snapshot != nil || len(m.Responses) > 0 {
 		return encodeSlow(m)
 	}
+	return appendRaft(make([]byte, 0, raftSize(m)+SealBytes), m)
+}
+
+// SendEntries sends a MsgApp, in a buffer of the network's if that has any.
+func SendEntries(n port.Network, m *raftpb.Message) {
+	encode := func(b []byte) []byte { return appendRaft(b, m) }
+	port.SendEncoded(n, port.MemberID(m.GetTo()), RaftClass(m), raftSize(m)+SealBytes, encode)
+}
+
+// raftSize returns the number of bytes that appendRaft appends.
+func raftSize(m *raftpb.Message) int {
 	size := 1 + varintFieldSize(m.To) + varintFieldSize(m.From) + varintFieldSize(m.Term) +
 		varintFieldSize(m.LogTerm) + varintFieldSize(m.Index) + varintFieldSize(m.Commit) +
 		varintFieldSize(m.RejectHint) + varintFieldSize(m.Vote)
@@ -59,8 +71,12 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	for _, e := range m.Entries {
 		size += pbfield.MessageSize(entrySize(e))
 	}
+	return size
+}
 
-	b := append(make([]byte, 0, size+SealBytes), KindRaft)
+// appendRaft appends a KindRaft message without a snapshot or nested responses.
+func appendRaft(b []byte, m *raftpb.Message) []byte {
+	b = append(b, KindRaft)
 	if m.Type != nil {
 		b = appendVarintField(b, msgType, new(uint64(*m.Type)))
 	}

@@ -1,0 +1,5 @@
+//go:build !race && !detcd_interleave
+
+package transport
+
+const poisonArena = false

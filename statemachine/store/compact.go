@@ -167,6 +167,7 @@ func (s *Store) Release(oldest uint64) {
 		switch r := s.retired[n]; {
 		case r.chain != 0:
 			s.spareChains = append(s.spareChains, r.chain)
+			delete(s.lastLinked, r.chain)
 		case r.slot != 0:
 			s.values.release(r.slot)
 		default:

@@ -63,25 +63,21 @@ func (s *Store) towardsKept(v *Version, rev int64) *Version {
 	return s.Before(v)
 }
 
-// connect fills the links of v, which will be the newest version of its chain. Nothing that was
-// made at revision compacted or before is looked at through a link.
-func (s *Store) connect(v *Version, compacted int64) {
+// connect fills the links of v at p, which will be the newest version of its chain. Nothing that
+// was made at revision compacted or before is looked at through a link.
+func (s *Store) connect(p place, v *Version, compacted int64) {
 	l := v.links()
 	*l = links{next: noLink, far: noLink, size: 1}
-	for at := v.before(); at > 0; {
-		old := s.version(at)
-		next := old.links()
-		if next == nil {
-			at = old.before()
-			continue
-		}
-		l.next = link{at, old.Main()}
-		l.far = l.next
-		if next.far.main > compacted {
-			if after := s.version(next.far.at).links(); after.size == next.size {
-				l.far, l.size = after.far, 1+next.size+after.size
-			}
-		}
+	last := s.lastLinked[v.chain()]
+	s.lastLinked[v.chain()] = link{p, v.Main()}
+	if last.main <= max(compacted, 0) {
 		return
+	}
+	l.next = last
+	l.far = last
+	if next := s.version(last.at).links(); next.far.main > compacted {
+		if after := s.version(next.far.at).links(); after.size == next.size {
+			l.far, l.size = after.far, 1+next.size+after.size
+		}
 	}
 }

@@ -56,6 +56,9 @@ type Store struct {
 	agingWords               int      // of these
 	agedAtOnce               int      // how many values were found last time: as many are expected
 	agedUpTo                 int64    // the newest revision whose value has left so
+	// lastLinked has each chain's newest version with links, if it has one. Finding it through the
+	// chain would take LinkEvery cache misses. A compacted one may be gone. It is never iterated.
+	lastLinked map[uint32]link
 }
 
 // blockUse is what the machine knows of a block, in words.
@@ -84,7 +87,7 @@ type retiree struct {
 
 // New returns an empty store that keeps all values in its blocks.
 func New() *Store {
-	s := &Store{kept: make([]blockUse, 1)}
+	s := &Store{kept: make([]blockUse, 1), lastLinked: map[uint32]link{}}
 	s.log.store = s
 	s.blocks.set(0, nil)
 	s.slims.set(0, nil)
@@ -168,7 +171,7 @@ func (s *Store) push(p place, v *Version, compacted int64) {
 		s.replacedIn(was, old)
 		if v.isLinked() {
 			v.setBefore(was, 0)
-			s.connect(v, compacted)
+			s.connect(p, v, compacted)
 		} else {
 			v.setBefore(was, old.sinceLinks()+1)
 		}

@@ -139,7 +139,7 @@ fuzz-all: ## run every fuzz test in the repository (FUZZTIME=2m each)
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 # Where turns meet other goroutines.
-INTERLEAVED := ./interleave/... ./statemachine ./node/values ./node/serve ./netio/driver ./netio/transport
+INTERLEAVED := ./interleave/... ./statemachine ./statemachine/store ./node/values ./node/serve ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
 
 interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0 runs a few seconds each)

@@ -49,6 +49,33 @@ func TestCost_BytesOfAKey(t *testing.T) {
 	runtime.KeepAlive(g)
 }
 
+// The garbage collector follows no pointer for a value that is only in a file.
+func TestCost_ObjectsOfAFiledValue(t *testing.T) {
+	const values = 20_000
+	objects := func() int64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapObjects)
+	}
+	g := newFiledMachine(t, 10)
+	for i := range values {
+		g.put(fmt.Sprint(i), "a value that leaves")
+	}
+	before := objects()
+	found := g.m.Unwritten(0, 1<<30)
+	pieces := make([]Piece, len(found))
+	for i := range pieces {
+		pieces[i] = Piece{File: 1, Bytes: 40, Offset: int64(40 * i)}
+	}
+	g.m.Written(found, pieces)
+	// In memory, a value is two objects.
+	if freed := before - objects(); freed < 2*values*98/100 {
+		t.Errorf("moving %d values to a file frees %d objects", values, freed)
+	}
+	runtime.KeepAlive(g)
+}
+
 // Nothing is allocated for a put of an existing key but its place in a block, and for a range one answer.
 func TestCost_Allocations(t *testing.T) {
 	g := &grown{t: t, m: New()}

@@ -7,13 +7,13 @@ import "unsafe"
 func (s *Store) Memory() int64 {
 	o := &s.values
 	heldPages := max(0, o.pages.len()-1) - len(o.sparePages) - o.briefPages
-	helds := heldPages*valuesPerPage - len(o.spare)
 	bytes := int64(s.words)*8 +
 		int64(len(s.log.chunks))*int64(unsafe.Sizeof(eventChunk{})) +
 		int64(s.heads.len())*int64(unsafe.Sizeof(headPage{})) +
 		int64(o.briefPages)*int64(unsafe.Sizeof(pageBriefs{})) +
 		int64(heldPages)*int64(unsafe.Sizeof(pageHelds{})) +
-		int64(helds)*int64(unsafe.Sizeof(held{}))
+		int64(o.recordPages)*int64(unsafe.Sizeof(pageRecords{})) +
+		int64(o.freshCount)*int64(unsafe.Sizeof(held{}))
 	if !o.mayFile() {
 		bytes += o.freshBytes + o.freshBytes/8 // Go rounds each of them up
 	}

@@ -95,6 +95,7 @@ type outsiders struct {
 	nextSlot, nextBrief uint32
 	sparePages          []uint32 // numbers that can be given out again
 	briefPages          int      // how many pages have briefs
+	recordPages         int      // how many pages have records
 	// fresh are the key-values that are not in the files yet, oldest first, and others that were.
 	// There are freshCount of them, with freshBytes.
 	fresh      []fresh
@@ -138,12 +139,13 @@ func (o *outsiders) enter(slot uint32, h *held) {
 	if h.kv == nil {
 		o.absent++
 	}
-	if o.at(slot).Store(h); h.piece != (Piece{}) {
+	o.store(slot, h)
+	if h.piece != (Piece{}) {
 		o.use(h.piece, 1)
 		return
 	}
 	if len(o.fresh) > 2*o.freshCount+64 {
-		o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return o.still(f) == nil })
+		o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return !o.current(f) })
 	}
 	o.fresh = append(o.fresh, fresh{slot, h.number})
 	o.freshCount++
@@ -156,6 +158,12 @@ func (o *outsiders) still(f fresh) *held {
 		return h
 	}
 	return nil
+}
+
+// current reports whether still would return a held.
+func (o *outsiders) current(f fresh) bool {
+	h := o.at(f.slot).loadWith(new(held))
+	return h != nil && h.number == f.number
 }
 
 // leave forgets what a slot has held.
@@ -213,8 +221,8 @@ func (s *Store) Whole(v *Version) ([]byte, error) {
 
 // wholeOf returns the key-value that an outline is of.
 func (s *Store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
-	if h := s.values.at(o.slot).loadWith(new(held)); h.kv != nil {
-		return h.kv, nil
+	if kv := s.values.at(o.slot).resident(); kv != nil {
+		return kv, nil
 	}
 	markReadBack.Hit()
 	kv, err := s.values.read(o.slot)
@@ -229,8 +237,8 @@ func (s *Store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
 
 // read returns what a slot holds.
 func (o *outsiders) read(slot uint32) ([]byte, error) {
-	if h := o.at(slot).loadWith(new(held)); h.kv != nil {
-		return h.kv, nil
+	if kv := o.at(slot).resident(); kv != nil {
+		return kv, nil
 	}
 	return o.readBy(o.Files.ReadPiece, slot)
 }
@@ -351,7 +359,7 @@ func (v *Version) Size() int {
 // InMemory says whether a version can be read without waiting.
 func (s *Store) InMemory(v *Version) bool {
 	o := v.outline()
-	return o == nil || s.values.at(o.slot).Load().kv != nil
+	return o == nil || s.values.at(o.slot).resident() != nil
 }
 
 // LoadedBytes returns the memory that Whole, or LoadPacked if packed is set, allocates for v.

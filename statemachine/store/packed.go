@@ -33,7 +33,7 @@ func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, u
 	for _, p := range s.inFileOrder(versions) {
 		v := versions[p.index]
 		o := v.outline()
-		if kv := s.values.at(o.slot).Load().kv; kv != nil {
+		if kv := s.values.at(o.slot).resident(); kv != nil {
 			bodies[p.index] = kv
 			continue
 		}

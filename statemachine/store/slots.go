@@ -7,9 +7,10 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// A slot says where a key-value lies. Most slots point to a held, which takes some 90 bytes with
-// the pointer. That is too much for small values. So a key-value that is in the files when it gets
-// its slot has a brief of 20 bytes instead, until something about it changes.
+// A slot says where a key-value lies. While the value is in memory, the slot points to a held. Once
+// it is only in a file, the slot has a record of 48 bytes (record.go). That is too much for small
+// values. So a key-value that is in the files when it gets its slot has a brief of 20 bytes instead,
+// until something about it changes.
 
 // valuesPerPage is how many slots one page has.
 const valuesPerPage = 128
@@ -21,6 +22,10 @@ const FirstSlot = valuesPerPage
 type valuePage struct {
 	helds  atomic.Pointer[pageHelds] // nil: no slot has one yet
 	briefs *pageBriefs               // nil: no slot has one
+	// records is nil if the page has briefs, or if no slot has needed one since the page was empty.
+	records atomic.Pointer[pageRecords]
+	// used counts the slots in use of a page without briefs. It is the machine's alone.
+	used int
 }
 
 type pageHelds [valuesPerPage]atomic.Pointer[held]
@@ -55,25 +60,56 @@ func (o *outsiders) at(slot uint32) slotAt {
 	return slotAt{o.pages.at(slot / valuesPerPage), slot % valuesPerPage}
 }
 
-// Load returns nil where the slot is free. Of a brief it makes a new held each time, so compare
-// numbers and not pointers: see outsiders.holds.
-func (s slotAt) Load() *held { return s.loadWith(nil) }
+// Load returns nil where the slot is free. Of a record or a brief it makes a new held each time, so
+// compare numbers and not pointers: see outsiders.holds.
+func (s slotAt) Load() *held { return s.loadWith(new(held)) }
 
-// loadWith is Load for who looks at many slots: of a brief it makes the held in scratch.
-func (s slotAt) loadWith(scratch *held) *held {
+// pointer returns the held that the slot points to, or nil.
+func (s slotAt) pointer() *held {
 	if helds := s.page.helds.Load(); helds != nil {
-		if h := helds[s.i].Load(); h == freedBrief {
+		return helds[s.i].Load()
+	}
+	return nil
+}
+
+// resident returns the key-value if it is in memory, or nil.
+func (s slotAt) resident() []byte {
+	if h := s.pointer(); h != nil {
+		return h.kv
+	}
+	return nil
+}
+
+// loadWith is Load without an allocation: it decodes a record or a brief into scratch.
+func (s slotAt) loadWith(scratch *held) *held {
+	for {
+		switch h := s.pointer(); {
+		case h == freedBrief:
 			return nil
-		} else if h != nil {
+		case h != nil:
 			return h
+		case s.page.briefs != nil:
+			return s.loadBrief(scratch)
+		}
+		records := s.page.records.Load()
+		if records == nil {
+			return nil
+		}
+		r := &records[s.i]
+		number := r.number.Load()
+		if number == noRecord {
+			return nil
+		}
+		if r.read(number, scratch) {
+			return scratch
 		}
 	}
+}
+
+func (s slotAt) loadBrief(scratch *held) *held {
 	all := s.page.briefs
-	if all == nil || s.i >= all.filled.Load() {
+	if s.i >= all.filled.Load() {
 		return nil
-	}
-	if scratch == nil {
-		scratch = new(held)
 	}
 	b := &all.of[s.i]
 	*scratch = held{
@@ -92,9 +128,24 @@ func (s slotAt) Store(h *held) {
 	s.page.helds.Load()[s.i].Store(h)
 }
 
+// store sets a slot to h, as a record if possible.
+func (o *outsiders) store(slot uint32, h *held) {
+	at := o.at(slot)
+	at.Store(h)
+	if at.page.briefs != nil || !h.fitsRecord() {
+		return
+	}
+	if at.page.records.Load() == nil {
+		at.page.records.Store(new(pageRecords))
+		o.recordPages++
+	}
+	at.page.records.Load()[at.i].write(h)
+	at.Store(nil)
+}
+
 // holds says whether a key-value still lies where h says.
 func (o *outsiders) holds(slot uint32, h *held) bool {
-	return o.still(fresh{slot, h.number}) != nil
+	return o.current(fresh{slot, h.number})
 }
 
 // newPage returns the first slot of a new page.
@@ -114,13 +165,15 @@ func (o *outsiders) newPage(briefs *pageBriefs) uint32 {
 func (o *outsiders) newSlot() (slot uint32) {
 	if last := len(o.spare) - 1; last >= 0 {
 		slot, o.spare = o.spare[last], o.spare[:last]
-		return slot
+	} else {
+		if o.nextSlot%valuesPerPage == 0 {
+			o.nextSlot = o.newPage(nil)
+		}
+		slot = o.nextSlot
+		o.nextSlot++
 	}
-	if o.nextSlot%valuesPerPage == 0 {
-		o.nextSlot = o.newPage(nil)
-	}
-	o.nextSlot++
-	return o.nextSlot - 1
+	o.at(slot).page.used++
+	return slot
 }
 
 // addBrief returns a slot whose brief says what h does; 0: no brief can.
@@ -157,6 +210,14 @@ func (o *outsiders) free(slot uint32) {
 	at := o.at(slot)
 	all := at.page.briefs
 	if all == nil {
+		at.page.used--
+		if records := at.page.records.Load(); records != nil {
+			records[at.i].number.Store(noRecord)
+			if at.page.used == 0 {
+				at.page.records.Store(nil)
+				o.recordPages--
+			}
+		}
 		at.Store(nil)
 		o.spare = append(o.spare, slot)
 		return

@@ -81,7 +81,7 @@ func (s *Store) Written(values []Unwritten, pieces []Piece) {
 		now.kv, now.piece = nil, pieces[i]
 		o.replace(u.slot, u.held, &now)
 	}
-	o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return o.still(f) == nil })
+	o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return !o.current(f) })
 }
 
 // A new version of an object often differs from the last one in a few bytes. So the older one is kept

@@ -46,6 +46,19 @@ func newEncoder() (*zstd.Encoder, error) {
 		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(window))
 }
 
+// looksRandom reports whether a sample of a value has about as many different bytes as random data.
+// Such a value is encrypted or already compressed, and the encoder would search it in vain.
+func looksRandom(value []byte) bool {
+	// Of 256 random bytes, 162 differ, with a standard deviation of 5. Text has fewer than 100.
+	const samples, leastDistinct = 256, 148
+	var seen [256]byte
+	step := len(value) / samples
+	for i := range samples {
+		seen[value[i*step]] = 1
+	}
+	return bytes.Count(seen[:], []byte{1}) >= leastDistinct
+}
+
 var markUnfaithful = mark.Staged("a value was made smaller and is another one then")
 
 // append appends a value as it is to be stored, and says of what kind it is. What was made smaller
@@ -70,6 +83,9 @@ func (p *packer) append(to []byte, v Value) (_ []byte, kind byte, err error) {
 	}
 	if v.OnlyDifference {
 		return to, kindPlain, nil
+	}
+	if looksRandom(v.KeyValue) {
+		return append(to, v.KeyValue...), kindPlain, nil
 	}
 	if p.encoder == nil {
 		if p.encoder, err = newEncoder(); err != nil {

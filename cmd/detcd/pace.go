@@ -12,13 +12,13 @@ import (
 // Go looks for garbage when the heap has grown to twice what was in use. A member's heap is mostly blocks without pointers (package statemachine), so that a look costs about the same
 // however large the state is. So it may look much sooner, and the process stays near the size of its state.
 const (
-	// garbageLeast is how much garbage may gather at least, in bytes: a look for every few bytes costs more than it gives.
-	garbageLeast = 20 << 20
+	// A GC cycle takes some milliseconds even for a small heap. So the garbage may reach what is
+	// allocated in cycleInterval, within these bounds in bytes.
+	garbageLeast  = 8 << 20
+	garbageMost   = 32 << 20
+	cycleInterval = 500 * time.Millisecond
 	// garbagePart is the part of what is in use that garbage may come to.
 	garbagePart = 8
-	// A look takes long where many bytes have pointers, as with many leases. So garbage may come to
-	// twice these bytes, up to garbageForPointers.
-	garbageForPointers = 32 << 20
 	// paceInterval is how often the process is looked at for rest.
 	paceInterval = time.Second
 	// restTicks is for how many intervals the process must have allocated less than restBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
@@ -28,14 +28,30 @@ const (
 )
 
 // garbagePercent is what GOGC has to be where so many bytes are in use, and so many of them
-// have pointers.
-func garbagePercent(live, pointers uint64) int {
+// have pointers. allocated is the bytes that the process allocates per cycleInterval. A cycle takes
+// long if many bytes have pointers, as with many leases, so the garbage may reach twice those too.
+func garbagePercent(live, pointers, allocated uint64) int {
 	live = max(live, 1)
-	room := max(min(live, garbageLeast), live/garbagePart)
-	if room >= garbageLeast { // a small heap stays small
-		room = max(room, min(2*pointers, garbageForPointers))
-	}
+	room := min(max(allocated, 2*pointers, garbageLeast), garbageMost)
+	room = max(min(room, live), live/garbagePart) // a small heap stays small
 	return int(max(1, 100*room/live))
+}
+
+// allocationRate measures the bytes allocated per cycleInterval.
+type allocationRate struct {
+	since time.Time
+	total uint64
+	rate  uint64
+}
+
+// update takes the total of allocated bytes, and returns the rate since the previous update.
+func (a *allocationRate) update(now time.Time, total uint64) uint64 {
+	if elapsed := now.Sub(a.since); elapsed >= cycleInterval/10 {
+		a.rate = uint64(float64(total-a.total) * float64(cycleInterval) / float64(elapsed))
+		a.since = now
+		a.total = total
+	}
+	return a.rate
 }
 
 // pace keeps the process small until ctx ends. Who has set GOGC has decided otherwise.
@@ -45,6 +61,7 @@ func pace(ctx context.Context) {
 	}
 	r, percent, tick := rest{}, 100, time.NewTicker(paceInterval)
 	defer tick.Stop()
+	allocations := allocationRate{since: time.Now()}
 	for collected := nextCollection(); ; {
 		select {
 		case <-ctx.Done():
@@ -57,7 +74,8 @@ func pace(ctx context.Context) {
 				debug.FreeOSMemory()
 			}
 		}
-		p := garbagePercent(figure("/gc/heap/live:bytes"), figure("/gc/scan/heap:bytes"))
+		rate := allocations.update(time.Now(), figure("/gc/heap/allocs:bytes"))
+		p := garbagePercent(figure("/gc/heap/live:bytes"), figure("/gc/scan/heap:bytes"), rate)
 		if worthSetting(percent, p) {
 			percent = p
 			debug.SetGCPercent(p)

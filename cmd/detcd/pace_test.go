@@ -18,16 +18,32 @@ func TestNextCollection_IsToldOfEach(t *testing.T) {
 	}
 }
 
-func TestGarbagePercent_IsAShareOfWhatIsInUse(t *testing.T) {
-	for live, want := range map[uint64]int{0: 100, 10 << 20: 100, 40 << 20: 50, 320 << 20: 12, 8 << 30: 12} {
-		if got := garbagePercent(live, 0); got != want {
-			t.Errorf("%d MiB in use: %d, want %d", live>>20, got, want)
+func TestGarbagePercent(t *testing.T) {
+	for _, c := range []struct {
+		live, pointers, allocated uint64 // MiB
+		want                      int
+	}{
+		{0, 0, 0, 100}, {5, 0, 100, 100}, {40, 0, 0, 20}, {320, 0, 0, 12}, {8192, 0, 100, 12},
+		{40, 0, 20, 50}, {40, 0, 500, 80},
+		{40, 3, 0, 20}, {40, 12, 0, 60}, {40, 30, 0, 80},
+	} {
+		if got := garbagePercent(c.live<<20, c.pointers<<20, c.allocated<<20); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
-	for pointers, want := range map[uint64]int{5 << 20: 50, 12 << 20: 60, 30 << 20: 80} {
-		if got := garbagePercent(40<<20, pointers); got != want {
-			t.Errorf("%d of 40 MiB have pointers: %d, want %d", pointers>>20, got, want)
-		}
+}
+
+func TestAllocationRate_IgnoresShortIntervals(t *testing.T) {
+	start := time.Unix(1, 0)
+	a := allocationRate{since: start}
+	if got := a.update(start.Add(4*cycleInterval), 400); got != 100 {
+		t.Errorf("400 bytes in four intervals: got %d", got)
+	}
+	if got := a.update(start.Add(4*cycleInterval+time.Microsecond), 500); got != 100 {
+		t.Errorf("a microsecond later: got %d", got)
+	}
+	if got := a.update(start.Add(6*cycleInterval), 500); got != 50 {
+		t.Errorf("100 bytes in two intervals: got %d", got)
 	}
 }
 

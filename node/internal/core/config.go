@@ -61,7 +61,7 @@ type Config struct {
 	// SnapshotEntries, if not zero, also triggers a snapshot after this many entries.
 	SnapshotEntries uint64
 	// CatchUpEntries and CatchUpBytes limit the applied entries that stay in memory for lagging
-	// followers (defaults 5,000 and 16 MiB). The WAL keeps more. A follower that is behind the WAL
+	// followers (defaults 5,000 and 4 MiB). The WAL keeps more. A follower that is behind the WAL
 	// receives a snapshot.
 	CatchUpEntries uint64
 	CatchUpBytes   int64
@@ -138,7 +138,7 @@ const (
 	defaultElectionTicks      = 10
 	defaultSnapshotBytes      = 64 << 20
 	defaultCatchUpEntries     = 5000
-	defaultCatchUpBytes       = 16 << 20
+	defaultCatchUpBytes       = 4 << 20
 	defaultRetainBytes        = 64 << 20
 	defaultSegmentBytes       = 64 << 20
 	defaultMaxPendingBytes    = 320 << 20

@@ -144,7 +144,7 @@ type Limits struct {
 	StoreBytes int64
 	// SmallFrom defaults to 256. A value in a file still takes about 110 bytes of memory.
 	SmallFrom int
-	// HistoryBytes is the memory budget for superseded versions and their values (default 32 MiB).
+	// HistoryBytes is the memory budget for superseded versions and their values (default 12 MiB).
 	// Beyond it, the oldest values of at least HistoryFrom bytes move to files.
 	HistoryBytes int64
 	// HistoryFrom defaults to 128. Such a value in a file still takes about 50 bytes of memory.
@@ -255,7 +255,7 @@ func (l *Limits) setDefaults() error {
 	setDefault(&l.FollowBacklog, 10_000)
 	setDefault(&l.BaseInterval, 24*time.Hour)
 	setDefault(&l.BaseAfterBytes, 1<<20)
-	setDefault(&l.HistoryBytes, 32<<20)
+	setDefault(&l.HistoryBytes, 12<<20)
 	setDefault(&l.HistoryFrom, 128)
 	setDefault(&l.MendBytes, 4<<20)
 	setDefault(&l.ColdReadBytes, 1<<20)

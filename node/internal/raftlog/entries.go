@@ -191,7 +191,7 @@ func (s *entryStore) trim(applied, maxEntries uint64, maxBytes int64) {
 	s.cache = s.cache[n:]
 	// An occasional copy frees the trimmed entries. They must not be cleared in place, since Raft
 	// messages that are still pending in this turn share the array.
-	if s.trimmed >= s.bytes {
+	if s.trimmed >= s.bytes/4 {
 		s.cache = slices.Clone(s.cache)
 		s.trimmed = 0
 	}

@@ -17,10 +17,10 @@ func TestCost_Puts(t *testing.T) {
 		members, together int
 		most              float64
 	}{
-		{"one by one, one member", 1, 1, 102.4},
-		{"a hundred together, one member", 1, 100, 7.4},
-		{"one by one, three members", 3, 1, 328.4},
-		{"a hundred together, three members", 3, 100, 11.6},
+		{"one by one, one member", 1, 1, 85},
+		{"a hundred together, one member", 1, 100, 6.2},
+		{"one by one, three members", 3, 1, 267},
+		{"a hundred together, three members", 3, 100, 8.5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newCluster(t, c.members, func(c *Config) { c.SegmentBytes = 64 << 10 }) // the disk in memory copies a file for each sync

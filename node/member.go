@@ -45,6 +45,7 @@ type Member struct {
 	backlog   *request.Backlog
 
 	inbox           *peer.Inbox
+	outbox          *peer.Outbox
 	formats         *peer.Formats
 	hints           *peer.CommitHints
 	failover        *peer.Failover

@@ -163,7 +163,7 @@ func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
 	one.stall(300 * time.Millisecond)
 	one.propose(put("before", 0))
 	one.change(statemachine.Promote, 2)
-	c.run(2 * hop)
+	c.run(tick + 2*hop) // the append may be held until a tick
 	promotion := one.member.log.LastIndex()
 	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == 1 && appendsBeyond(p, promotion) }
 	written := one.apply(put("a", 0)).Index

@@ -34,6 +34,14 @@ func (m *Member) handleReady() {
 		}
 		m.reads.SendPostponed()
 	}
+	m.flushOutbox()
+}
+
+// flushOutbox sends the replication messages that need not wait.
+func (m *Member) flushOutbox() {
+	if m.env.Err() == nil {
+		m.outbox.Flush(m.log.Busy())
+	}
 }
 
 // handleReadyWithin is handleReady in the midst of a turn. What it has applied is published at once: the calls that follow in this turn, such as
@@ -100,6 +108,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.formats.NoteEntries(msg.GetEntries()) // after the snapshot: the message's entries follow it
 		m.log.Append(msg, install)
 	case raft.LocalApplyThread:
+		m.flushOutbox() // the peers work while this member applies
 		m.applyEntries(msg.GetEntries(), msg.GetResponses())
 	case uint64(m.env.ID()):
 		m.raft.StepLocal(msg)
@@ -117,9 +126,18 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		}
 		m.log.AssertDurable(msg)
 		m.proposals.SendLastRun(msg)
-		payload := wire.AddReport(wire.EncodeRaft(msg), m.health.ReportFor(msg))
-		m.network.Send(to, wire.RaftClass(msg), payload)
+		m.outbox.Add(msg)
 	}
+}
+
+// sendRaft encodes a message of the outbox, and passes it to the network.
+func (m *Member) sendRaft(msg *raftpb.Message) {
+	if len(msg.GetEntries()) > 0 && msg.GetType() == raftpb.MsgApp {
+		wire.SendEntries(m.network, msg)
+		return
+	}
+	payload := wire.AddReport(wire.EncodeRaft(msg), m.health.ReportFor(msg))
+	m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), payload)
 }
 
 // withholds drops entries and snapshots for a follower whose disk is full, and reports whether it

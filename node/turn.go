@@ -55,6 +55,7 @@ var endOfTurn = []func(*Member){
 // atTick are the steps of a tick. They may stand in any order.
 var atTick = []func(*Member){
 	(*Member).tickRaft,
+	func(m *Member) { m.outbox.Tick() },
 	func(m *Member) { m.proposals.Tick() },
 	func(m *Member) { m.changes.Tick() },
 	func(m *Member) { m.proposals.TickValueReads() },

@@ -168,6 +168,7 @@ func (m *Member) wirePeers(c *core.Env) {
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,
 	})
+	m.outbox = peer.NewOutbox(c.Config().Limits.AppendBytes, m.sendRaft)
 	m.formats = peer.NewFormats(c, ports, m.proposals, m.history.Origin)
 	m.hints = peer.NewCommitHints(c, ports, &m.raft, m.log, m.formats)
 	m.failover = peer.NewFailover(c, &m.raft, m.handleReadyWithin)

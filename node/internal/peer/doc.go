@@ -1,10 +1,10 @@
 // Package peer handles a member's dealings with the other members, around the Raft protocol.
 //
-// [Inbox] checks each incoming Raft message before Raft is stepped with it. [Formats] tracks the
-// format versions that the peers support, and upgrades the cluster's. [Failover] starts an election
-// soon after the leader's process exits. [CommitHints] spreads committed membership changes while
-// there is no leader. [LeaderTransfers] and [LeaderWait] serve the calls that wait for a leader,
-// and [Heartbeats] counts late heartbeats.
+// [Inbox] checks each incoming Raft message before Raft is stepped with it, and [Outbox]
+// merges outgoing ones. [Formats] tracks the format versions that the peers support, and upgrades
+// the cluster's. [Failover] starts an election soon after the leader's process exits. [CommitHints]
+// spreads committed membership changes while there is no leader. [LeaderTransfers] and [LeaderWait]
+// serve the calls that wait for a leader, and [Heartbeats] counts late heartbeats.
 //
 // # Invariants
 //
@@ -12,12 +12,13 @@
 //   - A member that has a history never moves to the terms of another history.
 //   - The network is told of a format upgrade before the upgrade is proposed, and as soon as it is
 //     in the log. So no member is sent data that it cannot read.
+//   - The outbox only delays messages, for a tick at most, or omits one that a later one implies.
 //   - Safety does not depend on a report that a peer has exited. A false report costs at most an
 //     election.
 //
 // Connections, handshakes and delivery are left to port.Network. Package node routes messages by
-// their kind and sends Raft's own messages. Package storage transfers snapshots, and package
-// request forwards proposals.
+// their kind, and encodes Raft's own. Package storage transfers snapshots, and package request
+// forwards proposals.
 //
 // # Concurrency
 //

@@ -59,6 +59,7 @@ func (s *Store) keep(chain uint32, f *KeyValue, c Change) (p place, v *Version) 
 	}
 	if waits != nil {
 		waits.base = v.outline().slot // nobody reads it yet
+		s.values.store(s.Newest(chain).outline().slot, waits)
 	}
 	return p, v
 }

@@ -42,6 +42,7 @@ func (s *Store) CompactEvent(pos, target int64, next uint64, dropped func(*Versi
 		markDeletionAtCompaction.HitIf(v.Deleted())
 		return nil
 	}
+	s.forgetLinked(p, v)
 	s.log.drop(pos)
 	s.unlogged(p)
 	switch {
@@ -167,7 +168,6 @@ func (s *Store) Release(oldest uint64) {
 		switch r := s.retired[n]; {
 		case r.chain != 0:
 			s.spareChains = append(s.spareChains, r.chain)
-			delete(s.lastLinked, r.chain)
 		case r.slot != 0:
 			s.values.release(r.slot)
 		default:

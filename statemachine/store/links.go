@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/detcd/detcd/mark"
 )
@@ -70,6 +71,7 @@ func (s *Store) connect(p place, v *Version, compacted int64) {
 	*l = links{next: noLink, far: noLink, size: 1}
 	last := s.lastLinked[v.chain()]
 	s.lastLinked[v.chain()] = link{p, v.Main()}
+	s.mostLinked = max(s.mostLinked, len(s.lastLinked))
 	if last.main <= max(compacted, 0) {
 		return
 	}
@@ -79,5 +81,20 @@ func (s *Store) connect(p place, v *Version, compacted int64) {
 		if after := s.version(next.far.at).links(); after.size == next.size {
 			l.far, l.size = after.far, 1+next.size+after.size
 		}
+	}
+}
+
+// lastLinkedBytes is about what an entry of Store.lastLinked takes, with the map's spare capacity.
+const lastLinkedBytes = 48
+
+// forgetLinked is called when the version v at p leaves the event log.
+func (s *Store) forgetLinked(p place, v *Version) {
+	if !v.isLinked() || s.lastLinked[v.chain()].at != p {
+		return
+	}
+	delete(s.lastLinked, v.chain())
+	if len(s.lastLinked) <= s.mostLinked/4 { // a map never shrinks by itself
+		s.lastLinked = maps.Collect(maps.All(s.lastLinked))
+		s.mostLinked = len(s.lastLinked)
 	}
 }

@@ -13,7 +13,8 @@ func (s *Store) Memory() int64 {
 		int64(o.briefPages)*int64(unsafe.Sizeof(pageBriefs{})) +
 		int64(heldPages)*int64(unsafe.Sizeof(pageHelds{})) +
 		int64(o.recordPages)*int64(unsafe.Sizeof(pageRecords{})) +
-		int64(o.freshCount)*int64(unsafe.Sizeof(held{}))
+		int64(o.helds)*int64(unsafe.Sizeof(held{})) +
+		int64(s.mostLinked)*lastLinkedBytes
 	if !o.mayFile() {
 		bytes += o.freshBytes + o.freshBytes/8 // Go rounds each of them up
 	}

@@ -96,6 +96,7 @@ type outsiders struct {
 	sparePages          []uint32 // numbers that can be given out again
 	briefPages          int      // how many pages have briefs
 	recordPages         int      // how many pages have records
+	helds               int      // how many slots point to a held
 	// fresh are the key-values that are not in the files yet, oldest first, and others that were.
 	// There are freshCount of them, with freshBytes.
 	fresh      []fresh

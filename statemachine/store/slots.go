@@ -131,7 +131,7 @@ func (s slotAt) Store(h *held) {
 // store sets a slot to h, as a record if possible.
 func (o *outsiders) store(slot uint32, h *held) {
 	at := o.at(slot)
-	at.Store(h)
+	o.point(at, h)
 	if at.page.briefs != nil || !h.fitsRecord() {
 		return
 	}
@@ -140,7 +140,18 @@ func (o *outsiders) store(slot uint32, h *held) {
 		o.recordPages++
 	}
 	at.page.records.Load()[at.i].write(h)
-	at.Store(nil)
+	o.point(at, nil)
+}
+
+// point sets the pointer of a slot, and counts the helds.
+func (o *outsiders) point(at slotAt, h *held) {
+	if at.pointer() != nil {
+		o.helds--
+	}
+	if h != nil && h != freedBrief {
+		o.helds++
+	}
+	at.Store(h)
 }
 
 // holds says whether a key-value still lies where h says.
@@ -218,12 +229,12 @@ func (o *outsiders) free(slot uint32) {
 				o.recordPages--
 			}
 		}
-		at.Store(nil)
+		o.point(at, nil)
 		o.spare = append(o.spare, slot)
 		return
 	}
 	markBriefFreed.Hit()
-	at.Store(freedBrief)
+	o.point(at, freedBrief)
 	if all.freed++; all.freed == valuesPerPage {
 		o.pages.set(slot/valuesPerPage, new(valuePage))
 		o.briefPages--

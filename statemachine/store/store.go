@@ -56,9 +56,11 @@ type Store struct {
 	agingWords               int      // of these
 	agedAtOnce               int      // how many values were found last time: as many are expected
 	agedUpTo                 int64    // the newest revision whose value has left so
-	// lastLinked has each chain's newest version with links, if it has one. Finding it through the
-	// chain would take LinkEvery cache misses. A compacted one may be gone. It is never iterated.
+	// lastLinked has each chain's newest version with links, while the event log has that. Finding it
+	// through the chain would take LinkEvery cache misses.
 	lastLinked map[uint32]link
+	// mostLinked is the largest size that this map has had.
+	mostLinked int
 }
 
 // blockUse is what the machine knows of a block, in words.

@@ -46,17 +46,26 @@ func newEncoder() (*zstd.Encoder, error) {
 		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(window))
 }
 
-// looksRandom reports whether a sample of a value has about as many different bytes as random data.
-// Such a value is encrypted or already compressed, and the encoder would search it in vain.
+// looksRandom reports whether a sample of a value has about as many different bytes as random data,
+// and does not repeat. Such a value is encrypted or already compressed, and the encoder would search
+// it in vain.
 func looksRandom(value []byte) bool {
 	// Of 256 random bytes, 162 differ, with a standard deviation of 5. Text has fewer than 100.
-	const samples, leastDistinct = 256, 148
-	var seen [256]byte
-	step := len(value) / samples
-	for i := range samples {
-		seen[value[i*step]] = 1
+	const runs, runBytes, leastDistinct = 16, 16, 148
+	if len(value) < runs*runBytes {
+		return false
 	}
-	return bytes.Count(seen[:], []byte{1}) >= leastDistinct
+	var seen [256]byte
+	step := len(value) / runs
+	for i := range runs {
+		for _, b := range value[i*step:][:runBytes] {
+			seen[b] = 1
+		}
+	}
+	if bytes.Count(seen[:], []byte{1}) < leastDistinct {
+		return false
+	}
+	return bytes.Count(value, value[len(value)/2:][:runBytes]) == 1
 }
 
 var markUnfaithful = mark.Staged("a value was made smaller and is another one then")

@@ -33,3 +33,41 @@ func TestLooksRandom(t *testing.T) {
 		}
 	}
 }
+
+// Binary values may have many different bytes, and still compress well.
+func TestPack_CompressesBinaryValues(t *testing.T) {
+	chance := rand.NewChaCha8([32]byte{})
+	certificate := make([]byte, 907)
+	_, _ = chance.Read(certificate)
+	var numbers []byte // a stride of 32 samples only their lowest bytes
+	for range 1024 {
+		numbers = order.AppendUint64(numbers, chance.Uint64()%1000)
+	}
+	decoder, err := newDecoder()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer decoder.Close()
+	p := packer{decoder: decoder}
+	for name, value := range map[string][]byte{
+		"a repeated DER certificate": bytes.Repeat(certificate, 20),
+		"small 64-bit numbers":       numbers,
+	} {
+		plain, least := 0, len(value)
+		for keyBytes := range 64 {
+			kv := slices.Concat(bytes.Repeat([]byte("k"), keyBytes), value)
+			stored, kind, err := p.append(nil, Value{KeyValue: kv})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if kind == kindPlain {
+				plain++
+			}
+			least = min(least, len(stored))
+		}
+		if plain > 0 {
+			t.Errorf("%s: %d bytes compress to %d, but not for %d of 64 key lengths",
+				name, len(value), least, plain)
+		}
+	}
+}

@@ -53,8 +53,6 @@ type valueFiles struct {
 	lastValue uint64
 	// checkAt is the time of the next such check.
 	checkAt port.Instant
-	// deltaSkips is how many more rounds of writeDeltas are skipped.
-	deltaSkips int
 }
 
 const (
@@ -75,9 +73,6 @@ const (
 	// freeMemoryFactor is the multiple of Limits.ValueMemory that must have moved to files before
 	// memory is returned to the operating system.
 	freeMemoryFactor = 4
-	// futileDeltas is the number of failed attempts per delta from which on writeDeltas skips as
-	// many rounds. Encrypted values never yield a delta, and each attempt reads a file.
-	futileDeltas = 16
 )
 
 // Tick starts at most one job: it moves old values to files, or else writes deltas.
@@ -205,8 +200,6 @@ type delta struct {
 	piece statemachine.Piece
 }
 
-var markDeltasFutile = mark.Rare("replaced values do not resemble their successors")
-
 // writeDeltas stores replaced values as deltas against the values that replaced them.
 func (v *valueFiles) writeDeltas() {
 	if v.snapshotWriting() {
@@ -214,10 +207,6 @@ func (v *valueFiles) writeDeltas() {
 	}
 	found := v.machine.Replaced()
 	if len(found) == 0 {
-		return
-	}
-	if v.deltaSkips > 0 {
-		v.deltaSkips--
 		return
 	}
 	machine := v.machine
@@ -242,10 +231,6 @@ func (v *valueFiles) writeDeltas() {
 	}, func() {
 		for _, r := range deltas {
 			machine.Differ(r.Replaced, r.piece)
-		}
-		if len(found)-len(deltas) >= futileDeltas*(len(deltas)+1) {
-			markDeltasFutile.Hit()
-			v.deltaSkips = futileDeltas
 		}
 	})
 }

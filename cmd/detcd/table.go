@@ -348,7 +348,7 @@ var table = []spec{
 	{group: groupOwn, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +
 			"move to disk. 0 means half the memory limit, or a quarter of the machine's memory " +
-			"without a limit, with 32 MiB of it for history. A negative value disables the " +
+			"without a limit, with 12 MiB of it for history. A negative value disables the " +
 			"budget."},
 	{group: groupOwn, name: "retain-log", kind: kindString, def: "",
 		help: "WAL retention for point-in-time recovery with 'detcdutl restore': a duration " +

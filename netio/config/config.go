@@ -102,7 +102,7 @@ type Member struct {
 	MemoryLimit int64
 	// MemoryBudget is how many bytes of memory keys, small values and their history may take before small
 	// values leave it for files, too. 0: half of what bounds the process's memory, or else a quarter of the
-	// machine's, and 32 MiB of it for history; negative: any.
+	// machine's, and 12 MiB of it for history; negative: any.
 	MemoryBudget int64
 	// KeepAlarms leaves it to operators to end the alarm for space, as etcd does. Else it ends once there is room again.
 	KeepAlarms bool

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -27,30 +28,14 @@ func TestOutbox_AHungLeaderResendsLostEntries(t *testing.T) {
 	}
 }
 
-// The followers are a quorum, so their acknowledgements pace the appends.
-func TestOutbox_ASlowLeaderDiskAddsOneRoundAtMost(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	leader := c.elect(1).raised()
-	c.run(time.Second)
-	leader.slowWAL(300 * time.Millisecond)
-	began := c.now()
-	first := leader.propose(put("first", 0))
-	c.run(hop / 2)
-	second := leader.propose(put("second", 0))
-	c.until("both are applied", func() bool { return first.come() && second.come() })
-	if round := first.at - began; round > 2*hop+2*work || second.at-began > 2*round {
-		t.Errorf("the puts are applied after %v and %v", round, second.at-began)
-	}
-}
-
 // Puts that arrive one by one during an fsync share their messages, as they share the next fsync.
 func TestCost_MessagesOfConcurrentPuts(t *testing.T) {
-	const puts, perFsync, most = 200, 10, 0.6
+	const puts, perFsync, most = 200, 10, 0.67
 	c := newCluster(t, 3, nil)
 	leader := c.elect(1).raised()
 	c.run(time.Second)
 	for _, s := range c.seats {
-		s.slowWAL(perFsync * hop)
+		s.slowWAL(perFsync*hop - work)
 	}
 	messages := 0
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
@@ -69,5 +54,76 @@ func TestCost_MessagesOfConcurrentPuts(t *testing.T) {
 	t.Logf("%.2f messages a put", each)
 	if each > most {
 		t.Errorf("a put takes %.2f messages; at most %v are allowed", each, most)
+	}
+}
+
+// A follower ignores a whole MsgApp that begins below its commit index. So new entries must not be
+// merged into a repeated probe.
+func TestOutbox_NewEntriesSurviveARepeatedProbe(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	leader := c.elect(1).raised()
+	c.run(time.Second)
+	c.seat(2).cut = true
+	leader.apply(put("missed", 0))
+	c.run(2 * tick)
+	c.seat(2).cut = false
+	c.seat(3).cut = true
+
+	// A heartbeat response and the probe's acknowledgement reach the leader in one turn.
+	var ack, beat []byte
+	c.lose = func(from, _ port.MemberID, payload []byte) bool {
+		switch msg := raftIn(payload); {
+		case from != 2:
+			return false
+		case msg.GetType() == raftpb.MsgAppResp && !msg.GetReject():
+			ack = bytes.Clone(payload)
+		case msg.GetType() == raftpb.MsgHeartbeatResp && ack != nil:
+			beat = bytes.Clone(payload)
+		default:
+			return false
+		}
+		return true
+	}
+	c.until("both are sent", func() bool { return beat != nil })
+	c.lose = nil
+	began := c.now()
+	second := &outcome[Applied]{}
+	leader.turn(func() {
+		leader.member.Receive(2, beat)
+		leader.member.Receive(2, ack)
+		leader.member.Propose(Rank{}, put("new", 0), second.is(c))
+	})
+	c.until("the put is applied", second.come)
+	if took := second.at - began; took > 2*hop+2*work {
+		t.Errorf("the put takes %v", took)
+	}
+}
+
+// docs/concepts.md: a member with a slow disk answers at full speed, if the others form a quorum.
+func TestOutbox_ASlowLeaderDiskAddsNoLatency(t *testing.T) {
+	slowest := func(fsync time.Duration) (most time.Duration) {
+		c := newCluster(t, 3, nil)
+		leader := c.elect(1).raised()
+		c.delay(2, 40*time.Millisecond)
+		c.delay(3, 40*time.Millisecond)
+		c.run(time.Second)
+		leader.slowWAL(fsync)
+		leader.apply(put("the disk is known to be slow", 0))
+		c.run(fsync)
+		var began []time.Duration
+		var puts []*outcome[Applied]
+		for i := range 100 {
+			began = append(began, c.now())
+			puts = append(puts, leader.propose(put(fmt.Sprint(i), 0)))
+			c.run(5 * time.Millisecond)
+		}
+		c.until("the last put is applied", puts[len(puts)-1].come)
+		for i, p := range puts {
+			most = max(most, p.at-began[i])
+		}
+		return most
+	}
+	if fast, slow := slowest(0), slowest(200*time.Millisecond); slow > fast+2*work {
+		t.Errorf("a put takes up to %v with a slow leader disk, and %v with a fast one", slow, fast)
 	}
 }

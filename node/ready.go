@@ -40,7 +40,7 @@ func (m *Member) handleReady() {
 // flushOutbox sends the replication messages that need not wait.
 func (m *Member) flushOutbox() {
 	if m.env.Err() == nil {
-		m.outbox.Flush(m.log.Busy())
+		m.outbox.Flush(m.log.WriteEndsSoon())
 	}
 }
 

@@ -12,7 +12,7 @@
 //   - A member that has a history never moves to the terms of another history.
 //   - The network is told of a format upgrade before the upgrade is proposed, and as soon as it is
 //     in the log. So no member is sent data that it cannot read.
-//   - The outbox only delays messages, for a tick at most, or omits one that a later one implies.
+//   - The outbox only delays messages, briefly, or omits one that a later one implies.
 //   - Safety does not depend on a report that a peer has exited. A false report costs at most an
 //     election.
 //

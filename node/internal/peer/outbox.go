@@ -17,7 +17,6 @@ var (
 	markAppendsMerged = mark.New("two appends to a follower are merged")
 	markAcksMerged    = mark.New("an acknowledgement supersedes one that is not yet sent")
 	markAppendHeld    = mark.New("an append waits for the leader's WAL write or the next commit")
-	markHeldUntilTick = mark.New("an append waits until the next tick")
 )
 
 // Outbox sends Raft's messages, and merges those of log replication. Raft emits a MsgApp per
@@ -29,7 +28,7 @@ type Outbox struct {
 	send func(*raftpb.Message)
 	// maxBytes limits the entries of a merged message.
 	maxBytes int64
-	// streams has the peers that were sent such messages since the last tick, in order of first use.
+	// streams has the peers that were recently sent such messages, in order of first use.
 	streams []stream
 }
 
@@ -40,8 +39,13 @@ type stream struct {
 	pending *raftpb.Message
 	// bytes is the total EntryBytes of pending.
 	bytes int64
-	// sentCommit is the commit index of the last message that was sent.
-	sentCommit uint64
+	// resend is set if the follower may already have the first entry of pending. It ignores a whole
+	// append that begins below its commit index, so no new entries may join this one.
+	resend bool
+	// sentCommit and sentLast are the commit index and the last index of the last message sent.
+	sentCommit, sentLast uint64
+	// used is set if a message was added since the last tick.
+	used bool
 }
 
 // NewOutbox returns an outbox that passes messages to send. appendBytes is Limits.AppendBytes.
@@ -61,11 +65,12 @@ func (o *Outbox) Add(msg *raftpb.Message) {
 		bytes += raftlog.EntryBytes(e)
 	}
 	s := o.streamTo(msg.GetTo())
+	s.used = true
 	switch {
 	case supersedes(msg, s.pending):
 		markAcksMerged.Hit()
 		s.pending = msg
-	case continues(msg, s.pending) && (bytes == 0 || s.bytes+bytes <= o.maxBytes):
+	case continues(msg, s.pending) && !s.resend && (bytes == 0 || s.bytes+bytes <= o.maxBytes):
 		markAppendsMerged.Hit()
 		s.pending.Entries = append(s.pending.Entries, msg.GetEntries()...)
 		s.pending.Commit = msg.Commit
@@ -75,20 +80,21 @@ func (o *Outbox) Add(msg *raftpb.Message) {
 		msg.Entries = slices.Clip(msg.Entries) // the array belongs to Raft's log
 		s.pending = msg
 		s.bytes = bytes
+		s.resend = msg.GetIndex() < max(s.sentLast, msg.GetCommit())
 	}
 }
 
-// Flush sends the pending messages, except for appends that can wait while the leader's WAL is
-// busy.
+// Flush sends the pending messages, except for appends that can wait if the leader's WAL write ends
+// soon.
 //
 // An append waits if the follower is still working on earlier, uncommitted entries. It could not
 // write the new ones before that fsync ends, and the leader's own fsync is the estimate of when
-// that is. A new commit index ends the wait too, so a leader's slow disk does not slow the quorum.
-// The write of a lone client never waits, as all earlier entries are committed.
-func (o *Outbox) Flush(walBusy bool) {
+// that is. A new commit index ends the wait too. The write of a lone client never waits, as all
+// earlier entries are committed.
+func (o *Outbox) Flush(writeEndsSoon bool) {
 	for i := range o.streams {
 		s := &o.streams[i]
-		if walBusy && s.canWait() && s.bytes < o.maxBytes {
+		if writeEndsSoon && s.canWait() && s.bytes < o.maxBytes {
 			markAppendHeld.Hit()
 			continue
 		}
@@ -96,14 +102,13 @@ func (o *Outbox) Flush(walBusy bool) {
 	}
 }
 
-// Tick sends all pending messages. If the leader's disk hangs and the earlier entries were lost,
-// nothing else would end the wait.
+// Tick forgets the peers that were sent nothing since the last tick.
 func (o *Outbox) Tick() {
+	unused := func(s stream) bool { return !s.used && s.pending == nil }
+	o.streams = slices.DeleteFunc(o.streams, unused)
 	for i := range o.streams {
-		markHeldUntilTick.HitIf(o.streams[i].canWait())
-		o.sendPending(&o.streams[i])
+		o.streams[i].used = false
 	}
-	o.streams = o.streams[:0]
 }
 
 func (o *Outbox) streamTo(to uint64) *stream {
@@ -123,14 +128,15 @@ func (o *Outbox) sendPending(s *stream) {
 	}
 	s.pending = nil
 	s.sentCommit = msg.GetCommit()
+	s.sentLast = msg.GetIndex() + uint64(len(msg.GetEntries()))
 	o.send(msg)
 }
 
-// canWait reports whether the pending message is an append that follows uncommitted entries, and
-// has no new commit index.
+// canWait reports whether the pending message is an append that follows uncommitted entries, is
+// no resend, and has no new commit index.
 func (s *stream) canWait() bool {
 	msg := s.pending
-	return msg != nil && msg.GetType() == raftpb.MsgApp &&
+	return msg != nil && msg.GetType() == raftpb.MsgApp && !s.resend &&
 		msg.GetIndex() > msg.GetCommit() && msg.GetCommit() == s.sentCommit
 }
 

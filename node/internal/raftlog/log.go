@@ -1,6 +1,8 @@
 package raftlog
 
 import (
+	"time"
+
 	"errors"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -84,6 +86,9 @@ type Log struct {
 	unsettled bool
 	// lastWriteAt is when the last write finished.
 	lastWriteAt port.Instant
+	// writeBeganAt is when the latest write began. lastWriteTook is about the last finished one.
+	writeBeganAt  port.Instant
+	lastWriteTook time.Duration
 	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.
 	closing  bool
 	onClosed func()

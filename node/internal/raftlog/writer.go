@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -109,6 +110,14 @@ func (l *Log) Settle() {
 // Busy reports whether a write is in flight.
 func (l *Log) Busy() bool { return l.busy }
 
+// fastWrite is the longest WAL write that is worth waiting for: see Log.WriteEndsSoon.
+const fastWrite = 10 * time.Millisecond
+
+// WriteEndsSoon reports whether a write is in flight, and neither it nor the last one was slow.
+func (l *Log) WriteEndsSoon() bool {
+	return l.busy && max(l.lastWriteTook, l.env.Now().Sub(l.writeBeganAt)) <= fastWrite
+}
+
 // Writes counts the writes that have begun.
 func (l *Log) Writes() uint64 { return l.writes }
 
@@ -136,6 +145,7 @@ func (l *Log) write(settle bool) {
 	l.spare = nil
 	l.busy = true
 	l.writes++
+	l.writeBeganAt = l.env.Now()
 	batches := slices.Grow(l.batches, len(requests)+1)[:len(requests)]
 	hasSnapshot := false
 	for i := range requests {
@@ -181,6 +191,7 @@ func (l *Log) write(settle bool) {
 		l.assertHardState(got, want)
 		l.durable = hardState
 		l.lastWriteAt = l.env.Now()
+		l.lastWriteTook = l.lastWriteAt.Sub(l.writeBeganAt)
 		l.advanceWatermark(at, hasSnapshot, settle)
 		clear(batches)
 		l.batches = batches[:0]

@@ -35,6 +35,7 @@ func (s *Store) CompactEvent(pos, target int64, next uint64, dropped func(*Versi
 		if old := s.version(before); old.Main() < target {
 			drop(before, old) // its event was dropped before, so this was the last way to it
 		} else {
+			s.forgetLinked(before, old) // a hidden version no longer names its chain
 			old.hide()
 		}
 	}

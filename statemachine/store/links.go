@@ -87,7 +87,7 @@ func (s *Store) connect(p place, v *Version, compacted int64) {
 // lastLinkedBytes is about what an entry of Store.lastLinked takes, with the map's spare capacity.
 const lastLinkedBytes = 48
 
-// forgetLinked is called when the version v at p leaves the event log.
+// forgetLinked is called when a compaction hides the version v at p, or drops its event.
 func (s *Store) forgetLinked(p place, v *Version) {
 	if !v.isLinked() || s.lastLinked[v.chain()].at != p {
 		return

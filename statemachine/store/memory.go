@@ -6,12 +6,11 @@ import "unsafe"
 // are left out.
 func (s *Store) Memory() int64 {
 	o := &s.values
-	heldPages := max(0, o.pages.len()-1) - len(o.sparePages) - o.briefPages
 	bytes := int64(s.words)*8 +
 		int64(len(s.log.chunks))*int64(unsafe.Sizeof(eventChunk{})) +
 		int64(s.heads.len())*int64(unsafe.Sizeof(headPage{})) +
 		int64(o.briefPages)*int64(unsafe.Sizeof(pageBriefs{})) +
-		int64(heldPages)*int64(unsafe.Sizeof(pageHelds{})) +
+		int64(o.pointerPages)*int64(unsafe.Sizeof(pageHelds{})) +
 		int64(o.recordPages)*int64(unsafe.Sizeof(pageRecords{})) +
 		int64(o.helds)*int64(unsafe.Sizeof(held{})) +
 		int64(s.mostLinked)*lastLinkedBytes

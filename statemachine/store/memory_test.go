@@ -70,3 +70,49 @@ func TestMemory_CountsLastLinked(t *testing.T) {
 		}
 	})
 }
+
+// A version that is replaced within the revision of a compaction is hidden, and so has lost its
+// chain number when it leaves the event log.
+func TestLastLinked_ForgetsAHiddenVersion(t *testing.T) {
+	s := New()
+	chain := s.NewChain()
+	var rev, events int64
+	put := func(sub int32) *Version {
+		events++
+		f := KeyValue{Key: []byte("k"), Create: 1, Mod: rev, Number: events}
+		return s.Put(chain, sub, Signature{}, &f, 0)
+	}
+	for rev = 1; !put(0).isLinked(); rev++ {
+	}
+	put(1)
+	for _, pass := range [][2]int64{{0, rev}, {events - 2, rev + 1}} {
+		s.BeginPass(pass[1])
+		for pos := pass[0]; pos < events; pos++ {
+			s.CompactEvent(pos, pass[1], 0, func(*Version) {})
+		}
+	}
+	if len(s.lastLinked) != 0 {
+		t.Errorf("the event log is empty, and lastLinked has %v", s.lastLinked)
+	}
+}
+
+// A page of briefs gets a pageHelds as soon as one of its slots is freed or moved.
+func TestMemory_CountsThePointersOfBriefPages(t *testing.T) {
+	s := New()
+	s.AllowFiles(true)
+	var slots []uint32
+	for i := range int64(1000 * valuesPerPage) {
+		f := KeyValue{Key: fmt.Append(nil, i), Create: 1, Mod: i + 1, Number: 1}
+		h := &held{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * i}}
+		v := s.AddBase(s.NewChain(), &f, Change{outline: &outline{size: 2000}, held: h}, 0)
+		slots = append(slots, v.outline().slot)
+	}
+	heap, counted := liveHeap(), s.Memory()
+	for i := 0; i < len(slots); i += valuesPerPage {
+		s.values.release(slots[i])
+	}
+	if heap, more := liveHeap()-heap, s.Memory()-counted; heap > more+counted/20 {
+		t.Errorf("the heap grows by %d bytes, and Memory by %d from %d", heap, more, counted)
+	}
+	runtime.KeepAlive(slots)
+}

@@ -95,6 +95,7 @@ type outsiders struct {
 	nextSlot, nextBrief uint32
 	sparePages          []uint32 // numbers that can be given out again
 	briefPages          int      // how many pages have briefs
+	pointerPages        int      // how many pages have pointers
 	recordPages         int      // how many pages have records
 	helds               int      // how many slots point to a held
 	// fresh are the key-values that are not in the files yet, oldest first, and others that were.

@@ -148,6 +148,9 @@ func (o *outsiders) point(at slotAt, h *held) {
 	if at.pointer() != nil {
 		o.helds--
 	}
+	if at.page.helds.Load() == nil {
+		o.pointerPages++
+	}
 	if h != nil && h != freedBrief {
 		o.helds++
 	}
@@ -238,6 +241,7 @@ func (o *outsiders) free(slot uint32) {
 	if all.freed++; all.freed == valuesPerPage {
 		o.pages.set(slot/valuesPerPage, new(valuePage))
 		o.briefPages--
+		o.pointerPages--
 		o.sparePages = append(o.sparePages, slot/valuesPerPage)
 	}
 }

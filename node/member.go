@@ -46,6 +46,7 @@ type Member struct {
 
 	inbox           *peer.Inbox
 	outbox          *peer.Outbox
+	outboxTimerSet  bool // see flushOutbox
 	formats         *peer.Formats
 	hints           *peer.CommitHints
 	failover        *peer.Failover

@@ -30,7 +30,7 @@ func TestOutbox_AHungLeaderResendsLostEntries(t *testing.T) {
 
 // Puts that arrive one by one during an fsync share their messages, as they share the next fsync.
 func TestCost_MessagesOfConcurrentPuts(t *testing.T) {
-	const puts, perFsync, most = 200, 10, 0.67
+	const puts, perFsync, most = 200, 8, 0.82
 	c := newCluster(t, 3, nil)
 	leader := c.elect(1).raised()
 	c.run(time.Second)
@@ -125,5 +125,28 @@ func TestOutbox_ASlowLeaderDiskAddsNoLatency(t *testing.T) {
 	}
 	if fast, slow := slowest(0), slowest(200*time.Millisecond); slow > fast+2*work {
 		t.Errorf("a put takes up to %v with a slow leader disk, and %v with a fast one", slow, fast)
+	}
+}
+
+// An append is held for at most 10 ms, even if no other event begins a turn.
+func TestOutbox_AHoldEndsWhenTheWriteTurnsOutSlow(t *testing.T) {
+	second := func(fsync time.Duration) time.Duration {
+		c := newCluster(t, 3, nil)
+		leader := c.elect(1).raised()
+		c.delay(2, 40*time.Millisecond)
+		c.delay(3, 40*time.Millisecond)
+		c.run(time.Second)
+		leader.apply(put("the disk is fast", 0))
+		c.run(time.Second)
+		leader.slowWAL(fsync)
+		leader.propose(put("first", 0))
+		c.run(time.Millisecond)
+		began := c.now()
+		p := leader.propose(put("second", 0))
+		c.until("the put is applied", p.come)
+		return p.at - began
+	}
+	if fast, slow := second(0), second(200*time.Millisecond); slow > fast+10*time.Millisecond+2*work {
+		t.Errorf("a put takes %v when the leader's disk stalls, and %v otherwise", slow, fast)
 	}
 }

@@ -39,8 +39,15 @@ func (m *Member) handleReady() {
 
 // flushOutbox sends the replication messages that need not wait.
 func (m *Member) flushOutbox() {
-	if m.env.Err() == nil {
-		m.outbox.Flush(m.log.WriteEndsSoon())
+	if m.env.Err() != nil {
+		return
+	}
+	left := m.log.FastWriteLeft()
+	held := m.outbox.Flush(left > 0)
+	if held && !m.outboxTimerSet {
+		// If the write turns out to be slow, the turn of this timer sends what was held.
+		m.outboxTimerSet = true
+		m.env.Clock().After(left, func() { m.outboxTimerSet = false })
 	}
 }
 

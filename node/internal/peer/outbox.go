@@ -85,21 +85,23 @@ func (o *Outbox) Add(msg *raftpb.Message) {
 }
 
 // Flush sends the pending messages, except for appends that can wait if the leader's WAL write ends
-// soon.
+// soon. It reports whether any does: then the caller must flush again within a bounded time.
 //
 // An append waits if the follower is still working on earlier, uncommitted entries. It could not
 // write the new ones before that fsync ends, and the leader's own fsync is the estimate of when
 // that is. A new commit index ends the wait too. The write of a lone client never waits, as all
 // earlier entries are committed.
-func (o *Outbox) Flush(writeEndsSoon bool) {
+func (o *Outbox) Flush(writeEndsSoon bool) (held bool) {
 	for i := range o.streams {
 		s := &o.streams[i]
 		if writeEndsSoon && s.canWait() && s.bytes < o.maxBytes {
 			markAppendHeld.Hit()
+			held = true
 			continue
 		}
 		o.sendPending(s)
 	}
+	return held
 }
 
 // Tick forgets the peers that were sent nothing since the last tick.

@@ -110,12 +110,16 @@ func (l *Log) Settle() {
 // Busy reports whether a write is in flight.
 func (l *Log) Busy() bool { return l.busy }
 
-// fastWrite is the longest WAL write that is worth waiting for: see Log.WriteEndsSoon.
+// fastWrite is the duration from which on a WAL write is not worth waiting for.
 const fastWrite = 10 * time.Millisecond
 
-// WriteEndsSoon reports whether a write is in flight, and neither it nor the last one was slow.
-func (l *Log) WriteEndsSoon() bool {
-	return l.busy && max(l.lastWriteTook, l.env.Now().Sub(l.writeBeganAt)) <= fastWrite
+// FastWriteLeft returns the time until the write in flight counts as slow. It returns 0 if there is
+// none, or if the last one was slow.
+func (l *Log) FastWriteLeft() time.Duration {
+	if !l.busy || l.lastWriteTook >= fastWrite {
+		return 0
+	}
+	return max(0, fastWrite-l.env.Now().Sub(l.writeBeganAt))
 }
 
 // Writes counts the writes that have begun.

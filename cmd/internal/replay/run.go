@@ -102,12 +102,13 @@ func (t *Test) Run(
 		return false, err
 	}
 	var c clock
+	stderr := &warningDetector{Writer: out}
 	files := wazero.NewFSConfig().
 		WithReadOnlyDirMount(t.target.Module.Dir, "/src").WithDirMount(temp, "/tmp")
 	config := wazero.NewModuleConfig().WithName("").WithArgs(append([]string{"test"}, args...)...).
 		WithEnv("DETCDTEST_SEED", strconv.FormatUint(seed, 10)).
 		WithEnv("PWD", path.Join("/src", filepath.ToSlash(relative))).WithFSConfig(files).
-		WithStdout(opaque{out}).WithStderr(opaque{out}).WithRandSource(randomness(seed)).
+		WithStdout(opaque{out}).WithStderr(stderr).WithRandSource(randomness(seed)).
 		WithNanotime(c.nanotime, 1).WithWalltime(c.walltime, 1).WithNanosleep(c.sleep)
 
 	// Go cannot preempt the test's machine code. So the watchdog needs a processor of its own, and
@@ -128,7 +129,24 @@ func (t *Test) Run(
 	if _, exited := errors.AsType[*sys.ExitError](err); exited {
 		return false, nil
 	}
+	if err == nil && stderr.noTests {
+		err = errNoTests
+	}
 	return err == nil, err
+}
+
+var errNoTests = errors.New("no test ran. Check the pattern of -run, and the build tags")
+
+// warningDetector is the test's standard error. It notices the testing package's warning that no
+// test was selected, after which the binary still exits with status 0.
+type warningDetector struct {
+	io.Writer
+	noTests bool
+}
+
+func (d *warningDetector) Write(b []byte) (int, error) {
+	d.noTests = d.noTests || string(b) == "testing: warning: no tests to run\n"
+	return d.Writer.Write(b)
 }
 
 func randomness(seed uint64) io.Reader {

@@ -47,6 +47,8 @@ type identity struct {
 	busy   bool
 	// refused: the last login had no success.
 	refused bool
+	// unavailable is the member that failed the last login as unavailable, or nil.
+	unavailable *cluster.Seat
 }
 
 // proof is a token, and what it proves.
@@ -149,6 +151,13 @@ func (i *identity) login() {
 	}
 	c := i.logins
 	c.Move()
+	if r.Healed && c.At == i.unavailable {
+		// A faulty leader may never reach this member. A real client logs in at the member that it
+		// calls, so this one must not keep the clients of the others from being served.
+		if voters := slices.DeleteFunc(r.Voters(), isAbsent); len(voters) > 0 {
+			c.At = voters[(slices.Index(voters, c.At)+1)%len(voters)]
+		}
+	}
 	ask := &pb.AuthenticateRequest{Name: i.name, Password: r.Passwords[i.name]}
 	guess := 150
 	if i.refused {
@@ -161,6 +170,10 @@ func (i *identity) login() {
 	c.Done = func(ok bool) {
 		o := &r.History[op]
 		i.refused = !ok
+		i.unavailable = nil
+		if !ok && (o.Err == nil || status.Code(o.Err) == codes.Unavailable) {
+			i.unavailable = c.At
+		}
 		switch {
 		case ok:
 			i.old = append(i.old, i.now)

@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -52,6 +53,9 @@ func (r *Injector) repair(s *cluster.Seat, refusal error) {
 	}
 	r.AllowChanges()
 	switch {
+	case strings.Contains(refusal.Error(), "move the data directory away"):
+		r.replaceDisk(s) // as advised: the damage hides which history the data belongs to
+		refusal = nil
 	case boot.Repairable(s.Host.Tree(), refusal):
 	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, node.ErrBootstrapped):
 		refusal = nil

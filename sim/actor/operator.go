@@ -138,6 +138,21 @@ func endsItself(r *cluster.Cluster, a *pb.AlarmMember) bool {
 	return r.Setup.Node.AlarmQuota > 0 && a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() != 0
 }
 
+// ownerHasSpace reports whether the member that raised an alarm, if it runs, is below the quota. It
+// clears the alarm by its own size. That may exceed its peers': if it applied a compaction late, it
+// keeps the tombstones of keys that were created again meanwhile, until the next compaction.
+func ownerHasSpace(r *cluster.Cluster, a *pb.AlarmMember) bool {
+	for _, s := range r.Present() {
+		if s.Process != nil && uint64(s.Peer.ID) == a.GetMemberID() {
+			v := s.Process.Member.AcquireView()
+			stored, _ := v.Sizes()
+			v.Release()
+			return node.Roomy(stored, r.Setup.Node.AlarmQuota)
+		}
+	}
+	return true
+}
+
 // Relieved says whether no alarm has outlived its cause: there is none for space that ends by itself, or there is no room yet.
 func Relieved(r *cluster.Cluster) bool {
 	for _, s := range r.Present() {
@@ -146,7 +161,10 @@ func Relieved(r *cluster.Cluster) bool {
 		}
 		v := s.Process.Member.AcquireView()
 		stored, _ := v.Sizes()
-		outlived := node.Roomy(stored, r.Setup.Node.AlarmQuota) && slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool { return endsItself(r, a) })
+		outlived := node.Roomy(stored, r.Setup.Node.AlarmQuota) &&
+			slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
+				return endsItself(r, a) && ownerHasSpace(r, a)
+			})
 		v.Release()
 		if outlived {
 			return false

@@ -51,7 +51,7 @@ sim-wasm-compare:
 	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} the same"; else \
 	      echo "$$o"; echo "seed $$s differs; write traces with -trace on both and compare them: detcd-sim diff A B"; exit 1; fi; done; done
 
-detcdtest-test: ## test package detcdtest from another module: 300 seeds per example, and exact replay
+detcdtest-test: ## test package detcdtest from another module: the tutorial, 500 seeds per example, and exact replay
 	$(GO) test $(VETTED) -count=1 -v -timeout 60m ./sim/detcdtest -run '^TestModule' -module
 
 canary: ## check that the simulator catches a planted bug

@@ -22,7 +22,7 @@ type ServeOptions struct {
 	Hosts   []string
 	// Port is the control port, which the hosts' ports follow. With 0, free ports are used.
 	Port int
-	// Faults are the kinds that the seed injects: names, or "all". Empty means none.
+	// Faults are the kinds that the seed injects: names, "default" or "all". Empty means none.
 	Faults []string
 	// For limits the seeded faults to a duration. 0 means no limit.
 	For time.Duration
@@ -95,6 +95,9 @@ func (o *ServeOptions) validate() (faults []live.Fault, err error) {
 	}
 	if slices.Equal(o.Faults, []string{"all"}) {
 		return live.Faults, nil
+	}
+	if slices.Equal(o.Faults, []string{"default"}) {
+		return live.DefaultFaults, nil
 	}
 	for _, name := range o.Faults {
 		faults = append(faults, live.Fault(name))

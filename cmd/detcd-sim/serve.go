@@ -32,9 +32,13 @@ fail together. The seed injects these faults, and so does a POST to the control 
   /partition-member/MEMBER  cut m0, m1, ... or leader off from its peers
   /kill-member/MEMBER       end its process
   /pause-member/MEMBER      freeze it
+  /restart-member/MEMBER    restart it gracefully
+  /outage                   kill all members
   /compact                  discard all history
-  /expire-leases            end all leases
+  /revoke-leases            end all leases early; not among the default faults
   /heal                     end all faults
+
+The seeded faults also include latency, which delays each packet by up to 300 ms.
 
 Flags:
 `
@@ -57,7 +61,8 @@ func serve(ctx context.Context, args []string, out io.Writer) error {
 	hosts := set.String("hosts", "app", "comma-separated `names` of hosts")
 	set.IntVar(&o.Port, "port", 0,
 		"the control `port`, followed by those of the hosts; 0: free ports")
-	faults := set.String("faults", "all", "comma-separated `kinds` of seeded faults, all or none")
+	faults := set.String("faults", "default",
+		"comma-separated `kinds` of seeded faults, or default, all or none")
 	set.Var(parse.DurationFlag(&o.For, 0), "for", "stop seeded faults after this `time`; 0: never")
 	set.BoolVar(&o.Calls, "calls", false, "print successful calls, too")
 	if err := parseFlags(set, args); err != nil {

@@ -53,6 +53,8 @@ func bridge(client, member net.Conn) error {
 	mux.Handle("/", gateway)
 	mux.HandleFunc("GET /version", serveVersion)
 	mux.Handle("GET /health", healthHandler(pb.NewKVClient(conn)))
+	mux.Handle("GET /readyz", probeHandler(pb.NewKVClient(conn), false))
+	mux.Handle("GET /livez", probeHandler(pb.NewKVClient(conn), true))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 	_ = server.Serve(outer) // it returns when the connection is closed
 	return nil
@@ -75,6 +77,19 @@ func healthHandler(kv pb.KVClient) http.HandlerFunc {
 			return
 		}
 		fmt.Fprint(w, `{"health":"true","reason":""}`)
+	}
+}
+
+// probeHandler serves /readyz by a linearizable read, or /livez by a serializable one.
+func probeHandler(kv pb.KVClient, serializable bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		read := &pb.RangeRequest{Key: []byte("health"), Serializable: serializable}
+		_, err := kv.Range(r.Context(), read)
+		if status.Code(err) == codes.Unavailable {
+			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
 	}
 }
 

@@ -92,6 +92,8 @@ func TestServe_JSONMeetsScriptedFaults(t *testing.T) {
 	for _, step := range []struct{ method, url, body, want string }{
 		{"GET", m0 + "/version", "", `"etcdserver":"3.7`},
 		{"GET", m0 + "/health", "", `"health":"true"`},
+		{"GET", m0 + "/readyz", "", "200 OK ok"},
+		{"GET", m0 + "/livez", "", "200 OK ok"},
 		{"POST", m0 + "/v3/kv/put", key, `"revision":"2"`},
 		{"POST", m0 + "/v3/cluster/member/list", "{}", `"clientURLs":["` + m0},
 		{"POST", m0 + "/v3/watch", `{"create_request":` + key + `}`, `"created":true`},
@@ -104,12 +106,14 @@ func TestServe_JSONMeetsScriptedFaults(t *testing.T) {
 		{"GET", m0 + "/health", "", "no response"},
 		{"POST", s.control + "/heal", "", "200"},
 		{"POST", m0 + "/v3/kv/range", key, `"version":"2"`},
+		{"POST", s.control + "/expire-leases", "", "200"},
 		{"POST", s.control + "/pause-member/leader", "", "200"},
 
 		{"GET", s.control, "", "405 Method Not Allowed POST to /heal"},
 		{"POST", s.control + "/flood", "", `400 Bad Request unknown fault "flood"`},
 		{"POST", s.control + "/disconnect/db", "", `unknown host "db": use one of [app]`},
 		{"POST", s.control + "/kill-member/m3", "", "use leader, or one of [m0 m1 m2]"},
+		{"POST", s.control + "/latency/app", "", "cannot be scripted"},
 		{"POST", s.control + "/compact/m0", "", "affects the whole cluster"},
 	} {
 		if got := s.request(step.method, step.url, step.body); !strings.Contains(got, step.want) {

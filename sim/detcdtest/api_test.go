@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding/gzip"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/sim/detcdtest"
@@ -231,6 +232,16 @@ func TestMembers_AreListedAtTheHostsEndpoints(t *testing.T) {
 		_, err := client.MemberRemove(ctx, must(client.MemberList(ctx)).Members[0].ID)
 		if status.Code(err) != codes.Unimplemented {
 			t.Errorf("MemberRemove: %v", err)
+		}
+	})
+}
+
+func TestHealthService(t *testing.T) {
+	run(t, func(t *testing.T, c *detcdtest.Cluster) {
+		health := healthpb.NewHealthClient(c.Host("app").Client().ActiveConnection())
+		got := must(health.Check(t.Context(), &healthpb.HealthCheckRequest{})).Status
+		if got != healthpb.HealthCheckResponse_SERVING {
+			t.Errorf("the status is %v", got)
 		}
 	})
 }

@@ -100,10 +100,11 @@ func (c *Cluster) Compact() {
 	c.inject(Compact, "")
 }
 
-// ExpireLeases ends all leases now, whatever their TTL, and deletes their keys.
-func (c *Cluster) ExpireLeases() {
+// RevokeLeases ends all leases now, whatever their TTL, and deletes their keys. etcd does that only
+// on request, so a correct program may rely on a lease's full TTL, and fail under this fault.
+func (c *Cluster) RevokeLeases() {
 	c.t.Helper()
-	c.inject(ExpireLeases, "")
+	c.inject(RevokeLeases, "")
 }
 
 // Heal ends all faults of hosts and members, and waits until all members follow one leader. Clients
@@ -114,8 +115,8 @@ func (c *Cluster) Heal() {
 }
 
 // InjectFaults injects faults for a duration, and then heals the cluster. The seed decides their
-// kinds, targets and times. Without arguments it uses all kinds. The hosts that exist when a fault
-// begins are its possible targets.
+// kinds, targets and times. Without arguments it uses [DefaultFaults]. The hosts that exist when a
+// fault begins are its possible targets.
 func (c *Cluster) InjectFaults(d time.Duration, kinds ...Fault) {
 	c.t.Helper()
 	var faults []live.Fault
@@ -139,5 +140,19 @@ const (
 	KillMember      Fault = "kill-member"      // [Member.Kill]
 	PauseMember     Fault = "pause-member"     // [Member.Pause]
 	Compact         Fault = "compact"          // [Cluster.Compact]
-	ExpireLeases    Fault = "expire-leases"    // [Cluster.ExpireLeases]
+	Latency         Fault = "latency"          // random packet delays, of up to 300 ms
+	RestartHost     Fault = "restart-host"     // [Host.Crash], for hosts that use [Host.Go]
+	RestartMember   Fault = "restart-member"   // [Member.Restart]
+	Outage          Fault = "outage"           // [Member.Kill] for all members
+	RevokeLeases    Fault = "revoke-leases"    // [Cluster.RevokeLeases]; not a default
 )
+
+// DefaultFaults returns the kinds that a real etcd and a real network can cause by themselves: all
+// but [RevokeLeases].
+func DefaultFaults() []Fault {
+	var kinds []Fault
+	for _, f := range live.DefaultFaults {
+		kinds = append(kinds, Fault(f))
+	}
+	return kinds
+}

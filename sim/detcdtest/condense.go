@@ -3,14 +3,16 @@
 package detcdtest
 
 import (
+	"math"
 	"slices"
 
 	"github.com/detcd/detcd/sim/internal/live"
 )
 
-// quotas bound a short timeline by kind, so that thousands of calls cannot hide the faults.
+// quotas bound a short timeline by kind, so that thousands of calls cannot hide the errors. Faults
+// have no bound, as the first may be the cause.
 var quotas = map[live.EventKind]int{
-	live.FaultEvent: 20, live.ClusterEvent: 3, live.ErrorEvent: 8, live.NoteEvent: 8,
+	live.FaultEvent: math.MaxInt, live.ClusterEvent: 3, live.ErrorEvent: 8, live.NoteEvent: 8,
 	live.CallEvent: 12,
 }
 
@@ -23,8 +25,8 @@ const (
 
 // condense selects the events that most likely explain a failure at their end: the latest of each
 // kind, except that calls which follow an error come before other calls.
-func condense(events []live.Event) (short []live.Event) {
-	keep := make([]bool, len(events))
+func condense(events []live.Event) (keep []bool) {
+	keep = make([]bool, len(events))
 	used := map[live.EventKind]int{}
 	take := func(i int) {
 		if kind := events[i].Kind; !keep[i] && used[kind] < quotas[kind] {
@@ -55,10 +57,5 @@ func condense(events []live.Event) (short []live.Event) {
 			take(i)
 		}
 	}
-	for i, e := range events {
-		if keep[i] {
-			short = append(short, e)
-		}
-	}
-	return short
+	return keep
 }

@@ -62,7 +62,9 @@ func (s *settings) readEnvironment() (err error) {
 		if s.Seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			return fmt.Errorf("%s=%q: use the number of a seed", seedVariable, text)
 		}
-		s.Seeds, s.rerun = 1, true
+		if os.Getenv(seedsVariable) == "" { // both together select a range of seeds
+			s.Seeds, s.rerun = 1, true
+		}
 	}
 	if text := os.Getenv(watchdogVariable); text != "" {
 		if s.watchdog, err = time.ParseDuration(text); err != nil || s.watchdog < 0 {

@@ -1,9 +1,8 @@
 // Package detcdtest tests programs that use etcd against a simulated cluster that fails by seed.
 //
 //	detcdtest.Run(t, detcdtest.Config{Seeds: 50}, func(t *testing.T, c *detcdtest.Cluster) {
-//		app := c.Host("worker-1")
-//		go myService(t.Context(), app.Client()) // a stock *clientv3.Client
-//		c.InjectFaults(2 * time.Minute)         // virtual time
+//		c.Host("worker-1").Go(myService) // func(context.Context, *clientv3.Client)
+//		c.InjectFaults(2 * time.Minute)  // virtual time
 //		// Check the service's state here.
 //	})
 //
@@ -18,7 +17,7 @@
 // These environment variables apply to all tests:
 //
 //	DETCDTEST_SEED      run only this seed, and print its whole timeline if it fails
-//	DETCDTEST_SEEDS     run this many seeds, in place of Config.Seeds
+//	DETCDTEST_SEEDS     run this many seeds, in place of Config.Seeds; from DETCDTEST_SEED, if set
 //	DETCDTEST_WATCHDOG  real time after which a stopped clock fails Run (default 10s; 0 disables)
 //
 // docs/detcdtest.md in the repository has a tutorial and the limits.

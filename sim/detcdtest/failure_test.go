@@ -1,6 +1,7 @@
 package detcdtest_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/detcd/detcd/sim/detcdtest"
 )
 
@@ -19,7 +22,7 @@ import (
 var outside = make(chan struct{})
 
 // A failureCase is a user's test, and what its output must match. HERE stands for the position of
-// the line that has the comment "// NAME".
+// the line that has the comment "// NAME", and STACK for the start of the stack that has it.
 type failureCase struct {
 	name   string
 	env    string
@@ -38,8 +41,48 @@ var failureCases = []failureCase{
 	{name: "rerun", env: "DETCDTEST_SEED=3", body: failAtSeed3,
 		want: []string{`Put "k"="250"`, `log    after the failure`}},
 	{name: "fewer-seeds", env: "DETCDTEST_SEEDS=2", body: failAtSeed3, passes: true},
+	{name: "shard", env: "DETCDTEST_SEED=11 DETCDTEST_SEEDS=2", passes: true,
+		body: func(*testing.T, *detcdtest.Cluster) {},
+		want: []string{`PASS: TestChild/shard .*\s+.*seed=11 .*\s+.*seed=12 .*\nPASS`}},
+	{name: "all-faults", want: []string{
+		`FAULT  compact to revision 3\n(?: +\(\d+ omitted\)\n.*FAULT  heal app\n){20}`},
+		body: func(t *testing.T, c *detcdtest.Cluster) {
+			c.Compact()
+			host := c.Host("app")
+			client := host.Client()
+			for range 40 {
+				must(client.Put(t.Context(), "k", ""))
+				host.Heal()
+			}
+			t.Fail()
+		}},
+	{name: "delivery", body: failAfterHeldEvents, want: []string{
+		`revision 2 \(not delivered: held by the partition\)\n(?s:.*)` +
+			`watch event PUT "k", revision 2 \(delivered after the partition\)\n(?s:.*)` +
+			`watch event PUT "k", revision 3 \(never delivered: the connection broke\)\n(?s:.*)` +
+			`watch event PUT "k", revision 3\n`}},
+	{name: "program", want: []string{`the program on app panics: boom`, `HERE`,
+		`seed 1 failed(?s:.*)log    the program on app panics: boom\n *Rerun`},
+		body: func(_ *testing.T, c *detcdtest.Cluster) {
+			c.Host("app").Go(func(context.Context, *clientv3.Client) {
+				panic("boom") // program
+			})
+			time.Sleep(time.Second)
+		}},
+	{name: "hook", want: []string{`a hook of app panics: boom`, `HERE`,
+		`the result of a hook: oops is not an error that a server`},
+		body: func(t *testing.T, c *detcdtest.Cluster) {
+			c.Host("app").Intercept(func(call detcdtest.Call) error {
+				if call.Executed {
+					return errors.New("oops")
+				}
+				panic("boom") // hook
+			})
+			must(c.Host("app").Client().Put(t.Context(), "k", ""))
+		}},
 	{name: "bad-seed", env: "DETCDTEST_SEED=x", want: []string{`DETCDTEST_SEED="x": use`}},
-	{name: "mutex", want: []string{`waits for a mutex:\s+HERE`, `use detcdtest.Start`, `seed 1`},
+	{name: "mutex", want: []string{`waits for a mutex:STACK HERE`, `use detcdtest.Start`,
+		`detcd-sim replay`, `seed 1`},
 		body: func(t *testing.T, c *detcdtest.Cluster) {
 			client := c.Host("app").Client()
 			var mu sync.Mutex
@@ -53,12 +96,12 @@ var failureCases = []failureCase{
 			}
 			all.Wait()
 		}},
-	{name: "socket", want: []string{`waits for a real socket.*\s+HERE`, `Host.Dial`},
+	{name: "socket", want: []string{`waits for a real socket.*STACK HERE`, `Host.Dial`},
 		body: func(*testing.T, *detcdtest.Cluster) {
 			l := must(net.Listen("tcp", "127.0.0.1:0"))
 			must(l.Accept()) // socket
 		}},
-	{name: "loop", want: []string{`a busy loop\):\s+HERE`, `closed channel`},
+	{name: "loop", want: []string{`a busy loop\):STACK HERE`, `closed channel`},
 		body: func(t *testing.T, c *detcdtest.Cluster) {
 			client := c.Host("app").Client()
 			events := client.Watch(t.Context(), "k")
@@ -67,16 +110,16 @@ var failureCases = []failureCase{
 				<-events // loop
 			}
 		}},
-	{name: "channel", want: []string{`waits for something outside the test:\s+HERE`},
+	{name: "channel", want: []string{`waits for something outside the test:STACK HERE`},
 		body: func(t *testing.T, _ *detcdtest.Cluster) {
 			<-outside // channel
 			t.Error("the abandoned test resumes")
 		}},
-	{name: "timeout", want: []string{`still running after 2m0s of virtual time, at\s+HERE`},
+	{name: "timeout", want: []string{`still running after 2m0s of virtual time, atSTACK HERE`},
 		body: func(*testing.T, *detcdtest.Cluster) {
 			<-make(chan int) // timeout
 		}},
-	{name: "cleanup", want: []string{`still running after .* at\s+HERE`},
+	{name: "cleanup", want: []string{`still running after .* atSTACK HERE`},
 		body: func(t *testing.T, _ *detcdtest.Cluster) {
 			t.Cleanup(func() {
 				<-make(chan int) // cleanup
@@ -86,7 +129,7 @@ var failureCases = []failureCase{
 		body: func(*testing.T, *detcdtest.Cluster) {
 			panic("boom") // panic
 		}},
-	{name: "leak", passes: true, want: []string{`outlived the test:\s+HERE`},
+	{name: "leak", passes: true, want: []string{`outlived the test:STACK HERE`},
 		body: func(*testing.T, *detcdtest.Cluster) {
 			go func() {
 				for range time.Tick(time.Second) { // leak
@@ -129,6 +172,23 @@ func failAtSeed3(t *testing.T, c *detcdtest.Cluster) {
 	c.Logf("after the failure")
 }
 
+// failAfterHeldEvents has one watch event that a partition delays, and one that it loses.
+func failAfterHeldEvents(t *testing.T, c *detcdtest.Cluster) {
+	reader, writer := c.Host("reader"), c.Host("writer").Client()
+	events := reader.Client().Watch(t.Context(), "k", clientv3.WithRev(1))
+	for _, loses := range []bool{false, true} {
+		reader.Partition()
+		must(writer.Put(t.Context(), "k", ""))
+		time.Sleep(time.Second)
+		if loses {
+			reader.Disconnect()
+		}
+		reader.Heal()
+		<-events
+	}
+	t.Fail()
+}
+
 const childVariable = "DETCDTEST_TEST_CHILD"
 
 // TestChild is the user's test, in a process of its own.
@@ -152,7 +212,8 @@ func TestFailure_ExplainsItself(t *testing.T) {
 			t.Parallel()
 			child := exec.Command(os.Args[0], "-test.run=^TestChild$",
 				"-test.v", "-test.timeout=2m")
-			child.Env = append(os.Environ(), childVariable+"="+c.name, c.env)
+			child.Env = append(os.Environ(), childVariable+"="+c.name)
+			child.Env = append(child.Env, strings.Fields(c.env)...)
 			if strings.Contains("mutex socket loop channel", c.name) {
 				child.Env = append(child.Env, "DETCDTEST_WATCHDOG=2s")
 			}
@@ -162,8 +223,10 @@ func TestFailure_ExplainsItself(t *testing.T) {
 			}
 			before, _, _ := strings.Cut(source, "// "+c.name+"\n")
 			here := fmt.Sprintf(`\S*failure_test\.go:%d`, 1+strings.Count(before, "\n"))
+			expand := strings.NewReplacer("HERE", here,
+				"STACK ", `\s+goroutine \d+ .*\n(?: *\S.*\n *\t.*\n)*? *\S.*\n\s+`)
 			for _, want := range append(c.want, "the process goes on") {
-				if !regexp.MustCompile(strings.ReplaceAll(want, "HERE", here)).Match(output) {
+				if !regexp.MustCompile(expand.Replace(want)).Match(output) {
 					t.Errorf("no match of %s", want)
 				}
 			}

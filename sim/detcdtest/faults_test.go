@@ -3,6 +3,7 @@ package detcdtest_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -222,13 +223,13 @@ func TestCompact_CancelsAWatchThatResumes(t *testing.T) {
 	})
 }
 
-func TestExpireLeases_EndsAllSessions(t *testing.T) {
+func TestRevokeLeases_EndsAllSessions(t *testing.T) {
 	run(t, func(t *testing.T, c *detcdtest.Cluster) {
 		client := c.Host("app").Client()
-		c.ExpireLeases() // there are none
+		c.RevokeLeases() // there are none
 		a, b := must(concurrency.NewSession(client)), must(concurrency.NewSession(client))
 		must(client.Put(t.Context(), "k", "", clientv3.WithLease(b.Lease())))
-		c.ExpireLeases()
+		c.RevokeLeases()
 		wantVersion(t, c, "k", 0)
 		<-a.Done()
 		<-b.Done()
@@ -270,4 +271,94 @@ func TestDisconnect_DoesNotStallANewStream(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 	})
+}
+
+func TestRestart_FailsNoWriteAndMovesWatches(t *testing.T) {
+	run(t, func(t *testing.T, c *detcdtest.Cluster) {
+		old := c.Leader()
+		events := c.Host("watcher").Client(old).Watch(t.Context(), "k")
+		client := c.Host("app").Client()
+		old.Restart()
+		old.Restart() // has no effect while the first is in progress
+		const writes = 30
+		for range writes {
+			must(client.Put(t.Context(), "k", ""))
+			time.Sleep(time.Second)
+		}
+		if c.Leader() == old {
+			t.Errorf("%s still leads", old)
+		}
+		for seen := 0; seen < writes; {
+			seen += len((<-events).Events)
+		}
+	})
+}
+
+func TestRestart_EndsBeforeHealReturns(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		config := detcdtest.Config{Members: members}
+		detcdtest.Run(t, config, func(t *testing.T, c *detcdtest.Cluster) {
+			host := c.Host("app")
+			host.Client().Watch(t.Context(), "k") // keeps a member draining
+			for i := range members {
+				c.Member(i).Restart()
+			}
+			c.Heal()
+			for _, endpoint := range host.Config().Endpoints {
+				must(0, must(host.Dial(t.Context(), endpoint)).Close())
+			}
+		})
+	}
+}
+
+func TestKill_InvalidatesTheMembersTokens(t *testing.T) {
+	run(t, func(t *testing.T, c *detcdtest.Cluster) {
+		ctx, host := t.Context(), c.Host("app")
+		admin := host.Client()
+		must(admin.UserAdd(ctx, "root", "secret"))
+		must(admin.UserGrantRole(ctx, "root", "root"))
+		must(admin.AuthEnable(ctx))
+		token := must(admin.Authenticate(ctx, "root", "secret")).Token
+		connect := func(member int, token, user, password string) *clientv3.Client {
+			config := host.Config(c.Member(member))
+			config.Token, config.Username, config.Password = token, user, password
+			client := must(clientv3.New(config))
+			t.Cleanup(func() { client.Close() })
+			return client
+		}
+		fixed, renewing := connect(0, token, "", ""), connect(0, "", "root", "secret")
+		must(fixed.Get(ctx, "k"))
+		c.Member(0).Kill()
+		c.Heal()
+		_, err := fixed.Get(ctx, "k")
+		wantError(t, err, rpctypes.ErrInvalidAuthToken)
+		must(renewing.Get(ctx, "k"))
+		must(connect(1, token, "", "").Get(ctx, "k"))
+	})
+}
+
+func TestLatency_VariesBySeedAndEndsWithTheFaults(t *testing.T) {
+	var slowest []time.Duration
+	detcdtest.Run(t, detcdtest.Config{Seeds: 8}, func(t *testing.T, c *detcdtest.Cluster) {
+		client := c.Host("app").Client(c.Leader())
+		roundTrip := func() time.Duration {
+			began := time.Now()
+			must(client.Get(t.Context(), "k", clientv3.WithSerializable()))
+			return time.Since(began)
+		}
+		roundTrip() // connects
+		go c.InjectFaults(10*time.Second, detcdtest.Latency)
+		var longest time.Duration
+		for range 10 {
+			longest = max(longest, roundTrip())
+		}
+		slowest = append(slowest, longest)
+		time.Sleep(11 * time.Second)
+		if got := roundTrip(); got != time.Millisecond {
+			t.Errorf("after the faults a round trip takes %v of virtual time", got)
+		}
+	})
+	if slices.Min(slowest) > 20*time.Millisecond || slices.Max(slowest) < 100*time.Millisecond {
+		t.Errorf("want fast and slow seeds, got %v", slowest)
+	}
 }

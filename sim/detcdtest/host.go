@@ -97,15 +97,20 @@ func (h *Host) DropResponse() { h.cluster.inject(DropResponse, h.name) }
 // an error of package rpctypes. clientv3 retries some errors by itself.
 func (h *Host) FailRequest(err error) {
 	h.cluster.t.Helper()
-	h.cluster.check(h.live.FailRequest(err))
+	s, err := live.ServerError(err)
+	h.cluster.check(err)
+	h.live.FailRequest(s.Err())
 }
 
 // FailResponse lets the host's next write take effect, and then fail with an error such as
 // rpctypes.ErrTimeout.
 func (h *Host) FailResponse(err error) {
 	h.cluster.t.Helper()
-	h.cluster.check(h.live.FailResponse(err))
+	s, err := live.ServerError(err)
+	h.cluster.check(err)
+	h.live.FailResponse(s.Err())
 }
 
-// Heal ends the host's partition, and cancels the failures that await its calls.
+// Heal ends the host's partition, restarts it after a crash, and cancels a pending DropResponse,
+// FailRequest or FailResponse.
 func (h *Host) Heal() { h.cluster.check(h.cluster.live.HealHost(h.name)) }

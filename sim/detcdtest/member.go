@@ -16,6 +16,11 @@ func (m *Member) String() string { return live.MemberName(m.index) }
 // Kill ends the member's process and breaks its connections. Its disk is kept.
 func (m *Member) Kill() { m.cluster.inject(KillMember, m.String()) }
 
+// Restart begins a graceful restart, in the order of etcd's shutdown: the member refuses new calls,
+// gives open ones up to 7 seconds, and transfers its leadership. [Cluster.Heal] waits for the end.
+// It has no effect on a member that is down.
+func (m *Member) Restart() { m.cluster.inject(RestartMember, m.String()) }
+
 // Pause freezes the member. Its connections stay open, and nothing is answered.
 func (m *Member) Pause() { m.cluster.inject(PauseMember, m.String()) }
 

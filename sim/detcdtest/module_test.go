@@ -2,6 +2,7 @@ package detcdtest_test
 
 import (
 	"flag"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -69,7 +70,8 @@ func (m userModule) files() map[string]string {
 	return files
 }
 
-var examples = strings.Fields("Cache Campaign Lock Register Retry Settings SilentWatch")
+var examples = strings.Fields(
+	"Cache Campaign Counter Leader ListAndWatch Lock Register Retry Settings SilentWatch")
 
 // wantCaught checks the output of an example with -buggy.
 func wantCaught(t *testing.T, example, output string) {
@@ -89,6 +91,10 @@ func TestExamples_CatchTheirBugs(t *testing.T) {
 	for _, example := range examples {
 		wantCaught(t, example, string(output))
 	}
+	wantCaught(t, "Barrier", string(output))
+	if !regexp.MustCompile(`(?s)app panics: .*nil pointer.*\(\*Queue\)\.Dequeue`).Match(output) {
+		t.Errorf("Queue.Dequeue does not panic:\n%s", output)
+	}
 }
 
 func TestModule(t *testing.T) {
@@ -102,16 +108,42 @@ func TestModule(t *testing.T) {
 			pattern := "-run=^Test" + example + "$"
 			output, _ := m.run("go", "test", pattern, "-buggy")
 			wantCaught(t, example, output)
-			output = m.must(t, "env", "DETCDTEST_SEEDS=300", "go", "test", "-v", pattern)
-			if n := strings.Count(output, "--- PASS: Test"+example+"/seed="); n != 300 {
+			output = m.must(t, "env", "DETCDTEST_SEEDS=500", "go", "test", "-v", pattern)
+			if n := strings.Count(output, "--- PASS: Test"+example+"/seed="); n != 500 {
 				t.Errorf("%d seeds passed", n)
 			}
 		})
 	}
+	t.Run("Barrier", func(t *testing.T) {
+		t.Parallel()
+		testBarrierReports(t, m)
+	})
 	t.Run("replay", func(t *testing.T) {
 		t.Parallel()
 		testReplay(t, m)
 	})
+}
+
+// testBarrierReports checks that each short timeline has the compaction that canceled the watch.
+func testBarrierReports(t *testing.T, m userModule) {
+	m.must(t, "go", "test", "-c", "-o=../examples.test")
+	failures := 0
+	for seed := 1; seed <= 20; seed++ {
+		output, passed := m.run("env", fmt.Sprint("DETCDTEST_SEED=", seed), "DETCDTEST_SEEDS=1",
+			"../examples.test", "-test.run=^TestBarrier$", "-buggy")
+		if passed {
+			continue
+		}
+		failures++
+		canceled := regexp.MustCompile(`compacted to (revision \d+)`).FindStringSubmatch(output)
+		if canceled == nil || !strings.Contains(output, "FAULT  compact to "+canceled[1]+"\n") {
+			t.Errorf("the report lacks the compaction:\n%s", output)
+		}
+	}
+	t.Logf("%d of 20 seeds fail", failures)
+	if failures == 0 {
+		t.Error("the defect is not caught")
+	}
 }
 
 // replayOnly has what a bubble forbids, and what is random natively.

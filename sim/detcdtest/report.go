@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,7 +41,7 @@ func (r *report) parkIfAbandoned() {
 	}
 }
 
-// eventsMax bounds the memory of a timeline. Beyond it, the older half is dropped.
+// eventsMax bounds the memory of a timeline. Beyond it, the older half keeps only its faults.
 const eventsMax = 200_000
 
 func newReport(t testing.TB, s settings) *report {
@@ -65,7 +66,10 @@ func (r *report) observer(t testing.TB) func(live.Event) {
 		case r.failedAt >= 0:
 			return
 		default:
-			r.events = append(r.events[:0], r.events[eventsMax/2:]...)
+			faults := slices.DeleteFunc(r.events[:eventsMax/2],
+				func(e live.Event) bool { return e.Kind != live.FaultEvent })
+			faults = faults[:min(len(faults), eventsMax/4)] // a hook can fail calls without end
+			r.events = append(faults, r.events[eventsMax/2:]...)
 		}
 		r.events = append(r.events, e)
 	}
@@ -95,16 +99,14 @@ func (r *report) print(t testing.TB) {
 	if !r.rerun && r.failedAt >= 0 {
 		events = events[:r.failedAt]
 	}
-	shown := events
+	keep := slices.Repeat([]bool{true}, len(events))
 	if !r.rerun {
-		shown = condense(events)
+		keep = condense(events)
 	}
+	lines, shown := formatTimeline(events, keep)
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nseed %d failed. Timeline (%d of %d events):\n",
-		r.Seed, len(shown), len(events))
-	for _, e := range shown {
-		fmt.Fprintln(&b, e)
-	}
+	fmt.Fprintf(&b, "\nseed %d failed. Timeline (%d of %d events):\n%s",
+		r.Seed, shown, len(events), lines)
 	if !replaying {
 		fmt.Fprintf(&b, "Rerun it, with the whole timeline:\n    %s=%d go test -run '%s' %s\n",
 			seedVariable, r.Seed, runPattern(r.test), packagePath())
@@ -112,6 +114,26 @@ func (r *report) print(t testing.TB) {
 			"A seed fixes the faults but not Go's scheduler. If it passes, add -count=20.")
 	}
 	fmt.Fprint(t.Output(), b.String())
+}
+
+// formatTimeline returns a line for each event to keep, and one for each gap between them.
+func formatTimeline(events []live.Event, keep []bool) (lines string, shown int) {
+	var b strings.Builder
+	omitted := 0
+	for i, e := range events {
+		if !keep[i] {
+			omitted++
+		}
+		if omitted > 0 && (keep[i] || i == len(events)-1) {
+			fmt.Fprintf(&b, "%18s(%d omitted)\n", "", omitted)
+			omitted = 0
+		}
+		if keep[i] {
+			fmt.Fprintln(&b, e)
+			shown++
+		}
+	}
+	return b.String(), shown
 }
 
 // runPattern returns the value of -run that selects one test, for use in single quotes.

@@ -27,7 +27,7 @@ const shutdownGrace = time.Minute
 // f runs in a synctest bubble, whose clock advances only when all its goroutines are blocked on
 // each other or on timers. So create the program's clients and channels inside f, and stop its
 // goroutines with t.Context. If a mutex, a socket or a busy loop stops the clock, a watchdog fails
-// the test and names the line. f must not call t.Run or t.Parallel, but Run's caller may.
+// the test and prints the stack. f must not call t.Run or t.Parallel, but Run's caller may.
 func Run(t *testing.T, config Config, f func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	s := config.resolve(t)

@@ -42,6 +42,10 @@ type stallCause struct {
 	what, advice string
 }
 
+// withoutBubble is the advice for code that cannot be changed.
+const withoutBubble = "\nOr use detcdtest.Start, which runs in real time. Or run the test with " +
+	"\"detcd-sim replay\", whose virtual time allows mutexes, channels and the ports of Start."
+
 // stallCauses are in order of precedence: a busy loop may hold a mutex, but not the reverse.
 var stallCauses = []stallCause{
 	{[]string{"running", "runnable", "preempted"}, "runs without blocking (a busy loop)",
@@ -49,14 +53,13 @@ var stallCauses = []stallCause{
 			"canceled watch, or retries without a delay."},
 	{[]string{"IO wait", "syscall"}, "waits for a real socket, file or process",
 		"Connect with Host.Client, Host.Config or Host.Dial, and replace other sockets by " +
-			"net.Pipe. Or use detcdtest.Start, which runs in real time."},
+			"net.Pipe." + withoutBubble},
 	{[]string{"sync.Mutex", "sync.RWMutex"}, "waits for a mutex",
 		"Its holder probably waits for etcd or a timer, which needs the clock. Release the mutex " +
-			"during that wait, or lock with a channel. Or use detcdtest.Start, which runs " +
-			"in real time."},
+			"during that wait, or lock with a channel." + withoutBubble},
 	{[]string{"chan ", "select", "sync.", "semacquire"}, "waits for something outside the test",
-		"Create channels, contexts and WaitGroups inside the function passed to Run. Or use " +
-			"detcdtest.Start, which runs in real time."},
+		"Create channels, contexts and WaitGroups inside the function passed to Run." +
+			withoutBubble},
 }
 
 // stallSamples is how many stack dumps a diagnosis takes. A busy loop that hands work to other
@@ -83,8 +86,22 @@ func (r *seedRun) explainStall() string {
 		if len(found) > 0 {
 			return fmt.Sprintf("%s. A goroutine %s:\n%s%s\nIf the code is only slow, or under a "+
 				"debugger, set %s to a longer time or 0.",
-				text, cause.what, list(found), cause.advice, watchdogVariable)
+				text, cause.what, list(byFrequency(found)), cause.advice, watchdogVariable)
 		}
 	}
 	return fmt.Sprintf("%s. Its goroutines are:\n%s", text, list(inBubble(*r.bubble.Load())))
+}
+
+// byFrequency returns one sample of each goroutine. Those in most samples come first: a busy loop
+// is active more often than the goroutines that it hands work to.
+func byFrequency(samples []goroutine) (distinct []goroutine) {
+	counts := map[string]int{}
+	for _, g := range samples {
+		if counts[g.id] == 0 {
+			distinct = append(distinct, g)
+		}
+		counts[g.id]++
+	}
+	slices.SortStableFunc(distinct, func(a, b goroutine) int { return counts[b.id] - counts[a.id] })
+	return distinct
 }

@@ -41,8 +41,8 @@ func count(ctx context.Context, client *clientv3.Client) {
 
 func TestLock(t *testing.T) {
 	detcdtest.Run(t, config(), func(t *testing.T, c *detcdtest.Cluster) {
-		go count(t.Context(), c.Host("worker-1").Client())
-		go count(t.Context(), c.Host("worker-2").Client())
+		c.Host("worker-1").Go(count)
+		c.Host("worker-2").Go(count)
 		c.InjectFaults(2 * time.Minute)
 		time.Sleep(recoveryTime)
 

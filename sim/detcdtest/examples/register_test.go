@@ -28,7 +28,9 @@ func register(ctx context.Context, client *clientv3.Client, key, address string)
 
 func TestRegister(t *testing.T) {
 	detcdtest.Run(t, config(), func(t *testing.T, c *detcdtest.Cluster) {
-		go register(t.Context(), c.Host("api").Client(), "/services/api", "10.0.0.1:80")
+		c.Host("api").Go(func(ctx context.Context, client *clientv3.Client) {
+			register(ctx, client, "/services/api", "10.0.0.1:80")
+		})
 		c.InjectFaults(time.Minute)
 		time.Sleep(recoveryTime)
 

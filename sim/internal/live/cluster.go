@@ -70,6 +70,7 @@ type Cluster struct {
 	// closing refuses connections, and stopped ends the simulation.
 	closing, stopped bool
 	lastAbort        time.Duration // see conn.abort
+	slow             int           // the number of schedules that make latency vary
 	// hosts are sorted by name, so that the order of goroutines does not change a schedule.
 	hosts   []*Host
 	closers []io.Closer

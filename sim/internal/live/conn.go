@@ -16,10 +16,6 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// clientLatency is the one-way delay between a host and a member. It is constant, which keeps the
-// packets of a connection in order.
-const clientLatency = 500 * time.Microsecond
-
 // conn is a simulated TCP connection, and implements net.Conn for its client. Writes never block:
 // HTTP/2's flow control bounds what is in flight. The cluster's lock guards all fields.
 type conn struct {
@@ -28,6 +24,8 @@ type conn struct {
 	session *session // the member's end; nil until it is accepted
 	// broken reports that the member sends no more, and aborted that it receives no more.
 	broken, aborted bool
+	// These are the arrival times of the last packet in each direction. No packet overtakes it.
+	lastToMember, lastToClient time.Duration
 
 	readable *sync.Cond
 	received bytes.Buffer
@@ -40,39 +38,27 @@ type conn struct {
 func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
 	n := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
 	h.conns = append(h.conns, n)
-	n.transmit(nil, func() {
-		ok := serves(member) && !n.aborted && !h.cluster.closing
+	n.transmit(&n.lastToMember, nil, func() {
+		ok := accepts(member) && !n.aborted && !h.cluster.closing
 		if ok {
 			n.session = serverOf(member.Process).accept(n)
 		}
-		n.transmit(nil, func() { accepted <- ok })
+		n.transmit(&n.lastToClient, nil, func() { accepted <- ok })
 	})
 	return n
 }
 
-// transmit calls arrive when a packet reaches the other end.
-func (n *conn) transmit(data []byte, arrive func()) {
+// transmit calls arrive when a packet reaches the other end. last selects the direction.
+func (n *conn) transmit(last *time.Duration, data []byte, arrive func()) {
 	h, w := n.host, n.host.cluster.sim.World
 	w.Note(world.Sent, uint64(n.member.Peer.ID), xxhash.Sum64String(h.name), xxhash.Sum64(data))
-	w.After(clientLatency, world.Client, func() {
+	*last = max(*last, w.Now()+h.latency())
+	w.At(*last, world.Client, func() {
 		if h.partitioned {
 			h.held = append(h.held, arrive)
 			return
 		}
 		arrive()
-	})
-}
-
-// toClient sends the member's output.
-func (n *conn) toClient(data []byte) {
-	if n.broken {
-		return
-	}
-	n.transmit(data, func() {
-		if n.err == nil && !n.aborted {
-			n.received.Write(data)
-			n.readable.Broadcast()
-		}
 	})
 }
 
@@ -87,7 +73,7 @@ func (n *conn) atMember(fn func(*session)) {
 func (n *conn) reset() {
 	if !n.broken {
 		n.broken = true
-		n.transmit(nil, n.abort)
+		n.transmit(&n.lastToClient, nil, n.abort)
 	}
 }
 
@@ -145,7 +131,9 @@ func (n *conn) Write(p []byte) (written int, err error) {
 		}
 		written, err = len(p), nil
 		data := bytes.Clone(p)
-		n.transmit(data, func() { n.atMember(func(s *session) { s.receive(data) }) })
+		n.transmit(&n.lastToMember, data, func() {
+			n.atMember(func(s *session) { s.receive(data) })
+		})
 	})
 	return written, err
 }
@@ -155,7 +143,7 @@ func (n *conn) Close() error {
 	n.host.cluster.do(func() {
 		n.received.Reset()
 		n.closeClient(net.ErrClosed)
-		n.transmit(nil, n.abort)
+		n.transmit(&n.lastToMember, nil, n.abort)
 	})
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// The timeline shows calls as the member sees them. It never shows an auth request's fields.
+// The timeline never shows an auth request's fields.
 
 // quotedMax bounds the bytes of a key or value that are shown.
 const quotedMax = 40
@@ -77,9 +77,18 @@ func describeTxn(r *pb.TxnRequest) string {
 	return strings.Join(parts, " ")
 }
 
-func (l *link) emit(kind EventKind, format string, args ...any) {
-	l.host.cluster.emit(kind, "%s at %s: %s",
+func (l *link) describe(format string, args ...any) string {
+	return fmt.Sprintf("%s at %s: %s",
 		l.host.name, l.session.conn.member.Name, fmt.Sprintf(format, args...))
+}
+
+func (l *link) emit(kind EventKind, format string, args ...any) {
+	l.host.cluster.emit(kind, "%s", l.describe(format, args...))
+}
+
+// emitOnDelivery is emit for a response. See receipt.
+func (l *link) emitOnDelivery(kind EventKind, format string, args ...any) {
+	l.receipts = append(l.receipts, receipt{kind, l.describe(format, args...)})
 }
 
 func (l *link) observeRequest(m proto.Message) {
@@ -101,7 +110,7 @@ func (l *link) observeResponse(m any) {
 	switch r := m.(type) {
 	case *pb.LeaseKeepAliveResponse:
 		if r.TTL <= 0 {
-			l.emit(ErrorEvent, "LeaseKeepAlive %x: lease not found", r.ID)
+			l.emitOnDelivery(ErrorEvent, "LeaseKeepAlive %x: lease not found", r.ID)
 		}
 	case *pb.LeaseGrantResponse:
 		l.host.cluster.leases.track(r.ID, l.host)
@@ -118,28 +127,32 @@ func (l *link) observeResponse(m any) {
 func (l *link) observeWatch(r *pb.WatchResponse) {
 	switch n := len(r.Events); {
 	case r.CompactRevision > 0:
-		l.emit(ErrorEvent, "watch canceled: compacted to revision %d", r.CompactRevision)
+		l.emitOnDelivery(ErrorEvent, "watch canceled: compacted to revision %d", r.CompactRevision)
 	case r.CancelReason != "":
-		l.emit(ErrorEvent, "watch canceled: %s", r.CancelReason)
+		l.emitOnDelivery(ErrorEvent, "watch canceled: %s", r.CancelReason)
 	case n > 0:
 		last, more := r.Events[n-1], ""
 		if n > 1 {
 			more = fmt.Sprintf(", after %d others", n-1)
 		}
-		l.emit(CallEvent, "watch event %s %s, revision %d%s",
+		l.emitOnDelivery(CallEvent, "watch event %s %s, revision %d%s",
 			last.Type, quote(last.Kv.GetKey()), last.Kv.GetModRevision(), more)
 	}
 }
 
 func (l *link) observeEnd(err error) {
+	emit := l.emitOnDelivery
+	if err != nil && (l.Ended() != nil || l.session.conn.broken) {
+		emit = l.emit // the client has its error from elsewhere
+	}
 	switch {
 	case !l.method.Unary && (err == nil || l.Ended() == call.ErrClientGone):
 		// The client closed its stream.
 	case err == nil:
-		l.emit(CallEvent, "%s → %s", l.summary, l.result)
+		emit(CallEvent, "%s → %s", l.summary, l.result)
 	case l.result != "" && l.wrote():
-		l.emit(ErrorEvent, "%s → %s, but %s", l.summary, l.result, status.Convert(err).Message())
+		emit(ErrorEvent, "%s → %s, but %s", l.summary, l.result, status.Convert(err).Message())
 	default:
-		l.emit(ErrorEvent, "%s → %s", l.summary, status.Convert(err).Message())
+		emit(ErrorEvent, "%s → %s", l.summary, status.Convert(err).Message())
 	}
 }

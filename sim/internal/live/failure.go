@@ -1,7 +1,6 @@
 package live
 
 import (
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -24,13 +23,6 @@ type failure struct {
 	err error
 	// timesOut delays the error until the request timeout, as etcd does.
 	timesOut bool
-}
-
-// injected are the failures that await a host's calls.
-type injected struct {
-	request, response error // for the next call, and for the next write
-	drop              bool  // the next write loses its response
-	flaky             bool  // any call may fail
 }
 
 // flakyPermille is the chance that a flaky host's call fails, both before and after its effect.
@@ -69,45 +61,10 @@ var (
 	}
 )
 
-// FailRequest makes the host's next unary call fail without effect. err must be a gRPC status.
-func (h *Host) FailRequest(err error) error {
-	return h.arm("the next request of %s fails: %s", &h.injected.request, err)
-}
-
-// FailResponse makes the host's next write take effect, and then fail. err must be a gRPC status.
-func (h *Host) FailResponse(err error) error {
-	return h.arm("the next write of %s takes effect and fails: %s", &h.injected.response, err)
-}
-
-func (h *Host) arm(format string, slot *error, err error) error {
-	// clientv3 returns EtcdErrors, so users know those better than their gRPC counterparts.
-	if e, ok := err.(rpctypes.EtcdError); ok {
-		err = status.Error(e.Code(), e.Error())
-	}
-	s, ok := status.FromError(err)
-	if !ok || err == nil {
-		return fmt.Errorf("%v is not an error that a server can send: use one of package "+
-			"rpctypes, or status.Error", err)
-	}
-	h.cluster.do(func() {
-		h.cluster.emit(FaultEvent, format, h.name, s.Message())
-		*slot = err
-	})
-	return nil
-}
-
-// rejects decides whether a call fails before it starts.
+// rejects decides whether a flaky host's call fails before it starts.
 func (l *link) rejects(request proto.Message) bool {
 	txn, _ := request.(*pb.TxnRequest)
-	writes := slices.Contains(writeMethods, l.method.Path) || txnWrites(txn)
-	switch in := &l.host.injected; {
-	case !l.method.Unary:
-	case in.request != nil:
-		l.failure.err = in.request
-		in.request = nil
-	case writes && l.hasToken: // a restarted etcd member has forgotten its tokens
-		l.maybeFail(append([]failure{{err: rpctypes.ErrGRPCInvalidAuthToken}}, rejections...))
-	case writes:
+	if slices.Contains(writeMethods, l.method.Path) || txnWrites(txn) {
 		l.maybeFail(rejections)
 	}
 	return l.failure.err != nil
@@ -124,17 +81,9 @@ func (l *link) wrote() bool {
 	return l.Call.Writes() || slices.Contains(composedWrites, l.method.Path)
 }
 
-// withholds decides whether a unary call loses its response.
+// withholds decides whether a flaky host's unary call loses its response.
 func (l *link) withholds() bool {
-	switch in := &l.host.injected; {
-	case l.wrote() && in.drop:
-		in.drop = false
-		l.failure.err = status.Error(codes.Unavailable, "the response is dropped")
-		l.session.Flush() // other calls have their responses already
-		l.session.conn.reset()
-	case l.wrote() && in.response != nil:
-		l.failure.err = in.response
-		in.response = nil
+	switch {
 	case l.wrote():
 		l.maybeFail(unknownOutcomes)
 	case l.linearized:
@@ -144,7 +93,7 @@ func (l *link) withholds() bool {
 }
 
 func (l *link) maybeFail(failures []failure) {
-	if r := l.host.cluster.errorRand; l.host.injected.flaky && r.Permille(flakyPermille) {
+	if r := l.host.cluster.errorRand; l.host.flaky && r.Permille(flakyPermille) {
 		l.failure = failures[r.Intn(len(failures))]
 	}
 }

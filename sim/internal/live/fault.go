@@ -21,23 +21,38 @@ const (
 	KillMember      Fault = "kill-member"
 	PauseMember     Fault = "pause-member"
 	Compact         Fault = "compact"
-	ExpireLeases    Fault = "expire-leases"
+	RestartHost     Fault = "restart-host"
+	RestartMember   Fault = "restart-member"
+	Outage          Fault = "outage"
+	Latency         Fault = "latency"
+	RevokeLeases    Fault = "revoke-leases"
+	// expireLeases is the former name of RevokeLeases.
+	expireLeases Fault = "expire-leases"
 )
 
+// DefaultFaults lists the kinds that keep etcd's guarantees, so a correct program survives them.
+var DefaultFaults = []Fault{Latency, PartitionHost, Disconnect, DropResponse, ServerErrors,
+	RestartHost, PartitionMember, KillMember, PauseMember, RestartMember, Outage, Compact}
+
 // Faults lists all kinds.
-var Faults = []Fault{PartitionHost, Disconnect, DropResponse, ServerErrors, PartitionMember,
-	KillMember, PauseMember, Compact, ExpireLeases}
+var Faults = append(slices.Clone(DefaultFaults), RevokeLeases)
+
+// canonical replaces a former name.
+func (f Fault) canonical() Fault {
+	if f == expireLeases {
+		return RevokeLeases
+	}
+	return f
+}
 
 var hostFaults = map[Fault]func(*Host){
 	PartitionHost: (*Host).partition,
 	Disconnect:    (*Host).disconnect,
-	DropResponse: func(h *Host) {
-		h.cluster.emit(FaultEvent, "drop the response to the next write of %s", h.name)
-		h.injected.drop = true
-	},
+	DropResponse:  (*Host).dropResponse,
+	RestartHost:   (*Host).crash,
 	ServerErrors: func(h *Host) {
 		h.cluster.emit(FaultEvent, "fail some calls of %s with etcd's errors", h.name)
-		h.injected.flaky = true
+		h.flaky = true
 	},
 }
 
@@ -45,17 +60,19 @@ var seatFaults = map[Fault]func(*Cluster, *cluster.Seat){
 	PartitionMember: (*Cluster).partition,
 	KillMember:      (*Cluster).kill,
 	PauseMember:     (*Cluster).pause,
+	RestartMember:   (*Cluster).restart,
 }
 
 var clusterFaults = map[Fault]func(*Cluster, context.Context) error{
 	Compact:      (*Cluster).compact,
-	ExpireLeases: (*Cluster).expireLeases,
+	Outage:       (*Cluster).outage,
+	RevokeLeases: (*Cluster).revokeLeases,
 }
 
 // Validate returns an error for the first unknown fault.
 func Validate(faults ...Fault) error {
 	for _, f := range faults {
-		if !slices.Contains(Faults, f) {
+		if !slices.Contains(Faults, f.canonical()) {
 			return fmt.Errorf("unknown fault %q: use one of %v", f, Faults)
 		}
 	}
@@ -71,14 +88,17 @@ func (c *Cluster) Inject(ctx context.Context, fault Fault, target string) error 
 	if err := Validate(fault); err != nil {
 		return err
 	}
-	if inject := clusterFaults[fault]; inject != nil {
+	if fault == Latency {
+		return fmt.Errorf("%s cannot be scripted: include it in the seeded faults", fault)
+	}
+	if inject := clusterFaults[fault.canonical()]; inject != nil {
 		if target != "" {
 			return fmt.Errorf("%s affects the whole cluster: omit %q", fault, target)
 		}
 		return inject(c, ctx)
 	}
 	if inject := hostFaults[fault]; inject != nil {
-		if fault == Disconnect {
+		if fault == Disconnect || fault == RestartHost {
 			defer c.settle()
 		}
 		return c.withHost(target, inject)

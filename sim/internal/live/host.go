@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
 )
 
 // Host is a machine on which clients run. Its connections fail together.
@@ -23,7 +25,12 @@ type Host struct {
 	// held has the packets that a partition delays. TCP would retransmit them.
 	partitioned bool
 	held        []func()
-	injected    injected
+	hooks       []*hook
+	flaky       bool // any call may fail
+	programs    []*program
+	crashed     bool
+	maxLatency  time.Duration
+	latencyRand *prng.Source
 }
 
 // Host returns the host of that name, and adds it if it is new.
@@ -32,7 +39,11 @@ func (c *Cluster) Host(name string) *Host {
 	defer c.mu.Unlock()
 	at, found := c.findHost(name)
 	if !found {
-		h := &Host{cluster: c, name: name}
+		h := &Host{cluster: c, name: name, latencyRand: prng.New(c.config.Seed, "latency "+name)}
+		h.maxLatency = maxLatencies[h.latencyRand.Intn(len(maxLatencies))]
+		if c.slow > 0 && !c.stopped {
+			h.emitLatency()
+		}
 		for _, s := range c.sim.Seats {
 			h.endpoints = append(h.endpoints, s.Name+".invalid:2379")
 		}
@@ -107,8 +118,10 @@ func (h *Host) abortAll() {
 
 func (h *Host) heal() {
 	held := h.held
-	h.partitioned, h.held, h.injected = false, nil, injected{}
+	h.partitioned, h.held, h.flaky = false, nil, false
+	h.hooks = slices.DeleteFunc(h.hooks, func(k *hook) bool { return k.fault != "" })
 	for _, arrive := range held {
 		arrive()
 	}
+	h.reboot()
 }

@@ -19,12 +19,18 @@ import (
 // link adds the timeline and injected errors to a frontend.Link.
 type link struct {
 	frontend.Link
-	session             *session
-	host                *Host
-	stream              *frontend.Stream
-	method              *frontend.Method
-	began               port.Instant
-	hasToken, completed bool
+	session   *session
+	host      *Host
+	stream    *frontend.Stream
+	method    *frontend.Method
+	began     port.Instant
+	completed bool
+	// request is the latest one. It and the response of a unary call wait here for the hooks.
+	request                   proto.Message
+	response                  any
+	heldRequest, heldResponse *hold
+	// receipts are for the message that is being sent.
+	receipts []receipt
 	// awaiting is what the call waits for in the member.
 	awaiting   call.Kind
 	linearized bool
@@ -37,7 +43,7 @@ type link struct {
 func (s *session) start(stream *frontend.Stream) {
 	m, who := stream.Method().Owner.(*frontend.Method), frontend.Caller(stream, s.conn.host.name)
 	l := &link{session: s, host: s.conn.host, stream: stream, method: m, began: s.Now(),
-		hasToken: who.Token != "", summary: path.Base(m.Path)}
+		summary: path.Base(m.Path)}
 	s.links = append(s.links, l)
 	s.api.Open(&l.Link, l, stream, m, who)
 	s.api.Begin([]*serve.Call{&l.Call}, nil)
@@ -45,11 +51,27 @@ func (s *session) start(stream *frontend.Stream) {
 
 // Receive implements serve.Link. A fault may reject the request before the member sees it.
 func (l *link) Receive(m proto.Message) (bool, error) {
-	if came, err := l.Link.Receive(m); !came {
-		return false, err
+	if l.heldRequest == nil {
+		if came, err := l.Link.Receive(m); !came {
+			return false, err
+		}
+		l.summary = strings.TrimSpace(l.summary + " " + describeArguments(m))
+		l.request = m
+		l.heldRequest = l.consult(false)
+		if !l.heldRequest.decided {
+			l.request = proto.Clone(m) // the caller may reuse m
+		}
 	}
-	l.summary = strings.TrimSpace(l.summary + " " + describeArguments(m))
-	if l.rejects(m) {
+	held := l.heldRequest
+	if !held.decided {
+		return false, nil
+	}
+	l.heldRequest = nil
+	if m != l.request {
+		proto.Reset(m)
+		proto.Merge(m, l.request)
+	}
+	if l.obey(held, "request") || l.rejects(m) {
 		return false, l.failure.err
 	}
 	l.observeRequest(m)
@@ -61,10 +83,40 @@ func (l *link) Send(response any) error {
 	if list, ok := response.(*pb.MemberListResponse); ok {
 		response = l.withEndpoints(list)
 	}
-	if l.observeResponse(response); l.method.Unary && l.withholds() {
-		return l.failure.err
+	l.observeResponse(response)
+	if !l.method.Unary {
+		return l.Link.Send(response)
 	}
-	return l.Link.Send(response)
+	l.response = response
+	l.heldResponse = l.consult(true)
+	return nil
+}
+
+// Push implements serve.Link. A fault may replace the response of a unary call by an error.
+func (l *link) Push() (port.Progress, error) {
+	if held := l.heldResponse; held != nil {
+		if !held.decided {
+			return port.Stalled, nil
+		}
+		l.heldResponse = nil
+		if l.obey(held, "response") || l.withholds() {
+			return port.Sent, l.failure.err
+		}
+		if err := l.Link.Send(l.response); err != nil {
+			return port.Sent, err
+		}
+	}
+	progress, err := l.Link.Push()
+	if progress == port.Sent {
+		l.submitReceipts()
+	}
+	return progress, err
+}
+
+// submitReceipts attaches the call's receipts to the connection's next packet.
+func (l *link) submitReceipts() {
+	l.session.receipts = append(l.session.receipts, l.receipts...)
+	l.receipts = nil
 }
 
 // withEndpoints lists the host's own endpoints, for clients that follow the member list.
@@ -110,8 +162,13 @@ func (l *link) Wake() { l.session.After(0, l.complete) }
 func (l *link) complete() {
 	if !l.completed {
 		l.completed = true
+		l.receipts = nil // their message was not sent in full
 		l.observeEnd(l.failure.err)
+		l.submitReceipts()
 		l.Link.Finish(l.failure.err)
+		if l.session.conn.broken {
+			l.session.Flush() // the member no longer flushes a closed session
+		}
 	}
 }
 

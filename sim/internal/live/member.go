@@ -13,8 +13,11 @@ type memberFaults struct{ partitioned bool }
 
 func faultsOf(s *cluster.Seat) *memberFaults { return cluster.Local[memberFaults](s) }
 
-// serves reports whether a member accepts connections.
+// serves reports whether a member has finished its startup.
 func serves(s *cluster.Seat) bool { return s.Process != nil && s.Process.Published != 0 }
+
+// accepts reports whether a member accepts connections.
+func accepts(s *cluster.Seat) bool { return serves(s) && !serverOf(s.Process).draining }
 
 // faulty reports whether a member is down, paused or partitioned.
 func faulty(s *cluster.Seat) bool {
@@ -59,7 +62,8 @@ func (c *Cluster) awaitHealthy(ctx context.Context) error {
 
 func (c *Cluster) healthy() bool {
 	leader := c.leader()
-	return leader != nil && c.following(leader) == len(c.sim.Seats)
+	return leader != nil && c.following(leader) == len(c.sim.Seats) &&
+		!slices.ContainsFunc(c.sim.Seats, func(s *cluster.Seat) bool { return !accepts(s) })
 }
 
 // describe names a member for the timeline.
@@ -72,10 +76,12 @@ func (c *Cluster) describe(s *cluster.Seat) string {
 
 func (c *Cluster) kill(s *cluster.Seat) {
 	c.emit(FaultEvent, "kill %s", c.describe(s))
+	crash(s)
+}
+
+func crash(s *cluster.Seat) {
 	if s.Process != nil {
-		for _, session := range serverOf(s.Process).sessions {
-			session.conn.reset()
-		}
+		serverOf(s.Process).resetConnections()
 	}
 	s.Crash(false)
 }

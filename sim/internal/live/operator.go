@@ -41,23 +41,22 @@ func (c *Cluster) compact(ctx context.Context) error {
 		return err
 	}
 	compaction := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
-	if err := c.propose(ctx, is(rpctypes.ErrGRPCCompacted), compaction); err != nil {
-		return err
-	}
+	// The line comes first, as the proposal may take effect after ctx has ended the wait for it.
 	c.do(func() { c.emit(FaultEvent, "compact to revision %d", revision) })
-	return nil
+	return c.propose(ctx, is(rpctypes.ErrGRPCCompacted), compaction)
 }
 
-// expireLeases revokes all leases. Their holders cannot tell that from an expiry.
-func (c *Cluster) expireLeases(ctx context.Context) error {
+// revokeLeases revokes all leases. Their holders cannot tell that from an expiry.
+func (c *Cluster) revokeLeases(ctx context.Context) error {
 	var revocations []*pb.InternalRaftRequest
 	err := c.read(ctx, func(v *statemachine.View) {
 		v.Leases(func(l statemachine.Lease) bool {
+			c.leases.forget(l.ID)
 			revocations = append(revocations,
 				&pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: l.ID}})
 			return true
 		})
-		c.emit(FaultEvent, "expire all leases (%d)", len(revocations))
+		c.emit(FaultEvent, "revoke all leases (%d)", len(revocations))
 	})
 	if err != nil {
 		return err

@@ -26,13 +26,18 @@ type step struct {
 
 // faultWeights favor the faults that programs most often mishandle.
 var faultWeights = map[Fault]int{
-	PartitionHost: 7, Disconnect: 1, DropResponse: 2, ServerErrors: 2,
-	PartitionMember: 2, KillMember: 2, PauseMember: 1, Compact: 1, ExpireLeases: 1,
+	PartitionHost: 7, Disconnect: 1, DropResponse: 2, ServerErrors: 2, RestartHost: 3,
+	PartitionMember: 2, KillMember: 2, PauseMember: 1, RestartMember: 1, Outage: 1,
+	Compact: 1, RevokeLeases: 1,
 }
 
 // lengthWeights[n] is the weight of faults that last between 2^(n-1) and 2^n seconds. The longest
 // outlast the default TTL of a session, 60 seconds.
 var lengthWeights = []int{4, 4, 6, 10, 12, 5, 1, 1}
+
+// maxOutage bounds an episode in which all members are down. gRPC's reconnect backoff grows with the
+// outage, and would otherwise keep a correct program offline for a minute after the last fault.
+const maxOutage = 16 * time.Second
 
 // settleTime is how long an episode's last steps may take. They fail without a leader.
 const settleTime = 500 * time.Millisecond
@@ -59,27 +64,39 @@ func drawEpisode(r *prng.Source, faults []Fault) episode {
 		if s.fault == PartitionHost {
 			maybe(600, step{fault: Disconnect, host: s.host})
 		}
+		if s.fault == Outage {
+			e.length = min(e.length, maxOutage)
+		}
 	}
 	maybe(500, step{fault: Compact})
-	maybe(100, step{fault: ExpireLeases})
+	maybe(100, step{fault: RevokeLeases})
 	return e
 }
 
-// InjectFaults injects faults of the given kinds, or else of all kinds, for a duration. Their order
-// and timing depend only on the seed. It then heals them, as Heal does.
+// InjectFaults injects faults of the given kinds, or else DefaultFaults, for a duration. Their
+// order and timing depend only on the seed. It then heals them, as Heal does.
 func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...Fault) error {
 	if err := Validate(faults...); err != nil {
 		return err
 	}
-	faults = slices.DeleteFunc(slices.Clone(Faults),
-		func(f Fault) bool { return len(faults) > 0 && !slices.Contains(faults, f) })
+	if len(faults) == 0 {
+		faults = DefaultFaults
+	}
+	// Latency lasts through all episodes, since a race needs no other fault.
+	if slices.Contains(faults, Latency) {
+		defer c.slowNetwork()()
+	}
+	faults = slices.DeleteFunc(slices.Clone(Faults), func(f Fault) bool {
+		return f == Latency ||
+			!slices.ContainsFunc(faults, func(given Fault) bool { return given.canonical() == f })
+	})
 	start := time.Now()
 	at := time.Duration(0) // the planned time, which slow steps do not shift
 	wait := func(d time.Duration) error {
 		at += d
 		return c.sleep(ctx, at-time.Since(start))
 	}
-	for d-at > settleTime {
+	for len(faults) > 0 && d-at > settleTime {
 		var e episode
 		if !c.do(func() { e = drawEpisode(c.scheduleRand, faults) }) {
 			return ErrClosed
@@ -124,7 +141,11 @@ func (c *Cluster) runStep(s step) {
 			seat = leader
 		}
 		inject(c, seat)
-	} else if len(c.hosts) > 0 {
-		hostFaults[s.fault](c.hosts[s.host%len(c.hosts)])
+		return
+	}
+	hosts := slices.DeleteFunc(slices.Clone(c.hosts),
+		func(h *Host) bool { return s.fault == RestartHost && len(h.programs) == 0 })
+	if len(hosts) > 0 {
+		hostFaults[s.fault](hosts[s.host%len(hosts)])
 	}
 }

@@ -18,9 +18,9 @@ var variable = regexp.MustCompile(`m\d( \(leader\))?`)
 func injectedFaults(t *testing.T, seed uint64, hosts []string, kinds ...Fault) (faults []string) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := New(Config{Seed: seed, Members: 3, Observe: func(e Event) {
-			// These two need a leader, so they can be late or missing.
+			// A compaction needs a leader, and a restart a running member, so they can be late.
 			if e.Kind == FaultEvent && !strings.HasPrefix(e.Text, "compact") &&
-				!strings.HasPrefix(e.Text, "expire") {
+				!strings.HasSuffix(e.Text, "starts again") {
 				faults = append(faults, fmt.Sprint(e.At.Round(time.Second/2), " ",
 					variable.ReplaceAllString(e.Text, "MEMBER")))
 			}
@@ -29,7 +29,7 @@ func injectedFaults(t *testing.T, seed uint64, hosts []string, kinds ...Fault) (
 			t.Fatal(err)
 		}
 		for _, name := range hosts {
-			c.Host(name)
+			c.Host(name).Go(t.Context(), func(context.Context) {})
 		}
 		if err := c.InjectFaults(context.Background(), 10*time.Minute, kinds...); err != nil {
 			t.Error(err)
@@ -53,10 +53,20 @@ func TestInjectFaults_DependsOnlyOnTheSeed(t *testing.T) {
 		t.Errorf("two seeds have the same faults: %q", first)
 	}
 	for _, kind := range []string{"partition a", "partition b", "break", "drop", "fail some",
-		"partition MEMBER", "kill", "pause"} {
+		"partition MEMBER", "kill MEMBER", "pause", "kill all", "restart MEMBER", "crash",
+		"delay the packets of a"} {
 		if !strings.Contains(strings.Join(first, "\n"), kind) {
 			t.Errorf("no fault has %q: %q", kind, first)
 		}
+	}
+}
+
+func TestInjectFaults_RevokesLeasesOnlyOnRequest(t *testing.T) {
+	revokes := func(kinds ...Fault) bool {
+		return strings.Contains(fmt.Sprint(injectedFaults(t, 1, nil, kinds...)), "revoke all")
+	}
+	if revokes() || !revokes(RevokeLeases) || !revokes("expire-leases") {
+		t.Error("want revocations under both names of the fault, and none by default")
 	}
 }
 

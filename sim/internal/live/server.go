@@ -39,6 +39,7 @@ type server struct {
 	links    []*link // of the running calls
 	sessions []*session
 	leader   port.MemberID
+	draining bool // see Cluster.restart
 	// runnable are the calls that were woken. asked reports that they called the member.
 	runnable []frontend.Task
 	asked    bool
@@ -59,7 +60,8 @@ func (c *Cluster) startServer(p *cluster.Process) {
 		Budget: serve.NewBudget(serve.BudgetConfig{Host: f, Bytes: poolBytes}),
 		Gate: &call.Gate{
 			Limits: c.sim.Setup.Limits, Admit: admit, Secrets: passwords{},
-			Tokens: token.NewSimple(c.sim.Setup.Node.ClusterID, tokenTTL, now),
+			Tokens: volatileTokens{world: c.sim.World, started: c.sim.World.Now(),
+				signed: token.NewSimple(c.sim.Setup.Node.ClusterID, tokenTTL, now)},
 		},
 		Member: f, Host: f, Places: 1, ElectionTimeout: electionTimeout, LargePinned: time.Minute,
 		Watch: watch.Options{

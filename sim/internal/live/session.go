@@ -16,6 +16,8 @@ type session struct {
 	front  *frontend.Conn
 	batch  frontend.Batch
 	wakeAt port.Instant // of the pending timer; 0 if there is none
+	// receipts are for the responses in the pending output.
+	receipts []receipt
 }
 
 func (f *server) accept(n *conn) *session {
@@ -50,8 +52,13 @@ func (s *session) receive(data []byte) {
 
 // Flush implements frontend.Transport.
 func (s *session) Flush() {
+	var data []byte
 	for s.front.RPC.Pending() > 0 {
-		s.conn.toClient(s.front.Output(nil))
+		data = append(data, s.front.Output(nil)...)
+	}
+	if len(data) > 0 || len(s.receipts) > 0 {
+		s.conn.toClient(data, s.receipts)
+		s.receipts = nil
 	}
 	if s.front.Drained(); s.front.RPC.Err() != nil {
 		s.conn.reset()
@@ -62,4 +69,5 @@ func (s *session) Flush() {
 func (s *session) close() {
 	s.sessions = slices.DeleteFunc(s.sessions, func(o *session) bool { return o == s })
 	s.front.Close()
+	s.Flush()
 }

@@ -1,0 +1,65 @@
+package live
+
+import (
+	"context"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// outage kills all members.
+func (c *Cluster) outage(context.Context) error {
+	c.do(func() {
+		c.emit(FaultEvent, "kill all members")
+		for _, s := range c.sim.Seats {
+			crash(s)
+		}
+	})
+	return nil
+}
+
+// restart stops a member in the order in which etcd handles SIGTERM, and starts it again. The
+// member refuses connections, sends GOAWAY, and gives open calls the request timeout to finish. It
+// then closes the connections, and transfers its leadership.
+func (c *Cluster) restart(s *cluster.Seat) {
+	if !accepts(s) {
+		return
+	}
+	c.emit(FaultEvent, "restart %s gracefully", c.describe(s))
+	f := serverOf(s.Process)
+	f.draining = true
+	f.After(0, func() {
+		for _, session := range f.sessions {
+			session.front.RPC.Shutdown(f.Now())
+		}
+		deadline := f.Now().Add(requestTimeout)
+		var poll func()
+		poll = func() {
+			if len(f.sessions) > 0 && f.Now() < deadline {
+				f.After(heartbeatInterval, poll)
+				return
+			}
+			f.resetConnections()
+			f.Stop(f.respawn)
+		}
+		poll()
+	})
+}
+
+// respawn replaces a stopped process by a new one, unless it is killed first.
+func (f *server) respawn() {
+	s := f.process.Seat
+	f.cluster.sim.World.After(0, world.Fault, func() { // a process cannot exit in its own turn
+		if s.Process == f.process {
+			f.cluster.emit(FaultEvent, "%s exits and starts again", s.Name)
+			crash(s)
+			s.Start(false)
+		}
+	})
+}
+
+func (f *server) resetConnections() {
+	for _, session := range f.sessions {
+		session.conn.reset()
+	}
+}

@@ -38,7 +38,7 @@ fail together. The seed injects these faults, and so does a POST to the control 
   /revoke-leases            end all leases early; not among the default faults
   /heal                     end all faults
 
-The seeded faults also include latency, which delays each packet by up to 300 ms.
+The seeded faults also include latency, which delays each packet by up to 1 s.
 
 Flags:
 `

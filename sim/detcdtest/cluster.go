@@ -140,7 +140,7 @@ const (
 	KillMember      Fault = "kill-member"      // [Member.Kill]
 	PauseMember     Fault = "pause-member"     // [Member.Pause]
 	Compact         Fault = "compact"          // [Cluster.Compact]
-	Latency         Fault = "latency"          // random packet delays, of up to 300 ms
+	Latency         Fault = "latency"          // random packet delays, of up to 1 s
 	RestartHost     Fault = "restart-host"     // [Host.Crash], for hosts that use [Host.Go]
 	RestartMember   Fault = "restart-member"   // [Member.Restart]
 	Outage          Fault = "outage"           // [Member.Kill] for all members

@@ -347,13 +347,13 @@ func TestLatency_VariesBySeedAndEndsWithTheFaults(t *testing.T) {
 			return time.Since(began)
 		}
 		roundTrip() // connects
-		go c.InjectFaults(10*time.Second, detcdtest.Latency)
+		go c.InjectFaults(20*time.Second, detcdtest.Latency)
 		var longest time.Duration
 		for range 10 {
 			longest = max(longest, roundTrip())
 		}
 		slowest = append(slowest, longest)
-		time.Sleep(11 * time.Second)
+		time.Sleep(21 * time.Second)
 		if got := roundTrip(); got != time.Millisecond {
 			t.Errorf("after the faults a round trip takes %v of virtual time", got)
 		}

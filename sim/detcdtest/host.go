@@ -32,7 +32,7 @@ func (c *Cluster) Host(name string) *Host {
 }
 
 // Client returns a new etcd client for the given members, or else for all. It is closed when the
-// test ends.
+// test ends, and not by a crash: see [Host.Go].
 func (h *Host) Client(members ...*Member) *clientv3.Client {
 	c := h.cluster
 	c.t.Helper()

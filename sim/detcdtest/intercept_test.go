@@ -69,7 +69,9 @@ func TestIntercept_SeesBothStagesAndDelaysThem(t *testing.T) {
 		if took := time.Since(began).Round(time.Second); took != 40*time.Second {
 			t.Errorf("two calls took %v of virtual time, want 40s", took)
 		}
-		want := []string{"Put false false", "Put true true", "Range false false", "Range true false"}
+		want := []string{
+			"Put false false", "Put true true", "Range false false", "Range true false",
+		}
 		if !slices.Equal(seen, want) {
 			t.Errorf("the hook saw %q", seen)
 		}

@@ -8,7 +8,7 @@ const minLatency = 500 * time.Microsecond
 // maxLatencies bound that delay in a slow network. The seed gives each host one of them: a race
 // between two calls needs a slow client, and often a fast one to overtake it.
 var maxLatencies = []time.Duration{
-	time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond,
+	2 * time.Millisecond, 50 * time.Millisecond, 400 * time.Millisecond, time.Second,
 }
 
 // slowNetwork makes the latency of all hosts vary, until restore is called.

@@ -35,8 +35,8 @@ var faultWeights = map[Fault]int{
 // outlast the default TTL of a session, 60 seconds.
 var lengthWeights = []int{4, 4, 6, 10, 12, 5, 1, 1}
 
-// maxOutage bounds an episode in which all members are down. gRPC's reconnect backoff grows with the
-// outage, and would otherwise keep a correct program offline for a minute after the last fault.
+// maxOutage bounds an episode in which all members are down. gRPC's reconnect backoff grows with
+// the outage, and could keep a correct program offline for a minute after the last fault.
 const maxOutage = 16 * time.Second
 
 // settleTime is how long an episode's last steps may take. They fail without a leader.

@@ -65,7 +65,9 @@ func (m userModule) must(t *testing.T, name string, args ...string) string {
 func (m userModule) files() map[string]string {
 	files := map[string]string{}
 	for _, name := range must(fs.Glob(os.DirFS(m.dir), "*")) {
-		files[name] = string(must(os.ReadFile(filepath.Join(m.dir, name))))
+		if path := filepath.Join(m.dir, name); !must(os.Stat(path)).IsDir() {
+			files[name] = string(must(os.ReadFile(path)))
+		}
 	}
 	return files
 }

@@ -91,7 +91,7 @@ func (c *camera) cause(e film.Event) film.ID {
 }
 
 // code is film.Event.Code. Functions without a name are left out: compilers differ in what they
-// call them.
+// call them. So are the layers of SendEncoded, which only pass a message on.
 func (c *camera) code() string {
 	var s stack
 	n := runtime.Callers(2, s[:])
@@ -105,7 +105,8 @@ func (c *camera) code() string {
 		var f runtime.Frame
 		f, more = frames.Next()
 		name := plain.Replace(strings.TrimPrefix(f.Function, module))
-		if strings.HasPrefix(name, "node") && !strings.Contains(name, ".func") && !strings.Contains(name, "-") {
+		unnamed := strings.Contains(name, ".func") || strings.Contains(name, "-")
+		if strings.HasPrefix(name, "node") && !unnamed && !strings.HasSuffix(name, ".SendEncoded") {
 			names = append(names, name)
 		}
 	}

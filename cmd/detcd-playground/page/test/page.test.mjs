@@ -145,7 +145,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await page.locator('.flight.answer').click();
     for (const cause of ['I have all up to entry', 'has synced entry', 'append entry', 'put colour=green']) await see('#panel li', cause);
     await page.locator('#panel li', { hasText: 'append entry' }).click();
-    await see('#panel pre', 'func (m *Member) dispatch');
+    await see('#panel pre', 'func (m *Member) sendRaft');
     assert.match(await page.getByLabel('debugger').inputValue(), /detcd-sim debug -at=\d+ -address='scene=write/);
     await picture(page, 'why');
     await page.keyboard.press(',');

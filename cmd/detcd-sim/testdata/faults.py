@@ -17,6 +17,15 @@ def connect():
     return etcd3.client(host=host, port=int(port), timeout=10)
 
 
+def read(key):
+    """Reads a key, and retries if that call meets a broken connection too."""
+    while True:
+        try:
+            return connect().get(key)[0]
+        except etcd3.exceptions.ConnectionFailedError:
+            time.sleep(0.1)
+
+
 def meet_lost_response():
     client = connect()
     for n in itertools.count():
@@ -25,7 +34,7 @@ def meet_lost_response():
             client.put(key, "run")
         except etcd3.exceptions.ConnectionFailedError:
             client = connect()
-            if client.get(key)[0] == b"run":
+            if read(key) == b"run":
                 print(f"lost response: the put of {key} failed, and took effect")
                 return
         time.sleep(0.1)

@@ -147,7 +147,7 @@ const (
 	RevokeLeases    Fault = "revoke-leases"    // [Cluster.RevokeLeases]; not a default
 )
 
-// DefaultFaults returns the kinds that a real etcd and a real network can cause by themselves: all
+// DefaultFaults returns the fault kinds that occur in production and keep etcd's guarantees: all
 // but [RevokeLeases].
 func DefaultFaults() []Fault {
 	var kinds []Fault

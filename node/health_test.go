@@ -202,3 +202,58 @@ func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
 		t.Errorf("the write ends with %v", write.err)
 	}
 }
+
+// lagBehind makes a follower miss more entries than the leader has in memory, and gives each
+// catch-up read of these members a duration.
+func lagBehind(leader, follower *seat, read time.Duration, slow ...*seat) {
+	follower.cut = true
+	leader.fill(100)
+	for _, s := range slow {
+		s.lanes[3].SetWait(read)
+	}
+	follower.cut = false
+}
+
+func TestHandover_ALeaderWithHungCatchUpReadsLeaves(t *testing.T) {
+	c := newCluster(t, 3, keepOnDisk)
+	l, f := c.elect(1).raised(), c.seat(3)
+	lagBehind(l, f, time.Hour, l)
+	c.run(6 * time.Second)
+	if !c.seat(2).leads() || !level(l, f)() {
+		t.Errorf("member %d leads; the follower has %+v", c.leader().id, f.health())
+	}
+	if h := l.health(); h.Cause != Healthy {
+		t.Errorf("the former leader can serve its clients, but has %+v", h)
+	}
+}
+
+func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
+	c := newCluster(t, 3, keepOnDisk)
+	l, f := c.elect(1).raised(), c.seat(3)
+	term := l.member.Status().Term
+	lagBehind(l, f, time.Hour, l)
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
+	l.propose(put("lost", 0))
+	c.run(8 * time.Second)
+	if s := c.seat(2).member.Status(); !c.seat(2).leads() || s.Term != term+1 {
+		t.Fatalf("member %d leads term %d, after term %d", s.Leader, s.Term, term)
+	}
+	f.apply(put("k", 0))
+}
+
+// Slow disks must delay a catch-up, and not prevent it by endless elections.
+func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
+	for _, quorumNeedsIt := range []bool{false, true} {
+		c := newCluster(t, 3, keepOnDisk)
+		l, f := c.elect(1).raised(), c.seat(3)
+		term := l.member.Status().Term
+		lagBehind(l, f, 5*time.Second, c.seats...)
+		c.seat(2).cut = quorumNeedsIt
+		l.propose(put("k", 0))
+		c.run(2 * time.Minute)
+		f.apply(put("k", 0))
+		if elections := f.member.Status().Term - term; elections > 2 {
+			t.Errorf("there were %d elections", elections)
+		}
+	}
+}

@@ -54,8 +54,9 @@ type Member struct {
 	heartbeats      *peer.Heartbeats
 	leaderWait      *peer.LeaderWait
 
-	health   *health.Monitor
-	handover *health.Handover
+	health      *health.Monitor
+	handover    *health.Handover
+	catchUpLane health.CatchUpLane
 
 	scrubber         *integrity.Scrubber
 	valueRepair      *integrity.ValueRepair

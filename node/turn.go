@@ -101,7 +101,7 @@ func (m *Member) tickRaft() {
 		m.bootstrap.Tick()
 		return
 	}
-	if !m.pause.Active() {
+	if !m.pause.Active() && !m.handover.Abstains() {
 		m.raft.Tick()
 		m.handover.ExtendTransfer()
 		m.failover.Tick()

@@ -40,6 +40,8 @@ func (m *Member) splitPorts() {
 	p := m.ports
 	m.network = m.history.Network(p.Network)
 	p.Network = m.network
+	m.catchUpLane.Lane = p.HistoryLane
+	p.HistoryLane = &m.catchUpLane
 	m.layers = layerPorts{
 		log: raftlog.Ports{
 			WALDisk:      p.WALDisk,
@@ -240,13 +242,13 @@ func (m *Member) wireServices(c *core.Env) {
 }
 
 func (m *Member) wireHealth(c *core.Env) {
-	m.health = health.NewMonitor(c, m.network, health.Hooks{
+	m.health = health.NewMonitor(c, m.network, &m.catchUpLane, health.Hooks{
 		WALWait:   m.log.WriteWait,
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
 		LowOnDisk: m.spaceMonitor.LowOnDisk,
 		DiskFull:  m.spaceMonitor.DiskFull,
 	})
-	m.handover = health.NewHandover(c, m.health, m.raft.TransferLeadership, m.log.LastIndex)
+	m.handover = health.NewHandover(c, m.health, &m.raft, m.log.LastIndex)
 }
 
 // spaceVerdict is what the quota layer has concluded about memory and disk.

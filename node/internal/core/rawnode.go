@@ -33,6 +33,17 @@ func (r *RawNode) StartElection(logger port.Logger) {
 // TransferLeadership starts a leadership transfer.
 func (r *RawNode) TransferLeadership(to port.MemberID) { r.TransferLeader(uint64(to)) }
 
+// StepDown makes a leader a follower in the same term. Raft has no call for this. But each quorum
+// check marks all followers as inactive, so the second of two fails.
+func (r *RawNode) StepDown() {
+	for range 2 {
+		r.StepLocal(&raftpb.Message{
+			Type: raftpb.MsgCheckQuorum.Enum(),
+			From: new(raft.LocalAppendThread), // Step accepts a local message only from such a sender
+		})
+	}
+}
+
 // RequestReadIndex starts a ReadIndex request. The resulting ReadState carries context.
 func (r *RawNode) RequestReadIndex(context []byte) { r.ReadIndex(context) }
 

@@ -10,7 +10,8 @@ import (
 
 // Handover is the task that moves leadership to a better member. Its reasons are, in order:
 //
-//  1. The leader is unhealthy. It still sends heartbeats, so no election would start.
+//  1. The leader is unhealthy, or its CatchUpLane hangs. It still sends heartbeats, so no election
+//     would start.
 //  2. Its round trip to a quorum is slow, and a survey shows that a follower's takes under half.
 //  3. It is configured to avoid leadership, and a survey shows a follower that would not be slow.
 //
@@ -18,9 +19,9 @@ import (
 // slow, none is better, and there is no transfer.
 type Handover struct {
 	core.NopTask
-	env      *core.Env
-	monitor  *Monitor
-	transfer func(to port.MemberID)
+	env     *core.Env
+	monitor *Monitor
+	raft    *core.RawNode
 	// lastIndex returns the end of this member's log.
 	lastIndex func() uint64
 	// retryAt delays the next attempt of an unhealthy leader.
@@ -30,6 +31,11 @@ type Handover struct {
 	surveyAt port.Instant
 	backoff  time.Duration
 	attempt  attempt
+	// commit is the leader's commit index, and progressAt when it last advanced or covered the log.
+	commit     uint64
+	progressAt port.Instant
+	// campaignAt delays this member's campaigns after it has stepped down.
+	campaignAt port.Instant
 }
 
 // attempt is a transfer in progress. Its target must have the log up to last, and had it up to
@@ -47,8 +53,10 @@ const (
 	restTimeouts = 5
 	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
 	stableTimeouts = 10
-	minBackoff     = 10
-	maxBackoff     = 320
+	// abstainTimeouts lets the followers miss their leader, and then campaign at least once.
+	abstainTimeouts = 3
+	minBackoff      = 10
+	maxBackoff      = 320
 )
 
 // slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
@@ -57,31 +65,34 @@ func (h *Handover) slowRTT() time.Duration {
 	return max(h.env.ElectionTimeout()/5, 2*h.env.Config().TickInterval)
 }
 
-// NewHandover returns the task that gives up leadership. transfer starts a leadership transfer.
+// NewHandover returns the task that gives up leadership.
 func NewHandover(
-	env *core.Env, monitor *Monitor, transfer func(to port.MemberID), lastIndex func() uint64,
+	env *core.Env, monitor *Monitor, raft *core.RawNode, lastIndex func() uint64,
 ) *Handover {
-	return &Handover{env: env, monitor: monitor, transfer: transfer, lastIndex: lastIndex}
+	return &Handover{env: env, monitor: monitor, raft: raft, lastIndex: lastIndex}
 }
 
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
 	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on " +
 		"a disk")
-	markSlowLeader  = mark.Rare("a slow leader hands leadership to a faster member")
-	markNoneFaster  = mark.Rare("a survey finds no better leader")
-	markAvoidLeader = mark.Rare("a leader that avoids leadership hands it over")
+	markSlowLeader     = mark.Rare("a slow leader hands leadership to a faster member")
+	markNoneFaster     = mark.Rare("a survey finds no better leader")
+	markCatchUpStalled = mark.Rare("a leader's catch-up reads hang")
+	markStepDown       = mark.Rare("a leader that cannot catch up a quorum steps down")
+	markAvoidLeader    = mark.Rare("a leader that avoids leadership hands it over")
 )
 
 // BeginTerm implements core.Task.
 func (h *Handover) BeginTerm(uint64) {
 	h.retryAt = 0
+	h.progressAt = h.env.Now()
 	h.attempt = attempt{}
 }
 
 func (h *Handover) begin(to port.MemberID) {
 	h.attempt = attempt{to, h.lastIndex(), h.env.MatchIndex(to)}
-	h.transfer(to)
+	h.raft.TransferLeadership(to)
 }
 
 var markTransferExtended = mark.Rare("a leadership transfer waits for a target that catches up")
@@ -101,7 +112,7 @@ func (h *Handover) ExtendTransfer() {
 	}
 	markTransferExtended.Hit()
 	a.match = match
-	h.transfer(a.to)
+	h.raft.TransferLeadership(a.to)
 }
 
 // Tick implements core.Task. It must follow Monitor.Tick.
@@ -115,9 +126,15 @@ func (h *Handover) Tick(now port.Instant) {
 	if cause == Healthy && m.hooks.LowOnDisk() {
 		cause = DiskFull // another leader may find a quorum with space
 	}
+	if cause == Healthy && m.catchUpStalled {
+		markCatchUpStalled.Hit()
+		cause = ReadStalled
+	}
+	h.trackCommit(now)
 	if cause != Healthy {
 		m.survey = survey{}
 		h.leaveUnhealthy(now, cause)
+		h.maybeStepDown(now, cause)
 		return
 	}
 	slow := m.quorumRTT > h.slowRTT()
@@ -165,6 +182,45 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 		"cause", cause.String())
 	h.begin(to)
 }
+
+func (h *Handover) trackCommit(now port.Instant) {
+	commit := h.env.Raft().BasicStatus().GetCommit()
+	if commit != h.commit || commit == h.lastIndex() {
+		h.commit = commit
+		h.progressAt = now
+	}
+}
+
+// maybeStepDown gives up leadership without a successor, if nothing commits while the catch-up lane
+// hangs. The lagging followers still respond to heartbeats, so Raft would keep this leader. A voter
+// that this member cannot reach may be able to catch them up.
+func (h *Handover) maybeStepDown(now port.Instant, cause Cause) {
+	timeout := h.env.ElectionTimeout()
+	if !h.monitor.catchUpStalled || cause == WALStalled || h.attempt.to != 0 ||
+		now.Sub(h.progressAt) < timeout || !h.hasLaggingVoter() {
+		return
+	}
+	markStepDown.Hit()
+	h.env.Log(port.Warn, "stepping down because disk reads for lagging followers hang, and "+
+		"nothing commits; check this member's disk")
+	h.campaignAt = now.Add(abstainTimeouts * timeout)
+	h.raft.StepDown()
+}
+
+// hasLaggingVoter reports whether a responsive voter lacks committed entries.
+func (h *Handover) hasLaggingVoter() bool {
+	for _, voter := range h.env.ConfState().GetVoters() {
+		id := port.MemberID(voter)
+		if h.monitor.isFresh(h.monitor.peer(id)) && h.env.MatchIndex(id) < h.commit {
+			return true
+		}
+	}
+	return false
+}
+
+// Abstains reports whether Raft's election timer must rest. A member that has just stepped down has
+// the longest log, and would often win again.
+func (h *Handover) Abstains() bool { return h.env.Leader() == 0 && h.env.Now() < h.campaignAt }
 
 // leaveSurveyed hands over if the survey shows a better follower. The margins keep the reasons from
 // alternating: a preferred follower will not find this member twice as fast.
@@ -225,7 +281,9 @@ func (h *Handover) successor(minMatch uint64, eligible func(*peer) bool) port.Me
 }
 
 // isFit reports whether nothing in a follower's report speaks against it as a leader.
-func isFit(p *peer) bool { return p.report.cause == Healthy && !p.report.flags.has(lowOnDisk) }
+func isFit(p *peer) bool {
+	return p.report.cause == Healthy && !p.report.flags.has(lowOnDisk|catchUpStalled)
+}
 
 func (h *Handover) hasFastDisk(p *peer) bool {
 	return p.report.walLatency <= max(h.env.ElectionTimeout()/2, h.monitor.walLatency.value)

@@ -25,6 +25,7 @@ type Monitor struct {
 	env     *core.Env
 	network port.Network
 	hooks   Hooks
+	lane    *CatchUpLane
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
 	verdict Verdict
@@ -44,8 +45,9 @@ type Monitor struct {
 	// spaceAt is when this leader last saw a healthy quorum with disk space.
 	spaceAt port.Instant
 
-	readTicks  int
-	walLatency peak
+	readTicks      int
+	catchUpStalled bool
+	walLatency     peak
 	// quorumRTT is the smoothed round trip time to a quorum. A follower measures it in a survey.
 	quorumRTT time.Duration
 	survey    survey
@@ -78,8 +80,10 @@ type peak struct {
 const peakTimeouts = 3
 
 // NewMonitor returns the task that judges the member's health.
-func NewMonitor(env *core.Env, network port.Network, hooks Hooks) *Monitor {
-	return &Monitor{env: env, network: network, hooks: hooks, peers: map[port.MemberID]*peer{}}
+func NewMonitor(env *core.Env, network port.Network, lane *CatchUpLane, hooks Hooks) *Monitor {
+	return &Monitor{
+		env: env, network: network, lane: lane, hooks: hooks, peers: map[port.MemberID]*peer{},
+	}
 }
 
 // Verdict returns the member's health.
@@ -121,6 +125,7 @@ func (m *Monitor) Tick(now port.Instant) {
 		return
 	}
 	m.readTicks = m.hooks.ReadTicks()
+	m.catchUpStalled = m.lane.tick(m.env.Config().ElectionTicks)
 	wait := m.hooks.WALWait()
 	if wait >= m.walLatency.value || now.Sub(m.walLatency.at) > peakTimeouts*m.env.ElectionTimeout() {
 		m.walLatency = peak{wait, now}

@@ -64,6 +64,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		quorumRTT:  m.quorumRTT,
 		walLatency: m.walLatency.value,
 		flags: lowOnDisk.when(m.hooks.LowOnDisk()) |
+			catchUpStalled.when(m.catchUpStalled) |
 			avoidsLeadership.when(m.env.Config().AvoidLeadership) |
 			surveyed.when(m.survey.complete(now, m.env.ElectionTimeout())),
 	}

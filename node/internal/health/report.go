@@ -38,6 +38,8 @@ const (
 	surveyed
 	// pong marks the response to a ping.
 	pong
+	// catchUpStalled means that the sender's CatchUpLane hangs.
+	catchUpStalled
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }

@@ -89,7 +89,7 @@ func (m *Member) CloseFiles() error {
 	return m.storage.Close()
 }
 
-var markTidied = mark.New("a member gives back what it can spare")
+var markDefragmented = mark.New("a member gives back what it can spare")
 
 // Tidy has the member give back what it can spare, as somebody asks for a defragmentation. Nothing is fragmented, so nobody waits: it goes on beside other work.
 //
@@ -100,7 +100,7 @@ func (m *Member) Tidy() {
 	if m.env.Err() != nil || m.log.Closing() || m.bootstrap != nil {
 		return
 	}
-	markTidied.Hit()
+	markDefragmented.Hit()
 	m.storage.Defragment()
 	if m.ports.FreeMemory != nil {
 		m.ports.FreeMemory()

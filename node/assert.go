@@ -13,26 +13,26 @@ import (
 // hold. Nothing that another member sends, or that an earlier build has stored, can break one: so a
 // panic here is a bug, and it comes before the member has told anybody something wrong.
 
-// assertNoSnapshotWaits is called before an entry is applied. Raft takes a snapshot's configuration
+// assertNoPendingSnapshot is called before an entry is applied. Raft takes a snapshot's configuration
 // when it is stepped, and the state is replaced only when the log records the snapshot.
-func (m *Member) assertNoSnapshotWaits(index uint64) {
+func (m *Member) assertNoPendingSnapshot(index uint64) {
 	if m.log.Installing() {
 		m.env.Panicf("entry %d is applied while a snapshot that raft has taken waits for the log", index)
 	}
 }
 
-// assertStateIsWhole is called before raft may ask for a snapshot in the midst of an entry. The
+// assertStoredConfState is called before raft may ask for a snapshot in the midst of an entry. The
 // configuration that the state holds for snapshots must be that of its members by then.
-func (m *Member) assertStateIsWhole() {
+func (m *Member) assertStoredConfState() {
 	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(core.ConfStateOf(members))) {
 		m.env.Panicf("raft is called while the state has the members %v, and another configuration", members)
 	}
 }
 
-// assertRaftHasTheMembers holds raft's configuration to the state's members.
-func (m *Member) assertRaftHasTheMembers() {
-	if has, want := m.env.RaftConfState(), core.ConfStateOf(m.machine.Members()); !proto.Equal(has, want) {
-		m.env.Panicf("raft's configuration is {%v}, and the state's members are {%v}", has, want)
+// assertRaftConfState holds raft's configuration to the state's members.
+func (m *Member) assertRaftConfState() {
+	if got, want := m.env.RaftConfState(), core.ConfStateOf(m.machine.Members()); !proto.Equal(got, want) {
+		m.env.Panicf("raft's configuration is {%v}, and the state's members are {%v}", got, want)
 	}
 }
 

@@ -21,9 +21,9 @@ type Tail struct {
 // Tail returns the end of the log. Call it within a turn.
 func (m *Member) Tail() Tail {
 	t := Tail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.SyncedIndex())}
-	shown := uint64(len(t.Terms))
-	for back := range min(shown, t.Last) {
-		t.Terms[shown-1-back] = m.TermOf(t.Last - back)
+	n := uint64(len(t.Terms))
+	for i := range min(n, t.Last) {
+		t.Terms[n-1-i] = m.TermOf(t.Last - i)
 	}
 	for e := range m.log.Unsynced {
 		t.UnsyncedBytes += len(e.GetData())
@@ -62,9 +62,9 @@ func (m *Member) Matches() map[port.MemberID]uint64 {
 	if !m.env.IsLeader() {
 		return nil
 	}
-	all := map[port.MemberID]uint64{}
+	matches := map[port.MemberID]uint64{}
 	m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		all[port.MemberID(id)] = pr.Match
+		matches[port.MemberID(id)] = pr.Match
 	})
-	return all
+	return matches
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/detcd/detcd/node/transfer"
 )
 
-// installs returns what puts the snapshot that one of raft's messages holds in place; nil where it holds none.
-func (m *Member) installs(msg *raftpb.Message) func() {
+// prepareInstall returns what puts the snapshot that one of raft's messages holds in place; nil where it holds none.
+func (m *Member) prepareInstall(msg *raftpb.Message) func() {
 	if msg.GetSnapshot() == nil {
 		return nil
 	}
 	meta := msg.GetSnapshot().GetMetadata()
-	a := m.storage.Transfers().Take(meta.GetIndex(), meta.GetTerm())
-	m.formats.NoteSnapshot(a.Machine.Format(), meta.GetIndex())
-	return func() { m.install(a) }
+	received := m.storage.Transfers().Take(meta.GetIndex(), meta.GetTerm())
+	m.formats.NoteSnapshot(received.Machine.Format(), meta.GetIndex())
+	return func() { m.install(received) }
 }
 
 var (
@@ -29,23 +29,23 @@ var (
 )
 
 // install puts the state of a received snapshot, to which the log now points, in the place of the present one.
-func (m *Member) install(a *transfer.Arrived) {
+func (m *Member) install(received *transfer.Arrived) {
 	markInstallCompacting.HitIf(m.machine.CompactedTo() < m.machine.CompactRevision())
 	markInstallReading.HitIf(m.reads.Pending() > 0)
 	markInstallProposing.HitIf(m.proposals.Pending() > 0)
 	markInstallWatched.HitIf(m.Watch().Stats().Interests > 0)
-	m.storage.Install(a)
-	m.assertRaftHasTheMembers()
+	m.storage.Install(received)
+	m.assertRaftConfState()
 	m.peersChanged = true
 	m.formats.Announce()
 	if m.proposals.StateHasOtherRun() {
-		m.proposals.HaltAsStale(fmt.Sprintf("the snapshot of entry %d has requests of this member", a.Mark.Index))
+		m.proposals.HaltAsStale(fmt.Sprintf("the snapshot of entry %d has requests of this member", received.Mark.Index))
 		return
 	}
 	m.proposals.SnapshotInstalled()
-	m.tellConfiguration(a.Mark.Index)
-	state := StateMark{Index: a.Mark.Index, Hash: m.machine.StateHash()}
+	m.reportConfiguration(received.Mark.Index)
+	state := StateMark{Index: received.Mark.Index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Installed(state)
 	m.hashCheck.Record(state)
-	m.env.Log(port.Info, "installed snapshot", "snapshot-index", a.Mark.Index, "bytes", a.Bytes)
+	m.env.Log(port.Info, "installed snapshot", "snapshot-index", received.Mark.Index, "bytes", received.Bytes)
 }

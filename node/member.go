@@ -94,8 +94,8 @@ type Member struct {
 	// nextTick and turnSteps are method values, bound once to save an allocation per call.
 	nextTick, turnSteps func()
 
-	peersChanged bool // and the network was not told yet
-	versionAsked bool // this leader has proposed a cluster version
+	peersChanged    bool // and the network was not told yet
+	versionProposed bool // this leader has proposed a cluster version
 }
 
 // departed takes notice that nothing is heard of a removed member any more.
@@ -186,7 +186,7 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 // Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are
 // answered with ErrStopped, the log is closed. done is called then, within about an election timeout. The member does nothing more
 // after it. With continuous backup, it first uploads the last writes, within BackupFlushTimeout.
-func (m *Member) Stop(done func()) { m.shutdown.ask(done) }
+func (m *Member) Stop(done func()) { m.shutdown.begin(done) }
 
 // shutDown answers what waits and closes the log.
 func (m *Member) shutDown() {

@@ -22,7 +22,7 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 	m.views.UpdateConfState()
 	m.configureRaft()
 	m.peersChanged = true
-	m.tellConfiguration(index)
+	m.reportConfiguration(index)
 	if index > m.log.InitialHardState().GetCommit() { // not what a start applies again
 		m.departures.Sync()
 		// After a crash this member might wait for the vote of one that is removed and gone, and
@@ -34,8 +34,8 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 // configureRaft changes Raft's configuration to the state's members. One entry changes at most one
 // voter, though a repair also adds a learner.
 func (m *Member) configureRaft() {
-	m.assertStateIsWhole() // Raft may ask for a snapshot within these calls
-	has := m.env.RaftConfState()
+	m.assertStoredConfState() // Raft may ask for a snapshot within these calls
+	current := m.env.RaftConfState()
 	want := m.env.ConfState()
 	apply := func(kind raftpb.ConfChangeType, ids, except []uint64) {
 		for _, id := range ids {
@@ -44,14 +44,14 @@ func (m *Member) configureRaft() {
 			}
 		}
 	}
-	apply(raftpb.ConfChangeAddNode, want.GetVoters(), has.GetVoters())
-	apply(raftpb.ConfChangeAddLearnerNode, want.GetLearners(), has.GetLearners())
-	apply(raftpb.ConfChangeRemoveNode, slices.Concat(has.GetVoters(), has.GetLearners()),
+	apply(raftpb.ConfChangeAddNode, want.GetVoters(), current.GetVoters())
+	apply(raftpb.ConfChangeAddLearnerNode, want.GetLearners(), current.GetLearners())
+	apply(raftpb.ConfChangeRemoveNode, slices.Concat(current.GetVoters(), current.GetLearners()),
 		slices.Concat(want.GetVoters(), want.GetLearners()))
-	m.assertRaftHasTheMembers()
+	m.assertRaftConfState()
 }
 
-func (m *Member) tellConfiguration(index uint64) {
+func (m *Member) reportConfiguration(index uint64) {
 	cs := m.env.RaftConfState()
 	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
@@ -66,23 +66,23 @@ func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope
 	results, fresh := m.machine.Apply(index, term, envelope, true)
 	m.appender.EntryApplied(envelope)
 	if fresh && m.proposedHere(envelope) {
-		m.answerChange(envelope, index, results)
+		m.respondToChange(envelope, index, results)
 	}
 }
 
-// answerChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that
+// respondToChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that
 // in a crash, and the operator has acted on the answer meanwhile: of two members, the removed one is gone for good, and the other one would wait for its vote.
-func (m *Member) answerChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
-	give := func() { m.proposals.Respond(e.Sequence, index, results) }
+func (m *Member) respondToChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
+	respond := func() { m.proposals.Respond(e.Sequence, index, results) }
 	if m.machine.Removed(uint64(m.env.ID())) {
-		m.removal.OnExit(give)
+		m.removal.OnExit(respond)
 		return
 	}
-	m.log.AfterCommitSync(index, give)
+	m.log.AfterCommitSync(index, respond)
 }
 
-// tellPeers tells the network who the members are, if that has changed.
-func (m *Member) tellPeers() {
+// maybeSetPeers tells the network who the members are, if that has changed.
+func (m *Member) maybeSetPeers() {
 	if m.peersChanged {
 		m.setPeers()
 	}
@@ -106,7 +106,7 @@ func (m *Member) setPeers() {
 		add(m.departures.Peer(port.MemberID(id)))
 	}
 	applied, _ := m.machine.Applied()
-	if _, member := m.machine.Member(uint64(m.env.ID())); !member || applied < uint64(len(m.env.Config().Bootstrap)) {
+	if _, isMember := m.machine.Member(uint64(m.env.ID())); !isMember || applied < uint64(len(m.env.Config().Bootstrap)) {
 		for _, p := range core.SortedPeers(core.InitialPeers(m.env.Config())) {
 			add(port.Peer{ID: p.ID, URLs: p.PeerURLs})
 		}
@@ -116,7 +116,7 @@ func (m *Member) setPeers() {
 
 // decideVersion has the leader set the cluster version, once, as soon as it can: members wait for it before they serve clients.
 func (m *Member) decideVersion() {
-	if m.env.Role() != Leader || m.env.Stopping() || m.versionAsked || m.machine.ClusterVersion() != "" {
+	if m.env.Role() != Leader || m.env.Stopping() || m.versionProposed || m.machine.ClusterVersion() != "" {
 		return
 	}
 	if _, term := m.machine.Applied(); term != m.env.Term() {
@@ -125,12 +125,12 @@ func (m *Member) decideVersion() {
 	if m.formats.MaybeUpgrade(m.env.Now()) {
 		return // the format comes first, so that clients never meet a new cluster in an old one
 	}
-	m.versionAsked = true
+	m.versionProposed = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}
 	statemachine.Itself.Sign(request)
 	m.Propose(core.InternalRank, request, func(_ Applied, err error) {
 		if err != nil {
-			m.versionAsked = false
+			m.versionProposed = false
 		}
 	})
 }

@@ -47,12 +47,12 @@ func Open(config Config, ports Ports) (*Member, error) {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
 	base, uninitialized := membership.BaseOf(recovered, config.KnownFormat)
-	origin, err := m.log.RecoverLineage(recovered, uninitialized)
+	lineage, err := m.log.RecoverLineage(recovered, uninitialized)
 	if err != nil {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
 	// All fits. Only now anything on the disks is changed.
-	if recovered.None && origin.Exists {
+	if recovered.None && lineage.Exists {
 		if err := m.log.DiscardLineage(); err != nil {
 			return nil, errors.Join(err, m.storage.Undo(), found.Close())
 		}
@@ -63,14 +63,14 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if err := m.storage.Start(); err != nil {
 		return nil, errors.Join(err, m.log.Abort(), m.CloseFiles())
 	}
-	if origin.Degraded {
-		m.log.RepairLineage(origin.Record)
+	if lineage.Degraded {
+		m.log.RepairLineage(lineage.Record)
 	}
 	if uninitialized {
 		m.bootstrap = membership.NewBootstrap(&m.env.Env, &m.layers.membership, m.log, m.history,
-			origin.Record, base, m.logInitialized)
+			lineage.Record, base, m.logInitialized)
 	} else {
-		m.history.Set(origin.Genesis)
+		m.history.Set(lineage.Genesis)
 	}
 	m.views.Publish()
 	applied, _ := m.machine.Applied()
@@ -78,7 +78,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 	m.formats.Recover(recovered.Entries)
 	m.setPeers()
 	if recovered.Snapshot != nil {
-		m.tellConfiguration(recovered.Snapshot.Index)
+		m.reportConfiguration(recovered.Snapshot.Index)
 	}
 	if m.proposals.StateHasOtherRun() {
 		m.env.Later(func() { m.proposals.HaltAsStale("its snapshot has requests of this member") })

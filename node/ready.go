@@ -22,7 +22,7 @@ func (m *Member) handleReady() {
 	for m.env.Err() == nil && !m.pause.Active() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
-			m.noteRole()
+			m.updateRole()
 		}
 		if len(rd.ReadStates) > 0 {
 			m.reads.Confirm(rd.ReadStates)
@@ -42,12 +42,12 @@ func (m *Member) flushOutbox() {
 	if m.env.Err() != nil {
 		return
 	}
-	left := m.log.FastWriteLeft()
-	held := m.outbox.Flush(left > 0)
+	remaining := m.log.FastWriteLeft()
+	held := m.outbox.Flush(remaining > 0)
 	if held && !m.outboxTimerSet {
 		// If the write turns out to be slow, the turn of this timer sends what was held.
 		m.outboxTimerSet = true
-		m.env.Clock().After(left, func() { m.outboxTimerSet = false })
+		m.env.Clock().After(remaining, func() { m.outboxTimerSet = false })
 	}
 }
 
@@ -87,7 +87,7 @@ var markPreVote = mark.New("a member says whom it would vote for while its disk 
 // releasePreVotes has answers to a pre-vote leave at once. Raft has them wait for the disk, as it does with votes. But who says that it would vote promises nothing, so
 // nothing has to be durable. A disk that is busy at that moment would hold up the election.
 func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
-	var free []*raftpb.Message
+	var released []*raftpb.Message
 	for _, msg := range messages {
 		if msg.GetTo() != raft.LocalAppendThread {
 			continue
@@ -96,22 +96,22 @@ func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
 			if r.GetType() != raftpb.MsgPreVoteResp {
 				return false
 			}
-			free = append(free, r)
+			released = append(released, r)
 			return true
 		})
 	}
-	if len(free) == 0 {
+	if len(released) == 0 {
 		return messages
 	}
 	markPreVote.Hit()
-	return append(slices.Clone(messages), free...)
+	return append(slices.Clone(messages), released...)
 }
 
 // dispatch carries out one of raft's messages: to the log, to the state machine, or to another member.
 func (m *Member) dispatch(msg *raftpb.Message) {
 	switch msg.GetTo() {
 	case raft.LocalAppendThread:
-		install := m.installs(msg)
+		install := m.prepareInstall(msg)
 		m.formats.NoteEntries(msg.GetEntries()) // after the snapshot: the message's entries follow it
 		m.log.Append(msg, install)
 	case raft.LocalApplyThread:
@@ -121,7 +121,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.raft.StepLocal(msg)
 	default:
 		to := port.MemberID(msg.GetTo())
-		if m.withholds(to, msg) {
+		if m.maybeWithhold(to, msg) {
 			return
 		}
 		if msg.GetType() == raftpb.MsgSnap {
@@ -147,9 +147,9 @@ func (m *Member) sendRaft(msg *raftpb.Message) {
 	m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), payload)
 }
 
-// withholds drops entries and snapshots for a follower whose disk is full, and reports whether it
+// maybeWithhold drops entries and snapshots for a follower whose disk is full, and reports whether it
 // did. Raft sends them again.
-func (m *Member) withholds(to port.MemberID, msg *raftpb.Message) bool {
+func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 	snapshot := msg.GetType() == raftpb.MsgSnap
 	entries := msg.GetType() == raftpb.MsgApp && len(msg.GetEntries()) > 0
 	if !snapshot && !entries || !m.health.IsFull(to) {
@@ -175,8 +175,8 @@ var (
 	markDeposedSending = mark.Rare("a leader is deposed while it sends a snapshot")
 )
 
-// noteRole learns term, leader and role from raft, and lets what waits for a leader go on.
-func (m *Member) noteRole() {
+// updateRole learns term, leader and role from raft, and lets what waits for a leader go on.
+func (m *Member) updateRole() {
 	s := m.raft.BasicStatus()
 	role := Follower
 	switch s.RaftState {
@@ -237,11 +237,11 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	if p.Envelope != nil && p.ConfChange == nil && m.pause.MustWait(p.Envelope) {
 		return false
 	}
-	m.assertNoSnapshotWaits(index)
+	m.assertNoPendingSnapshot(index)
 	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: e.GetData()})
 	switch {
 	case err != nil:
-		m.unreadable(index, term, err)
+		m.haltAtUnreadableEntry(index, term, err)
 	case p.Envelope != nil && m.proposals.FromOtherRun(p.Envelope, term, p.Encoded):
 		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation "+
 			"%d, number %d)", index, p.Envelope.Incarnation, p.Envelope.Sequence))
@@ -271,16 +271,16 @@ func (m *Member) proposedHere(e *statemachine.Envelope) bool {
 // applyEnvelope applies a normal entry, and responds if it was proposed here.
 func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	own := m.proposedHere(e)
-	leases := lease.Affects(e.Requests)
-	before := m.machine.Revision()
+	affectsLeases := lease.Affects(e.Requests)
+	prevRevision := m.machine.Revision()
 	forced := m.machine.Following().Forced
-	results, fresh := m.machine.Apply(index, term, e, own || leases)
+	results, fresh := m.machine.Apply(index, term, e, own || affectsLeases)
 	if err := m.machine.Undecided(); err != nil {
-		m.pause.Halt(err.(*statemachine.ValueError), before)
+		m.pause.Halt(err.(*statemachine.ValueError), prevRevision)
 		return
 	}
-	if places := m.machine.PutOff(); len(places) > 0 {
-		m.ports.Observer.PutOff(index, places)
+	if aborted := m.machine.PutOff(); len(aborted) > 0 {
+		m.ports.Observer.PutOff(index, aborted)
 	}
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
@@ -289,7 +289,7 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	if e.Raise != 0 && fresh {
 		m.formats.Upgraded()
 	}
-	if leases && fresh {
+	if affectsLeases && fresh {
 		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
 	if own && fresh {
@@ -297,8 +297,8 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	}
 }
 
-// unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
-func (m *Member) unreadable(index, term uint64, err error) {
+// haltAtUnreadableEntry ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
+func (m *Member) haltAtUnreadableEntry(index, term uint64, err error) {
 	var newer *format.NewerError
 	if !errors.As(err, &newer) {
 		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))

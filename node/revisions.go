@@ -15,30 +15,30 @@ type Lately struct {
 }
 
 const (
-	latelyEvery = 10 * time.Second
-	latelyNotes = 30 // five minutes
+	revisionSampleInterval = 10 * time.Second
+	maxRevisionSamples     = 30 // five minutes
 )
 
 // revisionSampler notes the revision now and then, so that it is known once somebody asks what is written much.
 type revisionSampler struct {
 	env *core.Env
 	core.NopTask
-	notes []latelyNote // oldest first
-	told  Lately
+	samples []revisionSample // oldest first
+	oldest  Lately
 }
 
-type latelyNote struct {
+type revisionSample struct {
 	revision int64
 	at       port.Instant
 }
 
-func (l *revisionSampler) Tick(now port.Instant) {
-	if last := len(l.notes) - 1; last >= 0 && now.Sub(l.notes[last].at) < latelyEvery {
+func (s *revisionSampler) Tick(now port.Instant) {
+	if last := len(s.samples) - 1; last >= 0 && now.Sub(s.samples[last].at) < revisionSampleInterval {
 		return
 	}
-	if len(l.notes) > latelyNotes {
-		l.notes = slices.Delete(l.notes, 0, 1)
+	if len(s.samples) > maxRevisionSamples {
+		s.samples = slices.Delete(s.samples, 0, 1)
 	}
-	l.notes = append(l.notes, latelyNote{l.env.Machine().Revision(), now})
-	l.told = Lately{l.notes[0].revision, now.Sub(l.notes[0].at)}
+	s.samples = append(s.samples, revisionSample{s.env.Machine().Revision(), now})
+	s.oldest = Lately{s.samples[0].revision, now.Sub(s.samples[0].at)}
 }

@@ -21,12 +21,12 @@ func TestLately_IsOfSomeMinutesAgo(t *testing.T) {
 	for second := range 1000 {
 		l.Tick(port.Instant(0).Add(time.Duration(second) * time.Second))
 		revisions = append(revisions, m.Revision())
-		back := l.told.For
+		back := l.oldest.For
 		if want := time.Duration(min(second/10*10, 300)) * time.Second; back != want {
 			t.Fatalf("after %d seconds it is of %v ago, want %v", second, back, want)
 		}
-		if was := revisions[second/10*10-int(back.Seconds())]; l.told.Revision != was {
-			t.Fatalf("after %d seconds it is revision %d; %v ago that was %d", second, l.told.Revision, back, was)
+		if was := revisions[second/10*10-int(back.Seconds())]; l.oldest.Revision != was {
+			t.Fatalf("after %d seconds it is revision %d; %v ago that was %d", second, l.oldest.Revision, back, was)
 		}
 		index, _ := m.Applied()
 		m.Apply(index+1, 1, statemachine.NewBatch(statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1},

@@ -28,8 +28,8 @@ type shutdown struct {
 	done        func()       // called once, at the end
 }
 
-// ask begins a stop. done is called when the log is closed, and the final upload has ended.
-func (s *shutdown) ask(done func()) {
+// begin begins a stop. done is called when the log is closed, and the final upload has ended.
+func (s *shutdown) begin(done func()) {
 	if s.env.Stopping() {
 		return
 	}

@@ -101,7 +101,7 @@ func (m *Member) Status() Status {
 		ProposalsFailed:  m.proposals.Failures(),
 		Corrupt:          m.machine.Corrupt(uint64(m.env.ID())) || errors.Is(m.env.Err(), ErrDiffers),
 		Points:           m.compactionHashes.Known(),
-		Lately:           m.revisions.told,
+		Lately:           m.revisions.oldest,
 		Backup:           m.shipper.Status(),
 		Follow:           m.sourceReads.Status(),
 		Format:           m.machine.Format(),

@@ -15,30 +15,30 @@ import (
 type tasks []core.Task
 
 func (l tasks) beginTerm(term uint64) {
-	for _, d := range l {
-		d.BeginTerm(term)
+	for _, task := range l {
+		task.BeginTerm(term)
 	}
 }
 
 func (l tasks) tick(now port.Instant) {
-	for _, d := range l {
-		d.Tick(now)
+	for _, task := range l {
+		task.Tick(now)
 	}
 }
 
 // appliers returns the tasks that have work in each turn.
-func (l tasks) appliers() (some []core.Applier) {
-	for _, d := range l {
-		if a, is := d.(core.Applier); is {
-			some = append(some, a)
+func (l tasks) appliers() (result []core.Applier) {
+	for _, task := range l {
+		if a, ok := task.(core.Applier); ok {
+			result = append(result, a)
 		}
 	}
-	return some
+	return result
 }
 
 func (l tasks) stop() {
-	for _, d := range l {
-		d.Stop()
+	for _, task := range l {
+		task.Stop()
 	}
 }
 

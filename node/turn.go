@@ -24,7 +24,7 @@ var endOfTurn = []func(*Member){
 	(*Member).decideVersion,
 	// After raft: applied entries say who the members are. Once a turn: a member that is left out for
 	// a moment is taken for removed.
-	(*Member).tellPeers,
+	(*Member).maybeSetPeers,
 	// After raft: all entries of the turn share one write. Before the rest: the disk works while this
 	// member goes on.
 	func(m *Member) { m.log.Flush() },

@@ -20,62 +20,62 @@ import (
 // Pause is the time between two rounds of questions.
 const Pause = 500 * time.Millisecond
 
-// acquaint asks until it knows who this member is. While nobody answers, it waits. Where members
+// fetchIdentity asks until it knows who this member is. While nobody answers, it waits. Where members
 // answer that do not know this one, or take it for one that has taken part already, it goes on for
 // as long as a request may take, since they may lag. Then it gives up, or takes their word.
-func (s *Start) acquaint() (who Identity, err error) {
-	byName, names, err := s.namedCluster()
+func (s *Start) fetchIdentity() (ident Identity, err error) {
+	byName, names, err := s.parseInitialCluster()
 	if err == nil {
 		err = s.checkDistinct(byName)
 	}
 	if err != nil {
-		return who, err
+		return ident, err
 	}
 	if err := s.Others.Prepare(); err != nil {
-		return who, err
+		return ident, err
 	}
-	var others []string
+	var peerURLs []string
 	for _, name := range names {
 		if name != s.Name {
-			others = append(others, byName[name]...)
+			peerURLs = append(peerURLs, byName[name]...)
 		}
 	}
-	if len(others) == 0 {
-		return who, fmt.Errorf("--initial-cluster-state=existing: --initial-cluster=%s names no other member to ask about the cluster", s.InitialCluster)
+	if len(peerURLs) == 0 {
+		return ident, fmt.Errorf("--initial-cluster-state=existing: --initial-cluster=%s names no other member to ask about the cluster", s.InitialCluster)
 	}
 	s.Logger.Log(port.Info, "joining a running cluster", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
-	var answered port.Instant // the first answer of whoever does not let this member join; 0: none yet
+	var firstRefusal port.Instant // the first answer of whoever does not let this member join; 0: none yet
 	for round := 1; ; round++ {
-		who, err = s.AskAround(others, byName, names)
-		gaveUp := answered != 0 && s.Others.Now().Sub(answered) >= s.Patience
-		var stranger *unfit
+		ident, err = s.AskAround(peerURLs, byName, names)
+		timedOut := firstRefusal != 0 && s.Others.Now().Sub(firstRefusal) >= s.Patience
+		var mismatch *mismatchError
 		switch {
-		case err == nil && (!who.Used || gaveUp):
-			s.Logger.Log(port.Info, "found this member in the cluster's member list", "local-member-id", who.Self, "cluster-id", fmt.Sprintf("%x", who.Cluster))
-			return who, nil
-		case err == nil || errors.As(err, &stranger):
-			if answered == 0 {
-				answered = s.Others.Now()
+		case err == nil && (!ident.Used || timedOut):
+			s.Logger.Log(port.Info, "found this member in the cluster's member list", "local-member-id", ident.Self, "cluster-id", fmt.Sprintf("%x", ident.Cluster))
+			return ident, nil
+		case err == nil || errors.As(err, &mismatch):
+			if firstRefusal == 0 {
+				firstRefusal = s.Others.Now()
 			}
 			if err == nil {
 				err = fmt.Errorf("a member with the peer URLs %s has already participated in "+
 					"cluster %x: its data is lost, or the responding peer is lagging",
-					strings.Join(byName[s.Name], ","), who.Cluster)
-			} else if gaveUp {
-				return who, err
+					strings.Join(byName[s.Name], ","), ident.Cluster)
+			} else if timedOut {
+				return ident, err
 			}
 		}
 		if round&(round-1) == 0 { // ever more seldom
 			s.Logger.Log(port.Warn, "waiting to join the cluster", "error", err)
 		}
 		if err := s.Others.Wait(Pause); err != nil {
-			return who, err
+			return ident, err
 		}
 	}
 }
 
 // AskAround asks each URL once, until somebody knows this member as a new one.
-func (s *Start) AskAround(urls []string, byName map[string][]string, names []string) (who Identity, err error) {
+func (s *Start) AskAround(urls []string, byName map[string][]string, names []string) (ident Identity, err error) {
 	var errs []error
 	for _, u := range urls {
 		cluster, members, err := s.Others.Inquire(u)
@@ -84,59 +84,59 @@ func (s *Start) AskAround(urls []string, byName map[string][]string, names []str
 			continue
 		}
 		c := s.compareMembers(byName, names, members)
-		self := c.member[s.Name]
-		switch differs := c.differs(); {
+		self := c.matched[s.Name]
+		switch diffs := c.differences(); {
 		case self == nil:
-			err = notAdded(u, cluster, members, byName[s.Name])
-		case len(differs) > 0:
-			err = otherMembers(u, cluster, c)
+			err = notAddedError(u, cluster, members, byName[s.Name])
+		case len(diffs) > 0:
+			err = memberMismatchError(u, cluster, c)
 		default:
-			if who = joining(cluster, self, members); !who.Used {
-				return who, nil
+			if ident = joinIdentity(cluster, self, members); !ident.Used {
+				return ident, nil
 			}
 			continue
 		}
 		errs = append(errs, err)
 	}
-	if who.Self != 0 {
-		return who, nil
+	if ident.Self != 0 {
+		return ident, nil
 	}
-	return who, fmt.Errorf("cannot fetch cluster info from peer urls: %w", errors.Join(errs...))
+	return ident, fmt.Errorf("cannot fetch cluster info from peer urls: %w", errors.Join(errs...))
 }
 
-// joining is who this member is in the cluster that it joins.
-func joining(cluster uint64, self *pb.Member, members []*pb.Member) (who Identity) {
-	who.Self, who.Cluster, who.Used = port.MemberID(self.GetID()), cluster, self.GetName() != ""
+// joinIdentity is who this member is in the cluster that it joins.
+func joinIdentity(cluster uint64, self *pb.Member, members []*pb.Member) (ident Identity) {
+	ident.Self, ident.Cluster, ident.Used = port.MemberID(self.GetID()), cluster, self.GetName() != ""
 	for _, m := range members {
 		if m != self {
-			who.Joins = append(who.Joins, node.Peer{ID: port.MemberID(m.GetID()), Name: m.GetName(), PeerURLs: m.GetPeerURLs()})
+			ident.Joins = append(ident.Joins, node.Peer{ID: port.MemberID(m.GetID()), Name: m.GetName(), PeerURLs: m.GetPeerURLs()})
 		}
 	}
-	return who
+	return ident
 }
 
-// unfit says that a member has answered, and that the flags of this one do not fit what it says.
-type unfit struct{ text string }
+// mismatchError says that a member has answered, and that the flags of this one do not fit what it says.
+type mismatchError struct{ text string }
 
-func (e *unfit) Error() string { return e.text }
+func (e *mismatchError) Error() string { return e.text }
 
-// notAdded says what the cluster has, and what to do, where this member is none of it.
-func notAdded(asked string, cluster uint64, members []*pb.Member, own []string) error {
+// notAddedError says what the cluster has, and what to do, where this member is none of it.
+func notAddedError(peerURL string, cluster uint64, members []*pb.Member, own []string) error {
 	urls := strings.Join(own, ",")
-	return &unfit{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer "+
+	return &mismatchError{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer "+
 		"URLs %s, which --initial-cluster sets for this member; %s lists %s. Add this member "+
 		"first: `detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that "+
-		"it was added with"+seeAdd, cluster, urls, asked, describe(members), urls)}
+		"it was added with"+seeAdd, cluster, urls, peerURL, formatMembers(members), urls)}
 }
 
-// otherMembers says what differs where --initial-cluster does not name the members that the cluster
+// memberMismatchError says what differs where --initial-cluster does not name the members that the cluster
 // has. etcd insists on that, too, and these are its words.
-func otherMembers(asked string, cluster uint64, c *comparison) error {
-	what := "unmatched member while checking PeerURLs"
-	if len(c.all) != len(c.names) {
-		what = "member count is unequal"
+func memberMismatchError(peerURL string, cluster uint64, c *comparison) error {
+	mismatch := "unmatched member while checking PeerURLs"
+	if len(c.members) != len(c.names) {
+		mismatch = "member count is unequal"
 	}
-	return &unfit{fmt.Sprintf("error validating peerURLs: %s: --initial-cluster does not match "+
+	return &mismatchError{fmt.Sprintf("error validating peerURLs: %s: --initial-cluster does not match "+
 		"cluster %x, according to %s: %s. Start with --initial-cluster=%s",
-		what, cluster, asked, strings.Join(c.differs(), "; "), c.right())}
+		mismatch, cluster, peerURL, strings.Join(c.differences(), "; "), c.expectedFlag())}
 }

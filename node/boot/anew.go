@@ -28,11 +28,11 @@ type Recovery struct {
 // Recover makes the data in an open directory the start of a new cluster. The old data is kept in the
 // directory. After an error everything is as it was, or the next who opens the directory finishes what
 // was begun.
-func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered, err error) {
-	data := Data(m, dir.Path(), how.WALDir, dir.LogPath(), dir.SnapshotPath(), how.Logger)
-	data.Means = how.Means
+func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
+	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
+	data.Means = opts.Means
 	var fresh *datadir.Fresh
-	done, err = data.Recover(how.Refounding, OthersAt(m, how.Others), func() (to node.Ports, err error) {
+	result, err = data.Recover(opts.Refounding, OthersAt(m, opts.Others), func() (to node.Ports, err error) {
 		if fresh, err = dir.Fresh(true); err == nil {
 			to = node.Ports{WALDisk: m.Disk(fresh.Log), SnapshotDisk: m.Disk(fresh.Snapshots)}
 		}
@@ -42,25 +42,25 @@ func Recover(m Machine, dir *datadir.Dir, how Recovery) (done offline.Recovered,
 		err = wal.Rename(m.Disk(fresh.Log))
 	}
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	if err := WriteIdentity(m, fresh.Notes, Identity{Self: done.Member, Cluster: done.Cluster}); err != nil {
-		return done, err
+	if err := WriteIdentity(m, fresh.Notes, Identity{Self: result.Member, Cluster: result.Cluster}); err != nil {
+		return result, err
 	}
-	done.Aside, err = dir.Exchange(fmt.Sprintf("cluster-%x", done.Before))
-	return done, err
+	result.Aside, err = dir.Exchange(fmt.Sprintf("cluster-%x", result.Before))
+	return result, err
 }
 
 // WindBack writes a point in time of an old cluster into a new directory: the start of a new cluster,
 // of which the member that has kept that past is the only voter.
-func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, how offline.Refounding) (done offline.Recovered, err error) {
-	if done, err = past.Refound(how, portsOf(m, dir)); err != nil {
-		return done, err
+func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refounding) (result offline.Recovered, err error) {
+	if result, err = past.Refound(opts, portsOf(m, dir)); err != nil {
+		return result, err
 	}
 	if err := renameFiles(m, dir); err != nil {
-		return done, err
+		return result, err
 	}
-	return done, WriteIdentity(m, dir.Notes(), Identity{Self: done.Member, Cluster: done.Cluster})
+	return result, WriteIdentity(m, dir.Notes(), Identity{Self: result.Member, Cluster: result.Cluster})
 }
 
 // Restoration says how a backup becomes the data of a founding member.
@@ -75,17 +75,17 @@ type Restoration struct {
 }
 
 // Restore writes the data of a founding member into a new directory, and returns its revision.
-func Restore(m Machine, dir *datadir.Dir, how Restoration) (revision int64, err error) {
+func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err error) {
 	// From here on a log is expected. So a member that is started with what a crash has left
 	// refuses to, and does not begin empty.
 	if err := dir.Opened(); err != nil {
 		return 0, err
 	}
-	who := how.Who
-	cluster := offline.NewCluster{ID: who.Cluster, Members: who.Founding, RevisionBump: how.RevisionBump}
-	config := node.Config{ID: who.Self, ClusterID: who.Cluster, SegmentBytes: how.SegmentBytes, Limits: how.Limits}
+	ident := opts.Who
+	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding, RevisionBump: opts.RevisionBump}
+	config := node.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
 	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
-		state, err := how.State(cluster.Beginning(o))
+		state, err := opts.State(cluster.Beginning(o))
 		if err == nil {
 			revision = state.Revision()
 		}
@@ -97,7 +97,7 @@ func Restore(m Machine, dir *datadir.Dir, how Restoration) (revision int64, err 
 	if err := renameFiles(m, dir); err != nil {
 		return 0, err
 	}
-	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: who.Self, Cluster: who.Cluster})
+	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: ident.Self, Cluster: ident.Cluster})
 }
 
 func portsOf(m Machine, dir *datadir.Dir) node.Ports {

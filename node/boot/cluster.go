@@ -15,37 +15,37 @@ import (
 // Founders reads the flags about the cluster that this member founds. It returns the members and
 // the ids that follow from them. It checks that this member is among them, with the URLs that it
 // advertises. Its errors are in etcd's words.
-func (f *Flags) Founders() (who Identity, err error) {
-	byName, names, err := f.namedCluster()
+func (f *Flags) Founders() (ident Identity, err error) {
+	byName, names, err := f.parseInitialCluster()
 	if err != nil {
-		return who, err
+		return ident, err
 	}
 	if err := f.checkAdvertised(byName[f.Name]); err != nil {
-		return who, err
+		return ident, err
 	}
 	if err := f.checkDistinct(byName); err != nil {
-		return who, err
+		return ident, err
 	}
 	var ids []port.MemberID
 	for _, name := range names {
 		urls := byName[name]
 		p := node.Peer{ID: node.MemberIDFor(urls, f.InitialClusterToken), Name: name, PeerURLs: urls}
 		if name == f.Name {
-			who.Self = p.ID
+			ident.Self = p.ID
 		}
 		ids = append(ids, p.ID)
-		who.Founding = append(who.Founding, p)
+		ident.Founding = append(ident.Founding, p)
 	}
 	if f.Nameless {
-		nameless(who.Founding)
+		clearNames(ident.Founding)
 	}
-	slices.SortFunc(who.Founding, func(a, b node.Peer) int { return cmp.Compare(a.ID, b.ID) })
-	who.Cluster = node.ClusterIDFor(ids)
-	return who, nil
+	slices.SortFunc(ident.Founding, func(a, b node.Peer) int { return cmp.Compare(a.ID, b.ID) })
+	ident.Cluster = node.ClusterIDFor(ids)
+	return ident, nil
 }
 
-// namedCluster reads --initial-cluster, which must name this member.
-func (f *Flags) namedCluster() (byName map[string][]string, names []string, err error) {
+// parseInitialCluster reads --initial-cluster, which must name this member.
+func (f *Flags) parseInitialCluster() (byName map[string][]string, names []string, err error) {
 	byName, names, err = parseCluster(f.InitialCluster)
 	switch _, ok := byName[f.Name]; {
 	case err != nil:
@@ -73,9 +73,9 @@ func (f *Flags) checkDistinct(byName map[string][]string) error {
 	return nil
 }
 
-// nameless takes the names away from members that were found in DNS. There each member knows its own name only, but all of their logs must begin alike. The names
+// clearNames takes the names away from members that were found in DNS. There each member knows its own name only, but all of their logs must begin alike. The names
 // come when the members publish them.
-func nameless(peers []node.Peer) {
+func clearNames(peers []node.Peer) {
 	for i := range peers {
 		peers[i].Name = ""
 	}
@@ -114,12 +114,12 @@ func parseCluster(text string) (byName map[string][]string, names []string, err 
 // checkAdvertised compares the peer URLs that this member advertises with those that the cluster has for it.
 func (f *Flags) checkAdvertised(inCluster []string) error {
 	advertised := sorted(f.AdvertisePeerURLs)
-	if slices.Equal(inCluster, advertised) || slices.Equal(f.resolved(inCluster), f.resolved(advertised)) {
+	if slices.Equal(inCluster, advertised) || slices.Equal(f.resolveURLs(inCluster), f.resolveURLs(advertised)) {
 		return nil
 	}
-	with := func(urls []string) string { return f.Name + "=" + strings.Join(urls, ","+f.Name+"=") }
+	withName := func(urls []string) string { return f.Name + "=" + strings.Join(urls, ","+f.Name+"=") }
 	if missing := without(inCluster, advertised); len(missing) > 0 {
-		return fmt.Errorf("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s", with(missing), strings.Join(advertised, ","))
+		return fmt.Errorf("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s", withName(missing), strings.Join(advertised, ","))
 	}
 	if missing := without(advertised, inCluster); len(missing) > 0 {
 		return fmt.Errorf("--initial-advertise-peer-urls has %s but missing from --initial-cluster=%s", strings.Join(missing, ","), f.InitialCluster)
@@ -127,32 +127,32 @@ func (f *Flags) checkAdvertised(inCluster []string) error {
 	return nil
 }
 
-// resolved puts addresses in the place of host names, so that URLs can be compared that lead to the same place. What can't be resolved stays as it is.
-func (f *Flags) resolved(urls []string) []string {
+// resolveURLs puts addresses in the place of host names, so that URLs can be compared that lead to the same place. What can't be resolved stays as it is.
+func (f *Flags) resolveURLs(urls []string) []string {
 	if f.Resolve == nil {
 		return sorted(urls)
 	}
-	all := slices.Clone(urls)
-	for i, text := range all {
+	resolved := slices.Clone(urls)
+	for i, text := range resolved {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" {
 			continue
 		}
 		if a, err := f.Resolve(u.Host); err == nil {
 			u.Host = a
-			all[i] = u.String()
+			resolved[i] = u.String()
 		}
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(resolved)
+	return resolved
 }
 
 // without returns what is in a, and not in b.
-func without(a, b []string) (left []string) {
+func without(a, b []string) (rest []string) {
 	for _, s := range a {
 		if !slices.Contains(b, s) {
-			left = append(left, s)
+			rest = append(rest, s)
 		}
 	}
-	return left
+	return rest
 }

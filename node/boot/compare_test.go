@@ -34,15 +34,15 @@ func TestCompare_WhatAJoinerIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := flags.compareMembers(byName, names, members)
-		if self := got.member["c"]; (self != nil) != (c.self != "") || self != nil && self.GetID() != 3 {
+		if self := got.matched["c"]; (self != nil) != (c.self != "") || self != nil && self.GetID() != 3 {
 			t.Errorf("%s: it is %v, want member %q", c.name, self, c.self)
 		}
 		if c.self == "" {
 			continue
 		}
 		text := ""
-		if len(got.differs()) > 0 {
-			text = otherMembers("http://127.0.0.1:1", 7, got).Error()
+		if len(got.differences()) > 0 {
+			text = memberMismatchError("http://127.0.0.1:1", 7, got).Error()
 			text = strings.NewReplacer("error validating peerURLs: ", "", "--initial-cluster does not match cluster 7, according to http://127.0.0.1:1: ", "").Replace(text)
 		}
 		if text != c.want {
@@ -77,7 +77,7 @@ func TestCompare_WhatAFounderIsTold(t *testing.T) {
 		{otherCluster, "--initial-cluster differs: it lacks c=http://127.0.0.1:3. To join"},
 		{own, "has changed since"},
 	} {
-		if got := (&Flags{InitialClusterToken: "here"}).foundingDiffers(who, c.members); !strings.Contains(got, c.want) {
+		if got := (&Flags{InitialClusterToken: "here"}).explainClusterMismatch(who, c.members); !strings.Contains(got, c.want) {
 			t.Errorf("it is told %q, want %q", got, c.want)
 		}
 	}

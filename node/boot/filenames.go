@@ -16,7 +16,7 @@ import (
 // chooseFileNames tells a member which names its files have, and how to change that.
 func (s *Start) chooseFileNames(c *node.Config, ports *node.Ports) error {
 	// A --wal-dir outlasts a data directory that is lost or not mounted.
-	bootstraps := !s.Dir.Began() && !s.known && len(c.Bootstrap) > 0 && s.emptyWAL()
+	bootstraps := !s.Dir.Began() && !s.identityKnown && len(c.Bootstrap) > 0 && s.emptyWAL()
 	if bootstraps && cmp.Or(c.KnownFormat, format.Newest) >= format.FileNames {
 		if err := s.Dir.RaiseFormat(); err != nil {
 			return err

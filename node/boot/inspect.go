@@ -21,8 +21,8 @@ func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) err
 	if err != nil {
 		return fmt.Errorf("a start found this data stale, and its record can't be read: %w", err)
 	}
-	judged := wal.Identity{Cluster: v.cluster, Member: uint64(v.member)}
-	if owner.Member != 0 && owner != judged || v.empty && hasBegun(log) {
+	subject := wal.Identity{Cluster: v.cluster, Member: uint64(v.member)}
+	if owner.Member != 0 && owner != subject || v.empty && walHasData(log) {
 		return nil // the data was replaced since
 	}
 	return v
@@ -31,19 +31,19 @@ func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) err
 // NeverBootstrapped reports whether a directory provably holds only the files of a founding member
 // that has waited for its peers in vain. A member that joins or is repaired does not count.
 func NeverBootstrapped(m Machine, dataDir, walDir string) bool {
-	places, err := datadir.Look(m, dataDir, walDir)
+	paths, err := datadir.Look(m, dataDir, walDir)
 	if err != nil || m.Exists(filepath.Join(datadir.FindNotes(m, dataDir), repairName)) {
 		return false
 	}
-	who, _, err := IdentityIn(m, dataDir)
-	if err != nil || len(who.Joins) > 0 {
+	ident, _, err := IdentityIn(m, dataDir)
+	if err != nil || len(ident.Joins) > 0 {
 		return false
 	}
-	reach, err := wal.ReadReach(m.Disk(places.Snapshots))
-	if err != nil || reach == nil || reach.Last > 0 {
+	watermark, err := wal.ReadReach(m.Disk(paths.Snapshots))
+	if err != nil || watermark == nil || watermark.Last > 0 {
 		return false
 	}
-	log := m.Disk(places.Log)
+	log := m.Disk(paths.Log)
 	_, _, _, err = wal.Whose(log) // a missing WAL is not an empty one
-	return err == nil && !hasBegun(log)
+	return err == nil && !walHasData(log)
 }

@@ -22,19 +22,19 @@ const (
 	repairURLs = "peer-urls "
 )
 
-// repair is the content of the note.
-type repair struct {
-	cluster uint64
-	old     port.MemberID
-	votes   bool     // the old member had a vote
-	urls    []string // of the new member; nil: those of --initial-cluster
+// repairRecord is the content of the note.
+type repairRecord struct {
+	cluster  uint64
+	old      port.MemberID
+	wasVoter bool     // the old member had a vote
+	urls     []string // of the new member; nil: those of --initial-cluster
 }
 
 // readRepair returns nil where no repair is under way.
-func (s *Start) readRepair() (*repair, error) {
-	text, damage := s.ReadNote(repairName)
-	err := damage
-	if errors.Is(damage, datadir.ErrNote) {
+func (s *Start) readRepair() (*repairRecord, error) {
+	text, readErr := s.ReadNote(repairName)
+	err := readErr
+	if errors.Is(readErr, datadir.ErrNote) {
 		err = nil // what is wrong with it is said below
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,29 +43,29 @@ func (s *Start) readRepair() (*repair, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &repair{}
-	if _, urls, there := strings.Cut(text, repairURLs); there {
+	r := &repairRecord{}
+	if _, urls, found := strings.Cut(text, repairURLs); found {
 		r.urls = strings.Split(strings.TrimSpace(urls), ",")
 	}
-	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.votes); err != nil || damage != nil {
-		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.notePath(repairName), text)
+	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.wasVoter); err != nil || readErr != nil {
+		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.metadataPath(repairName), text)
 	}
 	return r, nil
 }
 
-func (r *repair) text() string {
-	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.votes)
+func (r *repairRecord) text() string {
+	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.wasVoter)
 	if r.urls != nil {
 		text += repairURLs + strings.Join(r.urls, ",") + "\n"
 	}
 	return text
 }
 
-// cutOffBesideOldLog says that a repair has begun, and only the old member's log is left: one in a
+// repairLeftOldWAL says that a repair has begun, and only the old member's log is left: one in a
 // --wal-dir outlasts a lost data directory. The others may have added the new member by now, and a
 // start that took itself for that one would be refused by that log.
-func (s *Start) cutOffBesideOldLog() bool {
-	if s.known {
+func (s *Start) repairLeftOldWAL() bool {
+	if s.identityKnown {
 		return false
 	}
 	r, _ := s.readRepair() // Finish tells of a note that can't be read
@@ -78,66 +78,66 @@ func (s *Start) cutOffBesideOldLog() bool {
 
 // checkLegacyRepair refuses to start without the flag in the middle of such a repair.
 func (s *Start) checkLegacyRepair() error {
-	if s.RepairFromPeers || !s.cutOffBesideOldLog() {
+	if s.RepairFromPeers || !s.repairLeftOldWAL() {
 		return nil
 	}
 	return fmt.Errorf("the repair of this member is not finished (%s), and only its old "+
 		"WAL is left (%s). If the files it last ran with are elsewhere, and `detcdctl member "+
 		"list` still shows the ID that it replaces, put them in place; otherwise start with "+
 		"--repair-from-peers%s"+seeReplace,
-		s.notePath(repairName), s.Dir.LogPath(), s.command())
+		s.metadataPath(repairName), s.Dir.LogPath(), s.repairCommandHint())
 }
 
 // needsLegacyRepair reports whether a peer's answer to a wish means that its format is too old. The
 // data of a newer history is never given up for such a cluster.
-func needsLegacyRepair(answer string, w Wish) bool {
-	tooOld := answer == call.ErrNoRepairRecords.Error() || answer == oldMalformedWish
+func needsLegacyRepair(resp string, w Wish) bool {
+	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
 	return tooOld && w.History == 0
 }
 
-// oldMalformedWish is how a build before format 13 answers a wish with Recorded.
-const oldMalformedWish = "the question can't be read; is that member's build another one?"
+// legacyMalformedResponse is how a build before format 13 answers a wish with Recorded.
+const legacyMalformedResponse = "the question can't be read; is that member's build another one?"
 
-// askLegacy asks a peer for the repair r. note is the present note, or nil. The note stays only if
+// requestLegacyRepair asks a peer for the repair r. note is the present note, or nil. The note stays only if
 // the old member may have been removed for this repair: otherwise a member that the operator has
 // removed could come back.
-func (s *Start) askLegacy(url string, r, note *repair) (answer string, refusal, err error) {
-	again := note != nil && note.old == r.old
-	if note != nil {
-		r.votes = r.votes || note.votes // it may have been damaged before it had its vote back
+func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp string, refusal, err error) {
+	isRetry := stored != nil && stored.old == r.old
+	if stored != nil {
+		r.wasVoter = r.wasVoter || stored.wasVoter // it may have been damaged before it had its vote back
 	}
-	if again && note.urls != nil {
-		r.urls = note.urls
+	if isRetry && stored.urls != nil {
+		r.urls = stored.urls
 	}
 	if err := s.WriteNote(repairName, r.text()); err != nil {
 		return "", nil, err
 	}
-	answer, refusal = s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{Again: again, URLs: r.urls})
-	untouched := answer == call.ErrRemovedBefore.Error() ||
-		!again && strings.HasSuffix(answer, call.ErrUntouched.Error())
+	resp, refusal = s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{Again: isRetry, URLs: r.urls})
+	noEffect := resp == call.ErrRemovedBefore.Error() ||
+		!isRetry && strings.HasSuffix(resp, call.ErrUntouched.Error())
 	switch {
-	case refusal != nil || !untouched:
-	case note != nil && !again:
-		err = s.WriteNote(repairName, note.text())
+	case refusal != nil || !noEffect:
+	case stored != nil && !isRetry:
+		err = s.WriteNote(repairName, stored.text())
 	default:
-		err = s.Machine.Remove(s.notePath(repairName))
+		err = s.Machine.Remove(s.metadataPath(repairName))
 	}
-	return answer, refusal, err
+	return resp, refusal, err
 }
 
 // finishLegacyRepair removes the note, once the member has the vote of the one that it replaces. It
 // returns that one, or 0 without a note.
 func (s *Start) finishLegacyRepair(
-	self port.MemberID, votes func() bool,
+	self port.MemberID, isVoter func() bool,
 ) (old port.MemberID, finished bool, err error) {
 	r, err := s.readRepair()
 	if r == nil {
 		return 0, err == nil, err
 	}
-	if r.votes && r.old != self && !votes() {
+	if r.wasVoter && r.old != self && !isVoter() {
 		return r.old, false, nil
 	}
-	if err := s.Machine.Remove(s.notePath(repairName)); err != nil {
+	if err := s.Machine.Remove(s.metadataPath(repairName)); err != nil {
 		return r.old, false, fmt.Errorf("failed to remove this member's repair marker: %w", err)
 	}
 	return r.old, true, nil

@@ -51,22 +51,22 @@ var markJoinOverMarkers = mark.Rare(
 // joinOverMarkers gives a directory with only markers to the member that was added in place of old,
 // and returns that member. It returns nil if there is none, or nothing is in its way.
 func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
-	if !s.JoinExisting || !s.onlyMarkers() || s.Machine.Exists(s.notePath(repairName)) {
+	if !s.JoinExisting || !s.onlyMarkers() || s.Machine.Exists(s.metadataPath(repairName)) {
 		return nil, nil
 	}
 	owner := old.OfLog()
 	if owner.Member == 0 {
 		owner, _, _, _ = wal.Whose(s.Machine.Disk(s.Dir.LogPath())) // zero without a WAL
 	}
-	if owner.Member == 0 && !s.lived() {
+	if owner.Member == 0 && !s.hasRunBefore() {
 		return nil, nil
 	}
-	who, err := s.findSuccessor(owner)
-	if who == nil {
+	ident, err := s.findSuccessor(owner)
+	if ident == nil {
 		return nil, err
 	}
 	markJoinOverMarkers.Hit()
-	return who, s.beginAnew(who, port.MemberID(owner.Member))
+	return ident, s.resetDataDir(ident, port.MemberID(owner.Member))
 }
 
 // keepInterruptedID prefers the id in the empty WAL of an interrupted first start to a listed one
@@ -84,17 +84,17 @@ func (s *Start) keepInterruptedID(listed Identity) Identity {
 // peer URLs, or nil. It takes the word of a majority: one lagging peer may list a predecessor of
 // old, and taking that id would discard the disk id with which old is admitted.
 func (s *Start) findSuccessor(old wal.Identity) (*Identity, error) {
-	byName, names, err := s.namedCluster()
+	byName, names, err := s.parseInitialCluster()
 	if err != nil || len(names) < 2 {
 		return nil, nil // the start goes on, and reports these flags if it needs them
 	}
 	if err := s.Others.Prepare(); err != nil {
 		return nil, err
 	}
-	for began := s.Others.Now(); ; {
-		who, listed, mismatch := s.pollSuccessor(old, byName, names)
-		if who != nil || !listed || s.Others.Now().Sub(began) >= s.Patience {
-			return who, mismatch
+	for start := s.Others.Now(); ; {
+		ident, listed, mismatch := s.pollSuccessor(old, byName, names)
+		if ident != nil || !listed || s.Others.Now().Sub(start) >= s.Patience {
+			return ident, mismatch
 		}
 		if err := s.Others.Wait(Pause); err != nil {
 			return nil, err
@@ -109,12 +109,12 @@ func (s *Start) pollSuccessor(
 ) (successor *Identity, listed bool, mismatch error) {
 	votes := map[wal.Identity]int{}
 	for _, name := range without(names, []string{s.Name}) {
-		list := s.inquireAny(byName[name])
+		list := s.fetchMemberList(byName[name])
 		c := s.compareMembers(byName, names, list.members)
-		self := c.member[s.Name]
+		self := c.matched[s.Name]
 		id := wal.Identity{Cluster: list.cluster, Member: self.GetID()}
 		unstarted := self != nil && len(self.GetClientURLs()) == 0
-		if !unstarted || id == old || !isStartedVoter(c.member[name]) {
+		if !unstarted || id == old || !isStartedVoter(c.matched[name]) {
 			continue
 		}
 		votes[id]++
@@ -126,10 +126,10 @@ func (s *Start) pollSuccessor(
 		}
 		switch {
 		case 2*votes[id] <= voters:
-		case len(c.differs()) > 0:
-			mismatch = otherMembers(list.url, list.cluster, c)
+		case len(c.differences()) > 0:
+			mismatch = memberMismatchError(list.url, list.cluster, c)
 		default:
-			return new(joining(list.cluster, self, list.members)), true, nil
+			return new(joinIdentity(list.cluster, self, list.members)), true, nil
 		}
 	}
 	return nil, len(votes) > 0, mismatch
@@ -137,8 +137,8 @@ func (s *Start) pollSuccessor(
 
 func isStartedVoter(m *pb.Member) bool { return !m.GetIsLearner() && len(m.GetClientURLs()) > 0 }
 
-// inquireAny returns the list from the first of these URLs that responds, or an empty one.
-func (s *Start) inquireAny(urls []string) memberList {
+// fetchMemberList returns the list from the first of these URLs that responds, or an empty one.
+func (s *Start) fetchMemberList(urls []string) memberList {
 	for _, url := range urls {
 		cluster, members, err := s.Others.Inquire(url)
 		if err == nil {
@@ -158,20 +158,20 @@ func (s *Start) openWithoutWAL(refusal error) error {
 	}
 	for _, dir := range []string{s.DataDir, s.WALDir, datadir.WALDirOf(s.Machine, s.DataDir)} {
 		log, found := datadir.FindLog(s.Machine, dir)
-		if s.hasSnapshots() || dir != "" && found && hasBegun(s.Machine.Disk(log)) {
-			return s.reopen(refusal)
+		if s.hasSnapshots() || dir != "" && found && walHasData(s.Machine.Disk(log)) {
+			return s.handleMissingWALDir(refusal)
 		}
 	}
 	old, _, err := IdentityIn(s.Machine, s.DataDir)
-	var who *Identity
+	var ident *Identity
 	if err == nil && s.JoinExisting {
-		who, err = s.findSuccessor(old.OfLog())
+		ident, err = s.findSuccessor(old.OfLog())
 	}
 	if err != nil {
 		return err
 	}
-	if who == nil {
-		return s.reopen(fmt.Errorf("%w. %s", refusal, s.markerAdvice()))
+	if ident == nil {
+		return s.handleMissingWALDir(fmt.Errorf("%w. %s", refusal, s.markerAdvice()))
 	}
 	if err := datadir.ForgetWALPlace(s.Machine, s.DataDir, s.WALDir); err != nil {
 		return err

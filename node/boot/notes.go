@@ -20,14 +20,14 @@ import (
 // So there is none where they read it.
 func (s *Start) WriteNote(name, text string) error {
 	if s.Dir.Beside() {
-		return s.Machine.Write(s.notePath(name), text)
+		return s.Machine.Write(s.metadataPath(name), text)
 	}
-	return datadir.WriteNote(s.Machine, s.notePath(name), text)
+	return datadir.WriteNote(s.Machine, s.metadataPath(name), text)
 }
 
 // ReadNote returns the text of a note. datadir.ErrNote: it is damaged.
 func (s *Start) ReadNote(name string) (string, error) {
-	text, err := datadir.ReadNote(s.Machine, s.notePath(name))
+	text, err := datadir.ReadNote(s.Machine, s.metadataPath(name))
 	if s.Dir.Beside() && errors.Is(err, datadir.ErrNote) {
 		err = nil
 	}
@@ -41,37 +41,37 @@ func (s *Start) ReadNote(name string) (string, error) {
 const corruptText = "member %x\n"
 
 // NoteCorrupt has the next start know that the state of this member is wrong, and why.
-func (s *Start) NoteCorrupt(self port.MemberID, why error) error {
-	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+why.Error()+"\n")
+func (s *Start) NoteCorrupt(self port.MemberID, cause error) error {
+	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+cause.Error()+"\n")
 }
 
 // FoundCorrupt returns node.ErrDiffers where the member has ended with that before.
 func (s *Start) FoundCorrupt(self port.MemberID) error {
-	if err := corruptIn(s.Machine, s.Dir.Notes(), self); err != nil {
+	if err := checkCorruptFile(s.Machine, s.Dir.Notes(), self); err != nil {
 		return err
 	}
-	if path := s.notePath(offline.CorruptName); s.Machine.Exists(path) {
+	if path := s.metadataPath(offline.CorruptName); s.Machine.Exists(path) {
 		return s.Machine.Remove(path) // it is about the member that this one has replaced
 	}
 	return nil
 }
 
-// corruptIn returns node.ErrDiffers if a directory of notes says so of a member. It changes nothing.
-func corruptIn(m Machine, notes string, member port.MemberID) error {
-	text, err := datadir.ReadNote(m, filepath.Join(notes, offline.CorruptName))
+// checkCorruptFile returns node.ErrDiffers if a directory of notes says so of a member. It changes nothing.
+func checkCorruptFile(m Machine, metadataDir string, member port.MemberID) error {
+	text, err := datadir.ReadNote(m, filepath.Join(metadataDir, offline.CorruptName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil && !errors.Is(err, datadir.ErrNote) { // notes beside member/ have no checksum
 		return err
 	}
-	who, why, whole := strings.Cut(text, "\n")
-	if !whole {
+	header, reason, complete := strings.Cut(text, "\n")
+	if !complete {
 		return fmt.Errorf("%w, as its peers detected; the file with the details is truncated",
 			node.ErrDiffers)
 	}
-	if who+"\n" != fmt.Sprintf(corruptText, uint64(member)) {
+	if header+"\n" != fmt.Sprintf(corruptText, uint64(member)) {
 		return nil
 	}
-	return fmt.Errorf("%w, as its peers detected: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(why, node.ErrDiffers.Error()+": ")))
+	return fmt.Errorf("%w, as its peers detected: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(reason, node.ErrDiffers.Error()+": ")))
 }

@@ -17,47 +17,47 @@ const (
 	seeAdd     = " (see docs/maintenance.md#add-a-member)"
 )
 
-// restore says what to do when data is gone. That depends on who has it, too: the flags name other
+// recoveryAdvice says what to do when data is gone. That depends on who has it, too: the flags name other
 // members, or the data itself does.
-func (s *Start) restore() string {
-	left := s.data().ReadIntact()
+func (s *Start) recoveryAdvice() string {
+	intact := s.data().ReadIntact()
 	switch {
 	case s.ForceNewCluster && !s.forceIgnored(): // the others are lost. (Later, the flag was forgotten.)
-		return "salvage the remaining data. " + left.Say()
-	case !s.othersNamed() && len(left.Others()) == 0:
+		return "salvage the remaining data. " + intact.Say()
+	case !s.hasInitialPeers() && len(intact.Others()) == 0:
 		return "salvage the remaining data: according to the readable data, this is a " +
 			"single-member cluster. Only if it has no peers may you put back a copy of both " +
-			"directories instead, made while it was stopped; later writes are then lost. " + left.Say()
+			"directories instead, made while it was stopped; later writes are then lost. " + intact.Say()
 	}
-	text := "start with --repair-from-peers" + s.command()
-	if !s.othersNamed() { // it has founded the cluster alone
-		text += ", and with --initial-cluster=" + left.InitialCluster(s.Name) + ", which lists the peers to contact"
+	text := "start with --repair-from-peers" + s.repairCommandHint()
+	if !s.hasInitialPeers() { // it has founded the cluster alone
+		text += ", and with --initial-cluster=" + intact.InitialCluster(s.Name) + ", which lists the peers to contact"
 	}
 	text += ": a new member then replaces this one and replicates the data from its peers, which " +
 		"must have quorum. Do not start it with empty directories or from an older copy: the " +
 		"cluster could lose writes that this member has acknowledged" + seeReplace
-	if left.HasKeys() {
-		text += ". Only if the other members are permanently lost: " + left.Say()
+	if intact.HasKeys() {
+		text += ". Only if the other members are permanently lost: " + intact.Say()
 	}
 	return text
 }
 
-// othersNamed says whether --initial-cluster names other members.
-func (s *Start) othersNamed() bool {
+// hasInitialPeers says whether --initial-cluster names other members.
+func (s *Start) hasInitialPeers() bool {
 	_, names, err := parseCluster(s.InitialCluster)
 	return err != nil || len(names) > 1
 }
 
 // Healing is Flags.RepairCommand where there is anybody to get the data from.
 func (s *Start) Healing() string {
-	if !s.othersNamed() {
+	if !s.hasInitialPeers() {
 		return ""
 	}
 	return s.RepairCommand
 }
 
-// command is the command for a repair, as a part of a sentence.
-func (f *Flags) command() string {
+// repairCommandHint is the command for a repair, as a part of a sentence.
+func (f *Flags) repairCommandHint() string {
 	if f.RepairCommand == "" {
 		return ""
 	}
@@ -70,41 +70,41 @@ func (s *Start) WaysOn(err error) error {
 	dirs := fmt.Sprintf("WAL in %s, snapshots in %s; nothing was changed", s.Dir.LogPath(), s.Dir.SnapshotPath())
 	switch {
 	case errors.Is(err, node.ErrLogMissing):
-		was := s.Dir.LogWas()
-		if was == "" {
-			was = "the same place"
+		lastWALPath := s.Dir.LogWas()
+		if lastWALPath == "" {
+			lastWALPath = "the same place"
 		}
-		lost := s.restore()
+		advice := s.recoveryAdvice()
 		if s.onlyMarkers() {
-			lost += ". " + s.markerAdvice()
+			advice += ". " + s.markerAdvice()
 		} else if s.JoinExisting {
-			lost += ". If it was removed and added again, its snapshots are in the way: move " +
+			advice += ". If it was removed and added again, its snapshots are in the way: move " +
 				s.DataDir + " away"
 		}
 		return fmt.Errorf("%w (%s). When the member last ran, its WAL was in %s. If that is a "+
 			"separate disk, mount it; if the WAL was moved, set --wal-dir to its new location; "+
-			"if it is lost, %s", err, dirs, was, lost)
+			"if it is lost, %s", err, dirs, lastWALPath, advice)
 	case offline.EndsEarly(err):
 		return fmt.Errorf("%w (%s). Either this is a torn copy, made while the member was "+
 			"running, or the disk lost the latest writes. If the files it last ran with are "+
-			"elsewhere, put them in place; otherwise %s", err, dirs, s.restore())
+			"elsewhere, put them in place; otherwise %s", err, dirs, s.recoveryAdvice())
 	case errors.Is(err, lineage.ErrMissing):
 		return fmt.Errorf("%w (%s). If the other members have a quorum, move the %s away, and "+
 			"start with --repair-from-peers%s"+seeReplace+". Otherwise, or for a single member, see "+
-			"docs/disaster-recovery.md#recover-from-quorum-loss", err, dirs, s.directories(), s.command())
-	case damaged(s.Machine, err):
+			"docs/disaster-recovery.md#recover-from-quorum-loss", err, dirs, s.dirsToClear(), s.repairCommandHint())
+	case isDamage(s.Machine, err):
 		return fmt.Errorf("%w (%s). The disk, or the tool that copied these files, is "+
 			"unreliable. If the files it last ran with are elsewhere, put them in place; "+
-			"otherwise %s", err, dirs, s.restore())
+			"otherwise %s", err, dirs, s.recoveryAdvice())
 	case errors.Is(err, node.ErrDiffers):
 		return fmt.Errorf("%w. Its data is kept (%s), but cannot be trusted. Check for memory or "+
 			"disk faults. Then start with --repair-from-peers%s: a new member replaces this one "+
-			"and replicates the data from its peers"+seeReplace+". To start with this data anyway, remove the file %s", err, dirs, s.command(), s.notePath(offline.CorruptName))
+			"and replicates the data from its peers"+seeReplace+". To start with this data anyway, remove the file %s", err, dirs, s.repairCommandHint(), s.metadataPath(offline.CorruptName))
 	case errors.Is(err, wal.ErrIdentity):
 		text := "Start with the --data-dir and --wal-dir of the same member"
-		if !s.known && s.othersNamed() {
+		if !s.identityKnown && s.hasInitialPeers() {
 			text += ". If the data directory of this WAL is lost, move the WAL away too, and " +
-				"start with --repair-from-peers" + s.command() + seeReplace
+				"start with --repair-from-peers" + s.repairCommandHint() + seeReplace
 		}
 		if s.onlyMarkers() {
 			text += ". " + s.markerAdvice()
@@ -119,17 +119,17 @@ func (s *Start) WaysOn(err error) error {
 
 // Ended adds what the operator can do to the error with which a running member has ended.
 func (s *Start) Ended(err error) error {
-	lost := errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
+	dataLost := errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
 	switch {
-	case lost && !s.othersNamed():
+	case dataLost && !s.hasInitialPeers():
 		return fmt.Errorf("%w. To rejoin, it also needs an --initial-cluster that lists all "+
 			"members", err)
-	case !errors.Is(err, node.ErrRemoved) || !s.othersNamed():
+	case !errors.Is(err, node.ErrRemoved) || !s.hasInitialPeers():
 		return err
-	case hasBegun(s.Machine.Disk(s.Dir.LogPath())):
+	case walHasData(s.Machine.Disk(s.Dir.LogPath())):
 		return fmt.Errorf("%w. To rejoin, add it as a new member (`detcdctl member add`), and "+
 			"start it with an empty data directory and --initial-cluster-state=existing"+seeAdd, err)
 	}
 	// The flags name the member that was here at first. Another one has taken its place since.
-	return fmt.Errorf("%w. But its disk was empty as it started. Put its data directory back, if there is one; where the data is lost, start it with --repair-from-peers%s"+seeReplace, err, s.command())
+	return fmt.Errorf("%w. But its disk was empty as it started. Put its data directory back, if there is one; where the data is lost, start it with --repair-from-peers%s"+seeReplace, err, s.repairCommandHint())
 }

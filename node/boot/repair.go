@@ -32,13 +32,13 @@ import (
 
 // Repairable says whether a start has failed for a reason that --repair-from-peers mends.
 func Repairable(m Machine, err error) bool {
-	return damaged(m, err) || errors.Is(err, node.ErrLogMissing) || errors.Is(err, node.ErrDiffers)
+	return isDamage(m, err) || errors.Is(err, node.ErrLogMissing) || errors.Is(err, node.ErrDiffers)
 }
 
-// hasBegun says whether a log holds anything beside the runs that it has seen. One that does not is
+// walHasData says whether a log holds anything beside the runs that it has seen. One that does not is
 // that of a new member, or of one that has lost its data: a start that was refused, as the others
 // knew the member, leaves such a log.
-func hasBegun(log port.Disk) bool {
+func walHasData(log port.Disk) bool {
 	_, _, term, err := wal.Whose(log)
 	if errors.Is(err, port.ErrNotExist) {
 		return false
@@ -48,13 +48,13 @@ func hasBegun(log port.Disk) bool {
 	}
 	return wal.Dump(log, func(r wal.Record) error {
 		if r.Kind == "entry" || r.Kind == "snapshot" || r.Kind == "hardstate" {
-			return errBegun
+			return errWALHasData
 		}
 		return nil
 	}) != nil
 }
 
-var errBegun = errors.New("the log has begun")
+var errWALHasData = errors.New("the log has begun")
 
 // memberList is a peer's view of its cluster. The peer may lag.
 type memberList struct {
@@ -63,27 +63,27 @@ type memberList struct {
 	members []*pb.Member
 }
 
-// survey is what a start knows when it decides on a repair.
-type survey struct {
+// repairState is what a start knows when it decides on a repair.
+type repairState struct {
 	identity.RepairFacts
-	// own is the id whose data this directory has or should have, and cluster its cluster.
-	own     port.MemberID
+	// ownID is the id whose data this directory has or should have, and cluster its cluster.
+	ownID   port.MemberID
 	cluster uint64
-	// other is the member that RepairFacts.Other describes, and by is the list that has it.
-	other *pb.Member
-	by    memberList
+	// otherMember is the member that RepairFacts.Other describes, and by is the list that has it.
+	otherMember *pb.Member
+	otherList   memberList
 
-	lists []memberList
-	urls  []string // this member's, as --initial-cluster has them
+	lists   []memberList
+	ownURLs []string // this member's, as --initial-cluster has them
 	// damage is why the previous start has failed, or nil.
 	damage error
-	// silence says why peers have not answered.
-	silence error
+	// peerErrs says why peers have not answered.
+	peerErrs error
 }
 
-// repair replaces this member by a new one if its data is damaged or lost, and returns the new
+// maybeRepair replaces this member by a new one if its data is damaged or lost, and returns the new
 // one. It returns nil if there is nothing to repair. damage is why the previous start has failed.
-func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
+func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
 	if err := s.checkLegacyRepair(); err != nil || !s.RepairFromPeers {
 		return nil, err
 	}
@@ -93,53 +93,53 @@ func (s *Start) repair(self port.MemberID, cluster uint64, damage error) (*Ident
 	var removed []port.MemberID // though lagging peers still list them
 	announced := false
 	for s.round = 0; ; s.round++ {
-		v, err := s.survey(self, cluster, damage, removed)
+		st, err := s.gatherRepairState(self, cluster, damage, removed)
 		if err != nil && damage != nil {
 			return nil, fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
 		}
-		old := v.own
-		switch identity.DecideRepair(v.RepairFacts) {
+		old := st.ownID
+		switch identity.DecideRepair(st.RepairFacts) {
 		case identity.Open:
-			onlyPredecessors := s.known && !slices.Contains(removed, self)
-			if len(removed) > 0 && v.Own == identity.Unlisted && !onlyPredecessors {
-				return nil, s.removedBefore(removed[0])
+			onlyPredecessors := s.identityKnown && !slices.Contains(removed, self)
+			if len(removed) > 0 && st.Own == identity.Unlisted && !onlyPredecessors {
+				return nil, s.alreadyRemovedError(removed[0])
 			}
 			return nil, nil
 		case identity.Retry:
-			if err := s.waitForPeers(s.round+1, v.silence); err != nil {
+			if err := s.waitForPeers(s.round+1, st.peerErrs); err != nil {
 				return nil, err
 			}
 			continue
 		case identity.JoinOther:
-			if s.JoinExisting && !s.known && !v.Lost {
+			if s.JoinExisting && !s.identityKnown && !st.Lost {
 				return nil, nil // an ordinary join, which also checks the flags
 			}
-			who := joining(v.by.cluster, v.other, v.by.members)
-			return &who, s.beginAnew(&who, old)
+			ident := joinIdentity(st.otherList.cluster, st.otherMember, st.otherList.members)
+			return &ident, s.resetDataDir(&ident, old)
 		case identity.ReplaceOther:
-			old = port.MemberID(v.other.GetID())
-			v.cluster = v.by.cluster
+			old = port.MemberID(st.otherMember.GetID())
+			st.cluster = st.otherList.cluster
 		}
 		if !announced {
 			announced = true
-			if err := s.announceRepair(v.cluster, old, damage); err != nil {
+			if err := s.announceRepair(st.cluster, old, damage); err != nil {
 				return nil, err
 			}
 		}
-		who, refusals, err := s.askToBeReplaced(&v, old)
+		ident, refusals, err := s.requestReplacement(&st, old)
 		switch {
-		case who != nil && s.known && who.Self == self:
+		case ident != nil && s.identityKnown && ident.Self == self:
 			return nil, nil // a lagging peer has listed this member's predecessor
-		case who != nil:
-			return who, s.beginAnew(who, old)
-		case errors.Is(err, call.ErrRemovedBefore) && v.Disk == identity.Empty &&
+		case ident != nil:
+			return ident, s.resetDataDir(ident, old)
+		case errors.Is(err, call.ErrRemovedBefore) && st.Disk == identity.Empty &&
 			!slices.Contains(removed, old):
 			removed = append(removed, old) // the operator may have added a member in its place
 			continue
 		case errors.Is(err, call.ErrRemovedBefore):
-			return nil, s.removedBefore(old)
+			return nil, s.alreadyRemovedError(old)
 		case err == nil:
-			err = s.waitForPeers(s.round+1, errors.Join(refusals, v.silence))
+			err = s.waitForPeers(s.round+1, errors.Join(refusals, st.peerErrs))
 		}
 		if err != nil {
 			return nil, err
@@ -154,19 +154,19 @@ func (s *Start) lostOnlyWAL() bool {
 		return false
 	}
 	disk := s.Machine.Disk(s.Dir.SnapshotPath())
-	reach, _ := wal.ReadReach(disk) // Open reports what cannot be read
+	watermark, _ := wal.ReadReach(disk) // Open reports what cannot be read
 	snapshots, _ := snapshot.List(disk)
-	return reach != nil && reach.Last > 0 || len(snapshots) > 0
+	return watermark != nil && watermark.Last > 0 || len(snapshots) > 0
 }
 
-func (s *Start) removedBefore(old port.MemberID) error {
+func (s *Start) alreadyRemovedError(old port.MemberID) error {
 	return fmt.Errorf("%w: the cluster no longer has member %x. To rejoin, add it as a new member "+
 		"(`detcdctl member add`), and start it with an empty %s"+seeAdd,
-		call.ErrRemovedBefore, uint64(old), s.directories())
+		call.ErrRemovedBefore, uint64(old), s.dirsToClear())
 }
 
-// directories names all that the operator must empty.
-func (s *Start) directories() string {
+// dirsToClear names all that the operator must empty.
+func (s *Start) dirsToClear() string {
 	if s.WALDir != "" {
 		return "data directory and --wal-dir"
 	}
@@ -174,89 +174,89 @@ func (s *Start) directories() string {
 }
 
 func (s *Start) announceRepair(cluster uint64, old port.MemberID, damage error) error {
-	about := []any{"old-member-id", old}
+	fields := []any{"old-member-id", old}
 	if damage != nil {
-		about = append(about, "error", damage)
+		fields = append(fields, "error", damage)
 	}
 	s.Logger.Log(port.Warn, "the data of this member is damaged or lost; asking the cluster to "+
-		"replace the member", about...)
+		"replace the member", fields...)
 	return s.recordLoss(cluster, old, damage)
 }
 
-// survey looks at the data directory and, unless that is intact, asks all peers for their members.
-func (s *Start) survey(
+// gatherRepairState looks at the data directory and, unless that is intact, asks all peers for their members.
+func (s *Start) gatherRepairState(
 	self port.MemberID, cluster uint64, damage error, removed []port.MemberID,
-) (v survey, err error) {
-	v = s.surveyDisk(self, cluster, damage)
+) (st repairState, err error) {
+	st = s.inspectDisk(self, cluster, damage)
 	// A --wal-dir can outlast its data directory. Without that, the flags alone would make this
 	// start join as the replacement of an interrupted repair, on the old member's WAL.
-	orphaned := v.Disk == identity.Intact && !s.known && s.JoinExisting
-	if v.Disk == identity.Intact && !orphaned {
-		return v, nil
+	orphaned := st.Disk == identity.Intact && !s.identityKnown && s.JoinExisting
+	if st.Disk == identity.Intact && !orphaned {
+		return st, nil
 	}
-	if err := s.surveyPeers(&v, removed); err != nil {
-		return v, err
+	if err := s.queryPeers(&st, removed); err != nil {
+		return st, err
 	}
-	if orphaned && v.Other == identity.Unstarted && v.by.cluster == v.cluster {
-		v.Disk = identity.Damaged
+	if orphaned && st.Other == identity.Unstarted && st.otherList.cluster == st.cluster {
+		st.Disk = identity.Damaged
 	}
-	if v.Disk == identity.Damaged && v.own == 0 && v.silence == nil {
-		return v, fmt.Errorf("no readable file says which member this is, and the peers list no "+
+	if st.Disk == identity.Damaged && st.ownID == 0 && st.peerErrs == nil {
+		return st, fmt.Errorf("no readable file says which member this is, and the peers list no "+
 			"started member at its peer URLs. Move the %s away, and start again"+seeAdd,
-			s.directories())
+			s.dirsToClear())
 	}
-	return v, nil
+	return st, nil
 }
 
-func (s *Start) surveyDisk(self port.MemberID, cluster uint64, damage error) survey {
-	v := survey{own: self, cluster: cluster, damage: damage}
-	v.Enabled = s.RepairFromPeers
+func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) repairState {
+	st := repairState{ownID: self, cluster: cluster, damage: damage}
+	st.Enabled = s.RepairFromPeers
 	log := s.Machine.Disk(s.Dir.LogPath())
 	switch {
-	case damage != nil || s.cutOffBesideOldLog():
-		v.Disk = identity.Damaged
-	case !hasBegun(log):
-		v.Disk = identity.Empty
+	case damage != nil || s.repairLeftOldWAL():
+		st.Disk = identity.Damaged
+	case !walHasData(log):
+		st.Disk = identity.Empty
 	}
-	if id, _, _, err := wal.Whose(log); v.own == 0 && v.Disk != identity.Empty && err == nil {
-		v.own = port.MemberID(id.Member)
-		v.cluster = id.Cluster
+	if id, _, _, err := wal.Whose(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {
+		st.ownID = port.MemberID(id.Member)
+		st.cluster = id.Cluster
 	}
-	lost, err := s.readVerdict() // enforceVerdict reports an unreadable one
-	if err == nil && lost.empty && (v.own == 0 || v.own == lost.member) {
-		v.own = lost.member
-		v.cluster = lost.cluster
-		v.Lost = true
+	verdict, err := s.readVerdict() // enforceVerdict reports an unreadable one
+	if err == nil && verdict.empty && (st.ownID == 0 || st.ownID == verdict.member) {
+		st.ownID = verdict.member
+		st.cluster = verdict.cluster
+		st.Lost = true
 	}
-	if founders, err := s.Founders(); v.own == 0 && !s.JoinExisting && err == nil {
-		v.own = founders.Self
-		v.cluster = founders.Cluster
+	if founders, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
+		st.ownID = founders.Self
+		st.cluster = founders.Cluster
 	}
-	return v
+	return st
 }
 
-func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
-	peers, own, err := s.peersToAsk()
+func (s *Start) queryPeers(st *repairState, removed []port.MemberID) error {
+	peers, own, err := s.initialPeerURLs()
 	if err != nil {
 		return err
 	}
-	v.urls = own
+	st.ownURLs = own
 	for _, u := range peers {
 		cluster, members, err := s.Others.Inquire(u)
-		if err == nil && cluster != v.cluster && s.known && v.Disk == identity.Damaged {
-			err = fmt.Errorf("it belongs to cluster %x, and this member to %x", cluster, v.cluster)
+		if err == nil && cluster != st.cluster && s.identityKnown && st.Disk == identity.Damaged {
+			err = fmt.Errorf("it belongs to cluster %x, and this member to %x", cluster, st.cluster)
 		}
 		if err != nil {
-			v.silence = errors.Join(v.silence, fmt.Errorf("%s: %w", u, err))
+			st.peerErrs = errors.Join(st.peerErrs, fmt.Errorf("%s: %w", u, err))
 			continue
 		}
-		v.lists = append(v.lists, memberList{url: u, cluster: cluster, members: members})
-		v.Answered = true
+		st.lists = append(st.lists, memberList{url: u, cluster: cluster, members: members})
+		st.Answered = true
 	}
-	if v.Disk == identity.Empty && !s.known {
-		removed = slices.Concat(removed, v.movedAway())
+	if st.Disk == identity.Empty && !s.identityKnown {
+		removed = slices.Concat(removed, st.movedMembers())
 	}
-	for _, list := range v.lists {
+	for _, list := range st.lists {
 		for _, m := range list.members {
 			listing := identity.Unstarted
 			if len(m.GetClientURLs()) > 0 {
@@ -264,43 +264,43 @@ func (s *Start) surveyPeers(v *survey, removed []port.MemberID) error {
 			}
 			switch id := port.MemberID(m.GetID()); {
 			case slices.Contains(removed, id):
-			case id == v.own && list.cluster == v.cluster:
-				v.Own = max(v.Own, listing)
-			case reachedAt(m, own) && listing > v.Other:
-				v.Other = listing
-				v.other = m
-				v.by = list
+			case id == st.ownID && list.cluster == st.cluster:
+				st.Own = max(st.Own, listing)
+			case hasPeerURLs(m, own) && listing > st.Other:
+				st.Other = listing
+				st.otherMember = m
+				st.otherList = list
 			}
 		}
 	}
-	v.Claimed = (s.known || v.Lost) && v.by.cluster == v.cluster && !slices.Contains(removed, v.own)
+	st.Claimed = (s.identityKnown || st.Lost) && st.otherList.cluster == st.cluster && !slices.Contains(removed, st.ownID)
 	// If lists disagree, one is outdated, and only a request tells which. Each gets its turn.
-	if v.Disk == identity.Empty && v.Other == identity.Started && s.round > 0 &&
-		v.by.url == v.lists[0].url {
-		v.Own = identity.Unlisted
+	if st.Disk == identity.Empty && st.Other == identity.Started && s.round > 0 &&
+		st.otherList.url == st.lists[0].url {
+		st.Own = identity.Unlisted
 	}
 	switch {
-	case v.Own != identity.Unlisted:
-		v.Other = identity.Unlisted
-	case !s.known && v.Other == identity.Started:
+	case st.Own != identity.Unlisted:
+		st.Other = identity.Unlisted
+	case !s.identityKnown && st.Other == identity.Started:
 		// Nothing on the disk names a member, or it names one that was replaced long ago.
-		v.own = port.MemberID(v.other.GetID())
-		v.cluster = v.by.cluster
-		v.Own = identity.Started
+		st.ownID = port.MemberID(st.otherMember.GetID())
+		st.cluster = st.otherList.cluster
+		st.Own = identity.Started
 	}
 	return nil
 }
 
-// movedAway returns the members that a peer lists elsewhere, while it lists a new member at this
+// movedMembers returns the members that a peer lists elsewhere, while it lists a new member at this
 // address. A lagging peer may still list one of them here, but its data is intact.
-func (v *survey) movedAway() (ids []port.MemberID) {
-	awaited := func(m *pb.Member) bool { return reachedAt(m, v.urls) && len(m.GetClientURLs()) == 0 }
-	for _, list := range v.lists {
-		if !slices.ContainsFunc(list.members, awaited) {
+func (st *repairState) movedMembers() (ids []port.MemberID) {
+	unstartedHere := func(m *pb.Member) bool { return hasPeerURLs(m, st.ownURLs) && len(m.GetClientURLs()) == 0 }
+	for _, list := range st.lists {
+		if !slices.ContainsFunc(list.members, unstartedHere) {
 			continue
 		}
 		for _, m := range list.members {
-			if !reachedAt(m, v.urls) {
+			if !hasPeerURLs(m, st.ownURLs) {
 				ids = append(ids, port.MemberID(m.GetID()))
 			}
 		}
@@ -308,38 +308,38 @@ func (v *survey) movedAway() (ids []port.MemberID) {
 	return ids
 }
 
-// askToBeReplaced asks the peers that have answered, until one replaces a member. It returns the
+// requestReplacement asks the peers that have answered, until one replaces a member. It returns the
 // new member, or else why each has refused. An error ends the start.
-func (s *Start) askToBeReplaced(v *survey, old port.MemberID) (who *Identity, refusals, err error) {
-	remains, err := s.remains(v)
+func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *Identity, refusals, err error) {
+	remains, err := s.remains(st)
 	if err != nil {
 		return nil, nil, err
 	}
-	wish := Wish{
-		URLs:     v.urls,
+	req := Wish{
+		URLs:     st.ownURLs,
 		Recorded: true,
 		HasData:  remains.HasData,
 		History:  uint64(remains.History),
 	}
-	votes := false
-	for _, list := range v.lists {
+	wasVoter := false
+	for _, list := range st.lists {
 		for _, m := range list.members {
 			if m.GetID() != uint64(old) {
 				continue
 			}
-			votes = votes || !m.GetIsLearner()
-			if advertised := sorted(s.AdvertisePeerURLs); reachedAt(m, advertised) {
-				wish.URLs = advertised // it has moved, and --initial-cluster is out of date
+			wasVoter = wasVoter || !m.GetIsLearner()
+			if advertised := sorted(s.AdvertisePeerURLs); hasPeerURLs(m, advertised) {
+				req.URLs = advertised // it has moved, and --initial-cluster is out of date
 			}
 		}
 	}
-	for _, list := range v.lists {
-		if list.cluster != v.cluster {
+	for _, list := range st.lists {
+		if list.cluster != st.cluster {
 			continue
 		}
-		who, refusal, err := s.askOne(list, old, wish, votes)
-		if who != nil || err != nil {
-			return who, nil, err
+		ident, refusal, err := s.requestReplacementFrom(list, old, req, wasVoter)
+		if ident != nil || err != nil {
+			return ident, nil, err
 		}
 		refusals = errors.Join(refusals, fmt.Errorf("%s: %w", list.url, refusal))
 	}
@@ -347,13 +347,13 @@ func (s *Start) askToBeReplaced(v *survey, old port.MemberID) (who *Identity, re
 }
 
 // remains says which history's entries the data directory may hold.
-func (s *Start) remains(v *survey) (identity.Remains, error) {
-	if v.Disk == identity.Empty {
+func (s *Start) remains(st *repairState) (identity.Remains, error) {
+	if st.Disk == identity.Empty {
 		return identity.Remains{}, nil
 	}
 	snapshots := s.Machine.Disk(s.Dir.SnapshotPath())
 	found, err := lineage.Read(s.Machine.Disk(s.Dir.LogPath()), snapshots)
-	if errors.Is(v.damage, lineage.ErrMissing) {
+	if errors.Is(st.damage, lineage.ErrMissing) {
 		err = lineage.ErrMissing
 	}
 	if err != nil {
@@ -365,65 +365,65 @@ func (s *Start) remains(v *survey) (identity.Remains, error) {
 		return identity.Remains{HasData: found.Final, History: found.Genesis.History()}, nil
 	}
 	// The directory is from before format 13, or its first start was interrupted.
-	reach, _ := wal.ReadReach(snapshots)
-	return identity.Remains{HasData: reach == nil || reach.Last > 0}, nil
+	watermark, _ := wal.ReadReach(snapshots)
+	return identity.Remains{HasData: watermark == nil || watermark.Last > 0}, nil
 }
 
-// askOne asks one peer. refusal is why the next one is to be asked; err ends the start.
-func (s *Start) askOne(
-	peer memberList, old port.MemberID, wish Wish, votes bool,
-) (who *Identity, refusal, err error) {
-	note, err := s.readRepair()
+// requestReplacementFrom asks one peer. refusal is why the next one is to be asked; err ends the start.
+func (s *Start) requestReplacementFrom(
+	peer memberList, old port.MemberID, req Wish, wasVoter bool,
+) (ident *Identity, refusal, err error) {
+	stored, err := s.readRepair()
 	if err != nil {
 		return nil, nil, err
 	}
-	var answer string
-	if note == nil || note.old != old {
-		answer, refusal = s.Others.AskToBeReplaced(peer.url, peer.cluster, old, wish)
+	var resp string
+	if stored == nil || stored.old != old {
+		resp, refusal = s.Others.AskToBeReplaced(peer.url, peer.cluster, old, req)
 	}
-	if note != nil && note.old == old || refusal == nil && needsLegacyRepair(answer, wish) {
-		request := &repair{cluster: peer.cluster, old: old, votes: votes, urls: wish.URLs}
-		answer, refusal, err = s.askLegacy(peer.url, request, note)
-		wish.URLs = request.urls
+	if stored != nil && stored.old == old || refusal == nil && needsLegacyRepair(resp, req) {
+		record := &repairRecord{cluster: peer.cluster, old: old, wasVoter: wasVoter, urls: req.URLs}
+		resp, refusal, err = s.requestLegacyRepair(peer.url, record, stored)
+		req.URLs = record.urls
 	}
 	switch {
 	case refusal != nil || err != nil:
 		return nil, refusal, err
-	case answer == call.ErrRemovedBefore.Error():
+	case resp == call.ErrRemovedBefore.Error():
 		return nil, nil, call.ErrRemovedBefore
-	case answer == call.ErrOtherHistory.Error():
+	case resp == call.ErrOtherHistory.Error():
 		return nil, nil, fmt.Errorf("--repair-from-peers does not replace this member, as its data "+
 			"may be the last copy: %w (%s). See "+
 			"docs/disaster-recovery.md#members-have-different-histories",
 			call.ErrOtherHistory, peer.url)
-	case answer != "":
-		return nil, errors.New(answer), nil
+	case resp != "":
+		return nil, errors.New(resp), nil
 	}
-	members, refusal := s.membersAt(peer.url, peer.cluster)
+	members, refusal := s.fetchMembers(peer.url, peer.cluster)
 	members = slices.DeleteFunc(members, func(m *pb.Member) bool { return m.GetID() == uint64(old) })
-	i := slices.IndexFunc(members, func(m *pb.Member) bool { return reachedAt(m, wish.URLs) })
+	i := slices.IndexFunc(members, func(m *pb.Member) bool { return hasPeerURLs(m, req.URLs) })
 	if i < 0 {
 		return nil, cmp.Or(refusal, errors.New("the peer does not list the new member yet")), nil
 	}
-	return new(joining(peer.cluster, members[i], members)), nil, nil
+	return new(joinIdentity(peer.cluster, members[i], members)), nil, nil
 }
 
-// reopen is told why the data directory can't be opened. So it is where the directory of the log is
+// handleMissingWALDir is told why the data directory can't be opened. So it is where the directory of the log is
 // gone, as when its disk is not mounted. With --repair-from-peers that one counts as lost, if other
 // members know this one.
-func (s *Start) reopen(err error) error {
+func (s *Start) handleMissingWALDir(err error) error {
 	if s.WALDir == "" || s.Machine.Exists(s.WALDir) {
 		return err
 	}
 	if !s.RepairFromPeers {
-		if s.othersNamed() {
+		if s.hasInitialPeers() {
 			err = fmt.Errorf("%w. If it is lost and the cluster is running, start with "+
-				"--repair-from-peers%s"+seeReplace, err, s.command())
+				"--repair-from-peers%s"+seeReplace, err, s.repairCommandHint())
 		}
 		return err
 	}
-	var v survey
-	if s.surveyPeers(&v, nil) != nil || v.Own != identity.Started {
+	var st repairState
+	if s.queryPeers(&st, nil) != nil || st.Own != identity.Started {
 		return fmt.Errorf("%w; --repair-from-peers does not help: no reachable peer knows this "+
 			"member", err)
 	}
@@ -433,16 +433,16 @@ func (s *Start) reopen(err error) error {
 	return s.open()
 }
 
-// beginAnew makes the data directory that of the new member. What is left of the old data is kept in it.
-func (s *Start) beginAnew(who *Identity, old port.MemberID) error {
+// resetDataDir makes the data directory that of the new member. What is left of the old data is kept in it.
+func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	fresh, err := s.Dir.Fresh(false)
 	if err != nil {
 		return err
 	}
-	if err := WriteIdentity(s.Machine, fresh.Notes, *who); err != nil {
+	if err := WriteIdentity(s.Machine, fresh.Notes, *ident); err != nil {
 		return err
 	}
-	if s.Machine.Exists(s.notePath(offline.CorruptName)) { // one that is cut short would be about anybody
+	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) { // one that is cut short would be about anybody
 		text := fmt.Sprintf(corruptText, uint64(old))
 		if err := datadir.WriteNote(s.Machine, filepath.Join(fresh.Notes, offline.CorruptName), text); err != nil {
 			return err
@@ -454,8 +454,8 @@ func (s *Start) beginAnew(who *Identity, old port.MemberID) error {
 	}
 	s.Logger.Log(port.Info, "this member was replaced under a new ID and replicates from its "+
 		"peers; the remaining old data is kept",
-		"local-member-id", who.Self, "old-member-id", old, "kept-in", kept)
-	s.known = true
+		"local-member-id", ident.Self, "old-member-id", old, "kept-in", kept)
+	s.identityKnown = true
 	s.replaced = old
 	if err := s.CloseDir(); err != nil {
 		return err
@@ -463,58 +463,58 @@ func (s *Start) beginAnew(who *Identity, old port.MemberID) error {
 	return s.open()
 }
 
-// peersToAsk are the peer URLs of the other members, as --initial-cluster has them, and this member's own.
-func (s *Start) peersToAsk() (others, own []string, err error) {
-	byName, names, err := s.namedCluster()
+// initialPeerURLs are the peer URLs of the other members, as --initial-cluster has them, and this member's own.
+func (s *Start) initialPeerURLs() (peers, own []string, err error) {
+	byName, names, err := s.parseInitialCluster()
 	if err != nil {
 		return nil, nil, fmt.Errorf("--repair-from-peers needs --initial-cluster to find the "+
 			"peers: %w", err)
 	}
 	for _, name := range names {
 		if name != s.Name {
-			others = append(others, byName[name]...)
+			peers = append(peers, byName[name]...)
 		}
 	}
-	if len(others) == 0 {
+	if len(peers) == 0 {
 		return nil, nil, fmt.Errorf("--repair-from-peers: --initial-cluster=%s names no other "+
 			"member that has the data. List the other members there, if there are any", s.InitialCluster)
 	}
-	first := s.round % len(others)
-	return slices.Concat(others[first:], others[:first]), byName[s.Name], s.Others.Prepare()
+	first := s.round % len(peers)
+	return slices.Concat(peers[first:], peers[:first]), byName[s.Name], s.Others.Prepare()
 }
 
-// reachedAt says whether a member's peer URLs are these; urls are sorted.
-func reachedAt(m *pb.Member, urls []string) bool {
+// hasPeerURLs says whether a member's peer URLs are these; urls are sorted.
+func hasPeerURLs(m *pb.Member, urls []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(m.GetPeerURLs())), urls)
 }
 
-// lived says whether a member with these peer URLs was started; urls are sorted.
-func lived(m *pb.Member, urls []string) bool {
-	return reachedAt(m, urls) && len(m.GetClientURLs()) > 0
+// startedAtURLs says whether a member with these peer URLs was started; urls are sorted.
+func startedAtURLs(m *pb.Member, urls []string) bool {
+	return hasPeerURLs(m, urls) && len(m.GetClientURLs()) > 0
 }
 
-// membersAt asks a member of a cluster who the members are.
-func (s *Start) membersAt(url string, cluster uint64) ([]*pb.Member, error) {
-	its, members, err := s.Others.Inquire(url)
-	if err == nil && its != cluster {
-		return nil, fmt.Errorf("it belongs to cluster %x, and this member to %x", its, cluster)
+// fetchMembers asks a member of a cluster who the members are.
+func (s *Start) fetchMembers(url string, cluster uint64) ([]*pb.Member, error) {
+	actual, members, err := s.Others.Inquire(url)
+	if err == nil && actual != cluster {
+		return nil, fmt.Errorf("it belongs to cluster %x, and this member to %x", actual, cluster)
 	}
 	return members, err
 }
 
 // waitForPeers waits before the next round of questions, and says ever more seldom why.
-func (s *Start) waitForPeers(round int, why error) error {
+func (s *Start) waitForPeers(round int, cause error) error {
 	if round&(round-1) == 0 {
 		s.Logger.Log(port.Warn, "waiting for the other members to replace this one; this "+
-			"requires quorum", "error", why)
+			"requires quorum", "error", cause)
 	}
 	return s.Others.Wait(Pause)
 }
 
 // Finish is called when the member has joined, and ends its repair. votes reports whether the
 // member has a vote, and may wait for that.
-func (s *Start) Finish(self port.MemberID, votes func() bool) error {
-	old, finished, err := s.finishLegacyRepair(self, votes)
+func (s *Start) Finish(self port.MemberID, isVoter func() bool) error {
+	old, finished, err := s.finishLegacyRepair(self, isVoter)
 	old = cmp.Or(old, s.replaced)
 	if finished && old != 0 && old != self {
 		s.Logger.Log(port.Info, "this member is repaired", "local-member-id", self,

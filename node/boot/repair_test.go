@@ -94,7 +94,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 		if err := s.open(); c.damage != nil {
 			err = errors.Join(err,
 				WriteIdentity(tree, s.Dir.Notes(), Identity{Self: 2, Cluster: 7}),
-				tree.Write(s.notePath(offline.CorruptName), ""))
+				tree.Write(s.metadataPath(offline.CorruptName), ""))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 					c.peers.now)
 			}
 		} else if err = errors.Join(err, s.FoundCorrupt(newID)); err != nil || who.Self != newID ||
-			!r.votes ||
+			!r.wasVoter ||
 			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
 			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
 		}
@@ -129,7 +129,7 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}
-	note := repair{cluster: 7, old: 2, urls: []string{"http://e:1"}}
+	note := repairRecord{cluster: 7, old: 2, urls: []string{"http://e:1"}}
 	if err := errors.Join(s.WriteNote(repairName, note.text()),
 		WriteIdentity(tree, s.Dir.Notes(), Identity{Self: newID, Cluster: 7})); err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func TestRepair_KeepsItsIDUntilItIsRemoved(t *testing.T) {
 	if err != nil || who.Self != own {
 		t.Fatalf("before a refusal it is %+v: %v", who, err)
 	}
-	s.opened = who
+	s.openedAs = who
 	if err := s.RecordFailure(node.ErrRemoved); err != nil {
 		t.Fatal(err)
 	}

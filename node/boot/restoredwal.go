@@ -25,8 +25,8 @@ func (s *Start) hasRestoredWAL() bool {
 		return false
 	}
 	// A restore writes incarnation 1. So does the first run of a new member, but that has a history.
-	reach, err := wal.ReadReach(s.snapshotDisk())
-	if err != nil || reach == nil || reach.Incarnation != 1 || reach.Snapshot == 0 {
+	watermark, err := wal.ReadReach(s.snapshotDisk())
+	if err != nil || watermark == nil || watermark.Incarnation != 1 || watermark.Snapshot == 0 {
 		return false
 	}
 	log := s.Machine.Disk(s.defaultWALPath())
@@ -38,12 +38,12 @@ func (s *Start) hasRestoredWAL() bool {
 // appears in one step.
 func (s *Start) moveRestoredWAL() error {
 	target := filepath.Join(s.WALDir, datadir.LogName)
-	part := target + ".tmp"
-	if err := errors.Join(s.Machine.RemoveAll(part), s.Machine.MakeDir(part)); err != nil {
+	tmp := target + ".tmp"
+	if err := errors.Join(s.Machine.RemoveAll(tmp), s.Machine.MakeDir(tmp)); err != nil {
 		return err
 	}
 	from := s.Machine.Disk(s.defaultWALPath())
-	to := s.Machine.Disk(part)
+	to := s.Machine.Disk(tmp)
 	names, err := from.List()
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Start) moveRestoredWAL() error {
 		return err
 	}
 	_ = s.Machine.Remove(target) // it is missing or empty; otherwise Move fails
-	if err := s.Machine.Move(part, target); err != nil {
+	if err := s.Machine.Move(tmp, target); err != nil {
 		return err
 	}
 	s.Logger.Log(port.Info, "moved the WAL of the restored member to --wal-dir", "wal-dir", s.WALDir)

@@ -44,14 +44,14 @@ func (s *Start) verdictPath() string {
 // RecordFailure persists why the running member failed, if that proves its own disk stale. Any
 // other failure leaves no trace, as a restart may cure it.
 func (s *Start) RecordFailure(failure error) error {
-	v := verdict{cluster: s.opened.Cluster, member: s.opened.Self}
+	v := verdict{cluster: s.openedAs.Cluster, member: s.openedAs.Self}
 	switch {
 	case errors.Is(failure, node.ErrStaleData):
 	case errors.Is(failure, node.ErrBootstrapped):
 		v.empty = true
 	case !errors.Is(failure, node.ErrRemoved) || !s.emptyWAL():
 		return nil
-	case len(s.opened.Founding) > 1:
+	case len(s.openedAs.Founding) > 1:
 		v.empty = true // the flags name a member that has been replaced since
 	case s.RepairFromPeers:
 		v.empty = true // the next start may join as the member that was added in its place
@@ -75,7 +75,7 @@ func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) erro
 	return s.writeVerdict(verdict{cluster: cluster, member: old, empty: true, reason: reason})
 }
 
-func (s *Start) emptyWAL() bool { return !hasBegun(s.Machine.Disk(s.Dir.LogPath())) }
+func (s *Start) emptyWAL() bool { return !walHasData(s.Machine.Disk(s.Dir.LogPath())) }
 
 func (s *Start) writeVerdict(v verdict) error {
 	text := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty) + v.reason + "\n"
@@ -100,7 +100,7 @@ func readVerdictAt(m Machine, path string) (*verdict, error) {
 
 // enforceVerdict refuses the start if an earlier one found this data stale. A verdict on data that
 // seems replaced stays until Open succeeds: the WAL may just be unreadable, or another member's.
-func (s *Start) enforceVerdict(who Identity) error {
+func (s *Start) enforceVerdict(ident Identity) error {
 	v, err := s.readVerdict()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -109,16 +109,16 @@ func (s *Start) enforceVerdict(who Identity) error {
 		return fmt.Errorf("an earlier start found this member's data stale, and its record can't be "+
 			"read: %w. Move the data directory away, and replace the member"+seeReplace, err)
 	}
-	sameMember := who.Self == v.member && who.Cluster == v.cluster
+	sameMember := ident.Self == v.member && ident.Cluster == v.cluster
 	switch {
-	case v.empty && s.emptyWAL() && (sameMember || len(who.Founding) > 0):
+	case v.empty && s.emptyWAL() && (sameMember || len(ident.Founding) > 0):
 		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
 			"docs/disaster-recovery.md#recover-from-quorum-loss. %s", v, s.markerAdvice())
 	case v.empty || !sameMember:
 		return nil
 	case s.forceIgnored():
 		return fmt.Errorf("%w. An earlier start recorded this in %s. %s", v, s.verdictPath(),
-			forceAgain)
+			forceAgainAdvice)
 	case s.ForceNewCluster:
 		return nil // forceNewCluster clears the verdict once no peer relies on this member
 	}

@@ -16,7 +16,7 @@ func TestVerdict_RefusesUntilTheDataIsReplaced(t *testing.T) {
 	nothing := func(*Start) error { return nil }
 	fillWAL := func(s *Start) error {
 		disk := s.Machine.Disk(s.Dir.LogPath())
-		log, _, err := wal.Open(disk, s.opened.OfLog(), wal.Options{SegmentBytes: 1 << 16})
+		log, _, err := wal.Open(disk, s.openedAs.OfLog(), wal.Options{SegmentBytes: 1 << 16})
 		if err != nil {
 			return err
 		}
@@ -24,7 +24,7 @@ func TestVerdict_RefusesUntilTheDataIsReplaced(t *testing.T) {
 		return errors.Join(err, log.Close())
 	}
 	replace := func(s *Start) error {
-		return WriteIdentity(s.Machine, s.Dir.Notes(), Identity{Self: newID, Cluster: s.opened.Cluster})
+		return WriteIdentity(s.Machine, s.Dir.Notes(), Identity{Self: newID, Cluster: s.openedAs.Cluster})
 	}
 	force := func(s *Start) error {
 		s.ForceNewCluster = true
@@ -63,7 +63,7 @@ func TestVerdict_RefusesUntilTheDataIsReplaced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.opened = who
+		s.openedAs = who
 		if err := errors.Join(s.RecordFailure(c.failure), c.then(s)); err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,7 @@ type Others interface {
 	Inquire(url string) (cluster uint64, members []*pb.Member, err error)
 	// AskToBeReplaced asks for a new member in the place of an old one. The answer is empty once that
 	// is done, or says why not.
-	AskToBeReplaced(url string, cluster uint64, old port.MemberID, w Wish) (answer string, err error)
+	AskToBeReplaced(url string, cluster uint64, old port.MemberID, w Wish) (resp string, err error)
 	// Wait waits between two rounds of questions. An error ends the start.
 	Wait(time.Duration) error
 	// Now is the time, for who waits.
@@ -95,13 +95,13 @@ type Start struct {
 	// Dir is the data directory, once it is open.
 	Dir *datadir.Dir
 
-	known   bool // the data directory says who the member is
-	unnoted bool // its log does, but not IDENTITY
-	round   int  // of a repair's questions
+	identityKnown       bool // the data directory says who the member is
+	identityFileMissing bool // its log does, but not IDENTITY
+	round               int  // of a repair's questions
 
 	replaced port.MemberID // the member whose place this start has taken, or 0
 
-	opened Identity // the argument of Open
+	openedAs Identity // the argument of Open
 }
 
 // Identity is who a member is, and who the others are as far as it is told at its start.
@@ -119,7 +119,7 @@ type Identity struct {
 // Begin opens the data directory, and finds out who this member is: from its data, or at the very
 // first start from the flags, or from the cluster that it joins. damage is why the start before this
 // one has failed; nil: there was none. Once the directory is open, Dir is set, whatever comes then.
-func (s *Start) Begin(damage error) (who Identity, err error) {
+func (s *Start) Begin(damage error) (ident Identity, err error) {
 	err = s.open()
 	if errors.Is(err, datadir.ErrWALPlace) {
 		err = s.openWithoutWAL(err)
@@ -128,13 +128,13 @@ func (s *Start) Begin(damage error) (who Identity, err error) {
 		err = s.rearmForce()
 	}
 	if err != nil {
-		return who, err
+		return ident, err
 	}
-	who, err = s.identify(damage)
+	ident, err = s.identify(damage)
 	if err != nil {
-		return who, err
+		return ident, err
 	}
-	return who, s.enforceVerdict(who)
+	return ident, s.enforceVerdict(ident)
 }
 
 func (s *Start) open() error {
@@ -151,74 +151,74 @@ func (s *Start) open() error {
 	return err
 }
 
-func (s *Start) identify(damage error) (who Identity, err error) {
-	who, known, err := s.readIdentity()
+func (s *Start) identify(damage error) (ident Identity, err error) {
+	ident, known, err := s.readIdentity()
 	if err != nil {
-		return who, err
+		return ident, err
 	}
-	s.known = known
+	s.identityKnown = known
 	if !known {
-		who, s.known = s.identityOfData()
-		known, s.unnoted = s.known, s.known
+		ident, s.identityKnown = s.identityFromWAL()
+		known, s.identityFileMissing = s.identityKnown, s.identityKnown
 	}
 	if s.Discover != nil {
-		if err := s.Discover(s.known); err != nil {
-			return who, err
+		if err := s.Discover(s.identityKnown); err != nil {
+			return ident, err
 		}
 	}
-	successor, err := s.joinOverMarkers(who)
+	successor, err := s.joinOverMarkers(ident)
 	if err != nil {
-		return who, err
+		return ident, err
 	}
 	if successor != nil {
 		return *successor, nil
 	}
-	if repaired, err := s.repair(who.Self, who.Cluster, damage); err != nil {
-		return who, err
+	if repaired, err := s.maybeRepair(ident.Self, ident.Cluster, damage); err != nil {
+		return ident, err
 	} else if repaired != nil {
 		return *repaired, nil
 	}
 	if known {
 		s.Logger.Log(port.Info, "server has already been initialized", "data-dir", s.DataDir)
-		return s.withInitialMembers(who), nil
+		return s.withInitialMembers(ident), nil
 	}
 	if s.JoinExisting {
-		who, err = s.acquaint()
-		return s.keepInterruptedID(who), err
+		ident, err = s.fetchIdentity()
+		return s.keepInterruptedID(ident), err
 	}
-	if who, err = s.Founders(); err != nil {
-		return who, err
+	if ident, err = s.Founders(); err != nil {
+		return ident, err
 	}
 	s.Logger.Log(port.Info, "starting a new member", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
-	return who, nil
+	return ident, nil
 }
 
 // withInitialMembers completes the identity of an initial member from the flags, as its log may
 // still be uninitialized. With --initial-cluster-state=existing they only say whom to ask: the
 // member may have lost its data, and its first start on the empty disk has written IDENTITY.
-func (s *Start) withInitialMembers(who Identity) Identity {
+func (s *Start) withInitialMembers(ident Identity) Identity {
 	initial, err := s.Founders()
 	switch {
-	case err != nil || initial.Self != who.Self || initial.Cluster != who.Cluster:
+	case err != nil || initial.Self != ident.Self || initial.Cluster != ident.Cluster:
 	case !s.JoinExisting:
 		return initial
-	case len(who.Joins) == 0:
-		isSelf := func(p node.Peer) bool { return p.ID == who.Self }
-		who.Joins = slices.DeleteFunc(initial.Founding, isSelf)
+	case len(ident.Joins) == 0:
+		isSelf := func(p node.Peer) bool { return p.ID == ident.Self }
+		ident.Joins = slices.DeleteFunc(initial.Founding, isSelf)
 	}
-	return who
+	return ident
 }
 
 // Open opens the member. Where it refuses, the error says what its operator can do. Once it is open,
 // the directory says whose it is.
-func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Member, error) {
-	s.opened = who
-	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = who.Self, who.Cluster, who.Founding, who.Joins, s.lived()
+func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Member, error) {
+	s.openedAs = ident
+	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = ident.Self, ident.Cluster, ident.Founding, ident.Joins, s.hasRunBefore()
 	if s.Reachable {
 		c.BootstrapDelay = 2 * links.RedialPeriod
 	}
 	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
-		c.ClaimVote = r.votes && r.old != who.Self
+		c.ClaimVote = r.wasVoter && r.old != ident.Self
 	}
 	if err := s.chooseFileNames(&c, &ports); err != nil {
 		return nil, err
@@ -231,8 +231,8 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 		return nil, s.WaysOn(err)
 	}
 	// The log is this member's, so the flags were right. Only now they are written down.
-	if !s.known || s.unnoted {
-		err = WriteIdentity(s.Machine, s.Dir.Notes(), who)
+	if !s.identityKnown || s.identityFileMissing {
+		err = WriteIdentity(s.Machine, s.Dir.Notes(), ident)
 	}
 	if err == nil {
 		err = s.Dir.Opened()
@@ -246,18 +246,18 @@ func (s *Start) Open(who Identity, c node.Config, ports node.Ports) (*node.Membe
 	return m, nil
 }
 
-// lived says whether a member has run in this data directory. detcd 0.1.0 did not write that down:
+// hasRunBefore says whether a member has run in this data directory. detcd 0.1.0 did not write that down:
 // in its directories, a member with an identity has run.
-func (s *Start) lived() bool { return s.Dir.Lived() || s.known && s.Dir.Early() }
+func (s *Start) hasRunBefore() bool { return s.Dir.Lived() || s.identityKnown && s.Dir.Early() }
 
 // Data is what the directories of a member hold.
 func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.Logger) *offline.Data {
-	notes := datadir.FindNotes(m, dataDir)
+	metadataDir := datadir.FindNotes(m, dataDir)
 	return &offline.Data{
 		Log: m.Disk(log), Snapshots: m.Disk(snapshots), Dir: dataDir, LogDir: walDir,
-		LogAt: log, SnapshotsAt: snapshots, NotesAt: notes,
-		Corrupt: func(member port.MemberID) error { return corruptIn(m, notes, member) },
-		Damaged: func(err error) bool { return damaged(m, err) }, Logger: logger,
+		LogAt: log, SnapshotsAt: snapshots, NotesAt: metadataDir,
+		Corrupt: func(member port.MemberID) error { return checkCorruptFile(m, metadataDir, member) },
+		Damaged: func(err error) bool { return isDamage(m, err) }, Logger: logger,
 	}
 }
 
@@ -268,9 +268,9 @@ func (s *Start) data() *offline.Data {
 	return data
 }
 
-// damaged says whether an error tells that data on a disk is not what was written, or can't be read
+// isDamage says whether an error tells that data on a disk is not what was written, or can't be read
 // any more.
-func damaged(m Machine, err error) bool { return errors.Is(err, wal.ErrCorrupt) || m.Unreadable(err) }
+func isDamage(m Machine, err error) bool { return errors.Is(err, wal.ErrCorrupt) || m.Unreadable(err) }
 
 // OthersAt are the directories of other members that data is compared with.
 func OthersAt(m Machine, paths []string) offline.Others {
@@ -286,4 +286,4 @@ func OthersAt(m Machine, paths []string) offline.Others {
 // sorted returns texts in their order.
 func sorted(texts []string) []string { return slices.Sorted(slices.Values(texts)) }
 
-func (s *Start) notePath(name string) string { return filepath.Join(s.Dir.Notes(), name) }
+func (s *Start) metadataPath(name string) string { return filepath.Join(s.Dir.Notes(), name) }

@@ -131,7 +131,7 @@ func TestRepair_SparesAMemberThatHasMovedAway(t *testing.T) {
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}
-	who, err := s.repair(0, 0, nil)
+	who, err := s.maybeRepair(0, 0, nil)
 	if who != nil || err != nil || len(peers.asked) > 0 {
 		t.Errorf("want an ordinary join; got %+v, %v, and requests to replace %v", who, err, peers.asked)
 	}

@@ -17,18 +17,18 @@ const (
 	forcedText = "--force-new-cluster was given, and is done. It does nothing until this member was started once without it.\n"
 )
 
-const forceAgain = "To force a new cluster again, start once without --force-new-cluster, and " +
+const forceAgainAdvice = "To force a new cluster again, start once without --force-new-cluster, and " +
 	"then with it (see docs/disaster-recovery.md#force-a-new-cluster)"
 
 // forceIgnored reports whether --force-new-cluster is given, but already applied.
 func (s *Start) forceIgnored() bool {
-	return s.ForceNewCluster && s.Machine.Exists(s.notePath(forcedName))
+	return s.ForceNewCluster && s.Machine.Exists(s.metadataPath(forcedName))
 }
 
 // rearmForce lets the next --force-new-cluster apply, if this start lacks the flag. It precedes all
 // refusals, since forcing is the way out of some.
 func (s *Start) rearmForce() error {
-	if path := s.notePath(forcedName); !s.ForceNewCluster && s.Machine.Exists(path) {
+	if path := s.metadataPath(forcedName); !s.ForceNewCluster && s.Machine.Exists(path) {
 		return s.Machine.Remove(path)
 	}
 	return nil
@@ -38,14 +38,14 @@ func (s *Start) rearmForce() error {
 func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	if s.forceIgnored() {
 		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
-			"applied; remove the flag", "advice", forceAgain)
-		c.QuorumAdvice = "This start is ignoring --force-new-cluster. " + forceAgain
+			"applied; remove the flag", "advice", forceAgainAdvice)
+		c.QuorumAdvice = "This start is ignoring --force-new-cluster. " + forceAgainAdvice
 		return nil
 	}
 	if !s.ForceNewCluster {
 		return nil
 	}
-	left, changed, err := offline.StandAlone(*c, ports)
+	result, changed, err := offline.StandAlone(*c, ports)
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
@@ -53,9 +53,9 @@ func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 		s.Logger.Log(port.Warn, "forced a new cluster with this member as its only member. Its "+
 			"data was not compared with the other members', and writes that only they have are "+
 			"lost. Remove --force-new-cluster, then add new members",
-			"not-compared-with", offline.Named(offline.MembersBut(left.Members, uint64(c.ID))),
-			"cluster-id", fmt.Sprintf("%x", c.ClusterID), "local-member-id", c.ID, "removed-member-ids", others(left.Members, c.ID),
-			"last-entry", left.Index, "known-to-be-committed", left.Committed, "revision", left.Revision)
+			"not-compared-with", offline.Named(offline.MembersBut(result.Members, uint64(c.ID))),
+			"cluster-id", fmt.Sprintf("%x", c.ClusterID), "local-member-id", c.ID, "removed-member-ids", otherMemberIDs(result.Members, c.ID),
+			"last-entry", result.Index, "known-to-be-committed", result.Committed, "revision", result.Revision)
 	} else {
 		s.Logger.Log(port.Warn, "--force-new-cluster has no effect: this member is new, or "+
 			"already the only member; remove the flag")
@@ -66,8 +66,8 @@ func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	return s.WriteNote(forcedName, forcedText)
 }
 
-// others lists the ids of all members but one.
-func others(members []statemachine.MemberInfo, self port.MemberID) (ids []string) {
+// otherMemberIDs lists the ids of all members but one.
+func otherMemberIDs(members []statemachine.MemberInfo, self port.MemberID) (ids []string) {
 	for _, m := range members {
 		if m.ID != uint64(self) {
 			ids = append(ids, fmt.Sprintf("%x", m.ID))

@@ -53,12 +53,12 @@ var errFrozen = errors.New("it has the cluster-wide CORRUPT alarm, with which a 
 
 // takeOver makes a directory of etcd one of detcd. refusal is what is said where it does not.
 func (s *Start) takeOver(refusal error) (err error) {
-	refuse := func(why error) error {
-		return fmt.Errorf("%w. This start could not take it over: %w", refusal, why)
+	refuse := func(cause error) error {
+		return fmt.Errorf("%w. This start could not take it over: %w", refusal, cause)
 	}
 	// Unlike refusal, this does not advise an import.
-	wrongDir := func(why error) error {
-		return fmt.Errorf("%s: %w (its data is unchanged): %w", s.DataDir, datadir.ErrStockEtcd, why)
+	wrongDir := func(cause error) error {
+		return fmt.Errorf("%s: %w (its data is unchanged): %w", s.DataDir, datadir.ErrStockEtcd, cause)
 	}
 	if s.Shadow {
 		return wrongDir(errors.New("--follow needs an empty directory of its own. " +
@@ -69,15 +69,15 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return refuse(err)
 	}
 	defer func() { err = errors.Join(err, etcd.Close()) }()
-	both := datadir.HoldsDetcd(s.Machine, s.DataDir)
-	if err := etcd.doubt(both); err != nil {
+	hasDetcdFiles := datadir.HoldsDetcd(s.Machine, s.DataDir)
+	if err := etcd.checkTakeover(hasDetcdFiles); err != nil {
 		return refuse(err)
 	}
 	s.Logger.Log(port.Info, "taking over the data directory of etcd", "data-dir", s.DataDir)
 	// The alarm may be in the WAL only, so it is not known before the state is built.
 	frozen := false
-	how := etcd.Restoration
-	how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+	opts := etcd.Restoration
+	opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
 		state, err := etcd.State(b)
 		frozen = err == nil && state.Corrupt(0)
 		if frozen && !etcd.Restored {
@@ -87,7 +87,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 	}
 	var revision int64
 	write := func(d *datadir.Dir) (err error) {
-		revision, err = Restore(s.Machine, d, how)
+		revision, err = Restore(s.Machine, d, opts)
 		return err
 	}
 	kept, err := datadir.TakeOver(s.Machine, s.DataDir, etcd.WALDir, write)
@@ -99,7 +99,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return fmt.Errorf("take over the data directory of etcd at %s: %w", s.DataDir, err)
 	}
 	markTakenOver.Hit()
-	markRestoredOver.HitIf(both)
+	markRestoredOver.HitIf(hasDetcdFiles)
 	s.Logger.Log(port.Warn, "took over the data directory of etcd. Its files are kept, but will "+
 		"lack all later writes: to roll back, use `detcdutl export`",
 		"kept-in", strings.Join(kept, ", "), "revision", revision)
@@ -109,11 +109,11 @@ func (s *Start) takeOver(refusal error) (err error) {
 	return nil
 }
 
-// doubt says why it may be wrong to take the directory over. both: detcd has files there, too.
-func (e *Etcd) doubt(both bool) error {
+// checkTakeover says why it may be wrong to take the directory over. both: detcd has files there, too.
+func (e *Etcd) checkTakeover(hasDetcdFiles bool) error {
 	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
 	switch members := len(e.Who.Founding); {
-	case both && !e.Restored:
+	case hasDetcdFiles && !e.Restored:
 		return errors.New("member/ also contains detcd files, so you must choose which data to keep")
 	case members > 1 && !e.Restored:
 		return fmt.Errorf("according to its WAL the cluster may have %d members, and another "+

@@ -22,7 +22,7 @@ func TestTakeover_OnlyWhereNobodyElseMayHaveMore(t *testing.T) {
 	} {
 		e := Etcd{Restored: c.restored}
 		e.Who = Identity{Self: self.ID, Founding: c.members}
-		if err := e.doubt(c.both); (err == nil) != c.taken {
+		if err := e.checkTakeover(c.both); (err == nil) != c.taken {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

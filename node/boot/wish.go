@@ -23,9 +23,9 @@ type Wish struct {
 	History uint64
 }
 
-const historyWord = "history=%x"
+const historyToken = "history=%x"
 
-var errMalformedWish = errors.New("malformed replacement request; check that both members run " +
+var errMalformedRequest = errors.New("malformed replacement request; check that both members run " +
 	"the same version")
 
 // Encode returns the text of w.
@@ -33,7 +33,7 @@ func (w Wish) Encode() []byte {
 	first := "first"
 	switch {
 	case w.Recorded && w.HasData:
-		first = fmt.Sprintf(historyWord, w.History)
+		first = fmt.Sprintf(historyToken, w.History)
 	case w.Recorded:
 		first = "empty"
 	case w.Again:
@@ -43,21 +43,21 @@ func (w Wish) Encode() []byte {
 }
 
 // DecodeWish is the inverse of Encode.
-func DecodeWish(card []byte) (w Wish, err error) {
-	words := strings.Fields(string(card))
-	if len(words) < 2 {
-		return Wish{}, errMalformedWish
+func DecodeWish(data []byte) (w Wish, err error) {
+	fields := strings.Fields(string(data))
+	if len(fields) < 2 {
+		return Wish{}, errMalformedRequest
 	}
-	w.URLs = words[1:]
-	switch words[0] {
+	w.URLs = fields[1:]
+	switch fields[0] {
 	case "first":
 	case "again":
 		w.Again = true
 	case "empty":
 		w.Recorded = true
 	default:
-		if _, err := fmt.Sscanf(words[0], historyWord, &w.History); err != nil {
-			return Wish{}, errMalformedWish
+		if _, err := fmt.Sscanf(fields[0], historyToken, &w.History); err != nil {
+			return Wish{}, errMalformedRequest
 		}
 		w.Recorded = true
 		w.HasData = true

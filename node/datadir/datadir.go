@@ -44,8 +44,8 @@ const (
 	LogName      = "wal"
 	SnapshotName = "snapshot"
 
-	inside  = "inside"
-	outside = "outside"
+	walInside  = "inside"
+	walOutside = "outside"
 )
 
 // Errors of Open, told apart with errors.Is.
@@ -76,39 +76,39 @@ type Options struct {
 
 // Dir is an open data directory, locked until its locks are given back.
 type Dir struct {
-	files  files
-	path   string
-	log    string      // the directory of the WAL's files
-	walDir string      // Options.WALDir
-	beside atomic.Bool // the notes are beside member/
-	fresh  bool        // nobody has worked here before
-	// before is the content of FORMAT as it was found, now the content that it has to have.
-	before, now format
+	files        files
+	path         string
+	walPath      string      // the directory of the WAL's files
+	walDir       string      // Options.WALDir
+	legacyLayout atomic.Bool // the notes are beside member/
+	isNew        bool        // nobody has worked here before
+	// stored is the content of FORMAT as it was found, now the content that it has to have.
+	stored, wanted formatFile
 }
 
 // Open opens the data directory at path and locks it. If there is none, it makes one. Errors:
 // ErrStockEtcd, ErrFormat, ErrNote, ErrWALPlace, that of Lock, or the file system's. After an error
 // nothing is locked.
-func Open(system Files, path string, o Options) (_ *Dir, err error) {
-	on := files{system}
-	kept, err := on.finishTakeover(path)
+func Open(base Files, path string, o Options) (_ *Dir, err error) {
+	fsys := files{base}
+	kept, err := fsys.finishTakeover(path)
 	if err != nil {
 		return nil, err
 	}
-	markTakeoverCutOff.HitIf(kept != nil)
-	l, err := on.examine(path, o.Anew)
-	if err = errors.Join(err, on.refuseStockLog(o.WALDir)); err != nil {
+	markTakeoverResumed.HitIf(kept != nil)
+	l, err := fsys.readLayout(path, o.Anew)
+	if err = errors.Join(err, fsys.refuseEtcdWAL(o.WALDir)); err != nil {
 		return nil, err
 	}
-	log, err := on.placeLog(path, o.WALDir, l)
+	log, err := fsys.locateWAL(path, o.WALDir, l)
 	if err != nil {
 		return nil, err
 	}
-	if err := on.MakeDir(path); err != nil {
+	if err := fsys.MakeDir(path); err != nil {
 		return nil, err
 	}
-	d := &Dir{files: on, path: path, log: log, walDir: o.WALDir, fresh: l.fresh, before: l.about}
-	d.beside.Store(l.beside)
+	d := &Dir{files: fsys, path: path, walPath: log, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
+	d.legacyLayout.Store(l.legacy)
 	defer func() {
 		if err != nil {
 			_ = o.Unlock() // what went wrong before is what matters
@@ -117,27 +117,27 @@ func Open(system Files, path string, o Options) (_ *Dir, err error) {
 	if err := o.Lock(path); err != nil {
 		return nil, err
 	}
-	if again, err := on.examine(path, o.Anew); err != nil || again != l { // another process has worked here until now
+	if current, err := fsys.readLayout(path, o.Anew); err != nil || current != l { // another process has worked here until now
 		return d.reopen(o, err)
 	}
-	d.now = format{Number: formatNumber, WAL: inside, Recorded: true, Lived: true}
-	if l.beside {
-		d.now.Number = besideNumber
-	} else if l.about.Number == renamedNumber || on.holds(log, isSegment) {
-		d.now.Number = renamedNumber
-		if !l.noted { // FORMAT was lost
-			d.before.Number = renamedNumber
+	d.wanted = formatFile{Number: memberDirFormat, WAL: walInside, Recorded: true, Lived: true}
+	if l.legacy {
+		d.wanted.Number = legacyFormat
+	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(log, isSegment) {
+		d.wanted.Number = renamedFilesFormat
+		if !l.hasFormat { // FORMAT was lost
+			d.stored.Number = renamedFilesFormat
 		}
 	}
 	if o.WALDir != "" {
-		d.now.WAL, d.now.WALDir = outside, o.WALPath
+		d.wanted.WAL, d.wanted.WALDir = walOutside, o.WALPath
 	}
-	if l.fresh {
+	if l.isNew {
 		// What a former member has left goes first. Else an empty member/ would look as if its data
 		// was lost.
-		d.before = d.now
-		d.before.Lived = false
-		if err := d.leaveBeside(d.before); err != nil {
+		d.stored = d.wanted
+		d.stored.Lived = false
+		if err := d.resetTopLevel(d.stored); err != nil {
 			return nil, err
 		}
 	}
@@ -147,17 +147,17 @@ func Open(system Files, path string, o Options) (_ *Dir, err error) {
 		if dir == "" {
 			continue
 		}
-		if err := on.MakeDir(dir); err != nil {
+		if err := fsys.MakeDir(dir); err != nil {
 			return nil, err
 		}
 		if err := o.Lock(dir); err != nil {
 			return nil, err
 		}
 	}
-	if finished, err := on.finishExchange(path, l.beside); err != nil || finished { // the log may be elsewhere now
+	if finished, err := fsys.finishExchange(path, l.legacy); err != nil || finished { // the log may be elsewhere now
 		return d.reopen(o, err)
 	}
-	if err := errors.Join(on.keepEtcdAway(path, o.WALDir, l.fresh), d.describe(l)); err != nil {
+	if err := errors.Join(fsys.ensureGuards(path, o.WALDir, l.isNew), d.ensureFormatFiles(l)); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -178,42 +178,42 @@ func (d *Dir) Path() string { return d.path }
 
 // LogPath and SnapshotPath are the directories of the WAL's files and of the snapshots. They are made
 // with their first files. So nothing is made if a log is missing.
-func (d *Dir) LogPath() string      { return d.log }
+func (d *Dir) LogPath() string      { return d.walPath }
 func (d *Dir) SnapshotPath() string { return filepath.Join(d.memberDir(), SnapshotName) }
 
 // Notes returns the directory of the short files about the member.
 func (d *Dir) Notes() string {
-	if d.beside.Load() {
+	if d.legacyLayout.Load() {
 		return d.path
 	}
 	return d.memberDir()
 }
 
 // Began says that a member's directory was here before it was opened.
-func (d *Dir) Began() bool { return !d.fresh }
+func (d *Dir) Began() bool { return !d.isNew }
 
 // LogInside says that the log is in member/, and goes with it.
-func (d *Dir) LogInside() bool { return d.now.WAL == inside }
+func (d *Dir) LogInside() bool { return d.wanted.WAL == walInside }
 
 // Beside says that the notes are beside member/, where earlier builds read them.
-func (d *Dir) Beside() bool { return d.beside.Load() }
+func (d *Dir) Beside() bool { return d.legacyLayout.Load() }
 
-// describe writes FORMAT where it is missing, and puts in order what lies beside member/. Where
+// ensureFormatFiles writes FORMAT where it is missing, and puts in order what lies beside member/. Where
 // FORMAT was lost, and nobody knows where the log was, that waits until the log was found (Opened).
-func (d *Dir) describe(l layout) error {
-	if d.before.WAL == "" {
+func (d *Dir) ensureFormatFiles(l layout) error {
+	if d.stored.WAL == "" {
 		return nil
 	}
 	// A process that was killed in RaiseFormat may have left a FORMAT that is not durable yet.
-	if !l.noted || d.FormatRaised() && !l.copied {
-		if err := d.files.writeFormat(d.Notes(), d.before); err != nil {
+	if !l.hasFormat || d.FormatRaised() && !l.topLevelCurrent {
+		if err := d.files.writeFormat(d.Notes(), d.stored); err != nil {
 			return err
 		}
 	}
-	if l.beside || l.copied || l.fresh {
+	if l.legacy || l.topLevelCurrent || l.isNew {
 		return nil
 	}
-	return d.leaveBeside(d.before)
+	return d.resetTopLevel(d.stored)
 }
 
 // Opened makes sure that FORMAT says that a member lives here, and where its WAL is. It is called
@@ -224,86 +224,86 @@ func (d *Dir) Opened() error {
 			return err
 		}
 	}
-	if d.before == d.now {
+	if d.stored == d.wanted {
 		return nil
 	}
-	if err := d.files.writeFormat(d.Notes(), d.now); err != nil {
+	if err := d.files.writeFormat(d.Notes(), d.wanted); err != nil {
 		return err
 	}
-	d.before = d.now
+	d.stored = d.wanted
 	if !d.Beside() {
-		return d.leaveBeside(d.now)
+		return d.resetTopLevel(d.wanted)
 	}
 	return nil
 }
 
 // LogWas says in words where the WAL was when the member last ran.
-func (d *Dir) LogWas() string { return d.before.words(d.path) }
+func (d *Dir) LogWas() string { return d.stored.describeWAL(d.path) }
 
 // Lived says that a member's WAL was open here before, so that there must be one.
-func (d *Dir) Lived() bool { return d.before.Lived }
+func (d *Dir) Lived() bool { return d.stored.Lived }
 
 // Early says that the directory was made by detcd 0.1.0. That version did not note how far a log reaches.
-func (d *Dir) Early() bool { return !d.before.Recorded }
+func (d *Dir) Early() bool { return !d.stored.Recorded }
 
-// placeLog returns the directory of the WAL's files: below walDir if that is given, else inside of
+// locateWAL returns the directory of the WAL's files: below walDir if that is given, else inside of
 // the data directory. It refuses if there are no files, but the place where they were before has
 // some.
-func (on files) placeLog(path, walDir string, l layout) (string, error) {
-	before := l.about
-	dir, err := on.logBelow(path, walDir)
-	if err != nil || before.WAL == "" || on.holdsLog(dir) {
+func (fsys files) locateWAL(path, walDir string, l layout) (string, error) {
+	stored := l.format
+	dir, err := fsys.resolveWALPath(path, walDir)
+	if err != nil || stored.WAL == "" || fsys.hasWAL(dir) {
 		return dir, err
 	}
-	given := inside
+	requested := walInside
 	if walDir != "" {
-		given = outside
+		requested = walOutside
 	}
-	within := filepath.Join(path, MemberName, LogName)
-	was := within
-	if before.WALDir != "" {
-		was, _ = on.logBelow(path, before.WALDir)
+	defaultPath := filepath.Join(path, MemberName, LogName)
+	lastPath := defaultPath
+	if stored.WALDir != "" {
+		lastPath, _ = fsys.resolveWALPath(path, stored.WALDir)
 	}
 	switch {
-	case on.holdsLog(within):
-		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start without --wal-dir, or move it", path, ErrWALPlace, dir, within)
-	case on.holdsLog(was):
-		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start with --wal-dir=%s, or move it", path, ErrWALPlace, dir, was, before.WALDir)
-	case given != before.WAL:
+	case fsys.hasWAL(defaultPath):
+		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start without --wal-dir, or move it", path, ErrWALPlace, dir, defaultPath)
+	case fsys.hasWAL(lastPath):
+		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start with --wal-dir=%s, or move it", path, ErrWALPlace, dir, lastPath, stored.WALDir)
+	case requested != stored.WAL:
 		return "", fmt.Errorf("%s: %w: there is none in %s; when the member last ran, it was in "+
 			"%s: mount its disk, or set --wal-dir to its new location",
-			path, ErrWALPlace, dir, before.words(path))
-	case given == outside && !on.Exists(walDir):
+			path, ErrWALPlace, dir, stored.describeWAL(path))
+	case requested == walOutside && !fsys.Exists(walDir):
 		return "", fmt.Errorf("%s: %w: there is no directory %s; when the member last ran, it "+
 			"was in %s: mount its disk, or set --wal-dir to its new location. If the WAL is lost, "+
 			"create that directory and start again to see the recovery options",
-			path, ErrWALPlace, walDir, before.words(path))
+			path, ErrWALPlace, walDir, stored.describeWAL(path))
 	}
 	return dir, nil
 }
 
-// logBelow returns the directory of the WAL's files for a --wal-dir: the directory itself if it
+// resolveWALPath returns the directory of the WAL's files for a --wal-dir: the directory itself if it
 // holds such files, as with etcd, else wal/ in it.
-func (on files) logBelow(path, walDir string) (string, error) {
+func (fsys files) resolveWALPath(path, walDir string) (string, error) {
 	if walDir == "" {
 		return filepath.Join(path, MemberName, LogName), nil
 	}
-	own := filepath.Join(walDir, LogName)
-	if !on.holdsLog(walDir) {
-		return own, nil
+	subdir := filepath.Join(walDir, LogName)
+	if !fsys.hasWAL(walDir) {
+		return subdir, nil
 	}
-	if on.holdsLog(own) {
+	if fsys.hasWAL(subdir) {
 		return "", fmt.Errorf("%w: both %s and %s contain WAL segments; move away those that are "+
-			"not this member's", ErrWALPlace, walDir, own)
+			"not this member's", ErrWALPlace, walDir, subdir)
 	}
 	return walDir, nil
 }
 
 // FindLog returns the directory with the log of a member, given its data directory, or a copy of
 // one, or the directory for its log. ok is false where there is none.
-func FindLog(on Files, path string) (dir string, ok bool) {
+func FindLog(fsys Files, path string) (dir string, ok bool) {
 	for _, dir := range []string{filepath.Join(path, MemberName, LogName), filepath.Join(path, LogName), path} {
-		if (files{on}).holdsLog(dir) {
+		if (files{fsys}).hasWAL(dir) {
 			return dir, true
 		}
 	}
@@ -311,32 +311,32 @@ func FindLog(on Files, path string) (dir string, ok bool) {
 }
 
 // WALDirOf returns the directory that the member at path was given for its log, if that is known.
-func WALDirOf(on Files, path string) string {
-	l, err := files{on}.examine(path, false)
+func WALDirOf(fsys Files, path string) string {
+	l, err := files{fsys}.readLayout(path, false)
 	if err != nil {
 		return ""
 	}
-	return l.about.WALDir
+	return l.format.WALDir
 }
 
 // ForgetWALPlace makes a directory that Open has refused with ErrWALPlace expect its WAL at walDir,
 // or inside if that is empty. FORMAT still says that a member has run, so only an Exchange can give
 // the directory a new WAL. The caller must have checked that no WAL with entries is left.
-func ForgetWALPlace(system Files, path, walDir string) error {
-	on := files{system}
-	l, err := on.examine(path, false)
+func ForgetWALPlace(base Files, path, walDir string) error {
+	fsys := files{base}
+	l, err := fsys.readLayout(path, false)
 	if err != nil {
 		return err
 	}
-	l.about.WAL = inside
-	l.about.WALDir = walDir
+	l.format.WAL = walInside
+	l.format.WALDir = walDir
 	if walDir != "" {
-		l.about.WAL = outside
-		err = errors.Join(on.RemoveAll(filepath.Join(path, MemberName, LogName)), on.MakeDir(walDir))
+		l.format.WAL = walOutside
+		err = errors.Join(fsys.RemoveAll(filepath.Join(path, MemberName, LogName)), fsys.MakeDir(walDir))
 	}
-	notes := FindNotes(system, path)
-	if err := errors.Join(err, on.MakeDir(notes)); err != nil {
+	notes := FindNotes(base, path)
+	if err := errors.Join(err, fsys.MakeDir(notes)); err != nil {
 		return err
 	}
-	return on.writeFormat(notes, l.about)
+	return fsys.writeFormat(notes, l.format)
 }

@@ -22,8 +22,8 @@ const (
 	snapName     = "snap"
 	databaseName = "db"
 	guardName    = "detcd.wal"
-	// databaseBytesMin is less than any database of etcd's has, and more than any guard.
-	databaseBytesMin = 4096
+	// minDatabaseBytes is less than any database of etcd's has, and more than any guard.
+	minDatabaseBytes = 4096
 )
 
 // GuardText is what people read who look why etcd does not start.
@@ -32,45 +32,45 @@ Leave it where it is, and start detcd. To go back to etcd, make a directory for 
     detcdutl export --data-dir DATA --to NEW
 `
 
-// keepEtcdAway makes the guards, where they are missing or damaged. walDir is empty where the log
+// ensureGuards makes the guards, where they are missing or damaged. walDir is empty where the log
 // is inside of the data directory. fresh: no earlier build has worked in it.
-func (on files) keepEtcdAway(path, walDir string, fresh bool) error {
+func (fsys files) ensureGuards(path, walDir string, isNew bool) error {
 	var errs []error
 	switch snap := filepath.Join(path, MemberName, snapName); {
-	case on.isDir(snap):
-		errs = append(errs, on.keepGuard(filepath.Join(snap, databaseName)))
-	case fresh && !on.Exists(snap):
-		errs = append(errs, on.placeGuard(snap, on.Move))
+	case fsys.isDir(snap):
+		errs = append(errs, fsys.ensureGuard(filepath.Join(snap, databaseName)))
+	case isNew && !fsys.Exists(snap):
+		errs = append(errs, fsys.createGuardDir(snap, fsys.Move))
 	default:
-		errs = append(errs, on.RemoveAll(snap+".tmp"), on.keepGuard(snap))
+		errs = append(errs, fsys.RemoveAll(snap+".tmp"), fsys.ensureGuard(snap))
 	}
 	if walDir != "" {
-		errs = append(errs, on.keepGuard(filepath.Join(walDir, guardName)))
+		errs = append(errs, fsys.ensureGuard(filepath.Join(walDir, guardName)))
 	}
 	return errors.Join(errs...)
 }
 
-func (on files) keepGuard(path string) error {
-	if text, err := on.Read(path); err == nil && text == GuardText {
+func (fsys files) ensureGuard(path string) error {
+	if text, err := fsys.Read(path); err == nil && text == GuardText {
 		return nil
 	}
-	return on.Write(path, GuardText)
+	return fsys.Write(path, GuardText)
 }
 
-// placeGuard makes the directory snap with its guard. It appears in one step, by put: in an empty
+// createGuardDir makes the directory snap with its guard. It appears in one step, by put: in an empty
 // one etcd would start.
-func (on files) placeGuard(snap string, put func(from, to string) error) error {
-	part := snap + ".tmp"
-	if err := on.RemoveAll(part); err != nil {
+func (fsys files) createGuardDir(snap string, install func(from, to string) error) error {
+	tmp := snap + ".tmp"
+	if err := fsys.RemoveAll(tmp); err != nil {
 		return err
 	}
-	if err := on.MakeDir(part); err != nil {
+	if err := fsys.MakeDir(tmp); err != nil {
 		return err
 	}
-	if err := on.Write(filepath.Join(part, databaseName), GuardText); err != nil {
+	if err := fsys.Write(filepath.Join(tmp, databaseName), GuardText); err != nil {
 		return err
 	}
-	return errors.Join(put(part, snap), on.RemoveAll(part))
+	return errors.Join(install(tmp, snap), fsys.RemoveAll(tmp))
 }
 
 // GuardIsOld says that the guard is where earlier builds have it.
@@ -82,44 +82,44 @@ func (d *Dir) MoveGuard() error {
 	if !d.GuardIsOld() {
 		return nil
 	}
-	return d.files.placeGuard(filepath.Join(d.memberDir(), snapName), d.files.Swap)
+	return d.files.createGuardDir(filepath.Join(d.memberDir(), snapName), d.files.Swap)
 }
 
 // IsGuard says whether a file is a guard, or a copy of one. Scripts that back up etcd by copying
 // member/snap/db get that.
-func IsGuard(on Files, path string) bool {
-	if size, err := on.Size(path); err != nil || size >= databaseBytesMin {
+func IsGuard(fsys Files, path string) bool {
+	if size, err := fsys.Size(path); err != nil || size >= minDatabaseBytes {
 		return false
 	}
-	text, _ := on.Read(path) // what can't be read is none
+	text, _ := fsys.Read(path) // what can't be read is none
 	return text == GuardText
 }
 
-// holdsStock recognises what etcd keeps below member/: its database, or WAL segments.
-func (on files) holdsStock(dir string) bool {
+// hasEtcdFiles recognises what etcd keeps below member/: its database, or WAL segments.
+func (fsys files) hasEtcdFiles(dir string) bool {
 	member := filepath.Join(dir, MemberName)
 	database := filepath.Join(member, snapName, databaseName)
-	if on.holdsStockLog(filepath.Join(member, LogName)) {
+	if fsys.hasEtcdWAL(filepath.Join(member, LogName)) {
 		return true
 	}
-	if !on.Exists(database) || IsGuard(on, database) {
+	if !fsys.Exists(database) || IsGuard(fsys, database) {
 		return false
 	}
-	size, err := on.Size(database)
-	damagedGuard := err == nil && size < databaseBytesMin && on.holdsOwn(dir)
+	size, err := fsys.Size(database)
+	damagedGuard := err == nil && size < minDatabaseBytes && fsys.hasDetcdFiles(dir)
 	return !damagedGuard
 }
 
-// holdsOwn says whether member/ has anything that only detcd puts there.
-func (on files) holdsOwn(dir string) bool {
+// hasDetcdFiles says whether member/ has anything that only detcd puts there.
+func (fsys files) hasDetcdFiles(dir string) bool {
 	member := filepath.Join(dir, MemberName)
-	return on.Exists(filepath.Join(member, FormatName)) || on.notesIn(member) ||
-		on.Exists(filepath.Join(member, SnapshotName)) ||
-		on.holdsLog(filepath.Join(member, LogName))
+	return fsys.Exists(filepath.Join(member, FormatName)) || fsys.hasMetadata(member) ||
+		fsys.Exists(filepath.Join(member, SnapshotName)) ||
+		fsys.hasWAL(filepath.Join(member, LogName))
 }
 
-func (on files) refuseStock(dir string) error {
-	if !on.holdsStock(dir) {
+func (fsys files) refuseEtcdDir(dir string) error {
+	if !fsys.hasEtcdFiles(dir) {
 		return nil
 	}
 	return fmt.Errorf("%s: %w (nothing in it was changed). If it is the only member, stop etcd "+
@@ -129,18 +129,18 @@ func (on files) refuseStock(dir string) error {
 		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`", dir, ErrStockEtcd, dir)
 }
 
-// refuseStockLog recognises a --wal-dir of etcd.
-func (on files) refuseStockLog(walDir string) error {
-	if walDir == "" || !on.holdsStockLog(walDir) {
+// refuseEtcdWAL recognises a --wal-dir of etcd.
+func (fsys files) refuseEtcdWAL(walDir string) error {
+	if walDir == "" || !fsys.hasEtcdWAL(walDir) {
 		return nil
 	}
 	return fmt.Errorf("%s: %w: it contains etcd's WAL (nothing in it was changed). Give detcd a "+
 		"separate --wal-dir", walDir, ErrStockEtcd)
 }
 
-// holdsStockLog says whether there are segments of etcd's WAL in a directory.
-func (on files) holdsStockLog(dir string) bool { return on.holds(dir, isStockSegment) }
+// hasEtcdWAL says whether there are segments of etcd's WAL in a directory.
+func (fsys files) hasEtcdWAL(dir string) bool { return fsys.containsMatch(dir, isEtcdSegment) }
 
-func isStockSegment(name string) bool {
+func isEtcdSegment(name string) bool {
 	return strings.HasSuffix(name, ".wal") && name != guardName && name != walMarkerName
 }

@@ -24,24 +24,26 @@ const (
 
 // exchange is one that is under way.
 type exchange struct {
-	on          files
-	dir, walDir string // walDir is empty where the log is inside of the data directory
-	aside       string // the name of the directories that the old data is moved to
-	beside      bool   // the notes are beside member/
+	fsys         files
+	dir, walDir  string // walDir is empty where the log is inside of the data directory
+	backupName   string // the name of the directories that the old data is moved to
+	legacyLayout bool   // the notes are beside member/
 }
 
-// notes is where the notes are, below dir.
-func (e *exchange) notes(dir string) string {
-	if e.beside {
+// metadataDir is where the notes are, below dir.
+func (e *exchange) metadataDir(dir string) string {
+	if e.legacyLayout {
 		return dir
 	}
 	return filepath.Join(dir, MemberName)
 }
 
-func (e *exchange) path(name string) string { return filepath.Join(e.notes(e.dir), exchangeName, name) }
+func (e *exchange) path(name string) string {
+	return filepath.Join(e.metadataDir(e.dir), exchangeName, name)
+}
 
-// log is the directory of the new log, and where it belongs.
-func (e *exchange) log() (from, to string) {
+// walPaths is the directory of the new log, and where it belongs.
+func (e *exchange) walPaths() (from, to string) {
 	if e.walDir != "" {
 		return filepath.Join(e.walDir, exchangeName), filepath.Join(e.walDir, LogName)
 	}
@@ -52,9 +54,9 @@ func (e *exchange) log() (from, to string) {
 type Fresh struct{ Notes, Log, Snapshots string }
 
 // Fresh returns empty places for new data. lived is Dir.Lived of the directory with that data. What an earlier attempt has left there that did not come to its end is removed.
-func (d *Dir) Fresh(lived bool) (*Fresh, error) {
-	e := exchange{on: d.files, dir: d.path, walDir: d.now.WALDir, beside: d.Beside()}
-	log, _ := e.log()
+func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
+	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, legacyLayout: d.Beside()}
+	log, _ := e.walPaths()
 	for _, dir := range []string{e.path(""), log} {
 		if err := d.files.RemoveAll(dir); err != nil {
 			return nil, err
@@ -65,9 +67,9 @@ func (d *Dir) Fresh(lived bool) (*Fresh, error) {
 			return nil, err
 		}
 	}
-	about := d.now
-	about.Lived = lived
-	if err := d.files.writeFormat(e.path(""), about); err != nil {
+	format := d.wanted
+	format.Lived = hasRun
+	if err := d.files.writeFormat(e.path(""), format); err != nil {
 		return nil, err
 	}
 	return &Fresh{Notes: e.path(""), Log: log, Snapshots: e.path(SnapshotName)}, nil
@@ -76,38 +78,38 @@ func (d *Dir) Fresh(lived bool) (*Fresh, error) {
 // Exchange puts what was written to the places of Fresh in the place of what the directory has. All of it must be durable. What was there is kept in directories called aside: one in the data
 // directory, and one beside a log that has a directory of its own. A number is added to a name
 // that is taken. It returns them. After it the directory is to be closed.
-func (d *Dir) Exchange(aside string) ([]string, error) {
-	e := exchange{on: d.files, dir: d.path, walDir: d.now.WALDir, aside: aside, beside: d.Beside()}
-	for n := 2; e.taken(); n++ { // a repair that was cut off keeps data under one name again
-		e.aside = fmt.Sprintf("%s-%d", aside, n)
+func (d *Dir) Exchange(backupName string) ([]string, error) {
+	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, backupName: backupName, legacyLayout: d.Beside()}
+	for n := 2; e.backupExists(); n++ { // a repair that was cut off keeps data under one name again
+		e.backupName = fmt.Sprintf("%s-%d", backupName, n)
 	}
-	if err := d.files.Write(e.path(readyName), fmt.Sprintf(readyText, e.aside, e.walDir)); err != nil {
+	if err := d.files.Write(e.path(readyName), fmt.Sprintf(readyText, e.backupName, e.walDir)); err != nil {
 		return nil, err
 	}
-	kept := []string{filepath.Join(e.dir, e.aside)}
+	kept := []string{filepath.Join(e.dir, e.backupName)}
 	if e.walDir != "" {
-		kept = append(kept, filepath.Join(e.walDir, e.aside))
+		kept = append(kept, filepath.Join(e.walDir, e.backupName))
 	}
 	return kept, e.finish()
 }
 
-// taken says whether something lies where the old data is to be kept.
-func (e *exchange) taken() bool {
-	return e.on.Exists(filepath.Join(e.dir, e.aside)) ||
-		e.walDir != "" && e.on.Exists(filepath.Join(e.walDir, e.aside))
+// backupExists says whether something lies where the old data is to be kept.
+func (e *exchange) backupExists() bool {
+	return e.fsys.Exists(filepath.Join(e.dir, e.backupName)) ||
+		e.walDir != "" && e.fsys.Exists(filepath.Join(e.walDir, e.backupName))
 }
 
 // finishExchange finishes an exchange that was cut off. It says whether there was one.
-func (on files) finishExchange(dir string, beside bool) (bool, error) {
-	e := exchange{on: on, dir: dir, beside: beside}
-	text, err := on.Read(e.path(readyName))
+func (fsys files) finishExchange(dir string, legacyLayout bool) (bool, error) {
+	e := exchange{fsys: fsys, dir: dir, legacyLayout: legacyLayout}
+	text, err := fsys.Read(e.path(readyName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if _, err := fmt.Sscanf(text, readyText, &e.aside, &e.walDir); err != nil {
+	if _, err := fmt.Sscanf(text, readyText, &e.backupName, &e.walDir); err != nil {
 		return false, fmt.Errorf("%s: %w: its content is %q", e.path(readyName), ErrFormat, firstLine(text))
 	}
 	return true, e.finish()
@@ -115,66 +117,66 @@ func (on files) finishExchange(dir string, beside bool) (bool, error) {
 
 // finish moves all that has not been moved yet. The log comes last: without it no member starts.
 func (e *exchange) finish() error {
-	notes, err := e.on.List(e.path(""))
+	entries, err := e.fsys.List(e.path(""))
 	if err != nil {
 		return err
 	}
-	for _, f := range notes {
+	for _, f := range entries {
 		if !f.Dir && f.Name != readyName {
 			if err := e.replaceFile(f.Name); err != nil {
 				return err
 			}
 		}
 	}
-	if err := e.swap(e.path(SnapshotName), filepath.Join(e.dir, MemberName, SnapshotName), filepath.Join(e.dir, e.aside, MemberName, SnapshotName)); err != nil {
+	if err := e.swap(e.path(SnapshotName), filepath.Join(e.dir, MemberName, SnapshotName), filepath.Join(e.dir, e.backupName, MemberName, SnapshotName)); err != nil {
 		return err
 	}
 	if err := e.swapLog(); err != nil {
 		return err
 	}
-	if old := filepath.Join(e.dir, e.aside); e.on.Exists(filepath.Join(old, MemberName)) {
+	if old := filepath.Join(e.dir, e.backupName); e.fsys.Exists(filepath.Join(old, MemberName)) {
 		var oldLog string
-		if e.walDir != "" && e.on.Exists(filepath.Join(e.walDir, e.aside)) {
-			oldLog = filepath.Join(e.walDir, e.aside)
+		if e.walDir != "" && e.fsys.Exists(filepath.Join(e.walDir, e.backupName)) {
+			oldLog = filepath.Join(e.walDir, e.backupName)
 		}
-		if err := e.on.keepEtcdAway(old, oldLog, false); err != nil {
+		if err := e.fsys.ensureGuards(old, oldLog, false); err != nil {
 			return err
 		}
 	}
 	// Without the file there is no exchange any more. The directory is empty but for it.
-	return errors.Join(e.on.Remove(e.path(readyName)), e.on.Remove(e.path("")))
+	return errors.Join(e.fsys.Remove(e.path(readyName)), e.fsys.Remove(e.path("")))
 }
 
 // replaceFile replaces a note, and keeps a copy of the old one. There is one at any time.
 func (e *exchange) replaceFile(name string) error {
-	place := filepath.Join(e.notes(e.dir), name)
-	old, err := e.on.Read(place)
+	target := filepath.Join(e.metadataDir(e.dir), name)
+	old, err := e.fsys.Read(target)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err == nil {
-		aside := e.notes(filepath.Join(e.dir, e.aside))
-		if err := e.on.MakeDir(aside); err != nil {
+		backup := e.metadataDir(filepath.Join(e.dir, e.backupName))
+		if err := e.fsys.MakeDir(backup); err != nil {
 			return err
 		}
-		if err := e.on.Write(filepath.Join(aside, name), old); err != nil {
+		if err := e.fsys.Write(filepath.Join(backup, name), old); err != nil {
 			return err
 		}
 	}
-	return e.on.Move(e.path(name), place)
+	return e.fsys.Move(e.path(name), target)
 }
 
 // swapLog puts the new log in place. The old one may lie in walDir itself.
 func (e *exchange) swapLog() error {
-	from, to := e.log()
-	if !e.on.Exists(from) {
+	from, to := e.walPaths()
+	if !e.fsys.Exists(from) {
 		return nil
 	}
 	if e.walDir == "" {
-		return e.swap(from, to, filepath.Join(e.dir, e.aside, MemberName, LogName))
+		return e.swap(from, to, filepath.Join(e.dir, e.backupName, MemberName, LogName))
 	}
-	if e.on.holdsLog(e.walDir) {
-		segments, err := e.on.List(e.walDir)
+	if e.fsys.hasWAL(e.walDir) {
+		segments, err := e.fsys.List(e.walDir)
 		if err != nil {
 			return err
 		}
@@ -182,27 +184,27 @@ func (e *exchange) swapLog() error {
 			if f.Dir || f.Name == LockName || f.Name == guardName || f.Name == walMarkerName {
 				continue
 			}
-			if err := e.on.Move(filepath.Join(e.walDir, f.Name), filepath.Join(e.walDir, e.aside, f.Name)); err != nil {
+			if err := e.fsys.Move(filepath.Join(e.walDir, f.Name), filepath.Join(e.walDir, e.backupName, f.Name)); err != nil {
 				return err
 			}
 		}
 	}
-	return e.swap(from, to, filepath.Join(e.walDir, e.aside, LogName))
+	return e.swap(from, to, filepath.Join(e.walDir, e.backupName, LogName))
 }
 
 // swap moves the directory at to aside, and from to its place. Where there is no from, that has been done. An empty directory is not kept: it is made with its first file.
-func (e *exchange) swap(from, to, aside string) error {
-	if !e.on.Exists(from) {
+func (e *exchange) swap(from, to, backup string) error {
+	if !e.fsys.Exists(from) {
 		return nil
 	}
-	if e.on.Exists(to) {
-		if err := e.on.Move(to, aside); err != nil {
+	if e.fsys.Exists(to) {
+		if err := e.fsys.Move(to, backup); err != nil {
 			return err
 		}
 	}
-	if err := e.on.Move(from, to); err != nil {
+	if err := e.fsys.Move(from, to); err != nil {
 		return err
 	}
-	_ = e.on.Remove(to) // it stays where it has files
+	_ = e.fsys.Remove(to) // it stays where it has files
 	return nil
 }

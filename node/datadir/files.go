@@ -41,14 +41,14 @@ type Entry struct {
 // files has what is asked of the file system again and again.
 type files struct{ Files }
 
-func (on files) isDir(path string) bool {
-	entries, _ := on.List(filepath.Dir(path)) // as in holds
+func (fsys files) isDir(path string) bool {
+	entries, _ := fsys.List(filepath.Dir(path)) // as in holds
 	return slices.Contains(entries, Entry{Name: filepath.Base(path), Dir: true})
 }
 
-// holdsLog says whether there are segments of a WAL in a directory.
-func (on files) holdsLog(dir string) bool {
-	return on.holds(dir, func(name string) bool { return isSegment(name) || isOldSegment(name) })
+// hasWAL says whether there are segments of a WAL in a directory.
+func (fsys files) hasWAL(dir string) bool {
+	return fsys.containsMatch(dir, func(name string) bool { return isSegment(name) || isOldSegment(name) })
 }
 
 func isSegment(name string) bool {
@@ -59,13 +59,13 @@ func isOldSegment(name string) bool {
 	return strings.HasPrefix(name, "wal-") && strings.HasSuffix(name, ".log")
 }
 
-// holds says whether there is something with such a name in a directory.
-func (on files) holds(dir string, such func(name string) bool) bool {
-	entries, _ := on.List(dir) // one that can't be read has none, as far as one can tell
-	return slices.ContainsFunc(entries, func(e Entry) bool { return such(e.Name) })
+// containsMatch says whether there is something with such a name in a directory.
+func (fsys files) containsMatch(dir string, match func(name string) bool) bool {
+	entries, _ := fsys.List(dir) // one that can't be read has none, as far as one can tell
+	return slices.ContainsFunc(entries, func(e Entry) bool { return match(e.Name) })
 }
 
-// notesIn says whether there are notes about a member in a directory.
-func (on files) notesIn(dir string) bool {
-	return slices.ContainsFunc(besideNotes, func(name string) bool { return on.Exists(filepath.Join(dir, name)) })
+// hasMetadata says whether there are notes about a member in a directory.
+func (fsys files) hasMetadata(dir string) bool {
+	return slices.ContainsFunc(legacyMetadataNames, func(name string) bool { return fsys.Exists(filepath.Join(dir, name)) })
 }

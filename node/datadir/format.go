@@ -9,24 +9,24 @@ import (
 
 // Numbers of FORMAT.
 const (
-	// besideNumber is for directories as earlier builds know them: their notes are beside member/.
-	besideNumber = 1
-	// formatNumber is for those with all notes in member/. Earlier builds refuse it, and say to
+	// legacyFormat is for directories as earlier builds know them: their notes are beside member/.
+	legacyFormat = 1
+	// memberDirFormat is for those with all notes in member/. Earlier builds refuse it, and say to
 	// start the version that wrote it.
-	formatNumber = 2
-	// renamedNumber is for those whose files may have the names of the cluster's format version 13.
+	memberDirFormat = 2
+	// renamedFilesFormat is for those whose files may have the names of the cluster's format version 13.
 	// Earlier builds would overlook these files, and refuse the number.
-	renamedNumber = 3
+	renamedFilesFormat = 3
 )
 
 const (
 	formatText = "detcd data directory\nformat %d\nwal %s\n"
 	// detcd 0.1.0 did not write this line, and ignores it.
-	placeText = "wal-dir %q\nlived %t\n"
+	walDirText = "wal-dir %q\nlived %t\n"
 )
 
-// format is the content of FORMAT.
-type format struct {
+// formatFile is the content of FORMAT.
+type formatFile struct {
 	Number int
 	WAL    string // inside or outside of the data directory; empty: nobody knows
 	// Recorded says that WALDir is known: the directory that was given for the WAL. It is false for
@@ -36,20 +36,20 @@ type format struct {
 	Lived    bool // a member's WAL was open
 }
 
-func (f *format) text() string {
+func (f *formatFile) text() string {
 	text := fmt.Sprintf(formatText, f.Number, f.WAL)
 	if f.Recorded {
-		text += fmt.Sprintf(placeText, f.WALDir, f.Lived)
+		text += fmt.Sprintf(walDirText, f.WALDir, f.Lived)
 	}
 	return text
 }
 
-// words says where the WAL was.
-func (f *format) words(dir string) string {
+// describeWAL says where the WAL was.
+func (f *formatFile) describeWAL(dir string) string {
 	switch {
 	case f.WAL == "":
 		return ""
-	case f.WAL == inside:
+	case f.WAL == walInside:
 		return filepath.Join(dir, MemberName, LogName)
 	case f.WALDir != "":
 		return f.WALDir + " (--wal-dir=" + f.WALDir + ")"
@@ -58,45 +58,45 @@ func (f *format) words(dir string) string {
 }
 
 // readFormat reads the file FORMAT in dir. ok is false where there is none.
-func (on files) readFormat(dir string) (f format, ok bool, err error) {
+func (fsys files) readFormat(dir string) (f formatFile, ok bool, err error) {
 	path := filepath.Join(dir, FormatName)
-	text, damage := ReadNote(on, path)
-	if errors.Is(damage, fs.ErrNotExist) {
+	text, readErr := ReadNote(fsys, path)
+	if errors.Is(readErr, fs.ErrNotExist) {
 		return f, false, nil
 	}
-	if damage != nil && !errors.Is(damage, ErrNote) {
-		return f, false, damage
+	if readErr != nil && !errors.Is(readErr, ErrNote) {
+		return f, false, readErr
 	}
-	const ways = "it can be recreated: remove this file, and start with the same --wal-dir as " +
+	const advice = "it can be recreated: remove this file, and start with the same --wal-dir as " +
 		"before, if any"
 	if _, err := fmt.Sscanf(text, formatText, &f.Number, &f.WAL); err != nil {
-		return f, false, fmt.Errorf("%s: %w: its content is %q. If it was detcd's, %s", path, ErrFormat, firstLine(text), ways)
+		return f, false, fmt.Errorf("%s: %w: its content is %q. If it was detcd's, %s", path, ErrFormat, firstLine(text), advice)
 	}
-	if f.Number > renamedNumber {
+	if f.Number > renamedFilesFormat {
 		return f, false, fmt.Errorf("%s: %w: it has format %d, this version uses format %d; start the version that wrote it", path, ErrFormat, f.Number,
-			renamedNumber)
+			renamedFilesFormat)
 	}
-	n, _ := fmt.Sscanf(text, formatText+placeText, &f.Number, &f.WAL, &f.WALDir, &f.Lived)
+	n, _ := fmt.Sscanf(text, formatText+walDirText, &f.Number, &f.WAL, &f.WALDir, &f.Lived)
 	f.Recorded = n == 4
 	if !f.Recorded {
 		f.WALDir = ""
 	}
-	if damage != nil && (f.Number != besideNumber || f.text() != text) { // earlier builds wrote no checksum
-		return f, false, fmt.Errorf("%w; %s", damage, ways)
+	if readErr != nil && (f.Number != legacyFormat || f.text() != text) { // earlier builds wrote no checksum
+		return f, false, fmt.Errorf("%w; %s", readErr, advice)
 	}
-	if f.WAL != inside && f.WAL != outside {
-		return f, false, fmt.Errorf("%s: %w: invalid WAL location %q; %s", path, ErrFormat, f.WAL, ways)
+	if f.WAL != walInside && f.WAL != walOutside {
+		return f, false, fmt.Errorf("%s: %w: invalid WAL location %q; %s", path, ErrFormat, f.WAL, advice)
 	}
 	return f, true, nil
 }
 
 // writeFormat writes FORMAT, as a whole or not at all.
-func (on files) writeFormat(dir string, f format) error {
-	return WriteNote(on, filepath.Join(dir, FormatName), f.text())
+func (fsys files) writeFormat(dir string, f formatFile) error {
+	return WriteNote(fsys, filepath.Join(dir, FormatName), f.text())
 }
 
 // FormatRaised reports whether files may have their new names: see RaiseFormat.
-func (d *Dir) FormatRaised() bool { return d.now.Number == renamedNumber }
+func (d *Dir) FormatRaised() bool { return d.wanted.Number == renamedFilesFormat }
 
 // RaiseFormat durably makes builds before format version 13 refuse the directory. It must succeed
 // before the first file gets a new name, and can't before Gather.
@@ -105,9 +105,9 @@ func (d *Dir) RaiseFormat() error {
 		return fmt.Errorf("the metadata files in %s have not been moved into %s yet",
 			d.path, MemberName)
 	}
-	raised := d.before
-	raised.Number = renamedNumber
-	if raised == d.before {
+	raised := d.stored
+	raised.Number = renamedFilesFormat
+	if raised == d.stored {
 		return nil
 	}
 	if err := d.markWALDir(); err != nil {
@@ -118,8 +118,8 @@ func (d *Dir) RaiseFormat() error {
 			return err
 		}
 	}
-	d.before.Number = renamedNumber
-	d.now.Number = renamedNumber
+	d.stored.Number = renamedFilesFormat
+	d.wanted.Number = renamedFilesFormat
 	return nil
 }
 

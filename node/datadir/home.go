@@ -18,14 +18,14 @@ import (
 // The zero value is ready for use. Its methods are for one caller at a time.
 type Home struct {
 	files map[OpenFile]struct{}
-	// own is the disk's directory while files are open.
-	own Place
-	// kept are directories that must stay where they are, whether files are open or not.
-	kept []Place
-	// seen is what the last look has found. Once the disk is closed, it stays so, and nobody waits
+	// dir is the disk's directory while files are open.
+	dir Place
+	// required are directories that must stay where they are, whether files are open or not.
+	required []Place
+	// lastErr is what the last look has found. Once the disk is closed, it stays so, and nobody waits
 	// any more.
-	seen   error
-	closed bool
+	lastErr error
+	closed  bool
 }
 
 // Place is a directory that is kept open. So nobody else gets its number, and it can be told from
@@ -75,44 +75,44 @@ var (
 
 // Opened takes notice of a file that was opened. place opens the directory, for the first of them;
 // nil: there is nothing to compare with later.
-func (h *Home) Opened(f OpenFile, place func() Place) {
+func (h *Home) Opened(f OpenFile, openDir func() Place) {
 	if len(h.files) == 0 {
 		h.files = map[OpenFile]struct{}{}
-		h.own = place()
+		h.dir = openDir()
 	}
 	h.files[f] = struct{}{}
 }
 
 // Closing takes notice of a file that is being closed.
 func (h *Home) Closing(f OpenFile) {
-	if delete(h.files, f); len(h.files) == 0 && h.own != nil {
-		h.own.Close()
-		h.own = nil
+	if delete(h.files, f); len(h.files) == 0 && h.dir != nil {
+		h.dir.Close()
+		h.dir = nil
 	}
 }
 
 // Own is the disk's directory, wherever it is now; nil while no file is open.
-func (h *Home) Own() Place { return h.own }
+func (h *Home) Own() Place { return h.dir }
 
 // Keep has the disk work only while these directories are where they are now.
-func (h *Home) Keep(places []Place) { h.kept = places }
+func (h *Home) Keep(dirs []Place) { h.required = dirs }
 
 // Close ends all waits. Unless lost is nil, whatever waits fails with it, and so does all that
 // comes later.
 func (h *Home) Close(lost error) {
-	h.closed, h.seen, h.kept = true, lost, nil
+	h.closed, h.lastErr, h.required = true, lost, nil
 }
 
 // Seen is what the last look has found.
-func (h *Home) Seen() error { return h.seen }
+func (h *Home) Seen() error { return h.lastErr }
 
 // Look returns what finds out what is wrong with where the disk's files are; Found is to be told that. It
 // needs no lock that guards the home: a file system may hang there, and the disk must still be closed then.
-func (h *Home) Look() (look func() error) {
+func (h *Home) Look() (check func() error) {
 	if h.closed {
 		return func() error { return nil } // what was seen last counts
 	}
-	places := append([]Place{h.own}, h.kept...)
+	dirs := append([]Place{h.dir}, h.required...)
 	var files []OpenFile
 	for f := range h.files {
 		// The member closes what it has written before it removes it. What it only reads, it may
@@ -121,7 +121,7 @@ func (h *Home) Look() (look func() error) {
 			files = append(files, f)
 		}
 	}
-	return func() error { return cmp.Or(lookAt(places, files), checkSizes(files)) }
+	return func() error { return cmp.Or(checkPaths(dirs, files), checkSizes(files)) }
 }
 
 func checkSizes(files []OpenFile) error {
@@ -137,13 +137,13 @@ func checkSizes(files []OpenFile) error {
 // that is mended.
 func (h *Home) Found(err error) (closed bool, _ error) {
 	if !h.closed {
-		h.seen = err
+		h.lastErr = err
 	}
-	return h.closed, h.seen
+	return h.closed, h.lastErr
 }
 
-func lookAt(places []Place, files []OpenFile) error {
-	for _, p := range places {
+func checkPaths(dirs []Place, files []OpenFile) error {
+	for _, p := range dirs {
 		if p == nil {
 			continue
 		}
@@ -164,4 +164,4 @@ func lookAt(places []Place, files []OpenFile) error {
 
 // Kept are the directories that must stay where they are while the member runs: its own, that of the
 // log, and that of the snapshots if there is one yet.
-func (d *Dir) Kept() []string { return []string{d.memberDir(), d.log, d.SnapshotPath()} }
+func (d *Dir) Kept() []string { return []string{d.memberDir(), d.walPath, d.SnapshotPath()} }

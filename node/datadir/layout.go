@@ -17,118 +17,118 @@ import (
 
 // layout is what examine finds.
 type layout struct {
-	about format
-	// fresh: no member was here, or it was removed.
-	fresh bool
-	// beside: the notes are beside member/.
-	beside bool
-	// noted: there is the FORMAT that counts.
-	noted bool
-	// copied: beside member/ is the copy of it that belongs there, and no note.
-	copied bool
+	format formatFile
+	// isNew: no member was here, or it was removed.
+	isNew bool
+	// legacy: the notes are beside member/.
+	legacy bool
+	// hasFormat: there is the FORMAT that counts.
+	hasFormat bool
+	// topLevelCurrent: beside member/ is the copy of it that belongs there, and no note.
+	topLevelCurrent bool
 }
 
-// besideNotes are the notes that earlier builds have beside member/.
-var besideNotes = []string{"IDENTITY", "REPAIR", "FORCED", "CORRUPT", "DISCOVERED"}
+// legacyMetadataNames are the notes that earlier builds have beside member/.
+var legacyMetadataNames = []string{"IDENTITY", "REPAIR", "FORCED", "CORRUPT", "DISCOVERED"}
 
-// examine looks at a data directory. anew is Options.Anew.
-func (on files) examine(path string, anew bool) (l layout, err error) {
-	if err := on.refuseStock(path); err != nil {
+// readLayout looks at a data directory. anew is Options.Anew.
+func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err error) {
+	if err := fsys.refuseEtcdDir(path); err != nil {
 		return l, err
 	}
-	holds, err := on.lookInto(filepath.Join(path, MemberName))
+	contents, err := fsys.classifyMemberDir(filepath.Join(path, MemberName))
 	if err != nil {
 		return l, err
 	}
-	if anew && holds <= bare {
-		return layout{fresh: true}, nil
+	if ignoreTopLevel && contents <= memberDirEmpty {
+		return layout{isNew: true}, nil
 	}
-	own, noted, err := on.readFormat(filepath.Join(path, MemberName))
+	inner, hasInner, err := fsys.readFormat(filepath.Join(path, MemberName))
 	if err != nil {
 		return l, err
 	}
-	outer, there, err := on.readFormat(path)
-	if noted {
+	outer, hasOuter, err := fsys.readFormat(path)
+	if hasInner {
 		// What lies beside member/ is a copy, or another member's: somebody has moved this one
 		// here.
-		return layout{about: own, noted: true, copied: err == nil && there && outer == own && !on.notesIn(path)}, nil
+		return layout{format: inner, hasFormat: true, topLevelCurrent: err == nil && hasOuter && outer == inner && !fsys.hasMetadata(path)}, nil
 	}
 	if err != nil {
 		return l, err
 	}
 	// In the earliest directories only IDENTITY tells that a member has lived there.
-	lived := outer.Lived || !outer.Recorded && on.Exists(filepath.Join(path, besideNotes[0]))
+	hasRun := outer.Lived || !outer.Recorded && fsys.Exists(filepath.Join(path, legacyMetadataNames[0]))
 	member := filepath.Join(path, MemberName)
 	switch {
-	case holds != used && !there && on.Exists(filepath.Join(member, snapName, databaseName)) &&
-		!on.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
+	case contents != memberDirUsed && !hasOuter && fsys.Exists(filepath.Join(member, snapName, databaseName)) &&
+		!fsys.Exists(filepath.Join(member, LockName)): // a first start writes the guard after these
 		return l, fmt.Errorf("%s: %w: its member/snap/db was copied from a detcd data directory, "+
 			"where it is a placeholder without data. Restore a backup made with `snapshot save`, "+
 			"or remove %s to start empty (see docs/backup-restore.md#restore-from-a-snapshot-file)",
 			path, ErrFormat, member)
-	case there && outer.Number == besideNumber && !(holds == missing && lived && outer.WAL == inside):
-		return layout{about: outer, beside: true, noted: true}, nil
-	case holds == missing && !(there && lived && outer.WAL == outside), holds != used && !there:
-		return layout{fresh: true}, nil
-	case there: // member/ lost its FORMAT, or all it had, as when its disk is not mounted
-		return layout{about: outer}, nil
+	case hasOuter && outer.Number == legacyFormat && !(contents == memberDirMissing && hasRun && outer.WAL == walInside):
+		return layout{format: outer, legacy: true, hasFormat: true}, nil
+	case contents == memberDirMissing && !(hasOuter && hasRun && outer.WAL == walOutside), contents != memberDirUsed && !hasOuter:
+		return layout{isNew: true}, nil
+	case hasOuter: // member/ lost its FORMAT, or all it had, as when its disk is not mounted
+		return layout{format: outer}, nil
 	}
 	// Somebody has copied nothing but member/, or FORMAT was lost.
-	l.about = format{Number: formatNumber, Recorded: true, Lived: true}
-	if on.holdsLog(filepath.Join(path, MemberName, "wal")) {
-		l.about.WAL = inside
+	l.format = formatFile{Number: memberDirFormat, Recorded: true, Lived: true}
+	if fsys.hasWAL(filepath.Join(path, MemberName, "wal")) {
+		l.format.WAL = walInside
 	}
-	if l.beside = on.Exists(filepath.Join(path, besideNotes[0])) && !on.Exists(filepath.Join(path, MemberName, besideNotes[0])); l.beside {
-		l.about.Number = besideNumber
+	if l.legacy = fsys.Exists(filepath.Join(path, legacyMetadataNames[0])) && !fsys.Exists(filepath.Join(path, MemberName, legacyMetadataNames[0])); l.legacy {
+		l.format.Number = legacyFormat
 	}
 	return l, nil
 }
 
 // What member/ holds.
 const (
-	missing = iota // there is no member/
-	bare           // nothing but what OpenDir makes
-	strange        // nothing that is detcd's
-	used           // a member's data
+	memberDirMissing = iota // there is no member/
+	memberDirEmpty          // nothing but what OpenDir makes
+	memberDirForeign        // nothing that is detcd's
+	memberDirUsed           // a member's data
 )
 
-func (on files) lookInto(member string) (holds int, err error) {
-	entries, err := on.List(member)
+func (fsys files) classifyMemberDir(member string) (contents int, err error) {
+	entries, err := fsys.List(member)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return missing, nil
+		return memberDirMissing, nil
 	case err != nil:
-		return missing, err
+		return memberDirMissing, err
 	}
-	holds = bare
+	contents = memberDirEmpty
 	for _, e := range entries {
 		name := e.Name
 		switch {
 		case name == LogName || name == SnapshotName:
 			// An operator or a mount may have created the directory.
-			inner, err := on.List(filepath.Join(member, name))
+			inner, err := fsys.List(filepath.Join(member, name))
 			if err != nil || len(inner) > 1 || len(inner) == 1 && inner[0].Name != "lost+found" {
-				return used, nil
+				return memberDirUsed, nil
 			}
 			if len(inner) > 0 {
-				holds = strange
+				contents = memberDirForeign
 			}
-		case name == exchangeName || slices.Contains(besideNotes, name):
-			return used, nil
+		case name == exchangeName || slices.Contains(legacyMetadataNames, name):
+			return memberDirUsed, nil
 		case name != LockName && name != FormatName && name != snapName && name != StaleName &&
 			!strings.HasSuffix(name, ".tmp"):
-			holds = strange
+			contents = memberDirForeign
 		}
 	}
-	return holds, nil
+	return contents, nil
 }
 
-// leaveBeside leaves beside member/ a copy of its FORMAT, and no notes.
-func (d *Dir) leaveBeside(f format) error {
+// resetTopLevel leaves beside member/ a copy of its FORMAT, and no notes.
+func (d *Dir) resetTopLevel(f formatFile) error {
 	if err := d.files.writeFormat(d.path, f); err != nil {
 		return err
 	}
-	for _, name := range besideNotes {
+	for _, name := range legacyMetadataNames {
 		if err := d.files.Remove(filepath.Join(d.path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -143,7 +143,7 @@ func (d *Dir) Gather() error {
 	if !d.Beside() {
 		return nil
 	}
-	for _, name := range besideNotes {
+	for _, name := range legacyMetadataNames {
 		text, err := d.files.Read(filepath.Join(d.path, name))
 		to := filepath.Join(d.memberDir(), name)
 		switch {
@@ -152,28 +152,28 @@ func (d *Dir) Gather() error {
 				err = nil
 			}
 		case err == nil:
-			whole, _ := unseal(text)
-			err = WriteNote(d.files, to, whole)
+			stripped, _ := stripChecksum(text)
+			err = WriteNote(d.files, to, stripped)
 		}
 		if err != nil {
 			return fmt.Errorf("move %s to %s: %w", filepath.Join(d.path, name), to, err)
 		}
 	}
-	about := d.before
-	about.Number, about.Recorded = formatNumber, true
-	if err := d.files.writeFormat(d.memberDir(), about); err != nil {
+	format := d.stored
+	format.Number, format.Recorded = memberDirFormat, true
+	if err := d.files.writeFormat(d.memberDir(), format); err != nil {
 		return err
 	}
-	d.before, d.now = about, about
-	d.beside.Store(false)
-	return d.leaveBeside(about)
+	d.stored, d.wanted = format, format
+	d.legacyLayout.Store(false)
+	return d.resetTopLevel(format)
 }
 
 // Used returns nil where a member's data directory is, and else an error that says that there is
 // none.
-func Used(on Files, path string) error {
-	l, err := files{on}.examine(path, false)
-	if err == nil && l.fresh {
+func Used(fsys Files, path string) error {
+	l, err := files{fsys}.readLayout(path, false)
+	if err == nil && l.isNew {
 		return fmt.Errorf("no detcd data directory at %s: %w", path, fs.ErrNotExist)
 	}
 	return nil // whoever opens it says what is wrong
@@ -181,14 +181,14 @@ func Used(on Files, path string) error {
 
 // Vacant says whether the data of a member can be put into a directory. What lies beside member/
 // does not matter.
-func Vacant(on Files, path string) bool {
-	holds, err := files{on}.lookInto(filepath.Join(path, MemberName))
-	return err == nil && holds <= bare && !(files{on}).holdsStock(path)
+func Vacant(fsys Files, path string) bool {
+	contents, err := files{fsys}.classifyMemberDir(filepath.Join(path, MemberName))
+	return err == nil && contents <= memberDirEmpty && !(files{fsys}).hasEtcdFiles(path)
 }
 
 // FindNotes returns the directory of the notes about a member, given its data directory.
-func FindNotes(on Files, path string) string {
-	if l, err := (files{on}).examine(path, false); err == nil && l.beside {
+func FindNotes(fsys Files, path string) string {
+	if l, err := (files{fsys}).readLayout(path, false); err == nil && l.legacy {
 		return path
 	}
 	return filepath.Join(path, MemberName)

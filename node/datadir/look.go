@@ -18,19 +18,19 @@ type Places struct {
 
 // Look finds a member's data without changing anything. walDir is as Options.WALDir. Errors are those
 // of Open, and ErrUnfinished.
-func Look(system Files, path, walDir string) (p Places, err error) {
-	on := files{system}
-	found, err := on.examine(path, false)
+func Look(base Files, path, walDir string) (p Places, err error) {
+	fsys := files{base}
+	found, err := fsys.readLayout(path, false)
 	if err != nil {
 		return p, err
 	}
-	if found.fresh {
-		return p, Used(on, path)
+	if found.isNew {
+		return p, Used(fsys, path)
 	}
-	if on.Exists((&exchange{dir: path, beside: found.beside}).path(readyName)) {
+	if fsys.Exists((&exchange{dir: path, legacyLayout: found.legacy}).path(readyName)) {
 		return p, fmt.Errorf("%s: %w", path, ErrUnfinished)
 	}
-	p.Log, err = on.placeLog(path, walDir, found)
-	p.Snapshots, p.Lived = filepath.Join(path, MemberName, SnapshotName), found.about.Lived
+	p.Log, err = fsys.locateWAL(path, walDir, found)
+	p.Snapshots, p.Lived = filepath.Join(path, MemberName, SnapshotName), found.format.Lived
 	return p, err
 }

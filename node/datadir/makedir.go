@@ -10,27 +10,27 @@ import (
 // Make makes the data directory of a member, which appears as a whole or not at all. open opens one.
 // write writes the member's data. There must be no member at path yet. What else lies there stays,
 // such as lost+found.
-func Make[D Opened](system Files, path string, open func(path string) (D, error), write func(D) error) (err error) {
-	on := files{system}
-	if !Vacant(on, path) {
+func Make[D Opened](base Files, path string, open func(path string) (D, error), write func(D) error) (err error) {
+	fsys := files{base}
+	if !Vacant(fsys, path) {
 		return fmt.Errorf("create a data directory at %s: %w", path, fs.ErrExist)
 	}
-	made := !on.Exists(path)
-	if err := on.MakeDir(path); err != nil {
+	created := !fsys.Exists(path)
+	if err := fsys.MakeDir(path); err != nil {
 		return err
 	}
 	// It is made within path, as that may be a disk of its own. Its member/ is moved in one step.
-	part, member := filepath.Join(path, MemberName+".part"), filepath.Join(path, MemberName)
+	tmp, member := filepath.Join(path, MemberName+".part"), filepath.Join(path, MemberName)
 	defer func() {
-		err = errors.Join(err, on.RemoveAll(part))
-		if err != nil && made {
-			err = errors.Join(err, on.RemoveAll(path))
+		err = errors.Join(err, fsys.RemoveAll(tmp))
+		if err != nil && created {
+			err = errors.Join(err, fsys.RemoveAll(path))
 		}
 	}()
-	if err := on.RemoveAll(part); err != nil {
+	if err := fsys.RemoveAll(tmp); err != nil {
 		return err
 	}
-	d, err := open(part)
+	d, err := open(tmp)
 	if err != nil {
 		return err
 	}
@@ -40,10 +40,10 @@ func Make[D Opened](system Files, path string, open func(path string) (D, error)
 	if err = errors.Join(err, d.Close()); err != nil {
 		return err
 	}
-	if err := on.RemoveAll(member); err != nil { // it is vacant
+	if err := fsys.RemoveAll(member); err != nil { // it is vacant
 		return err
 	}
-	if err := on.Move(filepath.Join(part, MemberName), member); err != nil {
+	if err := fsys.Move(filepath.Join(tmp, MemberName), member); err != nil {
 		return err
 	}
 	if d, err = open(path); err != nil { // puts in order what lies beside member/

@@ -11,35 +11,35 @@ import (
 var ErrNote = errors.New("this file is damaged or truncated")
 
 // A note is a short text. Its last line is a checksum of all lines before it.
-const sealText = "checksum %08x\n"
+const checksumText = "checksum %08x\n"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func seal(text string) string {
-	return text + fmt.Sprintf(sealText, crc32.Checksum([]byte(text), castagnoli))
+func appendChecksum(text string) string {
+	return text + fmt.Sprintf(checksumText, crc32.Checksum([]byte(text), castagnoli))
 }
 
-// unseal returns the text without its checksum. ok is false where there is none, or a wrong one.
-func unseal(sealed string) (text string, ok bool) {
-	at := strings.LastIndexByte(strings.TrimSuffix(sealed, "\n"), '\n') + 1
-	if seal(sealed[:at]) != sealed {
-		return sealed, false
+// stripChecksum returns the text without its checksum. ok is false where there is none, or a wrong one.
+func stripChecksum(raw string) (text string, ok bool) {
+	at := strings.LastIndexByte(strings.TrimSuffix(raw, "\n"), '\n') + 1
+	if appendChecksum(raw[:at]) != raw {
+		return raw, false
 	}
-	return sealed[:at], true
+	return raw[:at], true
 }
 
 // WriteNote makes a short text durable, as a whole or not at all.
-func WriteNote(on Files, path, text string) error { return on.Write(path, seal(text)) }
+func WriteNote(fsys Files, path, text string) error { return fsys.Write(path, appendChecksum(text)) }
 
 // ReadNote returns the text of a note. Earlier builds wrote notes without a checksum. Such a text
 // is returned as it is, with the error ErrNote: only who knows what it says can tell whether it is
 // whole.
-func ReadNote(on Files, path string) (text string, err error) {
-	sealed, err := on.Read(path)
+func ReadNote(fsys Files, path string) (text string, err error) {
+	raw, err := fsys.Read(path)
 	if err != nil {
 		return "", err
 	}
-	text, ok := unseal(sealed)
+	text, ok := stripChecksum(raw)
 	if !ok {
 		return text, fmt.Errorf("%s: %w: it ends with %q", path, ErrNote, lastLine(text))
 	}

@@ -31,10 +31,10 @@ const (
 	HeaderBytes = 16
 	// FragmentBytes bounds the payload of a frame, and so how long an urgent message waits for one that has begun.
 	FragmentBytes = 64 << 10
-	// trustedBytes is how much memory a message gets at once, on its sender's word. Beyond that its memory grows as the bytes arrive.
-	trustedBytes = 1 << 20
+	// maxInitialBytes is how much memory a message gets at once, on its sender's word. Beyond that its memory grows as the bytes arrive.
+	maxInitialBytes = 1 << 20
 
-	classes = int(port.Bulk) + 1
+	numClasses = int(port.Bulk) + 1
 )
 
 // Kinds of frames.
@@ -94,14 +94,14 @@ var ErrInvalid = errors.New("invalid frame")
 // Reader reads frames and puts messages together again.
 type Reader struct {
 	r *bufio.Reader
-	// parts are the messages that have begun, by class. A nil buffer: none.
-	parts [classes]part
-	ping  [PingBytes]byte
+	// partial are the messages that have begun, by class. A nil buffer: none.
+	partial [numClasses]partialMessage
+	ping    [PingBytes]byte
 	// limit bounds a message in bytes.
 	limit uint32
 }
 
-type part struct {
+type partialMessage struct {
 	buffer []byte
 	total  uint32
 }
@@ -133,34 +133,34 @@ func (r *Reader) Next() (Frame, error) {
 		if _, err := r.r.Discard(HeaderBytes); err != nil {
 			return Frame{}, err
 		}
-		into, err := r.place(&f, length)
+		dst, err := r.payloadBuffer(&f, length)
 		if err != nil {
 			return Frame{}, err
 		}
-		if _, err := io.ReadFull(r.r, into); err != nil {
+		if _, err := io.ReadFull(r.r, dst); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
 			return Frame{}, err
 		}
-		if crc32.Update(sum, castagnoli, into) != crc {
+		if crc32.Update(sum, castagnoli, dst) != crc {
 			return Frame{}, fmt.Errorf("%w: checksum mismatch", ErrInvalid)
 		}
 		if f.Kind != Data {
-			f.Payload = into
+			f.Payload = dst
 			return f, nil
 		}
 		if f.Flags&Last != 0 {
-			p := &r.parts[f.Class]
+			p := &r.partial[f.Class]
 			f.Payload = p.buffer
-			*p = part{}
+			*p = partialMessage{}
 			return f, nil
 		}
 	}
 }
 
-// place checks that f can come at this point, and returns where its payload goes.
-func (r *Reader) place(f *Frame, length uint32) ([]byte, error) {
+// payloadBuffer checks that f can come at this point, and returns where its payload goes.
+func (r *Reader) payloadBuffer(f *Frame, length uint32) ([]byte, error) {
 	switch f.Kind {
 	case Ping, Pong:
 		if length != PingBytes || f.Class != 0 || f.Flags != 0 || f.Total != PingBytes {
@@ -171,10 +171,10 @@ func (r *Reader) place(f *Frame, length uint32) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("%w: kind %d", ErrInvalid, f.Kind)
 	}
-	if int(f.Class) >= classes || f.Flags&^(First|Last) != 0 {
+	if int(f.Class) >= numClasses || f.Flags&^(First|Last) != 0 {
 		return nil, fmt.Errorf("%w: class %d, flags %d", ErrInvalid, f.Class, f.Flags)
 	}
-	p := &r.parts[f.Class]
+	p := &r.partial[f.Class]
 	if first := f.Flags&First != 0; first != (p.buffer == nil) {
 		return nil, fmt.Errorf("%w: first or continuation frame out of order", ErrInvalid)
 	} else if first {
@@ -182,18 +182,18 @@ func (r *Reader) place(f *Frame, length uint32) ([]byte, error) {
 			return nil, fmt.Errorf("%w: a message of %d bytes", ErrInvalid, f.Total)
 		}
 		p.total = f.Total
-		p.buffer = make([]byte, 0, min(f.Total, trustedBytes))
+		p.buffer = make([]byte, 0, min(f.Total, maxInitialBytes))
 	}
-	have := uint32(len(p.buffer))
+	received := uint32(len(p.buffer))
 	last := f.Flags&Last != 0
-	if f.Total != p.total || length > p.total-have || last != (have+length == p.total) {
-		return nil, fmt.Errorf("%w: %d bytes at %d of a message of %d, last %v", ErrInvalid, length, have, p.total, last)
+	if f.Total != p.total || length > p.total-received || last != (received+length == p.total) {
+		return nil, fmt.Errorf("%w: %d bytes at %d of a message of %d, last %v", ErrInvalid, length, received, p.total, last)
 	}
-	if room := cap(p.buffer); int(have+length) > room {
-		grown := make([]byte, have, min(int(p.total), max(2*room, int(have+length))))
+	if capacity := cap(p.buffer); int(received+length) > capacity {
+		grown := make([]byte, received, min(int(p.total), max(2*capacity, int(received+length))))
 		copy(grown, p.buffer)
 		p.buffer = grown
 	}
-	p.buffer = p.buffer[:have+length]
-	return p.buffer[have:], nil
+	p.buffer = p.buffer[:received+length]
+	return p.buffer[received:], nil
 }

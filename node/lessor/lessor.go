@@ -27,11 +27,11 @@ type Options struct {
 
 // Lessor knows when each lease ends.
 type Lessor struct {
-	options     Options
-	leases      map[int64]*lease // looked up, never ranged over
-	ends        queue
-	checkpoints queue
-	clearings   uint64 // begun so far
+	options        Options
+	leases         map[int64]*lease // looked up, never ranged over
+	expiries       queue
+	checkpoints    queue
+	lastResetToken uint64 // begun so far
 }
 
 type lease struct {
@@ -43,32 +43,32 @@ type lease struct {
 	heldUntil port.Instant
 	// checkpointAt is when what remains is to be written down.
 	checkpointAt port.Instant
-	// noted is the least remaining TTL, in seconds, that the log has or may come to have of this lease; 0: none.
-	noted int64
-	// clearing names the checkpoint that is on its way to give the lease its full TTL back. Until it is applied, no other checkpoint of the lease may
+	// checkpointed is the least remaining TTL, in seconds, that the log has or may come to have of this lease; 0: none.
+	checkpointed int64
+	// resetToken names the checkpoint that is on its way to give the lease its full TTL back. Until it is applied, no other checkpoint of the lease may
 	// follow it. 0: there is none.
-	clearing uint64
-	// ending: it was reported as ended.
-	ending bool
+	resetToken uint64
+	// expiring: it was reported as ended.
+	expiring bool
 
-	ends, checkpoint slot
+	expirySlot, checkpointSlot slot
 }
 
 // New returns a lessor without leases.
 func New(o Options) *Lessor {
 	l := &Lessor{options: o, leases: make(map[int64]*lease)}
-	l.ends.slot = func(e *lease) *slot { return &e.ends }
-	l.checkpoints.slot = func(e *lease) *slot { return &e.checkpoint }
+	l.expiries.slot = func(e *lease) *slot { return &e.expirySlot }
+	l.checkpoints.slot = func(e *lease) *slot { return &e.checkpointSlot }
 	return l
 }
 
-var markLoadRest = mark.New("a new leader goes on from what a checkpoint has left of a lease")
+var markLoadCheckpointed = mark.New("a new leader goes on from what a checkpoint has left of a lease")
 
 // Load adds all leases of the state at once: each has what is left of its TTL as far as the log knows, and extend more, which makes up for
 // the time without a leader, when nobody could renew. n is about how many there are. It costs O(n).
 func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func(func(statemachine.Lease) bool)) {
 	l.leases = make(map[int64]*lease, n)
-	l.ends.list, l.checkpoints.list = make([]*lease, 0, n), make([]*lease, 0, n)
+	l.expiries.list, l.checkpoints.list = make([]*lease, 0, n), make([]*lease, 0, n)
 	var slab []lease // one allocation for many
 	leases(func(s statemachine.Lease) bool {
 		if len(slab) == 0 {
@@ -78,21 +78,21 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 		slab = slab[1:]
 		// An older build may have given the lease the checkpoint of a longer one with the same id.
 		s.Remaining = min(s.Remaining, s.TTL)
-		e.id, e.ttl, e.noted = s.ID, s.TTL, s.Remaining
-		left := s.TTL
+		e.id, e.ttl, e.checkpointed = s.ID, s.TTL, s.Remaining
+		remaining := s.TTL
 		if s.Remaining > 0 {
-			markLoadRest.Hit()
-			left = s.Remaining
+			markLoadCheckpointed.Hit()
+			remaining = s.Remaining
 		}
-		e.deadline = after(now, left).Add(extend)
+		e.deadline = deadlineAfter(now, remaining).Add(extend)
 		l.leases[e.id] = e
-		l.ends.append(e, e.deadline)
+		l.expiries.append(e, e.deadline)
 		if at, ok := l.nextCheckpoint(e, now); ok {
 			l.checkpoints.append(e, at)
 		}
 		return true
 	})
-	heap.Init(&l.ends)
+	heap.Init(&l.expiries)
 	heap.Init(&l.checkpoints)
 }
 
@@ -102,9 +102,9 @@ const slabLeases = 64
 // Add adds a lease that was granted now, of a TTL in seconds.
 func (l *Lessor) Add(now port.Instant, id, ttl int64) {
 	l.Drop(id)
-	e := &lease{id: id, ttl: ttl, deadline: after(now, ttl)}
+	e := &lease{id: id, ttl: ttl, deadline: deadlineAfter(now, ttl)}
 	l.leases[id] = e
-	l.ends.put(e, e.deadline)
+	l.expiries.put(e, e.deadline)
 	l.scheduleCheckpoint(e, now)
 }
 
@@ -115,21 +115,21 @@ func (l *Lessor) Drop(id int64) {
 		return
 	}
 	delete(l.leases, id)
-	l.ends.remove(e)
+	l.expiries.remove(e)
 	l.checkpoints.remove(e)
 }
 
 // Ending says whether a lease is there, and counts as ending: see Expired.
 func (l *Lessor) Ending(id int64) bool {
 	e := l.leases[id]
-	return e != nil && e.ending
+	return e != nil && e.expiring
 }
 
 // Noted is the least remaining TTL, in seconds, that the log has or may come to have of a lease, as
 // far as the lessor knows. It is 0 without a checkpoint, and where there is no such lease.
 func (l *Lessor) Noted(id int64) int64 {
 	if e := l.leases[id]; e != nil {
-		return e.noted
+		return e.checkpointed
 	}
 	return 0
 }
@@ -145,8 +145,8 @@ type End struct {
 
 // Ends lists when each lease ends, in any order. It costs O(n).
 func (l *Lessor) Ends() []End {
-	all := make([]End, len(l.ends.list))
-	for i, e := range l.ends.list {
+	all := make([]End, len(l.expiries.list))
+	for i, e := range l.expiries.list {
 		all[i] = End{e.id, e.deadline}
 	}
 	return all
@@ -166,27 +166,27 @@ const (
 )
 
 var (
-	markRenewEnding   = mark.Rare("a lease is to be renewed whose end is proposed")
-	markRenewNoted    = mark.New("a lease is to be renewed of which the log has a checkpoint")
-	markRenewExtended = mark.New("a lease that a new leader has extended ends earlier after a renewal")
+	markRenewExpiring     = mark.Rare("a lease is to be renewed whose end is proposed")
+	markRenewCheckpointed = mark.New("a lease is to be renewed of which the log has a checkpoint")
+	markRenewExtended     = mark.New("a lease that a new leader has extended ends earlier after a renewal")
 )
 
 // Renew gives a lease its full TTL again, of which it returns the seconds, if that may be acknowledged at once.
 func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 	e := l.leases[id]
 	switch {
-	case e == nil || e.ending:
-		markRenewEnding.HitIf(e != nil)
+	case e == nil || e.expiring:
+		markRenewExpiring.HitIf(e != nil)
 		return 0, Unknown
-	case e.noted > 0:
-		markRenewNoted.Hit()
+	case e.checkpointed > 0:
+		markRenewCheckpointed.Hit()
 		return 0, Clear
 	}
-	e.deadline = after(now, e.ttl)
+	e.deadline = deadlineAfter(now, e.ttl)
 	// The heap may look at a lease too early, but never too late. A lease that was extended beyond its TTL ends earlier after a renewal.
-	if e.deadline < e.ends.at {
+	if e.deadline < e.expirySlot.at {
 		markRenewExtended.Hit()
-		l.ends.put(e, e.deadline)
+		l.expiries.put(e, e.deadline)
 	}
 	l.scheduleCheckpoint(e, now)
 	return e.ttl, Renewed
@@ -195,8 +195,8 @@ func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 // Hold keeps a lease from expiring for one TTL, because a renewal has arrived that can't be
 // acknowledged yet. The remaining time that clients see changes only with Renew.
 func (l *Lessor) Hold(now port.Instant, id int64) {
-	if e := l.leases[id]; e != nil && !e.ending {
-		e.heldUntil = after(now, e.ttl)
+	if e := l.leases[id]; e != nil && !e.expiring {
+		e.heldUntil = deadlineAfter(now, e.ttl)
 	}
 }
 
@@ -206,24 +206,24 @@ func (e *lease) expiry() port.Instant { return max(e.deadline, e.heldUntil) }
 // Clearing says that a checkpoint of 0 of this lease is about to be proposed, and returns a name for it; 0 if one is on its way already.
 func (l *Lessor) Clearing(id int64) (token uint64) {
 	e := l.leases[id]
-	if e == nil || e.clearing != 0 {
+	if e == nil || e.resetToken != 0 {
 		return 0
 	}
-	l.clearings++
-	e.clearing = l.clearings
+	l.lastResetToken++
+	e.resetToken = l.lastResetToken
 	l.checkpoints.remove(e)
-	return e.clearing
+	return e.resetToken
 }
 
 // Cleared says what came of that checkpoint. If it was applied, the log gives the lease its full TTL. If nobody saw it applied, the log may not.
 func (l *Lessor) Cleared(now port.Instant, id int64, token uint64, applied bool) {
 	e := l.leases[id]
-	if e == nil || e.clearing != token {
+	if e == nil || e.resetToken != token {
 		return
 	}
-	e.clearing = 0
+	e.resetToken = 0
 	if applied {
-		e.noted = 0
+		e.checkpointed = 0
 	}
 	l.scheduleCheckpoint(e, now)
 }
@@ -237,33 +237,33 @@ func (l *Lessor) Time(now port.Instant, id int64) (granted, remaining int64, fou
 	return e.ttl, max(0, int64(e.deadline.Sub(now)/time.Second)), true
 }
 
-// maxLooks bounds how many leases a call looks at. So a turn stays short when very many come up together, most of which were renewed.
-const maxLooks = 20_000
+// maxVisits bounds how many leases a call looks at. So a turn stays short when very many come up together, most of which were renewed.
+const maxVisits = 20_000
 
 var (
-	markExpiresAgain = mark.New("the end of a lease is proposed again")
-	markExpiryWaits  = mark.New("a lease has passed its deadline while a client's request to end it is in the log")
+	markExpiryRetried = mark.New("the end of a lease is proposed again")
+	markExpiryWaits   = mark.New("a lease has passed its deadline while a client's request to end it is in the log")
 )
 
 // Expired returns up to limit leases whose deadline has passed, in the order of their deadlines. Each of them counts as ending from then on. It is
 // returned again after Options.Retry, unless it was dropped. A lease for which busy says true is passed over, and looked at again after
 // Options.Retry.
 func (l *Lessor) Expired(now port.Instant, limit int, busy func(id int64) bool) (ids []int64) {
-	for looks := 0; looks < maxLooks && len(ids) < limit && len(l.ends.list) > 0; looks++ {
-		e := l.ends.list[0]
-		if e.ends.at > now {
+	for visits := 0; visits < maxVisits && len(ids) < limit && len(l.expiries.list) > 0; visits++ {
+		e := l.expiries.list[0]
+		if e.expirySlot.at > now {
 			break
 		}
-		if !e.ending && e.ends.at != e.expiry() { // renewed or held
-			l.ends.put(e, e.expiry())
+		if !e.expiring && e.expirySlot.at != e.expiry() { // renewed or held
+			l.expiries.put(e, e.expiry())
 			continue
 		}
-		markExpiresAgain.HitIf(e.ending)
-		if !e.ending {
-			e.ending = true
+		markExpiryRetried.HitIf(e.expiring)
+		if !e.expiring {
+			e.expiring = true
 			l.checkpoints.remove(e)
 		}
-		l.ends.put(e, now.Add(l.options.Retry))
+		l.expiries.put(e, now.Add(l.options.Retry))
 		if busy(e.id) {
 			markExpiryWaits.Hit()
 			continue
@@ -282,25 +282,25 @@ type Checkpoint struct {
 // Checkpoints returns up to limit checkpoints that are due, the longest due first. The caller proposes them. If one is lost, the next one makes up
 // for it.
 func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
-	for looks := 0; looks < maxLooks && len(due) < limit && len(l.checkpoints.list) > 0; looks++ {
+	for visits := 0; visits < maxVisits && len(due) < limit && len(l.checkpoints.list) > 0; visits++ {
 		e := l.checkpoints.list[0]
-		if e.checkpoint.at > now {
+		if e.checkpointSlot.at > now {
 			break
 		}
-		if e.checkpoint.at != e.checkpointAt { // renewed
+		if e.checkpointSlot.at != e.checkpointAt { // renewed
 			l.checkpoints.put(e, e.checkpointAt)
 			continue
 		}
 		l.checkpoints.remove(e)
 		l.scheduleCheckpoint(e, now)
 		remaining := int64((e.deadline.Sub(now) + time.Second - 1) / time.Second) // rounded up: never early
-		known := e.ttl
-		if e.noted > 0 {
-			known = e.noted
+		logged := e.ttl
+		if e.checkpointed > 0 {
+			logged = e.checkpointed
 		}
 		// No more than a later leader would give the lease anyway. An extension is not to last.
-		if remaining > 0 && remaining < known {
-			e.noted = remaining
+		if remaining > 0 && remaining < logged {
+			e.checkpointed = remaining
 			due = append(due, Checkpoint{ID: e.id, Remaining: remaining})
 		}
 	}
@@ -310,7 +310,7 @@ func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
 // nextCheckpoint says when a lease's next checkpoint is due, if there is to be one: a lease that has less time left than that is not worth an entry of
 // the log.
 func (l *Lessor) nextCheckpoint(e *lease, now port.Instant) (port.Instant, bool) {
-	if e.clearing != 0 || e.ending || e.deadline.Sub(now) <= l.options.CheckpointInterval {
+	if e.resetToken != 0 || e.expiring || e.deadline.Sub(now) <= l.options.CheckpointInterval {
 		return 0, false
 	}
 	e.checkpointAt = now.Add(l.options.CheckpointInterval)
@@ -322,18 +322,18 @@ func (l *Lessor) scheduleCheckpoint(e *lease, now port.Instant) {
 	switch {
 	case !ok:
 		l.checkpoints.remove(e)
-	case !e.checkpoint.in():
+	case !e.checkpointSlot.queued():
 		l.checkpoints.put(e, at)
 	}
 }
 
-// after is the instant ttl seconds from now, or the end of time if that instant can't be counted.
-func after(now port.Instant, ttl int64) port.Instant {
-	if ttl > int64(endOfTime-now)/int64(time.Second) {
-		return endOfTime
+// deadlineAfter is the instant ttl seconds from now, or the end of time if that instant can't be counted.
+func deadlineAfter(now port.Instant, ttl int64) port.Instant {
+	if ttl > int64(maxDeadline-now)/int64(time.Second) {
+		return maxDeadline
 	}
 	return now.Add(time.Duration(ttl) * time.Second)
 }
 
-// endOfTime is so early that something can be added to it without an overflow.
-const endOfTime = port.Instant(1<<63 - 1 - int64(time.Hour))
+// maxDeadline is so early that something can be added to it without an overflow.
+const maxDeadline = port.Instant(1<<63 - 1 - int64(time.Hour))

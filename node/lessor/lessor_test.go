@@ -493,7 +493,7 @@ func BenchmarkLessor_Renew(b *testing.B) {
 // Where very many leases come up at one time, most of them renewed, it takes several calls to get to those that are due.
 func TestLessor_LooksAtSoManyInACall(t *testing.T) {
 	l := New(Options{CheckpointInterval: 20 * time.Second, Retry: time.Second})
-	const last = maxLooks + 1
+	const last = maxVisits + 1
 	for id := range int64(last) {
 		l.Add(start, id+1, 60)
 	}

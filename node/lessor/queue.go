@@ -9,11 +9,11 @@ import (
 // slot is a lease's place in one of the heaps.
 type slot struct {
 	at port.Instant
-	// place is the index in the heap plus one; 0: it is not there.
-	place int
+	// position is the index in the heap plus one; 0: it is not there.
+	position int
 }
 
-func (s *slot) in() bool { return s.place > 0 }
+func (s *slot) queued() bool { return s.position > 0 }
 
 // queue is a heap of leases by (instant, id). Thanks to the id, the order of what is due does not depend on how it came into the heap.
 type queue struct {
@@ -33,8 +33,8 @@ func (q *queue) append(e *lease, at port.Instant) {
 func (q *queue) put(e *lease, at port.Instant) {
 	s := q.slot(e)
 	s.at = at
-	if s.in() {
-		heap.Fix(q, s.place-1)
+	if s.queued() {
+		heap.Fix(q, s.position-1)
 		return
 	}
 	heap.Push(q, e)
@@ -42,8 +42,8 @@ func (q *queue) put(e *lease, at port.Instant) {
 
 // remove takes a lease out, if it is there.
 func (q *queue) remove(e *lease) {
-	if s := q.slot(e); s.in() {
-		heap.Remove(q, s.place-1)
+	if s := q.slot(e); s.queued() {
+		heap.Remove(q, s.position-1)
 	}
 }
 
@@ -59,14 +59,14 @@ func (q *queue) Less(i, j int) bool {
 // Swap implements heap.Interface.
 func (q *queue) Swap(i, j int) {
 	q.list[i], q.list[j] = q.list[j], q.list[i]
-	q.slot(q.list[i]).place, q.slot(q.list[j]).place = i+1, j+1
+	q.slot(q.list[i]).position, q.slot(q.list[j]).position = i+1, j+1
 }
 
 // Push implements heap.Interface.
 func (q *queue) Push(x any) {
 	e := x.(*lease)
 	q.list = append(q.list, e)
-	q.slot(e).place = len(q.list)
+	q.slot(e).position = len(q.list)
 }
 
 // Pop implements heap.Interface.
@@ -75,6 +75,6 @@ func (q *queue) Pop() any {
 	e := q.list[n]
 	q.list[n] = nil
 	q.list = q.list[:n]
-	q.slot(e).place = 0
+	q.slot(e).position = 0
 	return e
 }

@@ -16,70 +16,70 @@ import (
 // Machine is the replicated state as of the last applied entry. It belongs to the member's turns, as
 // the state machine does; Published is the view that any goroutine may read. Each method is that of
 // statemachine.Machine. One that a part needs is added here if it changes nothing.
-type Machine struct{ of *statemachine.Machine }
+type Machine struct{ machine *statemachine.Machine }
 
 // MachineOf returns the reading side of a state machine.
 func MachineOf(m *statemachine.Machine) Machine { return Machine{m} }
 
 // Where the state stands.
 
-func (m Machine) Applied() (index, term uint64)     { return m.of.Applied() }
-func (m Machine) Revision() int64                   { return m.of.Revision() }
-func (m Machine) StateHash() uint64                 { return m.of.StateHash() }
-func (m Machine) Published() *statemachine.View     { return m.of.Published() }
-func (m Machine) Format() format.Version            { return m.of.Format() }
-func (m Machine) Downgrade() statemachine.Downgrade { return m.of.Downgrade() }
-func (m Machine) ClusterVersion() string            { return m.of.ClusterVersion() }
-func (m Machine) Shipping() statemachine.Shipping   { return m.of.Shipping() }
-func (m Machine) Following() statemachine.Following { return *m.of.Following() }
-func (m Machine) Phase() statemachine.Phase         { return m.of.Following().Phase }
+func (m Machine) Applied() (index, term uint64)     { return m.machine.Applied() }
+func (m Machine) Revision() int64                   { return m.machine.Revision() }
+func (m Machine) StateHash() uint64                 { return m.machine.StateHash() }
+func (m Machine) Published() *statemachine.View     { return m.machine.Published() }
+func (m Machine) Format() format.Version            { return m.machine.Format() }
+func (m Machine) Downgrade() statemachine.Downgrade { return m.machine.Downgrade() }
+func (m Machine) ClusterVersion() string            { return m.machine.ClusterVersion() }
+func (m Machine) Shipping() statemachine.Shipping   { return m.machine.Shipping() }
+func (m Machine) Following() statemachine.Following { return *m.machine.Following() }
+func (m Machine) Phase() statemachine.Phase         { return m.machine.Following().Phase }
 
-func (m Machine) Lease(id int64) (statemachine.Lease, bool) { return m.of.Lease(id) }
+func (m Machine) Lease(id int64) (statemachine.Lease, bool) { return m.machine.Lease(id) }
 
 // Compactions, and where values are.
 
-func (m Machine) CompactRevision() int64 { return m.of.CompactRevision() }
-func (m Machine) Compacting() bool       { return m.of.Compacting() }
-func (m Machine) ValuesOutside() int64   { return m.of.ValuesOutside() }
-func (m Machine) ValuesInFiles() int64   { return m.of.ValuesInFiles() }
+func (m Machine) CompactRevision() int64 { return m.machine.CompactRevision() }
+func (m Machine) Compacting() bool       { return m.machine.Compacting() }
+func (m Machine) ValuesOutside() int64   { return m.machine.ValuesOutside() }
+func (m Machine) ValuesInFiles() int64   { return m.machine.ValuesInFiles() }
 
-func (m Machine) Unpublished() bool { return m.of.Unpublished() }
+func (m Machine) Unpublished() bool { return m.machine.Unpublished() }
 
 // What requests depend on.
 
 func (m Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
-	return m.of.NeedsFindings(r)
+	return m.machine.NeedsFindings(r)
 }
 
-func (m Machine) LacksFindings(r *pb.InternalRaftRequest) bool { return m.of.LacksFindings(r) }
+func (m Machine) LacksFindings(r *pb.InternalRaftRequest) bool { return m.machine.LacksFindings(r) }
 
 func (m Machine) ReadAhead(e *statemachine.Envelope) []*statemachine.ValueError {
-	return m.of.ReadAhead(e)
+	return m.machine.ReadAhead(e)
 }
 
 // The members, and what they have proposed.
 
-func (m Machine) Members() []statemachine.MemberInfo      { return m.of.Members() }
-func (m Machine) Departing() []statemachine.MemberInfo    { return m.of.Departing() }
-func (m Machine) Voters() int                             { return m.of.Voters() }
-func (m Machine) CorruptMembers() []statemachine.MemberID { return m.of.CorruptMembers() }
+func (m Machine) Members() []statemachine.MemberInfo      { return m.machine.Members() }
+func (m Machine) Departing() []statemachine.MemberInfo    { return m.machine.Departing() }
+func (m Machine) Voters() int                             { return m.machine.Voters() }
+func (m Machine) CorruptMembers() []statemachine.MemberID { return m.machine.CorruptMembers() }
 
 func (m Machine) Member(id statemachine.MemberID) (info statemachine.MemberInfo, known bool) {
-	return m.of.Member(id)
+	return m.machine.Member(id)
 }
 
-func (m Machine) Removed(id statemachine.MemberID) bool     { return m.of.Removed(id) }
-func (m Machine) Corrupt(id statemachine.MemberID) bool     { return m.of.Corrupt(id) }
-func (m Machine) HasProposed(id statemachine.MemberID) bool { return m.of.HasProposed(id) }
+func (m Machine) Removed(id statemachine.MemberID) bool     { return m.machine.Removed(id) }
+func (m Machine) Corrupt(id statemachine.MemberID) bool     { return m.machine.Corrupt(id) }
+func (m Machine) HasProposed(id statemachine.MemberID) bool { return m.machine.HasProposed(id) }
 
 func (m Machine) SeenBeyond(proposer statemachine.MemberID, incarnation, sequence uint64) bool {
-	return m.of.SeenBeyond(proposer, incarnation, sequence)
+	return m.machine.SeenBeyond(proposer, incarnation, sequence)
 }
 
 func (m Machine) Seen(proposer statemachine.MemberID, incarnation, sequence uint64) bool {
-	return m.of.Seen(proposer, incarnation, sequence)
+	return m.machine.Seen(proposer, incarnation, sequence)
 }
 
 func (m Machine) LastIncarnation(proposer statemachine.MemberID) uint64 {
-	return m.of.LastIncarnation(proposer)
+	return m.machine.LastIncarnation(proposer)
 }

@@ -6,15 +6,15 @@ import (
 )
 
 // Raft is what raft tells of itself. It belongs to the member's turns.
-type Raft struct{ of *raft.RawNode }
+type Raft struct{ node *raft.RawNode }
 
 // RaftOf returns the reading side of raft.
 func RaftOf(n *raft.RawNode) Raft { return Raft{n} }
 
 // BasicStatus returns raft's term, role, leader and commit index.
-func (r Raft) BasicStatus() raft.BasicStatus { return r.of.BasicStatus() }
+func (r Raft) BasicStatus() raft.BasicStatus { return r.node.BasicStatus() }
 
 // WithProgress shows how far a leader knows each member to be.
 func (r Raft) WithProgress(visit func(id uint64, typ raft.ProgressType, pr tracker.Progress)) {
-	r.of.WithProgress(visit)
+	r.node.WithProgress(visit)
 }

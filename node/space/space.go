@@ -30,61 +30,61 @@ type Use struct {
 }
 
 const (
-	// processBytes is what a member has in memory beside its data, and processLeast what it has for
+	// processBytes is what a member has in memory beside its data, and minProcessBytes what it has for
 	// certain while it loads.
-	processBytes, processLeast = 20 << 20, 12 << 20
-	// unmeasured is how much more than the state says may be needed, in hundredths. Half of that is
+	processBytes, minProcessBytes = 20 << 20, 12 << 20
+	// marginPercent is how much more than the state says may be needed, in hundredths. Half of that is
 	// needed for certain: Go takes some for itself.
-	unmeasured = 10
+	marginPercent = 10
 	// deletionBytes is about what the deletion of a key takes in memory until a compaction.
 	deletionBytes = 80
 )
 
-func withMargin(bytes int64) int64 { return bytes / 100 * (100 + unmeasured) }
+func withMargin(bytes int64) int64 { return bytes / 100 * (100 + marginPercent) }
 
-// loading is how much memory a start takes at least, with so much of state and log. Half of the
+// loadBytes is how much memory a start takes at least, with so much of state and log. Half of the
 // limit is the data's in any case, so that none is too low for a member without keys.
-func (l Limit) loading(data int64) int64 {
-	return data/100*(100+unmeasured/2) + min(processLeast, l.Bytes/2)
+func (l Limit) loadBytes(data int64) int64 {
+	return data/100*(100+marginPercent/2) + min(minProcessBytes, l.Bytes/2)
 }
 
 // Refuses says that so much data certainly does not fit into memory.
-func (l Limit) Refuses(data int64) bool { return l.loading(data) > l.Bytes }
+func (l Limit) Refuses(data int64) bool { return l.loadBytes(data) > l.Bytes }
 
 // Doubts says that so much data may not fit.
 func (l Limit) Doubts(data int64) bool {
 	return data > l.Bytes/2 && withMargin(data+processBytes) > l.Bytes
 }
 
-// restart is about how much memory a start would take now. It is more than a start is refused for.
-func (l Limit) restart(u *Use) int64 {
-	return l.loading(u.Memory+u.Log) + min(processBytes, l.Bytes/2) - min(processLeast, l.Bytes/2)
+// restartBytes is about how much memory a start would take now. It is more than a start is refused for.
+func (l Limit) restartBytes(u *Use) int64 {
+	return l.loadBytes(u.Memory+u.Log) + min(processBytes, l.Bytes/2) - min(minProcessBytes, l.Bytes/2)
 }
 
 // Crowded says that a start may not have enough memory for the state and the present log.
-func (l Limit) Crowded(u *Use) bool { return withMargin(l.restart(u)) > l.Bytes }
+func (l Limit) Crowded(u *Use) bool { return withMargin(l.restartBytes(u)) > l.Bytes }
 
-// cleared is how much a start is sure to succeed with after all keys were deleted, and before the
+// deleteAllBytes is how much a start is sure to succeed with after all keys were deleted, and before the
 // compaction. So nobody who makes room fails for want of it. Even where memory is crowded, the log
 // grows after a snapshot by a quarter of what else makes the next one due.
-func (l Limit) cleared(u *Use) int64 {
-	beside := processBytes + max(64<<20, u.Memory)/4
-	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(beside, l.Bytes/2))
+func (l Limit) deleteAllBytes(u *Use) int64 {
+	overhead := processBytes + max(64<<20, u.Memory)/4
+	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(overhead, l.Bytes/2))
 }
 
 // Shortage says how memory is short, and what to do; empty: it is not. was says that the member
 // was short of something before.
-func (l Limit) Shortage(u *Use, was bool) string {
+func (l Limit) Shortage(u *Use, wasShort bool) string {
 	if l.Bytes == Unbounded {
 		return ""
 	}
-	if need := l.cleared(u); diskspace.Lacks(need, l.Bytes, was) {
+	if need := l.deleteAllBytes(u); diskspace.Lacks(need, l.Bytes, wasShort) {
 		return fmt.Sprintf("memory: the keys and their history use %s, restarting and deleting "+
 			"them needs up to %s, and %s. Delete unneeded keys and compact, or give the member %s",
 			MiB(u.Memory), MiB(need), l, l.More)
 	}
 	// The reserve counts twice: in the state, and in the WAL.
-	if need := l.restart(u) + 2*u.Reserve; diskspace.Lacks(need, l.Bytes, was) {
+	if need := l.restartBytes(u) + 2*u.Reserve; diskspace.Lacks(need, l.Bytes, wasShort) {
 		return fmt.Sprintf("memory: a restart needs %s, because the WAL has grown by %s since "+
 			"the last snapshot, and %s. The next snapshot resolves this; at this write rate, "+
 			"give the member %s", MiB(need), MiB(u.Log), l, l.More)
@@ -116,9 +116,9 @@ func (d *Disks) Reserve(l Limit) int64 {
 }
 
 // Shortage is Limit.Shortage for the disks.
-func (d *Disks) Shortage(u *Use, was bool) string {
+func (d *Disks) Shortage(u *Use, wasShort bool) string {
 	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
-	s, low := diskspace.Disks(*d).Shortage(sizes, u.Reserve, was)
+	s, low := diskspace.Disks(*d).Shortage(sizes, u.Reserve, wasShort)
 	if !low {
 		return ""
 	}

@@ -45,7 +45,7 @@ const (
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	order      = binary.LittleEndian
+	byteOrder  = binary.LittleEndian
 )
 
 // Mark says that the entries up to Index, and no later ones, were applied at a time.
@@ -55,44 +55,48 @@ type Mark struct {
 }
 
 func (m Mark) append(b []byte) []byte {
-	at := len(b)
-	b = order.AppendUint32(append(b, 0, 0, 0, 0), format.Timeline)
-	b = order.AppendUint64(order.AppendUint64(b, m.Index), uint64(m.At.UnixNano()))
-	order.PutUint32(b[at:], crc32.Checksum(b[at+4:], castagnoli))
+	start := len(b)
+	b = byteOrder.AppendUint32(append(b, 0, 0, 0, 0), format.Timeline)
+	b = byteOrder.AppendUint64(byteOrder.AppendUint64(b, m.Index), uint64(m.At.UnixNano()))
+	byteOrder.PutUint32(b[start:], crc32.Checksum(b[start+4:], castagnoli))
 	return b
 }
 
 func decode(b []byte) (m Mark, ok bool) {
-	if crc32.Checksum(b[4:], castagnoli) != order.Uint32(b) || order.Uint32(b[4:]) != format.Timeline {
+	if crc32.Checksum(b[4:], castagnoli) != byteOrder.Uint32(b) || byteOrder.Uint32(b[4:]) != format.Timeline {
 		return m, false
 	}
-	return Mark{Index: order.Uint64(b[8:]), At: time.Unix(0, int64(order.Uint64(b[16:])))}, true
+	return Mark{Index: byteOrder.Uint64(b[8:]), At: time.Unix(0, int64(byteOrder.Uint64(b[16:])))}, true
 }
 
-func name(chapter uint64) string { return fmt.Sprintf("%s%016x%s", filePrefix, chapter, fileSuffix) }
+func fileName(snapshotIndex uint64) string {
+	return fmt.Sprintf("%s%016x%s", filePrefix, snapshotIndex, fileSuffix)
+}
 
-func oldName(chapter uint64) string { return strings.TrimSuffix(name(chapter), fileSuffix) + oldSuffix }
+func oldFileName(snapshotIndex uint64) string {
+	return strings.TrimSuffix(fileName(snapshotIndex), fileSuffix) + oldSuffix
+}
 
 // open tries the old name first, so that a concurrent Rename can't hide the file.
-func open(d port.Disk, chapter uint64) (port.File, error) {
-	f, err := d.Open(oldName(chapter))
+func open(d port.Disk, snapshotIndex uint64) (port.File, error) {
+	f, err := d.Open(oldFileName(snapshotIndex))
 	if errors.Is(err, port.ErrNotExist) {
-		return d.Open(name(chapter))
+		return d.Open(fileName(snapshotIndex))
 	}
 	return f, err
 }
 
 // Rename gives all files their new names, durably. It may overlap RemoveBefore.
 func Rename(d port.Disk) error {
-	found, err := chapters(d)
+	indexes, err := fileIndexes(d)
 	if err != nil {
 		return err
 	}
 	changed := false
-	for _, c := range found {
-		err := d.Rename(oldName(c), name(c))
+	for _, index := range indexes {
+		err := d.Rename(oldFileName(index), fileName(index))
 		if err != nil && !errors.Is(err, port.ErrNotExist) {
-			return fmt.Errorf("timeline: rename %s: %w", oldName(c), err)
+			return fmt.Errorf("timeline: rename %s: %w", oldFileName(index), err)
 		}
 		changed = changed || err == nil
 	}
@@ -102,40 +106,40 @@ func Rename(d port.Disk) error {
 	return d.SyncDir()
 }
 
-// chapters returns the indexes with which the files begin, in order.
-func chapters(d port.Disk) (found []uint64, err error) {
+// fileIndexes returns the indexes with which the files begin, in order.
+func fileIndexes(d port.Disk) (indexes []uint64, err error) {
 	names, err := d.List()
 	if err != nil {
 		return nil, fmt.Errorf("timeline: list: %w", err)
 	}
 	for _, n := range names { // sorted
 		hex, _, _ := strings.Cut(strings.TrimPrefix(n, filePrefix), ".")
-		if index, err := strconv.ParseUint(hex, 16, 64); err == nil && (n == name(index) || n == oldName(index)) {
-			found = append(found, index)
+		if index, err := strconv.ParseUint(hex, 16, 64); err == nil && (n == fileName(index) || n == oldFileName(index)) {
+			indexes = append(indexes, index)
 		}
 	}
-	return slices.Compact(found), nil
+	return slices.Compact(indexes), nil
 }
 
 // Note appends marks to the file that begins with the snapshot of index chapter, and makes the file if there is none. When it returns, the marks are durable.
 // A new file gets the name that builds before format.FileNames read.
-func Note(d port.Disk, chapter uint64, marks []Mark) error {
-	return appendMarks(d, chapter, oldName(chapter), marks)
+func Note(d port.Disk, snapshotIndex uint64, marks []Mark) error {
+	return appendMarks(d, snapshotIndex, oldFileName(snapshotIndex), marks)
 }
 
 // NoteRenamed is Note for a directory whose files have their new names.
-func NoteRenamed(d port.Disk, chapter uint64, marks []Mark) error {
-	return appendMarks(d, chapter, name(chapter), marks)
+func NoteRenamed(d port.Disk, snapshotIndex uint64, marks []Mark) error {
+	return appendMarks(d, snapshotIndex, fileName(snapshotIndex), marks)
 }
 
-func appendMarks(d port.Disk, chapter uint64, file string, marks []Mark) error {
-	var text []byte
+func appendMarks(d port.Disk, snapshotIndex uint64, file string, marks []Mark) error {
+	var buf []byte
 	for _, m := range marks {
-		text = m.append(text)
+		buf = m.append(buf)
 	}
-	f, err := open(d, chapter)
-	fresh := errors.Is(err, port.ErrNotExist)
-	if fresh {
+	f, err := open(d, snapshotIndex)
+	isNew := errors.Is(err, port.ErrNotExist)
+	if isNew {
 		f, err = d.Create(file, 0)
 	}
 	if err != nil {
@@ -143,12 +147,12 @@ func appendMarks(d port.Disk, chapter uint64, file string, marks []Mark) error {
 	}
 	size, err := f.Size()
 	if err == nil {
-		_, err = f.WriteAt(text, size/markBytes*markBytes) // over what is left of a torn mark
+		_, err = f.WriteAt(buf, size/markBytes*markBytes) // over what is left of a torn mark
 	}
 	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil && fresh {
+	if err = errors.Join(err, f.Close()); err == nil && isNew {
 		err = d.SyncDir()
 	}
 	if err != nil {
@@ -159,57 +163,57 @@ func appendMarks(d port.Disk, chapter uint64, file string, marks []Mark) error {
 
 // Read returns all marks, in the order in which they were made. The clock may have been set back between two of them.
 func Read(d port.Disk) ([]Mark, error) {
-	found, err := chapters(d)
+	indexes, err := fileIndexes(d)
 	if err != nil {
 		return nil, err
 	}
 	var marks []Mark
-	for _, c := range found {
-		of, err := read(d, c, -1)
+	for _, index := range indexes {
+		fileMarks, err := read(d, index, -1)
 		if err != nil {
 			return nil, err
 		}
-		marks = append(marks, of...)
+		marks = append(marks, fileMarks...)
 	}
 	return marks, nil
 }
 
-// lateMarks is how many marks at the beginning of a file may be of entries before its snapshot, with some to spare: they were made before it, and written after it.
-const lateMarks = 64
+// maxLateMarks is how many marks at the beginning of a file may be of entries before its snapshot, with some to spare: they were made before it, and written after it.
+const maxLateMarks = 64
 
 // Began returns the first mark of the file that begins with the snapshot of an index, which is of that entry or a later one. ok is false if there is none.
-func Began(d port.Disk, chapter uint64) (m Mark, ok bool, err error) {
-	marks, err := read(d, chapter, lateMarks)
+func Began(d port.Disk, snapshotIndex uint64) (m Mark, ok bool, err error) {
+	marks, err := read(d, snapshotIndex, maxLateMarks)
 	if errors.Is(err, port.ErrNotExist) {
 		return m, false, nil
 	}
-	if at := slices.IndexFunc(marks, func(m Mark) bool { return m.Index >= chapter }); err == nil && at >= 0 {
-		return marks[at], true, nil
+	if i := slices.IndexFunc(marks, func(m Mark) bool { return m.Index >= snapshotIndex }); err == nil && i >= 0 {
+		return marks[i], true, nil
 	}
 	return m, false, err
 }
 
 // read returns the intact ones of the first marks of a file; of all, if most is negative.
-func read(d port.Disk, chapter uint64, most int64) (marks []Mark, err error) {
-	f, err := open(d, chapter)
+func read(d port.Disk, snapshotIndex uint64, limit int64) (marks []Mark, err error) {
+	f, err := open(d, snapshotIndex)
 	if err != nil {
-		return nil, fmt.Errorf("timeline: open %s: %w", name(chapter), err)
+		return nil, fmt.Errorf("timeline: open %s: %w", fileName(snapshotIndex), err)
 	}
 	defer f.Close() // it was opened for reading, so an error of Close loses nothing
 	size, err := f.Size()
 	if err != nil {
-		return nil, fmt.Errorf("timeline: size of %s: %w", name(chapter), err)
+		return nil, fmt.Errorf("timeline: size of %s: %w", fileName(snapshotIndex), err)
 	}
 	n := size / markBytes
-	if most >= 0 {
-		n = min(n, most)
+	if limit >= 0 {
+		n = min(n, limit)
 	}
 	b := make([]byte, n*markBytes)
 	if read, err := f.ReadAt(b, 0); read < len(b) {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		return nil, fmt.Errorf("timeline: read %s: %w", name(chapter), err)
+		return nil, fmt.Errorf("timeline: read %s: %w", fileName(snapshotIndex), err)
 	}
 	for ; len(b) > 0; b = b[markBytes:] {
 		if m, ok := decode(b[:markBytes]); ok {
@@ -231,15 +235,15 @@ func At(marks []Mark, t time.Time) (m Mark, ok bool) {
 
 // RemoveBefore removes the files that begin with snapshots of entries before index.
 func RemoveBefore(d port.Disk, index uint64) error {
-	found, err := chapters(d)
+	indexes, err := fileIndexes(d)
 	if err != nil {
 		return err
 	}
-	for _, c := range found {
-		if c >= index {
+	for _, fileIndex := range indexes {
+		if fileIndex >= index {
 			break
 		}
-		for _, file := range []string{oldName(c), name(c)} {
+		for _, file := range []string{oldFileName(fileIndex), fileName(fileIndex)} {
 			if err := d.Remove(file); err != nil && !errors.Is(err, port.ErrNotExist) {
 				return fmt.Errorf("timeline: remove %s: %w", file, err)
 			}

@@ -118,7 +118,7 @@ func TestRename_SurvivesACrashAtEveryStep(t *testing.T) {
 			}
 			must(RemoveBefore(left, 16))
 			must(Rename(left))
-			if names, _ := left.List(); !slices.Equal(names, []string{name(16), name(32)}) {
+			if names, _ := left.List(); !slices.Equal(names, []string{fileName(16), fileName(32)}) {
 				t.Fatalf("step %d: files %v", step, names)
 			}
 		}

@@ -23,11 +23,11 @@ import (
 //	exp       when it ends: seconds since 1970. Without it, or with 0, it does not end by itself
 //	index     the log index by which it was made. Tokens that somebody else has made don't have it
 type JWT struct {
-	method       jwt.SigningMethod
-	sign, verify any // keys; sign is nil where this member only reads tokens
-	ttl          time.Duration
-	now          func() time.Time
-	parser       *jwt.Parser
+	method             jwt.SigningMethod
+	signKey, verifyKey any // keys; sign is nil where this member only reads tokens
+	ttl                time.Duration
+	now                func() time.Time
+	parser             *jwt.Parser
 }
 
 var _ call.Tokens = (*JWT)(nil)
@@ -70,7 +70,7 @@ func (j *JWT) readKeys(public, private []byte) error {
 		if len(private) == 0 {
 			return ErrNoKey
 		}
-		j.sign, j.verify = private, private
+		j.signKey, j.verifyKey = private, private
 		return nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS:
 		return readPair(j, public, private, jwt.ParseRSAPublicKeyFromPEM, jwt.ParseRSAPrivateKeyFromPEM)
@@ -87,9 +87,9 @@ func readPair[Public, Private any](j *JWT, public, private []byte, readPublic fu
 		if err != nil {
 			return fmt.Errorf("priv-key: %w", err)
 		}
-		j.sign = key
-		if own, ok := any(key).(interface{ Public() crypto.PublicKey }); ok {
-			j.verify = own.Public()
+		j.signKey = key
+		if signer, ok := any(key).(interface{ Public() crypto.PublicKey }); ok {
+			j.verifyKey = signer.Public()
 		}
 	}
 	if len(public) > 0 {
@@ -97,62 +97,62 @@ func readPair[Public, Private any](j *JWT, public, private []byte, readPublic fu
 		if err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
-		if given, ok := any(key).(interface{ Equal(crypto.PublicKey) bool }); ok && j.verify != nil && !given.Equal(j.verify) {
+		if given, ok := any(key).(interface{ Equal(crypto.PublicKey) bool }); ok && j.verifyKey != nil && !given.Equal(j.verifyKey) {
 			return errors.New("pub-key does not match priv-key: this member could not verify its " +
 				"own tokens")
 		}
-		j.verify = key
+		j.verifyKey = key
 	}
 	return nil
 }
 
 // Issue implements call.Tokens.
 func (j *JWT) Issue(v *statemachine.View, user string) (string, error) {
-	if j.sign == nil {
+	if j.signKey == nil {
 		return "", errVerifyOnly
 	}
 	index, _ := v.Applied()
 	_, revision := v.Auth()
 	return jwt.NewWithClaims(j.method, jwt.MapClaims{
 		"username": user, "revision": revision, "index": index, "exp": j.now().Add(j.ttl).Unix(),
-	}).SignedString(j.sign)
+	}).SignedString(j.signKey)
 }
 
 // Read implements call.Tokens.
 func (j *JWT) Read(v *statemachine.View, text string) (statemachine.Caller, error) {
-	on, known := v.Auth()
+	authEnabled, authRevision := v.Auth()
 	claims := jwt.MapClaims{}
-	if _, err := j.parser.ParseWithClaims(text, claims, func(*jwt.Token) (any, error) { return j.verify, nil }); err != nil {
-		return refused(on)
+	if _, err := j.parser.ParseWithClaims(text, claims, func(*jwt.Token) (any, error) { return j.verifyKey, nil }); err != nil {
+		return rejectInvalid(authEnabled)
 	}
 	user, _ := claims["username"].(string)
-	revision, dated := count(claims["revision"])
-	index, _ := count(claims["index"])
-	if user == "" || !dated {
-		return refused(on)
+	revision, hasRevision := parseUint(claims["revision"])
+	index, _ := parseUint(claims["index"])
+	if user == "" || !hasRevision {
+		return rejectInvalid(authEnabled)
 	}
 	applied, _ := v.Applied()
 	switch {
-	case index > applied, revision > known:
+	case index > applied, revision > authRevision:
 		return statemachine.Caller{}, call.ErrBehind
-	case !on:
+	case !authEnabled:
 		return statemachine.Caller{}, nil
 	}
 	return statemachine.Caller{User: user, AuthRevision: revision}, nil
 }
 
-// refused is the answer to a token that proves nothing. While authentication is off nobody has to
+// rejectInvalid is the answer to a token that proves nothing. While authentication is off nobody has to
 // prove anything.
-func refused(on bool) (statemachine.Caller, error) {
-	if on {
+func rejectInvalid(authEnabled bool) (statemachine.Caller, error) {
+	if authEnabled {
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return statemachine.Caller{}, nil
 }
 
-// count reads a number in JSON, however it is written there (3, 3.0, 3e0). Those from 2^53 on,
+// parseUint reads a number in JSON, however it is written there (3, 3.0, 3e0). Those from 2^53 on,
 // which JSON does not hold exactly, are beyond any revision, and all the same.
-func count(claim any) (uint64, bool) {
+func parseUint(claim any) (uint64, bool) {
 	n, ok := claim.(float64)
 	if !ok || n < 0 {
 		return 0, false

@@ -29,7 +29,7 @@ type Simple struct {
 	cluster uint64
 	ttl     time.Duration
 	now     func() time.Time
-	uses    uses
+	cache   tokenCache
 }
 
 var _ call.Tokens = (*Simple)(nil)
@@ -59,56 +59,56 @@ func (s *Simple) sign(key, content []byte) []byte {
 
 // Read implements call.Tokens.
 func (s *Simple) Read(v *statemachine.View, text string) (statemachine.Caller, error) {
-	on, _ := v.Auth()
-	if used := s.uses.find(text); on && used != nil && used.key == string(v.TokenKey()) {
-		if !used.again(s.now(), s.ttl) {
+	authEnabled, _ := v.Auth()
+	if cached := s.cache.find(text); authEnabled && cached != nil && cached.key == string(v.TokenKey()) {
+		if !cached.touch(s.now(), s.ttl) {
 			return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 		}
-		return used.caller, nil
+		return cached.caller, nil
 	}
 	t, ok := parse(text)
 	applied, _ := v.Applied()
 	switch {
 	case ok && t.index > applied:
 		return statemachine.Caller{}, call.ErrBehind
-	case !on:
+	case !authEnabled:
 		return statemachine.Caller{}, nil
-	case !ok, !hmac.Equal(t.signature, s.sign(v.TokenKey(), t.content)), s.now().Sub(t.made) > s.ttl:
+	case !ok, !hmac.Equal(t.signature, s.sign(v.TokenKey(), t.content)), s.now().Sub(t.issued) > s.ttl:
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
-	s.uses.add(text, string(v.TokenKey()), t.caller, s.now(), s.ttl)
+	s.cache.add(text, string(v.TokenKey()), t.caller, s.now(), s.ttl)
 	return t.caller, nil
 }
 
-// parsed is what a token says. Anybody can write one: what it says counts only once the signature is checked.
-type parsed struct {
+// parsedToken is what a token says. Anybody can write one: what it says counts only once the signature is checked.
+type parsedToken struct {
 	index              uint64
 	caller             statemachine.Caller
-	made               time.Time
+	issued             time.Time
 	content, signature []byte
 }
 
-func parse(text string) (t parsed, ok bool) {
+func parse(text string) (t parsedToken, ok bool) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) < signatureBytes {
 		return t, false
 	}
 	t.content, t.signature = b[:len(b)-signatureBytes], b[len(b)-signatureBytes:]
-	left := t.content
-	number := func(read func([]byte) (uint64, int)) uint64 {
-		n, size := read(left)
+	rest := t.content
+	next := func(read func([]byte) (uint64, int)) uint64 {
+		n, size := read(rest)
 		if size <= 0 {
-			left = nil
+			rest = nil
 			return 0
 		}
-		left = left[size:]
+		rest = rest[size:]
 		return n
 	}
-	t.index, t.caller.AuthRevision = number(binary.Uvarint), number(binary.Uvarint)
-	t.made = time.Unix(int64(number(func(b []byte) (uint64, int) {
+	t.index, t.caller.AuthRevision = next(binary.Uvarint), next(binary.Uvarint)
+	t.issued = time.Unix(int64(next(func(b []byte) (uint64, int) {
 		n, size := binary.Varint(b)
 		return uint64(n), size
 	})), 0)
-	t.caller.User = string(left)
+	t.caller.User = string(rest)
 	return t, t.caller.User != ""
 }

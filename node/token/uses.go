@@ -8,83 +8,83 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// uses are the tokens that this member has seen, with their last uses, so that a token in use goes on, and is not checked anew each time. There are no locks: a list that changes is replaced.
-type uses struct {
-	lists [1024]atomic.Pointer[use]
+// tokenCache are the tokens that this member has seen, with their last uses, so that a token in use goes on, and is not checked anew each time. There are no locks: a list that changes is replaced.
+type tokenCache struct {
+	buckets [1024]atomic.Pointer[cacheEntry]
 }
 
-// use is one token. Only last changes.
-type use struct {
+// cacheEntry is one token. Only last changes.
+type cacheEntry struct {
 	token, key string
 	caller     statemachine.Caller
-	last       atomic.Int64 // seconds since 1970
-	next       *use
+	lastUsed   atomic.Int64 // seconds since 1970
+	next       *cacheEntry
 }
 
-func (s *uses) list(token string) *atomic.Pointer[use] {
+func (c *tokenCache) bucket(token string) *atomic.Pointer[cacheEntry] {
 	h := fnv.New32a()
 	h.Write([]byte(token[max(0, len(token)-16):])) // the signature, which differs the most
-	return &s.lists[h.Sum32()%uint32(len(s.lists))]
+	return &c.buckets[h.Sum32()%uint32(len(c.buckets))]
 }
 
-func (s *uses) find(token string) *use {
-	for u := s.list(token).Load(); u != nil; u = u.next {
-		if u.token == token {
-			return u
+func (c *tokenCache) find(token string) *cacheEntry {
+	for e := c.bucket(token).Load(); e != nil; e = e.next {
+		if e.token == token {
+			return e
 		}
 	}
 	return nil
 }
 
-// again notes a use. False: the last one was too long ago.
-func (u *use) again(now time.Time, ttl time.Duration) bool {
-	last := u.last.Load()
+// touch notes a use. False: the last one was too long ago.
+func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
+	last := e.lastUsed.Load()
 	if now.Sub(time.Unix(last, 0)) > ttl {
 		return false
 	}
 	if now.Unix() > last {
-		u.last.Store(now.Unix())
+		e.lastUsed.Store(now.Unix())
 	}
 	return true
 }
 
-// usesPerUser is how many tokens of one user a list has at most. Somebody who logs in again and again must not fill the memory, nor make the lists long for others. What is forgotten here is
+// maxEntriesPerUser is how many tokens of one user a list has at most. Somebody who logs in again and again must not fill the memory, nor make the lists long for others. What is forgotten here is
 // checked anew, and lasts from when it was made.
-const usesPerUser = 16
+const maxEntriesPerUser = 16
 
 // add takes a token in, and forgets those of its list that have ended.
-func (s *uses) add(token, key string, who statemachine.Caller, now time.Time, ttl time.Duration) {
-	list := s.list(token)
+func (c *tokenCache) add(token, key string, caller statemachine.Caller, now time.Time, ttl time.Duration) {
+	bucket := c.bucket(token)
 	for {
-		old := list.Load()
-		first := &use{token: token, key: key, caller: who}
-		first.last.Store(now.Unix())
-		goes := old.oldest(who.User)
-		for u := old; u != nil; u = u.next {
-			last := u.last.Load()
-			if u != goes && u.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
-				kept := &use{token: u.token, key: u.key, caller: u.caller, next: first.next}
-				kept.last.Store(last)
+		old := bucket.Load()
+		first := &cacheEntry{token: token, key: key, caller: caller}
+		first.lastUsed.Store(now.Unix())
+		evicted := old.evictionCandidate(caller.User)
+		for e := old; e != nil; e = e.next {
+			last := e.lastUsed.Load()
+			if e != evicted && e.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
+				kept := &cacheEntry{token: e.token, key: e.key, caller: e.caller, next: first.next}
+				kept.lastUsed.Store(last)
 				first.next = kept
 			}
 		}
-		if list.CompareAndSwap(old, first) {
+		if bucket.CompareAndSwap(old, first) {
 			return
 		}
 	}
 }
 
-// oldest is the token of a user that was not used for the longest time, if the list from u on has as many of the user as it may.
-func (u *use) oldest(user string) (oldest *use) {
+// evictionCandidate is the token of a user that was not used for the longest time, if the list from u on has as many of the user as it may.
+func (e *cacheEntry) evictionCandidate(user string) (oldest *cacheEntry) {
 	n := 0
-	for ; u != nil; u = u.next {
-		if u.caller.User == user {
-			if n++; oldest == nil || u.last.Load() < oldest.last.Load() {
-				oldest = u
+	for ; e != nil; e = e.next {
+		if e.caller.User == user {
+			if n++; oldest == nil || e.lastUsed.Load() < oldest.lastUsed.Load() {
+				oldest = e
 			}
 		}
 	}
-	if n < usesPerUser {
+	if n < maxEntriesPerUser {
 		return nil
 	}
 	return oldest

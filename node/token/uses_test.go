@@ -10,19 +10,19 @@ import (
 
 // Who logs in again and again does not fill the memory, and costs others nothing.
 func TestUses_ManyTokensOfOneUser(t *testing.T) {
-	var all uses
+	var all tokenCache
 	now := time.Unix(1000, 0)
 	all.add("of somebody else", "k", statemachine.Caller{User: "somebody else"}, now, time.Hour)
-	const tokens = 4 * usesPerUser * len(all.lists)
+	const tokens = 4 * maxEntriesPerUser * len(all.buckets)
 	for i := range tokens {
 		all.add(fmt.Sprintf("token %d", i), "k", statemachine.Caller{User: "busy"}, now.Add(time.Duration(i)*time.Millisecond), time.Hour)
 	}
-	for i := range all.lists {
+	for i := range all.buckets {
 		n := 0
-		for u := all.lists[i].Load(); u != nil; u = u.next {
+		for u := all.buckets[i].Load(); u != nil; u = u.next {
 			n++
 		}
-		if n > usesPerUser+1 {
+		if n > maxEntriesPerUser+1 {
 			t.Fatalf("a list has %d tokens", n)
 		}
 	}

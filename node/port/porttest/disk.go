@@ -27,11 +27,11 @@ func TestDisk(t *testing.T, newDisk func() port.Disk) {
 		{"WriteKeepsNoHoldOfItsArgument", writeCopies},
 		{"ReadStopsAtTheEnd", readStops},
 		{"HandlesShareTheFile", handlesShare},
-		{"ReopenedFileHasItsContent", reopened},
+		{"ReopenedFileHasItsContent", reopenKeepsContent},
 		{"RenameReplaces", renameReplaces},
 		{"RenameNeedsAFile", renameNeedsAFile},
 		{"RenamedFileStaysOpen", renamedStaysOpen},
-		{"RemoveTakesTheName", removeTakes},
+		{"RemoveTakesTheName", removeFreesName},
 		{"RemoveNeedsAFile", removeNeedsAFile},
 		{"ListIsSorted", listSorted},
 		{"SyncKeepsContent", syncKeeps},
@@ -140,7 +140,7 @@ func handlesShare(t *testing.T, d port.Disk) {
 	closeFile(t, two)
 }
 
-func reopened(t *testing.T, d port.Disk) {
+func reopenKeepsContent(t *testing.T, d port.Disk) {
 	f := create(t, d, "f", 10)
 	write(t, f, "abc", 2)
 	closeFile(t, f)
@@ -189,7 +189,7 @@ func renamedStaysOpen(t *testing.T, d port.Disk) {
 	closeFile(t, f)
 }
 
-func removeTakes(t *testing.T, d port.Disk) {
+func removeFreesName(t *testing.T, d port.Disk) {
 	f := create(t, d, "f", 0)
 	write(t, f, "old", 0)
 	closeFile(t, f)

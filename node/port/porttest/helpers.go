@@ -52,17 +52,17 @@ func expectContent(t *testing.T, f port.File, want []byte) {
 	if len(want) == 0 {
 		return
 	}
-	have := make([]byte, len(want))
-	n, err := f.ReadAt(have, 0)
+	got := make([]byte, len(want))
+	n, err := f.ReadAt(got, 0)
 	if n != len(want) {
 		t.Fatalf("ReadAt read %d of %d bytes, error %v", n, len(want), err)
 	}
-	if !bytes.Equal(have, want) {
+	if !bytes.Equal(got, want) {
 		i := 0
-		for have[i] == want[i] {
+		for got[i] == want[i] {
 			i++
 		}
-		t.Fatalf("the content differs from byte %d of %d on: %d, want %d", i, len(want), have[i], want[i])
+		t.Fatalf("the content differs from byte %d of %d on: %d, want %d", i, len(want), got[i], want[i])
 	}
 }
 

@@ -30,8 +30,8 @@ type Stations struct {
 	Advance func()
 }
 
-// patience is how often a suite lets time pass before it gives up on something that must happen.
-const patience = 10000
+// maxAttempts is how often a suite lets time pass before it gives up on something that must happen.
+const maxAttempts = 10000
 
 // TestNetwork holds a port.Network to its contract. join returns n members on a network that loses nothing for good: of a
 // message that is sent again and again, one arrives.
@@ -43,17 +43,17 @@ func TestNetwork(t *testing.T, join func(t *testing.T, n int) Stations) {
 		{"MessagesArriveAsSent", messagesArrive},
 		{"WhatIsDamagedOnTheWayIsLost", damagedIsLost},
 		{"UnknownMembersAreLostMessages", unknownIsLost},
-		{"NobodyIsHeardBeforeSetPeers", nobodyBefore},
-		{"WhoWasRemovedIsNotHeard", removed},
-		{"WhoIsNotKnownYetIsHeardAndAnswered", notKnownYet},
-		{"WhoDoesNotReadWhatIsNeededIsNotHeard", outdated},
+		{"NobodyIsHeardBeforeSetPeers", nothingBeforeSetPeers},
+		{"WhoWasRemovedIsNotHeard", removedIsCutOff},
+		{"WhoIsNotKnownYetIsHeardAndAnswered", unlistedIsAccepted},
+		{"WhoDoesNotReadWhatIsNeededIsNotHeard", outdatedIsCutOff},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, join(t, 3)) })
 	}
 }
 
-// introduce tells members who is in the cluster.
-func (s Stations) introduce(members []port.MemberID, to ...port.MemberID) {
+// setPeers tells members who is in the cluster.
+func (s Stations) setPeers(members []port.MemberID, to ...port.MemberID) {
 	var peers []port.Peer
 	for _, id := range members {
 		peers = append(peers, port.Peer{ID: id, URLs: s.URLs(id)})
@@ -73,26 +73,26 @@ func (s Stations) arrived(from, to port.MemberID, payload []byte) bool {
 	return false
 }
 
-// reach sends until the payload arrives.
-func (s Stations) reach(t *testing.T, from, to port.MemberID, class port.Class, payload []byte) {
+// sendUntilReceived sends until the payload arrives.
+func (s Stations) sendUntilReceived(t *testing.T, from, to port.MemberID, class port.Class, payload []byte) {
 	t.Helper()
-	for range patience {
+	for range maxAttempts {
 		s.Networks[from-1].Send(to, class, bytes.Clone(payload))
 		s.Advance()
 		if s.arrived(from, to, payload) {
 			return
 		}
 	}
-	t.Fatalf("of %d messages of %d bytes and class %d from %d to %d none arrived", patience, len(payload), class, from, to)
+	t.Fatalf("of %d messages of %d bytes and class %d from %d to %d none arrived", maxAttempts, len(payload), class, from, to)
 }
 
-var everybody = []port.MemberID{1, 2, 3}
+var allMembers = []port.MemberID{1, 2, 3}
 
 func messagesArrive(t *testing.T, s Stations) {
-	s.introduce(everybody, everybody...)
+	s.setPeers(allMembers, allMembers...)
 	sent := map[string]bool{}
-	for _, from := range everybody {
-		for _, to := range everybody {
+	for _, from := range allMembers {
+		for _, to := range allMembers {
 			if from == to {
 				continue
 			}
@@ -100,12 +100,12 @@ func messagesArrive(t *testing.T, s Stations) {
 				for _, n := range []int{0, 1, 100_000} {
 					payload := append(fmt.Appendf(nil, "%d to %d, class %d, %d bytes", from, to, class, n), make([]byte, n)...)
 					sent[string(payload)] = true
-					s.reach(t, from, to, class, payload)
+					s.sendUntilReceived(t, from, to, class, payload)
 				}
 			}
 		}
 	}
-	for _, to := range everybody {
+	for _, to := range allMembers {
 		for _, m := range s.Arrived(to) {
 			if m.Formats != nil {
 				continue
@@ -119,8 +119,8 @@ func messagesArrive(t *testing.T, s Stations) {
 
 // damagedIsLost sends over lines on which bits flip: what arrives is what was sent, and where the lines are good again, everything gets through.
 func damagedIsLost(t *testing.T, s Stations) {
-	s.introduce(everybody, everybody...)
-	s.reach(t, 1, 2, port.Normal, []byte("before"))
+	s.setPeers(allMembers, allMembers...)
+	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("before"))
 	sent := map[string]bool{"before": true, "after": true}
 	s.Noise(true)
 	for i := range 300 {
@@ -130,7 +130,7 @@ func damagedIsLost(t *testing.T, s Stations) {
 		s.Advance()
 	}
 	s.Noise(false)
-	s.reach(t, 1, 2, port.Normal, []byte("after"))
+	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("after"))
 	for _, m := range s.Arrived(2) {
 		if m.Formats == nil && !sent[string(m.Payload)] {
 			t.Errorf("%.40q (%d bytes) arrived, which nobody has sent", m.Payload, len(m.Payload))
@@ -139,12 +139,12 @@ func damagedIsLost(t *testing.T, s Stations) {
 }
 
 func unknownIsLost(t *testing.T, s Stations) {
-	s.introduce(everybody, everybody...)
+	s.setPeers(allMembers, allMembers...)
 	s.Networks[0].Send(99, port.Normal, []byte("to nobody"))
 	s.Networks[0].Send(0, port.Normal, []byte("to nobody"))
-	s.reach(t, 1, 2, port.Normal, []byte("to somebody"))
-	for _, id := range everybody {
-		for _, from := range everybody {
+	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("to somebody"))
+	for _, id := range allMembers {
+		for _, from := range allMembers {
 			if s.arrived(from, id, []byte("to nobody")) {
 				t.Errorf("a message to nobody came to %d", id)
 			}
@@ -152,8 +152,8 @@ func unknownIsLost(t *testing.T, s Stations) {
 	}
 }
 
-func nobodyBefore(t *testing.T, s Stations) {
-	s.introduce(everybody, 1, 3)
+func nothingBeforeSetPeers(t *testing.T, s Stations) {
+	s.setPeers(allMembers, 1, 3)
 	for range 20 {
 		s.Networks[0].Send(2, port.Urgent, []byte("early"))
 		s.Advance()
@@ -161,35 +161,35 @@ func nobodyBefore(t *testing.T, s Stations) {
 	if s.arrived(1, 2, []byte("early")) {
 		t.Error("a member that knows nobody was delivered a message")
 	}
-	s.reach(t, 1, 3, port.Urgent, []byte("in time"))
-	s.introduce(everybody, 2)
-	s.reach(t, 1, 2, port.Urgent, []byte("in time"))
+	s.sendUntilReceived(t, 1, 3, port.Urgent, []byte("in time"))
+	s.setPeers(allMembers, 2)
+	s.sendUntilReceived(t, 1, 2, port.Urgent, []byte("in time"))
 }
 
-// notKnownYet has member 1 know nobody but 2. Member 3 knows all.
-func notKnownYet(t *testing.T, s Stations) {
-	s.introduce([]port.MemberID{1, 2}, 1)
-	s.introduce(everybody, 2, 3)
-	s.reach(t, 3, 1, port.Normal, []byte("question"))
-	s.reach(t, 1, 3, port.Normal, []byte("answer"))
+// unlistedIsAccepted has member 1 know nobody but 2. Member 3 knows all.
+func unlistedIsAccepted(t *testing.T, s Stations) {
+	s.setPeers([]port.MemberID{1, 2}, 1)
+	s.setPeers(allMembers, 2, 3)
+	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("question"))
+	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("answer"))
 	if s.Networks[0].ConnectedFor(3) == 0 {
 		t.Error("two members that have heard each other are not connected")
 	}
 }
 
-// removed tells member 1 alone that member 3 was removed: neither hears the other, and 2 goes on with both.
-func removed(t *testing.T, s Stations) {
-	s.introduce(everybody, everybody...)
-	s.reach(t, 1, 3, port.Normal, []byte("before"))
-	s.reach(t, 3, 1, port.Normal, []byte("before"))
+// removedIsCutOff tells member 1 alone that member 3 was removed: neither hears the other, and 2 goes on with both.
+func removedIsCutOff(t *testing.T, s Stations) {
+	s.setPeers(allMembers, allMembers...)
+	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("before"))
+	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("before"))
 	s.Networks[0].SetPeers([]port.Peer{{ID: 1, URLs: s.URLs(1)}, {ID: 2, URLs: s.URLs(2)}, {ID: 3, Removed: true}})
 	for i := range 20 {
 		s.Networks[0].Send(3, port.Normal, []byte("removed"))
 		s.Networks[2].Send(1, port.Normal, []byte("removed"))
-		note := fmt.Appendf(nil, "note %d", i)
-		s.reach(t, 1, 2, port.Normal, note)
-		s.reach(t, 2, 3, port.Normal, note)
-		s.reach(t, 3, 2, port.Normal, note)
+		payload := fmt.Appendf(nil, "note %d", i)
+		s.sendUntilReceived(t, 1, 2, port.Normal, payload)
+		s.sendUntilReceived(t, 2, 3, port.Normal, payload)
+		s.sendUntilReceived(t, 3, 2, port.Normal, payload)
 	}
 	if s.arrived(1, 3, []byte("removed")) {
 		t.Error("member 1 sent to one that was removed")
@@ -200,41 +200,41 @@ func removed(t *testing.T, s Stations) {
 	if s.Networks[0].ConnectedFor(3) != 0 {
 		t.Error("member 1 is connected to one that was removed")
 	}
-	s.introduce(everybody, 1)
-	s.reach(t, 1, 3, port.Normal, []byte("after"))
-	s.reach(t, 3, 1, port.Normal, []byte("after"))
+	s.setPeers(allMembers, 1)
+	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("after"))
+	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("after"))
 }
 
 var (
-	older   = port.Formats{Reads: format.Range{Oldest: 1, Newest: 1}, Needs: 1}
-	newer   = port.Formats{Reads: format.Range{Oldest: 1, Newest: 2}, Needs: 1}
-	goneOn  = port.Formats{Reads: format.Range{Oldest: 1, Newest: 2}, Needs: 2}
-	formats = []port.Formats{newer, newer, older}
+	older    = port.Formats{Reads: format.Range{Oldest: 1, Newest: 1}, Needs: 1}
+	newer    = port.Formats{Reads: format.Range{Oldest: 1, Newest: 2}, Needs: 1}
+	upgraded = port.Formats{Reads: format.Range{Oldest: 1, Newest: 2}, Needs: 2}
+	formats  = []port.Formats{newer, newer, older}
 )
 
-// outdated has member 1 go on to a format version that member 3 does not read: neither hears the other, and 2 goes on with both. Then 3 is upgraded.
-func outdated(t *testing.T, s Stations) {
+// outdatedIsCutOff has member 1 go on to a format version that member 3 does not read: neither hears the other, and 2 goes on with both. Then 3 is upgraded.
+func outdatedIsCutOff(t *testing.T, s Stations) {
 	for i, f := range formats {
 		s.Networks[i].SetFormats(f)
 	}
-	s.introduce(everybody, everybody...)
-	for _, from := range everybody {
-		for _, to := range everybody {
+	s.setPeers(allMembers, allMembers...)
+	for _, from := range allMembers {
+		for _, to := range allMembers {
 			if from != to {
-				s.reach(t, from, to, port.Normal, []byte("before"))
-				s.checkTold(t, from, to, []byte("before"), formats[from-1])
+				s.sendUntilReceived(t, from, to, port.Normal, []byte("before"))
+				s.checkHandshake(t, from, to, []byte("before"), formats[from-1])
 			}
 		}
 	}
-	s.Networks[0].SetFormats(goneOn)
+	s.Networks[0].SetFormats(upgraded)
 	for i := range 20 {
 		s.Networks[0].Send(3, port.Normal, []byte("outdated"))
 		s.Networks[2].Send(1, port.Normal, []byte("outdated"))
-		note := fmt.Appendf(nil, "note %d", i)
-		s.reach(t, 1, 2, port.Normal, note)
-		s.reach(t, 2, 1, port.Normal, note)
-		s.reach(t, 2, 3, port.Normal, note)
-		s.reach(t, 3, 2, port.Normal, note)
+		payload := fmt.Appendf(nil, "note %d", i)
+		s.sendUntilReceived(t, 1, 2, port.Normal, payload)
+		s.sendUntilReceived(t, 2, 1, port.Normal, payload)
+		s.sendUntilReceived(t, 2, 3, port.Normal, payload)
+		s.sendUntilReceived(t, 3, 2, port.Normal, payload)
 	}
 	if s.arrived(1, 3, []byte("outdated")) {
 		t.Error("member 1 sent to one that does not read what it needs")
@@ -242,36 +242,36 @@ func outdated(t *testing.T, s Stations) {
 	if s.arrived(3, 1, []byte("outdated")) {
 		t.Error("member 1 listened to one that does not read what it needs")
 	}
-	s.awaitTold(t, 1, 3, goneOn)
+	s.awaitHandshake(t, 1, 3, upgraded)
 	s.Networks[2].SetFormats(newer)
 	for _, p := range [][2]port.MemberID{{1, 3}, {3, 1}} {
-		s.reach(t, p[0], p[1], port.Normal, []byte("after"))
+		s.sendUntilReceived(t, p[0], p[1], port.Normal, []byte("after"))
 	}
-	s.checkTold(t, 3, 1, []byte("after"), newer)
+	s.checkHandshake(t, 3, 1, []byte("after"), newer)
 }
 
-// checkTold checks what a member was told last of another one's format versions before it heard a payload from it.
-func (s Stations) checkTold(t *testing.T, from, to port.MemberID, payload []byte, want port.Formats) {
+// checkHandshake checks what a member was told last of another one's format versions before it heard a payload from it.
+func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload []byte, want port.Formats) {
 	t.Helper()
-	var told *port.Formats
+	var got *port.Formats
 	for _, m := range s.Arrived(to) {
 		switch {
 		case m.From != from:
 		case m.Formats != nil:
-			told = m.Formats
+			got = m.Formats
 		case bytes.Equal(m.Payload, payload):
-			if told == nil || *told != want {
-				t.Errorf("before %d heard %q from %d it was told %+v, want %+v", to, payload, from, told, want)
+			if got == nil || *got != want {
+				t.Errorf("before %d heard %q from %d it was told %+v, want %+v", to, payload, from, got, want)
 			}
 			return
 		}
 	}
 }
 
-// awaitTold lets time pass until a member was told of another one's format versions.
-func (s Stations) awaitTold(t *testing.T, from, to port.MemberID, want port.Formats) {
+// awaitHandshake lets time pass until a member was told of another one's format versions.
+func (s Stations) awaitHandshake(t *testing.T, from, to port.MemberID, want port.Formats) {
 	t.Helper()
-	for range patience {
+	for range maxAttempts {
 		for _, m := range s.Arrived(to) {
 			if m.From == from && m.Formats != nil && *m.Formats == want {
 				return

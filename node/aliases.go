@@ -34,7 +34,7 @@ type (
 	Limits = core.Limits
 	// Peer is an initial member of a cluster.
 	Peer = core.Peer
-	// Retained says how many old snapshots and WAL segments a member keeps.
+	// Retained sets how many old snapshots and WAL segments a member keeps.
 	Retained = core.Retained
 	// History configures auto-compaction.
 	History = core.History
@@ -50,7 +50,7 @@ type (
 type (
 	// Rank identifies a request's client and priority.
 	Rank = core.Rank
-	// Patience reports whether a caller still waits.
+	// Patience reports whether a caller is still waiting for its response.
 	Patience = core.Patience
 	// Applied is the result of a proposal.
 	Applied = core.Applied
@@ -82,7 +82,7 @@ type (
 	LeaseCounts = lease.Counts
 	// Waiting describes the queued requests of one client.
 	Waiting = request.Waiting
-	// Cause is what those requests wait for.
+	// Cause is the reason why those requests wait.
 	Cause = request.Cause
 	// BackupStatus is the state of continuous backup.
 	BackupStatus = shipper.BackupStatus
@@ -169,8 +169,8 @@ func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
 	return core.ChangeEntry(c, encoded)
 }
 
-// DecodeEntry returns what a Raft entry proposes, or nil if it has no effect. known is the newest
-// format version to accept.
+// DecodeEntry returns the batch in a Raft entry, or nil if the entry has no effect. known is the
+// newest format version to accept.
 func DecodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
 	p, err := core.DecodeStrict(e, known, nil)
 	return p.Envelope, err
@@ -182,7 +182,7 @@ func MessageKind(payload []byte) string { return wire.MessageKind(payload) }
 // ForwardedBatch returns the encoded batch in a peer message of the kind "forward".
 func ForwardedBatch(payload []byte) []byte { return request.ForwardedBatch(payload) }
 
-// Roomy reports whether so many stored bytes are far enough below a quota to clear NOSPACE.
+// Roomy reports whether stored bytes are far enough below the quota to clear NOSPACE.
 func Roomy(stored, limit int64) bool { return quota.BelowQuota(stored, limit) }
 
 // OpenValues opens the value files on a disk for reading and writing.
@@ -190,12 +190,12 @@ func OpenValues(config Config, disk port.Disk) (*values.Files, error) {
 	return storage.OpenValues(config, disk)
 }
 
-// OutsideOf tells a state machine to keep its large values in these files.
+// OutsideOf returns the setting with which a state machine keeps its large values in files.
 func OutsideOf(l *Limits, files *values.Files) statemachine.Outside {
 	return storage.OutsideOf(l, files)
 }
 
-// WriteRest moves the large values that a newly built state has in memory to files. It blocks.
+// WriteRest moves a newly built state's large values from memory to files. It blocks.
 func WriteRest(machine *statemachine.Machine, files *values.Files) error {
 	return storage.WriteRest(machine, files)
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Tail is the end of a member's log, for those who show it.
+// Tail describes the end of a member's Raft log, for display.
 type Tail struct {
-	// Last is the index of the last entry. All up to Durable are synced.
+	// Last is the index of the last entry, and Durable that of the last fsynced one.
 	Last, Durable uint64
-	// Terms are those of the entries that end with Last; 0: the log has no such entry.
+	// Terms are the terms of the entries up to Last, with 0 for a missing entry.
 	Terms [8]uint64
 	// UnsyncedBytes is the size of the entries after Durable.
 	UnsyncedBytes int
@@ -31,33 +31,33 @@ func (m *Member) Tail() Tail {
 	return t
 }
 
-// TermOf returns the term of an entry in raft's log, durable or not; 0 where the log does not have
-// it. Call it after a turn.
+// TermOf returns the term of an entry in the Raft log, durable or not, or 0 if it is missing. Call
+// it after a turn.
 func (m *Member) TermOf(index uint64) uint64 { return m.log.TermOf(index) }
 
-// Progress is where raft stands in a member, for who checks it.
+// Progress is a member's Raft state, for invariant checks.
 type Progress struct {
 	wal.HardState
 	// Last is the index of the last entry.
 	Last uint64
-	// OpenChanges counts the changes of the members that are durable, and not known to be committed.
+	// OpenChanges counts the membership changes that are durable, but not known to be committed.
 	OpenChanges int
-	// Departing counts the removed members that have had no farewell.
+	// Departing counts the removed members whose farewell entry is not applied yet.
 	Departing int
 }
 
 // CommitIndex returns raft's commit index. Call it after a turn.
 func (m *Member) CommitIndex() uint64 { return m.env.RaftHardState().Commit }
 
-// Progress asks raft. Call it after a turn, or after Open: then it says what the disk has.
+// Progress returns the Raft state. Call it after a turn, or after Open for the state on disk.
 func (m *Member) Progress() Progress {
 	p := Progress{HardState: m.env.RaftHardState(), Last: m.log.LastIndex(), Departing: len(m.machine.Departing())}
 	p.OpenChanges = m.log.ConfChanges(m.log.DurableHardState().GetCommit(), p.Last)
 	return p
 }
 
-// Matches says up to which entry each member has the log durable. Only the leader knows: for others
-// it is nil. Call it within a turn.
+// Matches returns each member's match index, or nil if this member is not the leader. Call it
+// within a turn.
 func (m *Member) Matches() map[port.MemberID]uint64 {
 	if !m.env.IsLeader() {
 		return nil

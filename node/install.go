@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/transfer"
 )
 
-// prepareInstall returns what puts the snapshot that one of raft's messages holds in place; nil where it holds none.
+// prepareInstall returns a function that installs the snapshot in msg, or nil if msg has none.
 func (m *Member) prepareInstall(msg *raftpb.Message) func() {
 	if msg.GetSnapshot() == nil {
 		return nil
@@ -28,7 +28,7 @@ var (
 	markInstallWatched    = mark.New("a follower installs a snapshot while clients watch")
 )
 
-// install puts the state of a received snapshot, to which the log now points, in the place of the present one.
+// install replaces the state with a received snapshot, which the WAL already records.
 func (m *Member) install(received *transfer.Arrived) {
 	markInstallCompacting.HitIf(m.machine.CompactedTo() < m.machine.CompactRevision())
 	markInstallReading.HitIf(m.reads.Pending() > 0)

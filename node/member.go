@@ -22,13 +22,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Member is one member of the cluster. See the package comment for who may call it and when. It knows its parts and sequences them. What a part
-// does is in the part's file; DESIGN.md says how they fit together.
+// Member is one member of the cluster. It owns the layers, and calls them in order (see DESIGN.md).
+// The package comment has the concurrency rules.
 type Member struct {
 	env    *core.Owner
 	ports  Ports
 	layers layerPorts
-	// network seals messages with the history. Only it may send.
+	// network adds the history id to messages. All sends must use it.
 	network port.Network
 	// Components that may change Raft or the state machine get a pointer to these.
 	raft    core.RawNode
@@ -90,22 +90,22 @@ type Member struct {
 	revisions revisionSampler
 
 	tasks    tasks
-	appliers []core.Applier // among the duties
+	appliers []core.Applier // a subset of tasks
 	// nextTick and turnSteps are method values, bound once to save an allocation per call.
 	nextTick, turnSteps func()
 
-	peersChanged    bool // and the network was not told yet
-	versionProposed bool // this leader has proposed a cluster version
+	peersChanged    bool // since the last SetPeers
+	versionProposed bool // the cluster version, in this process
 }
 
-// departed takes notice that nothing is heard of a removed member any more.
+// departed forgets a removed member from which no more messages are accepted.
 func (m *Member) departed(id port.MemberID) {
 	m.peersChanged = true
 	m.leaseLeader.ForgetMember(id)
 	m.health.Forget(id)
 }
 
-// Receive takes a message from another member. Messages that make no sense are dropped.
+// Receive handles a peer message. It drops invalid ones.
 func (m *Member) Receive(from port.MemberID, payload []byte) {
 	if m.env.Err() != nil || m.log.Closing() || len(payload) == 0 {
 		return
@@ -183,25 +183,26 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 	return nil // the sender retries
 }
 
-// Stop ends the member's part in the cluster in good order: a leader hands leadership over if someone can take it, requests under way are
-// answered with ErrStopped, the log is closed. done is called then, within about an election timeout. The member does nothing more
-// after it. With continuous backup, it first uploads the last writes, within BackupFlushTimeout.
+// Stop shuts the member down gracefully. A leader transfers leadership if it has a successor,
+// pending requests fail with ErrStopped, and the WAL is closed. done is called last, within about
+// an election timeout. With continuous backup, uploading the last writes adds up to
+// BackupFlushTimeout.
 func (m *Member) Stop(done func()) { m.shutdown.begin(done) }
 
-// shutDown answers what waits and closes the log.
+// shutDown fails all pending requests, and closes the WAL.
 func (m *Member) shutDown() {
 	m.stopAll()
 	m.log.Close()
 }
 
-// stopServing answers all that waits: this member can't go on.
+// stopServing fails all pending requests after a fatal error.
 func (m *Member) stopServing(err error) {
 	m.stopAll()
 	m.views.Publish()
 	m.ports.Observer.Failed(err)
 }
 
-// retire sends clients to other members: this one was removed. It still votes for a while.
+// retire redirects the clients of a removed member. It still votes for a while.
 func (m *Member) retire() {
 	m.changes.Stop()
 	m.proposals.Retire()
@@ -209,7 +210,7 @@ func (m *Member) retire() {
 	m.leaseClient.Stop()
 }
 
-// stopAll answers all that waits.
+// stopAll fails all pending requests, and stops the background tasks.
 func (m *Member) stopAll() {
 	m.changes.Stop()
 	m.proposals.Stop()
@@ -218,19 +219,20 @@ func (m *Member) stopAll() {
 	m.tasks.stop()
 }
 
-// Gone takes notice that another member's process has ended, as far as the network can tell.
+// Gone handles the network's hint that a peer's process has exited.
 func (m *Member) Gone(peer port.MemberID) {
 	if m.env.Err() == nil && m.bootstrap == nil && !m.env.Stopping() {
 		m.failover.PeerExited(peer)
 	}
 }
 
-// Greeted takes what another member says of format versions. The network tells of it before anything else that comes from that member's run.
+// Greeted handles a peer's handshake. The network calls it before delivering any message from that
+// peer's process.
 func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	if m.env.Err() != nil || m.log.Closing() {
 		return
 	}
-	m.hashCheck.Invalidate() // that run may have begun with another state
+	m.hashCheck.Invalidate() // the new process may have a different state
 	m.history.Handshake(from, f)
 	m.inbox.Handshake(from)
 	m.formats.Handshake(from, f)
@@ -239,8 +241,8 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	}
 }
 
-// Dismissed tells the member that a peer knows of its removal. It follows that peer's Greeted. The
-// word of one peer is enough, unless its data descends from another bootstrap or restore.
+// Dismissed handles a peer's report that this member was removed. It follows that peer's Greeted.
+// One report is enough, unless the peer's data descends from another bootstrap or restore.
 func (m *Member) Dismissed(by port.MemberID) {
 	if m.env.Err() != nil || m.log.Closing() {
 		return

@@ -12,21 +12,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ClusterVersion is the cluster version that this software's members set: the minor version of the etcd API that they serve. What is
-// applied depends on it, never on the software a member happens to run.
+// ClusterVersion is the cluster version that this build proposes: the minor version of the etcd API
+// that it serves. Applying entries depends on the cluster version, never on a member's build.
 const ClusterVersion = "3.7.0"
 
-// applyConfChange applies a change of the cluster's members.
+// applyConfChange applies a membership change.
 func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 	m.applyChange(index, term, p.Envelope)
 	m.views.UpdateConfState()
 	m.configureRaft()
 	m.peersChanged = true
 	m.reportConfiguration(index)
-	if index > m.log.InitialHardState().GetCommit() { // not what a start applies again
+	if index > m.log.InitialHardState().GetCommit() { // not replayed after a restart
 		m.departures.Sync()
-		// After a crash this member might wait for the vote of one that is removed and gone, and
-		// there might be no leader to tell it again.
+		// If a crash lost the commit, this member might wait for a removed member's vote, with no
+		// leader to resend the commit index.
 		m.log.AfterCommitSync(index, func() {})
 	}
 }
@@ -34,7 +34,7 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 // configureRaft changes Raft's configuration to the state's members. One entry changes at most one
 // voter, though a repair also adds a learner.
 func (m *Member) configureRaft() {
-	m.assertStoredConfState() // Raft may ask for a snapshot within these calls
+	m.assertStoredConfState() // Raft may request a snapshot within these calls
 	current := m.env.RaftConfState()
 	want := m.env.ConfState()
 	apply := func(kind raftpb.ConfChangeType, ids, except []uint64) {
@@ -70,8 +70,9 @@ func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope
 	}
 }
 
-// respondToChange answers whoever has asked this member for a change. The answer leaves once the disk says that the change is committed. Else the member could forget that
-// in a crash, and the operator has acted on the answer meanwhile: of two members, the removed one is gone for good, and the other one would wait for its vote.
+// respondToChange responds to a membership change once its commit is durable. Otherwise a crash
+// could lose the commit after the operator has acted on it: in a cluster of two, the remaining
+// member would wait forever for the removed member's vote.
 func (m *Member) respondToChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
 	respond := func() { m.proposals.Respond(e.Sequence, index, results) }
 	if m.machine.Removed(uint64(m.env.ID())) {
@@ -81,15 +82,16 @@ func (m *Member) respondToChange(e *statemachine.Envelope, index uint64, results
 	m.log.AfterCommitSync(index, respond)
 }
 
-// maybeSetPeers tells the network who the members are, if that has changed.
+// maybeSetPeers calls setPeers if the membership has changed.
 func (m *Member) maybeSetPeers() {
 	if m.peersChanged {
 		m.setPeers()
 	}
 }
 
-// setPeers tells the network who the members are, once a turn. Until this member's state has come to where it is a member itself, those it was told of at its start are
-// members, too: the founders of its cluster, or those whom it joins.
+// setPeers passes the membership to the network, at most once a turn. Until this member has applied
+// its own addition, it includes the configured peers: the initial members, or those of the cluster
+// that it joins.
 func (m *Member) setPeers() {
 	m.peersChanged = false
 	m.departures.Sync()
@@ -114,7 +116,8 @@ func (m *Member) setPeers() {
 	m.ports.Network.SetPeers(peers)
 }
 
-// decideVersion has the leader set the cluster version, once, as soon as it can: members wait for it before they serve clients.
+// decideVersion proposes the cluster version once, as soon as the leader can. Members wait for it
+// before they serve clients.
 func (m *Member) decideVersion() {
 	if m.env.Role() != Leader || m.env.Stopping() || m.versionProposed || m.machine.ClusterVersion() != "" {
 		return
@@ -123,7 +126,7 @@ func (m *Member) decideVersion() {
 		return
 	}
 	if m.formats.MaybeUpgrade(m.env.Now()) {
-		return // the format comes first, so that clients never meet a new cluster in an old one
+		return // upgrade first, so that clients never see a new cluster in an old format
 	}
 	m.versionProposed = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}

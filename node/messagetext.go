@@ -6,8 +6,8 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 )
 
-// MessageText tells what an encoded message says, in words, for traces and stories. It has only a kind for messages of raft and for those with a content that
-// has readers of its own.
+// MessageText describes a peer message for traces and stories. It returns only the kind for Raft
+// messages, and for those that have their own decoders.
 func MessageText(payload []byte) string {
 	kind := MessageKind(payload)
 	payload, _, _ = wire.Unseal(payload)

@@ -14,9 +14,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Open brings a member to life from what its disks hold, or, if they hold nothing, as a founding member of a new cluster. It reads the
-// disks and blocks meanwhile. It returns an error, with both disks as they were, when they hold something that can't be right (see
-// wal.ErrCorrupt), when something is missing (see ErrLogMissing), or when they belong to another member. The driver ends a turn after it.
+// Open recovers a member from its disks, or prepares a bootstrap if they are empty. It blocks. It
+// fails, and leaves both disks unchanged, if their data is corrupt (wal.ErrCorrupt), incomplete
+// (ErrLogMissing) or another member's. The driver must call EndTurn after it.
 func Open(config Config, ports Ports) (*Member, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
@@ -51,7 +51,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 	if err != nil {
 		return nil, errors.Join(err, m.storage.Undo(), found.Close())
 	}
-	// All fits. Only now anything on the disks is changed.
+	// All checks have passed, so the disks may now be changed.
 	if recovered.None && lineage.Exists {
 		if err := m.log.DiscardLineage(); err != nil {
 			return nil, errors.Join(err, m.storage.Undo(), found.Close())
@@ -84,7 +84,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 		m.env.Later(func() { m.proposals.HaltAsStale("its snapshot has requests of this member") })
 	}
 	if m.bootstrap == nil && m.env.Alone() {
-		m.env.Clock().After(0, func() { // clients would wait for the first tick
+		m.env.Clock().After(0, func() { // otherwise clients would wait for the first tick
 			if m.env.Err() == nil && !m.log.Closed() {
 				m.campaignAlone()
 			}
@@ -94,7 +94,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 	return m, nil
 }
 
-// recover rebuilds the state from a snapshot and hands the log after it to raft.
+// recover loads the snapshot, and starts Raft on the entries after it.
 func (m *Member) recover(r *wal.Recovered) error {
 	m.env.SetIncarnation(r.Incarnation)
 	from, err := m.storage.Load(r.Snapshot, m.ports.StateFits)
@@ -111,9 +111,9 @@ func (m *Member) recover(r *wal.Recovered) error {
 	return nil
 }
 
-// startRaft has raft begin from what the log holds. Each member bounds its own proposals
-// (MaxPendingBytes). Raft's bound is far above that: what raft drops, its proposer sends again an
-// election timeout later only.
+// startRaft starts Raft on the recovered log. Each member limits its own proposals
+// (MaxPendingBytes). Raft's limit is much higher, because a proposal that Raft drops is retried
+// only after an election timeout.
 func (m *Member) startRaft() error {
 	applied, _ := m.machine.Applied()
 	rn, err := raft.NewRawNode(&raft.Config{
@@ -143,7 +143,7 @@ func (m *Member) startRaft() error {
 	return nil
 }
 
-// CheckRecovered refuses a log that does not fit the snapshot or itself: raft would panic on it.
+// CheckRecovered rejects a WAL that contradicts the snapshot or itself. Raft would panic on it.
 func CheckRecovered(r *wal.Recovered, machine *statemachine.Machine) error {
 	applied, _ := machine.Applied()
 	if len(r.Entries) > 0 && r.Entries[0].GetIndex() != applied+1 {

@@ -2,16 +2,22 @@ package node
 
 import "github.com/detcd/detcd/node/port"
 
-// Ports are the doors of a member to the outside. All are required, except HistoryLane, ScrubLane, ValueLane, Observer, and those from FreeMemory on.
+// Ports are a member's interfaces to the outside. The clock, network, disks, logger, WALLane,
+// SnapshotLane and ReachLane are required.
 type Ports struct {
 	Clock   port.Clock
 	Network port.Network
-	// WALDisk holds the log, SnapshotDisk the snapshots and how far the log reaches; they may be one and the same.
+	// WALDisk holds the WAL, and SnapshotDisk the snapshots and the watermark. They may be the
+	// same.
 	WALDisk, SnapshotDisk port.Disk
-	// WALLane runs the log's writes, SnapshotLane the reading and writing of snapshots, ReachLane the syncs of the file that says how far the
-	// log reaches, HistoryLane the reading of old entries of the log, and of the state, for followers (nil: SnapshotLane does that too),
-	// ScrubLane the reading of everything to compare its checksums (nil: HistoryLane does that too),
-	// ValueLane the reading of values that a write waits for (nil: HistoryLane does that too).
+	// The lanes run blocking work:
+	//
+	//   - WALLane writes the WAL.
+	//   - SnapshotLane reads and writes snapshots.
+	//   - ReachLane fsyncs the watermark.
+	//   - HistoryLane reads old entries and the state for followers. It defaults to SnapshotLane.
+	//   - ScrubLane verifies checksums. It defaults to HistoryLane.
+	//   - ValueLane reads values that a write waits for. It defaults to HistoryLane.
 	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
 	Logger                                                              port.Logger
 	Observer                                                            Observer
@@ -21,36 +27,35 @@ type Ports struct {
 	TraceRead func() (confirmed func(index uint64))
 	// RaiseDirFormat is datadir.Dir.RaiseFormat. It blocks. Nil: files keep their names.
 	RaiseDirFormat func() error
-	// FreeMemory gives memory that the process does not use back to the system, in its own time. It does not block. Nil: there is nothing to give back.
+	// FreeMemory returns unused memory to the operating system, in the background. It may be nil.
 	FreeMemory func()
-	// Joined is called once, in a turn, when the member may serve clients (membership.Startup). Nil:
-	// the member does not publish itself, and claims no vote.
+	// Joined is called once, in a turn, when the member may serve clients (membership.Startup).
+	// Nil: the member does not publish itself, and claims no vote.
 	Joined func()
-	// Serves says whether clients have been let in since, which may take further checks. Until then
-	// the member claims no vote. Nil: they are let in at once.
+	// Serves reports whether clients are being served, which may need checks after Joined. Until
+	// then the member claims no vote. Nil: they are served at once.
 	Serves func() bool
-	// TokenKey makes a key for tokens that nobody can guess (tokenkeys.go). Nil: as leader, this
-	// member leaves the key of a restored cluster as it is, and nobody joins.
+	// TokenKey generates a secret token signing key (membership.TokenKeys). Nil: as leader, this
+	// member keeps a restored cluster's key, and no member joins.
 	TokenKey func() string
-	// Space is what the member finds out with whether it has room (quota.SpaceMonitor). Nil: it
-	// always has.
+	// Space measures free memory and disk space (quota.SpaceMonitor). Nil: both are unlimited.
 	Space *SpacePorts
-	// LogFits and StateFits are told during a start how many bytes of memory the log after the snapshot
-	// takes so far, and then the state. An error of theirs refuses the start. Nil: all fits.
+	// LogFits and StateFits are called during startup with the memory used so far by the entries
+	// after the snapshot, and by the state. An error fails the start. Nil: no limit.
 	LogFits, StateFits func(bytes int64) error
-	// BothFit is told in the snapshots' lane how many bytes of memory the member's state and one that
-	// it is being sent take together. After an error that one is given up for now. Nil: all fits.
+	// BothFit is called on SnapshotLane with the total memory of the current state and an incoming
+	// snapshot. An error aborts that transfer. Nil: no limit.
 	BothFit func(bytes int64) error
-	// Budget says what Limits.StoreBytes is now. It does not block. Nil: that does not change.
+	// Budget returns the current Limits.StoreBytes, without blocking. Nil: it is constant.
 	Budget func() int64
-	// Scratch makes a temporary file, which goes when it is closed. Tools that read a member's disks
-	// keep there the values that they have no memory for. Nil: these stay in memory.
+	// Scratch creates a temporary file, which is deleted on Close. Offline tools spill values to
+	// it. Nil: values stay in memory.
 	Scratch func() (port.File, error)
-	// Calendar says when versions of keys are written, and with Config.RetainLog when entries are applied. Nil: nothing is noted of
-	// when things happened, and nothing goes for its age.
+	// Calendar timestamps key versions and, with Config.RetainLog, applied entries. Nil: no times
+	// are recorded, and nothing is removed by age.
 	Calendar port.Calendar
-	// Backup has the member ship its log to a bucket while it leads (shipper.go). Nil: it does not.
+	// Backup, if set, enables continuous backup while this member leads (package shipper).
 	Backup *BackupPorts
-	// Follow makes an empty cluster the shadow of another one (shadow.go). Nil: it is none.
+	// Follow, if set, makes an empty cluster the shadow of another (package shadow).
 	Follow *FollowPorts
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// handleReady takes from raft all that it has ready, and does it.
+// handleReady processes Raft's Ready until there is none left.
 func (m *Member) handleReady() {
 	for m.env.Err() == nil && !m.pause.Active() && m.raft.HasReady() {
 		rd := m.raft.Ready()
@@ -45,14 +45,14 @@ func (m *Member) flushOutbox() {
 	remaining := m.log.FastWriteLeft()
 	held := m.outbox.Flush(remaining > 0)
 	if held && !m.outboxTimerSet {
-		// If the write turns out to be slow, the turn of this timer sends what was held.
+		// If the write turns out to be slow, this timer's turn sends the held messages.
 		m.outboxTimerSet = true
 		m.env.Clock().After(remaining, func() { m.outboxTimerSet = false })
 	}
 }
 
-// handleReadyWithin is handleReady in the midst of a turn. What it has applied is published at once: the calls that follow in this turn, such as
-// Hub.Attach, take what is published for all that was applied.
+// handleReadyWithin is handleReady for the middle of a turn. It publishes at once, because later
+// calls in the turn, such as Hub.Attach, assume that the published view has all applied entries.
 func (m *Member) handleReadyWithin() {
 	m.handleReady()
 	m.views.Publish()
@@ -60,9 +60,10 @@ func (m *Member) handleReadyWithin() {
 
 var markVotesHeld = mark.New("a candidate waits for its own vote to be durable before it asks for others")
 
-// holdVoteRequests has a candidate ask for votes only once its own, and the new term, are durable. Raft with asynchronous writes would
-// ask at once and waits for no more than its vote to be durable, so that it may come to lead by the others' votes alone. A crash then
-// takes it back to the term before, it is elected for the same term again, and writes other entries where the same term has some already.
+// holdVoteRequests delays a candidate's vote requests until its own vote and the new term are
+// durable. With asynchronous writes Raft sends them at once, so the others' votes alone could elect
+// it. After a crash it would return to the previous term, could win the same term again, and would
+// write conflicting entries in that term.
 func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 	var held []*raftpb.Message
 	var write *raftpb.Message
@@ -84,8 +85,8 @@ func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 
 var markPreVote = mark.New("a member says whom it would vote for while its disk has something else to do")
 
-// releasePreVotes has answers to a pre-vote leave at once. Raft has them wait for the disk, as it does with votes. But who says that it would vote promises nothing, so
-// nothing has to be durable. A disk that is busy at that moment would hold up the election.
+// releasePreVotes sends pre-vote responses at once. Raft queues them behind the fsync, like votes.
+// But a pre-vote changes no persistent state, and a busy disk would delay the election.
 func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
 	var released []*raftpb.Message
 	for _, msg := range messages {
@@ -107,7 +108,7 @@ func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
 	return append(slices.Clone(messages), released...)
 }
 
-// dispatch carries out one of raft's messages: to the log, to the state machine, or to another member.
+// dispatch routes a Raft message to the WAL, the state machine, this member or a peer.
 func (m *Member) dispatch(msg *raftpb.Message) {
 	switch msg.GetTo() {
 	case raft.LocalAppendThread:
@@ -147,8 +148,8 @@ func (m *Member) sendRaft(msg *raftpb.Message) {
 	m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), payload)
 }
 
-// maybeWithhold drops entries and snapshots for a follower whose disk is full, and reports whether it
-// did. Raft sends them again.
+// maybeWithhold drops entries and snapshots for a follower whose disk is full, and reports whether
+// it did. Raft resends them.
 func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 	snapshot := msg.GetType() == raftpb.MsgSnap
 	entries := msg.GetType() == raftpb.MsgApp && len(msg.GetEntries()) > 0
@@ -161,7 +162,7 @@ func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 	return true
 }
 
-// deliver passes on the answers that waited for a write or an apply to be done.
+// deliver dispatches the responses that waited for a write or an apply.
 func (m *Member) deliver(responses []*raftpb.Message) {
 	for _, r := range responses {
 		m.dispatch(r)
@@ -175,7 +176,7 @@ var (
 	markDeposedSending = mark.Rare("a leader is deposed while it sends a snapshot")
 )
 
-// updateRole learns term, leader and role from raft, and lets what waits for a leader go on.
+// updateRole copies the term, leader and role from Raft, and notifies the layers of a change.
 func (m *Member) updateRole() {
 	s := m.raft.BasicStatus()
 	role := Follower
@@ -200,18 +201,19 @@ func (m *Member) updateRole() {
 	m.env.SetStanding(standing)
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
-		// What this member did as leader is over.
+		// Reset the state that belongs to the previous term or leader.
 		m.failover.BeginTerm()
 		m.appender.BeginTerm()
 		m.proposals.BeginTerm()
 		m.changes.BeginTerm()
 		m.tasks.beginTerm(term)
 		m.reads.BeginTerm()
-		m.leaseClient.BeginTerm() // after the duties: a new leader's are ready for its own questions
+		// after the tasks, so that a new leader can serve its own requests
+		m.leaseClient.BeginTerm()
 	}
 }
 
-// applyEntries applies committed entries, and then gives raft's responses to them.
+// applyEntries applies committed entries, and then delivers Raft's responses.
 func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Message) {
 	for i, e := range entries {
 		if !m.apply(e) {
@@ -263,7 +265,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	return true
 }
 
-// proposedHere reports whether this run of this member has proposed an envelope.
+// proposedHere reports whether this process proposed a batch.
 func (m *Member) proposedHere(e *statemachine.Envelope) bool {
 	return e.Proposer == uint64(m.env.ID()) && e.Incarnation == m.env.Incarnation()
 }
@@ -297,7 +299,8 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	}
 }
 
-// haltAtUnreadableEntry ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
+// haltAtUnreadableEntry halts the member at a committed entry of a newer format version. Any other
+// decoding error is a bug.
 func (m *Member) haltAtUnreadableEntry(index, term uint64, err error) {
 	var newer *format.NewerError
 	if !errors.As(err, &newer) {

@@ -8,10 +8,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Lately is a revision of some minutes ago: what was written after it is recent.
+// Lately is the revision of a few minutes ago. Later writes count as recent.
 type Lately struct {
 	Revision int64
-	For      time.Duration // for how long it is past; 0: nothing is known yet
+	For      time.Duration // its age, or 0 before the second sample
 }
 
 const (
@@ -19,7 +19,7 @@ const (
 	maxRevisionSamples     = 30 // five minutes
 )
 
-// revisionSampler notes the revision now and then, so that it is known once somebody asks what is written much.
+// revisionSampler records the revision periodically, for reports on frequently written keys.
 type revisionSampler struct {
 	env *core.Env
 	core.NopTask

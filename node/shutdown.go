@@ -11,7 +11,7 @@ import (
 // BackupFlushTimeout is how much longer Member.Stop can take with continuous backup.
 const BackupFlushTimeout = shipper.FlushTimeout
 
-// shutdown is the member's end in good order: a leader hands leadership over if someone can take it, requests under way are answered, the log is closed.
+// shutdown is the task that stops a member gracefully: see Member.Stop.
 type shutdown struct {
 	env *core.Env
 	core.NopTask
@@ -20,15 +20,15 @@ type shutdown struct {
 	handOver func(to port.MemberID)
 	// successor returns the member that should lead next, or 0.
 	successor func() port.MemberID
-	// shutDown answers what waits, and closes the log.
+	// shutDown fails pending requests, and closes the WAL.
 	shutDown func()
-	// flushBackup uploads the last writes. It follows the log's closing, after which none commits.
+	// flushBackup uploads the last writes. It runs after the WAL is closed, so no more commit.
 	flushBackup func(done func())
-	deadline    port.Instant // for handing leadership over
+	deadline    port.Instant // of the leadership transfer
 	done        func()       // called once, at the end
 }
 
-// begin begins a stop. done is called when the log is closed, and the final upload has ended.
+// begin starts the shutdown. done is called after the WAL is closed and the final upload ends.
 func (s *shutdown) begin(done func()) {
 	if s.env.Stopping() {
 		return
@@ -50,7 +50,7 @@ func (s *shutdown) begin(done func()) {
 
 var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership over in time")
 
-// Tick goes on with a stop once leadership is handed over, or that took too long.
+// Tick continues the shutdown once the leadership transfer has finished or timed out.
 func (s *shutdown) Tick(now port.Instant) {
 	if s.env.Stopping() && !s.writer.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
 		markHandOverFailed.HitIf(s.env.Role() == Leader)
@@ -58,7 +58,7 @@ func (s *shutdown) Tick(now port.Instant) {
 	}
 }
 
-// closed finishes the stop once the log is closed.
+// closed finishes the shutdown once the WAL is closed.
 func (s *shutdown) closed() {
 	if s.done != nil {
 		s.flushBackup(s.done)

@@ -9,74 +9,78 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Status is what a member says of itself, as of its last turn.
+// Status is a member's state as of its last turn.
 type Status struct {
 	ID        port.MemberID
 	ClusterID uint64
 	Standing
-	// ExpectsLeader says that no leader is known, and that this has been so for less than an
-	// election timeout: there will most likely be one soon.
+	// ExpectsLeader reports that the leader has been unknown for less than an election timeout, so
+	// one is likely soon.
 	ExpectsLeader bool
 	Learner       bool
 	Committed     uint64 // log index
 	Applied       uint64 // log index
-	// PendingProposals and PendingReads wait in this member. Changes of the members that it has to put into its log as leader are proposals, too, whoever has asked for them.
+	// PendingProposals and PendingReads count the requests waiting in this member. On a leader,
+	// proposals include the queued membership changes of all members.
 	PendingProposals, PendingReads int
-	// Waiting tells, as of the last tick, which clients have many requests waiting here, or were refused
-	// some lately; those with the most, the most first. It is shared: don't change it.
+	// Waiting lists the clients with the most queued or recently refused requests, in descending
+	// order, as of the last tick. It must not be modified.
 	Waiting []Waiting
-	// ProposalsFailed counts requests whose outcome was not seen in time, SlowReads rounds of reads that the leader did not answer within
-	// half a second or so (see Limits.ReadRetryTicks), ReadsFailed reads that were given up, and LateHeartbeats how often this member, as leader, sent its heartbeats more
-	// than two intervals after those before; all since the member was opened.
+	// These count since Open. ProposalsFailed counts proposals that timed out, SlowReads ReadIndex
+	// requests unanswered for about half a second (Limits.ReadRetryTicks), ReadsFailed abandoned
+	// reads, and LateHeartbeats heartbeats sent more than two intervals after the previous ones.
 	ProposalsFailed, SlowReads, ReadsFailed, LateHeartbeats uint64
 	// Health is the member's verdict on itself.
 	Health Health
-	// Stalled says that the disk of the log has not finished a write within an election timeout.
+	// Stalled reports that a WAL write has not finished within an election timeout.
 	Stalled bool
 	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.
 	Unsynced uint64
-	// Short says that the cluster must store no more, as this member has too little memory, or too
-	// little disk space while it is needed for a quorum.
+	// Short reports that NOSPACE is needed: this member is low on memory, or low on disk space
+	// while the quorum needs it.
 	Short bool
 	// Backpressure reports that storage lags behind the writes, so large ones should wait.
 	Backpressure bool
-	// Installing says that another member's snapshot is on its way here, or being put in place.
+	// Installing reports that a peer's snapshot is being received or installed.
 	Installing bool
-	// Leases counts what happened to leases; LeasesHeld are those whose deadlines this member keeps, as leader.
+	// Leases counts lease operations. LeasesHeld is the number of deadlines that this leader
+	// tracks.
 	Leases     LeaseCounts
 	LeasesHeld int
-	// LeaseAnswers are those that this member remembers as leader, for members that ask again.
+	// LeaseAnswers is the number of lease responses that this leader caches for retries.
 	LeaseAnswers int
 	// SnapshotIndex is the log index of the newest snapshot on the disk.
 	SnapshotIndex uint64
-	// SnapshotsFailed counts the snapshots of this member's own that could not be written since it
-	// was opened. SnapshotOverdue says that the last one could not: the log grows until one can.
+	// SnapshotsFailed counts failed local snapshots since Open. SnapshotOverdue reports that the
+	// last one failed, so the WAL grows until one succeeds.
 	SnapshotsFailed uint64
 	SnapshotOverdue bool
-	// Memory is about how many bytes of memory the state takes.
+	// Memory estimates the state's size in memory, in bytes.
 	Memory int64
-	// PinnedViews are the views in use besides the published one. Compaction takes nothing away from them, so one that is held for
-	// long keeps memory; OldestView is the log index of the oldest, the published one included.
+	// PinnedViews counts the views in use besides the published one. Compaction cannot free their
+	// data. OldestView is the log index of the oldest view, including the published one.
 	PinnedViews int
 	OldestView  uint64
-	// HistoryID tells this cluster's data from that of another bootstrap or restore with the same
+	// HistoryID distinguishes this cluster history from another bootstrap or restore with the same
 	// cluster id. It is 0 until the log is initialized, and if the cluster began before format 13.
 	HistoryID uint64
-	// Foreign are the peers that were recently heard from another history.
+	// Foreign lists the peers that recently sent messages of another history.
 	Foreign []port.MemberID
-	// Corrupt says that this member's state is not that of the others: an alarm names it, or it has ended for that reason.
+	// Corrupt reports that this member's state differs from its peers': an alarm names it, or it
+	// has halted with ErrDiffers.
 	Corrupt bool
-	// Points are the hashes of the last revisions to which the history was compacted, in order. They are shared: don't change them.
+	// Points are the hashes of the latest compaction revisions, in order. They must not be
+	// modified.
 	Points []PointHash
-	// Lately is a revision of some minutes ago.
+	// Lately is the revision of a few minutes ago.
 	Lately Lately
-	// Backup is how the backups in a bucket stand.
+	// Backup is the state of continuous backup.
 	Backup BackupStatus
-	// Follow is how this member follows another cluster.
+	// Follow is this member's state as part of a shadow.
 	Follow FollowStatus
-	// Format is the cluster's format version, as far as this member has applied the log.
+	// Format is the cluster's format version at the applied index.
 	Format format.Version
-	// Failed says why the member can't go on; nil while it can.
+	// Failed is the error that halted the member, or nil.
 	Failed error
 }
 
@@ -130,7 +134,7 @@ func (m *Member) Status() Status {
 // ShownTerm is the term that clients are shown. After a promotion it lies above the source's.
 func (s *Status) ShownTerm() uint64 { return s.Term + s.Follow.TermOffset }
 
-// PointHash returns what a member remembers of a revision to which the history was compacted.
+// PointHash returns the recorded hash of a compaction revision.
 func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
 	i, known := slices.BinarySearchFunc(s.Points, revision, func(h PointHash, r int64) int { return cmp.Compare(h.Revision, r) })
 	if known {
@@ -139,7 +143,7 @@ func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
 	return h, known
 }
 
-// isLearner reports whether clients see this member as a learner. A pending voter is none.
+// isLearner reports whether clients see this member as a learner. A pending voter is not one.
 func (m *Member) isLearner() bool {
 	if !slices.Contains(m.env.ConfState().GetLearners(), uint64(m.env.ID())) {
 		return false

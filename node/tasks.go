@@ -42,7 +42,7 @@ func (l tasks) stop() {
 	}
 }
 
-// listTasks orders the background tasks. The order matters only where a comment says so.
+// listTasks orders the background tasks. The order matters only where it has a comment.
 func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
 	return tasks{
@@ -52,13 +52,13 @@ func (m *Member) listTasks() tasks {
 		store.Offers,
 		store.Transfers,
 		m.compactionHashes,
-		store.Compactions, // after offers: a view that is in use holds on to what is to be removed
+		store.Compactions, // after offers: a pinned view blocks the removal of its data
 		store.History,
 		m.shipper,
 		m.shadow,
 		m.sourceReads,
-		store.Retention, // after transfers, which may have given up followers that the log is kept for
-		store.Collector, // before snapshots: else it would never come between two of them
+		store.Retention, // after transfers, which may drop followers that the WAL is kept for
+		store.Collector, // before snapshots, or consecutive ones would starve it
 		store.Snapshots,
 		store.Values,
 		m.valueRepair,

@@ -1,49 +1,47 @@
 package node
 
-// endOfTurn are the steps at the end of a turn, each with the reason for its place. A newborn has an
-// end of its own (Bootstrap.EndTurn).
+// endOfTurn lists the steps that end a turn, each with the reason for its position. An
+// uninitialized member runs Bootstrap.EndTurn instead.
 var endOfTurn = []func(*Member){
 	// Before the proposals: its checkpoints go into this turn's batches.
 	func(m *Member) { m.leaseLeader.ResetCheckpoints() },
-	// Before the proposals: a change of the members that may go on is proposed in this turn.
+	// Before the proposals: an unblocked membership change is proposed in this turn.
 	func(m *Member) { m.appender.AppendNextConfChange(); m.changes.Flush() },
-	// Before raft: one Ready then takes all requests of the turn. After it they would wait for the
-	// next turn, which nobody has asked for.
+	// Before Raft: one Ready then takes all requests of the turn. Otherwise they would wait for a
+	// next turn that is not scheduled.
 	func(m *Member) { m.proposals.Flush() },
-	// Before ConfirmLeadership: a leader's own requests are confirmed in the others' round.
+	// Before ConfirmLeadership: a leader's own requests share the round of forwarded ones.
 	func(m *Member) { m.leaseClient.Flush() },
-	// Before the reads: the proof is a read, and joins this turn's round.
+	// Before the reads: the confirmation is a read, and joins this turn's ReadIndex request.
 	func(m *Member) { m.leaseLeader.ConfirmLeadership() },
-	// Before raft, which sends the question on. After all that reads in this turn: one round serves
-	// it.
+	// Before Raft, which sends the ReadIndex request. After all steps that read, so they share it.
 	func(m *Member) { m.reads.Flush() },
-	// In the middle: what stands before gives raft work, what stands after carries out what raft has
-	// decided. Raft's messages leave and committed entries are applied here.
+	// Earlier steps give Raft work, and later steps act on its results. This one sends Raft's
+	// messages and applies committed entries.
 	(*Member).handleReady,
-	// After raft: the cluster version is asked for once an entry of the leader's term is applied.
+	// After Raft: the cluster version is proposed once an entry of the leader's term is applied.
 	(*Member).decideVersion,
-	// After raft: applied entries say who the members are. Once a turn: a member that is left out for
-	// a moment is taken for removed.
+	// After Raft: applied entries determine the membership. Once a turn: a member that is briefly
+	// omitted would count as removed.
 	(*Member).maybeSetPeers,
-	// After raft: all entries of the turn share one write. Before the rest: the disk works while this
-	// member goes on.
+	// After Raft: all entries of the turn share one write. Before the rest, which overlaps it.
 	func(m *Member) { m.log.Flush() },
-	// After raft: the view holds all that was applied. Answers are given only when this is done, so
-	// whoever has one finds its effect in the view.
+	// After Raft: the view has all applied entries. Responses follow this step, so a client finds
+	// its write in the view.
 	func(m *Member) { m.views.Publish() },
-	// After publish: findings are made of the newest state.
+	// After publishing: read sets are computed from the newest state.
 	func(m *Member) { m.proposals.StartValueReads() },
-	// After publish: a read gets the published view, which must have reached the read's index.
+	// After publishing: a read gets the published view, which must have reached its read index.
 	func(m *Member) { m.reads.Serve() },
-	// After all that answers requests: they have made room for others, and no message may come that
-	// begins another turn.
+	// After all steps that respond: they may have unblocked queued requests, and no message may
+	// arrive to start another turn.
 	func(m *Member) {
 		if !m.env.TurnRequested() &&
 			(m.reads.CanFlush() || m.proposals.CanFlush() || m.appender.ConfChangeDue()) {
 			m.env.RequestTurn()
 		}
 	},
-	// After publish: duties work with the published state. Last: clients' work goes first.
+	// After publishing: tasks use the published state. Last: client requests have priority.
 	func(m *Member) {
 		index, _ := m.machine.Applied()
 		for _, d := range m.appliers {
@@ -52,7 +50,7 @@ var endOfTurn = []func(*Member){
 	},
 }
 
-// atTick are the steps of a tick. They may stand in any order.
+// atTick lists the steps of a tick. Their order does not matter.
 var atTick = []func(*Member){
 	(*Member).tickRaft,
 	func(m *Member) { m.outbox.Tick() },
@@ -66,8 +64,8 @@ var atTick = []func(*Member){
 	func(m *Member) { m.log.Settle() },
 }
 
-// EndTurn does the work that the calls of this turn have made necessary: messages leave, the log is written, committed entries are
-// applied, answers are given. The driver calls it once after each batch of calls.
+// EndTurn does the work that this turn's calls have queued. It sends messages, writes the WAL,
+// applies committed entries and responds. The driver calls it once after each batch of calls.
 func (m *Member) EndTurn() { m.env.EndTurn(m.turnSteps) }
 
 func (m *Member) runTurnSteps() {
@@ -83,7 +81,7 @@ func (m *Member) runTurnSteps() {
 	}
 }
 
-// tick is raft's unit of time passing.
+// tick runs once per Config.TickInterval.
 func (m *Member) tick() {
 	if m.env.Err() != nil || m.log.Closed() {
 		return
@@ -95,7 +93,7 @@ func (m *Member) tick() {
 	}
 }
 
-// tickRaft has raft count the time, or a newborn, for which there is no raft to do that yet.
+// tickRaft ticks Raft, or the bootstrap of an uninitialized member.
 func (m *Member) tickRaft() {
 	if m.bootstrap != nil {
 		m.bootstrap.Tick()
@@ -109,7 +107,7 @@ func (m *Member) tickRaft() {
 	m.campaignAlone()
 }
 
-// campaignAlone has a sole voter lead at once: there is nobody to wait for.
+// campaignAlone starts a sole voter's election without waiting for the timeout.
 func (m *Member) campaignAlone() {
 	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.SoleVoter() || m.env.Stopping() {
 		return

@@ -12,17 +12,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// How a member that joins a running cluster learns who it is. It was added before (MemberAdd), with
-// the peer URLs that it has here. So it asks the members that --initial-cluster names who belongs
-// to the cluster, and finds itself by its URLs. That gives it its own id, the cluster's, and the
-// other members.
+// A member that joins a running cluster was added there (MemberAdd) with its peer URLs. It fetches
+// the member list from the peers in --initial-cluster, and finds itself by those URLs. That yields
+// its id, the cluster id and the other members.
 
-// Pause is the time between two rounds of questions.
+// Pause is the interval between two rounds of requests to the peers.
 const Pause = 500 * time.Millisecond
 
-// fetchIdentity asks until it knows who this member is. While nobody answers, it waits. Where members
-// answer that do not know this one, or take it for one that has taken part already, it goes on for
-// as long as a request may take, since they may lag. Then it gives up, or takes their word.
+// fetchIdentity polls the peers for this member's identity, indefinitely while none responds. Peers
+// that do not list this member, or list it as started, may be lagging, so it retries for
+// Flags.Patience. Then it fails, or accepts the started identity.
 func (s *Start) fetchIdentity() (ident Identity, err error) {
 	byName, names, err := s.parseInitialCluster()
 	if err == nil {
@@ -44,7 +43,7 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 		return ident, fmt.Errorf("--initial-cluster-state=existing: --initial-cluster=%s names no other member to ask about the cluster", s.InitialCluster)
 	}
 	s.Logger.Log(port.Info, "joining a running cluster", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
-	var firstRefusal port.Instant // the first answer of whoever does not let this member join; 0: none yet
+	var firstRefusal port.Instant // time of the first unusable response, or 0
 	for round := 1; ; round++ {
 		ident, err = s.AskAround(peerURLs, byName, names)
 		timedOut := firstRefusal != 0 && s.Others.Now().Sub(firstRefusal) >= s.Patience
@@ -65,7 +64,7 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 				return ident, err
 			}
 		}
-		if round&(round-1) == 0 { // ever more seldom
+		if round&(round-1) == 0 { // at powers of two
 			s.Logger.Log(port.Warn, "waiting to join the cluster", "error", err)
 		}
 		if err := s.Others.Wait(Pause); err != nil {
@@ -74,7 +73,7 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 	}
 }
 
-// AskAround asks each URL once, until somebody knows this member as a new one.
+// AskAround queries each URL once, until a peer lists this member as unstarted.
 func (s *Start) AskAround(urls []string, byName map[string][]string, names []string) (ident Identity, err error) {
 	var errs []error
 	for _, u := range urls {
@@ -104,7 +103,7 @@ func (s *Start) AskAround(urls []string, byName map[string][]string, names []str
 	return ident, fmt.Errorf("cannot fetch cluster info from peer urls: %w", errors.Join(errs...))
 }
 
-// joinIdentity is who this member is in the cluster that it joins.
+// joinIdentity returns the identity of self in the cluster that it joins.
 func joinIdentity(cluster uint64, self *pb.Member, members []*pb.Member) (ident Identity) {
 	ident.Self, ident.Cluster, ident.Used = port.MemberID(self.GetID()), cluster, self.GetName() != ""
 	for _, m := range members {
@@ -115,12 +114,12 @@ func joinIdentity(cluster uint64, self *pb.Member, members []*pb.Member) (ident 
 	return ident
 }
 
-// mismatchError says that a member has answered, and that the flags of this one do not fit what it says.
+// mismatchError means that a peer's member list contradicts this member's flags.
 type mismatchError struct{ text string }
 
 func (e *mismatchError) Error() string { return e.text }
 
-// notAddedError says what the cluster has, and what to do, where this member is none of it.
+// notAddedError reports that the cluster does not list this member.
 func notAddedError(peerURL string, cluster uint64, members []*pb.Member, own []string) error {
 	urls := strings.Join(own, ",")
 	return &mismatchError{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer "+
@@ -129,8 +128,8 @@ func notAddedError(peerURL string, cluster uint64, members []*pb.Member, own []s
 		"it was added with"+seeAdd, cluster, urls, peerURL, formatMembers(members), urls)}
 }
 
-// memberMismatchError says what differs where --initial-cluster does not name the members that the cluster
-// has. etcd insists on that, too, and these are its words.
+// memberMismatchError reports how --initial-cluster differs from the member list. etcd has the same
+// check, and these are its words.
 func memberMismatchError(peerURL string, cluster uint64, c *comparison) error {
 	mismatch := "unmatched member while checking PeerURLs"
 	if len(c.members) != len(c.names) {

@@ -11,23 +11,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Here a data directory gets data that no member has written: the beginning of a new cluster.
+// This file writes the initial data of a new cluster, from a recovery or a restore.
 
-// Recovery says how a member's data becomes the start of a new cluster.
+// Recovery configures how a member's data becomes the start of a new cluster.
 type Recovery struct {
 	offline.Refounding
-	// Others are data directories of other members, or copies of them. Where one of them has later
-	// entries, it is to be taken instead.
+	// Others are other members' data directories, or copies of them. If one has later entries, it
+	// should be recovered instead.
 	Others []string
-	// WALDir is what the data directory was opened with.
+	// WALDir is the --wal-dir with which the data directory was opened.
 	WALDir string
 	Logger port.Logger
 	Means  offline.Means
 }
 
-// Recover makes the data in an open directory the start of a new cluster. The old data is kept in the
-// directory. After an error everything is as it was, or the next who opens the directory finishes what
-// was begun.
+// Recover makes the data in an open directory the start of a new cluster, and keeps the old data
+// there. After an error, either nothing has changed, or the next datadir.Open finishes the work.
 func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
 	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
 	data.Means = opts.Means
@@ -51,8 +50,8 @@ func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recover
 	return result, err
 }
 
-// WindBack writes a point in time of an old cluster into a new directory: the start of a new cluster,
-// of which the member that has kept that past is the only voter.
+// WindBack performs a point-in-time recovery into a new directory. The member that retained the
+// past state is the new cluster's only voter.
 func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refounding) (result offline.Recovered, err error) {
 	if result, err = past.Refound(opts, portsOf(m, dir)); err != nil {
 		return result, err
@@ -63,10 +62,10 @@ func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refo
 	return result, WriteIdentity(m, dir.Notes(), Identity{Self: result.Member, Cluster: result.Cluster})
 }
 
-// Restoration says how a backup becomes the data of a founding member.
+// Restoration configures how a backup becomes the data of an initial member.
 type Restoration struct {
 	Who Identity
-	// State makes the state.
+	// State builds the state machine.
 	State func(offline.Beginning) (*statemachine.Machine, error)
 	// RevisionBump is offline.NewCluster's, SegmentBytes and Limits are node.Config's.
 	RevisionBump uint64
@@ -74,10 +73,9 @@ type Restoration struct {
 	Limits       node.Limits
 }
 
-// Restore writes the data of a founding member into a new directory, and returns its revision.
+// Restore writes the data of an initial member into a new directory, and returns its revision.
 func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err error) {
-	// From here on a log is expected. So a member that is started with what a crash has left
-	// refuses to, and does not begin empty.
+	// From here on a WAL is expected, so after a crash the member refuses to start empty.
 	if err := dir.Opened(); err != nil {
 		return 0, err
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Founders reads the flags about the cluster that this member founds. It returns the members and
-// the ids that follow from them. It checks that this member is among them, with the URLs that it
-// advertises. Its errors are in etcd's words.
+// Founders derives the initial members and their ids from the flags. It checks that this member is
+// among them, with its advertised URLs. Its errors use etcd's words.
 func (f *Flags) Founders() (ident Identity, err error) {
 	byName, names, err := f.parseInitialCluster()
 	if err != nil {
@@ -44,7 +43,7 @@ func (f *Flags) Founders() (ident Identity, err error) {
 	return ident, nil
 }
 
-// parseInitialCluster reads --initial-cluster, which must name this member.
+// parseInitialCluster parses --initial-cluster, which must name this member.
 func (f *Flags) parseInitialCluster() (byName map[string][]string, names []string, err error) {
 	byName, names, err = parseCluster(f.InitialCluster)
 	switch _, ok := byName[f.Name]; {
@@ -73,16 +72,16 @@ func (f *Flags) checkDistinct(byName map[string][]string) error {
 	return nil
 }
 
-// clearNames takes the names away from members that were found in DNS. There each member knows its own name only, but all of their logs must begin alike. The names
-// come when the members publish them.
+// clearNames erases the names of members found by DNS discovery. Each knows only its own name, but
+// all logs must begin with the same entries. The members publish their names later.
 func clearNames(peers []node.Peer) {
 	for i := range peers {
 		peers[i].Name = ""
 	}
 }
 
-// parseCluster reads name=URL,name=URL,…. A name may come again, with another URL of the same member. The result has names in the order in which they
-// came first, and sorted URLs.
+// parseCluster parses name=URL,name=URL,…. A name is repeated for each URL of its member. It
+// returns the names in order of first appearance, and sorted URLs.
 func parseCluster(text string) (byName map[string][]string, names []string, err error) {
 	byName = map[string][]string{}
 	for _, entry := range strings.Split(text, ",") {
@@ -111,7 +110,7 @@ func parseCluster(text string) (byName map[string][]string, names []string, err 
 	return byName, names, nil
 }
 
-// checkAdvertised compares the peer URLs that this member advertises with those that the cluster has for it.
+// checkAdvertised compares this member's advertised peer URLs with those in --initial-cluster.
 func (f *Flags) checkAdvertised(inCluster []string) error {
 	advertised := sorted(f.AdvertisePeerURLs)
 	if slices.Equal(inCluster, advertised) || slices.Equal(f.resolveURLs(inCluster), f.resolveURLs(advertised)) {
@@ -127,7 +126,8 @@ func (f *Flags) checkAdvertised(inCluster []string) error {
 	return nil
 }
 
-// resolveURLs puts addresses in the place of host names, so that URLs can be compared that lead to the same place. What can't be resolved stays as it is.
+// resolveURLs replaces host names with addresses, so that equivalent URLs compare equal. It keeps
+// names that do not resolve, and sorts the result.
 func (f *Flags) resolveURLs(urls []string) []string {
 	if f.Resolve == nil {
 		return sorted(urls)
@@ -147,7 +147,7 @@ func (f *Flags) resolveURLs(urls []string) []string {
 	return resolved
 }
 
-// without returns what is in a, and not in b.
+// without returns the elements of a that are not in b.
 func without(a, b []string) (rest []string) {
 	for _, s := range a {
 		if !slices.Contains(b, s) {

@@ -12,18 +12,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// What the flags say of the cluster, and what the cluster itself says.
-
-// comparison pairs what --initial-cluster names with the members that a cluster has, by their peer URLs. Names do not count: a member may have another one by now.
+// comparison matches --initial-cluster with a cluster's member list by peer URLs. Names are
+// ignored, as a member may have been renamed.
 type comparison struct {
 	names    []string
 	urls     map[string][]string   // by name
-	matched  map[string]*pb.Member // by name; none: no member has these URLs
-	unlisted []*pb.Member          // those that --initial-cluster does not name
+	matched  map[string]*pb.Member // by name; absent if no member has these URLs
+	unlisted []*pb.Member          // members missing from --initial-cluster
 	members  []*pb.Member
 }
 
-// compareMembers compares. Addresses are looked up only where the texts differ.
+// compareMembers resolves host names only if the URLs do not match literally.
 func (f *Flags) compareMembers(urls map[string][]string, names []string, members []*pb.Member) *comparison {
 	c := &comparison{names: names, urls: urls, matched: map[string]*pb.Member{}, unlisted: members, members: members}
 	for _, normalize := range []func([]string) []string{sorted, f.resolveURLs} {
@@ -45,7 +44,7 @@ func (f *Flags) compareMembers(urls map[string][]string, names []string, members
 	return c
 }
 
-// differences says how --initial-cluster differs from who the members are.
+// differences describes how --initial-cluster differs from the member list.
 func (c *comparison) differences() (diffs []string) {
 	for _, name := range c.names {
 		if c.matched[name] == nil {
@@ -58,7 +57,7 @@ func (c *comparison) differences() (diffs []string) {
 	return diffs
 }
 
-// expectedFlag is what --initial-cluster has to be.
+// expectedFlag returns the correct value of --initial-cluster.
 func (c *comparison) expectedFlag() string {
 	var entries []string
 	add := func(name string, m *pb.Member) {
@@ -70,12 +69,13 @@ func (c *comparison) expectedFlag() string {
 		add(name, c.matched[name])
 	}
 	for _, m := range c.unlisted {
-		add(cmp.Or(m.GetName(), fmt.Sprintf("member-%x", m.GetID())), m) // one that has not started has no name yet; any will do
+		// an unstarted member has no name; any will do
+		add(cmp.Or(m.GetName(), fmt.Sprintf("member-%x", m.GetID())), m)
 	}
 	return strings.Join(entries, ",")
 }
 
-// formatMembers lists members for a person.
+// formatMembers formats members for a message.
 func formatMembers(members []*pb.Member) string {
 	var list []string
 	for _, m := range members {
@@ -88,8 +88,9 @@ func formatMembers(members []*pb.Member) string {
 	return strings.Join(list, " ")
 }
 
-// Misled asks at the addresses of the other founding members what there is by now. It says why, and what
-// to do, where this member waits in vain for them. Empty: nobody says so. empty: this member has no data.
+// Misled diagnoses a bootstrap that cannot succeed, by querying the other initial members. It
+// returns the reason and advice, or "" if no response shows a problem. empty means that this member
+// has no data.
 func (f *Flags) Misled(others Others, ident Identity, empty bool) string {
 	self := slices.IndexFunc(ident.Founding, func(p node.Peer) bool { return p.ID == ident.Self })
 	isLostSelf := func(m *pb.Member) bool {
@@ -115,8 +116,8 @@ func (f *Flags) Misled(others Others, ident Identity, empty bool) string {
 	return ""
 }
 
-// explainClusterMismatch says which flag makes another cluster of the one that has these members. The id
-// of a founding member follows from its URLs and the token.
+// explainClusterMismatch names the flag that makes this member's cluster id differ from that of
+// members. An initial member's id is derived from its URLs and the token.
 func (f *Flags) explainClusterMismatch(ident Identity, members []*pb.Member) string {
 	byName, names := map[string][]string{}, []string(nil)
 	for _, p := range ident.Founding {

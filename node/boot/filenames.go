@@ -10,12 +10,12 @@ import (
 )
 
 // The new directory of a new cluster has the file names of format.FileNames from the start. Any
-// other directory waits for its cluster (node/internal/storage/filenames.go), so that a member that joins during a
-// rolling upgrade can be rolled back with the others.
+// other directory waits for its cluster (node/internal/storage/filenames.go), so that a member that
+// joins during a rolling upgrade can be rolled back with the others.
 
-// chooseFileNames tells a member which names its files have, and how to change that.
+// chooseFileNames configures which file names a member uses, and how it upgrades them.
 func (s *Start) chooseFileNames(c *node.Config, ports *node.Ports) error {
-	// A --wal-dir outlasts a data directory that is lost or not mounted.
+	// A --wal-dir can outlast a data directory that is lost or not mounted.
 	bootstraps := !s.Dir.Began() && !s.identityKnown && len(c.Bootstrap) > 0 && s.emptyWAL()
 	if bootstraps && cmp.Or(c.KnownFormat, format.Newest) >= format.FileNames {
 		if err := s.Dir.RaiseFormat(); err != nil {

@@ -13,17 +13,18 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// The flags say who a member is only when it starts for the first time, as with etcd. Later its
-// data says so: the note IDENTITY, and the log, which refuses to be opened by another member.
+// As with etcd, the flags determine a member's identity only at its first start. Later it comes
+// from the file IDENTITY, and from the WAL, which no other member can open.
 const (
-	// IdentityName is the note that says whose a data directory is.
+	// IdentityName is the metadata file that names a data directory's member.
 	IdentityName = "IDENTITY"
 	identityText = "cluster %x\nmember %x\n"
-	// joinsText is a line for each member that this one was told of as it joined. It may be started again before its own state says who the others are.
+	// joinsText is a line for each peer known at the time of joining. The member may restart before
+	// its own state lists the peers.
 	joinsText = "joins %x %s\n"
 )
 
-// text is what IDENTITY says.
+// text returns the content of IDENTITY.
 func (ident *Identity) text() string {
 	text := fmt.Sprintf(identityText, ident.Cluster, uint64(ident.Self))
 	for _, p := range ident.Joins {
@@ -32,16 +33,16 @@ func (ident *Identity) text() string {
 	return text
 }
 
-// OfLog is how the log says whose it is.
+// OfLog returns the identity as the WAL records it.
 func (ident *Identity) OfLog() wal.Identity {
 	return wal.Identity{Cluster: ident.Cluster, Member: uint64(ident.Self)}
 }
 
-// readIdentity returns which member the data directory belongs to. ok is false if nothing says so.
+// readIdentity returns the member that owns the data directory. ok is false if it is unknown.
 func (s *Start) readIdentity() (ident Identity, ok bool, err error) {
 	ident, ok, err = IdentityIn(s.Machine, s.Dir.Path())
 	if ok && s.Dir.Beside() {
-		// Somebody may have moved another member/ here, which knows nothing of this note.
+		// Another member/ may have been moved here, which this file does not describe.
 		if actual, found := s.identityFromWAL(); found && (actual.Self != ident.Self || actual.Cluster != ident.Cluster) {
 			return Identity{}, false, nil
 		}
@@ -49,8 +50,8 @@ func (s *Start) readIdentity() (ident Identity, ok bool, err error) {
 	return ident, ok, err
 }
 
-// identityFromWAL returns whose data is in member/, as its IDENTITY may be lost. ok is false if
-// there is none.
+// identityFromWAL reads the identity from the watermark or the WAL, as IDENTITY may be lost. ok is
+// false if there is none.
 func (s *Start) identityFromWAL() (ident Identity, ok bool) {
 	if !s.Dir.Began() {
 		return ident, false
@@ -58,11 +59,11 @@ func (s *Start) identityFromWAL() (ident Identity, ok bool) {
 	var id wal.Identity
 	if watermark, err := wal.ReadReach(s.Machine.Disk(s.Dir.SnapshotPath())); err == nil && watermark != nil {
 		if watermark.Last == 0 {
-			return ident, false // its first start was cut off, and begins again
+			return ident, false // an interrupted first start begins again
 		}
 		id = watermark.Identity
 	} else if log := s.Machine.Disk(s.Dir.LogPath()); s.Dir.LogInside() && walHasData(log) {
-		id, _, _, _ = wal.Whose(log) // what is wrong with the log is found as it is opened
+		id, _, _, _ = wal.Whose(log) // opening the WAL reports any error
 	}
 	return Identity{Self: port.MemberID(id.Member), Cluster: id.Cluster}, id.Member != 0 && id.Cluster != 0
 }
@@ -95,9 +96,9 @@ func IdentityIn(m Machine, dataDir string) (ident Identity, ok bool, err error) 
 	return ident, true, nil
 }
 
-// WriteIdentity writes IDENTITY into a directory of notes. It is called once the log is open, as
-// the log knows whose it is: if this file was lost, the flags may be wrong. If a first start ends
-// before that, the next start makes everything again in the same way.
+// WriteIdentity writes IDENTITY into a metadata directory. Call it after the WAL has confirmed the
+// identity: if this file was lost, the flags may be wrong. A first start that is interrupted
+// earlier is simply repeated.
 func WriteIdentity(m Machine, metadataDir string, ident Identity) error {
 	return datadir.WriteNote(m, filepath.Join(metadataDir, IdentityName), ident.text())
 }

@@ -28,8 +28,8 @@ func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) err
 	return v
 }
 
-// NeverBootstrapped reports whether a directory provably holds only the files of a founding member
-// that has waited for its peers in vain. A member that joins or is repaired does not count.
+// NeverBootstrapped reports whether a directory provably holds only the files of an initial member
+// whose bootstrap never completed. A member that joins or is repaired does not count.
 func NeverBootstrapped(m Machine, dataDir, walDir string) bool {
 	paths, err := datadir.Look(m, dataDir, walDir)
 	if err != nil || m.Exists(filepath.Join(datadir.FindNotes(m, dataDir), repairName)) {

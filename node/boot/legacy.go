@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Before format 13 a cluster removes the old member and adds a learner in two steps, and remembers
-// no repair. So the member keeps the note REPAIR while the outcome of its request is unknown, and
+// Before format 13 a cluster removes the old member and adds a learner in two steps, and records no
+// repair. So the member keeps the file REPAIR while the outcome of its request is unknown, and
 // until the learner has been promoted.
 
 const (
@@ -22,20 +22,20 @@ const (
 	repairURLs = "peer-urls "
 )
 
-// repairRecord is the content of the note.
+// repairRecord is the content of REPAIR.
 type repairRecord struct {
 	cluster  uint64
 	old      port.MemberID
-	wasVoter bool     // the old member had a vote
+	wasVoter bool     // of the old member
 	urls     []string // of the new member; nil: those of --initial-cluster
 }
 
-// readRepair returns nil where no repair is under way.
+// readRepair returns nil if no repair is in progress.
 func (s *Start) readRepair() (*repairRecord, error) {
 	text, readErr := s.ReadNote(repairName)
 	err := readErr
 	if errors.Is(readErr, datadir.ErrNote) {
-		err = nil // what is wrong with it is said below
+		err = nil // reported below
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -61,14 +61,14 @@ func (r *repairRecord) text() string {
 	return text
 }
 
-// repairLeftOldWAL says that a repair has begun, and only the old member's log is left: one in a
-// --wal-dir outlasts a lost data directory. The others may have added the new member by now, and a
-// start that took itself for that one would be refused by that log.
+// repairLeftOldWAL reports whether a repair has begun, and only the old member's WAL is left: a
+// --wal-dir can outlast its data directory. The peers may have added the new member by now, but
+// that member could not open this WAL.
 func (s *Start) repairLeftOldWAL() bool {
 	if s.identityKnown {
 		return false
 	}
-	r, _ := s.readRepair() // Finish tells of a note that can't be read
+	r, _ := s.readRepair() // Finish reports an unreadable file
 	if r == nil {
 		return false
 	}
@@ -88,23 +88,24 @@ func (s *Start) checkLegacyRepair() error {
 		s.metadataPath(repairName), s.Dir.LogPath(), s.repairCommandHint())
 }
 
-// needsLegacyRepair reports whether a peer's answer to a wish means that its format is too old. The
-// data of a newer history is never given up for such a cluster.
+// needsLegacyRepair reports whether a peer's response means that its format is too old. The data of
+// a newer history is never given up for such a cluster.
 func needsLegacyRepair(resp string, w Wish) bool {
 	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
 	return tooOld && w.History == 0
 }
 
-// legacyMalformedResponse is how a build before format 13 answers a wish with Recorded.
+// legacyMalformedResponse is how a build before format 13 responds to a Wish with Recorded.
 const legacyMalformedResponse = "the question can't be read; is that member's build another one?"
 
-// requestLegacyRepair asks a peer for the repair r. note is the present note, or nil. The note stays only if
-// the old member may have been removed for this repair: otherwise a member that the operator has
-// removed could come back.
+// requestLegacyRepair requests the repair r from a peer. stored is the content of REPAIR, or nil.
+// The file stays only if the old member may have been removed for this repair. Otherwise a member
+// that the operator has removed could come back.
 func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp string, refusal, err error) {
 	isRetry := stored != nil && stored.old == r.old
 	if stored != nil {
-		r.wasVoter = r.wasVoter || stored.wasVoter // it may have been damaged before it had its vote back
+		// it may have been damaged again before its promotion
+		r.wasVoter = r.wasVoter || stored.wasVoter
 	}
 	if isRetry && stored.urls != nil {
 		r.urls = stored.urls
@@ -125,8 +126,8 @@ func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp s
 	return resp, refusal, err
 }
 
-// finishLegacyRepair removes the note, once the member has the vote of the one that it replaces. It
-// returns that one, or 0 without a note.
+// finishLegacyRepair removes REPAIR once the member has its predecessor's role. It returns the
+// predecessor, or 0 if there is no such file.
 func (s *Start) finishLegacyRepair(
 	self port.MemberID, isVoter func() bool,
 ) (old port.MemberID, finished bool, err error) {

@@ -26,13 +26,13 @@ func (s *Start) snapshotDisk() port.Disk {
 	return s.Machine.Disk(filepath.Join(s.DataDir, datadir.MemberName, datadir.SnapshotName))
 }
 
-// hasSnapshots errs towards true.
+// hasSnapshots returns true if in doubt.
 func (s *Start) hasSnapshots() bool {
 	snapshots, err := snapshot.List(s.snapshotDisk())
 	return err != nil || len(snapshots) > 0
 }
 
-// markerAdvice ends the refusal of a directory that has only markers.
+// markerAdvice returns the advice for a refused directory that has only markers.
 func (s *Start) markerAdvice() string {
 	paths := []string{
 		filepath.Join(s.DataDir, datadir.MemberName),
@@ -49,7 +49,7 @@ var markJoinOverMarkers = mark.Rare(
 	"a new member joins in a directory with its predecessor's markers")
 
 // joinOverMarkers gives a directory with only markers to the member that was added in place of old,
-// and returns that member. It returns nil if there is none, or nothing is in its way.
+// and returns that member. It returns nil if there is none, or no marker blocks the join.
 func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
 	if !s.JoinExisting || !s.onlyMarkers() || s.Machine.Exists(s.metadataPath(repairName)) {
 		return nil, nil
@@ -81,12 +81,12 @@ func (s *Start) keepInterruptedID(listed Identity) Identity {
 }
 
 // findSuccessor returns the unstarted member other than old that the cluster lists at this member's
-// peer URLs, or nil. It takes the word of a majority: one lagging peer may list a predecessor of
-// old, and taking that id would discard the disk id with which old is admitted.
+// peer URLs, or nil. It requires a majority: one lagging peer may list a predecessor of old, and
+// taking that id would discard the disk id with which old is admitted.
 func (s *Start) findSuccessor(old wal.Identity) (*Identity, error) {
 	byName, names, err := s.parseInitialCluster()
 	if err != nil || len(names) < 2 {
-		return nil, nil // the start goes on, and reports these flags if it needs them
+		return nil, nil // the start continues, and reports these flags if it needs them
 	}
 	if err := s.Others.Prepare(); err != nil {
 		return nil, err
@@ -102,8 +102,8 @@ func (s *Start) findSuccessor(old wal.Identity) (*Identity, error) {
 	}
 }
 
-// pollSuccessor asks each peer once. listed reports that any of them lists a successor. mismatch is
-// set if a majority does, but --initial-cluster differs from its list.
+// pollSuccessor queries each peer once. listed reports that any of them lists a successor. mismatch
+// is set if a majority does, but --initial-cluster differs from its list.
 func (s *Start) pollSuccessor(
 	old wal.Identity, byName map[string][]string, names []string,
 ) (successor *Identity, listed bool, mismatch error) {

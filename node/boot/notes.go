@@ -13,11 +13,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Notes are short files about this member: who it is, or what was begun with its data. They lie in
-// member/, or, where an earlier build may come back, beside it.
+// A note is a small metadata file that records a member's identity or an operation on it. Notes
+// are in member/, or beside it while a rollback to an earlier build is possible.
 
-// WriteNote makes a note durable. Earlier builds take a checksum at its end for a part of the text.
-// So there is none where they read it.
+// WriteNote durably writes a metadata file. It omits the checksum in the legacy layout, as earlier
+// builds would read it as text.
 func (s *Start) WriteNote(name, text string) error {
 	if s.Dir.Beside() {
 		return s.Machine.Write(s.metadataPath(name), text)
@@ -25,7 +25,7 @@ func (s *Start) WriteNote(name, text string) error {
 	return datadir.WriteNote(s.Machine, s.metadataPath(name), text)
 }
 
-// ReadNote returns the text of a note. datadir.ErrNote: it is damaged.
+// ReadNote returns the text of a metadata file, with datadir.ErrNote if it is damaged.
 func (s *Start) ReadNote(name string) (string, error) {
 	text, err := datadir.ReadNote(s.Machine, s.metadataPath(name))
 	if s.Dir.Beside() && errors.Is(err, datadir.ErrNote) {
@@ -34,35 +34,35 @@ func (s *Start) ReadNote(name string) (string, error) {
 	return text, err
 }
 
-// A member that the others have found to have a wrong state (node.ErrDiffers) ends. Its files have
-// good checksums all the same, so a start could not tell. The note CORRUPT says it: while it is there,
-// that member does not start, unless a new one takes its place (--repair-from-peers). Who knows better
-// removes the file. detcdutl reads the note, too.
+// A member exits if its state differs from its peers' (node.ErrDiffers). Its files still have valid
+// checksums, so the file CORRUPT records the failure. While it exists, the member does not start,
+// unless it is replaced (--repair-from-peers). The operator can remove it to override this.
+// detcdutl also reads it.
 const corruptText = "member %x\n"
 
-// NoteCorrupt has the next start know that the state of this member is wrong, and why.
+// NoteCorrupt records for the next start that this member's state is corrupt, and why.
 func (s *Start) NoteCorrupt(self port.MemberID, cause error) error {
 	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+cause.Error()+"\n")
 }
 
-// FoundCorrupt returns node.ErrDiffers where the member has ended with that before.
+// FoundCorrupt returns node.ErrDiffers if the member has previously exited with that error.
 func (s *Start) FoundCorrupt(self port.MemberID) error {
 	if err := checkCorruptFile(s.Machine, s.Dir.Notes(), self); err != nil {
 		return err
 	}
 	if path := s.metadataPath(offline.CorruptName); s.Machine.Exists(path) {
-		return s.Machine.Remove(path) // it is about the member that this one has replaced
+		return s.Machine.Remove(path) // it names this member's predecessor
 	}
 	return nil
 }
 
-// checkCorruptFile returns node.ErrDiffers if a directory of notes says so of a member. It changes nothing.
+// checkCorruptFile returns node.ErrDiffers if CORRUPT names the member. It changes nothing.
 func checkCorruptFile(m Machine, metadataDir string, member port.MemberID) error {
 	text, err := datadir.ReadNote(m, filepath.Join(metadataDir, offline.CorruptName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil && !errors.Is(err, datadir.ErrNote) { // notes beside member/ have no checksum
+	if err != nil && !errors.Is(err, datadir.ErrNote) { // the legacy layout has no checksums
 		return err
 	}
 	header, reason, complete := strings.Cut(text, "\n")

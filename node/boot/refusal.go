@@ -17,12 +17,13 @@ const (
 	seeAdd     = " (see docs/maintenance.md#add-a-member)"
 )
 
-// recoveryAdvice says what to do when data is gone. That depends on who has it, too: the flags name other
-// members, or the data itself does.
+// recoveryAdvice returns the advice for lost data. It depends on whether the flags or the remaining
+// data name other members.
 func (s *Start) recoveryAdvice() string {
 	intact := s.data().ReadIntact()
 	switch {
-	case s.ForceNewCluster && !s.forceIgnored(): // the others are lost. (Later, the flag was forgotten.)
+	case s.ForceNewCluster && !s.forceIgnored():
+		// the peers are lost; an ignored flag is only a leftover
 		return "salvage the remaining data. " + intact.Say()
 	case !s.hasInitialPeers() && len(intact.Others()) == 0:
 		return "salvage the remaining data: according to the readable data, this is a " +
@@ -30,7 +31,7 @@ func (s *Start) recoveryAdvice() string {
 			"directories instead, made while it was stopped; later writes are then lost. " + intact.Say()
 	}
 	text := "start with --repair-from-peers" + s.repairCommandHint()
-	if !s.hasInitialPeers() { // it has founded the cluster alone
+	if !s.hasInitialPeers() { // it bootstrapped as a single member
 		text += ", and with --initial-cluster=" + intact.InitialCluster(s.Name) + ", which lists the peers to contact"
 	}
 	text += ": a new member then replaces this one and replicates the data from its peers, which " +
@@ -42,13 +43,13 @@ func (s *Start) recoveryAdvice() string {
 	return text
 }
 
-// hasInitialPeers says whether --initial-cluster names other members.
+// hasInitialPeers reports whether --initial-cluster names other members.
 func (s *Start) hasInitialPeers() bool {
 	_, names, err := parseCluster(s.InitialCluster)
 	return err != nil || len(names) > 1
 }
 
-// Healing is Flags.RepairCommand where there is anybody to get the data from.
+// Healing returns Flags.RepairCommand, or "" if there are no peers to repair from.
 func (s *Start) Healing() string {
 	if !s.hasInitialPeers() {
 		return ""
@@ -56,7 +57,7 @@ func (s *Start) Healing() string {
 	return s.RepairCommand
 }
 
-// repairCommandHint is the command for a repair, as a part of a sentence.
+// repairCommandHint formats RepairCommand for use in a sentence.
 func (f *Flags) repairCommandHint() string {
 	if f.RepairCommand == "" {
 		return ""
@@ -64,8 +65,8 @@ func (f *Flags) repairCommandHint() string {
 	return " (`" + f.RepairCommand + "`)"
 }
 
-// WaysOn adds what the operator can do to the error of a member that refuses to start. The node
-// that refuses knows its files, but not where they are.
+// WaysOn adds recovery advice to the error of a refused start. Package node cannot, as it does not
+// know the paths of its files.
 func (s *Start) WaysOn(err error) error {
 	dirs := fmt.Sprintf("WAL in %s, snapshots in %s; nothing was changed", s.Dir.LogPath(), s.Dir.SnapshotPath())
 	switch {
@@ -117,7 +118,7 @@ func (s *Start) WaysOn(err error) error {
 	return err
 }
 
-// Ended adds what the operator can do to the error with which a running member has ended.
+// Ended adds recovery advice to the error that halted a running member.
 func (s *Start) Ended(err error) error {
 	dataLost := errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
 	switch {
@@ -130,6 +131,6 @@ func (s *Start) Ended(err error) error {
 		return fmt.Errorf("%w. To rejoin, add it as a new member (`detcdctl member add`), and "+
 			"start it with an empty data directory and --initial-cluster-state=existing"+seeAdd, err)
 	}
-	// The flags name the member that was here at first. Another one has taken its place since.
+	// The flags name the original member, which has since been replaced.
 	return fmt.Errorf("%w. But its disk was empty as it started. Put its data directory back, if there is one; where the data is lost, start it with --repair-from-peers%s"+seeReplace, err, s.repairCommandHint())
 }

@@ -23,28 +23,27 @@ import (
 // A member whose data is damaged or lost has forgotten its votes and acknowledgements, so it cannot
 // come back under its id. With --repair-from-peers:
 //
-//  1. It asks a peer to replace its id. One entry removes the old id, and adds a new one in the
-//     same role, which records whom it replaces.
-//  2. It moves its old data aside in one step, and joins under the new id.
+//  1. It requests a replacement from a peer. One entry removes the old id, and adds a new one
+//     in the same role, which records its predecessor.
+//  2. It moves its old data aside atomically, and joins under the new id.
 //
 // After a crash it starts over, and the replicated state makes step 1 idempotent. node/members.md
-// says why this is safe. legacy.go has what a cluster before format 13 needs in addition.
+// explains why this is safe. legacy.go has the extra steps for clusters before format 13.
 
-// Repairable says whether a start has failed for a reason that --repair-from-peers mends.
+// Repairable reports whether --repair-from-peers can fix the error of a failed start.
 func Repairable(m Machine, err error) bool {
 	return isDamage(m, err) || errors.Is(err, node.ErrLogMissing) || errors.Is(err, node.ErrDiffers)
 }
 
-// walHasData says whether a log holds anything beside the runs that it has seen. One that does not is
-// that of a new member, or of one that has lost its data: a start that was refused, as the others
-// knew the member, leaves such a log.
+// walHasData reports whether a WAL has an entry, snapshot or hard state. A WAL with only
+// incarnations belongs to a new member, or to one that lost its data and was refused by its peers.
 func walHasData(log port.Disk) bool {
 	_, _, term, err := wal.Whose(log)
 	if errors.Is(err, port.ErrNotExist) {
 		return false
 	}
 	if err != nil || term > 0 {
-		return true // if something is wrong with it, the start says so
+		return true // opening the WAL reports the error
 	}
 	return wal.Dump(log, func(r wal.Record) error {
 		if r.Kind == "entry" || r.Kind == "snapshot" || r.Kind == "hardstate" {
@@ -63,26 +62,26 @@ type memberList struct {
 	members []*pb.Member
 }
 
-// repairState is what a start knows when it decides on a repair.
+// repairState is the input of a repair decision.
 type repairState struct {
 	identity.RepairFacts
-	// ownID is the id whose data this directory has or should have, and cluster its cluster.
+	// ownID is the member whose data this directory has or should have, and cluster its cluster.
 	ownID   port.MemberID
 	cluster uint64
-	// otherMember is the member that RepairFacts.Other describes, and by is the list that has it.
+	// otherMember is the member that RepairFacts.Other describes, and otherList the list with it.
 	otherMember *pb.Member
 	otherList   memberList
 
 	lists   []memberList
-	ownURLs []string // this member's, as --initial-cluster has them
-	// damage is why the previous start has failed, or nil.
+	ownURLs []string // according to --initial-cluster
+	// damage is the error of the previous start, or nil.
 	damage error
-	// peerErrs says why peers have not answered.
+	// peerErrs joins the errors of the peers that returned no usable list.
 	peerErrs error
 }
 
-// maybeRepair replaces this member by a new one if its data is damaged or lost, and returns the new
-// one. It returns nil if there is nothing to repair. damage is why the previous start has failed.
+// maybeRepair replaces this member if its data is damaged or lost, and returns the new identity. It
+// returns nil if there is nothing to repair. damage is the error of the previous start.
 func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*Identity, error) {
 	if err := s.checkLegacyRepair(); err != nil || !s.RepairFromPeers {
 		return nil, err
@@ -154,7 +153,7 @@ func (s *Start) lostOnlyWAL() bool {
 		return false
 	}
 	disk := s.Machine.Disk(s.Dir.SnapshotPath())
-	watermark, _ := wal.ReadReach(disk) // Open reports what cannot be read
+	watermark, _ := wal.ReadReach(disk) // Open reports read errors
 	snapshots, _ := snapshot.List(disk)
 	return watermark != nil && watermark.Last > 0 || len(snapshots) > 0
 }
@@ -165,7 +164,7 @@ func (s *Start) alreadyRemovedError(old port.MemberID) error {
 		call.ErrRemovedBefore, uint64(old), s.dirsToClear())
 }
 
-// dirsToClear names all that the operator must empty.
+// dirsToClear names the directories that the operator must empty.
 func (s *Start) dirsToClear() string {
 	if s.WALDir != "" {
 		return "data directory and --wal-dir"
@@ -183,7 +182,7 @@ func (s *Start) announceRepair(cluster uint64, old port.MemberID, damage error) 
 	return s.recordLoss(cluster, old, damage)
 }
 
-// gatherRepairState looks at the data directory and, unless that is intact, asks all peers for their members.
+// gatherRepairState inspects the data directory and, unless it is intact, queries all peers.
 func (s *Start) gatherRepairState(
 	self port.MemberID, cluster uint64, damage error, removed []port.MemberID,
 ) (st repairState, err error) {
@@ -274,7 +273,7 @@ func (s *Start) queryPeers(st *repairState, removed []port.MemberID) error {
 		}
 	}
 	st.Claimed = (s.identityKnown || st.Lost) && st.otherList.cluster == st.cluster && !slices.Contains(removed, st.ownID)
-	// If lists disagree, one is outdated, and only a request tells which. Each gets its turn.
+	// If the lists disagree, only a request shows which is outdated. Each is tried in turn.
 	if st.Disk == identity.Empty && st.Other == identity.Started && s.round > 0 &&
 		st.otherList.url == st.lists[0].url {
 		st.Own = identity.Unlisted
@@ -308,8 +307,8 @@ func (st *repairState) movedMembers() (ids []port.MemberID) {
 	return ids
 }
 
-// requestReplacement asks the peers that have answered, until one replaces a member. It returns the
-// new member, or else why each has refused. An error ends the start.
+// requestReplacement tries the peers that have responded, until one replaces old. It returns the
+// new member, or else each peer's refusal. An error fails the start.
 func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *Identity, refusals, err error) {
 	remains, err := s.remains(st)
 	if err != nil {
@@ -346,7 +345,7 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 	return nil, refusals, nil
 }
 
-// remains says which history's entries the data directory may hold.
+// remains returns the history whose entries the data directory may hold.
 func (s *Start) remains(st *repairState) (identity.Remains, error) {
 	if st.Disk == identity.Empty {
 		return identity.Remains{}, nil
@@ -369,7 +368,8 @@ func (s *Start) remains(st *repairState) (identity.Remains, error) {
 	return identity.Remains{HasData: watermark == nil || watermark.Last > 0}, nil
 }
 
-// requestReplacementFrom asks one peer. refusal is why the next one is to be asked; err ends the start.
+// requestReplacementFrom sends the request to one peer. After a refusal the caller tries the next
+// peer. err fails the start.
 func (s *Start) requestReplacementFrom(
 	peer memberList, old port.MemberID, req Wish, wasVoter bool,
 ) (ident *Identity, refusal, err error) {
@@ -408,9 +408,9 @@ func (s *Start) requestReplacementFrom(
 	return new(joinIdentity(peer.cluster, members[i], members)), nil, nil
 }
 
-// handleMissingWALDir is told why the data directory can't be opened. So it is where the directory of the log is
-// gone, as when its disk is not mounted. With --repair-from-peers that one counts as lost, if other
-// members know this one.
+// handleMissingWALDir handles an error of opening the data directory, if --wal-dir does not exist,
+// as when its disk is not mounted. With --repair-from-peers the WAL counts as lost, provided that a
+// peer lists this member as started.
 func (s *Start) handleMissingWALDir(err error) error {
 	if s.WALDir == "" || s.Machine.Exists(s.WALDir) {
 		return err
@@ -433,7 +433,7 @@ func (s *Start) handleMissingWALDir(err error) error {
 	return s.open()
 }
 
-// resetDataDir makes the data directory that of the new member. What is left of the old data is kept in it.
+// resetDataDir gives the data directory to the new member, and keeps the old data in it.
 func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	fresh, err := s.Dir.Fresh(false)
 	if err != nil {
@@ -442,7 +442,8 @@ func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	if err := WriteIdentity(s.Machine, fresh.Notes, *ident); err != nil {
 		return err
 	}
-	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) { // one that is cut short would be about anybody
+	// a truncated file would apply to any member
+	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) {
 		text := fmt.Sprintf(corruptText, uint64(old))
 		if err := datadir.WriteNote(s.Machine, filepath.Join(fresh.Notes, offline.CorruptName), text); err != nil {
 			return err
@@ -463,7 +464,7 @@ func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	return s.open()
 }
 
-// initialPeerURLs are the peer URLs of the other members, as --initial-cluster has them, and this member's own.
+// initialPeerURLs returns the other members' peer URLs in --initial-cluster, and this member's.
 func (s *Start) initialPeerURLs() (peers, own []string, err error) {
 	byName, names, err := s.parseInitialCluster()
 	if err != nil {
@@ -483,17 +484,17 @@ func (s *Start) initialPeerURLs() (peers, own []string, err error) {
 	return slices.Concat(peers[first:], peers[:first]), byName[s.Name], s.Others.Prepare()
 }
 
-// hasPeerURLs says whether a member's peer URLs are these; urls are sorted.
+// hasPeerURLs reports whether a member's peer URLs equal urls, which must be sorted.
 func hasPeerURLs(m *pb.Member, urls []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(m.GetPeerURLs())), urls)
 }
 
-// startedAtURLs says whether a member with these peer URLs was started; urls are sorted.
+// startedAtURLs reports whether a member has these sorted peer URLs, and has started.
 func startedAtURLs(m *pb.Member, urls []string) bool {
 	return hasPeerURLs(m, urls) && len(m.GetClientURLs()) > 0
 }
 
-// fetchMembers asks a member of a cluster who the members are.
+// fetchMembers returns a peer's member list, if the peer belongs to cluster.
 func (s *Start) fetchMembers(url string, cluster uint64) ([]*pb.Member, error) {
 	actual, members, err := s.Others.Inquire(url)
 	if err == nil && actual != cluster {
@@ -502,7 +503,7 @@ func (s *Start) fetchMembers(url string, cluster uint64) ([]*pb.Member, error) {
 	return members, err
 }
 
-// waitForPeers waits before the next round of questions, and says ever more seldom why.
+// waitForPeers waits before the next round of requests, and logs the cause at powers of two.
 func (s *Start) waitForPeers(round int, cause error) error {
 	if round&(round-1) == 0 {
 		s.Logger.Log(port.Warn, "waiting for the other members to replace this one; this "+
@@ -511,8 +512,8 @@ func (s *Start) waitForPeers(round int, cause error) error {
 	return s.Others.Wait(Pause)
 }
 
-// Finish is called when the member has joined, and ends its repair. votes reports whether the
-// member has a vote, and may wait for that.
+// Finish completes a repair after the member has joined. isVoter reports whether the member is a
+// voter, and may block until it is.
 func (s *Start) Finish(self port.MemberID, isVoter func() bool) error {
 	old, finished, err := s.finishLegacyRepair(self, isVoter)
 	old = cmp.Or(old, s.replaced)

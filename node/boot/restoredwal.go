@@ -24,7 +24,7 @@ func (s *Start) hasRestoredWAL() bool {
 	if _, taken := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || taken {
 		return false
 	}
-	// A restore writes incarnation 1. So does the first run of a new member, but that has a history.
+	// A restore writes incarnation 1. So does a new member's first run, but that has a history.
 	watermark, err := wal.ReadReach(s.snapshotDisk())
 	if err != nil || watermark == nil || watermark.Incarnation != 1 || watermark.Snapshot == 0 {
 		return false
@@ -35,7 +35,7 @@ func (s *Start) hasRestoredWAL() bool {
 }
 
 // moveRestoredWAL copies the files, as --wal-dir is usually on another file system. The copy
-// appears in one step.
+// appears atomically.
 func (s *Start) moveRestoredWAL() error {
 	target := filepath.Join(s.WALDir, datadir.LogName)
 	tmp := target + ".tmp"

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Only a peer can tell a member that its disk is empty or old when it should not be. That peer may
-// be down at the next start, and the member would then vote or bootstrap a second cluster. So the
-// verdict is kept in the data directory, and refuses every start until the data is replaced.
+// Only a peer can detect that a member's disk is wrongly empty or old. That peer may be down at the
+// next start, and the member would then vote or bootstrap a second cluster. So the verdict is kept
+// in the data directory, and refuses every start until the data is replaced.
 
 const verdictHeader = "cluster %x\nmember %x\nempty %t\n"
 
@@ -23,7 +23,7 @@ type verdict struct {
 	cluster uint64
 	member  port.MemberID
 	empty   bool   // the WAL was empty; otherwise it was an old copy
-	reason  string // the evidence, and what the operator can do
+	reason  string // the evidence and the advice
 }
 
 func (v *verdict) Error() string { return v.reason }
@@ -36,13 +36,13 @@ func (v *verdict) Unwrap() error {
 	return node.ErrStaleData
 }
 
-// verdictPath is inside member/ in every layout, so that it moves with the data that it judges.
+// verdictPath is inside member/ in every layout, so that the verdict moves with its data.
 func (s *Start) verdictPath() string {
 	return filepath.Join(s.Dir.Path(), datadir.MemberName, datadir.StaleName)
 }
 
-// RecordFailure persists why the running member failed, if that proves its own disk stale. Any
-// other failure leaves no trace, as a restart may cure it.
+// RecordFailure persists why the running member failed, if that proves its own disk stale. Other
+// failures are not recorded, as a restart may fix them.
 func (s *Start) RecordFailure(failure error) error {
 	v := verdict{cluster: s.openedAs.Cluster, member: s.openedAs.Self}
 	switch {

@@ -1,12 +1,11 @@
-// Package boot decides how a member begins: who it is, whether it can go on with the data that it
-// finds, and what its operator is told where it can't. It also makes and changes the directories of
-// members that do not run, for detcdutl.
+// Package boot starts a member. It determines the member's identity, checks whether its data is
+// usable, and advises the operator if not. It also creates and changes the directories of stopped
+// members, for detcdutl.
 //
-// It touches the world through Machine and Others alone. So the simulator lives through what people
-// do to members and to their directories.
+// All I/O goes through Machine and Others, so the simulator can test operator actions.
 //
-// Concurrency: a Start is for one caller at a time, but for Astray, the notes, and WaysOn, which may
-// be used when the member runs. Its calls block.
+// Concurrency: a Start is not safe for concurrent use, except that its metadata files and WaysOn
+// may be used while the member runs. Its methods block.
 package boot
 
 import (
@@ -27,8 +26,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Flags are what a member is told of itself at each start, as far as it matters here. They may
-// differ from run to run.
+// Flags are the settings that affect a start. They may differ between runs.
 type Flags struct {
 	Name, DataDir, WALDir string
 	// InitialCluster is --initial-cluster: name=URL,name=URL,…
@@ -37,39 +35,39 @@ type Flags struct {
 	// Reachable is set if AdvertisePeerURLs were chosen for peers to dial. The only initial member
 	// then listens for them before it bootstraps.
 	Reachable bool
-	// Nameless: the members were found where each knows its own name only.
+	// Nameless is set if the members were discovered, and each knows only its own name.
 	Nameless bool
 	// JoinExisting is --initial-cluster-state=existing.
 	JoinExisting, ForceNewCluster, RepairFromPeers bool
-	// RepairCommand is the command that starts this member with --repair-from-peers, if it is known.
+	// RepairCommand is the command that starts this member with --repair-from-peers, if known.
 	RepairCommand string
-	// Patience is how long a request may take.
+	// Patience is the request timeout.
 	Patience time.Duration
-	// Resolve returns the address that a host and port lead to. Nil: nobody knows.
+	// Resolve resolves a host and port to an address. It may be nil.
 	Resolve func(hostPort string) (string, error)
 }
 
-// Machine is where a member's files are.
+// Machine is the file system of the member's host.
 type Machine interface {
 	datadir.Files
-	// Disk returns the files of a directory, which is made with the first of them.
+	// Disk returns the files of a directory, which is created with its first file.
 	Disk(dir string) port.Disk
-	// Unreadable says whether an error tells that a disk can't read any more what it holds.
+	// Unreadable reports whether an error means that a disk can no longer read its data.
 	Unreadable(err error) bool
 }
 
-// Others are the other members, by their peer URLs, for one who has no part in the cluster yet.
+// Others is a client for the other members' peer URLs, used before this member has joined.
 type Others interface {
-	// Prepare is called before the first question. An error ends the start.
+	// Prepare is called before the first request. An error fails the start.
 	Prepare() error
-	// Inquire asks which cluster there is, and who its members are.
+	// Inquire returns a peer's cluster id and member list.
 	Inquire(url string) (cluster uint64, members []*pb.Member, err error)
-	// AskToBeReplaced asks for a new member in the place of an old one. The answer is empty once that
-	// is done, or says why not.
+	// AskToBeReplaced requests a new member in place of old. answer is empty on success, and
+	// otherwise the reason for the refusal.
 	AskToBeReplaced(url string, cluster uint64, old port.MemberID, w Wish) (resp string, err error)
-	// Wait waits between two rounds of questions. An error ends the start.
+	// Wait sleeps between two rounds of requests. An error fails the start.
 	Wait(time.Duration) error
-	// Now is the time, for who waits.
+	// Now returns the monotonic time.
 	Now() port.Instant
 }
 
@@ -79,46 +77,45 @@ type Start struct {
 	Machine Machine
 	Others  Others
 	Logger  port.Logger
-	// Means are for finding out what is intact of data that is refused.
+	// Means are the resources for finding the intact part of refused data.
 	Means offline.Means
-	// OpenDir opens the data directory. It is called again when other data was put there.
+	// OpenDir opens the data directory. It is called again after the data is replaced.
 	OpenDir func() (*datadir.Dir, error)
 	// CloseDir closes it.
 	CloseDir func() error
-	// OpenEtcd, unless nil, opens the data directory as one of stock etcd, to take it over.
+	// OpenEtcd, if set, opens the data directory as etcd's, to take it over.
 	OpenEtcd func() (*Etcd, error)
 	// Shadow is true with --follow. A shadow takes no directory over: it may be the source's.
 	Shadow bool
-	// Discover, unless nil, finds the members of a cluster that begins, and sets InitialCluster and
-	// InitialClusterToken. known: this member's data says who it is.
+	// Discover, if set, finds the initial members, and sets InitialCluster and InitialClusterToken.
+	// known means that the data directory has this member's identity.
 	Discover func(known bool) error
 	// Dir is the data directory, once it is open.
 	Dir *datadir.Dir
 
-	identityKnown       bool // the data directory says who the member is
-	identityFileMissing bool // its log does, but not IDENTITY
-	round               int  // of a repair's questions
+	identityKnown       bool // from the data directory
+	identityFileMissing bool // only the WAL has the identity
+	round               int  // of a repair's requests
 
-	replaced port.MemberID // the member whose place this start has taken, or 0
+	replaced port.MemberID // the member that this start has replaced, or 0
 
 	openedAs Identity // the argument of Open
 }
 
-// Identity is who a member is, and who the others are as far as it is told at its start.
+// Identity is a member's ids, and the peers that it knows at startup.
 type Identity struct {
 	Self    port.MemberID
 	Cluster uint64
-	// Founding are all members of a cluster that begins; Joins are the others of a running one.
+	// Founding lists the initial members of a new cluster, and Joins the peers in a running one.
 	Founding, Joins []node.Peer
-	// Used: whoever has told of this member says that it has taken part already. So its data is
-	// lost; or that one lags, and does not know yet that another member has come to the address of
-	// a former one.
+	// Used is set if a peer lists this member as started. Either its data is lost, or the peer lags
+	// and still lists a former member at the same address.
 	Used bool
 }
 
-// Begin opens the data directory, and finds out who this member is: from its data, or at the very
-// first start from the flags, or from the cluster that it joins. damage is why the start before this
-// one has failed; nil: there was none. Once the directory is open, Dir is set, whatever comes then.
+// Begin opens the data directory, and returns this member's identity. That comes from its data or,
+// at the first start, from the flags or the cluster that it joins. damage is the error of the
+// previous start, or nil. Dir is set once the directory is open, even if Begin then fails.
 func (s *Start) Begin(damage error) (ident Identity, err error) {
 	err = s.open()
 	if errors.Is(err, datadir.ErrWALPlace) {
@@ -194,8 +191,8 @@ func (s *Start) identify(damage error) (ident Identity, err error) {
 }
 
 // withInitialMembers completes the identity of an initial member from the flags, as its log may
-// still be uninitialized. With --initial-cluster-state=existing they only say whom to ask: the
-// member may have lost its data, and its first start on the empty disk has written IDENTITY.
+// still be uninitialized. With --initial-cluster-state=existing they only list the peers to query:
+// the member may have lost its data, and its first start on the empty disk has written IDENTITY.
 func (s *Start) withInitialMembers(ident Identity) Identity {
 	initial, err := s.Founders()
 	switch {
@@ -209,15 +206,15 @@ func (s *Start) withInitialMembers(ident Identity) Identity {
 	return ident
 }
 
-// Open opens the member. Where it refuses, the error says what its operator can do. Once it is open,
-// the directory says whose it is.
+// Open opens the member, and then records its identity in the directory. If the member refuses to
+// start, the error includes recovery advice.
 func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Member, error) {
 	s.openedAs = ident
 	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = ident.Self, ident.Cluster, ident.Founding, ident.Joins, s.hasRunBefore()
 	if s.Reachable {
 		c.BootstrapDelay = 2 * links.RedialPeriod
 	}
-	if r, _ := s.readRepair(); r != nil { // Finish tells of a note that can't be read
+	if r, _ := s.readRepair(); r != nil { // Finish reports an unreadable file
 		c.ClaimVote = r.wasVoter && r.old != ident.Self
 	}
 	if err := s.chooseFileNames(&c, &ports); err != nil {
@@ -230,7 +227,7 @@ func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Mem
 	if err != nil {
 		return nil, s.WaysOn(err)
 	}
-	// The log is this member's, so the flags were right. Only now they are written down.
+	// The WAL has confirmed the identity from the flags, so it can now be recorded.
 	if !s.identityKnown || s.identityFileMissing {
 		err = WriteIdentity(s.Machine, s.Dir.Notes(), ident)
 	}
@@ -246,11 +243,11 @@ func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Mem
 	return m, nil
 }
 
-// hasRunBefore says whether a member has run in this data directory. detcd 0.1.0 did not write that down:
-// in its directories, a member with an identity has run.
+// hasRunBefore reports whether a member has run in this data directory. detcd 0.1.0 did not record
+// that, so in its directories a known identity implies it.
 func (s *Start) hasRunBefore() bool { return s.Dir.Lived() || s.identityKnown && s.Dir.Early() }
 
-// Data is what the directories of a member hold.
+// Data returns the contents of a member's directories, for package offline.
 func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.Logger) *offline.Data {
 	metadataDir := datadir.FindNotes(m, dataDir)
 	return &offline.Data{
@@ -261,18 +258,17 @@ func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.
 	}
 }
 
-// data is what the directories of this member hold.
+// data returns Data for this member.
 func (s *Start) data() *offline.Data {
 	data := Data(s.Machine, s.DataDir, s.WALDir, s.Dir.LogPath(), s.Dir.SnapshotPath(), s.Logger)
 	data.Means = s.Means
 	return data
 }
 
-// isDamage says whether an error tells that data on a disk is not what was written, or can't be read
-// any more.
+// isDamage reports whether an error means that data on disk is corrupt or unreadable.
 func isDamage(m Machine, err error) bool { return errors.Is(err, wal.ErrCorrupt) || m.Unreadable(err) }
 
-// OthersAt are the directories of other members that data is compared with.
+// OthersAt returns other members' directories, for comparing logs.
 func OthersAt(m Machine, paths []string) offline.Others {
 	return offline.Others{Paths: paths, Find: func(path string) (port.Disk, string, error) {
 		dir, ok := datadir.FindLog(m, path)
@@ -283,7 +279,7 @@ func OthersAt(m Machine, paths []string) offline.Others {
 	}}
 }
 
-// sorted returns texts in their order.
+// sorted returns a sorted copy of texts.
 func sorted(texts []string) []string { return slices.Sorted(slices.Values(texts)) }
 
 func (s *Start) metadataPath(name string) string { return filepath.Join(s.Dir.Notes(), name) }

@@ -9,9 +9,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// forcedName is a file in the data directory. It is there from the first start with
-// --force-new-cluster on, until a start without the flag. While it is there, the flag does nothing.
-// So a flag that somebody forgot to drop does not throw out the members that were added since.
+// forcedName is a file that exists from the first start with --force-new-cluster until a start
+// without it. Meanwhile the flag is ignored, so a leftover flag does not remove members that were
+// added since.
 const (
 	forcedName = "FORCED"
 	forcedText = "--force-new-cluster was given, and is done. It does nothing until this member was started once without it.\n"
@@ -26,7 +26,7 @@ func (s *Start) forceIgnored() bool {
 }
 
 // rearmForce lets the next --force-new-cluster apply, if this start lacks the flag. It precedes all
-// refusals, since forcing is the way out of some.
+// refusals, since forcing resolves some of them.
 func (s *Start) rearmForce() error {
 	if path := s.metadataPath(forcedName); !s.ForceNewCluster && s.Machine.Exists(path) {
 		return s.Machine.Remove(path)
@@ -34,7 +34,7 @@ func (s *Start) rearmForce() error {
 	return nil
 }
 
-// forceNewCluster makes the member the only one of its cluster, before it starts, if the flag says so.
+// forceNewCluster applies --force-new-cluster: it removes all other members before the start.
 func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	if s.forceIgnored() {
 		s.Logger.Log(port.Warn, "ignoring --force-new-cluster, which an earlier start already "+
@@ -66,7 +66,7 @@ func (s *Start) forceNewCluster(c *node.Config, ports node.Ports) error {
 	return s.WriteNote(forcedName, forcedText)
 }
 
-// otherMemberIDs lists the ids of all members but one.
+// otherMemberIDs returns the sorted ids of all members but self.
 func otherMemberIDs(members []statemachine.MemberInfo, self port.MemberID) (ids []string) {
 	for _, m := range members {
 		if m.ID != uint64(self) {

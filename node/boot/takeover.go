@@ -14,23 +14,24 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Those who start etcd for others restore it with etcd's own code, and then start the server on
-// what that has left. So a start takes a directory of etcd over, where it needs nobody else's:
+// Distributions that manage etcd restore it with etcd's own code, and then start the server on the
+// result. So a start takes over an etcd directory if no other member's data is needed:
 //
-//   - The member is the only one, so it has all that was acknowledged.
-//   - The directory comes fresh from a restore. All members of that one have the same state, and
-//     nothing was acknowledged unless a majority has more, which is then not taken over.
+//   - The member is the only one, so it has every acknowledged write.
+//   - The directory is freshly restored. All members of that restore have the same state, and a
+//     write was acknowledged only if a majority has more, which is then not taken over.
 //
-// Members that took over their own directories in any other case would begin with different states.
+// In any other case, members that took over their own directories would begin with different
+// states.
 
-// Etcd is the data directory of a stock etcd, in which nobody else works until Close.
+// Etcd is an etcd data directory, which is locked until Close.
 type Etcd struct {
-	// Restoration has etcd's ids. Its founders are all who may be members by the whole log,
-	// learners included.
+	// Restoration has etcd's ids. Its initial members are all that the WAL may contain, including
+	// learners.
 	Restoration
-	// Restored says that it comes from a restore, and has got no entry since.
+	// Restored is set if the directory comes from a restore, and has no later entry.
 	Restored bool
-	// WALDir is the absolute path of its log's directory; empty: that is member/wal.
+	// WALDir is the absolute path of its WAL directory, or empty for member/wal.
 	WALDir string
 	Close  func() error
 }
@@ -51,7 +52,7 @@ var errFrozen = errors.New("it has the cluster-wide CORRUPT alarm, with which a 
 	"freezes etcd, so it may lack all later writes. If a shadow was promoted, set --data-dir to " +
 	"the shadow's directory. Otherwise start etcd, and resolve the alarm there first")
 
-// takeOver makes a directory of etcd one of detcd. refusal is what is said where it does not.
+// takeOver converts an etcd directory to detcd's format. If it cannot, its error wraps refusal.
 func (s *Start) takeOver(refusal error) (err error) {
 	refuse := func(cause error) error {
 		return fmt.Errorf("%w. This start could not take it over: %w", refusal, cause)
@@ -109,7 +110,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 	return nil
 }
 
-// checkTakeover says why it may be wrong to take the directory over. both: detcd has files there, too.
+// checkTakeover returns an error if taking the directory over may be unsafe.
 func (e *Etcd) checkTakeover(hasDetcdFiles bool) error {
 	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
 	switch members := len(e.Who.Founding); {

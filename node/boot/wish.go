@@ -9,14 +9,14 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Wish is a member's request to be replaced. As text, it has one word a line: "first", "again",
+// Wish is a member's request to be replaced. Its encoding has one word a line: "first", "again",
 // "empty" or "history=ID", and then the URLs.
 type Wish struct {
 	// Again reports that an earlier request has an unknown outcome. Only without Recorded.
 	Again bool
 	// URLs are the peer URLs of the new member.
 	URLs []string
-	// Recorded asks for the repair of format 13, which the replicated state records.
+	// Recorded requests the repair of format 13, which the replicated state records.
 	Recorded bool
 	// HasData reports that the member's disk may hold entries of History. Only with Recorded.
 	HasData bool
@@ -65,7 +65,7 @@ func DecodeWish(data []byte) (w Wish, err error) {
 	return w, nil
 }
 
-// Replacement returns the request with which a running member carries out the wish.
+// Replacement converts w to the request that the receiving member executes.
 func (w Wish) Replacement(old port.MemberID, strict bool) call.Replacement {
 	return call.Replacement{
 		Old:      old,

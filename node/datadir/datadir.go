@@ -1,31 +1,30 @@
-// Package datadir is the directory of a member: what lies where, whose it is, and what is refused
-// when it is opened. It knows files by Files alone, so the simulator lives through whatever people
-// do to a directory. What the log and the snapshots mean is for others to know.
+// Package datadir defines the layout of a member's data directory, locks it, and refuses unusable
+// ones. It does not interpret the WAL or snapshots. All I/O goes through Files, so the simulator
+// can test operator actions.
 //
-// All that belongs to the member lies in member/, and goes with it: whoever removes member/ has a
-// new member, and whoever moves one there has that one.
+// All of a member's files are in member/. Removing it yields a new member, and moving it moves the
+// member.
 //
-//	DIR/member/FORMAT    text: what this is, the format's number, where the WAL is (see format)
-//	DIR/member/snap/db   text for people, which keeps stock etcd away (etcdaway.go)
-//	DIR/member/LOCK      locked as long as a process works here
-//	DIR/member/wal/      the WAL, unless it has a directory of its own:
-//	DIR/member/snapshot/ the snapshots, and how far the log reaches
-//	DIR/member/...       notes about the member
-//	DIR/FORMAT           a copy. It keeps builds away that look for it here, and tells of a WAL that is elsewhere when member/ is gone
-//	DIR/LOCK             locked as well: it keeps a second process away when member/ was removed under a running one
-//	WALDIR/LOCK          the same lock, WALDIR being the directory given for the WAL
-//	WALDIR/detcd.wal     keeps stock etcd away as well
-//	WALDIR/detcd-*.wal   keeps older builds away (format.go)
-//	WALDIR/wal/          the WAL, or, where somebody has put it there:
-//	WALDIR/              the WAL itself
+//	DIR/member/FORMAT    text: the format number and the WAL's location (format.go)
+//	DIR/member/snap/db   a guard file that stops etcd from starting (guard.go)
+//	DIR/member/LOCK      locked while a process uses the directory
+//	DIR/member/wal/      the WAL, unless --wal-dir is set
+//	DIR/member/snapshot/ the snapshots and the watermark
+//	DIR/member/...       metadata files ("notes")
+//	DIR/FORMAT           a copy: stops older builds, and locates the WAL if member/ is gone
+//	DIR/LOCK             stops a second process if member/ is removed under a running one
+//	WALDIR/LOCK          the same lock for --wal-dir
+//	WALDIR/detcd.wal     a guard file against etcd
+//	WALDIR/detcd-*.wal   a guard file against older builds (format.go)
+//	WALDIR/wal/          the WAL
+//	WALDIR/              the WAL, if the operator has put it there
 //
-// Earlier builds had FORMAT and the notes beside member/ only. layout.go says how long a directory
-// stays as they know it.
+// In the legacy layout of earlier builds, FORMAT and the metadata files are only beside member/.
+// layout.go explains how long a directory keeps it.
 //
-// A log may be moved while no process works on it. FORMAT says where it was last, so that an error
-// can say so when the log is not found.
+// A stopped member's WAL may be moved. FORMAT records its last location for error messages.
 //
-// Concurrency: a Dir is for one caller at a time. Notes and Beside may be called by any goroutine.
+// Concurrency: a Dir is not safe for concurrent use, except for Notes and Beside.
 package datadir
 
 import (
@@ -48,47 +47,45 @@ const (
 	walOutside = "outside"
 )
 
-// Errors of Open, told apart with errors.Is.
+// Errors of Open. Test for them with errors.Is.
 var (
-	// ErrStockEtcd: the directory belongs to etcd: see TakeOver. Nothing in it was touched.
+	// ErrStockEtcd means that the directory is etcd's (see TakeOver). Nothing was changed.
 	ErrStockEtcd = errors.New("this is a data directory of etcd")
-	// ErrFormat: the directory is of another format, or not one of detcd's. Nothing in it was touched.
+	// ErrFormat means that the directory has an unknown format. Nothing was changed.
 	ErrFormat = errors.New("not a data directory that this version of detcd can use")
-	// ErrWALPlace: there is no WAL where the flags say, and the WAL was elsewhere when the member
-	// last ran. To go on would begin an empty WAL, and so forget what was acknowledged. Nothing was
-	// touched.
+	// ErrWALPlace means that the configured location has no WAL, and the WAL was last elsewhere.
+	// Starting with an empty WAL would lose acknowledged writes. Nothing was changed.
 	ErrWALPlace = errors.New("the WAL is not where this data directory expects it")
 )
 
-// Options of a data directory.
+// Options configure Open.
 type Options struct {
-	// WALDir is a directory for the WAL alone, on another disk for instance. Empty: inside the data
-	// directory. WALPath is the same as an absolute path.
+	// WALDir is --wal-dir, or empty if the WAL is inside the data directory. WALPath is its
+	// absolute path.
 	WALDir, WALPath string
-	// Anew is for whoever makes the data of a member: what lies beside member/ is a former one's,
-	// and does not count.
+	// Anew ignores a former member's files beside member/. It is for tools that create a member.
 	Anew bool
-	// Lock keeps other processes out of a directory, until Unlock.
+	// Lock locks a directory against other processes until Unlock.
 	Lock func(dir string) error
-	// Unlock gives back all locks.
+	// Unlock releases all locks.
 	Unlock func() error
 }
 
-// Dir is an open data directory, locked until its locks are given back.
+// Dir is an open data directory, which is locked until Options.Unlock.
 type Dir struct {
 	files        files
 	path         string
-	walPath      string      // the directory of the WAL's files
+	walPath      string      // the directory of the WAL segments
 	walDir       string      // Options.WALDir
-	legacyLayout atomic.Bool // the notes are beside member/
-	isNew        bool        // nobody has worked here before
-	// stored is the content of FORMAT as it was found, now the content that it has to have.
+	legacyLayout atomic.Bool // the metadata files are beside member/
+	isNew        bool        // no member has used the directory
+	// stored is the current content of FORMAT, and wanted the content that Opened writes.
 	stored, wanted formatFile
 }
 
-// Open opens the data directory at path and locks it. If there is none, it makes one. Errors:
-// ErrStockEtcd, ErrFormat, ErrNote, ErrWALPlace, that of Lock, or the file system's. After an error
-// nothing is locked.
+// Open opens and locks the data directory at path, and creates it if necessary. It returns
+// ErrStockEtcd, ErrFormat, ErrNote, ErrWALPlace, or an error of Lock or the file system. After an
+// error nothing is locked.
 func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	fsys := files{base}
 	kept, err := fsys.finishTakeover(path)
@@ -111,13 +108,14 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	d.legacyLayout.Store(l.legacy)
 	defer func() {
 		if err != nil {
-			_ = o.Unlock() // what went wrong before is what matters
+			_ = o.Unlock() // the earlier error matters more
 		}
 	}()
 	if err := o.Lock(path); err != nil {
 		return nil, err
 	}
-	if current, err := fsys.readLayout(path, o.Anew); err != nil || current != l { // another process has worked here until now
+	// another process changed it before the lock
+	if current, err := fsys.readLayout(path, o.Anew); err != nil || current != l {
 		return d.reopen(o, err)
 	}
 	d.wanted = formatFile{Number: memberDirFormat, WAL: walInside, Recorded: true, Lived: true}
@@ -133,16 +131,15 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 		d.wanted.WAL, d.wanted.WALDir = walOutside, o.WALPath
 	}
 	if l.isNew {
-		// What a former member has left goes first. Else an empty member/ would look as if its data
-		// was lost.
+		// Replace a former member's files first, or an empty member/ would look like lost data.
 		d.stored = d.wanted
 		d.stored.Lived = false
 		if err := d.resetTopLevel(d.stored); err != nil {
 			return nil, err
 		}
 	}
-	// The WAL's directory comes first: where there is member/, it has to be there, too. Else a first start
-	// that was cut off between the two would look as if the log's disk was not mounted.
+	// Create the WAL directory before member/. Otherwise a crash between the two would look like an
+	// unmounted WAL disk.
 	for _, dir := range []string{o.WALDir, d.memberDir()} {
 		if dir == "" {
 			continue
@@ -154,7 +151,8 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 			return nil, err
 		}
 	}
-	if finished, err := fsys.finishExchange(path, l.legacy); err != nil || finished { // the log may be elsewhere now
+	// the WAL may have moved
+	if finished, err := fsys.finishExchange(path, l.legacy); err != nil || finished {
 		return d.reopen(o, err)
 	}
 	if err := errors.Join(fsys.ensureGuards(path, o.WALDir, l.isNew), d.ensureFormatFiles(l)); err != nil {
@@ -163,7 +161,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	return d, nil
 }
 
-// reopen gives the directory back, and opens it again, unless err says why not.
+// reopen unlocks the directory and, if err is nil, opens it again.
 func (d *Dir) reopen(o Options, err error) (*Dir, error) {
 	if err := errors.Join(err, o.Unlock()); err != nil {
 		return nil, err
@@ -176,12 +174,12 @@ func (d *Dir) memberDir() string { return filepath.Join(d.path, MemberName) }
 // Path returns the data directory's path.
 func (d *Dir) Path() string { return d.path }
 
-// LogPath and SnapshotPath are the directories of the WAL's files and of the snapshots. They are made
-// with their first files. So nothing is made if a log is missing.
+// LogPath and SnapshotPath return the directories of the WAL and the snapshots. These are created
+// with their first files, so nothing is created if the WAL is missing.
 func (d *Dir) LogPath() string      { return d.walPath }
 func (d *Dir) SnapshotPath() string { return filepath.Join(d.memberDir(), SnapshotName) }
 
-// Notes returns the directory of the short files about the member.
+// Notes returns the directory of the member's metadata files.
 func (d *Dir) Notes() string {
 	if d.legacyLayout.Load() {
 		return d.path
@@ -189,17 +187,17 @@ func (d *Dir) Notes() string {
 	return d.memberDir()
 }
 
-// Began says that a member's directory was here before it was opened.
+// Began reports whether a member's directory existed before Open.
 func (d *Dir) Began() bool { return !d.isNew }
 
-// LogInside says that the log is in member/, and goes with it.
+// LogInside reports whether the WAL is in member/.
 func (d *Dir) LogInside() bool { return d.wanted.WAL == walInside }
 
-// Beside says that the notes are beside member/, where earlier builds read them.
+// Beside reports whether the directory has the legacy layout, with metadata files beside member/.
 func (d *Dir) Beside() bool { return d.legacyLayout.Load() }
 
-// ensureFormatFiles writes FORMAT where it is missing, and puts in order what lies beside member/. Where
-// FORMAT was lost, and nobody knows where the log was, that waits until the log was found (Opened).
+// ensureFormatFiles writes a missing FORMAT, and updates the files beside member/. If FORMAT was
+// lost and the WAL's location is unknown, that is left to Opened.
 func (d *Dir) ensureFormatFiles(l layout) error {
 	if d.stored.WAL == "" {
 		return nil
@@ -216,8 +214,8 @@ func (d *Dir) ensureFormatFiles(l layout) error {
 	return d.resetTopLevel(d.stored)
 }
 
-// Opened makes sure that FORMAT says that a member lives here, and where its WAL is. It is called
-// when the WAL was found to be this member's, and before anything is acknowledged.
+// Opened records in FORMAT that a member has run here, and where its WAL is. Call it once the WAL
+// is known to be this member's, and before anything is acknowledged.
 func (d *Dir) Opened() error {
 	if d.FormatRaised() { // the WAL may have been moved
 		if err := d.markWALDir(); err != nil {
@@ -237,18 +235,17 @@ func (d *Dir) Opened() error {
 	return nil
 }
 
-// LogWas says in words where the WAL was when the member last ran.
+// LogWas describes where the WAL was when the member last ran.
 func (d *Dir) LogWas() string { return d.stored.describeWAL(d.path) }
 
-// Lived says that a member's WAL was open here before, so that there must be one.
+// Lived reports whether a member has run here, so that a WAL must exist.
 func (d *Dir) Lived() bool { return d.stored.Lived }
 
-// Early says that the directory was made by detcd 0.1.0. That version did not note how far a log reaches.
+// Early reports whether the directory is from detcd 0.1.0, which had no watermark.
 func (d *Dir) Early() bool { return !d.stored.Recorded }
 
-// locateWAL returns the directory of the WAL's files: below walDir if that is given, else inside of
-// the data directory. It refuses if there are no files, but the place where they were before has
-// some.
+// locateWAL returns the directory of the WAL segments, below walDir if that is set. It fails with
+// ErrWALPlace if that directory has no segments, and the WAL was last elsewhere.
 func (fsys files) locateWAL(path, walDir string, l layout) (string, error) {
 	stored := l.format
 	dir, err := fsys.resolveWALPath(path, walDir)
@@ -282,8 +279,8 @@ func (fsys files) locateWAL(path, walDir string, l layout) (string, error) {
 	return dir, nil
 }
 
-// resolveWALPath returns the directory of the WAL's files for a --wal-dir: the directory itself if it
-// holds such files, as with etcd, else wal/ in it.
+// resolveWALPath returns the directory of the WAL segments for a --wal-dir: walDir itself if it has
+// segments, as with etcd, and otherwise its subdirectory wal/.
 func (fsys files) resolveWALPath(path, walDir string) (string, error) {
 	if walDir == "" {
 		return filepath.Join(path, MemberName, LogName), nil
@@ -299,8 +296,8 @@ func (fsys files) resolveWALPath(path, walDir string) (string, error) {
 	return walDir, nil
 }
 
-// FindLog returns the directory with the log of a member, given its data directory, or a copy of
-// one, or the directory for its log. ok is false where there is none.
+// FindLog returns the directory of a member's WAL segments, given its data directory, a copy of
+// that, or its --wal-dir. ok is false if there are none.
 func FindLog(fsys Files, path string) (dir string, ok bool) {
 	for _, dir := range []string{filepath.Join(path, MemberName, LogName), filepath.Join(path, LogName), path} {
 		if (files{fsys}).hasWAL(dir) {
@@ -310,7 +307,7 @@ func FindLog(fsys Files, path string) (dir string, ok bool) {
 	return "", false
 }
 
-// WALDirOf returns the directory that the member at path was given for its log, if that is known.
+// WALDirOf returns the recorded --wal-dir of the member at path, if any.
 func WALDirOf(fsys Files, path string) string {
 	l, err := files{fsys}.readLayout(path, false)
 	if err != nil {
@@ -320,8 +317,8 @@ func WALDirOf(fsys Files, path string) string {
 }
 
 // ForgetWALPlace makes a directory that Open has refused with ErrWALPlace expect its WAL at walDir,
-// or inside if that is empty. FORMAT still says that a member has run, so only an Exchange can give
-// the directory a new WAL. The caller must have checked that no WAL with entries is left.
+// or inside if that is empty. FORMAT still records that a member has run, so only an Exchange can
+// give the directory a new WAL. The caller must have checked that no WAL with entries is left.
 func ForgetWALPlace(base Files, path, walDir string) error {
 	fsys := files{base}
 	l, err := fsys.readLayout(path, false)

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// Stock etcd must not start on the data of detcd: it removes the log, and begins with an empty
-// store. Nor must detcd on that of etcd. Two texts, the guards, keep etcd away:
+// etcd must not start on detcd's data: it would remove the WAL, and begin with an empty store. Nor
+// must detcd start on etcd's. Two text files, the guards, stop etcd:
 //
-//	DIR/member/snap/db  Each start of etcd first opens its database, and ends as this is none. k0s
-//	                    takes the file for the sign that its member has joined a cluster.
-//	WALDIR/detcd.wal    etcd removes a --wal-dir in which nothing is called *.wal. Where something
-//	                    is, it wants to read it, and ends as that is no log of its own.
+//	DIR/member/snap/db  etcd opens its database first, and exits as this is not one. k0s takes
+//	                    the file as the sign that its member has joined a cluster.
+//	WALDIR/detcd.wal    etcd removes a --wal-dir without *.wal files. Otherwise it reads them,
+//	                    and exits as this is not its WAL.
 //
-// Builds up to format.Authors take any member/snap/db for etcd's. Where one of them may come back,
-// the text is the file member/snap itself: etcd can't make its directory of that name, and ends.
+// Builds up to format.Authors take any member/snap/db for etcd's. While a rollback to them is
+// possible, the guard is the file member/snap itself: etcd cannot create that directory, and exits.
 
 const (
 	snapName     = "snap"
 	databaseName = "db"
 	guardName    = "detcd.wal"
-	// minDatabaseBytes is less than any database of etcd's has, and more than any guard.
+	// minDatabaseBytes is smaller than any etcd database, and larger than any guard.
 	minDatabaseBytes = 4096
 )
 
-// GuardText is what people read who look why etcd does not start.
+// GuardText is the content of a guard file. It explains why etcd does not start.
 const GuardText = `This is the data of detcd, not of etcd. This file keeps etcd from starting here: it would remove the log, and begin with an empty store.
 Leave it where it is, and start detcd. To go back to etcd, make a directory for it:
     detcdutl export --data-dir DATA --to NEW
 `
 
-// ensureGuards makes the guards, where they are missing or damaged. walDir is empty where the log
-// is inside of the data directory. fresh: no earlier build has worked in it.
+// ensureGuards rewrites missing or damaged guards. walDir is empty if the WAL is inside the data
+// directory. isNew means that no earlier build has used the directory.
 func (fsys files) ensureGuards(path, walDir string, isNew bool) error {
 	var errs []error
 	switch snap := filepath.Join(path, MemberName, snapName); {
@@ -57,8 +57,8 @@ func (fsys files) ensureGuard(path string) error {
 	return fsys.Write(path, GuardText)
 }
 
-// createGuardDir makes the directory snap with its guard. It appears in one step, by put: in an empty
-// one etcd would start.
+// createGuardDir creates the directory snap with its guard. install must be atomic, as etcd would
+// start in an empty directory.
 func (fsys files) createGuardDir(snap string, install func(from, to string) error) error {
 	tmp := snap + ".tmp"
 	if err := fsys.RemoveAll(tmp); err != nil {
@@ -73,11 +73,11 @@ func (fsys files) createGuardDir(snap string, install func(from, to string) erro
 	return errors.Join(install(tmp, snap), fsys.RemoveAll(tmp))
 }
 
-// GuardIsOld says that the guard is where earlier builds have it.
+// GuardIsOld reports whether the guard is at the location of earlier builds.
 func (d *Dir) GuardIsOld() bool { return !d.files.isDir(filepath.Join(d.memberDir(), snapName)) }
 
-// MoveGuard moves the guard to member/snap/db. From then on earlier builds refuse the directory, so
-// it is called when they could not go on here anyway. There is a guard at any moment.
+// MoveGuard atomically moves the guard to member/snap/db. Earlier builds then refuse the directory,
+// so call it only once a rollback is impossible.
 func (d *Dir) MoveGuard() error {
 	if !d.GuardIsOld() {
 		return nil
@@ -85,17 +85,17 @@ func (d *Dir) MoveGuard() error {
 	return d.files.createGuardDir(filepath.Join(d.memberDir(), snapName), d.files.Swap)
 }
 
-// IsGuard says whether a file is a guard, or a copy of one. Scripts that back up etcd by copying
-// member/snap/db get that.
+// IsGuard reports whether a file is a guard, or a copy of one, as made by scripts that back up etcd
+// by copying member/snap/db.
 func IsGuard(fsys Files, path string) bool {
 	if size, err := fsys.Size(path); err != nil || size >= minDatabaseBytes {
 		return false
 	}
-	text, _ := fsys.Read(path) // what can't be read is none
+	text, _ := fsys.Read(path) // an unreadable file is not a guard
 	return text == GuardText
 }
 
-// hasEtcdFiles recognises what etcd keeps below member/: its database, or WAL segments.
+// hasEtcdFiles reports whether member/ has etcd's database or WAL segments.
 func (fsys files) hasEtcdFiles(dir string) bool {
 	member := filepath.Join(dir, MemberName)
 	database := filepath.Join(member, snapName, databaseName)
@@ -110,7 +110,7 @@ func (fsys files) hasEtcdFiles(dir string) bool {
 	return !damagedGuard
 }
 
-// hasDetcdFiles says whether member/ has anything that only detcd puts there.
+// hasDetcdFiles reports whether member/ has files that only detcd writes.
 func (fsys files) hasDetcdFiles(dir string) bool {
 	member := filepath.Join(dir, MemberName)
 	return fsys.Exists(filepath.Join(member, FormatName)) || fsys.hasMetadata(member) ||
@@ -129,7 +129,7 @@ func (fsys files) refuseEtcdDir(dir string) error {
 		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`", dir, ErrStockEtcd, dir)
 }
 
-// refuseEtcdWAL recognises a --wal-dir of etcd.
+// refuseEtcdWAL returns ErrStockEtcd if walDir has etcd's WAL.
 func (fsys files) refuseEtcdWAL(walDir string) error {
 	if walDir == "" || !fsys.hasEtcdWAL(walDir) {
 		return nil
@@ -138,7 +138,6 @@ func (fsys files) refuseEtcdWAL(walDir string) error {
 		"separate --wal-dir", walDir, ErrStockEtcd)
 }
 
-// hasEtcdWAL says whether there are segments of etcd's WAL in a directory.
 func (fsys files) hasEtcdWAL(dir string) bool { return fsys.containsMatch(dir, isEtcdSegment) }
 
 func isEtcdSegment(name string) bool {

@@ -7,30 +7,31 @@ import (
 	"path/filepath"
 )
 
-// A data directory can be given other data. That is written beside the old data first (Fresh). Then Exchange moves the old data aside, and the new data in its place. Nothing of
-// the old data is removed. Where a crash cuts an exchange off, the next OpenDir finishes it:
+// An exchange replaces the data in a directory. The new data is staged beside the old (Fresh).
+// Exchange then moves the old data aside, deleting nothing, and the new data into place. After a
+// crash, the next Open finishes the exchange.
 //
-//	DIR/member/exchange/READY     text: the new data is whole, and what the directories of the old data are to be called
-//	DIR/member/exchange/          new notes, and the new snapshots in snapshot/
-//	DIR/member/exchange/wal/      the new log, or, where the log has a directory of its own:
-//	WALDIR/exchange/              the new log
+//	DIR/member/exchange/READY  marks the new data as complete, and names the backup directories
+//	DIR/member/exchange/       the new metadata files, and the new snapshots in snapshot/
+//	DIR/member/exchange/wal/   the new WAL
+//	WALDIR/exchange/           the new WAL, with --wal-dir
 //
-// Where the notes are beside member/, so is exchange/. Then earlier builds finish an exchange, too.
+// In the legacy layout exchange/ is beside member/, so that earlier builds can finish it too.
 const (
 	exchangeName = "exchange"
 	readyName    = "READY"
 	readyText    = "old data %q\nwal-dir %q\n"
 )
 
-// exchange is one that is under way.
+// exchange is an exchange in progress.
 type exchange struct {
 	fsys         files
-	dir, walDir  string // walDir is empty where the log is inside of the data directory
-	backupName   string // the name of the directories that the old data is moved to
-	legacyLayout bool   // the notes are beside member/
+	dir, walDir  string // walDir is empty if the WAL is inside dir
+	backupName   string // of the directories that receive the old data
+	legacyLayout bool   // the metadata files are beside member/
 }
 
-// metadataDir is where the notes are, below dir.
+// metadataDir returns the directory of the metadata files below dir.
 func (e *exchange) metadataDir(dir string) string {
 	if e.legacyLayout {
 		return dir
@@ -42,7 +43,7 @@ func (e *exchange) path(name string) string {
 	return filepath.Join(e.metadataDir(e.dir), exchangeName, name)
 }
 
-// walPaths is the directory of the new log, and where it belongs.
+// walPaths returns the staging directory of the new WAL, and its destination.
 func (e *exchange) walPaths() (from, to string) {
 	if e.walDir != "" {
 		return filepath.Join(e.walDir, exchangeName), filepath.Join(e.walDir, LogName)
@@ -50,10 +51,11 @@ func (e *exchange) walPaths() (from, to string) {
 	return e.path(LogName), filepath.Join(e.dir, MemberName, LogName)
 }
 
-// Fresh has the directories where new data for a data directory is written.
+// Fresh holds the staging directories for new data.
 type Fresh struct{ Notes, Log, Snapshots string }
 
-// Fresh returns empty places for new data. lived is Dir.Lived of the directory with that data. What an earlier attempt has left there that did not come to its end is removed.
+// Fresh returns empty staging directories, and removes the leftovers of an unfinished attempt.
+// lived is the value of Dir.Lived for the new data.
 func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
 	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, legacyLayout: d.Beside()}
 	log, _ := e.walPaths()
@@ -75,12 +77,12 @@ func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
 	return &Fresh{Notes: e.path(""), Log: log, Snapshots: e.path(SnapshotName)}, nil
 }
 
-// Exchange puts what was written to the places of Fresh in the place of what the directory has. All of it must be durable. What was there is kept in directories called aside: one in the data
-// directory, and one beside a log that has a directory of its own. A number is added to a name
-// that is taken. It returns them. After it the directory is to be closed.
+// Exchange replaces the directory's data with the staged data, which must be durable. It moves the
+// old data to directories called backupName, one in the data directory and one in --wal-dir, and
+// returns them. A name that is taken gets a number. The caller must then close the directory.
 func (d *Dir) Exchange(backupName string) ([]string, error) {
 	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, backupName: backupName, legacyLayout: d.Beside()}
-	for n := 2; e.backupExists(); n++ { // a repair that was cut off keeps data under one name again
+	for n := 2; e.backupExists(); n++ { // an interrupted repair reuses its name
 		e.backupName = fmt.Sprintf("%s-%d", backupName, n)
 	}
 	if err := d.files.Write(e.path(readyName), fmt.Sprintf(readyText, e.backupName, e.walDir)); err != nil {
@@ -93,13 +95,13 @@ func (d *Dir) Exchange(backupName string) ([]string, error) {
 	return kept, e.finish()
 }
 
-// backupExists says whether something lies where the old data is to be kept.
+// backupExists reports whether backupName is taken.
 func (e *exchange) backupExists() bool {
 	return e.fsys.Exists(filepath.Join(e.dir, e.backupName)) ||
 		e.walDir != "" && e.fsys.Exists(filepath.Join(e.walDir, e.backupName))
 }
 
-// finishExchange finishes an exchange that was cut off. It says whether there was one.
+// finishExchange finishes an interrupted exchange, and reports whether there was one.
 func (fsys files) finishExchange(dir string, legacyLayout bool) (bool, error) {
 	e := exchange{fsys: fsys, dir: dir, legacyLayout: legacyLayout}
 	text, err := fsys.Read(e.path(readyName))
@@ -115,7 +117,7 @@ func (fsys files) finishExchange(dir string, legacyLayout bool) (bool, error) {
 	return true, e.finish()
 }
 
-// finish moves all that has not been moved yet. The log comes last: without it no member starts.
+// finish performs the remaining moves. The WAL comes last, as no member starts without it.
 func (e *exchange) finish() error {
 	entries, err := e.fsys.List(e.path(""))
 	if err != nil {
@@ -143,11 +145,11 @@ func (e *exchange) finish() error {
 			return err
 		}
 	}
-	// Without the file there is no exchange any more. The directory is empty but for it.
+	// Removing READY, the directory's last file, ends the exchange.
 	return errors.Join(e.fsys.Remove(e.path(readyName)), e.fsys.Remove(e.path("")))
 }
 
-// replaceFile replaces a note, and keeps a copy of the old one. There is one at any time.
+// replaceFile atomically replaces a metadata file, and keeps a copy of the old one.
 func (e *exchange) replaceFile(name string) error {
 	target := filepath.Join(e.metadataDir(e.dir), name)
 	old, err := e.fsys.Read(target)
@@ -166,7 +168,7 @@ func (e *exchange) replaceFile(name string) error {
 	return e.fsys.Move(e.path(name), target)
 }
 
-// swapLog puts the new log in place. The old one may lie in walDir itself.
+// swapLog moves the new WAL into place. The old one may be directly in walDir.
 func (e *exchange) swapLog() error {
 	from, to := e.walPaths()
 	if !e.fsys.Exists(from) {
@@ -192,7 +194,8 @@ func (e *exchange) swapLog() error {
 	return e.swap(from, to, filepath.Join(e.walDir, e.backupName, LogName))
 }
 
-// swap moves the directory at to aside, and from to its place. Where there is no from, that has been done. An empty directory is not kept: it is made with its first file.
+// swap replaces the directory to with from, and keeps the old one as backup. If from is missing,
+// that is already done. An empty result is removed, as a directory is created with its first file.
 func (e *exchange) swap(from, to, backup string) error {
 	if !e.fsys.Exists(from) {
 		return nil
@@ -205,6 +208,6 @@ func (e *exchange) swap(from, to, backup string) error {
 	if err := e.fsys.Move(from, to); err != nil {
 		return err
 	}
-	_ = e.fsys.Remove(to) // it stays where it has files
+	_ = e.fsys.Remove(to) // fails unless it is empty
 	return nil
 }

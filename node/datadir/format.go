@@ -7,15 +7,14 @@ import (
 	"path/filepath"
 )
 
-// Numbers of FORMAT.
+// The format numbers in FORMAT.
 const (
-	// legacyFormat is for directories as earlier builds know them: their notes are beside member/.
+	// legacyFormat is the layout of earlier builds, with the metadata files beside member/.
 	legacyFormat = 1
-	// memberDirFormat is for those with all notes in member/. Earlier builds refuse it, and say to
-	// start the version that wrote it.
+	// memberDirFormat has all metadata files in member/. Earlier builds refuse it.
 	memberDirFormat = 2
-	// renamedFilesFormat is for those whose files may have the names of the cluster's format version 13.
-	// Earlier builds would overlook these files, and refuse the number.
+	// renamedFilesFormat allows the file names of the cluster's format version 13. Earlier builds
+	// would overlook these files, and refuse the number.
 	renamedFilesFormat = 3
 )
 
@@ -28,12 +27,11 @@ const (
 // formatFile is the content of FORMAT.
 type formatFile struct {
 	Number int
-	WAL    string // inside or outside of the data directory; empty: nobody knows
-	// Recorded says that WALDir is known: the directory that was given for the WAL. It is false for
-	// a FORMAT that detcd 0.1.0 wrote.
+	WAL    string // walInside, walOutside, or empty if unknown
+	// Recorded is set if WALDir, the --wal-dir, is known. detcd 0.1.0 did not record it.
 	Recorded bool
 	WALDir   string
-	Lived    bool // a member's WAL was open
+	Lived    bool // a member has opened its WAL
 }
 
 func (f *formatFile) text() string {
@@ -44,7 +42,7 @@ func (f *formatFile) text() string {
 	return text
 }
 
-// describeWAL says where the WAL was.
+// describeWAL describes the WAL's location for a message.
 func (f *formatFile) describeWAL(dir string) string {
 	switch {
 	case f.WAL == "":
@@ -57,7 +55,7 @@ func (f *formatFile) describeWAL(dir string) string {
 	return "a separate directory (--wal-dir)"
 }
 
-// readFormat reads the file FORMAT in dir. ok is false where there is none.
+// readFormat reads the file FORMAT in dir. ok is false if there is none.
 func (fsys files) readFormat(dir string) (f formatFile, ok bool, err error) {
 	path := filepath.Join(dir, FormatName)
 	text, readErr := ReadNote(fsys, path)
@@ -90,7 +88,7 @@ func (fsys files) readFormat(dir string) (f formatFile, ok bool, err error) {
 	return f, true, nil
 }
 
-// writeFormat writes FORMAT, as a whole or not at all.
+// writeFormat writes FORMAT atomically.
 func (fsys files) writeFormat(dir string, f formatFile) error {
 	return WriteNote(fsys, filepath.Join(dir, FormatName), f.text())
 }

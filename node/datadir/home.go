@@ -6,40 +6,38 @@ import (
 	"fmt"
 )
 
-// Home is the directories in which a disk's files lie.
+// Home detects that a disk's directories have disappeared.
 //
-// Somebody may delete them under a running member, move them, unmount their file system or mount
-// another one over it. What is written to files that are open already is then lost with them, and
-// no system call fails. So a disk that has lost its home finishes nothing any more, as one that
-// hangs: whatever is to be durable, or changes or lists names, waits until the directory is back.
-// The member knows what to do about a disk that finishes no write. It acknowledges nothing, hands
-// leadership over, and serves what it can still read. Reads never wait.
+// They may be deleted, moved, unmounted or mounted over while the member runs. Writes to open files
+// are then lost, although no system call fails. So the disk behaves as if it hung: fsyncs, and
+// operations that change or list names, block until the directory is back. Reads never block. The
+// member handles this like any stalled disk: it acknowledges nothing, transfers leadership, and
+// serves the reads that it can.
 //
-// The zero value is ready for use. Its methods are for one caller at a time.
+// The zero value is ready for use. A Home is not safe for concurrent use.
 type Home struct {
 	files map[OpenFile]struct{}
 	// dir is the disk's directory while files are open.
 	dir Place
-	// required are directories that must stay where they are, whether files are open or not.
+	// required are directories that must stay in place, even if no file is open.
 	required []Place
-	// lastErr is what the last look has found. Once the disk is closed, it stays so, and nobody waits
-	// any more.
+	// lastErr is the result of the last check. After Close it is final, and nothing blocks.
 	lastErr error
 	closed  bool
 }
 
-// Place is a directory that is kept open. So nobody else gets its number, and it can be told from
-// one that lies at its path by now.
+// Place is an open directory handle. Its inode number cannot be reused, so a replacement at its
+// path is detectable.
 type Place interface {
-	// Holds says what there is at the directory's path. What can't be told counts as Itself.
+	// Holds reports the state of the directory's path. If in doubt, it returns Itself.
 	Holds() Sight
 	Close()
 }
 
-// Sight is what there is at the path of a directory.
+// Sight is the state of a directory's path.
 type Sight uint8
 
-// What there may be.
+// The path leads to the same directory, to nothing, or to a different directory.
 const (
 	Itself Sight = iota
 	Nothing
@@ -48,20 +46,20 @@ const (
 
 // OpenFile is a file of the disk.
 type OpenFile interface {
-	// Written says whether it was written to since it was opened, and Deleted whether it has no name
-	// any more.
+	// Written reports whether it was written since it was opened, and Deleted whether it is
+	// unlinked.
 	Written() bool
 	Deleted() bool
 }
 
-// sizedFile is an OpenFile that can tell whether another process has truncated it.
+// sizedFile is an OpenFile that can detect truncation by another process.
 type sizedFile interface{ Truncated() bool }
 
-// ErrAstray says that a member's files are not where they were. The errors of a look wrap it.
+// ErrAstray means that a member's files were moved or deleted. The errors of Look wrap it.
 var ErrAstray = errors.New("its files may lack the latest writes, so save a snapshot before you " +
 	"stop the member")
 
-// Errors of a look.
+// Errors of Look.
 var (
 	ErrMissing = fmt.Errorf("its directory was deleted, moved or unmounted; put it back, and "+
 		"the member resumes; %w", ErrAstray)
@@ -73,8 +71,8 @@ var (
 		"job; %w", ErrAstray)
 )
 
-// Opened takes notice of a file that was opened. place opens the directory, for the first of them;
-// nil: there is nothing to compare with later.
+// Opened registers an opened file. For the first one it calls openDir, which may return nil to skip
+// the check of the directory.
 func (h *Home) Opened(f OpenFile, openDir func() Place) {
 	if len(h.files) == 0 {
 		h.files = map[OpenFile]struct{}{}
@@ -83,7 +81,7 @@ func (h *Home) Opened(f OpenFile, openDir func() Place) {
 	h.files[f] = struct{}{}
 }
 
-// Closing takes notice of a file that is being closed.
+// Closing unregisters a file.
 func (h *Home) Closing(f OpenFile) {
 	if delete(h.files, f); len(h.files) == 0 && h.dir != nil {
 		h.dir.Close()
@@ -91,32 +89,31 @@ func (h *Home) Closing(f OpenFile) {
 	}
 }
 
-// Own is the disk's directory, wherever it is now; nil while no file is open.
+// Own returns the disk's directory, even if it was moved, or nil while no file is open.
 func (h *Home) Own() Place { return h.dir }
 
-// Keep has the disk work only while these directories are where they are now.
+// Keep sets further directories that must stay in place for the disk to work.
 func (h *Home) Keep(dirs []Place) { h.required = dirs }
 
-// Close ends all waits. Unless lost is nil, whatever waits fails with it, and so does all that
-// comes later.
+// Close ends all waiting. If lost is not nil, blocked and later operations fail with it.
 func (h *Home) Close(lost error) {
 	h.closed, h.lastErr, h.required = true, lost, nil
 }
 
-// Seen is what the last look has found.
+// Seen returns the result of the last check.
 func (h *Home) Seen() error { return h.lastErr }
 
-// Look returns what finds out what is wrong with where the disk's files are; Found is to be told that. It
-// needs no lock that guards the home: a file system may hang there, and the disk must still be closed then.
+// Look returns a function that checks the disk's directories and files. Pass its result to Found.
+// Run it without the lock that guards h: the file system may hang, and Close must still work.
 func (h *Home) Look() (check func() error) {
 	if h.closed {
-		return func() error { return nil } // what was seen last counts
+		return func() error { return nil } // the last result is final
 	}
 	dirs := append([]Place{h.dir}, h.required...)
 	var files []OpenFile
 	for f := range h.files {
-		// The member closes what it has written before it removes it. What it only reads, it may
-		// remove meanwhile.
+		// The member closes a written file before removing it, but may remove one that it only
+		// reads.
 		if f.Written() {
 			files = append(files, f)
 		}
@@ -133,8 +130,8 @@ func checkSizes(files []OpenFile) error {
 	return nil
 }
 
-// Found notes what a look has found, and returns what counts. closed says that nobody is to wait until
-// that is mended.
+// Found records the result of a check, and returns the result in force. If closed is set, callers
+// must not wait for a repair.
 func (h *Home) Found(err error) (closed bool, _ error) {
 	if !h.closed {
 		h.lastErr = err
@@ -162,6 +159,6 @@ func checkPaths(dirs []Place, files []OpenFile) error {
 	return nil
 }
 
-// Kept are the directories that must stay where they are while the member runs: its own, that of the
-// log, and that of the snapshots if there is one yet.
+// Kept returns the directories that must stay in place while the member runs: member/, and those of
+// the WAL and the snapshots. The last may not exist yet.
 func (d *Dir) Kept() []string { return []string{d.memberDir(), d.walPath, d.SnapshotPath()} }

@@ -9,29 +9,28 @@ import (
 	"strings"
 )
 
-// A directory that an earlier build has used keeps its notes beside member/, so that this build can
-// be there again. Gather moves them into member/, once the whole cluster has gone on to a format
-// version that the earlier build does not read. It writes copies, then member/FORMAT, and only then
-// removes the old ones. So wherever it is cut off, one set is whole: the one beside member/ as long
-// as there is no member/FORMAT.
+// A directory that an earlier build has used keeps its metadata files beside member/, to allow a
+// rollback. Gather moves them into member/ once the cluster's format version is too new for that
+// build. It writes copies, then member/FORMAT, and only then removes the originals. So one set is
+// complete after any crash: the old one, until member/FORMAT exists.
 
-// layout is what examine finds.
+// layout is the result of readLayout.
 type layout struct {
 	format formatFile
-	// isNew: no member was here, or it was removed.
+	// isNew is set if no member was here, or its files were removed.
 	isNew bool
-	// legacy: the notes are beside member/.
+	// legacy is set if the metadata files are beside member/.
 	legacy bool
-	// hasFormat: there is the FORMAT that counts.
+	// hasFormat is set if the authoritative FORMAT exists.
 	hasFormat bool
-	// topLevelCurrent: beside member/ is the copy of it that belongs there, and no note.
+	// topLevelCurrent is set if member/ has a matching FORMAT beside it, and no metadata files.
 	topLevelCurrent bool
 }
 
-// legacyMetadataNames are the notes that earlier builds have beside member/.
+// legacyMetadataNames are the metadata files that earlier builds keep beside member/.
 var legacyMetadataNames = []string{"IDENTITY", "REPAIR", "FORCED", "CORRUPT", "DISCOVERED"}
 
-// readLayout looks at a data directory. anew is Options.Anew.
+// readLayout inspects a data directory. ignoreTopLevel is Options.Anew.
 func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err error) {
 	if err := fsys.refuseEtcdDir(path); err != nil {
 		return l, err
@@ -49,14 +48,13 @@ func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err er
 	}
 	outer, hasOuter, err := fsys.readFormat(path)
 	if hasInner {
-		// What lies beside member/ is a copy, or another member's: somebody has moved this one
-		// here.
+		// The files beside member/ are a copy, or another member's if this one was moved here.
 		return layout{format: inner, hasFormat: true, topLevelCurrent: err == nil && hasOuter && outer == inner && !fsys.hasMetadata(path)}, nil
 	}
 	if err != nil {
 		return l, err
 	}
-	// In the earliest directories only IDENTITY tells that a member has lived there.
+	// In the earliest directories only IDENTITY shows that a member has run.
 	hasRun := outer.Lived || !outer.Recorded && fsys.Exists(filepath.Join(path, legacyMetadataNames[0]))
 	member := filepath.Join(path, MemberName)
 	switch {
@@ -70,10 +68,10 @@ func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err er
 		return layout{format: outer, legacy: true, hasFormat: true}, nil
 	case contents == memberDirMissing && !(hasOuter && hasRun && outer.WAL == walOutside), contents != memberDirUsed && !hasOuter:
 		return layout{isNew: true}, nil
-	case hasOuter: // member/ lost its FORMAT, or all it had, as when its disk is not mounted
+	case hasOuter: // member/ lost its FORMAT, or all its files, as when its disk is not mounted
 		return layout{format: outer}, nil
 	}
-	// Somebody has copied nothing but member/, or FORMAT was lost.
+	// Only member/ was copied, or FORMAT was lost.
 	l.format = formatFile{Number: memberDirFormat, Recorded: true, Lived: true}
 	if fsys.hasWAL(filepath.Join(path, MemberName, "wal")) {
 		l.format.WAL = walInside
@@ -84,11 +82,11 @@ func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err er
 	return l, nil
 }
 
-// What member/ holds.
+// The results of classifyMemberDir.
 const (
 	memberDirMissing = iota // there is no member/
-	memberDirEmpty          // nothing but what OpenDir makes
-	memberDirForeign        // nothing that is detcd's
+	memberDirEmpty          // only the files that Open creates
+	memberDirForeign        // only files that are not detcd's
 	memberDirUsed           // a member's data
 )
 
@@ -123,7 +121,7 @@ func (fsys files) classifyMemberDir(member string) (contents int, err error) {
 	return contents, nil
 }
 
-// resetTopLevel leaves beside member/ a copy of its FORMAT, and no notes.
+// resetTopLevel writes a copy of FORMAT beside member/, and removes the metadata files there.
 func (d *Dir) resetTopLevel(f formatFile) error {
 	if err := d.files.writeFormat(d.path, f); err != nil {
 		return err
@@ -136,9 +134,9 @@ func (d *Dir) resetTopLevel(f formatFile) error {
 	return nil
 }
 
-// Gather moves the notes of an earlier build into member/. From then on that build refuses the
-// directory. It is called when the build could not go on here anyway. Nobody may read or write
-// notes meanwhile.
+// Gather moves an earlier build's metadata files into member/. That build then refuses the
+// directory, so call it only once a rollback is impossible. The files must not be used
+// concurrently.
 func (d *Dir) Gather() error {
 	if !d.Beside() {
 		return nil
@@ -169,24 +167,22 @@ func (d *Dir) Gather() error {
 	return d.resetTopLevel(format)
 }
 
-// Used returns nil where a member's data directory is, and else an error that says that there is
-// none.
+// Used returns an error if path is not a member's data directory.
 func Used(fsys Files, path string) error {
 	l, err := files{fsys}.readLayout(path, false)
 	if err == nil && l.isNew {
 		return fmt.Errorf("no detcd data directory at %s: %w", path, fs.ErrNotExist)
 	}
-	return nil // whoever opens it says what is wrong
+	return nil // Open reports any other error
 }
 
-// Vacant says whether the data of a member can be put into a directory. What lies beside member/
-// does not matter.
+// Vacant reports whether a directory can receive a member's data. It ignores files beside member/.
 func Vacant(fsys Files, path string) bool {
 	contents, err := files{fsys}.classifyMemberDir(filepath.Join(path, MemberName))
 	return err == nil && contents <= memberDirEmpty && !(files{fsys}).hasEtcdFiles(path)
 }
 
-// FindNotes returns the directory of the notes about a member, given its data directory.
+// FindNotes returns the directory of a member's metadata files, given its data directory.
 func FindNotes(fsys Files, path string) string {
 	if l, err := (files{fsys}).readLayout(path, false); err == nil && l.legacy {
 		return path

@@ -6,18 +6,18 @@ import (
 	"path/filepath"
 )
 
-// ErrUnfinished: data was being exchanged in the directory when somebody cut that off. Nothing was touched.
+// ErrUnfinished means that an Exchange was interrupted. Nothing was changed.
 var ErrUnfinished = errors.New("replacing the data in this directory was interrupted; the next " +
 	"start of the member completes it")
 
-// Places are the directories of a member's log and snapshots.
+// Places are the directories of a member's WAL and snapshots.
 type Places struct {
 	Log, Snapshots string
 	Lived          bool // as Dir.Lived
 }
 
-// Look finds a member's data without changing anything. walDir is as Options.WALDir. Errors are those
-// of Open, and ErrUnfinished.
+// Look locates a member's data without changing anything. walDir is Options.WALDir. It returns the
+// errors of Open, and ErrUnfinished.
 func Look(base Files, path, walDir string) (p Places, err error) {
 	fsys := files{base}
 	found, err := fsys.readLayout(path, false)

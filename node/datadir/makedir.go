@@ -7,9 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Make makes the data directory of a member, which appears as a whole or not at all. open opens one.
-// write writes the member's data. There must be no member at path yet. What else lies there stays,
-// such as lost+found.
+// Make atomically creates a member's data directory. open opens a directory, and write fills it.
+// path must not contain a member yet. Other files there, such as lost+found, are kept.
 func Make[D Opened](base Files, path string, open func(path string) (D, error), write func(D) error) (err error) {
 	fsys := files{base}
 	if !Vacant(fsys, path) {
@@ -19,7 +18,7 @@ func Make[D Opened](base Files, path string, open func(path string) (D, error), 
 	if err := fsys.MakeDir(path); err != nil {
 		return err
 	}
-	// It is made within path, as that may be a disk of its own. Its member/ is moved in one step.
+	// Stage within path, which may be a mount point, so that member/ can be moved atomically.
 	tmp, member := filepath.Join(path, MemberName+".part"), filepath.Join(path, MemberName)
 	defer func() {
 		err = errors.Join(err, fsys.RemoveAll(tmp))
@@ -46,13 +45,13 @@ func Make[D Opened](base Files, path string, open func(path string) (D, error), 
 	if err := fsys.Move(filepath.Join(tmp, MemberName), member); err != nil {
 		return err
 	}
-	if d, err = open(path); err != nil { // puts in order what lies beside member/
+	if d, err = open(path); err != nil { // updates the files beside member/
 		return err
 	}
 	return d.Close()
 }
 
-// Opened is an open data directory of somebody who has more than a Dir.
+// Opened is an open data directory, such as a wrapper of Dir.
 type Opened interface {
 	Opened() error
 	Close() error

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// ErrNote is returned for a short text that is not as it was written: it was cut short, or changed.
+// ErrNote is returned for a metadata file that is truncated or modified.
 var ErrNote = errors.New("this file is damaged or truncated")
 
-// A note is a short text. Its last line is a checksum of all lines before it.
+// A note is a small metadata file. Its last line is a checksum of the preceding lines.
 const checksumText = "checksum %08x\n"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -19,7 +19,7 @@ func appendChecksum(text string) string {
 	return text + fmt.Sprintf(checksumText, crc32.Checksum([]byte(text), castagnoli))
 }
 
-// stripChecksum returns the text without its checksum. ok is false where there is none, or a wrong one.
+// stripChecksum returns the text without its checksum. ok is false if that is missing or wrong.
 func stripChecksum(raw string) (text string, ok bool) {
 	at := strings.LastIndexByte(strings.TrimSuffix(raw, "\n"), '\n') + 1
 	if appendChecksum(raw[:at]) != raw {
@@ -28,12 +28,11 @@ func stripChecksum(raw string) (text string, ok bool) {
 	return raw[:at], true
 }
 
-// WriteNote makes a short text durable, as a whole or not at all.
+// WriteNote writes a metadata file with a checksum, atomically and durably.
 func WriteNote(fsys Files, path, text string) error { return fsys.Write(path, appendChecksum(text)) }
 
-// ReadNote returns the text of a note. Earlier builds wrote notes without a checksum. Such a text
-// is returned as it is, with the error ErrNote: only who knows what it says can tell whether it is
-// whole.
+// ReadNote returns the text of a metadata file. Earlier builds wrote no checksum. Such a text is
+// returned unchanged, with ErrNote, as only the caller can decide whether it is complete.
 func ReadNote(fsys Files, path string) (text string, err error) {
 	raw, err := fsys.Read(path)
 	if err != nil {

@@ -9,21 +9,20 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// A directory of stock etcd is taken over in one step. A whole member/ of detcd's is made beside
-// etcd's, and the two are swapped. So after a crash either program may be started: before the swap
-// etcd finds all as it was, and after it the guard. What was etcd's is then moved aside, by
-// whoever opens the directory next.
+// An etcd directory is taken over atomically. A complete member/ for detcd is built beside etcd's,
+// and the two are swapped. So either program may be started after a crash: before the swap etcd
+// finds its data unchanged, and after it the guard. The next Open then moves etcd's files aside.
 //
 //	DIR/takeover.part/member   detcd's until the swap, and etcd's after it
-//	DIR/etcd-before/member     etcd's in the end: a data directory that it would start on
-//	WALDIR/takeover.part/wal   the new log, which moves to WALDIR/wal before the swap
-//	WALDIR/etcd-before.part    etcd's log, while it is moved to WALDIR/etcd-before
+//	DIR/etcd-before/member     etcd's in the end: a data directory that it can start on
+//	WALDIR/takeover.part/wal   the new WAL, which moves to WALDIR/wal before the swap
+//	WALDIR/etcd-before.part    etcd's WAL, while it is moved to WALDIR/etcd-before
 const (
 	takeoverName   = "takeover.part"
 	etcdBackupName = "etcd-before"
 )
 
-// etcdBackupReadme is what people read in the directory with etcd's files.
+// etcdBackupReadme is the README in the directory with etcd's files.
 const etcdBackupReadme = `These files were in the data directory when detcd took it over from etcd.
 They lack all that was written since. Remove them when you no longer need them.
 To go back to etcd, stop detcd, and make a directory with the data of today:
@@ -32,17 +31,17 @@ To go back to etcd, stop detcd, and make a directory with the data of today:
 
 var markTakeoverResumed = mark.Rare("a start finishes a takeover that was cut off after its swap")
 
-// HoldsEtcd says whether member/ has files of etcd.
+// HoldsEtcd reports whether member/ has etcd's files.
 func HoldsEtcd(base Files, path string) bool { return files{base}.hasEtcdFiles(path) }
 
-// HoldsDetcd says whether member/ has files of detcd. Both may be there: etcd's were copied over
-// them, or etcd has run in a directory without a guard.
+// HoldsDetcd reports whether member/ has detcd's files. It can have both, if etcd's were copied
+// over them, or etcd has run in a directory without a guard.
 func HoldsDetcd(base Files, path string) bool { return files{base}.hasDetcdFiles(path) }
 
-// TakeOver replaces the data of etcd at path by what write writes, and returns the directories in
-// which the old files are kept. walDir is absolute, or empty. The caller keeps etcd and detcd out
-// meanwhile. After an error the directory is etcd's as before, or the next Open finishes the work.
-// errors.ErrUnsupported: it can't be done in one step here.
+// TakeOver replaces etcd's data at path with the output of write, and returns the directories that
+// keep the old files. walDir is absolute, or empty. The caller must lock out etcd and detcd. After
+// an error the directory is still etcd's, or the next Open finishes the work. errors.ErrUnsupported
+// means that an atomic swap is impossible here.
 func TakeOver(base Files, path, walDir string, write func(*Dir) error) ([]string, error) {
 	fsys := files{base}
 	member := filepath.Join(path, MemberName)
@@ -64,7 +63,7 @@ func TakeOver(base Files, path, walDir string, write func(*Dir) error) ([]string
 	if err == nil {
 		err = fsys.Swap(filepath.Join(tmp, MemberName), member)
 	}
-	if err != nil && !fsys.hasEtcdFiles(tmp) { // a swap may be done, and its sync fail
+	if err != nil && !fsys.hasEtcdFiles(tmp) { // the swap may succeed, and its fsync fail
 		return nil, errors.Join(err, fsys.RemoveAll(tmp))
 	}
 	if err != nil {
@@ -73,8 +72,8 @@ func TakeOver(base Files, path, walDir string, write func(*Dir) error) ([]string
 	return fsys.finishTakeover(path)
 }
 
-// trySwap finds out, before anything is written, whether etcd's directories can be swapped. A link
-// or a mount point would go aside with them, and the data leave the disk that was chosen for it.
+// trySwap tests whether etcd's directories can be swapped, before anything is written. A symlink or
+// mount point would move aside with them, and the data would leave its intended disk.
 func (fsys files) trySwap(tmp, member string, logInside bool) error {
 	dirs := []string{member, filepath.Join(member, snapName)}
 	if logInside {
@@ -100,7 +99,7 @@ func (fsys files) trySwap(tmp, member string, logInside bool) error {
 	return nil
 }
 
-// prepareTakeover makes the new data directory at part. It puts nothing in etcd's way.
+// prepareTakeover builds the new data directory at tmp. etcd can still start afterwards.
 func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (err error) {
 	opts := Options{Lock: func(string) error { return nil }, Unlock: func() error { return nil }}
 	if err := fsys.RemoveAll(tmp); err != nil {
@@ -127,7 +126,7 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 		return err
 	}
 	log := filepath.Join(walDir, LogName)
-	if fsys.Exists(log) { // of an attempt that was cut off, or of detcd before a restore
+	if fsys.Exists(log) { // from an interrupted attempt, or from detcd before a restore
 		if err := fsys.Move(log, fsys.unusedName(log+"-before")); err != nil {
 			return err
 		}
@@ -135,18 +134,18 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 	return fsys.Move(d.LogPath(), log)
 }
 
-// finishTakeover moves etcd's files aside where a takeover has come as far as its swap, and returns
-// where they are.
+// finishTakeover moves etcd's files aside if a takeover has completed its swap, and returns their
+// new locations.
 func (fsys files) finishTakeover(path string) (kept []string, err error) {
 	tmp := filepath.Join(path, takeoverName)
 	if !fsys.hasEtcdFiles(tmp) {
 		return nil, nil
 	}
 	kept = []string{fsys.unusedName(filepath.Join(path, etcdBackupName))}
-	// Not by the flag, which may be another one by now, and name the log of another etcd.
+	// Do not use the flag: it may have changed, and name another etcd's WAL.
 	if walDir := WALDirOf(fsys.Files, path); walDir != "" {
 		if !fsys.hasWAL(filepath.Join(walDir, LogName)) {
-			return nil, nil // its disk is not mounted, which the start goes on to say
+			return nil, nil // its disk is not mounted, which the start reports next
 		}
 		backup, err := fsys.moveEtcdWAL(walDir)
 		if err != nil {
@@ -154,10 +153,10 @@ func (fsys files) finishTakeover(path string) (kept []string, err error) {
 		}
 		kept = append(kept, backup...)
 	}
-	return kept, fsys.Move(tmp, kept[0]) // the last step: until then the work is found again
+	return kept, fsys.Move(tmp, kept[0]) // last, so that a crash repeats the other steps
 }
 
-// moveEtcdWAL moves the segments of etcd's log aside, and returns where, if there were any.
+// moveEtcdWAL moves etcd's WAL segments aside, and returns their directory, if there were any.
 func (fsys files) moveEtcdWAL(walDir string) ([]string, error) {
 	entries, err := fsys.List(walDir)
 	if err != nil {
@@ -182,7 +181,7 @@ func (fsys files) moveEtcdWAL(walDir string) ([]string, error) {
 	return []string{backup}, fsys.Move(tmp, backup)
 }
 
-// unusedName is path, with a number added where there is something at it.
+// unusedName returns path, with a number appended if it exists.
 func (fsys files) unusedName(path string) string {
 	name := path
 	for n := 2; fsys.Exists(name); n++ {

@@ -1,18 +1,19 @@
-// Package frame is how messages between members travel on a stream of bytes. Damage on the way is noticed here, as TCP's own
-// checksum has 16 bits only. Both the transport and the simulated network carry messages in these frames. Who is on the other side is for the
-// transport to know.
+// Package frame encodes peer messages on a byte stream, for both the transport and the simulated
+// network. It detects corruption, as TCP's checksum has only 16 bits. Identifying the peer is the
+// transport's job.
 //
 // # Format
 //
 //	0      1       2       3      4        8       12    16
 //	| kind | class | flags | zero | length | total | crc | payload of length bytes |
 //
-// Numbers are little-endian. A message is cut into data frames of at most 64 KiB of payload, the first and the last marked in flags, each with the message's
-// total length. Frames of messages of different classes may alternate; those of one class come in order. So a heartbeat waits for one frame of a
-// snapshot at most, not for the whole snapshot. A ping carries 8 bytes, and its pong repeats them. The crc is a CRC-32C of header and payload. A
-// frame that is wrong in any way ends the connection.
+// Numbers are little-endian. A message is split into data frames of at most 64 KiB of payload. Each
+// has the message's total length, and flags mark the first and the last. Frames of different
+// classes may interleave, but those of one class are in order. So a heartbeat waits for at most one
+// frame of a snapshot. A ping carries 8 bytes, and its pong repeats them. The crc is a CRC-32C of
+// header and payload. Any invalid frame closes the connection.
 //
-// Concurrency: a Reader is for one caller at a time.
+// Concurrency: a Reader is not safe for concurrent use.
 package frame
 
 import (
@@ -29,9 +30,10 @@ import (
 const (
 	// HeaderBytes is the size of a frame's header.
 	HeaderBytes = 16
-	// FragmentBytes bounds the payload of a frame, and so how long an urgent message waits for one that has begun.
+	// FragmentBytes bounds a frame's payload, and thus the delay of an urgent message.
 	FragmentBytes = 64 << 10
-	// maxInitialBytes is how much memory a message gets at once, on its sender's word. Beyond that its memory grows as the bytes arrive.
+	// maxInitialBytes bounds the allocation for a message's declared length. Beyond it, the buffer
+	// grows as bytes arrive.
 	maxInitialBytes = 1 << 20
 
 	numClasses = int(port.Bulk) + 1
@@ -44,13 +46,13 @@ const (
 	Pong
 )
 
-// Flags of data frames: the message begins with this frame, and ends with it.
+// Flags that mark the first and the last data frame of a message.
 const (
 	First byte = 1 << iota
 	Last
 )
 
-// PingBytes is the payload of pings and pongs.
+// PingBytes is the payload size of pings and pongs.
 const PingBytes = 8
 
 // Frame is a frame's header and payload.
@@ -62,7 +64,8 @@ type Frame struct {
 	Payload []byte
 }
 
-// Cut returns the frame that holds the bytes of a message from offset on, and where the next one begins: at the message's end, if the frame is the last.
+// Cut returns the frame of a message that starts at offset, and the next offset, which is
+// len(message) after the last frame.
 func Cut(class port.Class, message []byte, offset int) (f Frame, next int) {
 	next = min(offset+FragmentBytes, len(message))
 	f = Frame{Kind: Data, Class: class, Total: uint32(len(message)), Payload: message[offset:next]}
@@ -75,7 +78,7 @@ func Cut(class port.Class, message []byte, offset int) (f Frame, next int) {
 	return f, next
 }
 
-// Append appends the frame to b, as it goes over the wire.
+// Append appends the encoded frame to b.
 func (f *Frame) Append(b []byte) []byte {
 	start := len(b)
 	b = append(b, f.Kind, byte(f.Class), f.Flags, 0)
@@ -88,13 +91,13 @@ func (f *Frame) Append(b []byte) []byte {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrInvalid says that bytes are no frame, or a frame that can't come at this point.
+// ErrInvalid means that a frame is malformed or out of order.
 var ErrInvalid = errors.New("invalid frame")
 
-// Reader reads frames and puts messages together again.
+// Reader reads frames and reassembles messages.
 type Reader struct {
 	r *bufio.Reader
-	// partial are the messages that have begun, by class. A nil buffer: none.
+	// partial holds the incomplete message of each class. Its buffer is nil if there is none.
 	partial [numClasses]partialMessage
 	ping    [PingBytes]byte
 	// limit bounds a message in bytes.
@@ -111,8 +114,8 @@ func NewReader(r io.Reader) *Reader {
 	return &Reader{r: bufio.NewReaderSize(r, FragmentBytes), limit: port.MaxMessageBytes}
 }
 
-// Next returns the next ping or pong, or the next whole message: then the payload is the message, and belongs to the caller. The payload of a ping or
-// pong is valid until the next call.
+// Next returns the next ping, pong or complete message. The caller owns a message's payload. The
+// payload of a ping or pong is valid until the next call.
 func (r *Reader) Next() (Frame, error) {
 	for {
 		header, err := r.r.Peek(HeaderBytes)
@@ -159,7 +162,7 @@ func (r *Reader) Next() (Frame, error) {
 	}
 }
 
-// payloadBuffer checks that f can come at this point, and returns where its payload goes.
+// payloadBuffer validates f's header, and returns the buffer for its payload.
 func (r *Reader) payloadBuffer(f *Frame, length uint32) ([]byte, error) {
 	switch f.Kind {
 	case Ping, Pong:

@@ -1,5 +1,5 @@
-// Package inspectpb has the messages of detcd's own calls: see inspect.proto. The handlers for JSON are in
-// netio/door/web/inspectgw.
+// Package inspectpb has the messages of detcd's own calls: see inspect.proto. The JSON handlers are
+// in netio/door/web/inspectgw.
 package inspectpb
 
 // It needs protoc, and the three plugins at the versions that the files name.

@@ -1,11 +1,13 @@
-// Package lessor keeps the deadlines of leases on the leader, by the leader's clock. It is told of grants, renewals and checkpoints. It says which
-// leases have passed their deadline, and which should have their remaining time written into the log. It proposes nothing and knows nothing of
-// terms. A member that leads no more throws its lessor away, and loads a new one when it leads again.
+// Package lessor tracks lease deadlines on the leader, by the leader's clock. Given the grants,
+// renewals and checkpoints, it reports which leases have expired, and which need a checkpoint. It
+// proposes nothing, and knows no terms. A member discards its lessor when it loses leadership, and
+// loads a new one when it leads again.
 //
-// Two heaps say when to look at a lease next: one for its end, one for its checkpoint. A renewal does not touch them. If a lease comes up before
-// its time, because it was renewed, it is put back to where it belongs by then. So a renewal costs O(1), and nothing is ever scanned.
+// Two heaps schedule each lease's next visit: one for its expiry, and one for its checkpoint. A
+// renewal normally leaves them alone. A renewed lease that is visited too early is rescheduled
+// then. So a renewal costs O(1), and nothing is ever scanned.
 //
-// Concurrency: none inside; it is called within the member's turns.
+// Concurrency: use a Lessor only on the event loop.
 package lessor
 
 import (
@@ -17,38 +19,39 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Options are a lessor's times.
+// Options configure a Lessor.
 type Options struct {
-	// CheckpointInterval is how long a lease goes without a renewal before its remaining time is to be written into the log.
+	// CheckpointInterval is the time without a renewal after which a lease is checkpointed.
 	CheckpointInterval time.Duration
-	// Retry is the time after which an ended lease is reported again, if it is still there.
+	// Retry is the time after which an expired lease is reported again, if it still exists.
 	Retry time.Duration
 }
 
-// Lessor knows when each lease ends.
+// Lessor tracks the deadline of each lease.
 type Lessor struct {
 	options        Options
 	leases         map[int64]*lease // looked up, never ranged over
 	expiries       queue
 	checkpoints    queue
-	lastResetToken uint64 // begun so far
+	lastResetToken uint64 // see lease.resetToken
 }
 
 type lease struct {
 	id  int64
 	ttl int64 // seconds
-	// deadline is when the lease ends unless it is renewed.
+	// deadline is when the lease expires unless it is renewed.
 	deadline port.Instant
 	// heldUntil postpones the expiry for a renewal that is not acknowledged yet: see Hold.
 	heldUntil port.Instant
-	// checkpointAt is when what remains is to be written down.
+	// checkpointAt is when the next checkpoint is due.
 	checkpointAt port.Instant
-	// checkpointed is the least remaining TTL, in seconds, that the log has or may come to have of this lease; 0: none.
+	// checkpointed is the lowest remaining TTL, in seconds, that is or may get into the Raft log,
+	// or 0.
 	checkpointed int64
-	// resetToken names the checkpoint that is on its way to give the lease its full TTL back. Until it is applied, no other checkpoint of the lease may
-	// follow it. 0: there is none.
+	// resetToken identifies the pending checkpoint that restores the full TTL, or is 0. No other
+	// checkpoint of the lease may follow until that one is applied.
 	resetToken uint64
-	// expiring: it was reported as ended.
+	// expiring is set once Expired has found the lease past its deadline.
 	expiring bool
 
 	expirySlot, checkpointSlot slot
@@ -64,8 +67,8 @@ func New(o Options) *Lessor {
 
 var markLoadCheckpointed = mark.New("a new leader goes on from what a checkpoint has left of a lease")
 
-// Load adds all leases of the state at once: each has what is left of its TTL as far as the log knows, and extend more, which makes up for
-// the time without a leader, when nobody could renew. n is about how many there are. It costs O(n).
+// Load adds all leases of the state, of which there are about n, in O(n) time. Each gets its
+// remaining TTL according to the log, plus extend, which compensates for the time without a leader.
 func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func(func(statemachine.Lease) bool)) {
 	l.leases = make(map[int64]*lease, n)
 	l.expiries.list, l.checkpoints.list = make([]*lease, 0, n), make([]*lease, 0, n)
@@ -96,10 +99,10 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 	heap.Init(&l.checkpoints)
 }
 
-// slabLeases is how many leases share one allocation at most. Its memory is free again when the last of them is gone.
+// slabLeases is the most leases that share an allocation. It is freed with the last of them.
 const slabLeases = 64
 
-// Add adds a lease that was granted now, of a TTL in seconds.
+// Add adds a lease that was granted now, with a TTL in seconds.
 func (l *Lessor) Add(now port.Instant, id, ttl int64) {
 	l.Drop(id)
 	e := &lease{id: id, ttl: ttl, deadline: deadlineAfter(now, ttl)}
@@ -119,14 +122,14 @@ func (l *Lessor) Drop(id int64) {
 	l.checkpoints.remove(e)
 }
 
-// Ending says whether a lease is there, and counts as ending: see Expired.
+// Ending reports whether a lease exists and is expiring: see Expired.
 func (l *Lessor) Ending(id int64) bool {
 	e := l.leases[id]
 	return e != nil && e.expiring
 }
 
-// Noted is the least remaining TTL, in seconds, that the log has or may come to have of a lease, as
-// far as the lessor knows. It is 0 without a checkpoint, and where there is no such lease.
+// Noted returns the lowest checkpointed TTL of a lease, in seconds, including checkpoints that may
+// still commit. It returns 0 if there is no checkpoint or no such lease.
 func (l *Lessor) Noted(id int64) int64 {
 	if e := l.leases[id]; e != nil {
 		return e.checkpointed
@@ -134,16 +137,16 @@ func (l *Lessor) Noted(id int64) int64 {
 	return 0
 }
 
-// Len returns how many leases there are.
+// Len returns the number of leases.
 func (l *Lessor) Len() int { return len(l.leases) }
 
-// End is when a lease ends, unless it is renewed.
+// End is a lease's deadline.
 type End struct {
 	ID int64
 	At port.Instant
 }
 
-// Ends lists when each lease ends, in any order. It costs O(n).
+// Ends returns all deadlines in arbitrary order. It takes O(n) time.
 func (l *Lessor) Ends() []End {
 	all := make([]End, len(l.expiries.list))
 	for i, e := range l.expiries.list {
@@ -152,16 +155,16 @@ func (l *Lessor) Ends() []End {
 	return all
 }
 
-// Renewal is what came of an attempt to renew a lease.
+// Renewal is the result of Renew.
 type Renewal uint8
 
 const (
-	// Unknown: there is no such lease, or it is ending.
+	// Unknown means that the lease does not exist, or is expiring.
 	Unknown Renewal = iota
-	// Renewed: it has its full TTL from now on.
+	// Renewed means that the lease has its full TTL again.
 	Renewed
-	// Clear: the log may hold a checkpoint of it, so that a later leader would end it early. A checkpoint of 0 has to be applied first;
-	// then it can be renewed. See Clearing and Cleared.
+	// Clear means that the log may hold a checkpoint, with which a later leader would expire the
+	// lease early. A checkpoint of 0 must be applied before the renewal: see Clearing and Cleared.
 	Clear
 )
 
@@ -171,7 +174,7 @@ var (
 	markRenewExtended     = mark.New("a lease that a new leader has extended ends earlier after a renewal")
 )
 
-// Renew gives a lease its full TTL again, of which it returns the seconds, if that may be acknowledged at once.
+// Renew restarts a lease's TTL and returns it in seconds, if that can be acknowledged at once.
 func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 	e := l.leases[id]
 	switch {
@@ -183,7 +186,8 @@ func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 		return 0, Clear
 	}
 	e.deadline = deadlineAfter(now, e.ttl)
-	// The heap may look at a lease too early, but never too late. A lease that was extended beyond its TTL ends earlier after a renewal.
+	// The heap may visit a lease too early, but never too late. A renewal shortens a lease that was
+	// extended beyond its TTL.
 	if e.deadline < e.expirySlot.at {
 		markRenewExtended.Hit()
 		l.expiries.put(e, e.deadline)
@@ -200,10 +204,11 @@ func (l *Lessor) Hold(now port.Instant, id int64) {
 	}
 }
 
-// expiry is when the lease is to be revoked.
+// expiry returns the time at which the lease is revoked.
 func (e *lease) expiry() port.Instant { return max(e.deadline, e.heldUntil) }
 
-// Clearing says that a checkpoint of 0 of this lease is about to be proposed, and returns a name for it; 0 if one is on its way already.
+// Clearing begins a checkpoint reset: the caller then proposes a checkpoint of 0. It returns a
+// token for Cleared, or 0 if a reset is already pending.
 func (l *Lessor) Clearing(id int64) (token uint64) {
 	e := l.leases[id]
 	if e == nil || e.resetToken != 0 {
@@ -215,7 +220,8 @@ func (l *Lessor) Clearing(id int64) (token uint64) {
 	return e.resetToken
 }
 
-// Cleared says what came of that checkpoint. If it was applied, the log gives the lease its full TTL. If nobody saw it applied, the log may not.
+// Cleared ends a checkpoint reset. Unless it is known to be applied, the log may still hold the
+// earlier checkpoint.
 func (l *Lessor) Cleared(now port.Instant, id int64, token uint64, applied bool) {
 	e := l.leases[id]
 	if e == nil || e.resetToken != token {
@@ -228,7 +234,7 @@ func (l *Lessor) Cleared(now port.Instant, id int64, token uint64, applied bool)
 	l.scheduleCheckpoint(e, now)
 }
 
-// Time returns a lease's TTL and how much of that is left, in whole seconds, never less than 0.
+// Time returns a lease's granted and remaining TTL, in whole seconds and never negative.
 func (l *Lessor) Time(now port.Instant, id int64) (granted, remaining int64, found bool) {
 	e := l.leases[id]
 	if e == nil {
@@ -237,7 +243,8 @@ func (l *Lessor) Time(now port.Instant, id int64) (granted, remaining int64, fou
 	return e.ttl, max(0, int64(e.deadline.Sub(now)/time.Second)), true
 }
 
-// maxVisits bounds how many leases a call looks at. So a turn stays short when very many come up together, most of which were renewed.
+// maxVisits bounds the leases that one call visits. That keeps a turn short when many renewed
+// leases reach the top of a heap together.
 const maxVisits = 20_000
 
 var (
@@ -245,9 +252,9 @@ var (
 	markExpiryWaits   = mark.New("a lease has passed its deadline while a client's request to end it is in the log")
 )
 
-// Expired returns up to limit leases whose deadline has passed, in the order of their deadlines. Each of them counts as ending from then on. It is
-// returned again after Options.Retry, unless it was dropped. A lease for which busy says true is passed over, and looked at again after
-// Options.Retry.
+// Expired returns up to limit leases whose deadline has passed, in deadline order, and marks them
+// as expiring. Each is returned again after Options.Retry, unless it is dropped. A lease for which
+// busy returns true is skipped until then.
 func (l *Lessor) Expired(now port.Instant, limit int, busy func(id int64) bool) (ids []int64) {
 	for visits := 0; visits < maxVisits && len(ids) < limit && len(l.expiries.list) > 0; visits++ {
 		e := l.expiries.list[0]
@@ -279,8 +286,8 @@ type Checkpoint struct {
 	Remaining int64 // seconds, rounded up
 }
 
-// Checkpoints returns up to limit checkpoints that are due, the longest due first. The caller proposes them. If one is lost, the next one makes up
-// for it.
+// Checkpoints returns up to limit due checkpoints, oldest first, for the caller to propose. If one
+// is lost, the next one replaces it.
 func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
 	for visits := 0; visits < maxVisits && len(due) < limit && len(l.checkpoints.list) > 0; visits++ {
 		e := l.checkpoints.list[0]
@@ -298,7 +305,7 @@ func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
 		if e.checkpointed > 0 {
 			logged = e.checkpointed
 		}
-		// No more than a later leader would give the lease anyway. An extension is not to last.
+		// Log only less than a later leader would grant anyway. An extension must not persist.
 		if remaining > 0 && remaining < logged {
 			e.checkpointed = remaining
 			due = append(due, Checkpoint{ID: e.id, Remaining: remaining})
@@ -307,8 +314,8 @@ func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
 	return due
 }
 
-// nextCheckpoint says when a lease's next checkpoint is due, if there is to be one: a lease that has less time left than that is not worth an entry of
-// the log.
+// nextCheckpoint returns the time of a lease's next checkpoint, if any. A lease that expires before
+// then is not worth a log entry.
 func (l *Lessor) nextCheckpoint(e *lease, now port.Instant) (port.Instant, bool) {
 	if e.resetToken != 0 || e.expiring || e.deadline.Sub(now) <= l.options.CheckpointInterval {
 		return 0, false
@@ -327,7 +334,7 @@ func (l *Lessor) scheduleCheckpoint(e *lease, now port.Instant) {
 	}
 }
 
-// deadlineAfter is the instant ttl seconds from now, or the end of time if that instant can't be counted.
+// deadlineAfter returns the instant ttl seconds from now, capped at maxDeadline.
 func deadlineAfter(now port.Instant, ttl int64) port.Instant {
 	if ttl > int64(maxDeadline-now)/int64(time.Second) {
 		return maxDeadline
@@ -335,5 +342,5 @@ func deadlineAfter(now port.Instant, ttl int64) port.Instant {
 	return now.Add(time.Duration(ttl) * time.Second)
 }
 
-// maxDeadline is so early that something can be added to it without an overflow.
+// maxDeadline leaves an hour for additions without overflow.
 const maxDeadline = port.Instant(1<<63 - 1 - int64(time.Hour))

@@ -6,16 +6,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// slot is a lease's place in one of the heaps.
+// slot is a lease's position in one of the heaps.
 type slot struct {
 	at port.Instant
-	// position is the index in the heap plus one; 0: it is not there.
+	// position is the index in the heap plus one, or 0 if the lease is not queued.
 	position int
 }
 
 func (s *slot) queued() bool { return s.position > 0 }
 
-// queue is a heap of leases by (instant, id). Thanks to the id, the order of what is due does not depend on how it came into the heap.
+// queue is a heap of leases by (instant, id). The id makes the order independent of insertion.
 type queue struct {
 	list []*lease
 	slot func(*lease) *slot
@@ -23,7 +23,7 @@ type queue struct {
 
 var _ heap.Interface = (*queue)(nil)
 
-// append adds a lease without keeping the order of the heap: heap.Init has to follow.
+// append adds a lease without restoring the heap order. heap.Init must follow.
 func (q *queue) append(e *lease, at port.Instant) {
 	q.slot(e).at = at
 	q.Push(e)
@@ -40,7 +40,7 @@ func (q *queue) put(e *lease, at port.Instant) {
 	heap.Push(q, e)
 }
 
-// remove takes a lease out, if it is there.
+// remove removes a lease, if it is queued.
 func (q *queue) remove(e *lease) {
 	if s := q.slot(e); s.queued() {
 		heap.Remove(q, s.position-1)

@@ -1,13 +1,13 @@
 package port
 
-// Progress is how far an answer has come on its way to a client.
+// Progress is the state of sending a response to a client.
 type Progress uint8
 
 const (
-	// Sent: all of it is on its way.
+	// Sent means that the whole response is sent.
 	Sent Progress = iota
-	// Moving: there is more, and room for it.
+	// Moving means that more remains, and can be sent.
 	Moving
-	// Stalled: the client takes no more now.
+	// Stalled means that the client is not reading.
 	Stalled
 )

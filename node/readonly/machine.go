@@ -1,9 +1,8 @@
-// Package readonly is what most parts of a member have of the replicated state and of raft: they
-// ask, and change nothing. The compiler sees to that, as what can be changed is hidden in here. The
-// few parts that apply entries or step raft list what they do it with in their structs (package
-// node, writable.go).
+// Package readonly wraps the state machine and Raft for the layers that only read them. The wrapped
+// values are unexported, so the compiler prevents changes. The few components that apply entries or
+// step Raft get a writable handle as an argument (node/wiring.go).
 //
-// A call through these types is the call itself: they are inlined, and nothing is allocated.
+// The wrappers are inlined, and do not allocate.
 package readonly
 
 import (
@@ -13,15 +12,15 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Machine is the replicated state as of the last applied entry. It belongs to the member's turns, as
-// the state machine does; Published is the view that any goroutine may read. Each method is that of
-// statemachine.Machine. One that a part needs is added here if it changes nothing.
+// Machine is the replicated state as of the last applied entry. Use it only on the event loop; any
+// goroutine may read the view from Published. Each method forwards to statemachine.Machine. Add
+// only methods that change nothing.
 type Machine struct{ machine *statemachine.Machine }
 
-// MachineOf returns the reading side of a state machine.
+// MachineOf returns a read-only wrapper of a state machine.
 func MachineOf(m *statemachine.Machine) Machine { return Machine{m} }
 
-// Where the state stands.
+// The applied position and cluster-wide state.
 
 func (m Machine) Applied() (index, term uint64)     { return m.machine.Applied() }
 func (m Machine) Revision() int64                   { return m.machine.Revision() }
@@ -36,7 +35,7 @@ func (m Machine) Phase() statemachine.Phase         { return m.machine.Following
 
 func (m Machine) Lease(id int64) (statemachine.Lease, bool) { return m.machine.Lease(id) }
 
-// Compactions, and where values are.
+// Compaction and value storage.
 
 func (m Machine) CompactRevision() int64 { return m.machine.CompactRevision() }
 func (m Machine) Compacting() bool       { return m.machine.Compacting() }
@@ -45,7 +44,7 @@ func (m Machine) ValuesInFiles() int64   { return m.machine.ValuesInFiles() }
 
 func (m Machine) Unpublished() bool { return m.machine.Unpublished() }
 
-// What requests depend on.
+// The read sets of requests.
 
 func (m Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	return m.machine.NeedsFindings(r)
@@ -57,7 +56,7 @@ func (m Machine) ReadAhead(e *statemachine.Envelope) []*statemachine.ValueError 
 	return m.machine.ReadAhead(e)
 }
 
-// The members, and what they have proposed.
+// The members and their proposals.
 
 func (m Machine) Members() []statemachine.MemberInfo      { return m.machine.Members() }
 func (m Machine) Departing() []statemachine.MemberInfo    { return m.machine.Departing() }

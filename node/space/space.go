@@ -1,6 +1,6 @@
-// Package space says whether a member has room to store more: memory to load its state again at
-// the next start, and disk for the next snapshot and the log. It only calculates; others measure.
-// All sizes are in bytes. The rules for disks are in node/internal/diskspace.
+// Package space calculates whether a member can store more data. It needs memory to reload its
+// state at the next start, and disk space for the next snapshot and the WAL. Callers do the
+// measuring. All sizes are in bytes. The rules for disks are in node/internal/diskspace.
 package space
 
 import (
@@ -13,67 +13,67 @@ import (
 // Unbounded is the limit of a process that has none.
 const Unbounded = math.MaxInt64
 
-// Limit is how much memory a process may take.
+// Limit is the memory limit of a process.
 type Limit struct {
 	Bytes    int64
-	By, More string // for messages: who says so, and what gives the process more
+	By, More string // for messages: the limit's source, and how to raise it
 }
 
-// Use is what a running member's state takes.
+// Use is the size of a running member's state.
 type Use struct {
 	Stored   int64 // as the space quota counts it
-	Keys     int64 // how many there are
+	Keys     int64 // the number of keys
 	Memory   int64 // as the state counts it
 	Snapshot int64 // the newest on the disk
-	Log      int64 // what was applied since
+	Log      int64 // the entries applied since
 	Reserve  int64 // see Disks.Reserve
 }
 
 const (
-	// processBytes is what a member has in memory beside its data, and minProcessBytes what it has for
-	// certain while it loads.
+	// processBytes is a member's memory use besides its data, and minProcessBytes the minimum of
+	// that during startup.
 	processBytes, minProcessBytes = 20 << 20, 12 << 20
-	// marginPercent is how much more than the state says may be needed, in hundredths. Half of that is
-	// needed for certain: Go takes some for itself.
+	// marginPercent is the allowance for memory that the state does not count. The Go runtime
+	// always needs half of it.
 	marginPercent = 10
-	// deletionBytes is about what the deletion of a key takes in memory until a compaction.
+	// deletionBytes estimates the memory of a tombstone until its compaction.
 	deletionBytes = 80
 )
 
 func withMargin(bytes int64) int64 { return bytes / 100 * (100 + marginPercent) }
 
-// loadBytes is how much memory a start takes at least, with so much of state and log. Half of the
-// limit is the data's in any case, so that none is too low for a member without keys.
+// loadBytes returns the minimum memory for loading data bytes of state and entries. Half of the
+// limit is always available to data, so that an empty member starts under any limit.
 func (l Limit) loadBytes(data int64) int64 {
 	return data/100*(100+marginPercent/2) + min(minProcessBytes, l.Bytes/2)
 }
 
-// Refuses says that so much data certainly does not fit into memory.
+// Refuses reports whether data bytes certainly exceed the limit.
 func (l Limit) Refuses(data int64) bool { return l.loadBytes(data) > l.Bytes }
 
-// Doubts says that so much data may not fit.
+// Doubts reports whether data bytes may exceed the limit.
 func (l Limit) Doubts(data int64) bool {
 	return data > l.Bytes/2 && withMargin(data+processBytes) > l.Bytes
 }
 
-// restartBytes is about how much memory a start would take now. It is more than a start is refused for.
+// restartBytes estimates the memory that a restart would need now. It is higher than loadBytes.
 func (l Limit) restartBytes(u *Use) int64 {
 	return l.loadBytes(u.Memory+u.Log) + min(processBytes, l.Bytes/2) - min(minProcessBytes, l.Bytes/2)
 }
 
-// Crowded says that a start may not have enough memory for the state and the present log.
+// Crowded reports whether a restart may lack memory for the state and the current WAL.
 func (l Limit) Crowded(u *Use) bool { return withMargin(l.restartBytes(u)) > l.Bytes }
 
-// deleteAllBytes is how much a start is sure to succeed with after all keys were deleted, and before the
-// compaction. So nobody who makes room fails for want of it. Even where memory is crowded, the log
-// grows after a snapshot by a quarter of what else makes the next one due.
+// deleteAllBytes returns the memory that guarantees a restart after all keys are deleted, and
+// before the compaction. So freeing space never fails for lack of it. Even if memory is Crowded,
+// the WAL grows by a quarter of the usual threshold between snapshots.
 func (l Limit) deleteAllBytes(u *Use) int64 {
 	overhead := processBytes + max(64<<20, u.Memory)/4
 	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(overhead, l.Bytes/2))
 }
 
-// Shortage says how memory is short, and what to do; empty: it is not. was says that the member
-// was short of something before.
+// Shortage describes a memory shortage and its remedy, or returns "". wasShort means that the
+// member already had a shortage.
 func (l Limit) Shortage(u *Use, wasShort bool) string {
 	if l.Bytes == Unbounded {
 		return ""
@@ -92,25 +92,25 @@ func (l Limit) Shortage(u *Use, wasShort bool) string {
 	return ""
 }
 
-// String is a part of a sentence.
+// String describes the limit for use in a sentence.
 func (l Limit) String() string {
 	return fmt.Sprintf("the process is limited to %s (%s)", MiB(l.Bytes), l.By)
 }
 
-// MiB writes a size for a message. It rounds up.
+// MiB formats a size for a message, rounded up.
 func MiB(bytes int64) string { return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20) }
 
-// Disks is what a member's files take, and how much is free beside them.
+// Disks is the size of a member's files, and the free disk space.
 type Disks struct {
-	DataFree, LogFree int64 // for the snapshots, and for the log
-	Apart             bool  // the log has a disk of its own
+	DataFree, LogFree int64 // for the snapshots, and for the WAL
+	Apart             bool  // the WAL has its own disk
 	Snapshot, Older   int64 // the newest snapshot, and those before it
-	Log, Segment      int64 // the files of the log, and the last of them
+	Log, Segment      int64 // all WAL segments, and the last one
 }
 
-// Reserve is how much may still be stored under the alarm for space that the member raises
-// (statemachine/reserve.go). So much is kept back, in memory and on the disk: a restart has to fit,
-// too, when the reserve is used up.
+// Reserve returns how much may still be stored under the NOSPACE alarm that the member raises
+// (statemachine/reserve.go). It is set aside in memory and on disk, so that a restart still fits
+// when it is used up.
 func (d *Disks) Reserve(l Limit) int64 {
 	return min(l.Bytes/32, diskspace.Disks(*d).Reserve())
 }

@@ -1,14 +1,16 @@
-// Package timeline notes which entries of the log were applied at what time of day, so that the state of a time can be found again. What is kept, and for how long, is for the
-// caller to know. Nothing that members share depends on these notes. A member that lags notes late: entries say
-// when they were proposed, from format version Authors on.
+// Package timeline records the wall-clock times at which entries were applied, for point-in-time
+// recovery. The caller decides on retention. No replicated state depends on these records. A
+// lagging member records late times, so from format version Authors on, entries carry their
+// proposal time.
 //
-// Concurrency: this is plain sequential code that blocks on its Disk. It is for one caller at a time, except for Read.
+// Concurrency: functions block on the Disk, and must not run concurrently, except for Read.
 //
 // # Format
 //
-// The notes lie in files called times-<index as 16 hex digits>.marks (.log before format.FileNames),
-// beside the snapshots. A file begins with the snapshot of that index, or with the log (0). It goes when the log after its
-// snapshot goes. It is a sequence of marks, all numbers little-endian:
+// The files are called times-<index as 16 hex digits>.marks (.log before format.FileNames), and lie
+// beside the snapshots. A file starts at the snapshot of that index, or at the start of the log
+// (0). It is removed with the WAL after its snapshot. It is a sequence of marks, all numbers
+// little-endian:
 //
 //	 0     4         8       16      24
 //	+-----+---------+-------+-------+
@@ -18,7 +20,7 @@
 //
 //	CRC     CRC-32C of the 20 bytes after it
 //
-// A mark that is not intact is passed over: a loss of power can leave one.
+// A damaged mark is skipped, as a power loss can leave one.
 package timeline
 
 import (
@@ -48,7 +50,7 @@ var (
 	byteOrder  = binary.LittleEndian
 )
 
-// Mark says that the entries up to Index, and no later ones, were applied at a time.
+// Mark records that Index was the applied index at a time.
 type Mark struct {
 	Index uint64
 	At    time.Time
@@ -106,7 +108,7 @@ func Rename(d port.Disk) error {
 	return d.SyncDir()
 }
 
-// fileIndexes returns the indexes with which the files begin, in order.
+// fileIndexes returns the snapshot indexes of the files, in order.
 func fileIndexes(d port.Disk) (indexes []uint64, err error) {
 	names, err := d.List()
 	if err != nil {
@@ -121,8 +123,8 @@ func fileIndexes(d port.Disk) (indexes []uint64, err error) {
 	return slices.Compact(indexes), nil
 }
 
-// Note appends marks to the file that begins with the snapshot of index chapter, and makes the file if there is none. When it returns, the marks are durable.
-// A new file gets the name that builds before format.FileNames read.
+// Note durably appends marks to the file for a snapshot index, and creates it if necessary. A new
+// file gets the name that builds before format.FileNames read.
 func Note(d port.Disk, snapshotIndex uint64, marks []Mark) error {
 	return appendMarks(d, snapshotIndex, oldFileName(snapshotIndex), marks)
 }
@@ -147,7 +149,7 @@ func appendMarks(d port.Disk, snapshotIndex uint64, file string, marks []Mark) e
 	}
 	size, err := f.Size()
 	if err == nil {
-		_, err = f.WriteAt(buf, size/markBytes*markBytes) // over what is left of a torn mark
+		_, err = f.WriteAt(buf, size/markBytes*markBytes) // overwrites a torn mark
 	}
 	if err == nil {
 		err = f.Sync()
@@ -161,7 +163,8 @@ func appendMarks(d port.Disk, snapshotIndex uint64, file string, marks []Mark) e
 	return nil
 }
 
-// Read returns all marks, in the order in which they were made. The clock may have been set back between two of them.
+// Read returns all marks in the order of writing. Their times may decrease, if the clock was set
+// back.
 func Read(d port.Disk) ([]Mark, error) {
 	indexes, err := fileIndexes(d)
 	if err != nil {
@@ -178,10 +181,12 @@ func Read(d port.Disk) ([]Mark, error) {
 	return marks, nil
 }
 
-// maxLateMarks is how many marks at the beginning of a file may be of entries before its snapshot, with some to spare: they were made before it, and written after it.
+// maxLateMarks generously bounds the marks at the start of a file that precede its snapshot. They
+// were made before the snapshot, and written after it.
 const maxLateMarks = 64
 
-// Began returns the first mark of the file that begins with the snapshot of an index, which is of that entry or a later one. ok is false if there is none.
+// Began returns the first mark at or after snapshotIndex in that snapshot's file. ok is false if
+// there is none.
 func Began(d port.Disk, snapshotIndex uint64) (m Mark, ok bool, err error) {
 	marks, err := read(d, snapshotIndex, maxLateMarks)
 	if errors.Is(err, port.ErrNotExist) {
@@ -193,13 +198,13 @@ func Began(d port.Disk, snapshotIndex uint64) (m Mark, ok bool, err error) {
 	return m, false, err
 }
 
-// read returns the intact ones of the first marks of a file; of all, if most is negative.
+// read returns the intact marks among a file's first limit, or among all if limit is negative.
 func read(d port.Disk, snapshotIndex uint64, limit int64) (marks []Mark, err error) {
 	f, err := open(d, snapshotIndex)
 	if err != nil {
 		return nil, fmt.Errorf("timeline: open %s: %w", fileName(snapshotIndex), err)
 	}
-	defer f.Close() // it was opened for reading, so an error of Close loses nothing
+	defer f.Close() // it was only read
 	size, err := f.Size()
 	if err != nil {
 		return nil, fmt.Errorf("timeline: size of %s: %w", fileName(snapshotIndex), err)
@@ -223,7 +228,7 @@ func read(d port.Disk, snapshotIndex uint64, limit int64) (marks []Mark, err err
 	return marks, nil
 }
 
-// At finds the last mark that is not later than a time; ok is false if there is none.
+// At returns the last mark that is not after t. ok is false if there is none.
 func At(marks []Mark, t time.Time) (m Mark, ok bool) {
 	for i := len(marks) - 1; i >= 0; i-- {
 		if !marks[i].At.After(t) {
@@ -233,7 +238,7 @@ func At(marks []Mark, t time.Time) (m Mark, ok bool) {
 	return m, false
 }
 
-// RemoveBefore removes the files that begin with snapshots of entries before index.
+// RemoveBefore removes the files of snapshots before index.
 func RemoveBefore(d port.Disk, index uint64) error {
 	indexes, err := fileIndexes(d)
 	if err != nil {

@@ -15,16 +15,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// JWT are tokens that others can read, and make, too, if they have the key (etcd's
-// --auth-token=jwt; RFC 7519). Claims:
+// JWT issues and verifies JSON Web Tokens (etcd's --auth-token=jwt; RFC 7519). Third parties with
+// the key can do so too. The claims are:
 //
 //	username  the user
-//	revision  that of authentication by which it was made: older than a change of the user's password, it is void
-//	exp       when it ends: seconds since 1970. Without it, or with 0, it does not end by itself
-//	index     the log index by which it was made. Tokens that somebody else has made don't have it
+//	revision  the auth revision at issue; a later password change invalidates the token
+//	exp       the expiry in Unix seconds; if it is missing or 0, the token does not expire
+//	index     the applied index at issue; third-party tokens lack it
 type JWT struct {
 	method             jwt.SigningMethod
-	signKey, verifyKey any // keys; sign is nil where this member only reads tokens
+	signKey, verifyKey any // signKey is nil if this member only verifies tokens
 	ttl                time.Duration
 	now                func() time.Time
 	parser             *jwt.Parser
@@ -32,23 +32,24 @@ type JWT struct {
 
 var _ call.Tokens = (*JWT)(nil)
 
-// JWTOptions are what etcd's --auth-token=jwt,... says, with the files read.
+// JWTOptions are the options of etcd's --auth-token=jwt,..., with the key files read.
 type JWTOptions struct {
 	// Method is an algorithm of RFC 7518 or 8037: RS, PS, ES or HS with 256, 384 or 512, or EdDSA.
 	Method string
-	// Public and Private are keys as PEM, or for HS the key itself, as Private. With Private alone the public key is taken from it. With Public alone no tokens are made.
+	// Public and Private are PEM keys. For HS, Private is the secret itself. Public defaults to the
+	// public key of Private. Without Private no tokens are issued.
 	Public, Private []byte
-	// TTL is how long a token lasts.
+	// TTL is a token's lifetime.
 	TTL time.Duration
 }
 
-// errVerifyOnly is etcd's word for a login at a member that can't sign tokens.
+// errVerifyOnly is etcd's error for a login at a member that cannot sign tokens.
 var errVerifyOnly = status.Error(codes.Unknown, "auth: token signing attempted with verify-only key")
 
-// ErrNoKey is about options without a key.
+// ErrNoKey means that the options lack a key.
 var ErrNoKey = errors.New("auth: missing key data")
 
-// NewJWT reads the keys. Its errors say which one is wrong.
+// NewJWT parses the keys. Its errors name the invalid one.
 func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
 	j := &JWT{method: jwt.GetSigningMethod(o.Method), ttl: o.TTL, now: now}
 	if j.method == nil || j.method == jwt.SigningMethodNone {
@@ -141,8 +142,8 @@ func (j *JWT) Read(v *statemachine.View, text string) (statemachine.Caller, erro
 	return statemachine.Caller{User: user, AuthRevision: revision}, nil
 }
 
-// rejectInvalid is the answer to a token that proves nothing. While authentication is off nobody has to
-// prove anything.
+// rejectInvalid returns the result for an invalid token, which is accepted as anonymous while
+// authentication is disabled.
 func rejectInvalid(authEnabled bool) (statemachine.Caller, error) {
 	if authEnabled {
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
@@ -150,8 +151,8 @@ func rejectInvalid(authEnabled bool) (statemachine.Caller, error) {
 	return statemachine.Caller{}, nil
 }
 
-// parseUint reads a number in JSON, however it is written there (3, 3.0, 3e0). Those from 2^53 on,
-// which JSON does not hold exactly, are beyond any revision, and all the same.
+// parseUint converts a JSON number in any notation (3, 3.0, 3e0). It caps the result at 2^53, which
+// exceeds any revision, and beyond which JSON is inexact.
 func parseUint(claim any) (uint64, bool) {
 	n, ok := claim.(float64)
 	if !ok || n < 0 {

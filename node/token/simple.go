@@ -1,7 +1,8 @@
-// Package token is what clients prove with who they are, once they have shown a password. Both kinds of tokens are signed, so that every member can read one that another member has
-// made, and the log has nothing to do with them. What makes a token void, a change of the password or the end of the user, is in the replicated state: see statemachine.Access.
+// Package token issues and verifies auth tokens. Both kinds are signed, so any member can verify
+// another's tokens without the Raft log. The replicated state invalidates a token after a password
+// change or the user's deletion: see statemachine.Access.
 //
-// Concurrency: any goroutine may call everything.
+// Concurrency: everything is safe for concurrent use.
 package token
 
 import (
@@ -17,14 +18,14 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Simple are tokens for clients that take them as they are (etcd's --auth-token=simple). A token lasts for a time, and that begins anew with each use. A member knows of the
-// uses that it has seen itself.
+// Simple issues and verifies opaque tokens (etcd's --auth-token=simple). Each use restarts a
+// token's TTL, but only on the member that sees the use.
 //
 // A token is base64 without padding (RFC 4648, URL alphabet) of:
 //
-//	varint  applied index and revision of authentication by which it was made, and the time: seconds since 1970
-//	        name of the user
-//	        16 bytes: the first half of HMAC-SHA-256 over the cluster's id and all of the above, by the key in the state (View.TokenKey)
+//	varints   the applied index, the auth revision and the Unix time in seconds, all at issue
+//	bytes     the user name
+//	16 bytes  the first half of HMAC-SHA-256 of the cluster id and the above, by View.TokenKey
 type Simple struct {
 	cluster uint64
 	ttl     time.Duration
@@ -36,7 +37,8 @@ var _ call.Tokens = (*Simple)(nil)
 
 const signatureBytes = 16
 
-// NewSimple makes tokens for a cluster that last for ttl. now is the time of day: members should agree on it to within a part of the ttl.
+// NewSimple returns a provider of tokens with a TTL. now is the wall clock, on which members should
+// agree to within a fraction of ttl.
 func NewSimple(cluster uint64, ttl time.Duration, now func() time.Time) *Simple {
 	return &Simple{cluster: cluster, ttl: ttl, now: now}
 }
@@ -80,7 +82,7 @@ func (s *Simple) Read(v *statemachine.View, text string) (statemachine.Caller, e
 	return t.caller, nil
 }
 
-// parsedToken is what a token says. Anybody can write one: what it says counts only once the signature is checked.
+// parsedToken is a token's content. It is untrusted until the signature is verified.
 type parsedToken struct {
 	index              uint64
 	caller             statemachine.Caller

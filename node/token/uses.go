@@ -8,22 +8,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// tokenCache are the tokens that this member has seen, with their last uses, so that a token in use goes on, and is not checked anew each time. There are no locks: a list that changes is replaced.
+// tokenCache holds verified tokens with the time of their last use, which extends their TTL and
+// saves verifying them again. It is lock-free: a bucket's list is copied on write.
 type tokenCache struct {
 	buckets [1024]atomic.Pointer[cacheEntry]
 }
 
-// cacheEntry is one token. Only last changes.
+// cacheEntry is one token. Only lastUsed changes.
 type cacheEntry struct {
 	token, key string
 	caller     statemachine.Caller
-	lastUsed   atomic.Int64 // seconds since 1970
+	lastUsed   atomic.Int64 // Unix seconds
 	next       *cacheEntry
 }
 
 func (c *tokenCache) bucket(token string) *atomic.Pointer[cacheEntry] {
 	h := fnv.New32a()
-	h.Write([]byte(token[max(0, len(token)-16):])) // the signature, which differs the most
+	h.Write([]byte(token[max(0, len(token)-16):])) // the signature, which varies the most
 	return &c.buckets[h.Sum32()%uint32(len(c.buckets))]
 }
 
@@ -36,7 +37,7 @@ func (c *tokenCache) find(token string) *cacheEntry {
 	return nil
 }
 
-// touch notes a use. False: the last one was too long ago.
+// touch records a use. It returns false if the token has expired.
 func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 	last := e.lastUsed.Load()
 	if now.Sub(time.Unix(last, 0)) > ttl {
@@ -48,11 +49,12 @@ func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 	return true
 }
 
-// maxEntriesPerUser is how many tokens of one user a list has at most. Somebody who logs in again and again must not fill the memory, nor make the lists long for others. What is forgotten here is
-// checked anew, and lasts from when it was made.
+// maxEntriesPerUser bounds one user's tokens in a bucket, so that repeated logins neither fill the
+// memory nor slow down other users. An evicted token is verified again, and its TTL counts from its
+// issue.
 const maxEntriesPerUser = 16
 
-// add takes a token in, and forgets those of its list that have ended.
+// add inserts a token, and evicts the expired tokens of its bucket.
 func (c *tokenCache) add(token, key string, caller statemachine.Caller, now time.Time, ttl time.Duration) {
 	bucket := c.bucket(token)
 	for {
@@ -74,7 +76,8 @@ func (c *tokenCache) add(token, key string, caller statemachine.Caller, now time
 	}
 }
 
-// evictionCandidate is the token of a user that was not used for the longest time, if the list from u on has as many of the user as it may.
+// evictionCandidate returns the user's least recently used token in the list that starts at e, or
+// nil if the user is below maxEntriesPerUser.
 func (e *cacheEntry) evictionCandidate(user string) (oldest *cacheEntry) {
 	n := 0
 	for ; e != nil; e = e.next {

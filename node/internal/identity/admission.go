@@ -2,7 +2,7 @@ package identity
 
 import "github.com/detcd/detcd/statemachine"
 
-// Verdict is what an initialized member's state says about an uninitialized disk that wants to run
+// Verdict is an initialized member's admission decision on an uninitialized disk that wants to run
 // a member id. Committed state only moves from Unknown towards Taken, so a lagging member's
 // verdict is never wrong, only early.
 type Verdict uint8
@@ -11,7 +11,7 @@ type Verdict uint8
 const (
 	// Unknown means that the state has no such member.
 	Unknown Verdict = iota
-	// Vacant means that the member has no disk yet. The leader admits the first that asks.
+	// Vacant means that the member has no disk yet. The leader admits the first candidate.
 	Vacant
 	// Admitted means that the member was given to this disk.
 	Admitted

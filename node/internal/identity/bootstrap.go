@@ -36,7 +36,7 @@ type Answer struct {
 	Recent bool
 }
 
-// Action is what a candidate does next.
+// Action is a candidate's next step.
 type Action uint8
 
 // Actions.
@@ -65,7 +65,7 @@ type Decision struct {
 	By port.MemberID
 }
 
-// Decide returns what a candidate does, given the latest answer of each peer. patient holds back
+// Decide returns a candidate's next step, given the latest answer of each peer. patient holds back
 // a new proposal until all initial members have answered.
 func Decide(c Candidate, answers []Answer, patient bool) Decision {
 	if d := c.followHistory(answers); d.Action != Wait {

@@ -4,7 +4,7 @@
 //
 // # Invariants
 //
-//   - An empty disk draws a random DiskID, and persists it before it tells a peer.
+//   - An empty disk draws a random DiskID, and persists it before sending it to a peer.
 //   - A history is named after the disks that founded it, so no two histories share an id.
 //   - A disk initializes its log once: as a founder, or after the history has committed its
 //     admission. Each member id of a history is given to one disk, ever.

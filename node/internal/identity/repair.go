@@ -1,6 +1,6 @@
 package identity
 
-// DiskState is what a start has found in the data directory.
+// DiskState is the state of the data directory at startup.
 type DiskState uint8
 
 // Disk states.
@@ -36,20 +36,20 @@ type RepairFacts struct {
 	// another id at this member's peer URLs.
 	Own, Other Listing
 	// Claimed reports that the data directory has taken its id in the cluster that lists Other, and
-	// that the cluster has not yet said that this id was removed.
+	// that the cluster has not yet reported this id as removed.
 	Claimed bool
 }
 
-// RepairAction is what a start does about its data.
+// RepairAction is a start's decision about its data.
 type RepairAction uint8
 
 // Repair actions.
 const (
 	// Open opens the data as it is. That refuses damaged data, and peers refuse a lost member.
 	Open RepairAction = iota
-	// Retry asks the peers again.
+	// Retry queries the peers again.
 	Retry
-	// ReplaceOwn and ReplaceOther ask the cluster to replace that id. The cluster refuses if the
+	// ReplaceOwn and ReplaceOther request the replacement of that id. The cluster refuses if the
 	// member was removed, or if its data is of another history (see MayReplace).
 	ReplaceOwn
 	ReplaceOther
@@ -57,7 +57,7 @@ const (
 	JoinOther
 )
 
-// DecideRepair returns what a start does. It never gives up intact data.
+// DecideRepair returns a start's next step. It never gives up intact data.
 func DecideRepair(f RepairFacts) RepairAction {
 	switch {
 	case !f.Enabled || f.Disk == Intact:
@@ -84,7 +84,7 @@ func DecideRepair(f RepairFacts) RepairAction {
 // same history is sure to have all writes that the disk has acknowledged.
 func MayReplace(cluster HistoryID, r Remains) bool { return !r.HasData || r.History == cluster }
 
-// Remains describes the disk of a member that asks to be replaced.
+// Remains describes the disk of a member that requests its replacement.
 type Remains struct {
 	// HasData reports that the disk may hold entries of History.
 	HasData bool

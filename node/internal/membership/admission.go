@@ -10,7 +10,7 @@ import (
 )
 
 // Admission responds to the probes of uninitialized members. At the leader it gives each vacant
-// member id to the first disk that asks for it, and makes a pending voter count once it has caught
+// member id to the first disk that requests it, and makes a pending voter count once it has caught
 // up. Both are membership changes, so the state machine decides.
 type Admission struct {
 	core.NopTask

@@ -36,7 +36,7 @@ type Bootstrap struct {
 	// initialized is called once the log is initialized, with its incarnation and new entries.
 	initialized func(incarnation uint64, entries []*raftpb.Entry)
 
-	// record is what the disk says. Peers are told nothing that is not durable.
+	// record is the lineage on disk. Only durable state is sent to peers.
 	record lineage.Record
 	base   identity.Base
 	// writing is set while the lineage is written, and for good once the decision is made.
@@ -156,7 +156,7 @@ func (b *Bootstrap) advance() {
 	case isLegacyBuild(b.env):
 	case b.isLone() && b.waited() < b.env.Config().BootstrapDelay:
 		return // see Handshake
-	case len(b.initial()) == 1: // there is nobody to ask
+	case len(b.initial()) == 1: // no peer to probe
 		b.record.Disk = NewDiskID(b.env.Config())
 		b.found(identity.Alone(b.env.ID(), b.record.Disk, b.base))
 		return
@@ -257,7 +257,7 @@ func (b *Bootstrap) noteCluster(by port.MemberID) {
 	}
 }
 
-// save makes a disk id or a pledge durable, and then tells the peers.
+// save makes a disk id or a pledge durable, and then probes the peers again.
 func (b *Bootstrap) save(r lineage.Record) {
 	b.writing = true
 	b.log.SaveLineage(r, func() {
@@ -275,7 +275,7 @@ func (b *Bootstrap) found(g identity.Genesis) {
 		"answers", len(g.Founders), "members", len(initial),
 		"history", fmt.Sprintf("%x", uint64(g.History())))
 	var entries []*raftpb.Entry
-	// A term of their own keeps BaseOf from taking a snapshot of these entries for the restored one.
+	// A separate term keeps BaseOf from taking a snapshot of these entries for the restored one.
 	term := uint64(core.RestoredEntryTerm + 1)
 	if b.base == 0 {
 		term = core.FirstTerm
@@ -335,7 +335,7 @@ func (b *Bootstrap) Tick() {
 	}
 }
 
-// waitReason describes what the member waits for, for the warning.
+// waitReason describes why the member is waiting, for the warning.
 func (b *Bootstrap) waitReason() string {
 	for _, id := range b.initial() {
 		if l := b.responses[id].Lineage; l != nil && !l.Initialized && l.Base != b.base {

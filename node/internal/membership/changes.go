@@ -176,7 +176,7 @@ func (ch *Changes) MayBeLost() bool { return !ch.env.IsLeader() }
 // TimeoutError implements window.Sender. A change that times out here was never proposed.
 func (ch *Changes) TimeoutError(port.Instant, *changeBatch) error { return core.ErrNotProposed }
 
-// ReceiveLearnerCheck tells a peer whether a learner has caught up. A member that cannot tell does
+// ReceiveLearnerCheck responds whether a learner has caught up. A member that does not know does
 // not respond, and the peer retries.
 func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error {
 	check, err := decodeLearnerCheck(payload)
@@ -230,7 +230,7 @@ func (ch *Changes) newID(urls []string) uint64 {
 	}
 }
 
-// announceRemoval tells the leader that a removal waits for the format version, so that the upgrade
+// announceRemoval notifies the leader that a removal waits for the format version, so the upgrade
 // does not wait for the member to be removed. It is repeated at each tick. The message is a
 // learnerCheck with incarnation 0, which no run has: an older leader's response is ignored.
 func (ch *Changes) announceRemoval(member uint64) {

@@ -34,10 +34,10 @@ const maxDepartureBytes = 4 << 20
 //
 // The replicated state lists the members whose farewell is pending. The transport stays connected
 // to them, for departureTicks at least, so that they learn that their removal is committed. After
-// that, the transport tells them that they are removed.
+// that, the transport dismisses them.
 //
 // Raft stops replicating to a member as the leader applies its removal, perhaps before it has sent
-// the commit index. The member would then forward writes until it is dismissed, and could not tell
+// the commit index. The member would then forward writes until it is dismissed, and would not learn
 // their outcome. So the leader sends it the log up to the removal.
 type Departures struct {
 	core.NopTask

@@ -25,7 +25,7 @@ const (
 
 // History keeps a member apart from peers that have the same cluster id but other data. That is
 // the result of a second bootstrap after a majority has lost its disks, or of a partial restore.
-// Raft cannot tell: it assumes that entries with the same index and term are equal.
+// Raft cannot detect it: it assumes that entries with the same index and term are equal.
 type History struct {
 	env *core.Env
 	log *raftlog.Log
@@ -104,7 +104,7 @@ func (s sealer) Send(to port.MemberID, class port.Class, payload []byte) {
 	if id := uint64(s.history.id); id != 0 {
 		switch wire.Kind(payload) {
 		case wire.KindProbe, wire.KindProbeResp:
-		case wire.KindRaft: // encoded anew for each send
+		case wire.KindRaft: // newly encoded for each send
 			payload = wire.Seal(payload, id)
 		default:
 			payload = wire.Seal(append(make([]byte, 0, len(payload)+wire.SealBytes), payload...), id)

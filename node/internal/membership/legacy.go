@@ -18,7 +18,7 @@ import (
 )
 
 // This file has the rules before format 13. They apply while a cluster's format is older, and when
-// an initial member runs an older build. They know no disk ids, so they rest on what peers remember
+// an initial member runs an older build. They know no disk ids, so they rely on the peers' records
 // and on timeouts:
 //
 //   - An empty member exits if a peer knows that it has participated.

@@ -11,7 +11,7 @@ import (
 
 // In the layouts below, sizes are in bytes and numbers are little-endian.
 
-// Probe is the message with which an uninitialized member asks a peer about the cluster.
+// Probe is the message with which an uninitialized member queries a peer about the cluster.
 //
 //	wire.KindProbe (1) | life (8) | from format 13: disk (8) | base (8)
 type Probe struct {
@@ -186,7 +186,7 @@ func (r *ProbeResp) text() string {
 	return text
 }
 
-// learnerCheck asks the leader whether the learner member has caught up. The sender's incarnation
+// learnerCheck queries the leader whether the learner member has caught up. The sender's incarnation
 // and batch number identify the request.
 //
 //	wire.KindLearnerCheck (1) | incarnation (8) | number (8) | member (8)

@@ -67,7 +67,7 @@ func (w *QuorumWarning) Tick(port.Instant) {
 	w.env.Log(port.Warn, text)
 }
 
-// quorumAdvice tells the operator how to regain a quorum, given the unreachable members.
+// quorumAdvice returns advice on regaining a quorum, given the unreachable members.
 func quorumAdvice(missing []string) string {
 	first := "Check the other members' logs, and the network"
 	if len(missing) > 0 {

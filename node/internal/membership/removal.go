@@ -22,7 +22,7 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 // If it applies the removal itself, it keeps running. Its peers may not know that the removal is
 // committed, and may still need its vote. If an odd number of voters remains, their quorum is one
 // vote short of the old one: 2 of 3, against 3 of 4. The member then waits to be dismissed, and
-// tells its peers of the commit by commit hints. If an even number remains, every new quorum is
+// sends its peers commit hints. If an even number remains, every new quorum is
 // also an old one, and the member exits soon.
 //
 // Until it exits, the member redirects its clients to other members.

@@ -17,8 +17,8 @@ import (
 //
 // The member publishes its name and client URLs, which requires a quorum. It then waits for the
 // cluster version, from which clients infer the supported features, and for a secret token signing
-// key (see TokenKeys). A new voter also waits until it counts towards the quorum, so that an
-// operator who sees it healthy can stop another member.
+// key (see TokenKeys). A new voter also waits until it counts towards the quorum, so that
+// another member can be stopped once this one is healthy.
 type Startup struct {
 	core.NopTask
 	env           *core.Env

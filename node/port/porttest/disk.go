@@ -1,5 +1,5 @@
-// Package porttest holds the contracts of the ports as tests, so that the real and the simulated implementations prove the
-// same promises. It tests what holds without a crash; what a crash leaves is each implementation's own affair.
+// Package porttest has conformance tests for the ports, shared by the real and simulated
+// implementations. It does not test the state after a crash.
 //
 // Concurrency: a suite uses its port from one goroutine.
 package porttest
@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// TestDisk holds a port.Disk to its contract. newDisk returns an empty disk each time.
+// TestDisk tests the contract of port.Disk. newDisk returns an empty disk each time.
 func TestDisk(t *testing.T, newDisk func() port.Disk) {
 	for _, c := range []struct {
 		name string
@@ -81,7 +81,7 @@ func writeGrows(t *testing.T, d port.Disk) {
 	closeFile(t, f)
 }
 
-// writeInside writes out of order and around the sizes at which an implementation may do something clever.
+// writeInside writes out of order, and around sizes that an implementation may treat specially.
 func writeInside(t *testing.T, d port.Disk) {
 	const size = 5<<20 + 100
 	f := create(t, d, "f", size)

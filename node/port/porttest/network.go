@@ -9,32 +9,32 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Message is one that has arrived, or, with Formats, what a member was told that another one says of format versions.
+// Message is a received message or, if Formats is set, a handshake.
 type Message struct {
 	From    port.MemberID
 	Payload []byte
 	Formats *port.Formats
 }
 
-// Stations are members 1 to n on a network under test, who know nobody yet.
+// Stations are members 1 to n of the network under test, before any SetPeers.
 type Stations struct {
-	// Networks holds the ports of the members, that of member 1 first.
+	// Networks holds the members' ports, in order.
 	Networks []port.Network
-	// URLs returns where a member is.
+	// URLs returns a member's peer URLs.
 	URLs func(id port.MemberID) []string
-	// Arrived returns what has arrived at a member so far, and what it was told of format versions, in the order in which it heard of it.
+	// Arrived returns the messages and handshakes that a member has received, in order.
 	Arrived func(id port.MemberID) []Message
-	// Noise has bits flip in much of what is on its way between members, or ends that.
+	// Noise turns frequent bit flips in transit on or off.
 	Noise func(on bool)
-	// Advance lets a little time pass.
+	// Advance advances time a little.
 	Advance func()
 }
 
-// maxAttempts is how often a suite lets time pass before it gives up on something that must happen.
+// maxAttempts is how often a test calls Advance while it waits for a required event.
 const maxAttempts = 10000
 
-// TestNetwork holds a port.Network to its contract. join returns n members on a network that loses nothing for good: of a
-// message that is sent again and again, one arrives.
+// TestNetwork tests the contract of port.Network. join returns n members on a network that
+// eventually delivers a message that is resent.
 func TestNetwork(t *testing.T, join func(t *testing.T, n int) Stations) {
 	for _, c := range []struct {
 		name string
@@ -52,7 +52,7 @@ func TestNetwork(t *testing.T, join func(t *testing.T, n int) Stations) {
 	}
 }
 
-// setPeers tells members who is in the cluster.
+// setPeers passes the member list to the members in to.
 func (s Stations) setPeers(members []port.MemberID, to ...port.MemberID) {
 	var peers []port.Peer
 	for _, id := range members {
@@ -63,7 +63,7 @@ func (s Stations) setPeers(members []port.MemberID, to ...port.MemberID) {
 	}
 }
 
-// arrived tells whether a payload has come from a member to another.
+// arrived reports whether a member has received a payload from another.
 func (s Stations) arrived(from, to port.MemberID, payload []byte) bool {
 	for _, m := range s.Arrived(to) {
 		if m.From == from && m.Formats == nil && bytes.Equal(m.Payload, payload) {
@@ -73,7 +73,7 @@ func (s Stations) arrived(from, to port.MemberID, payload []byte) bool {
 	return false
 }
 
-// sendUntilReceived sends until the payload arrives.
+// sendUntilReceived resends the payload until it arrives.
 func (s Stations) sendUntilReceived(t *testing.T, from, to port.MemberID, class port.Class, payload []byte) {
 	t.Helper()
 	for range maxAttempts {
@@ -117,7 +117,8 @@ func messagesArrive(t *testing.T, s Stations) {
 	}
 }
 
-// damagedIsLost sends over lines on which bits flip: what arrives is what was sent, and where the lines are good again, everything gets through.
+// damagedIsLost checks that no corrupted message is delivered, and that delivery resumes after the
+// bit flips end.
 func damagedIsLost(t *testing.T, s Stations) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("before"))
@@ -166,7 +167,7 @@ func nothingBeforeSetPeers(t *testing.T, s Stations) {
 	s.sendUntilReceived(t, 1, 2, port.Urgent, []byte("in time"))
 }
 
-// unlistedIsAccepted has member 1 know nobody but 2. Member 3 knows all.
+// unlistedIsAccepted checks that member 1, which lists only member 2, accepts member 3.
 func unlistedIsAccepted(t *testing.T, s Stations) {
 	s.setPeers([]port.MemberID{1, 2}, 1)
 	s.setPeers(allMembers, 2, 3)
@@ -177,7 +178,8 @@ func unlistedIsAccepted(t *testing.T, s Stations) {
 	}
 }
 
-// removedIsCutOff tells member 1 alone that member 3 was removed: neither hears the other, and 2 goes on with both.
+// removedIsCutOff marks member 3 as removed on member 1 only. They exchange no messages, but both
+// still reach member 2.
 func removedIsCutOff(t *testing.T, s Stations) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("before"))
@@ -212,7 +214,8 @@ var (
 	formats  = []port.Formats{newer, newer, older}
 )
 
-// outdatedIsCutOff has member 1 go on to a format version that member 3 does not read: neither hears the other, and 2 goes on with both. Then 3 is upgraded.
+// outdatedIsCutOff upgrades member 1 to a format version that member 3 cannot read. They exchange
+// no messages until 3 is upgraded, but both still reach member 2.
 func outdatedIsCutOff(t *testing.T, s Stations) {
 	for i, f := range formats {
 		s.Networks[i].SetFormats(f)
@@ -250,7 +253,7 @@ func outdatedIsCutOff(t *testing.T, s Stations) {
 	s.checkHandshake(t, 3, 1, []byte("after"), newer)
 }
 
-// checkHandshake checks what a member was told last of another one's format versions before it heard a payload from it.
+// checkHandshake checks the last handshake that a member received before a payload.
 func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload []byte, want port.Formats) {
 	t.Helper()
 	var got *port.Formats
@@ -268,7 +271,7 @@ func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload [
 	}
 }
 
-// awaitHandshake lets time pass until a member was told of another one's format versions.
+// awaitHandshake advances time until a member has received a handshake.
 func (s Stations) awaitHandshake(t *testing.T, from, to port.MemberID, want port.Formats) {
 	t.Helper()
 	for range maxAttempts {

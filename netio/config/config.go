@@ -55,7 +55,7 @@ type Member struct {
 	// RepairCommand is what the operator is told to run where only RepairFromPeers helps: this member's own command with that flag. Empty: it is not known.
 	RepairCommand string
 	// ForceNewCluster makes the member the only one of its cluster, for when the others are lost
-	// for good. It does so once: see node/boot/surgery.go.
+	// for good. It does so once: see node/boot/force.go.
 	ForceNewCluster bool
 	// MaxLearners and StrictReconfig are call.Limits'.
 	MaxLearners    int

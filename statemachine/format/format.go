@@ -39,7 +39,7 @@ const (
 	Authors
 	// Departures has the state say which removed members may still be needed for a vote. A batch is
 	// sent to the leader of one term. Builds that read it give hints (node/internal/peer/hints.go), and know their own
-	// member/snap/db (node/datadir/etcdaway.go). Entries are as before.
+	// member/snap/db (node/datadir/guard.go). Entries are as before.
 	Departures
 	// Findings has an entry carry what its proposer has read of long values, and the state hold the
 	// keys that are contested.

@@ -92,7 +92,7 @@ func (m *Member) CloseFiles() error {
 	return m.storage.Close()
 }
 
-var markDefragmented = mark.New("a member gives back what it can spare")
+var markDefragmented = mark.New("a member frees space for a defragmentation request")
 
 // Tidy implements defragmentation. Nothing is fragmented, so it only frees space, in the
 // background:

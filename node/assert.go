@@ -16,7 +16,7 @@ import (
 // when it is stepped, but the state is replaced only once the WAL records the snapshot.
 func (m *Member) assertNoPendingSnapshot(index uint64) {
 	if m.log.Installing() {
-		m.env.Panicf("entry %d is applied while a snapshot that raft has taken waits for the log", index)
+		m.env.Panicf("entry %d is applied while an accepted snapshot waits for the WAL", index)
 	}
 }
 
@@ -24,14 +24,14 @@ func (m *Member) assertNoPendingSnapshot(index uint64) {
 // before Raft may request a snapshot in the middle of an entry.
 func (m *Member) assertStoredConfState() {
 	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(core.ConfStateOf(members))) {
-		m.env.Panicf("raft is called while the state has the members %v, and another configuration", members)
+		m.env.Panicf("raft is called while the stored ConfState does not match the members %v", members)
 	}
 }
 
 // assertRaftConfState checks that Raft's configuration matches the members.
 func (m *Member) assertRaftConfState() {
 	if got, want := m.env.RaftConfState(), core.ConfStateOf(m.machine.Members()); !proto.Equal(got, want) {
-		m.env.Panicf("raft's configuration is {%v}, and the state's members are {%v}", got, want)
+		m.env.Panicf("raft's configuration is {%v}, but the state's members are {%v}", got, want)
 	}
 }
 

@@ -24,7 +24,7 @@ func (m *Member) prepareInstall(msg *raftpb.Message) func() {
 var (
 	markInstallCompacting = mark.Staged("a follower installs a snapshot while a compaction is under way")
 	markInstallReading    = mark.New("a follower installs a snapshot while clients wait to read")
-	markInstallProposing  = mark.New("a follower installs a snapshot while requests of its clients are under way")
+	markInstallProposing  = mark.New("a follower installs a snapshot while proposals are pending")
 	markInstallWatched    = mark.New("a follower installs a snapshot while clients watch")
 )
 

@@ -58,7 +58,7 @@ func (m *Member) handleReadyWithin() {
 	m.views.Publish()
 }
 
-var markVotesHeld = mark.New("a candidate waits for its own vote to be durable before it asks for others")
+var markVotesHeld = mark.New("a candidate holds its vote requests until its own vote is durable")
 
 // holdVoteRequests delays a candidate's vote requests until its own vote and the new term are
 // durable. With asynchronous writes Raft sends them at once, so the others' votes alone could elect
@@ -83,7 +83,7 @@ func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(slices.Clone(messages), func(msg *raftpb.Message) bool { return msg.GetType() == raftpb.MsgVote })
 }
 
-var markPreVote = mark.New("a member says whom it would vote for while its disk has something else to do")
+var markPreVote = mark.New("a pre-vote response is sent without waiting for the WAL")
 
 // releasePreVotes sends pre-vote responses at once. Raft queues them behind the fsync, like votes.
 // But a pre-vote changes no persistent state, and a busy disk would delay the election.
@@ -172,7 +172,7 @@ func (m *Member) deliver(responses []*raftpb.Message) {
 var (
 	markDeposedReads   = mark.New("a leader is deposed with a read round under way")
 	markDeposedBatches = mark.New("a leader is deposed with batches in its log that are not committed")
-	markDeposedLeases  = mark.Rare("a leader is deposed while a renewal waits for a checkpoint to be taken back")
+	markDeposedLeases  = mark.Rare("a leader is deposed while a renewal waits for a checkpoint reset")
 	markDeposedSending = mark.Rare("a leader is deposed while it sends a snapshot")
 )
 

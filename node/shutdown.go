@@ -48,7 +48,7 @@ func (s *shutdown) begin(done func()) {
 	s.shutDown()
 }
 
-var markHandOverFailed = mark.Rare("a leader that stops can't hand leadership over in time")
+var markHandOverFailed = mark.Rare("a stopping leader's leadership transfer times out")
 
 // Tick continues the shutdown once the leadership transfer has finished or timed out.
 func (s *shutdown) Tick(now port.Instant) {

@@ -53,7 +53,7 @@ func walHasData(log port.Disk) bool {
 	}) != nil
 }
 
-var errWALHasData = errors.New("the log has begun")
+var errWALHasData = errors.New("the WAL has data")
 
 // memberList is a peer's view of its cluster. The peer may lag.
 type memberList struct {

@@ -37,8 +37,8 @@ type Etcd struct {
 }
 
 var (
-	markTakenOver    = mark.Rare("a start takes over a directory of etcd")
-	markRestoredOver = mark.Rare("a start finds a restore of etcd's among the files of detcd")
+	markTakenOver    = mark.Rare("a start takes over an etcd data directory")
+	markRestoredOver = mark.Rare("a start finds an etcd restore among detcd's files")
 )
 
 // FrozenWarning is shown when restored or imported data has the cluster-wide CORRUPT alarm.

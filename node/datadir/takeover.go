@@ -29,7 +29,7 @@ To go back to etcd, stop detcd, and make a directory with the data of today:
     detcdutl export --data-dir DATA --to NEW
 `
 
-var markTakeoverResumed = mark.Rare("a start finishes a takeover that was cut off after its swap")
+var markTakeoverResumed = mark.Rare("a start finishes a takeover that was interrupted after its swap")
 
 // HoldsEtcd reports whether member/ has etcd's files.
 func HoldsEtcd(base Files, path string) bool { return files{base}.hasEtcdFiles(path) }

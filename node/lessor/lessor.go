@@ -65,7 +65,7 @@ func New(o Options) *Lessor {
 	return l
 }
 
-var markLoadCheckpointed = mark.New("a new leader goes on from what a checkpoint has left of a lease")
+var markLoadCheckpointed = mark.New("a new leader resumes a lease from its checkpoint")
 
 // Load adds all leases of the state, of which there are about n, in O(n) time. Each gets its
 // remaining TTL according to the log, plus extend, which compensates for the time without a leader.
@@ -169,9 +169,9 @@ const (
 )
 
 var (
-	markRenewExpiring     = mark.Rare("a lease is to be renewed whose end is proposed")
-	markRenewCheckpointed = mark.New("a lease is to be renewed of which the log has a checkpoint")
-	markRenewExtended     = mark.New("a lease that a new leader has extended ends earlier after a renewal")
+	markRenewExpiring     = mark.Rare("a renewal arrives for an expiring lease")
+	markRenewCheckpointed = mark.New("a renewal arrives for a checkpointed lease")
+	markRenewExtended     = mark.New("a renewal shortens a lease that a new leader has extended")
 )
 
 // Renew restarts a lease's TTL and returns it in seconds, if that can be acknowledged at once.
@@ -248,8 +248,8 @@ func (l *Lessor) Time(now port.Instant, id int64) (granted, remaining int64, fou
 const maxVisits = 20_000
 
 var (
-	markExpiryRetried = mark.New("the end of a lease is proposed again")
-	markExpiryWaits   = mark.New("a lease has passed its deadline while a client's request to end it is in the log")
+	markExpiryRetried = mark.New("a lease's expiry is proposed again")
+	markExpiryWaits   = mark.New("a lease expires while a client's revocation of it is in the log")
 )
 
 // Expired returns up to limit leases whose deadline has passed, in deadline order, and marks them

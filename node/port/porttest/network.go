@@ -41,12 +41,12 @@ func TestNetwork(t *testing.T, join func(t *testing.T, n int) Stations) {
 		run  func(t *testing.T, s Stations)
 	}{
 		{"MessagesArriveAsSent", messagesArrive},
-		{"WhatIsDamagedOnTheWayIsLost", damagedIsLost},
+		{"CorruptedMessagesAreDropped", damagedIsLost},
 		{"UnknownMembersAreLostMessages", unknownIsLost},
-		{"NobodyIsHeardBeforeSetPeers", nothingBeforeSetPeers},
-		{"WhoWasRemovedIsNotHeard", removedIsCutOff},
-		{"WhoIsNotKnownYetIsHeardAndAnswered", unlistedIsAccepted},
-		{"WhoDoesNotReadWhatIsNeededIsNotHeard", outdatedIsCutOff},
+		{"NothingArrivesBeforeSetPeers", nothingBeforeSetPeers},
+		{"RemovedMemberIsCutOff", removedIsCutOff},
+		{"UnlistedMemberIsAccepted", unlistedIsAccepted},
+		{"OutdatedMemberIsCutOff", outdatedIsCutOff},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, join(t, 3)) })
 	}
@@ -134,7 +134,7 @@ func damagedIsLost(t *testing.T, s Stations) {
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("after"))
 	for _, m := range s.Arrived(2) {
 		if m.Formats == nil && !sent[string(m.Payload)] {
-			t.Errorf("%.40q (%d bytes) arrived, which nobody has sent", m.Payload, len(m.Payload))
+			t.Errorf("%.40q (%d bytes) arrived, but was never sent", m.Payload, len(m.Payload))
 		}
 	}
 }
@@ -147,7 +147,7 @@ func unknownIsLost(t *testing.T, s Stations) {
 	for _, id := range allMembers {
 		for _, from := range allMembers {
 			if s.arrived(from, id, []byte("to nobody")) {
-				t.Errorf("a message to nobody came to %d", id)
+				t.Errorf("a message to an unknown member arrived at %d", id)
 			}
 		}
 	}
@@ -160,7 +160,7 @@ func nothingBeforeSetPeers(t *testing.T, s Stations) {
 		s.Advance()
 	}
 	if s.arrived(1, 2, []byte("early")) {
-		t.Error("a member that knows nobody was delivered a message")
+		t.Error("a member received a message before SetPeers")
 	}
 	s.sendUntilReceived(t, 1, 3, port.Urgent, []byte("in time"))
 	s.setPeers(allMembers, 2)
@@ -174,7 +174,7 @@ func unlistedIsAccepted(t *testing.T, s Stations) {
 	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("question"))
 	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("answer"))
 	if s.Networks[0].ConnectedFor(3) == 0 {
-		t.Error("two members that have heard each other are not connected")
+		t.Error("two members that have exchanged messages are not connected")
 	}
 }
 
@@ -194,13 +194,13 @@ func removedIsCutOff(t *testing.T, s Stations) {
 		s.sendUntilReceived(t, 3, 2, port.Normal, payload)
 	}
 	if s.arrived(1, 3, []byte("removed")) {
-		t.Error("member 1 sent to one that was removed")
+		t.Error("member 1 sent to a removed member")
 	}
 	if s.arrived(3, 1, []byte("removed")) {
-		t.Error("member 1 listened to one that was removed")
+		t.Error("member 1 received from a removed member")
 	}
 	if s.Networks[0].ConnectedFor(3) != 0 {
-		t.Error("member 1 is connected to one that was removed")
+		t.Error("member 1 is connected to a removed member")
 	}
 	s.setPeers(allMembers, 1)
 	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("after"))
@@ -240,10 +240,10 @@ func outdatedIsCutOff(t *testing.T, s Stations) {
 		s.sendUntilReceived(t, 3, 2, port.Normal, payload)
 	}
 	if s.arrived(1, 3, []byte("outdated")) {
-		t.Error("member 1 sent to one that does not read what it needs")
+		t.Error("member 1 sent to an outdated member")
 	}
 	if s.arrived(3, 1, []byte("outdated")) {
-		t.Error("member 1 listened to one that does not read what it needs")
+		t.Error("member 1 received from an outdated member")
 	}
 	s.awaitHandshake(t, 1, 3, upgraded)
 	s.Networks[2].SetFormats(newer)
@@ -264,7 +264,7 @@ func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload [
 			got = m.Formats
 		case bytes.Equal(m.Payload, payload):
 			if got == nil || *got != want {
-				t.Errorf("before %d heard %q from %d it was told %+v, want %+v", to, payload, from, got, want)
+				t.Errorf("before %d received %q from %d, the last handshake was %+v, want %+v", to, payload, from, got, want)
 			}
 			return
 		}
@@ -282,5 +282,5 @@ func (s Stations) awaitHandshake(t *testing.T, from, to port.MemberID, want port
 		}
 		s.Advance()
 	}
-	t.Fatalf("%d was not told that %d says %+v", to, from, want)
+	t.Fatalf("%d received no handshake from %d with %+v", to, from, want)
 }

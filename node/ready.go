@@ -28,7 +28,8 @@ func (m *Member) handleReady() {
 			m.reads.Confirm(rd.ReadStates)
 		}
 		for _, msg := range releasePreVotes(holdVoteRequests(rd.Messages)) {
-			if m.dispatch(msg); m.env.Err() != nil {
+			m.dispatch(msg)
+			if m.env.Err() != nil {
 				return
 			}
 		}

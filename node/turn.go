@@ -6,7 +6,10 @@ var endOfTurn = []func(*Member){
 	// Before the proposals: its checkpoints go into this turn's batches.
 	func(m *Member) { m.leaseLeader.ResetCheckpoints() },
 	// Before the proposals: an unblocked membership change is proposed in this turn.
-	func(m *Member) { m.appender.AppendNextConfChange(); m.changes.Flush() },
+	func(m *Member) {
+		m.appender.AppendNextConfChange()
+		m.changes.Flush()
+	},
 	// Before Raft: one Ready then takes all requests of the turn. Otherwise they would wait for a
 	// next turn that is not scheduled.
 	func(m *Member) { m.proposals.Flush() },

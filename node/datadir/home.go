@@ -83,7 +83,8 @@ func (h *Home) Opened(f OpenFile, openDir func() Place) {
 
 // Closing unregisters a file.
 func (h *Home) Closing(f OpenFile) {
-	if delete(h.files, f); len(h.files) == 0 && h.dir != nil {
+	delete(h.files, f)
+	if len(h.files) == 0 && h.dir != nil {
 		h.dir.Close()
 		h.dir = nil
 	}

@@ -82,7 +82,8 @@ func (e *cacheEntry) evictionCandidate(user string) (oldest *cacheEntry) {
 	n := 0
 	for ; e != nil; e = e.next {
 		if e.caller.User == user {
-			if n++; oldest == nil || e.lastUsed.Load() < oldest.lastUsed.Load() {
+			n++
+			if oldest == nil || e.lastUsed.Load() < oldest.lastUsed.Load() {
 				oldest = e
 			}
 		}

@@ -186,7 +186,7 @@ func (r *ProbeResp) text() string {
 	return text
 }
 
-// learnerCheck queries the leader whether the learner member has caught up. The sender's incarnation
+// learnerCheck queries the leader on whether a learner has caught up. The sender's incarnation
 // and batch number identify the request.
 //
 //	wire.KindLearnerCheck (1) | incarnation (8) | number (8) | member (8)

@@ -17,18 +17,19 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// handleReady takes from raft all that it has ready, and does it.
+// handleReady processes Raft's Ready until there is none left.
 func (m *Member) handleReady() {
 	for m.env.Err() == nil && !m.pause.Active() && m.raft.HasReady() {
 		rd := m.raft.Ready()
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
-			m.noteRole()
+			m.updateRole()
 		}
 		if len(rd.ReadStates) > 0 {
 			m.reads.Confirm(rd.ReadStates)
 		}
 		for _, msg := range releasePreVotes(holdVoteRequests(rd.Messages)) {
-			if m.dispatch(msg); m.env.Err() != nil {
+			m.dispatch(msg)
+			if m.env.Err() != nil {
 				return
 			}
 		}
@@ -42,27 +43,28 @@ func (m *Member) flushOutbox() {
 	if m.env.Err() != nil {
 		return
 	}
-	left := m.log.FastWriteLeft()
-	held := m.outbox.Flush(left > 0)
+	remaining := m.log.FastWriteLeft()
+	held := m.outbox.Flush(remaining > 0)
 	if held && !m.outboxTimerSet {
-		// If the write turns out to be slow, the turn of this timer sends what was held.
+		// If the write turns out to be slow, this timer's turn sends the held messages.
 		m.outboxTimerSet = true
-		m.env.Clock().After(left, func() { m.outboxTimerSet = false })
+		m.env.Clock().After(remaining, func() { m.outboxTimerSet = false })
 	}
 }
 
-// handleReadyWithin is handleReady in the midst of a turn. What it has applied is published at once: the calls that follow in this turn, such as
-// Hub.Attach, take what is published for all that was applied.
+// handleReadyWithin is handleReady for the middle of a turn. It publishes at once, because later
+// calls in the turn, such as Hub.Attach, assume that the published view has all applied entries.
 func (m *Member) handleReadyWithin() {
 	m.handleReady()
 	m.views.Publish()
 }
 
-var markVotesHeld = mark.New("a candidate waits for its own vote to be durable before it asks for others")
+var markVotesHeld = mark.New("a candidate holds its vote requests until its own vote is durable")
 
-// holdVoteRequests has a candidate ask for votes only once its own, and the new term, are durable. Raft with asynchronous writes would
-// ask at once and waits for no more than its vote to be durable, so that it may come to lead by the others' votes alone. A crash then
-// takes it back to the term before, it is elected for the same term again, and writes other entries where the same term has some already.
+// holdVoteRequests delays a candidate's vote requests until its own vote and the new term are
+// durable. With asynchronous writes Raft sends them at once, so the others' votes alone could elect
+// it. After a crash it would return to the previous term, could win the same term again, and would
+// write conflicting entries in that term.
 func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 	var held []*raftpb.Message
 	var write *raftpb.Message
@@ -82,12 +84,12 @@ func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(slices.Clone(messages), func(msg *raftpb.Message) bool { return msg.GetType() == raftpb.MsgVote })
 }
 
-var markPreVote = mark.New("a member says whom it would vote for while its disk has something else to do")
+var markPreVote = mark.New("a pre-vote response is sent without waiting for the WAL")
 
-// releasePreVotes has answers to a pre-vote leave at once. Raft has them wait for the disk, as it does with votes. But who says that it would vote promises nothing, so
-// nothing has to be durable. A disk that is busy at that moment would hold up the election.
+// releasePreVotes sends pre-vote responses at once. Raft queues them behind the fsync, like votes.
+// But a pre-vote changes no persistent state, and a busy disk would delay the election.
 func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
-	var free []*raftpb.Message
+	var released []*raftpb.Message
 	for _, msg := range messages {
 		if msg.GetTo() != raft.LocalAppendThread {
 			continue
@@ -96,22 +98,22 @@ func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
 			if r.GetType() != raftpb.MsgPreVoteResp {
 				return false
 			}
-			free = append(free, r)
+			released = append(released, r)
 			return true
 		})
 	}
-	if len(free) == 0 {
+	if len(released) == 0 {
 		return messages
 	}
 	markPreVote.Hit()
-	return append(slices.Clone(messages), free...)
+	return append(slices.Clone(messages), released...)
 }
 
-// dispatch carries out one of raft's messages: to the log, to the state machine, or to another member.
+// dispatch routes a Raft message to the WAL, the state machine, this member or a peer.
 func (m *Member) dispatch(msg *raftpb.Message) {
 	switch msg.GetTo() {
 	case raft.LocalAppendThread:
-		install := m.installs(msg)
+		install := m.prepareInstall(msg)
 		m.formats.NoteEntries(msg.GetEntries()) // after the snapshot: the message's entries follow it
 		m.log.Append(msg, install)
 	case raft.LocalApplyThread:
@@ -121,7 +123,7 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 		m.raft.StepLocal(msg)
 	default:
 		to := port.MemberID(msg.GetTo())
-		if m.withholds(to, msg) {
+		if m.maybeWithhold(to, msg) {
 			return
 		}
 		if msg.GetType() == raftpb.MsgSnap {
@@ -147,9 +149,9 @@ func (m *Member) sendRaft(msg *raftpb.Message) {
 	m.network.Send(port.MemberID(msg.GetTo()), wire.RaftClass(msg), payload)
 }
 
-// withholds drops entries and snapshots for a follower whose disk is full, and reports whether it
-// did. Raft sends them again.
-func (m *Member) withholds(to port.MemberID, msg *raftpb.Message) bool {
+// maybeWithhold drops entries and snapshots for a follower whose disk is full, and reports whether
+// it did. Raft resends them.
+func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 	snapshot := msg.GetType() == raftpb.MsgSnap
 	entries := msg.GetType() == raftpb.MsgApp && len(msg.GetEntries()) > 0
 	if !snapshot && !entries || !m.health.IsFull(to) {
@@ -161,7 +163,7 @@ func (m *Member) withholds(to port.MemberID, msg *raftpb.Message) bool {
 	return true
 }
 
-// deliver passes on the answers that waited for a write or an apply to be done.
+// deliver dispatches the responses that waited for a write or an apply.
 func (m *Member) deliver(responses []*raftpb.Message) {
 	for _, r := range responses {
 		m.dispatch(r)
@@ -171,12 +173,12 @@ func (m *Member) deliver(responses []*raftpb.Message) {
 var (
 	markDeposedReads   = mark.New("a leader is deposed with a read round under way")
 	markDeposedBatches = mark.New("a leader is deposed with batches in its log that are not committed")
-	markDeposedLeases  = mark.Rare("a leader is deposed while a renewal waits for a checkpoint to be taken back")
+	markDeposedLeases  = mark.Rare("a leader is deposed while a renewal waits for a checkpoint reset")
 	markDeposedSending = mark.Rare("a leader is deposed while it sends a snapshot")
 )
 
-// noteRole learns term, leader and role from raft, and lets what waits for a leader go on.
-func (m *Member) noteRole() {
+// updateRole copies the term, leader and role from Raft, and notifies the layers of a change.
+func (m *Member) updateRole() {
 	s := m.raft.BasicStatus()
 	role := Follower
 	switch s.RaftState {
@@ -200,18 +202,19 @@ func (m *Member) noteRole() {
 	m.env.SetStanding(standing)
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
-		// What this member did as leader is over.
+		// Reset the state that belongs to the previous term or leader.
 		m.failover.BeginTerm()
 		m.appender.BeginTerm()
 		m.proposals.BeginTerm()
 		m.changes.BeginTerm()
 		m.tasks.beginTerm(term)
 		m.reads.BeginTerm()
-		m.leaseClient.BeginTerm() // after the duties: a new leader's are ready for its own questions
+		// after the tasks, so that a new leader can serve its own requests
+		m.leaseClient.BeginTerm()
 	}
 }
 
-// applyEntries applies committed entries, and then gives raft's responses to them.
+// applyEntries applies committed entries, and then delivers Raft's responses.
 func (m *Member) applyEntries(entries []*raftpb.Entry, responses []*raftpb.Message) {
 	for i, e := range entries {
 		if !m.apply(e) {
@@ -237,11 +240,11 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	if p.Envelope != nil && p.ConfChange == nil && m.pause.MustWait(p.Envelope) {
 		return false
 	}
-	m.assertNoSnapshotWaits(index)
+	m.assertNoPendingSnapshot(index)
 	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: e.GetData()})
 	switch {
 	case err != nil:
-		m.unreadable(index, term, err)
+		m.haltAtUnreadableEntry(index, term, err)
 	case p.Envelope != nil && m.proposals.FromOtherRun(p.Envelope, term, p.Encoded):
 		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation "+
 			"%d, number %d)", index, p.Envelope.Incarnation, p.Envelope.Sequence))
@@ -263,7 +266,7 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	return true
 }
 
-// proposedHere reports whether this run of this member has proposed an envelope.
+// proposedHere reports whether this process proposed a batch.
 func (m *Member) proposedHere(e *statemachine.Envelope) bool {
 	return e.Proposer == uint64(m.env.ID()) && e.Incarnation == m.env.Incarnation()
 }
@@ -271,16 +274,16 @@ func (m *Member) proposedHere(e *statemachine.Envelope) bool {
 // applyEnvelope applies a normal entry, and responds if it was proposed here.
 func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	own := m.proposedHere(e)
-	leases := lease.Affects(e.Requests)
-	before := m.machine.Revision()
+	affectsLeases := lease.Affects(e.Requests)
+	prevRevision := m.machine.Revision()
 	forced := m.machine.Following().Forced
-	results, fresh := m.machine.Apply(index, term, e, own || leases)
+	results, fresh := m.machine.Apply(index, term, e, own || affectsLeases)
 	if err := m.machine.Undecided(); err != nil {
-		m.pause.Halt(err.(*statemachine.ValueError), before)
+		m.pause.Halt(err.(*statemachine.ValueError), prevRevision)
 		return
 	}
-	if places := m.machine.PutOff(); len(places) > 0 {
-		m.ports.Observer.PutOff(index, places)
+	if aborted := m.machine.PutOff(); len(aborted) > 0 {
+		m.ports.Observer.PutOff(index, aborted)
 	}
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
@@ -289,7 +292,7 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	if e.Raise != 0 && fresh {
 		m.formats.Upgraded()
 	}
-	if leases && fresh {
+	if affectsLeases && fresh {
 		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
 	if own && fresh {
@@ -297,8 +300,9 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	}
 }
 
-// unreadable ends the member at a committed entry that it can't read: it is of a later format version. Any other reason is a bug.
-func (m *Member) unreadable(index, term uint64, err error) {
+// haltAtUnreadableEntry halts the member at a committed entry of a newer format version. Any other
+// decoding error is a bug.
+func (m *Member) haltAtUnreadableEntry(index, term uint64, err error) {
 	var newer *format.NewerError
 	if !errors.As(err, &newer) {
 		panic(fmt.Sprintf("node: committed entry %d of term %d can't be read: %v", index, term, err))

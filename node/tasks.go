@@ -15,34 +15,34 @@ import (
 type tasks []core.Task
 
 func (l tasks) beginTerm(term uint64) {
-	for _, d := range l {
-		d.BeginTerm(term)
+	for _, task := range l {
+		task.BeginTerm(term)
 	}
 }
 
 func (l tasks) tick(now port.Instant) {
-	for _, d := range l {
-		d.Tick(now)
+	for _, task := range l {
+		task.Tick(now)
 	}
 }
 
 // appliers returns the tasks that have work in each turn.
-func (l tasks) appliers() (some []core.Applier) {
-	for _, d := range l {
-		if a, is := d.(core.Applier); is {
-			some = append(some, a)
+func (l tasks) appliers() (result []core.Applier) {
+	for _, task := range l {
+		if a, ok := task.(core.Applier); ok {
+			result = append(result, a)
 		}
 	}
-	return some
+	return result
 }
 
 func (l tasks) stop() {
-	for _, d := range l {
-		d.Stop()
+	for _, task := range l {
+		task.Stop()
 	}
 }
 
-// listTasks orders the background tasks. The order matters only where a comment says so.
+// listTasks orders the background tasks. The order matters only where it has a comment.
 func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
 	return tasks{
@@ -52,13 +52,13 @@ func (m *Member) listTasks() tasks {
 		store.Offers,
 		store.Transfers,
 		m.compactionHashes,
-		store.Compactions, // after offers: a view that is in use holds on to what is to be removed
+		store.Compactions, // after offers: a pinned view blocks the removal of its data
 		store.History,
 		m.shipper,
 		m.shadow,
 		m.sourceReads,
-		store.Retention, // after transfers, which may have given up followers that the log is kept for
-		store.Collector, // before snapshots: else it would never come between two of them
+		store.Retention, // after transfers, which may drop followers that the WAL is kept for
+		store.Collector, // before snapshots, or consecutive ones would starve it
 		store.Snapshots,
 		store.Values,
 		m.valueRepair,

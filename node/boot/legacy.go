@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Before format 13 a cluster removes the old member and adds a learner in two steps, and remembers
-// no repair. So the member keeps the note REPAIR while the outcome of its request is unknown, and
+// Before format 13 a cluster removes the old member and adds a learner in two steps, and records no
+// repair. So the member keeps the file REPAIR while the outcome of its request is unknown, and
 // until the learner has been promoted.
 
 const (
@@ -22,20 +22,20 @@ const (
 	repairURLs = "peer-urls "
 )
 
-// repair is the content of the note.
-type repair struct {
-	cluster uint64
-	old     port.MemberID
-	votes   bool     // the old member had a vote
-	urls    []string // of the new member; nil: those of --initial-cluster
+// repairRecord is the content of REPAIR.
+type repairRecord struct {
+	cluster  uint64
+	old      port.MemberID
+	wasVoter bool     // of the old member
+	urls     []string // of the new member; nil: those of --initial-cluster
 }
 
-// readRepair returns nil where no repair is under way.
-func (s *Start) readRepair() (*repair, error) {
-	text, damage := s.ReadNote(repairName)
-	err := damage
-	if errors.Is(damage, datadir.ErrNote) {
-		err = nil // what is wrong with it is said below
+// readRepair returns nil if no repair is in progress.
+func (s *Start) readRepair() (*repairRecord, error) {
+	text, readErr := s.ReadNote(repairName)
+	err := readErr
+	if errors.Is(readErr, datadir.ErrNote) {
+		err = nil // reported below
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -43,32 +43,32 @@ func (s *Start) readRepair() (*repair, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &repair{}
-	if _, urls, there := strings.Cut(text, repairURLs); there {
+	r := &repairRecord{}
+	if _, urls, found := strings.Cut(text, repairURLs); found {
 		r.urls = strings.Split(strings.TrimSpace(urls), ",")
 	}
-	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.votes); err != nil || damage != nil {
-		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.notePath(repairName), text)
+	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.wasVoter); err != nil || readErr != nil {
+		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.metadataPath(repairName), text)
 	}
 	return r, nil
 }
 
-func (r *repair) text() string {
-	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.votes)
+func (r *repairRecord) text() string {
+	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.wasVoter)
 	if r.urls != nil {
 		text += repairURLs + strings.Join(r.urls, ",") + "\n"
 	}
 	return text
 }
 
-// cutOffBesideOldLog says that a repair has begun, and only the old member's log is left: one in a
-// --wal-dir outlasts a lost data directory. The others may have added the new member by now, and a
-// start that took itself for that one would be refused by that log.
-func (s *Start) cutOffBesideOldLog() bool {
-	if s.known {
+// repairLeftOldWAL reports whether a repair has begun, and only the old member's WAL is left: a
+// --wal-dir can outlast its data directory. The peers may have added the new member by now, but
+// that member could not open this WAL.
+func (s *Start) repairLeftOldWAL() bool {
+	if s.identityKnown {
 		return false
 	}
-	r, _ := s.readRepair() // Finish tells of a note that can't be read
+	r, _ := s.readRepair() // Finish reports an unreadable file
 	if r == nil {
 		return false
 	}
@@ -78,66 +78,67 @@ func (s *Start) cutOffBesideOldLog() bool {
 
 // checkLegacyRepair refuses to start without the flag in the middle of such a repair.
 func (s *Start) checkLegacyRepair() error {
-	if s.RepairFromPeers || !s.cutOffBesideOldLog() {
+	if s.RepairFromPeers || !s.repairLeftOldWAL() {
 		return nil
 	}
 	return fmt.Errorf("the repair of this member is not finished (%s), and only its old "+
 		"WAL is left (%s). If the files it last ran with are elsewhere, and `detcdctl member "+
 		"list` still shows the ID that it replaces, put them in place; otherwise start with "+
 		"--repair-from-peers%s"+seeReplace,
-		s.notePath(repairName), s.Dir.LogPath(), s.command())
+		s.metadataPath(repairName), s.Dir.LogPath(), s.repairCommandHint())
 }
 
-// needsLegacyRepair reports whether a peer's answer to a wish means that its format is too old. The
-// data of a newer history is never given up for such a cluster.
-func needsLegacyRepair(answer string, w Wish) bool {
-	tooOld := answer == call.ErrNoRepairRecords.Error() || answer == oldMalformedWish
+// needsLegacyRepair reports whether a peer's response means that its format is too old. The data of
+// a newer history is never given up for such a cluster.
+func needsLegacyRepair(resp string, w Wish) bool {
+	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
 	return tooOld && w.History == 0
 }
 
-// oldMalformedWish is how a build before format 13 answers a wish with Recorded.
-const oldMalformedWish = "the question can't be read; is that member's build another one?"
+// legacyMalformedResponse is how a build before format 13 responds to a Wish with Recorded.
+const legacyMalformedResponse = "the question can't be read; is that member's build another one?"
 
-// askLegacy asks a peer for the repair r. note is the present note, or nil. The note stays only if
-// the old member may have been removed for this repair: otherwise a member that the operator has
-// removed could come back.
-func (s *Start) askLegacy(url string, r, note *repair) (answer string, refusal, err error) {
-	again := note != nil && note.old == r.old
-	if note != nil {
-		r.votes = r.votes || note.votes // it may have been damaged before it had its vote back
+// requestLegacyRepair requests the repair r from a peer. stored is the content of REPAIR, or nil.
+// The file stays only if the old member may have been removed for this repair. Otherwise a member
+// that the operator has removed could come back.
+func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp string, refusal, err error) {
+	isRetry := stored != nil && stored.old == r.old
+	if stored != nil {
+		// it may have been damaged again before its promotion
+		r.wasVoter = r.wasVoter || stored.wasVoter
 	}
-	if again && note.urls != nil {
-		r.urls = note.urls
+	if isRetry && stored.urls != nil {
+		r.urls = stored.urls
 	}
 	if err := s.WriteNote(repairName, r.text()); err != nil {
 		return "", nil, err
 	}
-	answer, refusal = s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{Again: again, URLs: r.urls})
-	untouched := answer == call.ErrRemovedBefore.Error() ||
-		!again && strings.HasSuffix(answer, call.ErrUntouched.Error())
+	resp, refusal = s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{Again: isRetry, URLs: r.urls})
+	noEffect := resp == call.ErrRemovedBefore.Error() ||
+		!isRetry && strings.HasSuffix(resp, call.ErrUntouched.Error())
 	switch {
-	case refusal != nil || !untouched:
-	case note != nil && !again:
-		err = s.WriteNote(repairName, note.text())
+	case refusal != nil || !noEffect:
+	case stored != nil && !isRetry:
+		err = s.WriteNote(repairName, stored.text())
 	default:
-		err = s.Machine.Remove(s.notePath(repairName))
+		err = s.Machine.Remove(s.metadataPath(repairName))
 	}
-	return answer, refusal, err
+	return resp, refusal, err
 }
 
-// finishLegacyRepair removes the note, once the member has the vote of the one that it replaces. It
-// returns that one, or 0 without a note.
+// finishLegacyRepair removes REPAIR once the member has its predecessor's role. It returns the
+// predecessor, or 0 if there is no such file.
 func (s *Start) finishLegacyRepair(
-	self port.MemberID, votes func() bool,
+	self port.MemberID, isVoter func() bool,
 ) (old port.MemberID, finished bool, err error) {
 	r, err := s.readRepair()
 	if r == nil {
 		return 0, err == nil, err
 	}
-	if r.votes && r.old != self && !votes() {
+	if r.wasVoter && r.old != self && !isVoter() {
 		return r.old, false, nil
 	}
-	if err := s.Machine.Remove(s.notePath(repairName)); err != nil {
+	if err := s.Machine.Remove(s.metadataPath(repairName)); err != nil {
 		return r.old, false, fmt.Errorf("failed to remove this member's repair marker: %w", err)
 	}
 	return r.old, true, nil

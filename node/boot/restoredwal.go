@@ -24,9 +24,9 @@ func (s *Start) hasRestoredWAL() bool {
 	if _, taken := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || taken {
 		return false
 	}
-	// A restore writes incarnation 1. So does the first run of a new member, but that has a history.
-	reach, err := wal.ReadReach(s.snapshotDisk())
-	if err != nil || reach == nil || reach.Incarnation != 1 || reach.Snapshot == 0 {
+	// A restore writes incarnation 1. So does a new member's first run, but that has a history.
+	watermark, err := wal.ReadReach(s.snapshotDisk())
+	if err != nil || watermark == nil || watermark.Incarnation != 1 || watermark.Snapshot == 0 {
 		return false
 	}
 	log := s.Machine.Disk(s.defaultWALPath())
@@ -35,15 +35,15 @@ func (s *Start) hasRestoredWAL() bool {
 }
 
 // moveRestoredWAL copies the files, as --wal-dir is usually on another file system. The copy
-// appears in one step.
+// appears atomically.
 func (s *Start) moveRestoredWAL() error {
 	target := filepath.Join(s.WALDir, datadir.LogName)
-	part := target + ".tmp"
-	if err := errors.Join(s.Machine.RemoveAll(part), s.Machine.MakeDir(part)); err != nil {
+	tmp := target + ".tmp"
+	if err := errors.Join(s.Machine.RemoveAll(tmp), s.Machine.MakeDir(tmp)); err != nil {
 		return err
 	}
 	from := s.Machine.Disk(s.defaultWALPath())
-	to := s.Machine.Disk(part)
+	to := s.Machine.Disk(tmp)
 	names, err := from.List()
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Start) moveRestoredWAL() error {
 		return err
 	}
 	_ = s.Machine.Remove(target) // it is missing or empty; otherwise Move fails
-	if err := s.Machine.Move(part, target); err != nil {
+	if err := s.Machine.Move(tmp, target); err != nil {
 		return err
 	}
 	s.Logger.Log(port.Info, "moved the WAL of the restored member to --wal-dir", "wal-dir", s.WALDir)

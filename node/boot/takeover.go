@@ -14,30 +14,31 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Those who start etcd for others restore it with etcd's own code, and then start the server on
-// what that has left. So a start takes a directory of etcd over, where it needs nobody else's:
+// Distributions that manage etcd restore it with etcd's own code, and then start the server on the
+// result. So a start takes over an etcd directory if no other member's data is needed:
 //
-//   - The member is the only one, so it has all that was acknowledged.
-//   - The directory comes fresh from a restore. All members of that one have the same state, and
-//     nothing was acknowledged unless a majority has more, which is then not taken over.
+//   - The member is the only one, so it has every acknowledged write.
+//   - The directory is freshly restored. All members of that restore have the same state, and a
+//     write was acknowledged only if a majority has more, which is then not taken over.
 //
-// Members that took over their own directories in any other case would begin with different states.
+// In any other case, members that took over their own directories would begin with different
+// states.
 
-// Etcd is the data directory of a stock etcd, in which nobody else works until Close.
+// Etcd is an etcd data directory, which is locked until Close.
 type Etcd struct {
-	// Restoration has etcd's ids. Its founders are all who may be members by the whole log,
-	// learners included.
+	// Restoration has etcd's ids. Its initial members are all that the WAL may contain, including
+	// learners.
 	Restoration
-	// Restored says that it comes from a restore, and has got no entry since.
+	// Restored is set if the directory comes from a restore, and has no later entry.
 	Restored bool
-	// WALDir is the absolute path of its log's directory; empty: that is member/wal.
+	// WALDir is the absolute path of its WAL directory, or empty for member/wal.
 	WALDir string
 	Close  func() error
 }
 
 var (
-	markTakenOver    = mark.Rare("a start takes over a directory of etcd")
-	markRestoredOver = mark.Rare("a start finds a restore of etcd's among the files of detcd")
+	markTakenOver    = mark.Rare("a start takes over an etcd data directory")
+	markRestoredOver = mark.Rare("a start finds an etcd restore among detcd's files")
 )
 
 // FrozenWarning is shown when restored or imported data has the cluster-wide CORRUPT alarm.
@@ -51,14 +52,14 @@ var errFrozen = errors.New("it has the cluster-wide CORRUPT alarm, with which a 
 	"freezes etcd, so it may lack all later writes. If a shadow was promoted, set --data-dir to " +
 	"the shadow's directory. Otherwise start etcd, and resolve the alarm there first")
 
-// takeOver makes a directory of etcd one of detcd. refusal is what is said where it does not.
+// takeOver converts an etcd directory to detcd's format. If it cannot, its error wraps refusal.
 func (s *Start) takeOver(refusal error) (err error) {
-	refuse := func(why error) error {
-		return fmt.Errorf("%w. This start could not take it over: %w", refusal, why)
+	refuse := func(cause error) error {
+		return fmt.Errorf("%w. This start could not take it over: %w", refusal, cause)
 	}
 	// Unlike refusal, this does not advise an import.
-	wrongDir := func(why error) error {
-		return fmt.Errorf("%s: %w (its data is unchanged): %w", s.DataDir, datadir.ErrStockEtcd, why)
+	wrongDir := func(cause error) error {
+		return fmt.Errorf("%s: %w (its data is unchanged): %w", s.DataDir, datadir.ErrStockEtcd, cause)
 	}
 	if s.Shadow {
 		return wrongDir(errors.New("--follow needs an empty directory of its own. " +
@@ -69,15 +70,15 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return refuse(err)
 	}
 	defer func() { err = errors.Join(err, etcd.Close()) }()
-	both := datadir.HoldsDetcd(s.Machine, s.DataDir)
-	if err := etcd.doubt(both); err != nil {
+	hasDetcdFiles := datadir.HoldsDetcd(s.Machine, s.DataDir)
+	if err := etcd.checkTakeover(hasDetcdFiles); err != nil {
 		return refuse(err)
 	}
 	s.Logger.Log(port.Info, "taking over the data directory of etcd", "data-dir", s.DataDir)
 	// The alarm may be in the WAL only, so it is not known before the state is built.
 	frozen := false
-	how := etcd.Restoration
-	how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+	opts := etcd.Restoration
+	opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
 		state, err := etcd.State(b)
 		frozen = err == nil && state.Corrupt(0)
 		if frozen && !etcd.Restored {
@@ -87,7 +88,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 	}
 	var revision int64
 	write := func(d *datadir.Dir) (err error) {
-		revision, err = Restore(s.Machine, d, how)
+		revision, err = Restore(s.Machine, d, opts)
 		return err
 	}
 	kept, err := datadir.TakeOver(s.Machine, s.DataDir, etcd.WALDir, write)
@@ -99,7 +100,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return fmt.Errorf("take over the data directory of etcd at %s: %w", s.DataDir, err)
 	}
 	markTakenOver.Hit()
-	markRestoredOver.HitIf(both)
+	markRestoredOver.HitIf(hasDetcdFiles)
 	s.Logger.Log(port.Warn, "took over the data directory of etcd. Its files are kept, but will "+
 		"lack all later writes: to roll back, use `detcdutl export`",
 		"kept-in", strings.Join(kept, ", "), "revision", revision)
@@ -109,11 +110,11 @@ func (s *Start) takeOver(refusal error) (err error) {
 	return nil
 }
 
-// doubt says why it may be wrong to take the directory over. both: detcd has files there, too.
-func (e *Etcd) doubt(both bool) error {
+// checkTakeover returns an error if taking the directory over may be unsafe.
+func (e *Etcd) checkTakeover(hasDetcdFiles bool) error {
 	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
 	switch members := len(e.Who.Founding); {
-	case both && !e.Restored:
+	case hasDetcdFiles && !e.Restored:
 		return errors.New("member/ also contains detcd files, so you must choose which data to keep")
 	case members > 1 && !e.Restored:
 		return fmt.Errorf("according to its WAL the cluster may have %d members, and another "+

@@ -6,16 +6,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// slot is a lease's place in one of the heaps.
+// slot is a lease's position in one of the heaps.
 type slot struct {
 	at port.Instant
-	// place is the index in the heap plus one; 0: it is not there.
-	place int
+	// position is the index in the heap plus one, or 0 if the lease is not queued.
+	position int
 }
 
-func (s *slot) in() bool { return s.place > 0 }
+func (s *slot) queued() bool { return s.position > 0 }
 
-// queue is a heap of leases by (instant, id). Thanks to the id, the order of what is due does not depend on how it came into the heap.
+// queue is a heap of leases by (instant, id). The id makes the order independent of insertion.
 type queue struct {
 	list []*lease
 	slot func(*lease) *slot
@@ -23,7 +23,7 @@ type queue struct {
 
 var _ heap.Interface = (*queue)(nil)
 
-// append adds a lease without keeping the order of the heap: heap.Init has to follow.
+// append adds a lease without restoring the heap order. heap.Init must follow.
 func (q *queue) append(e *lease, at port.Instant) {
 	q.slot(e).at = at
 	q.Push(e)
@@ -33,17 +33,17 @@ func (q *queue) append(e *lease, at port.Instant) {
 func (q *queue) put(e *lease, at port.Instant) {
 	s := q.slot(e)
 	s.at = at
-	if s.in() {
-		heap.Fix(q, s.place-1)
+	if s.queued() {
+		heap.Fix(q, s.position-1)
 		return
 	}
 	heap.Push(q, e)
 }
 
-// remove takes a lease out, if it is there.
+// remove removes a lease, if it is queued.
 func (q *queue) remove(e *lease) {
-	if s := q.slot(e); s.in() {
-		heap.Remove(q, s.place-1)
+	if s := q.slot(e); s.queued() {
+		heap.Remove(q, s.position-1)
 	}
 }
 
@@ -59,14 +59,14 @@ func (q *queue) Less(i, j int) bool {
 // Swap implements heap.Interface.
 func (q *queue) Swap(i, j int) {
 	q.list[i], q.list[j] = q.list[j], q.list[i]
-	q.slot(q.list[i]).place, q.slot(q.list[j]).place = i+1, j+1
+	q.slot(q.list[i]).position, q.slot(q.list[j]).position = i+1, j+1
 }
 
 // Push implements heap.Interface.
 func (q *queue) Push(x any) {
 	e := x.(*lease)
 	q.list = append(q.list, e)
-	q.slot(e).place = len(q.list)
+	q.slot(e).position = len(q.list)
 }
 
 // Pop implements heap.Interface.
@@ -75,6 +75,6 @@ func (q *queue) Pop() any {
 	e := q.list[n]
 	q.list[n] = nil
 	q.list = q.list[:n]
-	q.slot(e).place = 0
+	q.slot(e).position = 0
 	return e
 }

@@ -1,7 +1,8 @@
-// Package token is what clients prove with who they are, once they have shown a password. Both kinds of tokens are signed, so that every member can read one that another member has
-// made, and the log has nothing to do with them. What makes a token void, a change of the password or the end of the user, is in the replicated state: see statemachine.Access.
+// Package token issues and verifies auth tokens. Both kinds are signed, so any member can verify
+// another's tokens without the Raft log. The replicated state invalidates a token after a password
+// change or the user's deletion: see statemachine.Access.
 //
-// Concurrency: any goroutine may call everything.
+// Concurrency: everything is safe for concurrent use.
 package token
 
 import (
@@ -17,26 +18,27 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Simple are tokens for clients that take them as they are (etcd's --auth-token=simple). A token lasts for a time, and that begins anew with each use. A member knows of the
-// uses that it has seen itself.
+// Simple issues and verifies opaque tokens (etcd's --auth-token=simple). Each use restarts a
+// token's TTL, but only on the member that sees the use.
 //
 // A token is base64 without padding (RFC 4648, URL alphabet) of:
 //
-//	varint  applied index and revision of authentication by which it was made, and the time: seconds since 1970
-//	        name of the user
-//	        16 bytes: the first half of HMAC-SHA-256 over the cluster's id and all of the above, by the key in the state (View.TokenKey)
+//	varints   the applied index, the auth revision and the Unix time in seconds, all at issue
+//	bytes     the user name
+//	16 bytes  the first half of HMAC-SHA-256 of the cluster id and the above, by View.TokenKey
 type Simple struct {
 	cluster uint64
 	ttl     time.Duration
 	now     func() time.Time
-	uses    uses
+	cache   tokenCache
 }
 
 var _ call.Tokens = (*Simple)(nil)
 
 const signatureBytes = 16
 
-// NewSimple makes tokens for a cluster that last for ttl. now is the time of day: members should agree on it to within a part of the ttl.
+// NewSimple returns a provider of tokens with a TTL. now is the wall clock, on which members should
+// agree to within a fraction of ttl.
 func NewSimple(cluster uint64, ttl time.Duration, now func() time.Time) *Simple {
 	return &Simple{cluster: cluster, ttl: ttl, now: now}
 }
@@ -59,56 +61,56 @@ func (s *Simple) sign(key, content []byte) []byte {
 
 // Read implements call.Tokens.
 func (s *Simple) Read(v *statemachine.View, text string) (statemachine.Caller, error) {
-	on, _ := v.Auth()
-	if used := s.uses.find(text); on && used != nil && used.key == string(v.TokenKey()) {
-		if !used.again(s.now(), s.ttl) {
+	authEnabled, _ := v.Auth()
+	if cached := s.cache.find(text); authEnabled && cached != nil && cached.key == string(v.TokenKey()) {
+		if !cached.touch(s.now(), s.ttl) {
 			return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 		}
-		return used.caller, nil
+		return cached.caller, nil
 	}
 	t, ok := parse(text)
 	applied, _ := v.Applied()
 	switch {
 	case ok && t.index > applied:
 		return statemachine.Caller{}, call.ErrBehind
-	case !on:
+	case !authEnabled:
 		return statemachine.Caller{}, nil
-	case !ok, !hmac.Equal(t.signature, s.sign(v.TokenKey(), t.content)), s.now().Sub(t.made) > s.ttl:
+	case !ok, !hmac.Equal(t.signature, s.sign(v.TokenKey(), t.content)), s.now().Sub(t.issued) > s.ttl:
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
-	s.uses.add(text, string(v.TokenKey()), t.caller, s.now(), s.ttl)
+	s.cache.add(text, string(v.TokenKey()), t.caller, s.now(), s.ttl)
 	return t.caller, nil
 }
 
-// parsed is what a token says. Anybody can write one: what it says counts only once the signature is checked.
-type parsed struct {
+// parsedToken is a token's content. It is untrusted until the signature is verified.
+type parsedToken struct {
 	index              uint64
 	caller             statemachine.Caller
-	made               time.Time
+	issued             time.Time
 	content, signature []byte
 }
 
-func parse(text string) (t parsed, ok bool) {
+func parse(text string) (t parsedToken, ok bool) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) < signatureBytes {
 		return t, false
 	}
 	t.content, t.signature = b[:len(b)-signatureBytes], b[len(b)-signatureBytes:]
-	left := t.content
-	number := func(read func([]byte) (uint64, int)) uint64 {
-		n, size := read(left)
+	rest := t.content
+	next := func(read func([]byte) (uint64, int)) uint64 {
+		n, size := read(rest)
 		if size <= 0 {
-			left = nil
+			rest = nil
 			return 0
 		}
-		left = left[size:]
+		rest = rest[size:]
 		return n
 	}
-	t.index, t.caller.AuthRevision = number(binary.Uvarint), number(binary.Uvarint)
-	t.made = time.Unix(int64(number(func(b []byte) (uint64, int) {
+	t.index, t.caller.AuthRevision = next(binary.Uvarint), next(binary.Uvarint)
+	t.issued = time.Unix(int64(next(func(b []byte) (uint64, int) {
 		n, size := binary.Varint(b)
 		return uint64(n), size
 	})), 0)
-	t.caller.User = string(left)
+	t.caller.User = string(rest)
 	return t, t.caller.User != ""
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Wish is a member's request to be replaced. As text, it has one word a line: "first", "again",
+// Wish is a member's request to be replaced. Its encoding has one word a line: "first", "again",
 // "empty" or "history=ID", and then the URLs.
 type Wish struct {
 	// Again reports that an earlier request has an unknown outcome. Only without Recorded.
 	Again bool
 	// URLs are the peer URLs of the new member.
 	URLs []string
-	// Recorded asks for the repair of format 13, which the replicated state records.
+	// Recorded requests the repair of format 13, which the replicated state records.
 	Recorded bool
 	// HasData reports that the member's disk may hold entries of History. Only with Recorded.
 	HasData bool
 	History uint64
 }
 
-const historyWord = "history=%x"
+const historyToken = "history=%x"
 
-var errMalformedWish = errors.New("malformed replacement request; check that both members run " +
+var errMalformedRequest = errors.New("malformed replacement request; check that both members run " +
 	"the same version")
 
 // Encode returns the text of w.
@@ -33,7 +33,7 @@ func (w Wish) Encode() []byte {
 	first := "first"
 	switch {
 	case w.Recorded && w.HasData:
-		first = fmt.Sprintf(historyWord, w.History)
+		first = fmt.Sprintf(historyToken, w.History)
 	case w.Recorded:
 		first = "empty"
 	case w.Again:
@@ -43,21 +43,21 @@ func (w Wish) Encode() []byte {
 }
 
 // DecodeWish is the inverse of Encode.
-func DecodeWish(card []byte) (w Wish, err error) {
-	words := strings.Fields(string(card))
-	if len(words) < 2 {
-		return Wish{}, errMalformedWish
+func DecodeWish(data []byte) (w Wish, err error) {
+	fields := strings.Fields(string(data))
+	if len(fields) < 2 {
+		return Wish{}, errMalformedRequest
 	}
-	w.URLs = words[1:]
-	switch words[0] {
+	w.URLs = fields[1:]
+	switch fields[0] {
 	case "first":
 	case "again":
 		w.Again = true
 	case "empty":
 		w.Recorded = true
 	default:
-		if _, err := fmt.Sscanf(words[0], historyWord, &w.History); err != nil {
-			return Wish{}, errMalformedWish
+		if _, err := fmt.Sscanf(fields[0], historyToken, &w.History); err != nil {
+			return Wish{}, errMalformedRequest
 		}
 		w.Recorded = true
 		w.HasData = true
@@ -65,7 +65,7 @@ func DecodeWish(card []byte) (w Wish, err error) {
 	return w, nil
 }
 
-// Replacement returns the request with which a running member carries out the wish.
+// Replacement converts w to the request that the receiving member executes.
 func (w Wish) Replacement(old port.MemberID, strict bool) call.Replacement {
 	return call.Replacement{
 		Old:      old,

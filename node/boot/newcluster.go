@@ -1,0 +1,103 @@
+package boot
+
+import (
+	"fmt"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// This file writes the initial data of a new cluster, from a recovery or a restore.
+
+// Recovery configures how a member's data becomes the start of a new cluster.
+type Recovery struct {
+	offline.Refounding
+	// Others are other members' data directories, or copies of them. If one has later entries, it
+	// should be recovered instead.
+	Others []string
+	// WALDir is the --wal-dir with which the data directory was opened.
+	WALDir string
+	Logger port.Logger
+	Means  offline.Means
+}
+
+// Recover makes the data in an open directory the start of a new cluster, and keeps the old data
+// there. After an error, either nothing has changed, or the next datadir.Open finishes the work.
+func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
+	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
+	data.Means = opts.Means
+	var fresh *datadir.Fresh
+	result, err = data.Recover(opts.Refounding, OthersAt(m, opts.Others), func() (to node.Ports, err error) {
+		if fresh, err = dir.Fresh(true); err == nil {
+			to = node.Ports{WALDisk: m.Disk(fresh.Log), SnapshotDisk: m.Disk(fresh.Snapshots)}
+		}
+		return to, err
+	})
+	if err == nil && dir.FormatRaised() {
+		err = wal.Rename(m.Disk(fresh.Log))
+	}
+	if err != nil {
+		return result, err
+	}
+	if err := WriteIdentity(m, fresh.Notes, Identity{Self: result.Member, Cluster: result.Cluster}); err != nil {
+		return result, err
+	}
+	result.Aside, err = dir.Exchange(fmt.Sprintf("cluster-%x", result.Before))
+	return result, err
+}
+
+// WindBack performs a point-in-time recovery into a new directory. The member that retained the
+// past state is the new cluster's only voter.
+func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refounding) (result offline.Recovered, err error) {
+	if result, err = past.Refound(opts, portsOf(m, dir)); err != nil {
+		return result, err
+	}
+	if err := renameFiles(m, dir); err != nil {
+		return result, err
+	}
+	return result, WriteIdentity(m, dir.Notes(), Identity{Self: result.Member, Cluster: result.Cluster})
+}
+
+// Restoration configures how a backup becomes the data of an initial member.
+type Restoration struct {
+	Who Identity
+	// State builds the state machine.
+	State func(offline.Beginning) (*statemachine.Machine, error)
+	// RevisionBump is offline.NewCluster's, SegmentBytes and Limits are node.Config's.
+	RevisionBump uint64
+	SegmentBytes int64
+	Limits       node.Limits
+}
+
+// Restore writes the data of an initial member into a new directory, and returns its revision.
+func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err error) {
+	// From here on a WAL is expected, so after a crash the member refuses to start empty.
+	if err := dir.Opened(); err != nil {
+		return 0, err
+	}
+	ident := opts.Who
+	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding, RevisionBump: opts.RevisionBump}
+	config := node.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
+	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
+		state, err := opts.State(cluster.Beginning(o))
+		if err == nil {
+			revision = state.Revision()
+		}
+		return state, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	if err := renameFiles(m, dir); err != nil {
+		return 0, err
+	}
+	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: ident.Self, Cluster: ident.Cluster})
+}
+
+func portsOf(m Machine, dir *datadir.Dir) node.Ports {
+	return node.Ports{WALDisk: m.Disk(dir.LogPath()), SnapshotDisk: m.Disk(dir.SnapshotPath())}
+}

@@ -1,0 +1,36 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+)
+
+// ErrUnfinished means that an Exchange was interrupted. Nothing was changed.
+var ErrUnfinished = errors.New("replacing the data in this directory was interrupted; the next " +
+	"start of the member completes it")
+
+// Places are the directories of a member's WAL and snapshots.
+type Places struct {
+	Log, Snapshots string
+	Lived          bool // as Dir.Lived
+}
+
+// Look locates a member's data without changing anything. walDir is Options.WALDir. It returns the
+// errors of Open, and ErrUnfinished.
+func Look(base Files, path, walDir string) (p Places, err error) {
+	fsys := files{base}
+	found, err := fsys.readLayout(path, false)
+	if err != nil {
+		return p, err
+	}
+	if found.isNew {
+		return p, Used(fsys, path)
+	}
+	if fsys.Exists((&exchange{dir: path, legacyLayout: found.legacy}).path(readyName)) {
+		return p, fmt.Errorf("%s: %w", path, ErrUnfinished)
+	}
+	p.Log, err = fsys.locateWAL(path, walDir, found)
+	p.Snapshots, p.Lived = filepath.Join(path, MemberName, SnapshotName), found.format.Lived
+	return p, err
+}

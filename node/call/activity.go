@@ -19,8 +19,8 @@ type Recorder interface {
 	Report() *inspectpb.ReportResponse
 }
 
-// errNoRecords is the answer of a member that notes nothing of itself.
-var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
+// errNoRecorder is the answer of a member that notes nothing of itself.
+var errNoRecorder = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
 
 // Activity tells how a member does, from what it knows itself (Inspect.Activity). So it answers when
 // there is no leader, too. Every user may ask, as with Status; of what was written, the answer names
@@ -28,7 +28,7 @@ var errNoRecords = status.Error(codes.Unimplemented, "detcd: this member does no
 var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 	Method:   inspectpb.Inspect_Activity_FullMethodName,
 	scope:    statusScope[*inspectpb.ActivityRequest],
-	Mends:    mends[*inspectpb.ActivityRequest],
+	Mends:    alwaysPriority[*inspectpb.ActivityRequest],
 	Learners: func(*inspectpb.ActivityRequest) bool { return true },
 	Begin: func(_ Limits, r *inspectpb.ActivityRequest) (Step, error) {
 		if r.GetSeconds() < 0 {
@@ -36,15 +36,15 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		}
 		return Step{Need: Need{Kind: Work}}, nil
 	},
-	May: anyUser[*inspectpb.ActivityRequest],
-	Tell: func(may statemachine.Access, r *inspectpb.ActivityRequest, o Outcome) (*inspectpb.ActivityResponse, error) {
+	May: requireUser[*inspectpb.ActivityRequest],
+	Tell: func(access statemachine.Access, r *inspectpb.ActivityRequest, o Outcome) (*inspectpb.ActivityResponse, error) {
 		if o.Recorder == nil {
-			return nil, errNoRecords
+			return nil, errNoRecorder
 		}
 		a, recent := o.Recorder.Activity(r.GetSeconds())
 		a.Revision = o.View.Revision()
 		if o.View.Following().Phase != statemachine.Copying { // no users protect the keys yet
-			a.Prefixes, a.Users = writtenMost(o.View, may, recent)
+			a.Prefixes, a.Users = hotKeysAndUsers(o.View, access, recent)
 		}
 		if f := o.Status.Follow; f.Phase.Follows() {
 			a.ShadowBehindMs = new(f.Behind.Milliseconds())
@@ -61,15 +61,15 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 var Report = Unary[*inspectpb.ReportRequest, *inspectpb.ReportResponse]{
 	Method:   inspectpb.Inspect_Report_FullMethodName,
 	scope:    statusScope[*inspectpb.ReportRequest],
-	Mends:    mends[*inspectpb.ReportRequest],
+	Mends:    alwaysPriority[*inspectpb.ReportRequest],
 	Learners: func(*inspectpb.ReportRequest) bool { return true },
 	Begin: func(Limits, *inspectpb.ReportRequest) (Step, error) {
 		return Step{Need: Need{Kind: Work}}, nil
 	},
-	May: admin[*inspectpb.ReportRequest],
+	May: requireAdmin[*inspectpb.ReportRequest],
 	Finish: func(_ *inspectpb.ReportRequest, o Outcome) (*inspectpb.ReportResponse, error) {
 		if o.Recorder == nil {
-			return nil, errNoRecords
+			return nil, errNoRecorder
 		}
 		return o.Recorder.Report(), nil
 	},

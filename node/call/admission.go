@@ -48,7 +48,7 @@ func (p *Pending[Req, Resp]) admit(waited bool, v *statemachine.View) {
 		case prepare:
 			p.err = p.prepare(waited)
 		case checkWritable:
-			p.err = p.gate.refuseWrite(p.step.Kind, p.at)
+			p.err = p.gate.checkWritable(p.step.Kind, p.member)
 		case checkQuota:
 			alarm, p.err = p.checkQuota(v)
 		}
@@ -65,7 +65,7 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	if p.err = Impatient(p.unproposed(r.Err), Linearize); p.err == nil {
+	if p.err = Impatient(p.asNotProposed(r.Err), Linearize); p.err == nil {
 		p.admit(true, r.View)
 	}
 }
@@ -75,11 +75,11 @@ func (p *Pending[Req, Resp]) checkMember(waited bool) error {
 	if waited {
 		return nil
 	}
-	s, u, r := p.at.Status(), p.method, p.request
+	s, u, r := p.member.Status(), p.method, p.request
 	p.shadow = s.Follow.Phase.Follows()
 	p.unhealthy = s.Health.Wait != 0
-	awaits, err := p.gate.enter(p.who, &s, u.Method, u.scopeOf(r), u.Learners != nil && u.Learners(r))
-	if awaits {
+	awaitLeader, err := p.gate.checkMember(p.caller, &s, u.Method, u.scopeOf(r), u.Learners != nil && u.Learners(r))
+	if awaitLeader {
 		p.need.Kind = AwaitLeader
 	}
 	return err
@@ -90,37 +90,37 @@ func (p *Pending[Req, Resp]) validate() (err error) {
 	if p.step, err = p.method.Begin(p.gate.Limits, p.request); err != nil {
 		return err
 	}
-	p.first = p.method.Mends != nil && p.method.Mends(p.request)
+	p.priority = p.method.Mends != nil && p.method.Mends(p.request)
 	// A client may reset requests as fast as it can send them, so these must cost little.
-	if err = Impatient(p.who.gone(), p.step.Kind); err != nil || !p.shadow {
+	if err = Impatient(p.caller.canceledErr(), p.step.Kind); err != nil || !p.shadow {
 		return err
 	}
-	return refuseInShadow(&p.step.Need, p.at)
+	return checkShadowWrite(&p.step.Need, p.member)
 }
 
 // authenticate finds the token's user. The member catches up if the token is newer than its state.
 func (p *Pending[Req, Resp]) authenticate(waited bool) (err error) {
 	if !p.method.Anonymous {
-		err = p.gate.know(&p.who, p.at, waited)
+		err = p.gate.authenticate(&p.caller, p.member, waited)
 	}
 	if errors.Is(err, ErrBehind) {
 		p.need.Kind = Linearize
 		return nil
 	}
-	p.first = p.first || p.who.administers(p.at)
-	if p.who.AuthRevision == statemachine.Certified && needsNoUser(p.request) {
-		v := p.at.AcquireView()
+	p.priority = p.priority || p.caller.isAuthenticatedRoot(p.member)
+	if p.caller.AuthRevision == statemachine.Certified && allowsUnknownUser(p.request) {
+		v := p.member.AcquireView()
 		defer v.Release()
-		if v.Access(p.who.Caller).Known() != nil {
-			p.who.Caller = statemachine.Itself
+		if v.Access(p.caller.Caller).Known() != nil {
+			p.caller.Caller = statemachine.Itself
 		}
 	}
 	return err
 }
 
-// needsNoUser reports whether etcd serves a request for a certificate whose name is no user, such as
+// allowsUnknownUser reports whether etcd serves a request for a certificate whose name is no user, such as
 // that of a monitoring agent.
-func needsNoUser(request any) bool {
+func allowsUnknownUser(request any) bool {
 	switch r := request.(type) {
 	case *pb.StatusRequest, *pb.MemberListRequest, *pb.LeaseGrantRequest:
 		return true
@@ -135,9 +135,9 @@ func needsNoUser(request any) bool {
 // authorize checks permissions early, by a linearized view where the local state cannot decide.
 func (p *Pending[Req, Resp]) authorize(linearized *statemachine.View) error {
 	if linearized != nil {
-		return p.judgeEarly(linearized)
+		return p.authorizeEarly(linearized)
 	}
-	if p.step.ranged && p.grant.metered() || p.mustBeJudged() {
+	if p.step.ranged && p.reservation.metered() || p.needsLinearizedAuth() {
 		p.need.Kind = Linearize
 	}
 	return nil
@@ -146,17 +146,17 @@ func (p *Pending[Req, Resp]) authorize(linearized *statemachine.View) error {
 // reserveMemory covers a write and its response. Once it is proposed, it can no longer wait.
 func (p *Pending[Req, Resp]) reserveMemory(waited bool) (err error) {
 	switch {
-	case p.step.Kind != Propose || !p.grant.metered():
-	case !p.step.brings:
-		err = p.grant.reserve(0, 0, true)
+	case p.step.Kind != Propose || !p.reservation.metered():
+	case !p.step.loadsValues:
+		err = p.reservation.reserve(0, 0, true)
 	case waited:
-		p.step.Bytes, err = p.weigh()
+		p.step.Bytes, err = p.reserveForValues()
 	default:
-		p.need = p.work()
+		p.need = p.workNeed()
 		p.step.Effort = p.need.Effort // for the response too: a delete leaves nothing to weigh
 	}
 	if err == ErrMemoryWait {
-		p.need = p.work()
+		p.need = p.workNeed()
 		return nil
 	}
 	return err
@@ -176,32 +176,32 @@ func (p *Pending[Req, Resp]) prepare(waited bool) error {
 	return nil
 }
 
-var markDoubted = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
+var markDeniedLocally = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
 
-// mustBeJudged reports whether a linearized view must authorize the caller first. A write that the
+// needsLinearizedAuth reports whether a linearized view must authorize the caller first. A write that the
 // local state allows goes on, as the log authorizes it. One that it denies may be allowed by a newer
 // state, but must not reach the log otherwise.
-func (p *Pending[Req, Resp]) mustBeJudged() bool {
+func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 	switch p.step.Kind {
 	case Work, Linearize, TimeToLive:
 		return p.step.Look != nil // else the answer's view judges
 	}
-	v := p.at.AcquireView()
+	v := p.member.AcquireView()
 	defer v.Release()
 	if on, _ := v.Auth(); !on {
 		return false
 	}
-	doubted := p.judgeEarly(v) != nil
-	markDoubted.HitIf(doubted)
-	return doubted || p.step.Judged
+	denied := p.authorizeEarly(v) != nil
+	markDeniedLocally.HitIf(denied)
+	return denied || p.step.Judged
 }
 
-// judgeEarly refuses who may not make a call that has another effect than its answer.
-func (p *Pending[Req, Resp]) judgeEarly(v *statemachine.View) error {
+// authorizeEarly refuses who may not make a call that has another effect than its answer.
+func (p *Pending[Req, Resp]) authorizeEarly(v *statemachine.View) error {
 	if p.step.Look != nil {
 		return p.step.Look(v)
 	}
-	a := v.Access(p.who.Caller)
+	a := v.Access(p.caller.Caller)
 	switch p.step.Kind {
 	case Propose:
 		return a.Request(p.step.Request)
@@ -211,15 +211,15 @@ func (p *Pending[Req, Resp]) judgeEarly(v *statemachine.View) error {
 	return p.method.May(a, p.request)
 }
 
-// unproposed turns the error of a read that a write has waited for into that of a write which has not
+// asNotProposed turns the error of a read that a write has waited for into that of a write which has not
 // left its member. Clients make a write again after those alone.
-func (p *Pending[Req, Resp]) unproposed(err error) error {
+func (p *Pending[Req, Resp]) asNotProposed(err error) error {
 	switch {
 	case err == nil, p.step.Kind != Propose:
 		return err
 	case errors.Is(err, node.ErrStopped):
 		return node.ErrElsewhere
-	case timedOut(err):
+	case isTimeout(err):
 		return node.ErrNotProposed
 	}
 	return err

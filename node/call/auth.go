@@ -20,7 +20,7 @@ import (
 var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
 	Method: pb.Auth_AuthStatus_FullMethodName,
 	scope:  statusScope[*pb.AuthStatusRequest],
-	Begin:  linearized[*pb.AuthStatusRequest],
+	Begin:  beginLinearized[*pb.AuthStatusRequest],
 	Finish: func(_ *pb.AuthStatusRequest, o Outcome) (*pb.AuthStatusResponse, error) {
 		on, revision := o.View.Auth()
 		return &pb.AuthStatusResponse{Header: viewHeader(o), Enabled: on, AuthRevision: revision}, nil
@@ -41,7 +41,7 @@ var AuthEnable = Unary[*pb.AuthEnableRequest, *pb.AuthEnableResponse]{
 		}
 		return s, err
 	},
-	Finish: applied[*pb.AuthEnableRequest, *pb.AuthEnableResponse],
+	Finish: appliedResponse[*pb.AuthEnableRequest, *pb.AuthEnableResponse],
 }
 
 // AuthDisable switches authentication off (Auth.AuthDisable). All tokens are void then.
@@ -58,16 +58,16 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	Method: pb.Auth_Authenticate_FullMethodName, Anonymous: true,
 	scope: statusScope[*pb.AuthenticateRequest],
 	Begin: func(_ Limits, r *pb.AuthenticateRequest) (Step, error) {
-		var hash, similar []byte
+		var hash, decoyHash []byte
 		look := func(v *statemachine.View) (err error) {
-			if hash, err = passwordOf(v, r); len(hash) == 0 {
-				similar = v.PasswordHashAfter(r.GetName())
+			if hash, err = passwordHash(v, r); len(hash) == 0 {
+				decoyHash = v.PasswordHashAfter(r.GetName())
 			}
 			return err
 		}
 		check := func(secrets Secrets) error {
 			if len(hash) == 0 {
-				secrets.Refuse(similar, r.GetPassword())
+				secrets.Refuse(decoyHash, r.GetPassword())
 				return rpctypes.ErrGRPCAuthFailed
 			}
 			if !secrets.Matches(hash, r.GetPassword()) {
@@ -80,7 +80,7 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	},
 	Finish: func(r *pb.AuthenticateRequest, o Outcome) (*pb.AuthenticateResponse, error) {
 		// The password may be another one by now. The same one takes no time: it is known to be right.
-		hash, err := passwordOf(o.View, r)
+		hash, err := passwordHash(o.View, r)
 		switch {
 		case err != nil:
 			return nil, err
@@ -92,8 +92,8 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	},
 }
 
-// passwordOf returns the hash of a user's password; nil where there is no such user.
-func passwordOf(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error) {
+// passwordHash returns the hash of a user's password; nil where there is no such user.
+func passwordHash(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error) {
 	if on, _ := v.Auth(); !on {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}
@@ -109,20 +109,20 @@ func passwordOf(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error)
 var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 	Method: pb.Auth_UserAdd_FullMethodName,
 	scope:  adminScope[*pb.AuthUserAddRequest],
-	May:    admin[*pb.AuthUserAddRequest],
+	May:    requireAdmin[*pb.AuthUserAddRequest],
 	Begin: func(l Limits, r *pb.AuthUserAddRequest) (Step, error) {
 		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
 		var prepare func(Secrets) error
 		switch {
 		case r.GetOptions().GetNoPassword():
 		case r.GetPassword() == "" && r.GetHashedPassword() != "":
-			prepare = useHash(&add.HashedPassword, r.GetHashedPassword())
+			prepare = prepareFromHash(&add.HashedPassword, r.GetHashedPassword())
 		default:
-			prepare = usePassword(&add.HashedPassword, r.GetPassword())
+			prepare = prepareFromPassword(&add.HashedPassword, r.GetPassword())
 		}
 		return proposePassword(l, &pb.InternalRaftRequest{AuthUserAdd: add}, prepare)
 	},
-	Finish: applied[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse],
+	Finish: appliedResponse[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse],
 }
 
 // UserChangePassword sets a user's password and invalidates its tokens (Auth.UserChangePassword).
@@ -131,16 +131,16 @@ var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse]{
 	Method: pb.Auth_UserChangePassword_FullMethodName,
 	scope:  adminScope[*pb.AuthUserChangePasswordRequest],
-	May:    admin[*pb.AuthUserChangePasswordRequest],
+	May:    requireAdmin[*pb.AuthUserChangePasswordRequest],
 	Begin: func(l Limits, r *pb.AuthUserChangePasswordRequest) (Step, error) {
 		change := &pb.AuthUserChangePasswordRequest{Name: r.GetName()}
-		prepare := usePassword(&change.HashedPassword, r.GetPassword())
+		prepare := prepareFromPassword(&change.HashedPassword, r.GetPassword())
 		if r.GetPassword() == "" {
-			prepare = useHash(&change.HashedPassword, r.GetHashedPassword())
+			prepare = prepareFromHash(&change.HashedPassword, r.GetHashedPassword())
 		}
 		return proposePassword(l, &pb.InternalRaftRequest{AuthUserChangePassword: change}, prepare)
 	},
-	Finish: applied[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse],
+	Finish: appliedResponse[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse],
 }
 
 // proposeAuth is propose, and refuses to make a user or a role whose name is too long for a backup.
@@ -163,18 +163,18 @@ func proposePassword(l Limits, r *pb.InternalRaftRequest, prepare func(Secrets) 
 	return s, err
 }
 
-// usePassword returns a Step.Prepare that hashes password into *hash.
-func usePassword(hash *string, password string) func(Secrets) error {
+// prepareFromPassword returns a Step.Prepare that hashes password into *hash.
+func prepareFromPassword(hash *string, password string) func(Secrets) error {
 	return func(secrets Secrets) error {
-		made, err := secrets.Hash(password)
-		*hash = string(made)
+		hashed, err := secrets.Hash(password)
+		*hash = string(hashed)
 		return err
 	}
 }
 
-// useHash decodes a client's hash into *hash at once, so that it counts towards the size limit. It
+// prepareFromHash decodes a client's hash into *hash at once, so that it counts towards the size limit. It
 // returns a Step.Prepare that refuses invalid base64 with etcd's error, or nil.
-func useHash(hash *string, hashedPassword string) func(Secrets) error {
+func prepareFromHash(hash *string, hashedPassword string) func(Secrets) error {
 	decoded, err := auth.DecodeHash(hashedPassword)
 	if err != nil {
 		return func(Secrets) error { return errNoPassword }
@@ -221,16 +221,16 @@ var (
 )
 
 // authChange is a call that goes through the log as it is.
-func authChange[Req any, Resp answer](method string, request func(Req) *pb.InternalRaftRequest) Unary[Req, Resp] {
+func authChange[Req any, Resp headerResponse](method string, request func(Req) *pb.InternalRaftRequest) Unary[Req, Resp] {
 	return Unary[Req, Resp]{
-		Method: method, Finish: applied[Req, Resp], scope: adminScope[Req],
+		Method: method, Finish: appliedResponse[Req, Resp], scope: adminScope[Req],
 		Begin: func(l Limits, r Req) (Step, error) { return proposeAuth(l, request(r)) },
 	}
 }
 
 // UserGet lists the roles of a user (Auth.UserGet). A user may ask for itself.
 var UserGet = Unary[*pb.AuthUserGetRequest, *pb.AuthUserGetResponse]{
-	Method: pb.Auth_UserGet_FullMethodName, Begin: linearized[*pb.AuthUserGetRequest],
+	Method: pb.Auth_UserGet_FullMethodName, Begin: beginLinearized[*pb.AuthUserGetRequest],
 	scope: adminScope[*pb.AuthUserGetRequest],
 	May:   func(a statemachine.Access, r *pb.AuthUserGetRequest) error { return a.SeeUser(r.GetName()) },
 	Finish: func(r *pb.AuthUserGetRequest, o Outcome) (*pb.AuthUserGetResponse, error) {
@@ -244,7 +244,7 @@ var UserGet = Unary[*pb.AuthUserGetRequest, *pb.AuthUserGetResponse]{
 
 // UserList lists all users (Auth.UserList).
 var UserList = Unary[*pb.AuthUserListRequest, *pb.AuthUserListResponse]{
-	Method: pb.Auth_UserList_FullMethodName, Begin: linearized[*pb.AuthUserListRequest], May: admin[*pb.AuthUserListRequest],
+	Method: pb.Auth_UserList_FullMethodName, Begin: beginLinearized[*pb.AuthUserListRequest], May: requireAdmin[*pb.AuthUserListRequest],
 	scope: adminScope[*pb.AuthUserListRequest],
 	Finish: func(_ *pb.AuthUserListRequest, o Outcome) (*pb.AuthUserListResponse, error) {
 		return &pb.AuthUserListResponse{Header: viewHeader(o), Users: o.View.Users()}, nil
@@ -253,7 +253,7 @@ var UserList = Unary[*pb.AuthUserListRequest, *pb.AuthUserListResponse]{
 
 // RoleGet lists what a role may do (Auth.RoleGet). A user may ask for the roles that it has.
 var RoleGet = Unary[*pb.AuthRoleGetRequest, *pb.AuthRoleGetResponse]{
-	Method: pb.Auth_RoleGet_FullMethodName, Begin: linearized[*pb.AuthRoleGetRequest],
+	Method: pb.Auth_RoleGet_FullMethodName, Begin: beginLinearized[*pb.AuthRoleGetRequest],
 	scope: adminScope[*pb.AuthRoleGetRequest],
 	May:   func(a statemachine.Access, r *pb.AuthRoleGetRequest) error { return a.SeeRole(r.GetRole()) },
 	Finish: func(r *pb.AuthRoleGetRequest, o Outcome) (*pb.AuthRoleGetResponse, error) {
@@ -270,32 +270,34 @@ var RoleGet = Unary[*pb.AuthRoleGetRequest, *pb.AuthRoleGetResponse]{
 
 // RoleList lists all roles (Auth.RoleList).
 var RoleList = Unary[*pb.AuthRoleListRequest, *pb.AuthRoleListResponse]{
-	Method: pb.Auth_RoleList_FullMethodName, Begin: linearized[*pb.AuthRoleListRequest], May: admin[*pb.AuthRoleListRequest],
+	Method: pb.Auth_RoleList_FullMethodName, Begin: beginLinearized[*pb.AuthRoleListRequest], May: requireAdmin[*pb.AuthRoleListRequest],
 	scope: adminScope[*pb.AuthRoleListRequest],
 	Finish: func(_ *pb.AuthRoleListRequest, o Outcome) (*pb.AuthRoleListResponse, error) {
 		return &pb.AuthRoleListResponse{Header: viewHeader(o), Roles: o.View.Roles()}, nil
 	},
 }
 
-func linearized[Req any](Limits, Req) (Step, error) { return Step{Need: Need{Kind: Linearize}}, nil }
+func beginLinearized[Req any](Limits, Req) (Step, error) {
+	return Step{Need: Need{Kind: Linearize}}, nil
+}
 
-// answer is what the state machine answers, with a header that has the revision only.
-type answer interface {
+// headerResponse is what the state machine answers, with a header that has the revision only.
+type headerResponse interface {
 	proto.Message
 	GetHeader() *pb.ResponseHeader
 }
 
-// applied answers with what the state machine has answered.
-func applied[Req any, Resp answer](_ Req, o Outcome) (Resp, error) {
+// appliedResponse answers with what the state machine has answered.
+func appliedResponse[Req any, Resp headerResponse](_ Req, o Outcome) (Resp, error) {
 	resp := o.Applied.Response.(Resp)
-	complete(resp.GetHeader(), o.Status)
+	fillHeader(resp.GetHeader(), o.Status)
 	return resp, nil
 }
 
-// admin is for those who have the role root.
-func admin[Req any](a statemachine.Access, _ Req) error { return a.Admin() }
+// requireAdmin is for those who have the role root.
+func requireAdmin[Req any](a statemachine.Access, _ Req) error { return a.Admin() }
 
-// anyUser is for all who have proved who they are.
-func anyUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
+// requireUser is for all who have proved who they are.
+func requireUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
 
-func viewHeader(o Outcome) *pb.ResponseHeader { return header(o.Status, o.View.Revision()) }
+func viewHeader(o Outcome) *pb.ResponseHeader { return newHeader(o.Status, o.View.Revision()) }

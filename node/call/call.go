@@ -57,10 +57,10 @@ type Step struct {
 	Prepare func(Secrets) error
 	// Known, unless nil, says that Prepare takes no time, as the password is known to be right.
 	Known func(Secrets) bool
-	// brings has a write weighed before it is proposed, as it brings stored values into memory: see
+	// loadsValues has a write weighed before it is proposed, as it brings stored values into memory: see
 	// Pending.weigh. heavy: more than a few. ranged: it is weighed by a linearized view, as a member
 	// that lags knows nothing of how much a range holds.
-	brings, heavy, ranged bool
+	loadsValues, loadsManyValues, ranged bool
 }
 
 // Outcome is what came of the way.
@@ -71,17 +71,17 @@ type Outcome struct {
 	Applied node.Applied // with Propose
 	// Revision, with Renew and TimeToLive, is that of the newest view before the leader was asked: what the answer's header says, so that it is
 	// not ahead of what the lease was seen alive at.
-	Revision int64
-	Lease    node.LeaseTTL // with TimeToLive; with Renew only its Granted, 0 if there is no such lease
-	Ends     []lessor.End  // with Linearize where it was asked for: Replica.LeaseEnds, as of after the view
-	Status   node.Status   // the answering member's, as of the answer; zero where the gate has refused the call
-	Limits   Limits
-	Tokens   Tokens
-	Secrets  Secrets
-	Memory   Memory // Gate.Memory
-	Recorder Recorder
-	pace     Pace
-	grant    *grant
+	Revision    int64
+	Lease       node.LeaseTTL // with TimeToLive; with Renew only its Granted, 0 if there is no such lease
+	Ends        []lessor.End  // with Linearize where it was asked for: Replica.LeaseEnds, as of after the view
+	Status      node.Status   // the answering member's, as of the answer; zero where the gate has refused the call
+	Limits      Limits
+	Tokens      Tokens
+	Secrets     Secrets
+	Memory      Memory // Gate.Memory
+	Recorder    Recorder
+	pace        Pace
+	reservation *reservation
 }
 
 // Unary is one call of the API: a request, and an answer.
@@ -109,23 +109,23 @@ type Unary[Req, Resp any] struct {
 	Tell func(a statemachine.Access, r Req, o Outcome) (Resp, error)
 	// scope says what a request touches. Nil: scopeData.
 	scope func(r Req) scope
-	// library says that its errors are told throughLibrary.
-	library bool
+	// libraryErrors says that its errors are told toClientLibraryError.
+	libraryErrors bool
 }
 
-func headRevision(at Local) int64 {
-	v := at.AcquireView()
+func headRevision(member Local) int64 {
+	v := member.AcquireView()
 	defer v.Release()
 	return v.Revision()
 }
 
-// header is an answer's header; revision is that of the state it speaks of.
-func header(s node.Status, revision int64) *pb.ResponseHeader {
+// newHeader is an answer's header; revision is that of the state it speaks of.
+func newHeader(s node.Status, revision int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm(),
 		Revision: revision}
 }
 
-// complete fills in the header of an applied request's answer, of which the state machine knows the revision only.
-func complete(h *pb.ResponseHeader, s node.Status) {
+// fillHeader fills in the header of an applied request's answer, of which the state machine knows the revision only.
+func fillHeader(h *pb.ResponseHeader, s node.Status) {
 	h.ClusterId, h.MemberId, h.RaftTerm = s.ClusterID, uint64(s.ID), s.ShownTerm()
 }

@@ -14,8 +14,8 @@ const Version = "3.7.3"
 // StorageVersion is reported where etcd reports the version of its storage schema.
 const StorageVersion = "3.7.0"
 
-// emptyBytes is reported for a store that holds nothing, in bytes: clients divide by the size, so it is never zero.
-const emptyBytes = 4 << 10
+// emptyStoreBytes is reported for a store that holds nothing, in bytes: clients divide by the size, so it is never zero.
+const emptyStoreBytes = 4 << 10
 
 // Status says how one member is (Maintenance.Status), from what it knows itself. Its errors are
 // what operators and tools look at: no leader, each alarm that is up, and which client asks for
@@ -23,16 +23,16 @@ const emptyBytes = 4 << 10
 var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	Method:   pb.Maintenance_Status_FullMethodName,
 	scope:    statusScope[*pb.StatusRequest],
-	Mends:    mends[*pb.StatusRequest],
+	Mends:    alwaysPriority[*pb.StatusRequest],
 	Learners: func(*pb.StatusRequest) bool { return true },
 	Begin:    func(Limits, *pb.StatusRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
-	May:      anyUser[*pb.StatusRequest],
+	May:      requireUser[*pb.StatusRequest],
 	Finish: func(_ *pb.StatusRequest, o Outcome) (*pb.StatusResponse, error) {
 		s := o.Status
 		total, inUse := o.View.Sizes()
-		total, inUse = total+emptyBytes, inUse+emptyBytes
+		total, inUse = total+emptyStoreBytes, inUse+emptyStoreBytes
 		resp := &pb.StatusResponse{
-			Header:           header(s, o.View.Revision()),
+			Header:           newHeader(s, o.View.Revision()),
 			Version:          Version,
 			StorageVersion:   StorageVersion,
 			DbSize:           total,

@@ -26,10 +26,10 @@ type fixedPace statemachine.GoOn
 func (p fixedPace) GoOnFor(time.Duration) statemachine.GoOn { return statemachine.GoOn(p) }
 
 func withPace[Req, Resp any](u Unary[Req, Resp], pace Pace) Unary[Req, Resp] {
-	tell := u.Tell
+	finish := u.Tell
 	u.Tell = func(a statemachine.Access, r Req, o Outcome) (Resp, error) {
 		o.pace = pace
-		return tell(a, r, o)
+		return finish(a, r, o)
 	}
 	return u
 }
@@ -46,16 +46,16 @@ type Memory interface {
 
 // memoryHook consults Gate.Memory for one call.
 type memoryHook struct {
-	memory Memory
-	from   int64 // the smallest response that it is asked about
-	taken  int64
+	memory   Memory
+	minBytes int64 // the smallest response that it is asked about
+	taken    int64
 }
 
 func (h *memoryHook) take(size, copies int64) bool {
-	if h.memory == nil || size < h.from {
+	if h.memory == nil || size < h.minBytes {
 		return true
 	}
-	h.end()
+	h.release()
 	if copies > 0 { // nothing is returned: the copies may outlive the call
 		return h.memory.Take(copies * size)
 	}
@@ -66,7 +66,7 @@ func (h *memoryHook) take(size, copies int64) bool {
 	return true
 }
 
-func (h *memoryHook) end() {
+func (h *memoryHook) release() {
 	if h.taken > 0 {
 		h.memory.Return(h.taken)
 		h.taken = 0
@@ -75,15 +75,15 @@ func (h *memoryHook) end() {
 
 // RoomForRevision reports whether Gate.Memory lets a watcher be sent a large revision in one
 // message. It is true if there is none.
-func (g *Gate) RoomForRevision(who *Caller, bytes int) bool {
-	return who.Copies == 0 || g.Memory == nil || g.Memory.Take(who.Copies*int64(bytes))
+func (g *Gate) RoomForRevision(caller *Caller, bytes int) bool {
+	return caller.Copies == 0 || g.Memory == nil || g.Memory.Take(caller.Copies*int64(bytes))
 }
 
 // streamBytes is what Gate.Memory is asked for a watch stream.
 const streamBytes = 16 << 10
 
-// roomForStream consults Gate.Memory about a stream.
-func (g *Gate) roomForStream(s *Stream) error {
+// checkStreamMemory consults Gate.Memory about a stream.
+func (g *Gate) checkStreamMemory(s *Stream) error {
 	if g.Memory == nil || s.Bytes == 0 || g.Memory.Take(s.Bytes) {
 		return nil
 	}

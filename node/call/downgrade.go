@@ -26,7 +26,7 @@ var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 		default:
 			return Step{}, status.Error(codes.Unknown, "etcdserver: unknown method")
 		}
-		target, err := downgradeTarget(r.GetVersion())
+		target, err := parseDowngradeTarget(r.GetVersion())
 		if err != nil {
 			return Step{}, err
 		}
@@ -36,33 +36,33 @@ var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 		set.Enabled, set.Ver = true, target
 		return propose(l, &pb.InternalRaftRequest{DowngradeInfoSet: set})
 	},
-	May: admin[*pb.DowngradeRequest],
+	May: requireAdmin[*pb.DowngradeRequest],
 	Finish: func(r *pb.DowngradeRequest, o Outcome) (*pb.DowngradeResponse, error) {
 		if r.GetAction() == pb.DowngradeRequest_VALIDATE {
 			if o.View.Downgrade().Enabled {
 				return nil, rpctypes.ErrGRPCDowngradeInProcess
 			}
-			return &pb.DowngradeResponse{Header: header(o.Status, o.View.Revision()), Version: version.Cluster(node.ClusterVersion)}, nil
+			return &pb.DowngradeResponse{Header: newHeader(o.Status, o.View.Revision()), Version: version.Cluster(node.ClusterVersion)}, nil
 		}
 		resp := o.Applied.Response.(*pb.DowngradeResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		resp.Version = version.Cluster(node.ClusterVersion)
 		return resp, nil
 	},
 }
 
-// downgradeTarget reads a version such as 3.6 or 3.6.1, and wants the one before the cluster's. What follows the minor version does not count.
-func downgradeTarget(text string) (string, error) {
-	asked, err := semver.NewVersion(text)
+// parseDowngradeTarget reads a version such as 3.6 or 3.6.1, and wants the one before the cluster's. What follows the minor version does not count.
+func parseDowngradeTarget(text string) (string, error) {
+	requested, err := semver.NewVersion(text)
 	if err != nil {
-		asked, err = semver.NewVersion(text + ".0")
+		requested, err = semver.NewVersion(text + ".0")
 	}
 	if err != nil {
 		return "", rpctypes.ErrGRPCWrongDowngradeVersionFormat
 	}
-	now := semver.New(node.ClusterVersion)
-	if asked.Major != now.Major || asked.Minor != now.Minor-1 {
+	current := semver.New(node.ClusterVersion)
+	if requested.Major != current.Major || requested.Minor != current.Minor-1 {
 		return "", rpctypes.ErrGRPCInvalidDowngradeTargetVersion
 	}
-	return (&semver.Version{Major: asked.Major, Minor: asked.Minor}).String(), nil
+	return (&semver.Version{Major: requested.Major, Minor: requested.Minor}).String(), nil
 }

@@ -26,34 +26,34 @@ const (
 	Backup
 )
 
-// longWork is the default of Limits.LongWork.
-const longWork = 256 << 10
+// defaultLongWorkBytes is the default of Limits.LongWork.
+const defaultLongWorkBytes = 256 << 10
 
-// work is the need to weigh a write, or to make an answer.
-func (p *Pending[Req, Resp]) work() Need {
+// workNeed is the need to weigh a write, or to make an answer.
+func (p *Pending[Req, Resp]) workNeed() Need {
 	n := Need{Kind: Work, Effort: p.step.Effort}
-	if n.Effort == Brief && (p.step.Kind != Propose || p.step.heavy) {
-		n.Effort = p.effort()
+	if n.Effort == Brief && (p.step.Kind != Propose || p.step.loadsManyValues) {
+		n.Effort = p.estimateEffort()
 	}
 	// Such a read may block a thread on the disk, so their number needs a bound.
 	if p.step.Kind != Propose && n.Effort == Aside && p.method.Weigh != nil {
-		n.Bytes = largeAnswer
+		n.Bytes = defaultLargeResponseBytes
 	}
 	return n
 }
 
-// effort weighs the request, by the view that it will read or else by the newest.
-func (p *Pending[Req, Resp]) effort() Effort {
+// estimateEffort weighs the request, by the view that it will read or else by the newest.
+func (p *Pending[Req, Resp]) estimateEffort() Effort {
 	if p.method.Weigh == nil {
 		return Aside
 	}
 	v := p.outcome.View
 	if v == nil {
-		v = p.at.AcquireView()
+		v = p.member.AcquireView()
 		defer v.Release()
 	}
 	switch bytes := p.method.Weigh(p.request, v); {
-	case bytes >= cmp.Or(p.gate.Limits.LongWork, longWork):
+	case bytes >= cmp.Or(p.gate.Limits.LongWork, defaultLongWorkBytes):
 		return Long
 	case bytes > 0:
 		return Aside
@@ -105,12 +105,12 @@ func weighSearch[Req interface{ GetPrefix() []byte }](r Req, v *statemachine.Vie
 // Pace is how a search lets others go on, and hears that its client has gone.
 type Pace interface {
 	// GoOnFor returns what a search asks whether it is to go on. 0: it may take any time.
-	GoOnFor(most time.Duration) statemachine.GoOn
+	GoOnFor(timeout time.Duration) statemachine.GoOn
 }
 
-func (o *Outcome) goOnFor(most time.Duration) statemachine.GoOn {
+func (o *Outcome) continueFunc(timeout time.Duration) statemachine.GoOn {
 	if o.pace == nil {
 		return nil
 	}
-	return o.pace.GoOnFor(most)
+	return o.pace.GoOnFor(timeout)
 }

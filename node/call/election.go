@@ -19,19 +19,19 @@ var (
 // Campaign waits until it is elected (Election.Campaign). It queues up as Lock does, and is answered, refused and cancelled as that
 // is; a lease that campaigns already keeps its place and gets the request's value. The header is that of the entry into the queue, and where that gave
 // a place its new value, of the state before, as etcd's. Where the key is gone while it waits the error is "election: not leader"; etcd would answer that it is elected.
-func Campaign(g *Gate, m Replica, who Caller, r *v3electionpb.CampaignRequest, done func(*v3electionpb.CampaignResponse, error)) (cancel func()) {
+func Campaign(g *Gate, m Replica, caller Caller, r *v3electionpb.CampaignRequest, done func(*v3electionpb.CampaignResponse, error)) (cancel func()) {
 	c := &contender{
-		gate: g, member: m, who: who, prefix: queuePrefix(r.GetName()), lease: r.GetLease(), value: r.GetValue(), expired: errNotLeader,
+		gate: g, member: m, caller: caller, prefix: queuePrefix(r.GetName()), lease: r.GetLease(), value: r.GetValue(), expiredErr: errNotLeader,
 	}
-	c.settle = func(_ *pb.ResponseHeader, err error) {
+	c.respond = func(_ *pb.ResponseHeader, err error) {
 		if err != nil {
-			done(nil, throughLibrary(err))
+			done(nil, toClientLibraryError(err))
 			return
 		}
-		if c.again {
+		if c.alreadyQueued {
 			c.header.Revision--
 		}
-		leader := &v3electionpb.LeaderKey{Name: r.GetName(), Key: c.key, Rev: c.create, Lease: c.lease}
+		leader := &v3electionpb.LeaderKey{Name: r.GetName(), Key: c.key, Rev: c.createRev, Lease: c.lease}
 		done(&v3electionpb.CampaignResponse{Header: c.header, Leader: leader}, nil)
 	}
 	return c.start(v3electionpb.Election_Campaign_FullMethodName)
@@ -39,25 +39,25 @@ func Campaign(g *Gate, m Replica, who Caller, r *v3electionpb.CampaignRequest, d
 
 // Proclaim gives the leader a new value, if it still leads (Election.Proclaim): else the error is "election: not leader". A leader key
 // without a lease gets one of 60 s, as in etcd. It begins in a turn, as Do; done is called once.
-func Proclaim(g *Gate, m Replica, who Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
-	g.admit(who, m, v3electionpb.Election_Proclaim_FullMethodName, missing(r.GetLeader()), func(who Caller, err error) {
+func Proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
+	g.admit(caller, m, v3electionpb.Election_Proclaim_FullMethodName, checkLeaderKey(r.GetLeader()), func(caller Caller, err error) {
 		if err != nil {
-			done(nil, throughLibrary(err))
+			done(nil, toClientLibraryError(err))
 			return
 		}
-		proclaim(g, m, who, r, done)
+		proclaim(g, m, caller, r, done)
 	})
 }
 
 // proclaim is Proclaim once the call is through the gate.
-func proclaim(g *Gate, m Replica, who Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
+func proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
 	leader := r.GetLeader()
 	put := func(lease int64) {
 		op := putOp(leader.GetKey(), r.GetValue(), lease)
-		ifLeader(g, m, who, leader, op, func(resp *pb.TxnResponse, err error) {
+		txnIfLeader(g, m, caller, leader, op, func(resp *pb.TxnResponse, err error) {
 			switch {
 			case err != nil:
-				done(nil, throughLibrary(err))
+				done(nil, toClientLibraryError(err))
 			case !resp.GetSucceeded():
 				done(nil, errNotLeader)
 			default:
@@ -69,9 +69,9 @@ func proclaim(g *Gate, m Replica, who Caller, r *v3electionpb.ProclaimRequest, d
 		put(leader.GetLease())
 		return
 	}
-	Do(g, m, who, &LeaseGrant, sessionLease(), func(resp *pb.LeaseGrantResponse, _ *Outcome, err error) {
+	Do(g, m, caller, &LeaseGrant, sessionLeaseRequest(), func(resp *pb.LeaseGrantResponse, _ *Outcome, err error) {
 		if err != nil {
-			done(nil, throughLibrary(err))
+			done(nil, toClientLibraryError(err))
 			return
 		}
 		put(resp.GetID())
@@ -79,16 +79,16 @@ func proclaim(g *Gate, m Replica, who Caller, r *v3electionpb.ProclaimRequest, d
 }
 
 // Resign ends a leadership: it deletes the leader's key, if that is still the same one (Election.Resign). It begins in a turn, as Do.
-func Resign(g *Gate, m Replica, who Caller, r *v3electionpb.ResignRequest, done func(*v3electionpb.ResignResponse, error)) {
+func Resign(g *Gate, m Replica, caller Caller, r *v3electionpb.ResignRequest, done func(*v3electionpb.ResignResponse, error)) {
 	leader := r.GetLeader()
-	g.admit(who, m, v3electionpb.Election_Resign_FullMethodName, missing(leader), func(who Caller, err error) {
+	g.admit(caller, m, v3electionpb.Election_Resign_FullMethodName, checkLeaderKey(leader), func(caller Caller, err error) {
 		if err != nil {
-			done(nil, throughLibrary(err))
+			done(nil, toClientLibraryError(err))
 			return
 		}
-		ifLeader(g, m, who, leader, deleteOp(leader.GetKey()), func(resp *pb.TxnResponse, err error) {
+		txnIfLeader(g, m, caller, leader, deleteOp(leader.GetKey()), func(resp *pb.TxnResponse, err error) {
 			if err != nil {
-				done(nil, throughLibrary(err))
+				done(nil, toClientLibraryError(err))
 				return
 			}
 			done(&v3electionpb.ResignResponse{Header: resp.GetHeader()}, nil)
@@ -96,30 +96,32 @@ func Resign(g *Gate, m Replica, who Caller, r *v3electionpb.ResignRequest, done 
 	})
 }
 
-// missing refuses a call of whoever leads that does not name its key.
-func missing(leader *v3electionpb.LeaderKey) error {
+// checkLeaderKey refuses a call of whoever leads that does not name its key.
+func checkLeaderKey(leader *v3electionpb.LeaderKey) error {
 	if leader == nil {
 		return errMissingLeaderKey
 	}
 	return nil
 }
 
-// ifLeader makes an operation on a leader's key, if that exists since the leader was elected.
-func ifLeader(g *Gate, m Replica, who Caller, leader *v3electionpb.LeaderKey, op *pb.RequestOp, done func(*pb.TxnResponse, error)) {
-	r := &pb.TxnRequest{Compare: []*pb.Compare{revisionIs(pb.Compare_CREATE, leader.GetKey(), leader.GetRev())}, Success: []*pb.RequestOp{op}}
-	Do(g, m, who, &Txn, r, func(resp *pb.TxnResponse, _ *Outcome, err error) { done(resp, err) })
+// txnIfLeader makes an operation on a leader's key, if that exists since the leader was elected.
+func txnIfLeader(g *Gate, m Replica, caller Caller, leader *v3electionpb.LeaderKey, op *pb.RequestOp, done func(*pb.TxnResponse, error)) {
+	r := &pb.TxnRequest{Compare: []*pb.Compare{revisionEquals(pb.Compare_CREATE, leader.GetKey(), leader.GetRev())}, Success: []*pb.RequestOp{op}}
+	Do(g, m, caller, &Txn, r, func(resp *pb.TxnResponse, _ *Outcome, err error) { done(resp, err) })
 }
 
 // Leader says who leads, linearized; "election: no leader" where nobody does (Election.Leader).
 var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
-	Method: v3electionpb.Election_Leader_FullMethodName, library: true,
+	Method: v3electionpb.Election_Leader_FullMethodName, libraryErrors: true,
 	Begin: func(Limits, *v3electionpb.LeaderRequest) (Step, error) {
 		return Step{Need: Need{Kind: Linearize}}, nil
 	},
-	Weigh: func(r *v3electionpb.LeaderRequest, v *statemachine.View) int64 { return weighRange(leading(r), v) },
-	May:   func(a statemachine.Access, r *v3electionpb.LeaderRequest) error { return mayRange(a, leading(r)) },
+	Weigh: func(r *v3electionpb.LeaderRequest, v *statemachine.View) int64 { return weighRange(leaderRange(r), v) },
+	May: func(a statemachine.Access, r *v3electionpb.LeaderRequest) error {
+		return authorizeRange(a, leaderRange(r))
+	},
 	Finish: func(r *v3electionpb.LeaderRequest, o Outcome) (*v3electionpb.LeaderResponse, error) {
-		a, err := Range.Finish(leading(r), o)
+		a, err := Range.Finish(leaderRange(r), o)
 		switch {
 		case err != nil:
 			return nil, err
@@ -130,6 +132,6 @@ var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
 	},
 }
 
-func leading(r *v3electionpb.LeaderRequest) *pb.RangeRequest {
-	return firstUnder(queuePrefix(r.GetName()))
+func leaderRange(r *v3electionpb.LeaderRequest) *pb.RangeRequest {
+	return firstCreatedRequest(queuePrefix(r.GetName()))
 }

@@ -17,12 +17,12 @@ import (
 var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus]{
 	Method:   inspectpb.Shadow_Status_FullMethodName,
 	scope:    statusScope[*inspectpb.ShadowStatusRequest],
-	Mends:    mends[*inspectpb.ShadowStatusRequest],
-	Learners: everywhere[*inspectpb.ShadowStatusRequest],
+	Mends:    alwaysPriority[*inspectpb.ShadowStatusRequest],
+	Learners: servedByLearners[*inspectpb.ShadowStatusRequest],
 	Begin: func(Limits, *inspectpb.ShadowStatusRequest) (Step, error) {
 		return Step{Need: Need{Kind: Work}}, nil
 	},
-	May:    admin[*inspectpb.ShadowStatusRequest],
+	May:    requireAdmin[*inspectpb.ShadowStatusRequest],
 	Finish: shadowStatus[*inspectpb.ShadowStatusRequest],
 }
 
@@ -31,9 +31,9 @@ var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus
 var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
 	Method: inspectpb.Shadow_Command_FullMethodName,
 	scope:  adminScope[*inspectpb.ShadowCommand],
-	Mends:  mends[*inspectpb.ShadowCommand],
+	Mends:  alwaysPriority[*inspectpb.ShadowCommand],
 	Begin: func(_ Limits, r *inspectpb.ShadowCommand) (Step, error) {
-		f, err := followFor(r)
+		f, err := followProposal(r)
 		if err != nil {
 			return Step{}, err
 		}
@@ -42,12 +42,12 @@ var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
 	Finish: shadowStatus[*inspectpb.ShadowCommand],
 }
 
-// bumpMost is how many revisions a forced promotion may skip. No source makes so many, and clients
+// maxRevisionBump is how many revisions a forced promotion may skip. No source makes so many, and clients
 // that read numbers as floats still tell one revision from the next.
-const bumpMost int64 = 1e15
+const maxRevisionBump int64 = 1e15
 
-// followFor is what a command proposes.
-func followFor(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
+// followProposal is what a command proposes.
+func followProposal(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
 	deadline := r.GetDeadlineMs()
 	if deadline != 0 && (deadline < 3_000 || deadline > 3_600_000) {
 		return nil, status.Error(codes.InvalidArgument, "detcd: the deadline must be from 3s to 1h")
@@ -68,9 +68,9 @@ func followFor(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
 	case inspectpb.ShadowCommand_ABORT:
 		return &statemachine.Follow{Kind: statemachine.FollowAbort}, nil
 	case inspectpb.ShadowCommand_FORCE:
-		if bump := r.GetBumpRevision(); bump < 1 || bump > bumpMost {
+		if bump := r.GetBumpRevision(); bump < 1 || bump > maxRevisionBump {
 			return nil, status.Errorf(codes.InvalidArgument,
-				"detcd: a forced promotion skips from 1 to %d revisions, not %d", bumpMost, bump)
+				"detcd: a forced promotion skips from 1 to %d revisions, not %d", maxRevisionBump, bump)
 		}
 		return &statemachine.Follow{Kind: statemachine.FollowForce, Revision: r.GetBumpRevision()}, nil
 	}
@@ -89,49 +89,49 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 		s.FinalRevision = f.Final
 	}
 	// A promotion drops the source's URLs from the state. detcdctl needs them to detect a rollback.
-	if given := o.Status.Follow.Endpoints; f.Phase == statemachine.Promoted && given != "" {
-		s.SourceEndpoints = strings.Split(given, ",")
+	if endpoints := o.Status.Follow.Endpoints; f.Phase == statemachine.Promoted && endpoints != "" {
+		s.SourceEndpoints = strings.Split(endpoints, ",")
 	}
 	if !f.Phase.Follows() {
 		return s, nil
 	}
-	s.Cancelled = text(f.Promotion.Cancelled)
-	s.Dissent = text(f.Promotion.Dissent)
-	own := o.Status.Follow
-	s.SourceRevision, s.SourceProblem = own.SourceRevision, text(own.Problem)
-	s.BehindMs, s.Stopped, s.Trouble = own.Behind.Milliseconds(), text(f.Stopped), text(f.Trouble)
+	s.Cancelled = validUTF8(f.Promotion.Cancelled)
+	s.Dissent = validUTF8(f.Promotion.Dissent)
+	local := o.Status.Follow
+	s.SourceRevision, s.SourceProblem = local.SourceRevision, validUTF8(local.Problem)
+	s.BehindMs, s.Stopped, s.Trouble = local.Behind.Milliseconds(), validUTF8(f.Stopped), validUTF8(f.Trouble)
 	for _, m := range f.Source.Members {
 		s.SourceMembers = append(s.SourceMembers,
 			&inspectpb.SourceMember{Id: m.ID, Name: m.Name, Endpoint: m.Endpoint})
 	}
-	for _, why := range append(f.Obstacles(), ownObstacles(&o)...) {
-		s.Obstacles = append(s.Obstacles, text(why))
+	for _, reason := range append(f.Obstacles(), localObstacles(&o)...) {
+		s.Obstacles = append(s.Obstacles, validUTF8(reason))
 	}
 	return s, nil
 }
 
-// text mends what quotes the words of another server: an answer's strings must be UTF-8.
-func text(s string) string { return strings.ToValidUTF8(s, "?") }
+// validUTF8 mends what quotes the words of another server: an answer's strings must be UTF-8.
+func validUTF8(s string) string { return strings.ToValidUTF8(s, "?") }
 
-// ownObstacles are what would have this member refuse writes after a promotion. As a shadow it
+// localObstacles are what would have this member refuse writes after a promotion. As a shadow it
 // takes over all that the source has accepted, so nothing else shows them.
-func ownObstacles(o *Outcome) (why []string) {
+func localObstacles(o *Outcome) (obstacles []string) {
 	if size, _ := o.View.Sizes(); o.Limits.QuotaBytes > 0 && size >= o.Limits.QuotaBytes {
-		why = append(why, fmt.Sprintf("the data takes %d bytes, and the quota of member %x is %d: "+
+		obstacles = append(obstacles, fmt.Sprintf("the data takes %d bytes, and the quota of member %x is %d: "+
 			"raise its --quota-backend-bytes, or compact the source",
 			size, uint64(o.Status.ID), o.Limits.QuotaBytes))
 	}
 	if o.Status.Short {
-		why = append(why, fmt.Sprintf("member %x has too little memory or disk to store more: its "+
+		obstacles = append(obstacles, fmt.Sprintf("member %x has too little memory or disk to store more: its "+
 			"log says which", uint64(o.Status.ID)))
 	}
 	for _, a := range o.View.Alarms() {
-		mend := "free space, and disarm the alarm"
+		remedy := "free space, and disarm the alarm"
 		if a.GetAlarm() == pb.AlarmType_CORRUPT {
-			mend = "replace that member, and disarm the alarm"
+			remedy = "replace that member, and disarm the alarm"
 		}
-		why = append(why, fmt.Sprintf("the shadow itself has the alarm %v for member %x: %s",
-			a.GetAlarm(), a.GetMemberID(), mend))
+		obstacles = append(obstacles, fmt.Sprintf("the shadow itself has the alarm %v for member %x: %s",
+			a.GetAlarm(), a.GetMemberID(), remedy))
 	}
-	return why
+	return obstacles
 }

@@ -35,22 +35,22 @@ type Caller struct {
 	// Copies is how many more times its encoded size a response takes if the transport buffers it
 	// whole, as for JSON. 0 means that it leaves as it is encoded.
 	Copies int64
-	// known: it has been found out already whose the token is; unproved is why nobody's, or nil.
-	known bool
-	// inner marks a call that another call makes.
-	inner    bool
-	unproved error
+	// authenticated: it has been found out already whose the token is; unproved is why nobody's, or nil.
+	authenticated bool
+	// nested marks a call that another call makes.
+	nested  bool
+	authErr error
 }
 
-// inside is the caller of the calls that a call makes on its way. The client's condition was checked as the first one entered, and who the caller is, too.
-func (c Caller) inside() Caller {
-	c.RequiresLeader, c.known, c.unproved = false, true, nil
-	c.inner = true
+// forNestedCalls is the caller of the calls that a call makes on its way. The client's condition was checked as the first one entered, and who the caller is, too.
+func (c Caller) forNestedCalls() Caller {
+	c.RequiresLeader, c.authenticated, c.authErr = false, true, nil
+	c.nested = true
 	return c
 }
 
-// gone says why the client waits no longer; nil: it waits.
-func (c *Caller) gone() error {
+// canceledErr says why the client waits no longer; nil: it waits.
+func (c *Caller) canceledErr() error {
 	if c.Patience == nil {
 		return nil
 	}
@@ -79,7 +79,7 @@ type Gate struct {
 	// Log is told when the quota is used up. Nil: nobody is.
 	Log port.Logger
 	// Entered is told of every call as it comes, before anything is decided on it. Nil: nobody is.
-	Entered func(who Caller, method string)
+	Entered func(caller Caller, method string)
 	// Admit refuses the methods that a starting member does not serve yet. Nil admits all.
 	Admit func(method string) error
 	// Tokens reads and makes what clients prove with who they are. Nil: no client has any.
@@ -126,33 +126,33 @@ var (
 	markCorrupt  = mark.Staged("a member whose state is known to be corrupt refuses a call")
 )
 
-// enter checks the member. learners says that learners serve the call. Where the call is to wait
+// checkMember checks the member. learners says that learners serve the call. Where the call is to wait
 // for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
-func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
-	learners bool) (awaits bool, _ error) {
+func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callScope scope,
+	learnerServes bool) (awaitLeader bool, _ error) {
 	if g.Entered != nil {
-		g.Entered(who, method)
+		g.Entered(caller, method)
 	}
 	if g.Admit != nil {
 		if err := g.Admit(method); err != nil {
 			return false, err
 		}
 	}
-	if s.Corrupt && touches == scopeData {
+	if s.Corrupt && callScope == scopeData {
 		markCorrupt.Hit()
 		if s.Failed != nil {
 			return false, node.ErrElsewhere // so that clients go to the others by themselves
 		}
 		return false, rpctypes.ErrGRPCCorrupt
 	}
-	if s.Follow.Phase == statemachine.Copying && touches != scopeStatus {
+	if s.Follow.Phase == statemachine.Copying && callScope != scopeStatus {
 		return false, statemachine.ErrCopying
 	}
-	if s.Learner && !learners {
+	if s.Learner && !learnerServes {
 		markLearner.Hit()
 		return false, rpctypes.ErrGRPCNotSupportedForLearner
 	}
-	if !who.RequiresLeader || s.Leader != 0 {
+	if !caller.RequiresLeader || s.Leader != 0 {
 		return false, nil
 	}
 	if s.ExpectsLeader {
@@ -162,85 +162,85 @@ func (g *Gate) enter(who Caller, s *node.Status, method string, touches scope,
 	return false, rpctypes.ErrGRPCNoLeader
 }
 
-var markBehind = mark.Rare("a member is shown a token that is newer than its state")
+var markTokenAhead = mark.Rare("a member is shown a token that is newer than its state")
 
-// know finds whose the token is. For the calls that go through the log it also brings the caller up to date: a proof that is valid by this member's state
+// authenticate finds whose the token is. For the calls that go through the log it also brings the caller up to date: a proof that is valid by this member's state
 // is as good as a new one. So the callers of a batch are few. level says that the member holds everything that was acknowledged before the call: then no token can be newer.
-func (g *Gate) know(who *Caller, at Local, level bool) error {
-	if who.known || who.Token == "" || g.Tokens == nil {
-		return who.unproved
+func (g *Gate) authenticate(caller *Caller, member Local, caughtUp bool) error {
+	if caller.authenticated || caller.Token == "" || g.Tokens == nil {
+		return caller.authErr
 	}
-	v := at.AcquireView()
+	v := member.AcquireView()
 	defer v.Release()
-	got, err := g.Tokens.Read(v, who.Token)
+	user, err := g.Tokens.Read(v, caller.Token)
 	if errors.Is(err, ErrBehind) {
-		markBehind.Hit()
-		if on, _ := v.Auth(); level && on {
+		markTokenAhead.Hit()
+		if on, _ := v.Auth(); caughtUp && on {
 			return rpctypes.ErrGRPCInvalidAuthToken // it rests on what there is not
-		} else if level {
+		} else if caughtUp {
 			return nil
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if got != (statemachine.Caller{}) {
-		if err := v.Access(got).Known(); err != nil {
+	if user != (statemachine.Caller{}) {
+		if err := v.Access(user).Known(); err != nil {
 			return err
 		}
-		_, got.AuthRevision = v.Auth()
+		_, user.AuthRevision = v.Auth()
 	}
-	who.Caller = got
+	caller.Caller = user
 	return nil
 }
 
 // Prove authenticates ahead, for a call that begins in one of the member's turns: there is no time there to look at signatures. What it has found counts once the step comes. behind
 // says that the member must catch up first, by a linearized read; level, that it has done so.
-func (g *Gate) Prove(who Caller, at Local, level bool) (_ Caller, behind bool) {
-	err := g.know(&who, at, level)
+func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behind bool) {
+	err := g.authenticate(&caller, member, caughtUp)
 	if errors.Is(err, ErrBehind) {
-		return who, true
+		return caller, true
 	}
-	who.known, who.unproved = true, err
-	return who, false
+	caller.authenticated, caller.authErr = true, err
+	return caller, false
 }
 
-// markAstray is out of the simulator's reach: nobody deletes files there while a member runs.
-var markAstray = mark.Staged("a member whose files went away refuses a write")
+// markFilesMissing is out of the simulator's reach: nobody deletes files there while a member runs.
+var markFilesMissing = mark.Staged("a member whose files went away refuses a write")
 
-// refuseWrite refuses what would have to be written by a member that can't. The request has not
+// checkWritable refuses what would have to be written by a member that can't. The request has not
 // left it, so clients may safely make it again. They do so at another member if there is one that
 // votes. What ends something that was begun before goes on: another member may still write it.
-func (g *Gate) refuseWrite(way Kind, at Local) error {
-	if g.Astray == nil || way != Propose && way != ChangeMembers && way != Tidy {
+func (g *Gate) checkWritable(kind Kind, member Local) error {
+	if g.Astray == nil || kind != Propose && kind != ChangeMembers && kind != Tidy {
 		return nil
 	}
-	if _, owed := at.(owing); owed {
+	if _, exempt := member.(exemptReplica); exempt {
 		return nil
 	}
-	why := g.Astray()
-	if why == nil {
+	writeErr := g.Astray()
+	if writeErr == nil {
 		return nil
 	}
-	markAstray.Hit()
-	v, self := at.AcquireView(), uint64(at.Status().ID)
+	markFilesMissing.Hit()
+	v, self := member.AcquireView(), uint64(member.Status().ID)
 	defer v.Release()
 	otherVoter := func(m statemachine.MemberInfo) bool { return m.ID != self && m.Votes() }
-	if way != Tidy && slices.ContainsFunc(v.Members(), otherVoter) {
+	if kind != Tidy && slices.ContainsFunc(v.Members(), otherVoter) {
 		return node.ErrElsewhere
 	}
-	return status.Error(codes.Unavailable, "detcd: "+why.Error())
+	return status.Error(codes.Unavailable, "detcd: "+writeErr.Error())
 }
 
 var markShadowRefuses = mark.Rare("a shadow refuses a write")
 
-// refuseInShadow refuses what belongs to a shadow's source. The log would refuse it, too, but for a
+// checkShadowWrite refuses what belongs to a shadow's source. The log would refuse it, too, but for a
 // renewal, which does not go there.
-func refuseInShadow(need *Need, at Local) error {
+func checkShadowWrite(need *Need, member Local) error {
 	if need.Kind != Renew && (need.Kind != Propose || !statemachine.BelongsToSource(need.Request)) {
 		return nil
 	}
-	v := at.AcquireView()
+	v := member.AcquireView()
 	defer v.Release()
 	if f := v.Following(); f.Phase.Follows() {
 		markShadowRefuses.Hit()
@@ -249,42 +249,42 @@ func refuseInShadow(need *Need, at Local) error {
 	return nil
 }
 
-func (g *Gate) log(msg string, kv ...any) {
+func (g *Gate) warn(msg string, kv ...any) {
 	if g.Log != nil {
 		g.Log.Log(port.Warn, msg, kv...)
 	}
 }
 
-// pass authenticates a call that is no Unary. It returns the caller of the calls that this one makes on its way, each of which is judged.
-func (g *Gate) pass(who Caller, at Local) (Caller, error) {
-	if err := g.know(&who, at, false); err != nil {
-		return who, err
+// authenticateOuter authenticates a call that is no Unary. It returns the caller of the calls that this one makes on its way, each of which is judged.
+func (g *Gate) authenticateOuter(caller Caller, member Local) (Caller, error) {
+	if err := g.authenticate(&caller, member, false); err != nil {
+		return caller, err
 	}
-	return who.inside(), nil
+	return caller.forNestedCalls(), nil
 }
 
 // admit takes a call that waits for others through the gate, in a turn. shape is what is wrong with
 // its request, if anything is; the rest of that, those calls judge that it makes on its way. then
 // is given the caller of these, or the call's error: at once, or in a later turn where the call
 // waits for a leader.
-func (g *Gate) admit(who Caller, m Replica, method string, shape error, then func(Caller, error)) {
-	goOn := func(err error) {
+func (g *Gate) admit(caller Caller, m Replica, method string, validationErr error, next func(Caller, error)) {
+	proceed := func(err error) {
 		if err == nil {
-			err = shape
+			err = validationErr
 		}
 		if err != nil {
-			then(who, err)
+			next(caller, err)
 			return
 		}
-		then(g.pass(who, m))
+		next(g.authenticateOuter(caller, m))
 	}
 	s := m.Status()
-	awaits, err := g.enter(who, &s, method, scopeData, false)
-	if awaits {
-		m.AwaitLeader(goOn)
+	awaitLeader, err := g.checkMember(caller, &s, method, scopeData, false)
+	if awaitLeader {
+		m.AwaitLeader(proceed)
 		return
 	}
-	goOn(err)
+	proceed(err)
 }
 
 // Stream is a kind of stream that goes on for as long as its client likes.
@@ -300,19 +300,19 @@ type Stream struct {
 }
 
 // Open admits a stream. It returns the caller of what the stream's messages ask for.
-func (g *Gate) Open(who Caller, at Local, s *Stream) (Caller, error) {
-	now := at.Status()
-	if _, err := g.enter(who, &now, s.Method, scopeData, s.Learners); err != nil {
-		return who, err
+func (g *Gate) Open(caller Caller, member Local, s *Stream) (Caller, error) {
+	memberStatus := member.Status()
+	if _, err := g.checkMember(caller, &memberStatus, s.Method, scopeData, s.Learners); err != nil {
+		return caller, err
 	}
-	if err := g.roomForStream(s); err != nil {
-		return who, err
+	if err := g.checkStreamMemory(s); err != nil {
+		return caller, err
 	}
 	if s.Anonymous {
-		who.RequiresLeader = false // the condition was checked
-		return who, nil
+		caller.RequiresLeader = false // the condition was checked
+		return caller, nil
 	}
-	return g.pass(who, at)
+	return g.authenticateOuter(caller, member)
 }
 
 // The end of a client's patience, as whoever waits for a call reports it (Result.Err). What the client is told depends on what was waited for.
@@ -323,15 +323,15 @@ var (
 
 // Impatient is what a client is told that waited no longer; other errors are told as they are. Where the log was waited for, etcd has errors of its own: nobody
 // knows whether the request was applied.
-func Impatient(err error, way Kind) error {
-	if way == ChangeMembers {
-		way = Propose
+func Impatient(err error, kind Kind) error {
+	if kind == ChangeMembers {
+		kind = Propose
 	}
 	gone, late := errors.Is(err, ErrClientGone), errors.Is(err, ErrClientLate)
 	switch {
-	case gone && way == Propose:
+	case gone && kind == Propose:
 		return rpctypes.ErrGRPCCanceled
-	case late && way == Propose:
+	case late && kind == Propose:
 		return rpctypes.ErrGRPCTimeout
 	case gone:
 		return status.Error(codes.Canceled, "context canceled")

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// historyVersions is how many versions an answer has if nobody says it.
-	historyVersions = 100
-	// historyBytes is about how large an answer gets. Who wants more asks again.
-	historyBytes = 512 << 10
+	// defaultHistoryLimit is how many versions an answer has if nobody says it.
+	defaultHistoryLimit = 100
+	// maxHistoryBytes is about how large an answer gets. Who wants more asks again.
+	maxHistoryBytes = 512 << 10
 )
 
 // History has the versions of a key, the newest first, and who wrote them (Inspect.History).
@@ -29,7 +29,7 @@ var History = Unary[*inspectpb.HistoryRequest, *inspectpb.HistoryResponse]{
 	Tell: func(a statemachine.Access, r *inspectpb.HistoryRequest, o Outcome) (*inspectpb.HistoryResponse, error) {
 		found, more, err := o.View.Past(statemachine.PastQuery{
 			Key: r.GetKey(), Before: r.GetBefore(), KeysOnly: r.GetWithoutValues(),
-			Most: cmp.Or(max(int(r.GetLimit()), 0), historyVersions), Bytes: historyBytes,
+			Most: cmp.Or(max(int(r.GetLimit()), 0), defaultHistoryLimit), Bytes: maxHistoryBytes,
 		})
 		if err != nil {
 			return nil, err

@@ -23,39 +23,39 @@ func (a RangeAnswer) Response() *pb.RangeResponse {
 
 // Range reads keys (KV.Range): linearized, unless it is serializable.
 var Range = Unary[*pb.RangeRequest, RangeAnswer]{
-	Method: pb.KV_Range_FullMethodName, Learners: (*pb.RangeRequest).GetSerializable, Mends: asksForHealth,
+	Method: pb.KV_Range_FullMethodName, Learners: (*pb.RangeRequest).GetSerializable, Mends: isHealthCheck,
 	Begin: func(_ Limits, r *pb.RangeRequest) (Step, error) {
 		if err := statemachine.CheckRange(r); err != nil {
 			return Step{}, err
 		}
-		return Step{Need: Need{Kind: reading(r.GetSerializable())}}, nil
+		return Step{Need: Need{Kind: readKind(r.GetSerializable())}}, nil
 	},
-	May: mayRange, Weigh: weighRange,
+	May: authorizeRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (RangeAnswer, error) {
 		result, err := o.View.Range(r)
 		if err == nil {
-			err = o.load(result)
+			err = o.loadValues(result)
 		}
 		if err != nil {
 			return RangeAnswer{}, err
 		}
-		return RangeAnswer{Header: header(o.Status, o.View.Revision()), Result: result}, nil
+		return RangeAnswer{Header: newHeader(o.Status, o.View.Revision()), Result: result}, nil
 	},
 }
 
-// load brings the values of an answer. Those of a large list stay compressed until they are sent.
-func (o *Outcome) load(answer *statemachine.RangeResult) error {
-	packed := answer.Len() > 1 && answer.Size() >= o.Limits.largeAnswer()
-	if err := o.grant.reserveRange(answer, true, packed); err != nil {
+// loadValues brings the values of an answer. Those of a large list stay compressed until they are sent.
+func (o *Outcome) loadValues(result *statemachine.RangeResult) error {
+	packed := result.Len() > 1 && result.Size() >= o.Limits.largeResponseBytes()
+	if err := o.reservation.reserveRange(result, true, packed); err != nil {
 		return err
 	}
 	if packed {
-		return answer.LoadPacked()
+		return result.LoadPacked()
 	}
-	return answer.Load()
+	return result.Load()
 }
 
-func mayRange(a statemachine.Access, r *pb.RangeRequest) error {
+func authorizeRange(a statemachine.Access, r *pb.RangeRequest) error {
 	return a.Read(r.GetKey(), r.GetRangeEnd())
 }
 
@@ -70,7 +70,7 @@ var Put = Unary[*pb.PutRequest, *pb.PutResponse]{
 	},
 	Finish: func(_ *pb.PutRequest, o Outcome) (*pb.PutResponse, error) {
 		resp := o.Applied.Response.(*pb.PutResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -86,7 +86,7 @@ var DeleteRange = Unary[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]{
 	},
 	Finish: func(_ *pb.DeleteRangeRequest, o Outcome) (*pb.DeleteRangeResponse, error) {
 		resp := o.Applied.Response.(*pb.DeleteRangeResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -99,7 +99,7 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 			return Step{}, err
 		}
 		if statemachine.IsReadOnly(r) {
-			return Step{Need: Need{Kind: reading(mayBeStale(r))}}, nil
+			return Step{Need: Need{Kind: readKind(isTxnSerializable(r))}}, nil
 		}
 		return propose(l, &pb.InternalRaftRequest{Txn: r})
 	},
@@ -107,14 +107,14 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 	Finish: func(r *pb.TxnRequest, o Outcome) (*pb.TxnResponse, error) {
 		if o.View == nil {
 			resp := o.Applied.Response.(*pb.TxnResponse)
-			complete(resp.GetHeader(), o.Status)
+			fillHeader(resp.GetHeader(), o.Status)
 			return resp, nil
 		}
-		resp, err := o.View.TxnIfRoom(r, o.grant.reserveMessage)
+		resp, err := o.View.TxnIfRoom(r, o.reservation.reserveMessage)
 		if err != nil {
 			return nil, err
 		}
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -122,19 +122,19 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 // Compact forgets history (KV.Compact). From its place in the log on, what is compacted can't be read any more. The memory is freed after that, in small steps. The
 // answer to a physical compaction waits for that.
 var Compact = Unary[*pb.CompactionRequest, *pb.CompactionResponse]{
-	Method: pb.KV_Compact_FullMethodName, Mends: mends[*pb.CompactionRequest],
+	Method: pb.KV_Compact_FullMethodName, Mends: alwaysPriority[*pb.CompactionRequest],
 	Begin: func(l Limits, r *pb.CompactionRequest) (Step, error) {
 		return propose(l, &pb.InternalRaftRequest{Compaction: r})
 	},
 	Finish: func(_ *pb.CompactionRequest, o Outcome) (*pb.CompactionResponse, error) {
 		resp := o.Applied.Response.(*pb.CompactionResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
 
-// reading is what a read needs.
-func reading(serializable bool) Kind {
+// readKind is what a read needs.
+func readKind(serializable bool) Kind {
 	if serializable {
 		return Work
 	}
@@ -146,12 +146,12 @@ func propose(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 		return Step{}, rpctypes.ErrGRPCRequestTooLarge
 	}
 	values, ranged := statemachine.Reach(r)
-	return Step{Need: Need{Kind: Propose, Request: r}, brings: values > 0, heavy: ranged || values > lightValues, ranged: ranged}, nil
+	return Step{Need: Need{Kind: Propose, Request: r}, loadsValues: values > 0, loadsManyValues: ranged || values > maxBriefValues, ranged: ranged}, nil
 }
 
-// mayBeStale says whether a read-only transaction may be answered from an old state. A transaction that holds another one may not: etcd puts those through the log,
+// isTxnSerializable says whether a read-only transaction may be answered from an old state. A transaction that holds another one may not: etcd puts those through the log,
 // so nobody expects a stale answer from them.
-func mayBeStale(r *pb.TxnRequest) bool {
+func isTxnSerializable(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
 			if !op.GetRequestRange().GetSerializable() {

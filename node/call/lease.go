@@ -16,8 +16,8 @@ import (
 // MinLeaseTTL is the least TTL of a lease, in seconds, for an election timeout in ticks of that length: as etcd, one and a half times the
 // timeout, rounded up, so that an election ends no lease.
 func MinLeaseTTL(tick time.Duration, electionTicks int) int64 {
-	least := time.Duration(3*electionTicks/2) * tick
-	return int64((least + time.Second - 1) / time.Second)
+	minTTL := time.Duration(3*electionTicks/2) * tick
+	return int64((minTTL + time.Second - 1) / time.Second)
 }
 
 // LeaseGrant creates a lease (Lease.LeaseGrant). A TTL below the least is raised to that, and the answer says so; without an id the
@@ -32,7 +32,7 @@ var LeaseGrant = Unary[*pb.LeaseGrantRequest, *pb.LeaseGrantResponse]{
 	},
 	Finish: func(_ *pb.LeaseGrantRequest, o Outcome) (*pb.LeaseGrantResponse, error) {
 		resp := o.Applied.Response.(*pb.LeaseGrantResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -45,7 +45,7 @@ var LeaseRevoke = Unary[*pb.LeaseRevokeRequest, *pb.LeaseRevokeResponse]{
 	},
 	Finish: func(_ *pb.LeaseRevokeRequest, o Outcome) (*pb.LeaseRevokeResponse, error) {
 		resp := o.Applied.Response.(*pb.LeaseRevokeResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -53,17 +53,17 @@ var LeaseRevoke = Unary[*pb.LeaseRevokeRequest, *pb.LeaseRevokeResponse]{
 // LeaseKeepAlive gives a lease its full TTL again: what one message on a Lease.LeaseKeepAlive stream means. TTL 0 in the answer says that
 // there is no such lease.
 var LeaseKeepAlive = Unary[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]{
-	Method: pb.Lease_LeaseKeepAlive_FullMethodName, Mends: mends[*pb.LeaseKeepAliveRequest],
+	Method: pb.Lease_LeaseKeepAlive_FullMethodName, Mends: alwaysPriority[*pb.LeaseKeepAliveRequest],
 	Begin: func(_ Limits, r *pb.LeaseKeepAliveRequest) (Step, error) {
 		return Step{Need: Need{Kind: Renew, Lease: r.GetID()}}, nil
 	},
 	May: func(a statemachine.Access, r *pb.LeaseKeepAliveRequest) error { return a.Renew(r.GetID()) },
 	Finish: func(r *pb.LeaseKeepAliveRequest, o Outcome) (*pb.LeaseKeepAliveResponse, error) {
-		return &pb.LeaseKeepAliveResponse{Header: header(o.Status, o.Revision), ID: r.GetID(), TTL: o.Lease.Granted}, nil
+		return &pb.LeaseKeepAliveResponse{Header: newHeader(o.Status, o.Revision), ID: r.GetID(), TTL: o.Lease.Granted}, nil
 	},
 }
 
-var markTimeOfEnded = mark.Rare("a lease ends between the leader's word on it and the look at its keys")
+var markExpiredBeforeKeys = mark.Rare("a lease ends between the leader's word on it and the look at its keys")
 
 // LeaseTimeToLive says how much is left of a lease, and which keys are attached to it (Lease.LeaseTimeToLive). TTL -1 in the answer says
 // that there is no such lease.
@@ -79,14 +79,14 @@ var LeaseTimeToLive = Unary[*pb.LeaseTimeToLiveRequest, *pb.LeaseTimeToLiveRespo
 		return a.Known()
 	},
 	Finish: func(r *pb.LeaseTimeToLiveRequest, o Outcome) (*pb.LeaseTimeToLiveResponse, error) {
-		resp := &pb.LeaseTimeToLiveResponse{Header: header(o.Status, o.Revision), ID: r.GetID(), TTL: -1}
+		resp := &pb.LeaseTimeToLiveResponse{Header: newHeader(o.Status, o.Revision), ID: r.GetID(), TTL: -1}
 		if !o.Lease.Found {
 			return resp, nil
 		}
 		if o.View != nil {
 			resp.Header.Revision = o.View.Revision()
 			if _, ok := o.View.Lease(r.GetID()); !ok {
-				markTimeOfEnded.Hit()
+				markExpiredBeforeKeys.Hit()
 				return resp, nil // it ended after the leader had answered
 			}
 			resp.Keys = o.View.LeaseKeys(r.GetID())
@@ -106,7 +106,7 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 	},
 	May: func(a statemachine.Access, _ *pb.LeaseLeasesRequest) error { return a.SeeLeases() },
 	Finish: func(_ *pb.LeaseLeasesRequest, o Outcome) (*pb.LeaseLeasesResponse, error) {
-		resp := &pb.LeaseLeasesResponse{Header: header(o.Status, o.View.Revision())}
+		resp := &pb.LeaseLeasesResponse{Header: newHeader(o.Status, o.View.Revision())}
 		resp.Leases = make([]*pb.LeaseStatus, 0, o.View.LeaseCount())
 		slices.SortFunc(o.Ends, func(a, b lessor.End) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
 		listed := make(map[int64]bool, len(o.Ends))

@@ -15,22 +15,22 @@ import (
 // This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
 
 var (
-	markReplacedAgain = mark.Rare("a member that lost its data asks again, and was replaced already")
-	markReplacedHalf  = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
+	markAlreadyReplaced = mark.Rare("a member that lost its data asks again, and was replaced already")
+	markRemovedNotAdded = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
 )
 
 // removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
 // repeated request does what is missing of that.
 func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
-	_, there := v.Member(uint64(r.Old))
-	added, err := r.added(v)
+	_, exists := v.Member(uint64(r.Old))
+	added, err := r.isAdded(v)
 	switch {
 	case err != nil:
 		done(fmt.Errorf("%w; %w", err, ErrUntouched))
-	case added && !there:
-		markReplacedAgain.Hit()
+	case added && !exists:
+		markAlreadyReplaced.Hit()
 		done(nil)
-	case there:
+	case exists:
 		remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
 		m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
 			if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
@@ -44,18 +44,18 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 				done(nil)
 				return
 			}
-			r.add(m, done)
+			r.addLearner(m, done)
 		})
 	case !r.Again:
 		done(ErrRemovedBefore)
 	default:
-		markReplacedHalf.Hit()
-		r.add(m, done)
+		markRemovedNotAdded.Hit()
+		r.addLearner(m, done)
 	}
 }
 
-// added says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.
-func (r *Replacement) added(v *statemachine.View) (bool, error) {
+// isAdded says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.
+func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	urls := slices.Sorted(slices.Values(r.PeerURLs))
 	for _, o := range v.Members() {
 		switch {
@@ -69,8 +69,8 @@ func (r *Replacement) added(v *statemachine.View) (bool, error) {
 	return false, nil
 }
 
-// add adds a learner. The bound on learners does not count: the cluster has no more members than before.
-func (r *Replacement) add(m Replica, done func(error)) {
+// addLearner adds a learner. The bound on learners does not count: the cluster has no more members than before.
+func (r *Replacement) addLearner(m Replica, done func(error)) {
 	c := statemachine.MemberChange{
 		Kind: statemachine.AddLearner, Member: statemachine.MemberInfo{PeerURLs: slices.Sorted(slices.Values(r.PeerURLs))}, By: statemachine.Itself,
 	}

@@ -11,14 +11,14 @@ import (
 // Alarm lists, raises or ends alarms (Maintenance.Alarm). It goes through the log, also to list, as in etcd: `etcdctl endpoint health`
 // takes it for a proof that proposals work.
 var Alarm = Unary[*pb.AlarmRequest, *pb.AlarmResponse]{
-	Method: pb.Maintenance_Alarm_FullMethodName, Mends: mends[*pb.AlarmRequest],
+	Method: pb.Maintenance_Alarm_FullMethodName, Mends: alwaysPriority[*pb.AlarmRequest],
 	scope: alarmScope,
 	Begin: func(l Limits, r *pb.AlarmRequest) (Step, error) {
 		return propose(l, &pb.InternalRaftRequest{Alarm: r})
 	},
 	Finish: func(_ *pb.AlarmRequest, o Outcome) (*pb.AlarmResponse, error) {
 		resp := o.Applied.Response.(*pb.AlarmResponse)
-		complete(resp.GetHeader(), o.Status)
+		fillHeader(resp.GetHeader(), o.Status)
 		return resp, nil
 	},
 }
@@ -29,10 +29,10 @@ var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 	Method: pb.Maintenance_Hash_FullMethodName,
 	scope:  adminScope[*pb.HashRequest],
 	Begin:  func(Limits, *pb.HashRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
-	May:    admin[*pb.HashRequest],
+	May:    requireAdmin[*pb.HashRequest],
 	Finish: func(_ *pb.HashRequest, o Outcome) (*pb.HashResponse, error) {
 		h := o.View.StateHash()
-		return &pb.HashResponse{Header: header(o.Status, o.View.Revision()), Hash: uint32(h) ^ uint32(h>>32)}, nil
+		return &pb.HashResponse{Header: newHeader(o.Status, o.View.Revision()), Hash: uint32(h) ^ uint32(h>>32)}, nil
 	},
 }
 
@@ -43,12 +43,12 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	Method: pb.Maintenance_HashKV_FullMethodName,
 	scope:  adminScope[*pb.HashKVRequest],
 	Begin:  func(Limits, *pb.HashKVRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
-	May:    admin[*pb.HashKVRequest],
+	May:    requireAdmin[*pb.HashKVRequest],
 	Finish: func(r *pb.HashKVRequest, o Outcome) (*pb.HashKVResponse, error) {
 		rev := r.GetRevision()
 		if p, known := o.Status.PointHash(rev); known && p.Compacted <= o.View.CompactRevision() {
 			return &pb.HashKVResponse{
-				Header: header(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
+				Header: newHeader(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
 			}, nil
 		}
 		hash, compacted, err := o.View.HashKV(rev)
@@ -59,38 +59,38 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 			rev = o.View.Revision()
 		}
 		return &pb.HashKVResponse{
-			Header: header(o.Status, o.View.Revision()), Hash: hash, CompactRevision: compacted, HashRevision: rev,
+			Header: newHeader(o.Status, o.View.Revision()), Hash: hash, CompactRevision: compacted, HashRevision: rev,
 		}, nil
 	},
 }
 
 // MoveLeader has a chosen member lead (Maintenance.MoveLeader). Only the leader is asked for it. As etcd's, the answer has no header.
 var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
-	Method: pb.Maintenance_MoveLeader_FullMethodName, Mends: mends[*pb.MoveLeaderRequest],
+	Method: pb.Maintenance_MoveLeader_FullMethodName, Mends: alwaysPriority[*pb.MoveLeaderRequest],
 	scope: adminScope[*pb.MoveLeaderRequest],
 	Begin: func(_ Limits, r *pb.MoveLeaderRequest) (Step, error) {
 		return Step{Need: Need{Kind: HandOver, Member: port.MemberID(r.GetTargetID())}, Judged: true}, nil
 	},
-	May: admin[*pb.MoveLeaderRequest],
+	May: requireAdmin[*pb.MoveLeaderRequest],
 	Finish: func(*pb.MoveLeaderRequest, Outcome) (*pb.MoveLeaderResponse, error) {
 		return &pb.MoveLeaderResponse{}, nil
 	},
 }
 
-// errStalled is the answer where there is no disk to give room back on.
-var errStalled = status.Error(codes.Unavailable, "detcd: disk writes on this member are stalled; "+
+// errDiskStalled is the answer where there is no disk to give room back on.
+var errDiskStalled = status.Error(codes.Unavailable, "detcd: disk writes on this member are stalled; "+
 	"see its server log")
 
 // Defragment has the member that is asked give back room on its disk and memory (Maintenance.Defragment). It answers at once, for nothing is fragmented: see node.Member.Tidy. As etcd's,
 // the answer has no header.
 var Defragment = Unary[*pb.DefragmentRequest, *pb.DefragmentResponse]{
-	Method: pb.Maintenance_Defragment_FullMethodName, Mends: mends[*pb.DefragmentRequest],
+	Method: pb.Maintenance_Defragment_FullMethodName, Mends: alwaysPriority[*pb.DefragmentRequest],
 	scope: adminScope[*pb.DefragmentRequest],
 	Begin: func(Limits, *pb.DefragmentRequest) (Step, error) { return Step{Need: Need{Kind: Tidy}}, nil },
-	May:   admin[*pb.DefragmentRequest],
+	May:   requireAdmin[*pb.DefragmentRequest],
 	Finish: func(_ *pb.DefragmentRequest, o Outcome) (*pb.DefragmentResponse, error) {
 		if o.Status.Stalled {
-			return nil, errStalled
+			return nil, errDiskStalled
 		}
 		return &pb.DefragmentResponse{}, nil
 	},

@@ -13,23 +13,23 @@ import (
 
 // MemberList lists the cluster's members (Cluster.MemberList).
 var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
-	Method: pb.Cluster_MemberList_FullMethodName, Mends: mends[*pb.MemberListRequest],
+	Method: pb.Cluster_MemberList_FullMethodName, Mends: alwaysPriority[*pb.MemberListRequest],
 	scope: statusScope[*pb.MemberListRequest],
 	Begin: func(_ Limits, r *pb.MemberListRequest) (Step, error) {
-		return Step{Need: Need{Kind: reading(!r.GetLinearizable())}}, nil
+		return Step{Need: Need{Kind: readKind(!r.GetLinearizable())}}, nil
 	},
-	May: anyUser[*pb.MemberListRequest],
+	May: requireUser[*pb.MemberListRequest],
 	Finish: func(_ *pb.MemberListRequest, o Outcome) (*pb.MemberListResponse, error) {
-		return &pb.MemberListResponse{Header: header(o.Status, 0), Members: o.View.PBMembers()}, nil
+		return &pb.MemberListResponse{Header: newHeader(o.Status, 0), Members: o.View.PBMembers()}, nil
 	},
 }
 
 // MemberAdd adds a member, as a voter or as a learner (Cluster.MemberAdd). It takes part once it is started.
 var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
-	Method: pb.Cluster_MemberAdd_FullMethodName, Mends: mends[*pb.MemberAddRequest],
+	Method: pb.Cluster_MemberAdd_FullMethodName, Mends: alwaysPriority[*pb.MemberAddRequest],
 	scope: adminScope[*pb.MemberAddRequest],
 	Begin: func(l Limits, r *pb.MemberAddRequest) (Step, error) {
-		urls, err := peerURLs(r.GetPeerURLs())
+		urls, err := parsePeerURLs(r.GetPeerURLs())
 		if err != nil {
 			return Step{}, err
 		}
@@ -40,25 +40,25 @@ var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 			}
 			c.Kind, c.LearnersMax = statemachine.AddLearner, uint64(l.MaxLearners)
 		}
-		return change(c)
+		return proposeMemberChange(c)
 	},
 	Finish: func(_ *pb.MemberAddRequest, o Outcome) (*pb.MemberAddResponse, error) {
 		resp := o.Applied.Response.(*pb.MemberAddResponse)
-		resp.Header = header(o.Status, 0)
+		resp.Header = newHeader(o.Status, 0)
 		return resp, nil
 	},
 }
 
 // MemberRemove removes a member for good (Cluster.MemberRemove).
 var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
-	Method: pb.Cluster_MemberRemove_FullMethodName, Mends: mends[*pb.MemberRemoveRequest],
+	Method: pb.Cluster_MemberRemove_FullMethodName, Mends: alwaysPriority[*pb.MemberRemoveRequest],
 	scope: adminScope[*pb.MemberRemoveRequest],
 	Begin: func(_ Limits, r *pb.MemberRemoveRequest) (Step, error) {
-		return change(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: r.GetID()}})
+		return proposeMemberChange(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: r.GetID()}})
 	},
 	Finish: func(_ *pb.MemberRemoveRequest, o Outcome) (*pb.MemberRemoveResponse, error) {
 		resp := o.Applied.Response.(*pb.MemberRemoveResponse)
-		resp.Header = header(o.Status, 0)
+		resp.Header = newHeader(o.Status, 0)
 		return resp, nil
 	},
 }
@@ -66,49 +66,49 @@ var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 // MemberUpdate changes where other members reach one, and nothing else of it (Cluster.MemberUpdate). etcd takes any text for a URL here, and then nobody reaches the
 // member any more.
 var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
-	Method: pb.Cluster_MemberUpdate_FullMethodName, Mends: mends[*pb.MemberUpdateRequest],
+	Method: pb.Cluster_MemberUpdate_FullMethodName, Mends: alwaysPriority[*pb.MemberUpdateRequest],
 	scope: adminScope[*pb.MemberUpdateRequest],
 	Begin: func(_ Limits, r *pb.MemberUpdateRequest) (Step, error) {
-		urls, err := peerURLs(r.GetPeerURLs())
+		urls, err := parsePeerURLs(r.GetPeerURLs())
 		if err != nil {
 			return Step{}, err
 		}
-		return change(statemachine.MemberChange{Kind: statemachine.UpdatePeerURLs, Member: statemachine.MemberInfo{ID: r.GetID(), PeerURLs: urls}})
+		return proposeMemberChange(statemachine.MemberChange{Kind: statemachine.UpdatePeerURLs, Member: statemachine.MemberInfo{ID: r.GetID(), PeerURLs: urls}})
 	},
 	Finish: func(_ *pb.MemberUpdateRequest, o Outcome) (*pb.MemberUpdateResponse, error) {
 		resp := o.Applied.Response.(*pb.MemberUpdateResponse)
-		resp.Header = header(o.Status, 0)
+		resp.Header = newHeader(o.Status, 0)
 		return resp, nil
 	},
 }
 
 // MemberPromote makes a voter of a learner that keeps up with the leader (Cluster.MemberPromote).
 var MemberPromote = Unary[*pb.MemberPromoteRequest, *pb.MemberPromoteResponse]{
-	Method: pb.Cluster_MemberPromote_FullMethodName, Mends: mends[*pb.MemberPromoteRequest],
+	Method: pb.Cluster_MemberPromote_FullMethodName, Mends: alwaysPriority[*pb.MemberPromoteRequest],
 	scope: adminScope[*pb.MemberPromoteRequest],
 	Begin: func(_ Limits, r *pb.MemberPromoteRequest) (Step, error) {
-		return change(statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: r.GetID()}})
+		return proposeMemberChange(statemachine.MemberChange{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: r.GetID()}})
 	},
 	Finish: func(_ *pb.MemberPromoteRequest, o Outcome) (*pb.MemberPromoteResponse, error) {
 		resp := o.Applied.Response.(*pb.MemberPromoteResponse)
-		resp.Header = header(o.Status, 0)
+		resp.Header = newHeader(o.Status, 0)
 		return resp, nil
 	},
 }
 
-// change goes through the log. Every member has an id but a new one, which is given one; nothing has the id 0.
-func change(c statemachine.MemberChange) (Step, error) {
+// proposeMemberChange goes through the log. Every member has an id but a new one, which is given one; nothing has the id 0.
+func proposeMemberChange(c statemachine.MemberChange) (Step, error) {
 	if adds := c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner; !adds && c.Member.ID == 0 {
 		return Step{}, rpctypes.ErrGRPCMemberNotFound
 	}
 	return Step{Need: Need{Kind: ChangeMembers, Change: &c}}, nil
 }
 
-// peerURLs returns the URLs of a member in order, or refuses them, by etcd's rules: http or https with a port and without a path, or a Unix socket.
-func peerURLs(texts []string) ([]string, error) {
+// parsePeerURLs returns the URLs of a member in order, or refuses them, by etcd's rules: http or https with a port and without a path, or a Unix socket.
+func parsePeerURLs(rawURLs []string) ([]string, error) {
 	var urls []string
-	for _, text := range texts {
-		u, err := url.Parse(strings.TrimSpace(text))
+	for _, raw := range rawURLs {
+		u, err := url.Parse(strings.TrimSpace(raw))
 		if err != nil {
 			return nil, rpctypes.ErrGRPCMemberBadURLs
 		}

@@ -40,21 +40,21 @@ const (
 	// PiecewiseFrom is the size from which a list of smaller ones is encoded while it is sent, in
 	// pieces of about PieceBytes.
 	PiecewiseFrom, PieceBytes = 4 << 20, 128 << 10
-	// sharedBytes tracks one key-value that is sent as it is stored.
-	sharedBytes = 88
+	// sharedOverheadBytes tracks one key-value that is sent as it is stored.
+	sharedOverheadBytes = 88
 	// compressorBytes is the state of gzip, which a response of several pieces holds between them.
 	compressorBytes = 1 << 20
 )
 
 const (
-	// largeAnswer is the default of Limits.LargeAnswer.
-	largeAnswer = 1 << 20
-	// lightValues is how many stored values a write may bring for that to be brief work.
-	lightValues = 2
+	// defaultLargeResponseBytes is the default of Limits.LargeAnswer.
+	defaultLargeResponseBytes = 1 << 20
+	// maxBriefValues is how many stored values a write may bring for that to be brief work.
+	maxBriefValues = 2
 )
 
-// grant is the memory of one call's response. A nil grant allows everything.
-type grant struct {
+// reservation is the memory of one call's response. A nil grant allows everything.
+type reservation struct {
 	reserver Reserver
 	copies   int64 // Caller.Copies
 	// reserved reports that the current attempt at the response has asked for memory.
@@ -63,47 +63,49 @@ type grant struct {
 }
 
 // ReserveFrom has the call reserve its response's memory. It must be called before Begin.
-func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.grant.reserver = r }
+func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.reservation.reserver = r }
 
 // End is Release for when the response is sent, or never will be.
 func (p *Pending[Req, Resp]) End() {
 	p.Release()
-	p.grant.hook.end()
+	p.reservation.hook.release()
 }
 
-func (g *grant) metered() bool { return g != nil && (g.reserver != nil || g.hook.memory != nil) }
+func (res *reservation) metered() bool {
+	return res != nil && (res.reserver != nil || res.hook.memory != nil)
+}
 
 // reserve asks for a response of an encoded size, which takes so many bytes if it is not copied.
-func (g *grant) reserve(size, bytes int64, write bool) error {
-	if !g.metered() {
+func (res *reservation) reserve(size, bytes int64, write bool) error {
+	if !res.metered() {
 		return nil
 	}
-	g.reserved = true
-	if !g.hook.take(size, g.copies) {
+	res.reserved = true
+	if !res.hook.take(size, res.copies) {
 		return ErrMemory
 	}
-	if g.reserver == nil {
+	if res.reserver == nil {
 		return nil
 	}
-	if g.copies > 0 && size > PieceBytes {
+	if res.copies > 0 && size > PieceBytes {
 		bytes += compressorBytes
 	}
-	return g.reserver.Reserve(bytes+g.copies*size, write)
+	return res.reserver.Reserve(bytes+res.copies*size, write)
 }
 
-func (g *grant) release() {
-	if g != nil && g.reserver != nil {
-		g.reserver.Release()
+func (res *reservation) release() {
+	if res != nil && res.reserver != nil {
+		res.reserver.Release()
 	}
 }
 
 // reserveMessage is for a response that is built as a message, and then encoded.
-func (g *grant) reserveMessage(size int64) error { return g.reserve(size, 2*size, false) }
+func (res *reservation) reserveMessage(size int64) error { return res.reserve(size, 2*size, false) }
 
 // reserveRange is for key-values that have not been loaded yet. A list may be encoded in pieces,
 // and packed if so; a chunk of a RangeStream is neither.
-func (g *grant) reserveRange(r *statemachine.RangeResult, list, packed bool) error {
-	if !g.metered() {
+func (res *reservation) reserveRange(r *statemachine.RangeResult, list, packed bool) error {
+	if !res.metered() {
 		return nil
 	}
 	size, n := int64(r.Size()), int64(r.Len())
@@ -112,43 +114,43 @@ func (g *grant) reserveRange(r *statemachine.RangeResult, list, packed bool) err
 	case f.Packed || list && !shared && size >= PiecewiseFrom:
 		f.Bytes += 2*PieceBytes + f.Largest
 	case shared && size > PieceBytes/4:
-		f.Bytes += n * sharedBytes
+		f.Bytes += n * sharedOverheadBytes
 	default:
 		f.Bytes += size
 	}
-	return g.reserve(size, f.Bytes, false)
+	return res.reserve(size, f.Bytes, false)
 }
 
-// reserveAnswer covers the reads whose responses are small as a rule, and so are made first.
-func (p *Pending[Req, Resp]) reserveAnswer() error {
+// reserveResponse covers the reads whose responses are small as a rule, and so are made first.
+func (p *Pending[Req, Resp]) reserveResponse() error {
 	k := p.step.Kind
-	if !p.grant.metered() || p.grant.reserved || k != Work && k != Linearize && k != TimeToLive {
+	if !p.reservation.metered() || p.reservation.reserved || k != Work && k != Linearize && k != TimeToLive {
 		return nil
 	}
-	m, ok := any(p.answer).(proto.Message)
+	m, ok := any(p.response).(proto.Message)
 	if !ok {
 		return nil
 	}
-	err := p.grant.reserveMessage(int64(proto.Size(m)))
+	err := p.reservation.reserveMessage(int64(proto.Size(m)))
 	if err != nil {
-		var none Resp
-		p.answer = none
+		var zero Resp
+		p.response = zero
 	}
 	return err
 }
 
-// weigh reserves memory for the values that a write brings. Once it is applied it is too late.
-func (p *Pending[Req, Resp]) weigh() (bytes int64, _ error) {
-	v := p.at.AcquireView()
+// reserveForValues reserves memory for the values that a write brings. Once it is applied it is too late.
+func (p *Pending[Req, Resp]) reserveForValues() (bytes int64, _ error) {
+	v := p.member.AcquireView()
 	defer v.Release()
 	bytes = v.Weigh(p.step.Request)
-	return bytes, p.grant.reserve(bytes, 2*bytes, true)
+	return bytes, p.reservation.reserve(bytes, 2*bytes, true)
 }
 
-// largeAnswer is largeAnswer, unless the limits say otherwise.
-func (l *Limits) largeAnswer() int {
+// largeResponseBytes is largeAnswer, unless the limits say otherwise.
+func (l *Limits) largeResponseBytes() int {
 	if l.LargeAnswer > 0 {
 		return l.LargeAnswer
 	}
-	return largeAnswer
+	return defaultLargeResponseBytes
 }

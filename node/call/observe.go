@@ -16,16 +16,16 @@ import (
 
 // observer follows one election. It belongs to its member's turns.
 type observer struct {
-	member Replica
-	who    Caller
-	prefix []byte
-	each   func(*Leading)
-	done   func(error)
+	member   Replica
+	caller   Caller
+	prefix   []byte
+	onChange func(*Leading)
+	done     func(error)
 
 	interest *watch.Interest
-	next     int64            // first revision whose changes were not looked at
+	nextRev  int64            // first revision whose changes were not looked at
 	leader   *mvccpb.KeyValue // as of the revision before, without its value; nil: nobody leads
-	over     bool
+	finished bool
 }
 
 // Leading is a change of an election, as an observer has seen it. The leader's value is not in it:
@@ -37,10 +37,10 @@ type Leading struct {
 
 // Response reads the leader's value, and may wait for the disk. It returns nil where the value was
 // replaced and compacted meanwhile. Its error is a ValueError.
-func (l *Leading) Response(at Local) (*v3electionpb.LeaderResponse, error) {
-	v := at.AcquireView()
+func (l *Leading) Response(member Local) (*v3electionpb.LeaderResponse, error) {
+	v := member.AcquireView()
 	defer v.Release()
-	kv, err := oneAt(v, &pb.RangeRequest{Key: l.key.GetKey(), Revision: max(l.Header.GetRevision(), v.CompactRevision())})
+	kv, err := firstKeyValue(v, &pb.RangeRequest{Key: l.key.GetKey(), Revision: max(l.Header.GetRevision(), v.CompactRevision())})
 	if err != nil || kv.GetModRevision() != l.key.GetModRevision() {
 		return nil, err
 	}
@@ -53,26 +53,26 @@ func (l *Leading) Response(at Local) (*v3electionpb.LeaderResponse, error) {
 //
 // It begins in a turn and goes on in turns; each must not block. done is called once: with ErrGRPCCanceled after cancel, or when the member can't go on. cancel is
 // to be called in a turn.
-func Observe(g *Gate, m Replica, who Caller, r *v3electionpb.LeaderRequest, each func(*Leading), done func(error)) (cancel func()) {
-	o := &observer{member: m, prefix: queuePrefix(r.GetName()), each: each, done: done}
-	g.admit(who, m, v3electionpb.Election_Observe_FullMethodName, nil, func(who Caller, err error) {
-		o.who = who
+func Observe(g *Gate, m Replica, caller Caller, r *v3electionpb.LeaderRequest, onChange func(*Leading), done func(error)) (cancel func()) {
+	o := &observer{member: m, prefix: queuePrefix(r.GetName()), onChange: onChange, done: done}
+	g.admit(caller, m, v3electionpb.Election_Observe_FullMethodName, nil, func(caller Caller, err error) {
+		o.caller = caller
 		switch {
-		case o.over: // cancelled while it waited for a leader
+		case o.finished: // cancelled while it waited for a leader
 		case err != nil:
-			o.end(throughLibrary(err))
+			o.finish(toClientLibraryError(err))
 		default:
 			o.begin()
 		}
 	})
-	return func() { o.end(rpctypes.ErrGRPCCanceled) }
+	return func() { o.finish(rpctypes.ErrGRPCCanceled) }
 }
 
-func (o *observer) end(err error) {
-	if o.over {
+func (o *observer) finish(err error) {
+	if o.finished {
 		return
 	}
-	o.over = true
+	o.finished = true
 	if o.interest != nil {
 		o.member.Watch().Detach(o.interest)
 	}
@@ -81,26 +81,26 @@ func (o *observer) end(err error) {
 
 // begin finds the leader of now.
 func (o *observer) begin() {
-	o.member.Linearize(o.who.rank(), func(v *statemachine.View, err error) {
+	o.member.Linearize(o.caller.rank(), func(v *statemachine.View, err error) {
 		if v != nil {
 			defer v.Release()
 		}
 		switch {
-		case o.over:
+		case o.finished:
 		case err == nil:
-			if o.refused(v) {
+			if o.finishIfDenied(v) {
 				return
 			}
 			head := v.Revision()
-			o.see(v, head)
-			o.next = head + 1
+			o.notifyLeaderAt(v, head)
+			o.nextRev = head + 1
 			o.interest = watch.NewInterest(o.prefix, prefixEnd(o.prefix), o.wake)
 			o.interest.Doubt(v, o.wake)
-			o.member.Watch().Attach(o.interest, o.next)
-		case timedOut(err):
+			o.member.Watch().Attach(o.interest, o.nextRev)
+		case isTimeout(err):
 			o.begin()
 		default:
-			o.end(err)
+			o.finish(err)
 		}
 	})
 }
@@ -108,65 +108,65 @@ func (o *observer) begin() {
 // wake is called while a view is being published, as the election, or users and roles have changed. So the changes are looked at later. To be called back, it asks the member for a linearized read. What the read
 // answers does not matter: the observer tells what this member knows by then, and promises nothing newer.
 func (o *observer) wake() {
-	if o.over {
+	if o.finished {
 		return
 	}
-	o.member.Linearize(o.who.rank(), func(v *statemachine.View, err error) {
+	o.member.Linearize(o.caller.rank(), func(v *statemachine.View, err error) {
 		if v != nil {
 			v.Release()
 		}
 		switch {
-		case o.over:
+		case o.finished:
 		case errors.Is(err, node.ErrStopped):
-			o.end(err)
+			o.finish(err)
 		default:
-			o.follow()
+			o.processEvents()
 		}
 	})
 }
 
 var markObservedCompacted = mark.Rare("changes of an election's leader are compacted before their observer has looked")
 
-// follow looks at all changes up to the newest view's head, unless the client may not see them any more.
-func (o *observer) follow() {
+// processEvents looks at all changes up to the newest view's head, unless the client may not see them any more.
+func (o *observer) processEvents() {
 	// The mark is taken first: a view acquired after that holds all that made it.
 	from, marked := o.interest.Take()
 	v := o.member.AcquireView()
 	defer v.Release()
-	if o.refused(v) || !marked {
+	if o.finishIfDenied(v) || !marked {
 		return
 	}
 	head := v.Revision()
-	events, err := v.Events(max(from, o.next))
+	events, err := v.Events(max(from, o.nextRev))
 	if err == nil {
-		o.walk(v, events)
+		o.scanEvents(v, events)
 	} else {
 		markObservedCompacted.Hit()
-		o.see(v, head)
+		o.notifyLeaderAt(v, head)
 	}
-	o.next = max(o.next, head+1)
+	o.nextRev = max(o.nextRev, head+1)
 }
 
-// walk finds the leader after each revision that may have changed it. Such a revision touches the leader's key, or, while nobody leads, any key of the election. A
+// scanEvents finds the leader after each revision that may have changed it. Such a revision touches the leader's key, or, while nobody leads, any key of the election. A
 // key that is not the first can't come to lead by a change of its own.
-func (o *observer) walk(v *statemachine.View, events statemachine.EventIterator) {
-	pending := int64(0)
-	for e, ok := events.Next(); ok && !o.over; e, ok = events.Next() {
-		main := e.Revision().Main
-		if pending != 0 && pending != main {
-			o.see(v, pending)
-			pending = 0
+func (o *observer) scanEvents(v *statemachine.View, events statemachine.EventIterator) {
+	pendingRev := int64(0)
+	for e, ok := events.Next(); ok && !o.finished; e, ok = events.Next() {
+		rev := e.Revision().Main
+		if pendingRev != 0 && pendingRev != rev {
+			o.notifyLeaderAt(v, pendingRev)
+			pendingRev = 0
 		}
-		if o.concerns(e.Key()) {
-			pending = main
+		if o.affectsLeader(e.Key()) {
+			pendingRev = rev
 		}
 	}
-	if pending != 0 && !o.over {
-		o.see(v, pending)
+	if pendingRev != 0 && !o.finished {
+		o.notifyLeaderAt(v, pendingRev)
 	}
 }
 
-func (o *observer) concerns(key []byte) bool {
+func (o *observer) affectsLeader(key []byte) bool {
 	if o.leader != nil {
 		return string(key) == string(o.leader.GetKey())
 	}
@@ -175,21 +175,21 @@ func (o *observer) concerns(key []byte) bool {
 
 var markObserverForbidden = mark.Rare("an observer's stream ends, as its client may not see the election any more")
 
-// refused ends the call if by v its client may not see the election.
-func (o *observer) refused(v *statemachine.View) bool {
-	err := v.Access(o.who.Caller).Read(o.prefix, prefixEnd(o.prefix))
+// finishIfDenied ends the call if by v its client may not see the election.
+func (o *observer) finishIfDenied(v *statemachine.View) bool {
+	err := v.Access(o.caller.Caller).Read(o.prefix, prefixEnd(o.prefix))
 	if err != nil {
 		markObserverForbidden.HitIf(o.interest != nil)
-		o.end(throughLibrary(err))
+		o.finish(toClientLibraryError(err))
 	}
 	return err != nil
 }
 
-// see tells who leads at a revision, unless that is what it told last.
-func (o *observer) see(v *statemachine.View, rev int64) {
-	r := firstUnder(o.prefix)
+// notifyLeaderAt tells who leads at a revision, unless that is what it told last.
+func (o *observer) notifyLeaderAt(v *statemachine.View, rev int64) {
+	r := firstCreatedRequest(o.prefix)
 	r.Revision, r.KeysOnly = rev, true
-	kv, err := oneAt(v, r)
+	kv, err := firstKeyValue(v, r)
 	if err != nil {
 		panic("call: a revision within the view's own history can't be read: " + err.Error())
 	}
@@ -198,5 +198,5 @@ func (o *observer) see(v *statemachine.View, rev int64) {
 	if kv == nil || old != nil && string(kv.GetKey()) == string(old.GetKey()) && kv.GetModRevision() == old.GetModRevision() {
 		return
 	}
-	o.each(&Leading{Header: header(o.member.Status(), rev), key: kv})
+	o.onChange(&Leading{Header: newHeader(o.member.Status(), rev), key: kv})
 }

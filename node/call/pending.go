@@ -91,24 +91,24 @@ type Replica interface {
 
 var _ Replica = (*node.Member)(nil)
 
-// owing is a member that is owed what is proposed: it refuses nothing of that because others wait.
-type owing struct{ Replica }
+// exemptReplica is a member that is owed what is proposed: it refuses nothing of that because others wait.
+type exemptReplica struct{ Replica }
 
 // Propose implements Replica.
-func (o owing) Propose(rank node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
+func (o exemptReplica) Propose(rank node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
 	rank.Owed = true
 	o.Replica.Propose(rank, r, done)
 }
 
 // Question asks a member for what a call needs. It is for one wait at a time, and may be used again: each of its callbacks is made once, when it is first needed.
 type Question struct {
-	done     func(Result)
-	applied  func(node.Applied, error)
-	viewed   func(*statemachine.View, error)
-	renewed  func(ttl int64, err error)
-	timeLeft func(node.LeaseTTL, error)
-	moved    func(error)
-	led      func(error)
+	done          func(Result)
+	onApplied     func(node.Applied, error)
+	onView        func(*statemachine.View, error)
+	onRenewed     func(ttl int64, err error)
+	onTimeToLive  func(node.LeaseTTL, error)
+	onTransferred func(error)
+	onLeader      func(error)
 }
 
 // NewQuestion returns a question whose answers go to done.
@@ -118,41 +118,41 @@ func NewQuestion(done func(Result)) *Question { return &Question{done: done} }
 func (q *Question) Ask(m Replica, need Need) {
 	switch need.Kind {
 	case Propose, ChangeMembers:
-		if q.applied == nil {
-			q.applied = func(a node.Applied, err error) { q.done(Result{Applied: a, Err: err}) }
+		if q.onApplied == nil {
+			q.onApplied = func(a node.Applied, err error) { q.done(Result{Applied: a, Err: err}) }
 		}
 		if need.Kind == ChangeMembers {
-			m.ChangeMembers(node.Change{MemberChange: *need.Change, Strict: need.Strict, Patience: need.Patience}, q.applied)
+			m.ChangeMembers(node.Change{MemberChange: *need.Change, Strict: need.Strict, Patience: need.Patience}, q.onApplied)
 			return
 		}
-		m.Propose(need.Rank, need.Request, q.applied)
+		m.Propose(need.Rank, need.Request, q.onApplied)
 	case Linearize:
-		if q.viewed == nil {
-			q.viewed = func(v *statemachine.View, err error) { q.done(Result{View: v, Err: err}) }
+		if q.onView == nil {
+			q.onView = func(v *statemachine.View, err error) { q.done(Result{View: v, Err: err}) }
 		}
-		m.Linearize(need.Rank, q.viewed)
+		m.Linearize(need.Rank, q.onView)
 	case TimeToLive:
-		if q.timeLeft == nil {
-			q.timeLeft = func(t node.LeaseTTL, err error) { q.done(Result{Lease: t, Err: err}) }
+		if q.onTimeToLive == nil {
+			q.onTimeToLive = func(t node.LeaseTTL, err error) { q.done(Result{Lease: t, Err: err}) }
 		}
-		m.TimeToLive(need.Lease, q.timeLeft)
+		m.TimeToLive(need.Lease, q.onTimeToLive)
 	case Renew:
-		if q.renewed == nil {
-			q.renewed = func(ttl int64, err error) { q.done(Result{Lease: node.LeaseTTL{Granted: ttl}, Err: err}) }
+		if q.onRenewed == nil {
+			q.onRenewed = func(ttl int64, err error) { q.done(Result{Lease: node.LeaseTTL{Granted: ttl}, Err: err}) }
 		}
-		m.Renew(need.Lease, q.renewed)
+		m.Renew(need.Lease, q.onRenewed)
 	case LeaseEnds:
 		q.done(Result{Ends: m.LeaseEnds()})
 	case HandOver:
-		if q.moved == nil {
-			q.moved = func(err error) { q.done(Result{Err: err}) }
+		if q.onTransferred == nil {
+			q.onTransferred = func(err error) { q.done(Result{Err: err}) }
 		}
-		m.HandOver(need.Member, q.moved)
+		m.HandOver(need.Member, q.onTransferred)
 	case AwaitLeader:
-		if q.led == nil {
-			q.led = func(err error) { q.done(Result{Err: err}) }
+		if q.onLeader == nil {
+			q.onLeader = func(err error) { q.done(Result{Err: err}) }
 		}
-		m.AwaitLeader(q.led)
+		m.AwaitLeader(q.onLeader)
 	case AwaitValue:
 		m.AwaitValue(need.Value, func() { q.done(Result{}) })
 	case InTurns:
@@ -174,58 +174,58 @@ func (q *Question) Ask(m Replica, need Need) {
 // It belongs to one caller at a time.
 type Pending[Req, Resp any] struct {
 	gate    *Gate
-	at      Local
+	member  Local
 	method  *Unary[Req, Resp]
 	request Req
 
-	who       Caller
-	step      Step
-	stage     stage
-	first     bool // see node.Rank
-	raising   bool // the space is used up: what is applied is the alarm
-	viewless  bool // see Unpin
-	shadow    bool // the member followed another cluster as the call came
-	unhealthy bool // the member redirected some calls as this one came
-	need      Need
-	awaited   awaited
-	outcome   Outcome
-	grant     grant
-	answer    Resp
-	err       error
+	caller       Caller
+	step         Step
+	stage        stage
+	priority     bool // see node.Rank
+	raisingAlarm bool // the space is used up: what is applied is the alarm
+	unpinned     bool // see Unpin
+	shadow       bool // the member followed another cluster as the call came
+	unhealthy    bool // the member redirected some calls as this one came
+	need         Need
+	repairWait   repairWait
+	outcome      Outcome
+	reservation  reservation
+	response     Resp
+	err          error
 }
 
 // Begin takes a call through the gate as far as the way: see Gate.
-func (p *Pending[Req, Resp]) Begin(g *Gate, at Local, who Caller, u *Unary[Req, Resp], r Req) {
-	p.gate, p.at, p.method, p.request = g, at, u, r
+func (p *Pending[Req, Resp]) Begin(g *Gate, member Local, caller Caller, u *Unary[Req, Resp], r Req) {
+	p.gate, p.member, p.method, p.request = g, member, u, r
 	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
-	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.Memory, g.Recorder, who.Pace
-	p.grant.copies = who.Copies
-	p.grant.hook = memoryHook{memory: g.Memory, from: int64(g.Limits.largeAnswer())}
-	p.outcome.grant = &p.grant
-	p.who = who
+	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.Memory, g.Recorder, caller.Pace
+	p.reservation.copies = caller.Copies
+	p.reservation.hook = memoryHook{memory: g.Memory, minBytes: int64(g.Limits.largeResponseBytes())}
+	p.outcome.reservation = &p.reservation
+	p.caller = caller
 	p.admit(false, nil)
 }
 
 // route sends an admitted call to the log, the leader or a view. raise is proposed in its place.
-func (p *Pending[Req, Resp]) route(raise *pb.InternalRaftRequest) {
+func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 	p.need = p.step.Need
 	switch p.need.Kind {
 	case Work:
-		p.need = p.work()
+		p.need = p.workNeed()
 	case Propose:
 		p.need.Effort = Brief
-		p.who.Sign(p.need.Request)
-		if p.raising = raise != nil; p.raising {
-			p.first = true
-			p.gate.log("space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
+		p.caller.Sign(p.need.Request)
+		if p.raisingAlarm = alarm != nil; p.raisingAlarm {
+			p.priority = true
+			p.gate.warn("space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
 				"until a compaction frees space, which also clears the alarm; or raise "+
 				"--quota-backend-bytes", "quota", p.gate.Limits.QuotaBytes)
-			p.need.Request = raise
+			p.need.Request = alarm
 		}
 	case ChangeMembers:
-		p.need.Change.By, p.need.Strict = p.who.Caller, p.gate.Limits.StrictReconfig
+		p.need.Change.By, p.need.Strict = p.caller.Caller, p.gate.Limits.StrictReconfig
 	case TimeToLive, Renew:
-		p.outcome.Revision = headRevision(p.at)
+		p.outcome.Revision = headRevision(p.member)
 	}
 }
 
@@ -242,14 +242,14 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		p.resumeAdmission(r)
 		return
 	}
-	had := p.need.Kind
+	completed := p.need.Kind
 	p.need = Need{}
 	o := &p.outcome
-	switch had {
+	switch completed {
 	case ChangeMembers:
 		o.Applied = r.Applied
 	case Propose:
-		if p.raising && p.goesOnRaised(&r) {
+		if p.raisingAlarm && p.continueAfterAlarm(&r) {
 			return
 		}
 		o.Applied = r.Applied
@@ -261,20 +261,20 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		o.Ends = r.Ends
 	}
 	if r.Err == nil {
-		if p.need = p.after(had); p.need.Kind != Nothing {
+		if p.need = p.nextNeed(completed); p.need.Kind != Nothing {
 			return
 		}
-		if (p.step.Kind == Work || p.viewless || had == Propose && p.step.View) && o.View == nil {
-			o.View = p.at.AcquireView()
+		if (p.step.Kind == Work || p.unpinned || completed == Propose && p.step.View) && o.View == nil {
+			o.View = p.member.AcquireView()
 		}
 	}
-	o.Status = p.at.Status()
+	o.Status = p.member.Status()
 	if p.err = Impatient(r.Err, p.step.Kind); p.err == nil {
-		p.err = p.judge()
+		p.err = p.authorizeResponse()
 	}
 	if p.err == nil {
 		p.finish()
-		p.repeatAfterWait()
+		p.retryAfterMemoryWait()
 	}
 	if p.err != nil && o.View != nil {
 		p.awaitValue()
@@ -283,76 +283,76 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 
 // finish makes the answer.
 func (p *Pending[Req, Resp]) finish() {
-	p.grant.reserved = false
+	p.reservation.reserved = false
 	if p.method.Tell != nil {
-		a := p.outcome.View.Access(p.who.Caller)
-		p.answer, p.err = p.method.Tell(a, p.request, p.outcome)
+		a := p.outcome.View.Access(p.caller.Caller)
+		p.response, p.err = p.method.Tell(a, p.request, p.outcome)
 	} else {
-		p.answer, p.err = p.method.Finish(p.request, p.outcome)
+		p.response, p.err = p.method.Finish(p.request, p.outcome)
 	}
 	if p.err == nil {
-		p.err = p.reserveAnswer()
+		p.err = p.reserveResponse()
 	}
 }
 
-// repeatAfterWait schedules the work again if it has lacked memory.
-func (p *Pending[Req, Resp]) repeatAfterWait() {
+// retryAfterMemoryWait schedules the work again if it has lacked memory.
+func (p *Pending[Req, Resp]) retryAfterMemoryWait() {
 	if p.err == ErrMemoryWait {
-		p.need = p.work()
+		p.need = p.workNeed()
 		p.err = nil
 	}
 }
 
 // awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.
 func (p *Pending[Req, Resp]) awaitValue() {
-	if need, waits := p.awaited.after(p.err); waits {
+	if need, wait := p.repairWait.needFor(p.err); wait {
 		p.need, p.err = need, nil
 	}
 }
 
-// judge refuses who may not make the call, by the view that it is answered from. Where it is answered from none, it is judged by the member's own state.
-func (p *Pending[Req, Resp]) judge() error {
+// authorizeResponse refuses who may not make the call, by the view that it is answered from. Where it is answered from none, it is judged by the member's own state.
+func (p *Pending[Req, Resp]) authorizeResponse() error {
 	if p.method.May == nil || p.step.Judged || p.step.Kind == Renew || p.step.Kind == Propose {
 		return nil
 	}
 	v := p.outcome.View
 	if v == nil {
-		v = p.at.AcquireView()
+		v = p.member.AcquireView()
 		defer v.Release()
 	}
 	if on, _ := v.Auth(); !on {
 		return nil
 	}
-	return p.method.May(v.Access(p.who.Caller), p.request)
+	return p.method.May(v.Access(p.caller.Caller), p.request)
 }
 
-// after is the next part of the way.
-func (p *Pending[Req, Resp]) after(had Kind) (n Need) {
+// nextNeed is the next part of the way.
+func (p *Pending[Req, Resp]) nextNeed(completed Kind) (n Need) {
 	switch {
-	case had == TimeToLive && p.step.View:
+	case completed == TimeToLive && p.step.View:
 		n.Kind = Linearize
-	case had == Linearize && p.step.Ends:
+	case completed == Linearize && p.step.Ends:
 		n.Kind = LeaseEnds
-	case had == Linearize, had == LeaseEnds, had == AwaitValue, had == Propose && p.step.brings:
+	case completed == Linearize, completed == LeaseEnds, completed == AwaitValue, completed == Propose && p.step.loadsValues:
 		// Reading a view is most of the work of a range. Where nobody waits for the answer any more, others' requests do.
-		n = p.work()
+		n = p.workNeed()
 	}
 	return n
 }
 
 // Answer is the answer of a call that is over. The outcome's view stays pinned until Release.
 func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) {
-	if p.method.library {
-		return p.answer, &p.outcome, throughLibrary(p.err)
+	if p.method.libraryErrors {
+		return p.response, &p.outcome, toClientLibraryError(p.err)
 	}
-	return p.answer, &p.outcome, p.err
+	return p.response, &p.outcome, p.err
 }
 
 // Unpin is for a read that has to wait before its Work, perhaps for as long as its client likes. It
 // gives its view back, and will read the newest one: that holds all that was acknowledged, too.
 func (p *Pending[Req, Resp]) Unpin() {
 	if p.outcome.View != nil && (p.step.Kind == Linearize && !p.step.Ends || p.step.Kind == Work) {
-		p.viewless = true
+		p.unpinned = true
 		p.Release()
 	}
 }

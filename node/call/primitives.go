@@ -9,8 +9,8 @@ import (
 
 // Pieces of the requests that the services above KV are made of.
 
-// revisionIs compares a key's create or mod revision, 0 where there is no such key.
-func revisionIs(target pb.Compare_CompareTarget, key []byte, rev int64) *pb.Compare {
+// revisionEquals compares a key's create or mod revision, 0 where there is no such key.
+func revisionEquals(target pb.Compare_CompareTarget, key []byte, rev int64) *pb.Compare {
 	c := &pb.Compare{Key: key, Target: target, Result: pb.Compare_EQUAL}
 	if target == pb.Compare_CREATE {
 		c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: rev}
@@ -32,8 +32,8 @@ func deleteOp(key []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}
 }
 
-// firstUnder asks for the key under a prefix that was created first.
-func firstUnder(prefix []byte) *pb.RangeRequest {
+// firstCreatedRequest asks for the key under a prefix that was created first.
+func firstCreatedRequest(prefix []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND}
 }
@@ -49,18 +49,18 @@ func prefixEnd(prefix []byte) []byte {
 	return append(prefix[:last:last], prefix[last]+1)
 }
 
-// one is the first key of a range at the view's head, nil if there is none.
-func one(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
+// firstKeyAtHead is the first key of a range at the view's head, nil if there is none.
+func firstKeyAtHead(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
 	r.KeysOnly = true
-	kv, err := oneAt(v, r)
+	kv, err := firstKeyValue(v, r)
 	if err != nil {
 		panic("call: the head can't be read: " + err.Error())
 	}
 	return kv
 }
 
-// oneAt is one for a range that has a revision. Its errors are those of View.Range.
-func oneAt(v *statemachine.View, r *pb.RangeRequest) (*mvccpb.KeyValue, error) {
+// firstKeyValue is one for a range that has a revision. Its errors are those of View.Range.
+func firstKeyValue(v *statemachine.View, r *pb.RangeRequest) (*mvccpb.KeyValue, error) {
 	res, err := v.Range(r)
 	if err != nil || res.Len() == 0 {
 		return nil, err

@@ -26,19 +26,19 @@ import (
 // Chunks are cut as etcd cuts them: ten keys first, then twice as many each time until a chunk has about MaxRequestBytes (see Limits.StreamKeys). Unlike etcd's, a chunk is never larger
 // than twice that, unless it is a single key-value. etcd streams in the order of keys only, and without revision filters.
 type RangeStream struct {
-	request *pb.RangeRequest // the client's, with the revision that is read once that is known
-	next    pb.RangeRequest  // of the next chunk: the range of what is left, and how many keys
-	left    int64            // keys that may yet be sent, -1: any number
-	sent    int64
-	header  int64 // revision of the header: the head's as the stream began; 0 before the first chunk
+	request   *pb.RangeRequest // the client's, with the revision that is read once that is known
+	next      pb.RangeRequest  // of the next chunk: the range of what is left, and how many keys
+	remaining int64            // keys that may yet be sent, -1: any number
+	sent      int64
+	headerRev int64 // revision of the header: the head's as the stream began; 0 before the first chunk
 	// sorted is what is left to send, in another order than that of keys.
-	sorted      *statemachine.RangeResult
-	targetBytes int
-	done        bool
-	first       Chunk // read with the view that the call waited for
-	ahead       bool  // first was not taken yet
-	awaited     awaited
-	grant       *grant // of the call that has opened the stream, or nil
+	sorted       *statemachine.RangeResult
+	targetBytes  int
+	done         bool
+	first        Chunk // read with the view that the call waited for
+	firstPending bool  // first was not taken yet
+	repairWait   repairWait
+	reservation  *reservation // of the call that has opened the stream, or nil
 }
 
 // OpenRangeStream begins a stream (KV.RangeStream): its answer has read the first chunk, and Read reads on. A learner refuses it, as etcd's does, also where it
@@ -49,29 +49,29 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 		if err := statemachine.CheckRange(r); err != nil {
 			return Step{}, err
 		}
-		return Step{Need: Need{Kind: reading(r.GetSerializable())}}, nil
+		return Step{Need: Need{Kind: readKind(r.GetSerializable())}}, nil
 	},
-	May: mayRange, Weigh: weighRange,
+	May: authorizeRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (s *RangeStream, err error) {
 		if s, _, err = NewRangeStream(o.Limits, r); err != nil {
 			return nil, err
 		}
-		s.grant = o.grant
+		s.reservation = o.reservation
 		s.first, err = s.Next(o.View)
-		s.ahead = true
+		s.firstPending = true
 		return s, err
 	},
 }
 
 // Read returns the next chunk: the one that OpenRangeStream has read, or one from the newest view at hand.
 // After ErrMemoryWait it can be called again.
-func (s *RangeStream) Read(at Local) (Chunk, error) {
-	if s.ahead {
+func (s *RangeStream) Read(member Local) (Chunk, error) {
+	if s.firstPending {
 		c := s.first
-		s.first, s.ahead = Chunk{}, false
+		s.first, s.firstPending = Chunk{}, false
 		return c, nil
 	}
-	v := at.AcquireView()
+	v := member.AcquireView()
 	defer v.Release()
 	return s.Next(v)
 }
@@ -79,16 +79,16 @@ func (s *RangeStream) Read(at Local) (Chunk, error) {
 // Sent releases the memory of a chunk. A sorted stream keeps that of the whole range.
 func (s *RangeStream) Sent() {
 	if s.sorted == nil {
-		s.grant.release()
+		s.reservation.release()
 	}
 }
 
 // Await says whether an error of Read is about a damaged value that is to be waited for. After that
 // wait Read goes on. If not, the stream has ended.
 func (s *RangeStream) Await(err error) (Need, bool) {
-	need, waits := s.awaited.after(err)
-	s.done = !waits
-	return need, waits
+	need, wait := s.repairWait.needFor(err)
+	s.done = !wait
+	return need, wait
 }
 
 // NewRangeStream checks the request and says what the view of the first chunk needs: Linearize, or Work
@@ -97,19 +97,19 @@ func NewRangeStream(l Limits, r *pb.RangeRequest) (*RangeStream, Kind, error) {
 	if err := statemachine.CheckRange(r); err != nil {
 		return nil, Nothing, err
 	}
-	s := &RangeStream{left: -1, targetBytes: cmp.Or(l.StreamBytes, l.MaxRequestBytes), request: proto.CloneOf(r)}
+	s := &RangeStream{remaining: -1, targetBytes: cmp.Or(l.StreamBytes, l.MaxRequestBytes), request: proto.CloneOf(r)}
 	s.next.Key, s.next.RangeEnd, s.next.KeysOnly = r.GetKey(), r.GetRangeEnd(), r.GetKeysOnly()
 	s.next.MinModRevision, s.next.MaxModRevision = r.GetMinModRevision(), r.GetMaxModRevision()
 	s.next.MinCreateRevision, s.next.MaxCreateRevision = r.GetMinCreateRevision(), r.GetMaxCreateRevision()
 	s.next.Limit = int64(cmp.Or(l.StreamKeys, 10))
 	if n := r.GetLimit(); n > 0 {
-		s.left, s.next.Limit = n, min(n, s.next.Limit)
+		s.remaining, s.next.Limit = n, min(n, s.next.Limit)
 	}
-	return s, reading(r.GetSerializable()), nil
+	return s, readKind(r.GetSerializable()), nil
 }
 
-// byKeys says that the answer comes in the order of keys.
-func (s *RangeStream) byKeys() bool {
+// inKeyOrder says that the answer comes in the order of keys.
+func (s *RangeStream) inKeyOrder() bool {
 	return s.request.GetSortTarget() == pb.RangeRequest_KEY && s.request.GetSortOrder() != pb.RangeRequest_DESCEND
 }
 
@@ -119,7 +119,7 @@ func (s *RangeStream) filtered() bool {
 }
 
 // Done says that there is no further chunk to read: the last one was read, or an error ended the stream.
-func (s *RangeStream) Done() bool { return s.done && !s.ahead }
+func (s *RangeStream) Done() bool { return s.done && !s.firstPending }
 
 var markStreamCompacted = mark.Rare("a range's revision is compacted while the range is being streamed")
 
@@ -129,10 +129,10 @@ func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 	if s.done {
 		panic("call: a chunk was asked for after the last one")
 	}
-	if s.header == 0 {
-		s.header = v.Revision()
+	if s.headerRev == 0 {
+		s.headerRev = v.Revision()
 		if s.request.Revision <= 0 {
-			s.request.Revision = s.header
+			s.request.Revision = s.headerRev
 		}
 		s.next.Revision = s.request.Revision
 	}
@@ -146,19 +146,19 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 	switch {
 	case s.request.CountOnly:
 		n, err := s.count(v, s.request.Key)
-		return Chunk{Last: true, Revision: s.header, Count: n}, err
-	case s.byKeys():
-		return s.readOn(v)
+		return Chunk{Last: true, Revision: s.headerRev, Count: n}, err
+	case s.inKeyOrder():
+		return s.readInKeyOrder(v)
 	default:
 		return s.readSorted(v)
 	}
 }
 
-// readOn reads the next chunk in the order of keys.
-func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
+// readInKeyOrder reads the next chunk in the order of keys.
+func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	part, err := v.RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {
-		err = s.grant.reserveRange(part, false, false)
+		err = s.reservation.reserveRange(part, false, false)
 	}
 	if err == nil {
 		err = part.Load()
@@ -168,17 +168,17 @@ func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 	}
 	n := int64(part.Len())
 	s.sent += n
-	if s.left >= 0 {
-		s.left -= n
+	if s.remaining >= 0 {
+		s.remaining -= n
 	}
 	if part.More {
 		s.next.Key = append(part.KeyValue(part.Len()-1).GetKey(), 0)
 	}
-	if part.More && s.left != 0 {
-		s.grow(n, part.Size())
+	if part.More && s.remaining != 0 {
+		s.growLimit(n, part.Size())
 		return Chunk{Result: part}, nil
 	}
-	c := Chunk{Result: part, Last: true, Revision: s.header, Count: s.sent, More: part.More}
+	c := Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sent, More: part.More}
 	switch {
 	case s.filtered(): // the filters do not count
 		c.Count, err = s.count(v, s.request.Key)
@@ -197,7 +197,7 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
 		if err == nil {
-			err = s.grant.reserveRange(all, false, false)
+			err = s.reservation.reserveRange(all, false, false)
 		}
 		if err == nil {
 			err = all.Load() // the next chunks come when the view is gone
@@ -209,10 +209,10 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	}
 	part := s.sorted.Take(s.next.Limit, 2*s.targetBytes)
 	if s.sorted.Len() > 0 {
-		s.grow(int64(part.Len()), part.Size())
+		s.growLimit(int64(part.Len()), part.Size())
 		return Chunk{Result: part}, nil
 	}
-	return Chunk{Result: part, Last: true, Revision: s.header, Count: s.sorted.Count, More: s.sorted.More}, nil
+	return Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sorted.Count, More: s.sorted.More}, nil
 }
 
 // count is the number of keys in the range from a key on.
@@ -224,14 +224,14 @@ func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
 	return res.Count, nil
 }
 
-// grow sets the limit of the next chunk by the last one, of n keys in size bytes.
-func (s *RangeStream) grow(n int64, size int) {
+// growLimit sets the limit of the next chunk by the last one, of n keys in size bytes.
+func (s *RangeStream) growLimit(n int64, size int) {
 	if size < s.targetBytes/2 {
 		n *= 2
 	}
 	s.next.Limit = n
-	if s.left > 0 {
-		s.next.Limit = min(n, s.left)
+	if s.remaining > 0 {
+		s.next.Limit = min(n, s.remaining)
 	}
 }
 
@@ -253,17 +253,17 @@ func (c *Chunk) Response(st node.Status) *pb.RangeStreamResponse {
 		resp.Kvs = c.Result.Response().GetKvs()
 	}
 	if c.Last {
-		resp.Header, resp.Count, resp.More = header(st, c.Revision), c.Count, c.More
+		resp.Header, resp.Count, resp.More = newHeader(st, c.Revision), c.Count, c.More
 	}
 	return &pb.RangeStreamResponse{RangeResponse: resp}
 }
 
 // Field numbers of RangeStreamResponse and RangeResponse.
 const (
-	chunkResponse  = 1
-	responseHeader = 1
-	responseMore   = 3
-	responseCount  = 4
+	fieldRangeResponse = 1
+	fieldHeader        = 1
+	fieldMore          = 3
+	fieldCount         = 4
 )
 
 // Around is what stands before and after the key-values (RangeResult.AppendKVs) in the encoded RangeStreamResponse, so that a door can write the
@@ -275,14 +275,14 @@ func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	}
 	var head []byte
 	if c.Last {
-		encoded, err := proto.Marshal(header(st, c.Revision))
+		encoded, err := proto.Marshal(newHeader(st, c.Revision))
 		if err != nil {
 			panic("call: a header of four numbers can't be encoded: " + err.Error())
 		}
-		head = pbfield.AppendMessage(nil, responseHeader, encoded)
-		after = pbfield.AppendInt(pbfield.AppendBool(nil, responseMore, c.More), responseCount, c.Count)
+		head = pbfield.AppendMessage(nil, fieldHeader, encoded)
+		after = pbfield.AppendInt(pbfield.AppendBool(nil, fieldMore, c.More), fieldCount, c.Count)
 	}
-	before = append(pbfield.BeginMessage(nil, chunkResponse, len(head)+kvs+len(after)), head...)
+	before = append(pbfield.BeginMessage(nil, fieldRangeResponse, len(head)+kvs+len(after)), head...)
 	return before, after
 }
 

@@ -31,20 +31,20 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !p.unhealthy {
 		return nil
 	}
-	h := p.at.Status().Health
-	if h.Wait == 0 || !p.who.Retries && h.Cause != node.DiskFull || !p.suffersFrom(h.Cause) {
+	h := p.member.Status().Health
+	if h.Wait == 0 || !p.caller.Retries && h.Cause != node.DiskFull || !p.affectedBy(h.Cause) {
 		markRecovered.HitIf(waited && h.Wait == 0)
 		return nil
 	}
-	late := h.Redirects(p.timeLeft())
-	if !late && p.step.Kind == Renew {
+	redirect := h.Redirects(p.timeLeft())
+	if !redirect && p.step.Kind == Renew {
 		return nil // each redirect would cost its client a new stream
 	}
-	if p.who.Retries && !waited {
-		p.need = Need{Kind: Backoff, Digest: p.digest(), InTime: !late}
+	if p.caller.Retries && !waited {
+		p.need = Need{Kind: Backoff, Digest: p.digest(), InTime: !redirect}
 		return nil
 	}
-	if !late {
+	if !redirect {
 		return nil
 	}
 	markRedirected.Hit()
@@ -56,7 +56,7 @@ const maxDigestBytes = 4 << 10
 
 // digest identifies a call across its attempts on one connection. Other calls may share it.
 func (p *Pending[Req, Resp]) digest() uint32 {
-	b := []byte(p.who.Address + p.method.Method)
+	b := []byte(p.caller.Address + p.method.Method)
 	if request, ok := any(p.request).(proto.Message); ok {
 		size := proto.Size(request)
 		b = strconv.AppendInt(b, int64(size), 10)
@@ -69,26 +69,26 @@ func (p *Pending[Req, Resp]) digest() uint32 {
 
 // timeLeft returns the time until the client's deadline, or 0.
 func (p *Pending[Req, Resp]) timeLeft() time.Duration {
-	if timed, ok := p.who.Patience.(Timed); ok {
+	if timed, ok := p.caller.Patience.(Timed); ok {
 		return timed.TimeLeft()
 	}
 	return 0
 }
 
-// suffersFrom reports whether the call needs what the member lacks.
-func (p *Pending[Req, Resp]) suffersFrom(cause node.HealthCause) bool {
+// affectedBy reports whether the call needs what the member lacks.
+func (p *Pending[Req, Resp]) affectedBy(cause node.HealthCause) bool {
 	kind := p.step.Kind
 	switch {
 	case kind == Renew:
 		return cause == node.NoQuorum // it needs only the leader
-	case p.who.inner:
+	case p.caller.nested:
 		return false // an earlier part of the call may have had an effect
 	case cause == node.DiskFull && kind == Work:
 		// Its state is frozen for as long as the disk is full, so a read or a backup would mislead.
 		return p.method.scopeOf(p.request) == scopeData || p.step.Effort == Backup
 	case cause == node.ReadStalled:
-		weighs := p.method.Weigh != nil && (kind != Propose || p.step.heavy)
-		return p.step.brings || weighs && p.effort() != Brief
+		hasWeight := p.method.Weigh != nil && (kind != Propose || p.step.loadsManyValues)
+		return p.step.loadsValues || hasWeight && p.estimateEffort() != Brief
 	}
 	return kind == Propose || kind == Linearize || kind == TimeToLive || kind == ChangeMembers
 }

@@ -15,17 +15,17 @@ func (g *Gate) overQuota(cost int64, v *statemachine.View) bool {
 	return g.Limits.QuotaBytes > 0 && cost > 0 && total+cost >= g.Limits.QuotaBytes
 }
 
-// reserve is what may be stored beyond the quota, in bytes, by requests that the alarm lets
+// quotaReserve is what may be stored beyond the quota, in bytes, by requests that the alarm lets
 // through. That lasts for the heartbeats of a full Kubernetes cluster until it compacts. What
 // deletions take is not bounded.
-func (l *Limits) reserve() int64 {
+func (l *Limits) quotaReserve() int64 {
 	return min(max(l.QuotaBytes/10, 4<<20), l.QuotaBytes/4)
 }
 
 var (
-	markQuota  = mark.Rare("the space quota is used up, and the alarm is raised")
-	markShort  = mark.Rare("a member that is short of memory or disk refuses to store more")
-	markSpared = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
+	markQuota           = mark.Rare("the space quota is used up, and the alarm is raised")
+	markLowResources    = mark.Rare("a member that is short of memory or disk refuses to store more")
+	markExemptFromAlarm = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
 )
 
 // checkQuota is the last stage of admission. It judges a request that is about to be proposed, by the
@@ -40,9 +40,9 @@ var (
 // The caller may make the request: else anybody could raise the alarm.
 func (p *Pending[Req, Resp]) checkQuota(
 	linearized *statemachine.View,
-) (raise *pb.InternalRaftRequest, _ error) {
+) (alarm *pb.InternalRaftRequest, _ error) {
 	if linearized != nil {
-		if err := p.judgeEarly(linearized); err != nil {
+		if err := p.authorizeEarly(linearized); err != nil {
 			return nil, err
 		}
 	}
@@ -53,36 +53,36 @@ func (p *Pending[Req, Resp]) checkQuota(
 	if cost == 0 {
 		return nil, nil
 	}
-	v := p.at.AcquireView()
+	v := p.member.AcquireView()
 	defer v.Release()
-	short, over := p.at.Status().Short, p.gate.overQuota(cost, v)
-	if !short && !over {
+	lowResources, overQuota := p.member.Status().Short, p.gate.overQuota(cost, v)
+	if !lowResources && !overQuota {
 		return nil, nil
 	}
-	self, reserve := uint64(p.at.Status().ID), p.gate.Limits.reserve()
-	if over && v.LacksAlarm(self, reserve) {
+	self, reserve := uint64(p.member.Status().ID), p.gate.Limits.quotaReserve()
+	if overQuota && v.LacksAlarm(self, reserve) {
 		markQuota.Hit()
 		return statemachine.RaiseNoSpace(self, v.Format(), reserve), nil
 	}
 	if v.Spares(p.step.Request) {
 		return nil, nil
 	}
-	markShort.HitIf(short)
+	markLowResources.HitIf(lowResources)
 	if linearized != nil {
 		return nil, rpctypes.ErrGRPCNoSpace
 	}
-	markDoubtedRoom.Hit()
+	markNoSpaceLocally.Hit()
 	p.need.Kind = Linearize // this member may not know yet what has made room
 	return nil, nil
 }
 
-var markDoubtedRoom = mark.New("a request that there is no room for waits for a newer state to say so")
+var markNoSpaceLocally = mark.New("a request that there is no room for waits for a newer state to say so")
 
-// goesOnRaised takes what came of an alarm that was proposed in place of the request. It says whether
+// continueAfterAlarm takes what came of an alarm that was proposed in place of the request. It says whether
 // the call goes on all the same.
-func (p *Pending[Req, Resp]) goesOnRaised(r *Result) bool {
+func (p *Pending[Req, Resp]) continueAfterAlarm(r *Result) bool {
 	if r.Err != nil {
-		p.gate.log("failed to raise the alarm", "error", r.Err)
+		p.gate.warn("failed to raise the alarm", "error", r.Err)
 		if r.Applied.Index != 0 {
 			// The alarm was refused, and not the request: of entries in the oldest format nobody knows that
 			// a member asks. Clients may safely try again.
@@ -90,14 +90,14 @@ func (p *Pending[Req, Resp]) goesOnRaised(r *Result) bool {
 		}
 		return false
 	}
-	v := p.at.AcquireView()
+	v := p.member.AcquireView()
 	defer v.Release()
 	if !v.Spares(p.step.Request) {
 		r.Err = rpctypes.ErrGRPCNoSpace
 		return false
 	}
-	markSpared.Hit()
-	p.first = p.who.administers(p.at) // the alarm went first
+	markExemptFromAlarm.Hit()
+	p.priority = p.caller.isAuthenticatedRoot(p.member) // the alarm went first
 	p.route(nil)
 	return true
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// snapshotBytes is how much of a backup an answer holds: with what is around it, as much as gRPC's buffers of 32 KiB hold. For a byte more, it takes one of 1 MiB.
-const snapshotBytes = 32<<10 - 256
+// defaultSnapshotBytes is how much of a backup an answer holds: with what is around it, as much as gRPC's buffers of 32 KiB hold. For a byte more, it takes one of 1 MiB.
+const defaultSnapshotBytes = 32<<10 - 256
 
 // OpenSnapshot begins a backup of all that is stored, as this member knows it (Maintenance.Snapshot). Its answer reads on, and must be closed. A learner serves it, and so does a member without a
 // leader. Finish visits all that is stored: run it off the member.
@@ -22,7 +22,7 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Begin: func(Limits, *pb.SnapshotRequest) (Step, error) {
 		return Step{Need: Need{Kind: Work, Effort: Backup}}, nil
 	},
-	May: admin[*pb.SnapshotRequest],
+	May: requireAdmin[*pb.SnapshotRequest],
 	Finish: func(_ *pb.SnapshotRequest, o Outcome) (*Snapshot, error) {
 		file, err := backup.NewWriter(o.View)
 		if err != nil {
@@ -31,33 +31,33 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 		if !o.View.Acquire() {
 			panic("call: a view that is in use can't be pinned")
 		}
-		return &Snapshot{view: o.View, version: backup.StorageVersion(o.View), file: file, most: cmp.Or(o.Limits.SnapshotBytes, snapshotBytes)}, nil
+		return &Snapshot{view: o.View, version: backup.StorageVersion(o.View), writer: file, chunkBytes: cmp.Or(o.Limits.SnapshotBytes, defaultSnapshotBytes)}, nil
 	},
 }
 
 // Snapshot is a backup that is on its way to a client. It is made as the client takes it, from one view, which stays pinned until the end. So a client that is slow keeps history in memory that is
 // compacted meanwhile, and delays nobody.
 type Snapshot struct {
-	view    *statemachine.View // nil: given back
-	version string
-	file    *backup.Writer
-	most    int // bytes of a piece
-	awaited awaited
+	view       *statemachine.View // nil: given back
+	version    string
+	writer     *backup.Writer
+	chunkBytes int // bytes of a piece
+	repairWait repairWait
 }
 
 // Err says why a backup has ended too early: a value can't be read.
-func (s *Snapshot) Err() error { return s.file.Err() }
+func (s *Snapshot) Err() error { return s.writer.Err() }
 
 // Await is called when Next has returned nil. It says whether a damaged value is to be waited for.
 // After that wait Next goes on. If not, the backup has ended, and Err says how.
 func (s *Snapshot) Await() (Need, bool) {
-	need, waits := s.awaited.after(s.Err())
-	if waits {
-		s.file.Resume()
+	need, wait := s.repairWait.needFor(s.Err())
+	if wait {
+		s.writer.Resume()
 	} else {
 		s.Close()
 	}
-	return need, waits
+	return need, wait
 }
 
 // Next returns the next piece, which is valid until the following call; nil after the last, and at
@@ -66,14 +66,14 @@ func (s *Snapshot) Next() *pb.SnapshotResponse {
 	if s.view == nil {
 		return nil
 	}
-	blob := s.file.Next(s.most)
+	blob := s.writer.Next(s.chunkBytes)
 	if blob == nil {
 		if s.Err() == nil {
 			s.Close()
 		}
 		return nil
 	}
-	return &pb.SnapshotResponse{RemainingBytes: uint64(s.file.Remaining()), Blob: blob, Version: s.version}
+	return &pb.SnapshotResponse{RemainingBytes: uint64(s.writer.Remaining()), Blob: blob, Version: s.version}
 }
 
 // Revision is that of the state that the backup is of.

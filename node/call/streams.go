@@ -18,19 +18,19 @@ var (
 // (watch.Options.May). The client shows its token once, when it opens the stream. As in etcd, the
 // token is read anew for each watch that begins, and one that has ended begins none. A watch that
 // runs outlives its token, but not a change of the password.
-func (g *Gate) MayWatch(who Caller) func(v *statemachine.View, key, end []byte, begins bool) error {
-	by := who.Caller
-	return func(v *statemachine.View, key, end []byte, begins bool) error {
+func (g *Gate) MayWatch(caller Caller) func(v *statemachine.View, key, end []byte, creating bool) error {
+	identity := caller.Caller
+	return func(v *statemachine.View, key, end []byte, creating bool) error {
 		if on, _ := v.Auth(); !on {
 			return nil
 		}
-		if (begins || by == statemachine.Caller{}) && who.Token != "" && g.Tokens != nil {
-			proved, err := g.Tokens.Read(v, who.Token)
+		if (creating || identity == statemachine.Caller{}) && caller.Token != "" && g.Tokens != nil {
+			user, err := g.Tokens.Read(v, caller.Token)
 			if err != nil {
 				return err
 			}
-			by = proved
+			identity = user
 		}
-		return v.Access(by).Read(key, end)
+		return v.Access(identity).Read(key, end)
 	}
 }

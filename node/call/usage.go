@@ -14,31 +14,31 @@ import (
 
 // How many items an answer has if the request does not say it, and at most.
 const (
-	partsUsual, partsMost     = 100, 1000
-	largestUsual, largestMost = 10, 1000
-	foundUsual, foundMost     = 100, 1000
+	defaultParts, maxParts             = 100, 1000
+	defaultLargestKeys, maxLargestKeys = 10, 1000
+	defaultFoundKeys, maxFoundKeys     = 100, 1000
 )
 
 // Usage tells what takes space below a prefix (Inspect.Usage), by what the member that is asked knows:
 // it answers where no leader is known, too.
 var Usage = Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
-	Method: inspectpb.Inspect_Usage_FullMethodName, Learners: everywhere[*inspectpb.UsageRequest],
+	Method: inspectpb.Inspect_Usage_FullMethodName, Learners: servedByLearners[*inspectpb.UsageRequest],
 	Begin: func(_ Limits, r *inspectpb.UsageRequest) (Step, error) {
-		return Step{Need: Need{Kind: Work}}, notNegative(r.GetParts(), r.GetLargest())
+		return Step{Need: Need{Kind: Work}}, checkNonNegative(r.GetParts(), r.GetLargest())
 	},
-	May: known[*inspectpb.UsageRequest], Weigh: weighSearch[*inspectpb.UsageRequest], Tell: tellUsage,
+	May: requireKnownUser[*inspectpb.UsageRequest], Weigh: weighSearch[*inspectpb.UsageRequest], Tell: finishUsage,
 }
 
-func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
+func finishUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
 	amount := func(a *statemachine.Amount) *inspectpb.Amount {
-		told := &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History}
+		result := &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History}
 		if o.Status.Lately.For > 0 { // else nothing is known to be recent
-			told.RecentWrites = a.Recent
+			result.RecentWrites = a.Recent
 		}
-		return told
+		return result
 	}
-	u, ended := o.View.Usage(a, usageQuery(r, o.Status), o.goOnFor(0))
-	if !ended {
+	u, completed := o.View.Usage(a, usageQuery(r, o.Status), o.continueFunc(0))
+	if !completed {
 		return nil, Impatient(ErrClientGone, Work)
 	}
 	resp := &inspectpb.UsageResponse{
@@ -56,17 +56,17 @@ func tellUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*in
 
 // PrepareUsage adds up the sizes of all keys if the next Usage would else take long: see
 // View.UsageOutdated. A member does so now and then, outside of its turns.
-func PrepareUsage(v *statemachine.View, s node.Status, goOn statemachine.GoOn) {
+func PrepareUsage(v *statemachine.View, s node.Status, shouldContinue statemachine.GoOn) {
 	if q := usageQuery(nil, s); v.UsageOutdated(q.Since) {
-		v.Usage(v.Access(statemachine.Itself), q, goOn)
+		v.Usage(v.Access(statemachine.Itself), q, shouldContinue)
 	}
 }
 
 func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQuery {
 	q := &statemachine.UsageQuery{
 		Prefix: r.GetPrefix(), Separator: r.GetSeparator(), Since: s.Lately.Revision,
-		Parts:   within(r.GetParts(), partsUsual, partsMost),
-		Largest: within(r.GetLargest(), largestUsual, largestMost),
+		Parts:   clampLimit(r.GetParts(), defaultParts, maxParts),
+		Largest: clampLimit(r.GetLargest(), defaultLargestKeys, maxLargestKeys),
 	}
 	if len(q.Separator) == 0 {
 		q.Separator = []byte("/")
@@ -74,13 +74,13 @@ func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQue
 	return q
 }
 
-// everywhere says that learners serve a call, too.
-func everywhere[Req any](Req) bool { return true }
+// servedByLearners says that learners serve a call, too.
+func servedByLearners[Req any](Req) bool { return true }
 
-// known refuses who is no user. What the others are told depends on what they may read.
-func known[Req any](a statemachine.Access, _ Req) error { return a.Known() }
+// requireKnownUser refuses who is no user. What the others are told depends on what they may read.
+func requireKnownUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
 
-func notNegative(limits ...int32) error {
+func checkNonNegative(limits ...int32) error {
 	for _, l := range limits {
 		if l < 0 {
 			return status.Error(codes.InvalidArgument, "detcd: a limit is negative")
@@ -89,5 +89,7 @@ func notNegative(limits ...int32) error {
 	return nil
 }
 
-// within is how many items an answer has, where so many were asked for.
-func within(asked int32, usual, most int) int { return min(cmp.Or(int(asked), usual), most) }
+// clampLimit is how many items an answer has, where so many were asked for.
+func clampLimit(requested int32, defaultLimit, maxLimit int) int {
+	return min(cmp.Or(int(requested), defaultLimit), maxLimit)
+}

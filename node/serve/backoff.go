@@ -16,11 +16,11 @@ func (c *Call) TimeLeft() time.Duration {
 	return 0
 }
 
-// redirects holds, by digest, the recent attempts of calls at an unhealthy member. A collision only
+// redirectTable holds, by digest, the recent attempts of calls at an unhealthy member. A collision only
 // makes a first attempt count as a later one.
-type redirects [4096]struct {
+type redirectTable [4096]struct {
 	attempts int
-	until    port.Instant
+	expires  port.Instant
 }
 
 const (
@@ -39,23 +39,23 @@ const (
 // it. Another one delays it: clientv3 makes 100 attempts, nearly without a pause, and they must last
 // until its deadline, as a waiting call would have.
 func (c *Call) backoff(need call.Need) (time.Duration, error) {
-	k := c.carrier
-	now := k.Host.Now()
-	delay := k.ElectionTimeout
-	if left := c.TimeLeft(); left > 0 {
-		delay = min(max(left/24, delay/16), delay)
+	carrier := c.carrier
+	now := carrier.Host.Now()
+	delay := carrier.ElectionTimeout
+	if remaining := c.TimeLeft(); remaining > 0 {
+		delay = min(max(remaining/24, delay/16), delay)
 	}
-	k.Host.Lock()
-	defer k.Host.Unlock()
-	if k.redirects == nil {
-		k.redirects = new(redirects)
+	carrier.Host.Lock()
+	defer carrier.Host.Unlock()
+	if carrier.redirects == nil {
+		carrier.redirects = new(redirectTable)
 	}
-	r := &k.redirects[need.Digest%uint32(len(k.redirects))]
-	if now >= r.until {
+	r := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
+	if now >= r.expires {
 		r.attempts = 0
 	}
 	r.attempts++
-	r.until = max(r.until, now.Add(maxEndpoints*delay+k.ElectionTimeout))
+	r.expires = max(r.expires, now.Add(maxEndpoints*delay+carrier.ElectionTimeout))
 	switch {
 	case r.attempts == 1, need.InTime && r.attempts <= slowAttempts:
 		return 0, node.ErrElsewhere

@@ -63,17 +63,17 @@ type Budget struct {
 	nextLog atomic.Int64 // a port.Instant
 
 	// The host's lock guards the rest, and all slots and lanes.
-	lanes   map[laneKey]*lane   // looked up, never ranged
-	rounds  [work + 1]list.List // of the lanes with a queue
-	stalled list.List           // of slots, the longest stalled first
-	armed   bool                // a timer will look at stalled
+	queues     map[queueKey]*claimQueue // looked up, never ranged
+	roundRobin [work + 1]list.List      // of the lanes with a queue
+	stalled    list.List                // of slots, the longest stalled first
+	timerArmed bool                     // a timer will look at stalled
 }
 
 // NewBudget returns a budget of which nothing is reserved.
 func NewBudget(c BudgetConfig) *Budget {
 	c.Small = cmp.Or(c.Small, 64<<10)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 5*time.Second)
-	b := &Budget{config: c, lanes: map[laneKey]*lane{}}
+	b := &Budget{config: c, queues: map[queueKey]*claimQueue{}}
 	b.size.Store(c.Bytes)
 	return b
 }
@@ -105,16 +105,16 @@ func (b *Budget) Waiting() (all []Queue) {
 	host.Lock()
 	defer host.Unlock()
 	index := map[string]int{}
-	for stage := range b.rounds {
-		for e := b.rounds[stage].Front(); e != nil; e = e.Next() {
-			l := e.Value.(*lane)
-			if _, known := index[l.client]; !known {
-				index[l.client] = len(all)
-				all = append(all, Queue{Client: l.client})
+	for stage := range b.roundRobin {
+		for e := b.roundRobin[stage].Front(); e != nil; e = e.Next() {
+			q := e.Value.(*claimQueue)
+			if _, known := index[q.client]; !known {
+				index[q.client] = len(all)
+				all = append(all, Queue{Client: q.client})
 			}
-			q := &all[index[l.client]]
-			q.Requests += l.queue.Len()
-			q.Oldest = max(q.Oldest, host.Now().Sub(l.queue.Front().Value.(*slot).since))
+			entry := &all[index[q.client]]
+			entry.Requests += q.waiters.Len()
+			entry.Oldest = max(entry.Oldest, host.Now().Sub(q.waiters.Front().Value.(*claimState).since))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
@@ -195,10 +195,10 @@ func (b *Budget) IsLarge(bytes int64) bool { return b != nil && bytes > b.config
 
 // RequestClaim returns the claim for a call whose request has this encoded size.
 func (b *Budget) RequestClaim(size int64) Claim {
-	c := Claim{Share: Calls, Bytes: b.config.Small/callPart + size, Mode: NoWait}
+	c := Claim{Share: Calls, Bytes: b.config.Small/callStateDivisor + size, Mode: NoWait}
 	if b.IsLarge(size) {
 		c.Share = Writes
-	} else if b.isFree(size) {
+	} else if b.isPrepaid(size) {
 		c.Bytes += writeCopies * size
 	}
 	return c
@@ -208,18 +208,18 @@ func (b *Budget) RequestClaim(size int64) Claim {
 // messages to two followers, and the store.
 const writeCopies = 5
 
-// isFree reports whether a response, or the copies of a request, are part of RequestClaim.
-func (b *Budget) isFree(size int64) bool { return size <= b.config.Small/freePart }
+// isPrepaid reports whether a response, or the copies of a request, are part of RequestClaim.
+func (b *Budget) isPrepaid(size int64) bool { return size <= b.config.Small/prepaidDivisor }
 
 // Parts of BudgetConfig.Small.
 const (
-	// callPart is the state of a call. That includes a response of up to freePart, which therefore
+	// callStateDivisor is the state of a call. That includes a response of up to prepaidDivisor, which therefore
 	// never waits.
-	callPart, freePart = 32, 64
-	// progressPart is how much a transfer must move to restart its stall timeout.
-	progressPart = 4
-	// streamPart is about what a stream and its connection take.
-	streamPart = 4
+	callStateDivisor, prepaidDivisor = 32, 64
+	// progressDivisor is how much a transfer must move to restart its stall timeout.
+	progressDivisor = 4
+	// streamDivisor is about what a stream and its connection take.
+	streamDivisor = 4
 )
 
 // fits reports whether the process has room for so many bytes of calls, which may exceed the pool.

@@ -175,8 +175,8 @@ func TestBudget_BooksBalance(t *testing.T) {
 				t.Fatalf("seed %d: %d of %d used, %d held, waits %v", seed, used, size, held, waits)
 			}
 		}
-		if len(b.lanes) > 0 || b.rounds[work].Len() > 0 {
-			t.Fatalf("seed %d: %d clients are remembered", seed, len(b.lanes))
+		if len(b.queues) > 0 || b.roundRobin[work].Len() > 0 {
+			t.Fatalf("seed %d: %d clients are remembered", seed, len(b.queues))
 		}
 	}
 }

@@ -42,16 +42,16 @@ type Carrier struct {
 	Serving atomic.Bool
 	// Watches counts what all watch streams do.
 	Watches                WatchCounts
-	long, hashing, backups places
+	long, hashing, backups semaphore
 	// sending is for large responses, which free memory and so must not wait behind long work.
 	// reading bounds the threads that small reads block on the disk.
-	sending, reading places
+	sending, reading semaphore
 	// redirects is nil until the first redirect. The host's lock guards it.
-	redirects *redirects
+	redirects *redirectTable
 }
 
-// readsPerPlace is how many small reads may wait for the disk, for each of Config.Places.
-const readsPerPlace = 128
+// readsPerPermit is how many small reads may wait for the disk, for each of Config.Places.
+const readsPerPermit = 128
 
 // WatchCounts are the numbers of watch streams that metrics show.
 type WatchCounts struct {
@@ -68,12 +68,12 @@ func New(c Config) *Carrier {
 	k.hashing.init(c.Host, c.Places)
 	k.backups.init(c.Host, c.Places)
 	k.sending.init(c.Host, c.Places)
-	k.reading.init(c.Host, readsPerPlace*c.Places)
+	k.reading.init(c.Host, readsPerPermit*c.Places)
 	return k
 }
 
-// placesFor returns the permits for work of an effort, or nil if it needs none.
-func (k *Carrier) placesFor(e call.Effort) *places {
+// semaphoreFor returns the permits for work of an effort, or nil if it needs none.
+func (k *Carrier) semaphoreFor(e call.Effort) *semaphore {
 	switch e {
 	case call.Long:
 		return &k.long
@@ -90,8 +90,8 @@ type Method struct {
 	// Path is its full name in gRPC.
 	Path string
 	// Spare keeps what calls that are over have taken, for later ones. Nil: nothing is kept.
-	Spare Pool
-	job   func() job
+	Spare    Pool
+	allocJob func() job
 }
 
 // Pool keeps things for use again, as a sync.Pool does. Any goroutine may call it.
@@ -103,51 +103,51 @@ type Pool interface {
 
 func (m *Method) newJob() job {
 	if m.Spare != nil {
-		if j, kept := m.Spare.Get().(job); kept {
+		if j, ok := m.Spare.Get().(job); ok {
 			return j
 		}
 	}
-	return m.job()
+	return m.allocJob()
 }
 
 // Open makes c a call of a method. From now on it may be woken. It does nothing before Begin.
-func (k *Carrier) Open(c *Call, m *Method, who call.Caller, link Link) {
-	c.carrier, c.link, c.job, c.who = k, link, m.newJob(), who
-	c.who.Patience, c.who.Pace, c.client = c, c, who.Client()
-	c.spare = m.Spare
-	c.asks = c.oneAsk[:0]
-	c.wakes.Store(1)
+func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
+	c.carrier, c.link, c.job, c.caller = k, link, m.newJob(), caller
+	c.caller.Patience, c.caller.Pace, c.client = c, c, caller.Client()
+	c.jobPool = m.Spare
+	c.waits = c.waitsBuf[:0]
+	c.wakeups.Store(1)
 }
 
 // Begin runs calls that came together until each has to wait, and asks the member for all of them
 // at once. Each has taken its request by then, if that had come, unless its answers are made in
 // one piece (call.Caller.Copies): such a call only ever runs aside. asks is room, and returned.
-func (k *Carrier) Begin(calls []*Call, asks []call.Wait) []call.Wait {
-	asks = asks[:0]
+func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
+	waits = waits[:0]
 	for _, c := range calls {
-		if c.aside = c.who.Copies > 0; c.aside {
+		if c.offloaded = c.caller.Copies > 0; c.offloaded {
 			k.Host.Aside(c)
 			continue
 		}
-		asks = c.run(asks)
+		waits = c.run(waits)
 	}
-	if len(asks) > 0 {
-		k.Member.Ask(asks)
+	if len(waits) > 0 {
+		k.Member.Ask(waits)
 	}
-	clear(asks)
-	return asks
+	clear(waits)
+	return waits
 }
 
 // Waiting tells which clients wait for a permit: for long work, a backup, or to send a large
 // response. The one that has waited longest is first.
 func (k *Carrier) Waiting() []Queue {
-	all := k.sending.waiting(k.backups.waiting(k.long.waiting(nil)))
+	all := k.sending.appendWaiting(k.backups.appendWaiting(k.long.appendWaiting(nil)))
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
 }
 
 // PlacesTaken is how many calls have a place, or wait for one.
 func (k *Carrier) PlacesTaken() int {
-	return k.long.taken() + k.hashing.taken() + k.backups.taken() + k.sending.taken() +
-		k.reading.taken()
+	return k.long.inUse() + k.hashing.inUse() + k.backups.inUse() + k.sending.inUse() +
+		k.reading.inUse()
 }

@@ -11,19 +11,19 @@ import (
 // Health is gRPC's health service, which reports Carrier.Serving and the member's health. It
 // bypasses the gate, as probes have no credentials. A watch looks again whenever its call is woken.
 var Health = []*Method{
-	{Path: healthpb.Health_Check_FullMethodName, job: func() job { return new(health) }},
-	{Path: healthpb.Health_List_FullMethodName, job: func() job { return &health{list: true} }},
-	{Path: healthpb.Health_Watch_FullMethodName, job: func() job { return &health{watch: true} }},
+	{Path: healthpb.Health_Check_FullMethodName, allocJob: func() job { return new(healthJob) }},
+	{Path: healthpb.Health_List_FullMethodName, allocJob: func() job { return &healthJob{list: true} }},
+	{Path: healthpb.Health_Watch_FullMethodName, allocJob: func() job { return &healthJob{watch: true} }},
 }
 
-type health struct {
-	endless
-	list, watch bool
-	known       bool // the service
-	sent        healthpb.HealthCheckResponse_ServingStatus
+type healthJob struct {
+	streamBase
+	list, watch  bool
+	serviceKnown bool // the service
+	lastSent     healthpb.HealthCheckResponse_ServingStatus
 }
 
-func (h *health) step(c *Call) (next, error) {
+func (h *healthJob) step(c *Call) (stepResult, error) {
 	if !h.opened {
 		r, err := receiveOne(c, func(*healthpb.HealthCheckRequest) bool { return true })
 		if r != nil && h.watch {
@@ -31,9 +31,9 @@ func (h *health) step(c *Call) (next, error) {
 			err = c.admitStream()
 		}
 		if r == nil || err != nil {
-			return pause, err
+			return stepPause, err
 		}
-		h.opened, h.known = true, r.Service == ""
+		h.opened, h.serviceKnown = true, r.Service == ""
 	}
 	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
 	if c.carrier.Serving.Load() && c.carrier.Member.Status().Health.Cause == node.Healthy {
@@ -42,19 +42,19 @@ func (h *health) step(c *Call) (next, error) {
 	switch {
 	case h.list:
 		all := map[string]*healthpb.HealthCheckResponse{"": r}
-		return c.send(&healthpb.HealthListResponse{Statuses: all}, done)
-	case !h.watch && h.known:
-		return c.send(r, done)
+		return c.send(&healthpb.HealthListResponse{Statuses: all}, stepDone)
+	case !h.watch && h.serviceKnown:
+		return c.send(r, stepDone)
 	case !h.watch:
-		return done, status.Error(codes.NotFound, "unknown service")
-	case !h.known:
+		return stepDone, status.Error(codes.NotFound, "unknown service")
+	case !h.serviceKnown:
 		r.Status = healthpb.HealthCheckResponse_SERVICE_UNKNOWN
 	}
-	if r.Status == h.sent {
-		return pause, nil
+	if r.Status == h.lastSent {
+		return stepPause, nil
 	}
-	h.sent = r.Status
-	return c.send(r, goOn)
+	h.lastSent = r.Status
+	return c.send(r, stepContinue)
 }
 
-func (*health) release(*Call) {}
+func (*healthJob) release(*Call) {}

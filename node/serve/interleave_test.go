@@ -32,7 +32,7 @@ type scene struct {
 	working, sending int
 }
 
-func (h *scene) Now() port.Instant                        { h.now += port.Instant(slice / 2); return h.now }
+func (h *scene) Now() port.Instant                        { h.now += port.Instant(timeSlice / 2); return h.now }
 func (h *scene) After(time.Duration, func()) func()       { return func() {} }
 func (h *scene) Aside(c *Call)                            { h.s.Go("aside", c.Run) }
 func (h *scene) Yield()                                   {}

@@ -10,108 +10,110 @@ import (
 
 // KeepAlive renews leases. It takes the next request without waiting for the answer to the one
 // before, so those that come together go to the leader together. Answers keep their order.
-var KeepAlive = &Method{Path: call.KeepAliveStream.Method, job: func() job { return new(keepAlive) }}
+var KeepAlive = &Method{Path: call.KeepAliveStream.Method, allocJob: func() job { return new(keepAliveJob) }}
 
 // RenewalsMax is how many renewals of one stream may wait for their answers. Beyond that the
 // client's sending waits.
 const RenewalsMax = 1024
 
-// renewalsSpare is how many that are over a stream keeps for later ones.
-const renewalsSpare = 16
+// maxFreeRenewals is how many that are over a stream keeps for later ones.
+const maxFreeRenewals = 16
 
-type keepAlive struct {
-	endless
+type keepAliveJob struct {
+	streamBase
 	queue []*renewal // in the order of the requests
-	spare []*renewal // for those that come next
-	// ended: no more requests come. failed is why, unless the client just has no more.
-	ended  bool
-	failed error
+	free  []*renewal // for those that come next
+	// recvDone: no more requests come. failed is why, unless the client just has no more.
+	recvDone bool
+	recvErr  error
 }
 
 // renewal is one request on its way through the gate.
 type renewal struct {
 	request pb.LeaseKeepAliveRequest
 	pending call.Pending[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]
-	wait    wait
+	wait    memberWait
 }
 
-func (k *keepAlive) step(c *Call) (next, error) {
+func (k *keepAliveJob) step(c *Call) (stepResult, error) {
 	if err := k.open(c, &call.KeepAliveStream); err != nil {
-		return done, err
+		return stepDone, err
 	}
 	if len(k.queue) > 0 && k.queue[0].advance(c) {
 		r := k.queue[0]
 		k.queue[0], k.queue = nil, k.queue[1:]
 		resp, _, err := r.pending.Answer()
 		r.pending.Release()
-		if len(k.spare) < renewalsSpare {
+		if len(k.free) < maxFreeRenewals {
 			*r = renewal{}
-			k.spare = append(k.spare, r)
+			k.free = append(k.free, r)
 		}
 		if err != nil {
-			return done, err
+			return stepDone, err
 		}
-		return c.send(resp, goOn)
+		return c.send(resp, stepContinue)
 	}
-	if k.ended && len(k.queue) == 0 {
-		return done, k.failed
+	if k.recvDone && len(k.queue) == 0 {
+		return stepDone, k.recvErr
 	}
-	if k.ended || len(k.queue) == RenewalsMax {
-		return pause, nil
+	if k.recvDone || len(k.queue) == RenewalsMax {
+		return stepPause, nil
 	}
 	return k.receive(c), nil
 }
 
-func (k *keepAlive) receive(c *Call) next {
-	if len(k.spare) == 0 {
-		k.spare = append(k.spare, new(renewal))
+func (k *keepAliveJob) receive(c *Call) stepResult {
+	if len(k.free) == 0 {
+		k.free = append(k.free, new(renewal))
 	}
-	r := k.spare[len(k.spare)-1]
-	came, err := c.link.Receive(&r.request)
+	r := k.free[len(k.free)-1]
+	received, err := c.link.Receive(&r.request)
 	switch {
 	case err == io.EOF:
-		k.ended = true
+		k.recvDone = true
 	case err != nil:
-		k.ended, k.failed = true, err
-	case !came:
-		return pause
+		k.recvDone, k.recvErr = true, err
+	case !received:
+		return stepPause
 	default:
-		k.queue, k.spare = append(k.queue, r), k.spare[:len(k.spare)-1]
-		r.pending.Begin(c.carrier.Gate, c.carrier.Member, c.who, &call.LeaseKeepAlive, &r.request)
+		k.queue, k.free = append(k.queue, r), k.free[:len(k.free)-1]
+		r.pending.Begin(c.carrier.Gate, c.carrier.Member, c.caller, &call.LeaseKeepAlive, &r.request)
 		r.advance(c)
 	}
-	return goOn
+	return stepContinue
 }
 
 // advance says whether the renewal is through the gate.
 func (r *renewal) advance(c *Call) bool {
 	for need := r.pending.Next(); need.Kind != call.Nothing; need = r.pending.Next() {
-		got, there := r.wait.await(c, need)
-		if !there {
+		result, ok := r.wait.await(c, need)
+		if !ok {
 			return false
 		}
-		r.pending.Resume(got)
+		r.pending.Resume(result)
 	}
 	return true
 }
 
-func (k *keepAlive) release(*Call) {
+func (k *keepAliveJob) release(*Call) {
 	for _, r := range k.queue {
 		r.wait.drop()
 		r.pending.Release()
 	}
 }
 
-// endless is a stream that goes on for as long as its client likes.
-type endless struct{ opened bool }
+// streamBase is a stream that goes on for as long as its client likes.
+type streamBase struct{ opened bool }
 
 // open takes the stream through the gate, unless that was done.
-func (e *endless) open(c *Call, s *call.Stream) (err error) {
+func (e *streamBase) open(c *Call, s *call.Stream) (err error) {
 	if !e.opened {
 		e.opened = true
-		c.who, err = c.carrier.Gate.Open(c.who, c.carrier.Member, s)
+		c.caller, err = c.carrier.Gate.Open(c.caller, c.carrier.Member, s)
 	}
 	return err
 }
 
-func (*endless) interrupted(_ *Call, why error) error { return call.Impatient(why, call.Work) }
+func (*streamBase) interruptError(_ *Call, cause error) error {
+	return call.Impatient(cause, call.Work)
+}

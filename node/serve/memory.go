@@ -25,24 +25,24 @@ type Meter interface {
 	Progress() (sent int64, blocked bool)
 }
 
-// memory is what a call has of the budget. Call.finish releases all of it.
-type memory struct {
+// callMemory is what a call has of the budget. Call.finish releases all of it.
+type callMemory struct {
 	// response may be awaited, or granted and not used yet.
 	request, response Reservation
 	// backlog, unless nil, is for the next long step of a watch stream. That keeps its turn while
 	// the stream sends new events.
 	backlog *Reservation
-	// copies is what the request takes in addition if it is proposed.
-	copies int64
-	// stream reports that the call counts in Budget.streams.
-	stream bool
+	// copyBytes is what the request takes in addition if it is proposed.
+	copyBytes int64
+	// isStream reports that the call counts in Budget.streams.
+	isStream bool
 	// delays counts how often the write has waited for storage, and delayed that it does now.
 	delays  uint8
 	delayed atomic.Bool
 }
 
-func (m *memory) release(b *Budget) {
-	if m.stream {
+func (m *callMemory) release(b *Budget) {
+	if m.isStream {
 		b.streams.Add(-1)
 	}
 	m.releaseBacklog()
@@ -51,13 +51,13 @@ func (m *memory) release(b *Budget) {
 }
 
 // parkUpload is for a call that may wait for its client, or for other clients, forever.
-func (m *memory) parkUpload() {
+func (m *callMemory) parkUpload() {
 	if m.request.stage == upload {
 		m.request.park()
 	}
 }
 
-func (m *memory) releaseBacklog() {
+func (m *callMemory) releaseBacklog() {
 	if m.backlog != nil {
 		m.backlog.Release()
 	}
@@ -83,23 +83,23 @@ type CallMemory struct {
 // Memory returns what the call has of the budget. It is for the goroutine that runs the call.
 func (c *Call) Memory() CallMemory {
 	m := &c.memory
-	have := CallMemory{
+	usage := CallMemory{
 		Total:    m.request.Bytes() + m.response.Bytes(),
 		Response: m.response.Bytes(),
 	}
 	if m.response.Held() {
-		have.ResponseShare = m.response.share
+		usage.ResponseShare = m.response.share
 	}
 	if m.backlog != nil {
-		have.Total += m.backlog.Bytes()
+		usage.Total += m.backlog.Bytes()
 	}
 	for _, r := range []*Reservation{m.backlog, &m.response} {
 		if r != nil && r.Waits() {
-			have.Waits = true
-			have.AwaitedShare = r.share
+			usage.Waits = true
+			usage.AwaitedShare = r.share
 		}
 	}
-	return have
+	return usage
 }
 
 // Evict implements Owner.
@@ -108,9 +108,9 @@ func (c *Call) Evict() {
 	c.Wake()
 }
 
-// admit charges the request that has just been received. It is in memory already, so waiting would
+// chargeRequest charges the request that has just been received. It is in memory already, so waiting would
 // save nothing. urgent lifts the limit per client.
-func (c *Call) admit(urgent bool) error {
+func (c *Call) chargeRequest(urgent bool) error {
 	b, m := c.carrier.Budget, &c.memory
 	var size int64
 	if meter, ok := c.link.(Meter); ok {
@@ -119,8 +119,8 @@ func (c *Call) admit(urgent bool) error {
 	if b == nil {
 		return nil
 	}
-	if !b.isFree(size) {
-		m.copies = writeCopies * size
+	if !b.isPrepaid(size) {
+		m.copyBytes = writeCopies * size
 	}
 	claim := b.RequestClaim(size)
 	if m.request.Bytes() >= claim.Bytes {
@@ -149,8 +149,8 @@ func (c *Call) admitStream() error {
 	if b == nil {
 		return nil
 	}
-	c.memory.stream = true
-	bytes := b.config.Small / streamPart
+	c.memory.isStream = true
+	bytes := b.config.Small / streamDivisor
 	if b.streams.Add(1)*bytes <= b.ceiling.Load()/2 || b.config.Fits == nil || b.config.Fits(bytes) {
 		return nil
 	}
@@ -158,24 +158,24 @@ func (c *Call) admitStream() error {
 	return call.ErrStreamMemory
 }
 
-// responder implements call.Reserver.
-type responder Call
+// callReserver implements call.Reserver.
+type callReserver Call
 
 // Reserve implements call.Reserver.
-func (r *responder) Reserve(bytes int64, write bool) error {
+func (r *callReserver) Reserve(bytes int64, write bool) error {
 	c := (*Call)(r)
 	b, m := c.carrier.Budget, &c.memory
 	claim := c.responseClaim(bytes, Wait)
 	if write {
 		claim.Share = Writes
-		claim.Bytes += m.copies
+		claim.Bytes += m.copyBytes
 	}
-	if b.isFree(claim.Bytes) {
+	if b.isPrepaid(claim.Bytes) {
 		m.response.Release()
 		return nil
 	}
 	if b.fits(bytes) {
-		if !c.obtain(&m.response, claim) || write && c.delayWrite() {
+		if !c.ensureReserved(&m.response, claim) || write && c.delayWrite() {
 			return call.ErrMemoryWait
 		}
 		m.response.Shrink(claim.Bytes)
@@ -190,21 +190,21 @@ func (r *responder) Reserve(bytes int64, write bool) error {
 }
 
 // A write is delayed for 3/5 of the stall timeout at most: the disk may hang, and etcdctl waits 5 s.
-const delaysMax, delaysPerTimeout = 150, 250
+const maxWriteDelays, delaysPerTimeout = 150, 250
 
 var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 
 // delayWrite slows an import down to what storage takes. Otherwise unwritten values would fill the
 // memory, and a WAL too large to replay would raise NOSPACE for everyone.
 func (c *Call) delayWrite() bool {
-	k, m := c.carrier, &c.memory
-	if m.request.share != Writes || m.delays == delaysMax || !k.Member.Status().Backpressure {
+	carrier, m := c.carrier, &c.memory
+	if m.request.share != Writes || m.delays == maxWriteDelays || !carrier.Member.Status().Backpressure {
 		return false
 	}
 	markWriteDelayed.Hit()
 	m.delays++
 	m.delayed.Store(true)
-	k.Host.After(k.Budget.config.StallTimeout/delaysPerTimeout, func() {
+	carrier.Host.After(carrier.Budget.config.StallTimeout/delaysPerTimeout, func() {
 		m.delayed.Store(false)
 		c.Wake()
 	})
@@ -212,7 +212,7 @@ func (c *Call) delayWrite() bool {
 }
 
 // Release implements call.Reserver.
-func (r *responder) Release() { r.memory.response.Release() }
+func (r *callReserver) Release() { r.memory.response.Release() }
 
 func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 	claim := Claim{Share: SmallReads, Bytes: bytes, Mode: mode, Client: c.client, Owner: c}
@@ -222,24 +222,24 @@ func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 	return claim
 }
 
-// obtain reports whether next holds a claim. If not, and the claim waits, the call is woken.
-func (c *Call) obtain(next *Reservation, claim Claim) (held bool) {
+// ensureReserved reports whether next holds a claim. If not, and the claim waits, the call is woken.
+func (c *Call) ensureReserved(r *Reservation, claim Claim) (held bool) {
 	b := c.carrier.Budget
 	switch {
-	case next.Held() && next.claimed() >= claim.Bytes:
+	case r.Held() && r.claimed() >= claim.Bytes:
 		return true
-	case next.Waits():
+	case r.Waits():
 		return false
-	case next.Held():
+	case r.Held():
 		// The call has had its turn. The margin keeps a growing range from waiting forever.
 		markGrown.Hit()
-		next.Release()
+		r.Release()
 		claim.Bytes += claim.Bytes / 8
 		if claim.Mode == Wait {
 			claim.Mode = WaitFirst
 		}
 	}
-	return b.Reserve(next, claim)
+	return b.Reserve(r, claim)
 }
 
 // stall is called when the response cannot be pushed any further.
@@ -248,7 +248,7 @@ func (c *Call) stall() {
 	if m.backlog != nil && m.backlog.Held() {
 		m.backlog.Release() // it could not be used before the client reads on
 	}
-	if c.effect {
+	if c.hasEffect {
 		m.parkUpload()
 		m.response.park()
 		return

@@ -14,192 +14,194 @@ import (
 
 // Starter begins such a call in a turn, and returns how to cancel it in a turn.
 type Starter[Req, Resp any] func(
-	g *call.Gate, m call.Replica, who call.Caller, r Req, done func(Resp, error),
+	g *call.Gate, m call.Replica, caller call.Caller, r Req, done func(Resp, error),
 ) (cancel func())
 
 // Waiting is a method that may wait for other clients. However it ends before its answer, what it
 // has put down is taken away again.
-func Waiting[M any, Req message[M], Resp any](path string, start Starter[Req, Resp]) *Method {
-	return &Method{Path: path, job: func() job { return &waiting[M, Req, Resp]{start: start} }}
+func Waiting[M any, Req messagePtr[M], Resp any](path string, start Starter[Req, Resp]) *Method {
+	return &Method{Path: path, allocJob: func() job { return &blockingJob[M, Req, Resp]{start: start} }}
 }
 
 // AtOnce is a method of the same services that waits for nobody, and so has nothing to cancel.
-func AtOnce[M any, Req message[M], Resp any](
+func AtOnce[M any, Req messagePtr[M], Resp any](
 	path string, start func(*call.Gate, call.Replica, call.Caller, Req, func(Resp, error)),
 ) *Method {
-	return Waiting(path, func(g *call.Gate, m call.Replica, who call.Caller, r Req, done func(Resp, error)) func() {
-		start(g, m, who, r, done)
+	return Waiting(path, func(g *call.Gate, m call.Replica, caller call.Caller, r Req, done func(Resp, error)) func() {
+		start(g, m, caller, r, done)
 		return nil
 	})
 }
 
-// inTurns is the beginning and the end of such a call.
-type inTurns[M any, Req message[M]] struct {
-	request Req
-	proof   catchUp
-	proved  bool
-	wait    wait
+// loopCall is the beginning and the end of such a call.
+type loopCall[M any, Req messagePtr[M]] struct {
+	request       Req
+	authWait      catchUp
+	authenticated bool
+	wait          memberWait
 	// These belong to the member's turns. cancel is nil once the call is over there.
 	cancel   func()
 	finished bool
 }
 
 // prepare says whether the request has come, and its token is read: a turn has no time for that.
-func (t *inTurns[M, Req]) prepare(c *Call) (ready bool, err error) {
-	if t.request == nil {
-		if t.request, err = receiveOne[M, Req](c, nil); t.request == nil {
+func (l *loopCall[M, Req]) prepare(c *Call) (ready bool, err error) {
+	if l.request == nil {
+		if l.request, err = receiveOne[M, Req](c, nil); l.request == nil {
 			return false, err
 		}
 		if b, r := c.carrier.Budget, &c.memory.request; r.stage == upload &&
-			b.heldIn(parked) > b.part(parkedMax)/2 {
+			b.heldIn(parked) > b.sixteenths(maxParkedFraction)/2 {
 			b.Refuse(c.client, r.bytes)
 			return false, node.ErrElsewhere
 		}
 		c.memory.parkUpload()
 	}
-	if !t.proved {
-		c.who, t.proved = t.proof.prove(c, c.who)
+	if !l.authenticated {
+		c.caller, l.authenticated = l.authWait.authenticate(c, c.caller)
 	}
-	return t.proved, nil
+	return l.authenticated, nil
 }
 
-func (t *inTurns[M, Req]) interrupted(_ *Call, why error) error {
-	return call.ImpatientForOthers(why)
+func (l *loopCall[M, Req]) interruptError(_ *Call, cause error) error {
+	return call.ImpatientForOthers(cause)
 }
 
-// giveUp cancels what may go on in the member's turns.
-func (t *inTurns[M, Req]) giveUp(c *Call) {
+// abort cancels what may go on in the member's turns.
+func (l *loopCall[M, Req]) abort(c *Call) {
 	c.carrier.Member.Turn(func(call.Replica) {
-		if t.cancel != nil && !t.finished {
-			t.cancel()
+		if l.cancel != nil && !l.finished {
+			l.cancel()
 		}
-		t.finished = true
+		l.finished = true
 	})
 }
 
-type waiting[M any, Req message[M], Resp any] struct {
-	inTurns[M, Req]
+type blockingJob[M any, Req messagePtr[M], Resp any] struct {
+	loopCall[M, Req]
 	start Starter[Req, Resp]
 	// These are written in a turn, before the wait ends.
 	resp Resp
 	err  error
 }
 
-func (w *waiting[M, Req, Resp]) step(c *Call) (next, error) {
+func (w *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 	if ready, err := w.prepare(c); !ready {
-		return pause, err
+		return stepPause, err
 	}
-	got, there := w.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
+	result, ok := w.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
 		if w.finished { // it was given up before it began
 			done()
 			return
 		}
-		w.cancel = w.start(c.carrier.Gate, m, c.who, w.request, func(resp Resp, err error) {
+		w.cancel = w.start(c.carrier.Gate, m, c.caller, w.request, func(resp Resp, err error) {
 			w.resp, w.err, w.finished = resp, err, true
 			done()
 		})
 	}})
 	switch {
-	case !there || got.Err != nil:
-		return pause, got.Err
+	case !ok || result.Err != nil:
+		return stepPause, result.Err
 	case w.err != nil:
-		return done, w.err
+		return stepDone, w.err
 	}
-	c.effect = true
-	return c.send(w.resp, done)
+	c.hasEffect = true
+	return c.send(w.resp, stepDone)
 }
 
-func (w *waiting[M, Req, Resp]) release(c *Call) {
-	if w.proof.release(); w.wait.begun() {
-		w.giveUp(c)
+func (w *blockingJob[M, Req, Resp]) release(c *Call) {
+	if w.authWait.release(); w.wait.pending() {
+		w.abort(c)
 	}
 	w.wait.drop()
 }
 
 // Observe tells who leads an election, and again each time that changes.
-var Observe = &Method{Path: v3electionpb.Election_Observe_FullMethodName, job: func() job { return new(observing) }}
+var Observe = &Method{Path: v3electionpb.Election_Observe_FullMethodName, allocJob: func() job { return new(observeJob) }}
 
-// leadersMax is how many changes of an election wait for a client that reads slowly. Beyond that
+// maxBufferedChanges is how many changes of an election wait for a client that reads slowly. Beyond that
 // it misses the oldest: what it wants to know is who leads now.
-const leadersMax = 1000
+const maxBufferedChanges = 1000
 
-type observing struct {
-	inTurns[v3electionpb.LeaderRequest, *v3electionpb.LeaderRequest]
+type observeJob struct {
+	loopCall[v3electionpb.LeaderRequest, *v3electionpb.LeaderRequest]
 	// These are written in a turn, before the wait ends. failed is why no more will come.
-	told   []*call.Leading
-	failed error
+	delivered    []*call.Leading
+	deliveredErr error
 	// These belong to the member's turns. asker waits for news.
-	seen  []*call.Leading
-	end   error
-	asker func()
+	buffered []*call.Leading
+	endErr   error
+	waiter   func()
 }
 
-func (o *observing) step(c *Call) (next, error) {
+func (o *observeJob) step(c *Call) (stepResult, error) {
 	if ready, err := o.prepare(c); !ready {
-		return pause, err
+		return stepPause, err
 	}
-	if m := &c.memory; !m.stream && m.copies == 0 { // a large request stays charged
+	if m := &c.memory; !m.isStream && m.copyBytes == 0 { // a large request stays charged
 		m.request.Release()
 		if err := c.admitStream(); err != nil {
-			return done, err
+			return stepDone, err
 		}
 	}
-	if !o.wait.begun() && len(o.told) > 0 {
-		return o.tell(c)
+	if !o.wait.pending() && len(o.delivered) > 0 {
+		return o.sendNext(c)
 	}
-	if !o.wait.begun() && o.failed != nil {
-		return done, o.failed
+	if !o.wait.pending() && o.deliveredErr != nil {
+		return stepDone, o.deliveredErr
 	}
-	got, there := o.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
-		if o.asker = done; o.cancel == nil && !o.finished {
-			o.cancel = call.Observe(c.carrier.Gate, m, c.who, o.request, o.see, o.ended)
+	result, ok := o.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
+		if o.waiter = done; o.cancel == nil && !o.finished {
+			o.cancel = call.Observe(c.carrier.Gate, m, c.caller, o.request, o.onChange, o.onEnd)
 		}
-		o.answer()
+		o.deliver()
 	}})
-	if !there {
-		return pause, nil
+	if !ok {
+		return stepPause, nil
 	}
-	return goOn, got.Err
+	return stepContinue, result.Err
 }
 
-// tell sends the oldest change. Its value may be on the disk.
-func (o *observing) tell(c *Call) (next, error) {
-	if !c.may(call.Aside) {
-		return pause, nil
+// sendNext sends the oldest change. Its value may be on the disk.
+func (o *observeJob) sendNext(c *Call) (stepResult, error) {
+	if !c.tryStart(call.Aside) {
+		return stepPause, nil
 	}
-	resp, err := o.told[0].Response(c.carrier.Member)
-	if o.told = o.told[1:]; resp == nil {
-		return goOn, err
+	resp, err := o.delivered[0].Response(c.carrier.Member)
+	if o.delivered = o.delivered[1:]; resp == nil {
+		return stepContinue, err
 	}
-	return c.send(resp, goOn)
+	return c.send(resp, stepContinue)
 }
 
-func (o *observing) see(l *call.Leading) {
-	if len(o.seen) == leadersMax {
-		o.seen = slices.Delete(o.seen, 0, 1)
+func (o *observeJob) onChange(change *call.Leading) {
+	if len(o.buffered) == maxBufferedChanges {
+		o.buffered = slices.Delete(o.buffered, 0, 1)
 	}
-	o.seen = append(o.seen, l)
-	o.answer()
+	o.buffered = append(o.buffered, change)
+	o.deliver()
 }
 
-func (o *observing) ended(err error) {
-	o.end, o.finished = err, true
-	o.answer()
+func (o *observeJob) onEnd(err error) {
+	o.endErr, o.finished = err, true
+	o.deliver()
 }
 
-// answer hands over what there is to tell, if somebody asks.
-func (o *observing) answer() {
-	if done := o.asker; done != nil && (len(o.seen) > 0 || o.finished) {
-		o.told, o.failed, o.seen, o.asker = o.seen, o.end, nil, nil
+// deliver hands over what there is to tell, if somebody asks.
+func (o *observeJob) deliver() {
+	if done := o.waiter; done != nil && (len(o.buffered) > 0 || o.finished) {
+		o.delivered, o.deliveredErr, o.buffered, o.waiter = o.buffered, o.endErr, nil, nil
 		done()
 	}
 }
 
-func (o *observing) interrupted(_ *Call, why error) error { return call.Impatient(why, call.Work) }
+func (o *observeJob) interruptError(_ *Call, cause error) error {
+	return call.Impatient(cause, call.Work)
+}
 
-func (o *observing) release(c *Call) {
-	if o.proof.release(); o.proved {
-		o.giveUp(c)
+func (o *observeJob) release(c *Call) {
+	if o.authWait.release(); o.authenticated {
+		o.abort(c)
 	}
 	o.wait.drop()
 }

@@ -11,15 +11,15 @@ import (
 // A client that reads slowly misses the oldest, and what it gets keeps its order.
 func TestObserve_KeepsTheNewestChanges(t *testing.T) {
 	const missed = 10
-	o, answered := new(observing), 0
-	for i := range uint64(leadersMax + missed) {
-		o.see(&call.Leading{Header: &pb.ResponseHeader{RaftTerm: i}})
+	o, answered := new(observeJob), 0
+	for i := range uint64(maxBufferedChanges + missed) {
+		o.onChange(&call.Leading{Header: &pb.ResponseHeader{RaftTerm: i}})
 	}
-	o.asker = func() { answered++ }
-	if o.answer(); answered != 1 || len(o.told) != leadersMax {
-		t.Fatalf("answered %d times, with %d changes", answered, len(o.told))
+	o.waiter = func() { answered++ }
+	if o.deliver(); answered != 1 || len(o.delivered) != maxBufferedChanges {
+		t.Fatalf("answered %d times, with %d changes", answered, len(o.delivered))
 	}
-	for i, l := range o.told {
+	for i, l := range o.delivered {
 		if l.Header.RaftTerm != uint64(i+missed) {
 			t.Fatalf("number %d is %v", i, l.Header)
 		}

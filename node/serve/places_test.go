@@ -36,15 +36,15 @@ func TestPlaces_ShareTimeWhateverTheSteps(t *testing.T) {
 		for time.Duration(h.now) < whole {
 			for i, letter := range letters {
 				c, step := &calls[i], small
-				c.carrier, c.aside, c.client = k, true, string(unicode.ToLower(letter))
-				if !c.may(call.Long) {
+				c.carrier, c.offloaded, c.client = k, true, string(unicode.ToLower(letter))
+				if !c.tryStart(call.Long) {
 					continue
 				}
 				if unicode.IsUpper(letter) {
 					step = large
 				}
 				if h.now = h.now.Add(step); step == large {
-					c.ticket.leave()
+					c.permit.release()
 				}
 				if i == len(calls)-1 {
 					had += step
@@ -61,22 +61,22 @@ func TestPlaces_ShareTimeWhateverTheSteps(t *testing.T) {
 func TestPlaces_ForgetPastClients(t *testing.T) {
 	h := new(stopwatch)
 	k := New(Config{Host: h, Places: 1})
-	stays := &Call{carrier: k, aside: true}
+	stays := &Call{carrier: k, offloaded: true}
 	for i := range 1000 {
-		c := &Call{carrier: k, aside: true, client: strconv.Itoa(i)}
-		for stays.may(call.Long); !c.may(call.Long) && i < 500; stays.may(call.Long) {
-			h.now = h.now.Add(slice)
+		c := &Call{carrier: k, offloaded: true, client: strconv.Itoa(i)}
+		for stays.tryStart(call.Long); !c.tryStart(call.Long) && i < 500; stays.tryStart(call.Long) {
+			h.now = h.now.Add(timeSlice)
 		}
-		h.now = h.now.Add(5 * slice)
-		if c.ticket.leave(); len(k.long.lines) > 10 {
-			t.Fatalf("%d clients are remembered", len(k.long.lines))
+		h.now = h.now.Add(5 * timeSlice)
+		if c.permit.release(); len(k.long.queues) > 10 {
+			t.Fatalf("%d clients are remembered", len(k.long.queues))
 		}
 	}
 }
 
 func TestPlaces_ABackupWaitsOnlyForBackups(t *testing.T) {
 	k := New(Config{Host: new(stopwatch), Places: 1})
-	may := func(e call.Effort) bool { return (&Call{carrier: k, aside: true}).may(e) }
+	may := func(e call.Effort) bool { return (&Call{carrier: k, offloaded: true}).tryStart(e) }
 	if !may(call.Long) || may(call.Long) || !may(call.Hashing) {
 		t.Fatal("one list and one login are to work, and another list is to wait")
 	}

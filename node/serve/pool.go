@@ -22,27 +22,27 @@ const (
 	upload
 	// work is a response, or the copies of a write.
 	work
-	// parked and reserve are never claimed: see Reservation.park and Budget.grantReserve.
+	// parked and reserve are never claimed: see Reservation.park and Budget.tryGrantFromReserve.
 	parked
 	reserve
 )
 
-// levels is how far each stage may fill the pool, in sixteenths. What can wait leaves room for what
+// stageLevels is how far each stage may fill the pool, in sixteenths. What can wait leaves room for what
 // would have to be refused. The rest is the reserve.
-var levels = [...]int64{resident: 14, upload: 12, work: 11}
+var stageLevels = [...]int64{resident: 14, upload: 12, work: 11}
 
 // More sixteenths of the pool.
 const (
-	reservePart = 2
-	// spareLevel is the level of optional memory.
-	spareLevel = 6
+	reserveFraction = 2
+	// optionalLevel is the level of optional memory.
+	optionalLevel = 6
 	// These bound memory that makes no progress by itself.
-	uploadsMax, parkedMax, buffersMax = 6, 4, 1
-	// claimMax is the most that work is charged. A larger response takes the rest from the headroom,
+	maxUploadsFraction, maxParkedFraction, maxBuffersFraction = 6, 4, 1
+	// maxClaimFraction is the most that work is charged. A larger response takes the rest from the headroom,
 	// one at a time, and leaves room for the largest write.
-	claimMax = 7
-	// writesMin and one more write are granted at any level, so that slow readers cannot stop them.
-	writesMin = 1
+	maxClaimFraction = 7
+	// minWritesFraction and one more write are granted at any level, so that slow readers cannot stop them.
+	minWritesFraction = 1
 )
 
 func (c *Claim) stage() stage {
@@ -55,55 +55,55 @@ func (c *Claim) stage() stage {
 	return work
 }
 
-// laneKey separates the claims that must not queue behind each other.
-type laneKey struct {
-	client       string
-	share        Share
-	stage        stage
-	small, first bool
+// queueKey separates the claims that must not queue behind each other.
+type queueKey struct {
+	client          string
+	share           Share
+	stage           stage
+	small, priority bool
 	// magnitude keeps a page from waiting behind a whole list.
 	magnitude uint8
 }
 
-// lane is one kind of claims of one client, while it waits, or holds uploads or some of the
+// claimQueue is one kind of claims of one client, while it waits, or holds uploads or some of the
 // reserve.
-type lane struct {
-	laneKey
-	held  int64
-	queue list.List
-	turn  *list.Element // in Budget.rounds
-	// stalls reports that the client has lost a stalled call. More of its queue may stall, each for
+type claimQueue struct {
+	queueKey
+	held      int64
+	waiters   list.List
+	roundElem *list.Element // in Budget.rounds
+	// hasStalled reports that the client has lost a stalled call. More of its queue may stall, each for
 	// a timeout, so every other grant goes to its newest slot.
-	stalls, newest bool
+	hasStalled, grantNewest bool
 }
 
-// slot is the shared state of a Reservation.
-type slot struct {
-	laneKey
+// claimState is the shared state of a Reservation.
+type claimState struct {
+	queueKey
 	owner         Owner
 	bytes, excess int64
-	lane          *lane
+	queue         *claimQueue
 	granted       atomic.Bool
 	inReserve     bool
 	// overtook is the waiting slot that this one has passed. overtaken is what such slots hold.
-	overtook  *slot
-	overtaken int64
-	// queued is in lane.queue, and stalled in Budget.stalled. since is when it joined either.
-	queued, stalled *list.Element
-	since           port.Instant
+	overtook       *claimState
+	overtakenBytes int64
+	// queueElem is in lane.queue, and stalled in Budget.stalled. since is when it joined either.
+	queueElem, stalledElem *list.Element
+	since                  port.Instant
 	// progress is Reservation.Stall's argument at since. It belongs to the owner, like stalling.
 	progress int64
 	stalling bool
 }
 
 var (
-	markMemoryWait = mark.New("a call waits for memory")
-	markMemoryLeft = mark.Rare("a call ends while it waits for memory")
-	markReserve    = mark.Rare("a small call uses the memory reserve")
-	markOvertakes  = mark.Rare("a call that fits overtakes one that waits for memory")
+	markMemoryWait         = mark.New("a call waits for memory")
+	markMemoryWaitCanceled = mark.Rare("a call ends while it waits for memory")
+	markReserve            = mark.Rare("a small call uses the memory reserve")
+	markOvertakes          = mark.Rare("a call that fits overtakes one that waits for memory")
 )
 
-func (b *Budget) part(sixteenths int64) int64 { return b.size.Load() / 16 * sixteenths }
+func (b *Budget) sixteenths(n int64) int64 { return b.size.Load() / 16 * n }
 
 func (b *Budget) heldIn(s stage) (bytes int64) {
 	for share := range b.held[s] {
@@ -112,13 +112,13 @@ func (b *Budget) heldIn(s stage) (bytes int64) {
 	return bytes
 }
 
-// belowCeiling returns how far the pool may fill beside an oversized response.
-func (b *Budget) belowCeiling() int64 {
+// maxLevel returns how far the pool may fill beside an oversized response.
+func (b *Budget) maxLevel() int64 {
 	return max(cmp.Or(b.ceiling.Load(), math.MaxInt64), b.size.Load()) - b.excess.Load()
 }
 
-// take books bytes, unless that fills the pool beyond a level.
-func (b *Budget) take(s stage, share Share, bytes, level int64) bool {
+// tryCharge books bytes, unless that fills the pool beyond a level.
+func (b *Budget) tryCharge(s stage, share Share, bytes, level int64) bool {
 	for used := b.used.Load(); used+bytes <= level; used = b.used.Load() {
 		if b.used.CompareAndSwap(used, used+bytes) {
 			b.held[s][share].Add(bytes)
@@ -130,23 +130,23 @@ func (b *Budget) take(s stage, share Share, bytes, level int64) bool {
 
 // reserveFast grants a claim without the lock, while memory is free.
 func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
-	level := b.part(levels[r.stage])
+	level := b.sixteenths(stageLevels[r.stage])
 	switch {
-	case r.stage == upload, r.stage == work && (b.waiting.Load() > 0 || c.Bytes > b.part(claimMax)),
-		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.part(buffersMax):
+	case r.stage == upload, r.stage == work && (b.waiting.Load() > 0 || c.Bytes > b.sixteenths(maxClaimFraction)),
+		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.sixteenths(maxBuffersFraction):
 		return false
 	case c.Mode == IfSpare && c.Share != Buffers:
-		level = b.part(spareLevel)
+		level = b.sixteenths(optionalLevel)
 	case r.stage == resident && c.Mode != IfSpare: // some headroom is spent before a refusal
-		level += min(max(b.ceiling.Load()-b.size.Load(), 0)/4, b.part(8))
+		level += min(max(b.ceiling.Load()-b.size.Load(), 0)/4, b.sixteenths(8))
 	}
-	return b.take(r.stage, c.Share, c.Bytes, min(level, b.belowCeiling()))
+	return b.tryCharge(r.stage, c.Share, c.Bytes, min(level, b.maxLevel()))
 }
 
-func (b *Budget) keyOf(client string, r *Reservation) laneKey {
+func (b *Budget) keyOf(client string, r *Reservation) queueKey {
 	small := r.share == Calls || r.share == SmallReads ||
 		r.share == Writes && r.stage == work && !b.IsLarge(r.bytes/writeCopies)
-	key := laneKey{client: client, share: r.share, stage: r.stage, small: small}
+	key := queueKey{client: client, share: r.share, stage: r.stage, small: small}
 	if !small && r.stage != resident {
 		key.magnitude = uint8(bits.Len64(uint64(r.bytes)) / 3)
 	}
@@ -155,33 +155,33 @@ func (b *Budget) keyOf(client string, r *Reservation) laneKey {
 
 // reserveSlow is Reserve under contention.
 func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
-	t := &slot{laneKey: b.keyOf(c.Client, r), bytes: c.Bytes}
-	t.first = c.Mode == WaitFirst || c.Mode == Exempt
-	if r.slot = t; t.stage == work {
-		r.bytes = min(c.Bytes, b.part(claimMax))
-		t.bytes, t.excess = r.bytes, c.Bytes-r.bytes
+	cs := &claimState{queueKey: b.keyOf(c.Client, r), bytes: c.Bytes}
+	cs.priority = c.Mode == WaitFirst || c.Mode == Exempt
+	if r.state = cs; cs.stage == work {
+		r.bytes = min(c.Bytes, b.sixteenths(maxClaimFraction))
+		cs.bytes, cs.excess = r.bytes, c.Bytes-r.bytes
 	}
 	var woken, evicted []Owner
 	b.config.Host.Lock()
-	if t.lane = b.lanes[t.laneKey]; t.lane == nil {
-		t.lane = &lane{laneKey: t.laneKey}
-		b.lanes[t.laneKey] = t.lane
+	if cs.queue = b.queues[cs.queueKey]; cs.queue == nil {
+		cs.queue = &claimQueue{queueKey: cs.queueKey}
+		b.queues[cs.queueKey] = cs.queue
 	}
 	if c.Mode >= Wait {
-		b.enqueue(t)
-		if woken = b.dispatch(nil); t.first && t.queued != nil {
-			b.rounds[t.stage].MoveToFront(t.lane.turn)
+		b.enqueue(cs)
+		if woken = b.dispatch(nil); cs.priority && cs.queueElem != nil {
+			b.roundRobin[cs.stage].MoveToFront(cs.queue.roundElem)
 			woken = b.dispatch(woken)
 		}
-		markMemoryWait.HitIf(t.queued != nil)
+		markMemoryWait.HitIf(cs.queueElem != nil)
 	} else {
-		alone := t.share == Writes && b.held[resident][Writes].Load() == 0
-		t.granted.Store(b.grantReserve(t) || alone && b.grantAlone(t))
-		b.tidy(t.lane)
+		noOtherWrite := cs.share == Writes && b.held[resident][Writes].Load() == 0
+		cs.granted.Store(b.tryGrantFromReserve(cs) || noOtherWrite && b.forceGrant(cs))
+		b.deleteIfIdle(cs.queue)
 	}
-	if held = t.granted.Load(); !held {
-		t.owner = c.Owner
-		evicted = b.expire()
+	if held = cs.granted.Load(); !held {
+		cs.owner = c.Owner
+		evicted = b.expireStalled()
 	}
 	b.config.Host.Unlock()
 	notify(woken, evicted)
@@ -210,30 +210,30 @@ func notify(woken, evicted []Owner) {
 // not fit is its head, which the others must not starve.
 func (b *Budget) dispatch(woken []Owner) []Owner {
 	for _, s := range [...]stage{work, upload} {
-		round := &b.rounds[s]
-		var head *slot
+		round := &b.roundRobin[s]
+		var head *claimState
 		for e := round.Front(); e != nil; {
-			l, next := e.Value.(*lane), e.Next()
-			t := l.queue.Front().Value.(*slot)
-			if l.newest {
-				t = l.queue.Back().Value.(*slot)
+			q, next := e.Value.(*claimQueue), e.Next()
+			cs := q.waiters.Front().Value.(*claimState)
+			if q.grantNewest {
+				cs = q.waiters.Back().Value.(*claimState)
 			}
 			// Each further write could add a response that its client never reads.
-			leads := head == nil && (t.share != Writes || b.heldIn(parked) <= b.part(parkedMax))
-			if b.grant(t, head) || b.grantReserve(t) ||
-				leads && b.heldIn(s) <= t.overtaken && b.grantAlone(t) {
-				if b.excess.Add(t.excess); s == upload {
-					l.held += t.bytes
+			canBeHead := head == nil && (cs.share != Writes || b.heldIn(parked) <= b.sixteenths(maxParkedFraction))
+			if b.tryGrant(cs, head) || b.tryGrantFromReserve(cs) ||
+				canBeHead && b.heldIn(s) <= cs.overtakenBytes && b.forceGrant(cs) {
+				if b.excess.Add(cs.excess); s == upload {
+					q.held += cs.bytes
 				}
-				l.newest = l.stalls && !l.newest
+				q.grantNewest = q.hasStalled && !q.grantNewest
 				round.MoveToBack(e)
-				b.dequeue(t)
-				if t.granted.Store(true); t.owner != nil {
-					woken = append(woken, t.owner)
+				b.dequeue(cs)
+				if cs.granted.Store(true); cs.owner != nil {
+					woken = append(woken, cs.owner)
 				}
-				next = cmp.Or(next, l.turn)
-			} else if leads {
-				head = t
+				next = cmp.Or(next, q.roundElem)
+			} else if canBeHead {
+				head = cs
 			}
 			e = next
 		}
@@ -241,85 +241,85 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 	return woken
 }
 
-// grant books a slot that fits. Those that overtake the head leave room for it, so it waits only
+// tryGrant books a slot that fits. Those that overtake the head leave room for it, so it waits only
 // for the calls that came before it.
-func (b *Budget) grant(t, head *slot) bool {
-	room := b.part(levels[t.stage])
-	level := min(room, b.belowCeiling()-t.excess)
-	if t.share == Writes && t.excess == 0 &&
-		b.held[t.stage][Writes].Load()+b.heldIn(parked) < b.part(writesMin) {
+func (b *Budget) tryGrant(cs, head *claimState) bool {
+	capacity := b.sixteenths(stageLevels[cs.stage])
+	level := min(capacity, b.maxLevel()-cs.excess)
+	if cs.share == Writes && cs.excess == 0 &&
+		b.held[cs.stage][Writes].Load()+b.heldIn(parked) < b.sixteenths(minWritesFraction) {
 		level = math.MaxInt64
 	}
-	if t.stage == upload {
-		if room = b.part(uploadsMax); t.lane.held > 0 {
-			room -= b.part(writesMin) // for other clients, as this one may be slow
+	if cs.stage == upload {
+		if capacity = b.sixteenths(maxUploadsFraction); cs.queue.held > 0 {
+			capacity -= b.sixteenths(minWritesFraction) // for other clients, as this one may be slow
 		}
 	}
-	if head != nil && head.overtaken+t.bytes > room-head.bytes ||
-		t.stage == upload && b.heldIn(upload)+t.bytes > room ||
-		!b.take(t.stage, t.share, t.bytes, level) {
+	if head != nil && head.overtakenBytes+cs.bytes > capacity-head.bytes ||
+		cs.stage == upload && b.heldIn(upload)+cs.bytes > capacity ||
+		!b.tryCharge(cs.stage, cs.share, cs.bytes, level) {
 		return false
 	}
-	if t.overtook = head; head != nil {
+	if cs.overtook = head; head != nil {
 		markOvertakes.Hit()
-		head.overtaken += t.bytes
+		head.overtakenBytes += cs.bytes
 	}
 	return true
 }
 
-// grantAlone books a slot beyond its level, as there is nothing left to wait for.
-func (b *Budget) grantAlone(t *slot) bool {
-	return b.take(t.stage, t.share, t.bytes, math.MaxInt64)
+// forceGrant books a slot beyond its level, as there is nothing left to wait for.
+func (b *Budget) forceGrant(cs *claimState) bool {
+	return b.tryCharge(cs.stage, cs.share, cs.bytes, math.MaxInt64)
 }
 
-// grantReserve books a slot that must not wait behind large calls. A lane gets one slot or an
+// tryGrantFromReserve books a slot that must not wait behind large calls. A lane gets one slot or an
 // eighth of the reserve. The last quarter is for small requests, which would be refused otherwise.
-func (b *Budget) grantReserve(t *slot) bool {
-	size := b.part(reservePart)
+func (b *Budget) tryGrantFromReserve(cs *claimState) bool {
+	size := b.sixteenths(reserveFraction)
 	level := size / 2
 	switch {
-	case t.small && t.stage == resident:
+	case cs.small && cs.stage == resident:
 		level = size
-	case t.small:
+	case cs.small:
 		level = size / 4 * 3
-	case !t.first && t.stage != resident:
+	case !cs.priority && cs.stage != resident:
 		return false
 	}
-	l, exempt := t.lane, t.first && t.stage == resident
-	if l.held > 0 && l.held+t.bytes > size/8 && !exempt || b.heldIn(reserve)+t.bytes > level {
+	q, exempt := cs.queue, cs.priority && cs.stage == resident
+	if q.held > 0 && q.held+cs.bytes > size/8 && !exempt || b.heldIn(reserve)+cs.bytes > level {
 		return false
 	}
 	markReserve.Hit()
-	b.held[reserve][t.share].Add(t.bytes)
-	l.held += t.bytes
-	t.inReserve = true
+	b.held[reserve][cs.share].Add(cs.bytes)
+	q.held += cs.bytes
+	cs.inReserve = true
 	return true
 }
 
-func (b *Budget) enqueue(t *slot) {
+func (b *Budget) enqueue(cs *claimState) {
 	b.waiting.Add(1)
-	t.since = b.config.Host.Now()
-	t.queued = t.lane.queue.PushBack(t)
-	if t.lane.turn == nil {
-		t.lane.turn = b.rounds[t.stage].PushBack(t.lane)
+	cs.since = b.config.Host.Now()
+	cs.queueElem = cs.queue.waiters.PushBack(cs)
+	if cs.queue.roundElem == nil {
+		cs.queue.roundElem = b.roundRobin[cs.stage].PushBack(cs.queue)
 	}
 }
 
-func (b *Budget) dequeue(t *slot) {
-	l := t.lane
-	l.queue.Remove(t.queued)
-	t.queued = nil
+func (b *Budget) dequeue(cs *claimState) {
+	q := cs.queue
+	q.waiters.Remove(cs.queueElem)
+	cs.queueElem = nil
 	b.waiting.Add(-1)
-	if l.queue.Len() == 0 {
-		b.rounds[l.stage].Remove(l.turn)
-		l.turn = nil
-		b.tidy(l)
+	if q.waiters.Len() == 0 {
+		b.roundRobin[q.stage].Remove(q.roundElem)
+		q.roundElem = nil
+		b.deleteIfIdle(q)
 	}
 }
 
-// tidy forgets a lane that holds and awaits nothing.
-func (b *Budget) tidy(l *lane) {
-	if l.held == 0 && l.queue.Len() == 0 && b.lanes[l.laneKey] == l {
-		delete(b.lanes, l.laneKey)
+// deleteIfIdle forgets a lane that holds and awaits nothing.
+func (b *Budget) deleteIfIdle(q *claimQueue) {
+	if q.held == 0 && q.waiters.Len() == 0 && b.queues[q.queueKey] == q {
+		delete(b.queues, q.queueKey)
 	}
 }

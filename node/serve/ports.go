@@ -50,7 +50,7 @@ type Link interface {
 	node.Patience
 	// Receive reads the client's next message into m. False: none has come yet. After the last one
 	// the error is io.EOF.
-	Receive(m proto.Message) (came bool, err error)
+	Receive(m proto.Message) (received bool, err error)
 	// Ready is no longer called: Config.Budget decides when a response may be made.
 	Ready(bytes int64) bool
 	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer or

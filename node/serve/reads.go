@@ -7,96 +7,96 @@ import (
 )
 
 // RangeStream answers a range in chunks. The next one is made when the client has taken the last.
-var RangeStream = &Method{Path: call.OpenRangeStream.Method, job: func() job {
-	j := new(rangeStream)
+var RangeStream = &Method{Path: call.OpenRangeStream.Method, allocJob: func() job {
+	j := new(rangeStreamJob)
 	j.method = &call.OpenRangeStream
 	return j
 }}
 
 // Snapshot sends a backup in pieces, as the client takes them.
-var Snapshot = &Method{Path: call.OpenSnapshot.Method, job: func() job {
-	j := new(snapshot)
+var Snapshot = &Method{Path: call.OpenSnapshot.Method, allocJob: func() job {
+	j := new(snapshotJob)
 	j.method = &call.OpenSnapshot
 	return j
 }}
 
-// reading is a call that reads on after its request is through the gate.
-type reading[M any, Req message[M], From any] struct {
-	opening[M, Req, *From]
-	from   *From
+// chunkedRead is a call that reads on after its request is through the gate.
+type chunkedRead[M any, Req messagePtr[M], From any] struct {
+	admission[M, Req, *From]
+	source *From
 	effort call.Effort
-	// damaged is the wait for a value that is damaged on this member's disk, if there is one.
-	damaged call.Need
+	// repairNeed is the wait for a value that is damaged on this member's disk, if there is one.
+	repairNeed call.Need
 }
 
 // ready says whether the next piece can be read now. If not, the step is to pause.
-func (r *reading[M, Req, From]) ready(c *Call) (ready bool, err error) {
-	if r.from == nil {
-		if r.from, _, err = r.open(c); r.from == nil || err != nil {
+func (r *chunkedRead[M, Req, From]) ready(c *Call) (ready bool, err error) {
+	if r.source == nil {
+		if r.source, _, err = r.open(c); r.source == nil || err != nil {
 			return false, err
 		}
 		r.effort = max(c.effort, call.Aside)
 	}
-	if r.damaged.Kind != call.Nothing {
-		got, there := r.wait.await(c, r.damaged)
-		if !there || got.Err != nil {
-			return false, got.Err
+	if r.repairNeed.Kind != call.Nothing {
+		result, ok := r.wait.await(c, r.repairNeed)
+		if !ok || result.Err != nil {
+			return false, result.Err
 		}
-		r.damaged = call.Need{}
+		r.repairNeed = call.Need{}
 	}
-	return !c.memory.response.Waits() && c.may(r.effort), nil
+	return !c.memory.response.Waits() && c.tryStart(r.effort), nil
 }
 
-type rangeStream struct {
-	reading[pb.RangeRequest, *pb.RangeRequest, call.RangeStream]
-	sent bool // the last step has sent a chunk
+type rangeStreamJob struct {
+	chunkedRead[pb.RangeRequest, *pb.RangeRequest, call.RangeStream]
+	chunkSent bool // the last step has sent a chunk
 }
 
-func (s *rangeStream) step(c *Call) (next, error) {
-	if s.sent {
-		s.sent = false
-		s.from.Sent()
+func (s *rangeStreamJob) step(c *Call) (stepResult, error) {
+	if s.chunkSent {
+		s.chunkSent = false
+		s.source.Sent()
 	}
 	if ready, err := s.ready(c); !ready {
-		return pause, err
+		return stepPause, err
 	}
-	chunk, err := s.from.Read(c.carrier.Member)
+	chunk, err := s.source.Read(c.carrier.Member)
 	switch {
-	case err == nil && s.from.Done():
-		return c.send(&chunk, done)
+	case err == nil && s.source.Done():
+		return c.send(&chunk, stepDone)
 	case err == nil:
-		s.sent = true
-		return c.send(&chunk, goOn)
+		s.chunkSent = true
+		return c.send(&chunk, stepContinue)
 	case err == call.ErrMemoryWait:
-		return goOn, nil
+		return stepContinue, nil
 	}
 	var waits bool
-	if s.damaged, waits = s.from.Await(err); waits {
+	if s.repairNeed, waits = s.source.Await(err); waits {
 		err = nil
 	}
-	return goOn, err
+	return stepContinue, err
 }
 
-type snapshot struct {
-	reading[pb.SnapshotRequest, *pb.SnapshotRequest, call.Snapshot]
+type snapshotJob struct {
+	chunkedRead[pb.SnapshotRequest, *pb.SnapshotRequest, call.Snapshot]
 }
 
-func (s *snapshot) step(c *Call) (next, error) {
+func (s *snapshotJob) step(c *Call) (stepResult, error) {
 	if ready, err := s.ready(c); !ready {
-		return pause, err
+		return stepPause, err
 	}
-	if piece := s.from.Next(); piece != nil {
-		return c.send(piece, goOn)
+	if chunk := s.source.Next(); chunk != nil {
+		return c.send(chunk, stepContinue)
 	}
 	var waits bool
-	if s.damaged, waits = s.from.Await(); waits {
-		return goOn, nil
+	if s.repairNeed, waits = s.source.Await(); waits {
+		return stepContinue, nil
 	}
-	return done, s.from.Err()
+	return stepDone, s.source.Err()
 }
 
-func (s *snapshot) release(c *Call) {
-	if s.reading.release(c); s.from != nil {
-		s.from.Close()
+func (s *snapshotJob) release(c *Call) {
+	if s.chunkedRead.release(c); s.source != nil {
+		s.source.Close()
 	}
 }

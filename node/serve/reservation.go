@@ -4,7 +4,7 @@ package serve
 // moved by assignment. The zero value is empty.
 type Reservation struct {
 	budget *Budget
-	slot   *slot // nil unless it was made under contention, or has stalled
+	state  *claimState // nil unless it was made under contention, or has stalled
 	bytes  int64
 	share  Share
 	stage  stage
@@ -14,7 +14,7 @@ type Reservation struct {
 func (r *Reservation) Held() bool { return r.budget != nil && !r.Waits() }
 
 // Waits reports whether r is queued.
-func (r *Reservation) Waits() bool { return r.slot != nil && !r.slot.granted.Load() }
+func (r *Reservation) Waits() bool { return r.state != nil && !r.state.granted.Load() }
 
 // Bytes returns how much r holds.
 func (r *Reservation) Bytes() int64 {
@@ -26,10 +26,10 @@ func (r *Reservation) Bytes() int64 {
 
 // claimed returns what a held reservation stands for, which may exceed its charge.
 func (r *Reservation) claimed() int64 {
-	if r.slot == nil {
+	if r.state == nil {
 		return r.bytes
 	}
-	return r.bytes + r.slot.excess
+	return r.bytes + r.state.excess
 }
 
 // Take moves the reservation out of r.
@@ -43,7 +43,7 @@ func (r *Reservation) Shrink(bytes int64) {
 	b, freed := r.budget, r.bytes-bytes
 	switch {
 	case freed <= 0:
-	case r.slot != nil:
+	case r.state != nil:
 		b.update(func() { r.free(freed) })
 	default:
 		if r.free(freed); b.waiting.Load() > 0 {
@@ -54,38 +54,38 @@ func (r *Reservation) Shrink(bytes int64) {
 
 // Release returns the memory, or ends the wait for it. It leaves r empty.
 func (r *Reservation) Release() {
-	was := r.Take()
-	b, t := was.budget, was.slot
-	if t == nil {
-		was.Shrink(0)
+	old := r.Take()
+	b, cs := old.budget, old.state
+	if cs == nil {
+		old.Shrink(0)
 		return
 	}
 	b.update(func() {
-		if b.unstall(t); t.queued == nil {
-			was.free(was.bytes)
+		if b.unstall(cs); cs.queueElem == nil {
+			old.free(old.bytes)
 			return
 		}
-		markMemoryLeft.Hit()
-		b.dequeue(t)
+		markMemoryWaitCanceled.Hit()
+		b.dequeue(cs)
 	})
 }
 
 // free takes bytes off the books. It needs the lock if r has a slot.
 func (r *Reservation) free(bytes int64) {
-	b, t := r.budget, r.slot
+	b, cs := r.budget, r.state
 	r.bytes -= bytes
-	if t != nil {
-		b.excess.Add(-t.excess)
-		if t.excess = 0; t.inReserve || t.stage == upload {
-			t.lane.held -= bytes
-			b.tidy(t.lane)
+	if cs != nil {
+		b.excess.Add(-cs.excess)
+		if cs.excess = 0; cs.inReserve || cs.stage == upload {
+			cs.queue.held -= bytes
+			b.deleteIfIdle(cs.queue)
 		}
-		if t.inReserve {
+		if cs.inReserve {
 			b.held[reserve][r.share].Add(-bytes)
 			return
 		}
-		if t.overtook != nil {
-			t.overtook.overtaken -= bytes
+		if cs.overtook != nil {
+			cs.overtook.overtakenBytes -= bytes
 		}
 	}
 	b.held[r.stage][r.share].Add(-bytes)
@@ -95,7 +95,7 @@ func (r *Reservation) free(bytes int64) {
 // park marks memory that cannot be evicted and may never be released, so that no claim waits for
 // it.
 func (r *Reservation) park() {
-	if !r.Held() || r.stage == parked || r.slot != nil && r.slot.inReserve {
+	if !r.Held() || r.stage == parked || r.state != nil && r.state.inReserve {
 		return
 	}
 	b, bytes := r.budget, r.claimed()

@@ -15,78 +15,78 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	if !r.Held() {
 		return
 	}
-	if r.slot == nil {
-		r.slot = &slot{laneKey: r.budget.keyOf(client, r)}
-		r.slot.granted.Store(true)
+	if r.state == nil {
+		r.state = &claimState{queueKey: r.budget.keyOf(client, r)}
+		r.state.granted.Store(true)
 	}
-	b, t := r.budget, r.slot
+	b, cs := r.budget, r.state
 	c := &b.config
-	if t.stalling && progress-t.progress < c.Small/progressPart {
+	if cs.stalling && progress-cs.progress < c.Small/progressDivisor {
 		return
 	}
-	t.stalling = true
-	t.progress = progress
+	cs.stalling = true
+	cs.progress = progress
 	c.Host.Lock()
 	defer c.Host.Unlock()
-	b.unstall(t)
-	t.owner = o
-	t.since = c.Host.Now()
-	t.stalled = b.stalled.PushBack(t)
-	b.arm()
+	b.unstall(cs)
+	cs.owner = o
+	cs.since = c.Host.Now()
+	cs.stalledElem = b.stalled.PushBack(cs)
+	b.armStallTimer()
 }
 
 // Resume takes Stall back. An eviction may still be on its way.
 func (r *Reservation) Resume() {
-	if r.slot == nil || !r.slot.stalling {
+	if r.state == nil || !r.state.stalling {
 		return
 	}
-	r.slot.stalling = false
+	r.state.stalling = false
 	host := r.budget.config.Host
 	host.Lock()
 	defer host.Unlock()
-	r.budget.unstall(r.slot)
+	r.budget.unstall(r.state)
 }
 
-func (b *Budget) unstall(t *slot) {
-	if t.stalled != nil {
-		b.stalled.Remove(t.stalled)
-		t.stalled = nil
+func (b *Budget) unstall(cs *claimState) {
+	if cs.stalledElem != nil {
+		b.stalled.Remove(cs.stalledElem)
+		cs.stalledElem = nil
 	}
 }
 
-// expire returns the owners that have stalled for too long. It is called when memory is lacking.
-func (b *Budget) expire() (evicted []Owner) {
+// expireStalled returns the owners that have stalled for too long. It is called when memory is lacking.
+func (b *Budget) expireStalled() (evicted []Owner) {
 	c := &b.config
 	for b.stalled.Len() > 0 {
-		t := b.stalled.Front().Value.(*slot)
-		if c.Host.Now().Sub(t.since) < c.StallTimeout {
+		cs := b.stalled.Front().Value.(*claimState)
+		if c.Host.Now().Sub(cs.since) < c.StallTimeout {
 			break
 		}
 		markEvicted.Hit()
-		b.unstall(t)
-		if l := b.lanes[t.laneKey]; l != nil {
-			l.stalls = true
+		b.unstall(cs)
+		if q := b.queues[cs.queueKey]; q != nil {
+			q.hasStalled = true
 		}
-		evicted = append(evicted, t.owner)
+		evicted = append(evicted, cs.owner)
 	}
-	b.arm()
+	b.armStallTimer()
 	return evicted
 }
 
-// arm sets a timer for the next stall timeout, if calls are waiting.
-func (b *Budget) arm() {
-	if b.armed || b.stalled.Len() == 0 || b.waiting.Load() == 0 {
+// armStallTimer sets a timer for the next stall timeout, if calls are waiting.
+func (b *Budget) armStallTimer() {
+	if b.timerArmed || b.stalled.Len() == 0 || b.waiting.Load() == 0 {
 		return
 	}
 	c := &b.config
-	b.armed = true
-	left := c.StallTimeout - c.Host.Now().Sub(b.stalled.Front().Value.(*slot).since)
-	c.Host.After(max(left, time.Millisecond), func() {
+	b.timerArmed = true
+	remaining := c.StallTimeout - c.Host.Now().Sub(b.stalled.Front().Value.(*claimState).since)
+	c.Host.After(max(remaining, time.Millisecond), func() {
 		var evicted []Owner
 		c.Host.Lock()
-		b.armed = false
+		b.timerArmed = false
 		if b.waiting.Load() > 0 {
-			evicted = b.expire()
+			evicted = b.expireStalled()
 		}
 		c.Host.Unlock()
 		notify(nil, evicted)

@@ -19,159 +19,159 @@ import (
 // Watch serves the watchers of one stream. A stream that nobody reads takes no requests and pins no
 // view, but for a while for a large revision. It is ended only if other calls need its memory: its
 // client may be stopped, as by a debugger, and go on later.
-var Watch = &Method{Path: call.WatchStream.Method, job: func() job { return new(watching) }}
+var Watch = &Method{Path: call.WatchStream.Method, allocJob: func() job { return new(watchJob) }}
 
-type watching struct {
-	endless
+type watchJob struct {
+	streamBase
 	stream *watch.Stream
-	// news says that the stream has something to do.
-	news    atomic.Bool
-	pace    pace
-	backlog Reservation // memory.backlog
+	// notified says that the stream has something to do.
+	notified  atomic.Bool
+	scheduler stepScheduler
+	backlog   Reservation // memory.backlog
 
 	// out is what the last step has brought, of which sent responses are with the link. rest makes
 	// the messages of a large one that is being sent.
-	out        []watch.Response
-	sent       int
-	told       int // events that are with the link, and not counted yet
-	sentEffort call.Effort
-	rest       func() (*watch.Response, error)
-	stopUnpin  func()
+	out             []watch.Response
+	sent            int
+	uncountedEvents int // events that are with the link, and not counted yet
+	sendEffort      call.Effort
+	nextFragment    func() (*watch.Response, error)
+	stopUnpin       func()
 
 	// request has come, and waits until its token can be judged.
-	request *pb.WatchRequest
-	proof   catchUp
-	silent  bool // the client sends no more requests
-	// recent counts the requests of a burst, and last is when the latest was handled.
-	recent int
-	last   port.Instant
-	progress
+	request  *pb.WatchRequest
+	authWait catchUp
+	recvDone bool // the client sends no more requests
+	// burst counts the requests of a burst, and last is when the latest was handled.
+	burst       int
+	lastRequest port.Instant
+	progressState
 	counted struct{ watchers, behind, pending int }
 }
 
-// progress is how a stream's watchers hear how far they are. A request for that waits for a
+// progressState is how a stream's watchers hear how far they are. A request for that waits for a
 // linearized view: so its answer is not behind any write that was acknowledged before it.
-type progress struct {
+type progressState struct {
 	// Requests wait for the next view, wait for the one that was asked for, or can be answered.
-	unasked, asked, due int
-	level               catchUp
-	// periodic says that it is time for the notifications that come by themselves.
-	periodic  atomic.Bool
-	stopTimer func()
+	queued, inFlight, ready int
+	catchUp                 catchUp
+	// periodicDue says that it is time for the notifications that come by themselves.
+	periodicDue atomic.Bool
+	stopTimer   func()
 }
 
-func (w *watching) step(c *Call) (next, error) {
+func (w *watchJob) step(c *Call) (stepResult, error) {
 	if w.stream == nil {
 		if err := w.open(c, &call.WatchStream); err != nil {
-			return done, err
+			return stepDone, err
 		}
 		if err := c.admitStream(); err != nil {
-			return done, err
+			return stepDone, err
 		}
 		w.begin(c)
 	}
 	if w.sent < len(w.out) {
-		return w.tell(c)
+		return w.sendNext(c)
 	}
-	w.forget(c)
-	wasAside := c.aside
-	handled, err := w.takeRequest(c)
-	if err != nil || c.aside != wasAside {
-		return pause, err
+	w.releaseSent(c)
+	wasOffloaded := c.offloaded
+	handled, err := w.handleNextRequest(c)
+	if err != nil || c.offloaded != wasOffloaded {
+		return stepPause, err
 	}
-	if w.takeProgress(c) || handled || w.news.Swap(false) {
-		w.pace.fresh = true
+	if w.handleProgress(c) || handled || w.notified.Swap(false) {
+		w.scheduler.hasNew = true
 	}
 	if !w.advance(c) {
-		return pause, nil
+		return stepPause, nil
 	}
-	return goOn, nil
+	return stepContinue, nil
 }
 
-func (w *watching) begin(c *Call) {
-	k := c.carrier
-	o := k.Watch
-	o.May = k.Gate.MayWatch(c.who)
+func (w *watchJob) begin(c *Call) {
+	carrier := c.carrier
+	opts := carrier.Watch
+	opts.May = carrier.Gate.MayWatch(c.caller)
 	c.memory.backlog = &w.backlog
-	o.Buffered = c.who.Copies > 0
-	o.Whole = func(bytes int) bool {
-		return c.allowsWhole(bytes) && k.Gate.RoomForRevision(&c.who, bytes)
+	opts.Buffered = c.caller.Copies > 0
+	opts.Whole = func(bytes int) bool {
+		return c.fitsInOneMessage(bytes) && carrier.Gate.RoomForRevision(&c.caller, bytes)
 	}
-	o.Await = func(v *statemachine.ValueError, done func()) {
-		k.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
+	opts.Await = func(v *statemachine.ValueError, done func()) {
+		carrier.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
 	}
-	o.Later = func(fn func()) { k.Member.Turn(func(call.Replica) { fn() }) }
-	o.Wake = func() {
-		if !w.news.Swap(true) {
+	opts.Later = func(fn func()) { carrier.Member.Turn(func(call.Replica) { fn() }) }
+	opts.Wake = func() {
+		if !w.notified.Swap(true) {
 			c.Wake()
 		}
 	}
-	w.stream = watch.NewStream(k.Member, o)
-	k.Watches.Streams.Add(1)
-	w.setTimer(c)
+	w.stream = watch.NewStream(carrier.Member, opts)
+	carrier.Watches.Streams.Add(1)
+	w.startProgressTimer(c)
 }
 
-// gathered takes over the responses of a step.
-func (w *watching) gathered(c *Call, step *watch.Step, effort call.Effort) {
+// setOutput takes over the responses of a step.
+func (w *watchJob) setOutput(c *Call, step *watch.Step, effort call.Effort) {
 	w.out = step.Out
-	w.sentEffort = effort
-	if see := c.carrier.WatchStepped; see != nil {
-		see(w.stream, step.Out, step.More)
+	w.sendEffort = effort
+	if hook := c.carrier.WatchStepped; hook != nil {
+		hook(w.stream, step.Out, step.More)
 	}
 	events := 0
 	for i := range w.out {
 		events += w.out[i].EventCount
 		if w.out[i].Large != nil && w.stopUnpin == nil {
-			w.sentEffort = call.Long
+			w.sendEffort = call.Long
 			w.stopUnpin = c.carrier.Host.After(c.carrier.LargePinned, w.stream.Unpin)
 		}
 	}
-	w.count(c, w.stream.Watchers(), w.stream.Behind(), events)
+	w.updateCounts(c, w.stream.Watchers(), w.stream.Behind(), events)
 }
 
-// tell sends the next messages of the last step.
-func (w *watching) tell(c *Call) (_ next, err error) {
-	if !c.maySend(w.sentEffort) {
-		return pause, nil
+// sendNext sends the next messages of the last step.
+func (w *watchJob) sendNext(c *Call) (_ stepResult, err error) {
+	if !c.tryStartSend(w.sendEffort) {
+		return stepPause, nil
 	}
-	left, taken := w.out[w.sent:], 0
-	if r := &left[0]; r.Large != nil && (r.Fragment || c.who.Copies > 0) {
-		taken, err = w.tellPart(c, r)
+	remaining, taken := w.out[w.sent:], 0
+	if r := &remaining[0]; r.Large != nil && (r.Fragment || c.caller.Copies > 0) {
+		taken, err = w.sendFragment(c, r)
 	} else {
-		taken, err = c.link.Tell(left)
+		taken, err = c.link.Tell(remaining)
 	}
 	c.sending, w.sent = true, w.sent+taken
 	events, n := 0, &w.counted
 	for i := range taken {
-		events += left[i].EventCount
+		events += remaining[i].EventCount
 	}
-	w.count(c, n.watchers, n.behind, n.pending-w.told)
-	w.told = events
-	return goOn, err
+	w.updateCounts(c, n.watchers, n.behind, n.pending-w.uncountedEvents)
+	w.uncountedEvents = events
+	return stepContinue, err
 }
 
-// tellPart sends the next message of a large response. With its last one, that is taken.
-func (w *watching) tellPart(c *Call, r *watch.Response) (taken int, err error) {
-	if w.rest == nil {
-		w.rest = r.Parts()
+// sendFragment sends the next message of a large response. With its last one, that is taken.
+func (w *watchJob) sendFragment(c *Call, r *watch.Response) (taken int, err error) {
+	if w.nextFragment == nil {
+		w.nextFragment = r.Parts()
 	}
-	part, err := w.rest()
+	fragment, err := w.nextFragment()
 	if err != nil {
 		return 0, err
 	}
-	if !part.Fragment {
-		w.rest, taken = nil, 1
+	if !fragment.Fragment {
+		w.nextFragment, taken = nil, 1
 	}
-	_, err = c.link.Tell([]watch.Response{*part})
+	_, err = c.link.Tell([]watch.Response{*fragment})
 	return taken, err
 }
 
-// forget lets go of a step whose responses are sent.
-func (w *watching) forget(c *Call) {
+// releaseSent lets go of a step whose responses are sent.
+func (w *watchJob) releaseSent(c *Call) {
 	if w.sent == 0 {
 		return
 	}
-	if w.count(c, w.counted.watchers, w.counted.behind, 0); c.aside && !c.inBurst {
+	if w.updateCounts(c, w.counted.watchers, w.counted.behind, 0); c.offloaded && !c.inBurst {
 		c.link.Flush()
 	}
 	clear(w.out)
@@ -180,7 +180,7 @@ func (w *watching) forget(c *Call) {
 	w.unpin()
 }
 
-func (w *watching) unpin() {
+func (w *watchJob) unpin() {
 	if w.stopUnpin != nil {
 		w.stopUnpin()
 		w.stopUnpin = nil
@@ -188,59 +188,59 @@ func (w *watching) unpin() {
 	}
 }
 
-// count brings the carrier's counts up to date.
-func (w *watching) count(c *Call, watchers, behind, pending int) {
-	change := func(total *atomic.Int64, old *int, now int) {
-		if now != *old {
-			total.Add(int64(now - *old))
-			*old = now
+// updateCounts brings the carrier's counts up to date.
+func (w *watchJob) updateCounts(c *Call, watchers, behind, pending int) {
+	update := func(total *atomic.Int64, old *int, value int) {
+		if value != *old {
+			total.Add(int64(value - *old))
+			*old = value
 		}
 	}
-	all, n := &c.carrier.Watches, &w.counted
-	change(&all.Watchers, &n.watchers, watchers)
-	change(&all.Behind, &n.behind, behind)
-	change(&all.Pending, &n.pending, pending)
-	if w.told > 0 {
-		all.Sent.Add(int64(w.told))
-		w.told = 0
+	totals, n := &c.carrier.Watches, &w.counted
+	update(&totals.Watchers, &n.watchers, watchers)
+	update(&totals.Behind, &n.behind, behind)
+	update(&totals.Pending, &n.pending, pending)
+	if w.uncountedEvents > 0 {
+		totals.Sent.Add(int64(w.uncountedEvents))
+		w.uncountedEvents = 0
 	}
 }
 
-// A stream may make burstFrom requests at once, and one per requestInterval. More are long work.
+// A stream may make maxRequestBurst requests at once, and one per requestInterval. More are long work.
 // Clients take turns at that, so one that creates watches in a loop delays only itself.
-const burstFrom, requestInterval = 4, 25 * time.Millisecond
+const maxRequestBurst, requestInterval = 4, 25 * time.Millisecond
 
-// takeRequest hands the client's next request to the stream. False: there is none.
-func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
-	if c.inBurst = false; w.silent {
+// handleNextRequest hands the client's next request to the stream. False: there is none.
+func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
+	if c.inBurst = false; w.recvDone {
 		return false, nil
 	}
 	if w.request == nil {
 		r := new(pb.WatchRequest)
-		came, err := c.link.Receive(r)
-		if w.silent = err == io.EOF; w.silent {
+		received, err := c.link.Receive(r)
+		if w.recvDone = err == io.EOF; w.recvDone {
 			return false, nil
 		}
-		if !came {
+		if !received {
 			return false, err
 		}
 		w.request = r
-		earned := c.carrier.Host.Now().Sub(w.last) / requestInterval
-		w.recent = min(w.recent-int(min(earned, time.Duration(w.recent))), burstFrom) + 1
+		refill := c.carrier.Host.Now().Sub(w.lastRequest) / requestInterval
+		w.burst = min(w.burst-int(min(refill, time.Duration(w.burst))), maxRequestBurst) + 1
 	}
-	if w.recent > burstFrom {
-		if c.inBurst = c.may(call.Long); !c.inBurst {
+	if w.burst > maxRequestBurst {
+		if c.inBurst = c.tryStart(call.Long); !c.inBurst {
 			return false, nil
 		}
 	}
-	w.last = c.carrier.Host.Now()
+	w.lastRequest = c.carrier.Host.Now()
 	if w.request.GetCreateRequest() != nil {
-		if _, known := w.proof.prove(c, c.who); !known { // what the token rests on
+		if _, ok := w.authWait.authenticate(c, c.caller); !ok { // what the token rests on
 			return false, nil
 		}
 	}
 	if w.request.GetProgressRequest() != nil {
-		w.unasked++
+		w.queued++
 	} else {
 		w.handle(c, w.request)
 	}
@@ -248,10 +248,10 @@ func (w *watching) takeRequest(c *Call) (taken bool, _ error) {
 	return true, nil
 }
 
-func (w *watching) handle(c *Call, r *pb.WatchRequest) {
+func (w *watchJob) handle(c *Call, r *pb.WatchRequest) {
 	w.stream.Handle(r)
-	if see := c.carrier.WatchHandled; see != nil {
-		see(w.stream, r)
+	if hook := c.carrier.WatchHandled; hook != nil {
+		hook(w.stream, r)
 	}
 }
 
@@ -259,55 +259,55 @@ var progressRequest = &pb.WatchRequest{
 	RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
 }
 
-// takeProgress has the stream tell its progress. False: nobody is to hear of it now.
-func (w *watching) takeProgress(c *Call) bool {
-	for w.asked+w.unasked > 0 {
-		if w.asked == 0 {
-			w.asked, w.unasked = w.unasked, 0
+// handleProgress has the stream tell its progress. False: nobody is to hear of it now.
+func (w *watchJob) handleProgress(c *Call) bool {
+	for w.inFlight+w.queued > 0 {
+		if w.inFlight == 0 {
+			w.inFlight, w.queued = w.queued, 0
 		}
 		// The read is owed: a request for progress can't be refused, only answered with an old
 		// revision. A stream waits for one such read at a time.
-		if over, _ := w.level.step(c, node.Rank{Owed: true}); !over {
+		if done, _ := w.catchUp.step(c, node.Rank{Owed: true}); !done {
 			break
 		}
-		w.due, w.asked = w.due+w.asked, 0
+		w.ready, w.inFlight = w.ready+w.inFlight, 0
 	}
 	switch {
-	case w.due > 0:
-		w.due--
+	case w.ready > 0:
+		w.ready--
 		w.handle(c, progressRequest)
-	case w.periodic.Swap(false):
+	case w.periodicDue.Swap(false):
 		w.stream.NotifyProgress()
-		w.setTimer(c)
+		w.startProgressTimer(c)
 	default:
 		return false
 	}
 	return true
 }
 
-func (w *watching) setTimer(c *Call) {
+func (w *watchJob) startProgressTimer(c *Call) {
 	w.stopTimer = c.carrier.Host.After(c.carrier.ProgressInterval(), func() {
-		w.periodic.Store(true)
+		w.periodicDue.Store(true)
 		c.Wake()
 	})
 }
 
-func (w *watching) interrupted(c *Call, why error) error {
-	if errors.Is(why, call.ErrClientGone) {
+func (w *watchJob) interruptError(c *Call, cause error) error {
+	if errors.Is(cause, call.ErrClientGone) {
 		return rpctypes.ErrGRPCWatchCanceled
 	}
-	return w.endless.interrupted(c, why)
+	return w.streamBase.interruptError(c, cause)
 }
 
-func (w *watching) release(c *Call) {
+func (w *watchJob) release(c *Call) {
 	if w.stream == nil {
 		return
 	}
-	w.proof.release()
-	w.level.release()
+	w.authWait.release()
+	w.catchUp.release()
 	w.stopTimer()
 	w.unpin()
 	w.stream.Close()
-	w.count(c, 0, 0, 0)
+	w.updateCounts(c, 0, 0, 0)
 	c.carrier.Watches.Streams.Add(-1)
 }

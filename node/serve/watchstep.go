@@ -7,46 +7,46 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// pace decides which step a watch stream takes next, and gets the memory for it.
+// stepScheduler decides which step a watch stream takes next, and gets the memory for it.
 //
 // New events get a brief step, and then one that may read the disk. Neither needs a permit, so they
 // do not wait behind lists, or behind the stream's own watchers that catch up. All else is long
 // work, and so are the new events of a stream that these two steps did not drain.
-type pace struct {
-	// fresh reports that there is something new to look at, and backlog that there is long work.
-	fresh, backlog bool
-	// second reports that new events are due their own step, and overloaded that it has left some.
-	second, overloaded bool
-	// needed is the memory that the last step lacked, and live whether that was for a new event.
-	needed int
-	live   bool
+type stepScheduler struct {
+	// hasNew reports that there is something new to look at, and backlog that there is long work.
+	hasNew, hasBacklog bool
+	// liveStepDue reports that new events are due their own step, and overloaded that it has left some.
+	liveStepDue, overloaded bool
+	// neededBytes is the memory that the last step lacked, and live whether that was for a new event.
+	neededBytes   int
+	neededForLive bool
 }
 
 // advance takes the next step, if there is one that need not wait.
-func (w *watching) advance(c *Call) (stepped bool) {
-	p := &w.pace
-	if p.backlog && !p.second {
-		wasAside := c.aside
-		if w.take(c, watch.AllWatchers, call.Long) {
+func (w *watchJob) advance(c *Call) (stepped bool) {
+	s := &w.scheduler
+	if s.hasBacklog && !s.liveStepDue {
+		wasOffloaded := c.offloaded
+		if w.tryStep(c, watch.AllWatchers, call.Long) {
 			return true
 		}
-		if p.overloaded || c.aside != wasAside {
+		if s.overloaded || c.offloaded != wasOffloaded {
 			return false
 		}
 	}
 	switch {
-	case p.second:
-		return w.take(c, watch.LiveWatchers, call.Aside)
-	case p.fresh:
-		return w.take(c, watch.InMemory, call.Brief)
+	case s.liveStepDue:
+		return w.tryStep(c, watch.LiveWatchers, call.Aside)
+	case s.hasNew:
+		return w.tryStep(c, watch.InMemory, call.Brief)
 	}
 	return false
 }
 
-// take takes a step once it has the memory, and the permit if it needs one.
-func (w *watching) take(c *Call, scope watch.Scope, effort call.Effort) bool {
+// tryStep takes a step once it has the memory, and the permit if it needs one.
+func (w *watchJob) tryStep(c *Call, scope watch.Scope, effort call.Effort) bool {
 	memory, held := w.reserve(c, scope)
-	if !held || !c.may(effort) {
+	if !held || !c.tryStart(effort) {
 		return false
 	}
 	step := w.stream.StepWithin(scope, memory)
@@ -55,54 +55,54 @@ func (w *watching) take(c *Call, scope watch.Scope, effort call.Effort) bool {
 		if scope == watch.AllWatchers {
 			m.response = m.backlog.Take()
 		}
-		if used := c.copied(step.Memory); len(step.Out) > 0 && !b.isFree(used) {
+		if used := c.withCopies(step.Memory); len(step.Out) > 0 && !b.isPrepaid(used) {
 			m.response.Shrink(used)
 		} else {
 			m.response.Release()
 		}
 	}
-	w.pace.after(scope, &step)
-	w.gathered(c, &step, effort)
+	w.scheduler.update(scope, &step)
+	w.setOutput(c, &step, effort)
 	return true
 }
 
-func (p *pace) after(scope watch.Scope, step *watch.Step) {
-	p.fresh = false
+func (s *stepScheduler) update(scope watch.Scope, step *watch.Step) {
+	s.hasNew = false
 	if scope == watch.InMemory {
-		p.second = step.More && (step.Live || !step.Behind)
-		p.backlog = step.More && !p.second
+		s.liveStepDue = step.More && (step.Live || !step.Behind)
+		s.hasBacklog = step.More && !s.liveStepDue
 		return
 	}
-	retried := p.needed > 0 && p.live
-	if scope == watch.AllWatchers || step.Needed > 0 || p.live {
-		p.needed = step.Needed
-		p.live = step.NeededLive
+	retried := s.neededBytes > 0 && s.neededForLive
+	if scope == watch.AllWatchers || step.Needed > 0 || s.neededForLive {
+		s.neededBytes = step.Needed
+		s.neededForLive = step.NeededLive
 	}
 	if scope == watch.LiveWatchers {
-		p.second = step.Needed > 0 && !retried
+		s.liveStepDue = step.Needed > 0 && !retried
 	} else {
 		// Watchers that catch up may have used up the step. That is no overload of the live ones.
-		p.second = step.Live && !p.overloaded
+		s.liveStepDue = step.Live && !s.overloaded
 	}
-	p.backlog = step.More && !p.second
-	p.overloaded = p.backlog && step.Live
+	s.hasBacklog = step.More && !s.liveStepDue
+	s.overloaded = s.hasBacklog && step.Live
 }
 
-// ampleStep is the memory for a step of watch.ChunkBytesDefault, in multiples of
+// fullStepFactor is the memory for a step of watch.ChunkBytesDefault, in multiples of
 // BudgetConfig.Small. While memory is short, steps are small calls: clientv3's locks wait through a
 // watch that starts in the past.
-const ampleStep = 32
+const fullStepFactor = 32
 
 // reserve returns how much memory a step may use, or false if it has to wait for that.
-func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
-	b, m, p := c.carrier.Budget, &c.memory, &w.pace
+func (w *watchJob) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
+	b, m, s := c.carrier.Budget, &c.memory, &w.scheduler
 	if b == nil {
 		return math.MaxInt, true
 	}
-	small, factor := b.config.Small, c.copied(1)
+	small, factor := b.config.Small, c.withCopies(1)
 	if scope == watch.InMemory {
 		if !b.Reserve(&m.response, c.responseClaim(small, IfSpare)) {
-			small /= freePart
+			small /= prepaidDivisor
 		}
 		return int(small / factor), true
 	}
@@ -113,31 +113,31 @@ func (w *watching) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 		r = &m.response // the backlog may be queued for long work, and keeps its turn
 	}
 	memory = int(claim.Bytes / factor)
-	if p.needed > memory && (p.live || scope == watch.AllWatchers) {
-		memory = p.needed
-		claim = c.responseClaim(c.copied(memory), Wait)
-		if p.live {
+	if s.neededBytes > memory && (s.neededForLive || scope == watch.AllWatchers) {
+		memory = s.neededBytes
+		claim = c.responseClaim(c.withCopies(memory), Wait)
+		if s.neededForLive {
 			claim.Mode = WaitFirst
 		}
 	}
 	if r.budget == nil {
-		b.Reserve(r, c.responseClaim(max(ampleStep*small, claim.Bytes), IfSpare))
+		b.Reserve(r, c.responseClaim(max(fullStepFactor*small, claim.Bytes), IfSpare))
 	}
 	if r.Held() && r.bytes >= claim.Bytes {
 		return int(r.bytes / factor), true
 	}
-	held = c.obtain(r, claim)
+	held = c.ensureReserved(r, claim)
 	if !held && r != m.backlog {
 		m.releaseBacklog() // a call must not hold memory of a stage that it waits for
 	}
 	return memory, held
 }
 
-// copied returns the memory that so many encoded bytes take on their way to this call's client.
-func (c *Call) copied(bytes int) int64 { return int64(bytes) * (1 + c.who.Copies) }
+// withCopies returns the memory that so many encoded bytes take on their way to this call's client.
+func (c *Call) withCopies(bytes int) int64 { return int64(bytes) * (1 + c.caller.Copies) }
 
-// allowsWhole reports whether a revision of this size can be sent as one message.
-func (c *Call) allowsWhole(bytes int) bool {
+// fitsInOneMessage reports whether a revision of this size can be sent as one message.
+func (c *Call) fitsInOneMessage(bytes int) bool {
 	b := c.carrier.Budget
-	return b == nil || c.who.Copies == 0 || b.fits(c.copied(bytes))
+	return b == nil || c.caller.Copies == 0 || b.fits(c.withCopies(bytes))
 }

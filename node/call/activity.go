@@ -8,23 +8,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Recorder is what a member notes of itself while it runs. Any goroutine may call it.
+// Recorder provides a member's recorded activity. Any goroutine may call it.
 type Recorder interface {
-	// Activity tells of the last seconds, 0 for all that is noted: everything but the revision and
-	// what was written most. Writes after the revision recent are the recent ones.
+	// Activity returns the last seconds of activity (0 for all), without the revision and the most
+	// written keys. Writes after revision recent count as recent.
 	Activity(seconds int64) (a *inspectpb.ActivityResponse, recent int64)
-	// Others are the numbers of those other members that tell them within a second.
+	// Others returns the numbers of the other members that respond within a second.
 	Others() []*inspectpb.Numbers
-	// Report is the answer of that call.
+	// Report returns the response to Inspect.Report.
 	Report() *inspectpb.ReportResponse
 }
 
-// errNoRecorder is the answer of a member that notes nothing of itself.
+// errNoRecorder is returned by a member without a Recorder.
 var errNoRecorder = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
 
-// Activity tells how a member does, from what it knows itself (Inspect.Activity). So it answers when
-// there is no leader, too. Every user may ask, as with Status; of what was written, the answer names
-// only keys that the caller may read.
+// Activity reports a member's activity (Inspect.Activity). It uses local state, so it needs no
+// leader. Any user may call it, like Status, but the response names only keys that the caller may
+// read.
 var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 	Method:   inspectpb.Inspect_Activity_FullMethodName,
 	scope:    statusScope[*inspectpb.ActivityRequest],
@@ -56,8 +56,8 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 	},
 }
 
-// Report has what a bug report needs of the member that is asked (Inspect.Report). Its log lines are
-// for administrators only.
+// Report returns the member's data for a bug report (Inspect.Report). It includes log lines, so it
+// is for administrators only.
 var Report = Unary[*inspectpb.ReportRequest, *inspectpb.ReportResponse]{
 	Method:   inspectpb.Inspect_Report_FullMethodName,
 	scope:    statusScope[*inspectpb.ReportRequest],

@@ -27,8 +27,8 @@ const (
 	admitted
 )
 
-// admit runs the remaining stages, until one fails or sets p.need. That one runs again after its
-// wait, with waited set, and with the view if it has asked for one.
+// admit runs the remaining stages, until one fails or sets p.need. That stage runs again after its
+// wait, with waited set, and with the view if it requested one.
 func (p *Pending[Req, Resp]) admit(waited bool, v *statemachine.View) {
 	var alarm *pb.InternalRaftRequest
 	for ; p.stage < admitted; p.stage++ {
@@ -70,7 +70,7 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	}
 }
 
-// checkMember refuses what this member does not serve, and waits for a required leader.
+// checkMember refuses calls that this member does not serve, and waits for a required leader.
 func (p *Pending[Req, Resp]) checkMember(waited bool) error {
 	if waited {
 		return nil
@@ -118,8 +118,8 @@ func (p *Pending[Req, Resp]) authenticate(waited bool) (err error) {
 	return err
 }
 
-// allowsUnknownUser reports whether etcd serves a request for a certificate whose name is no user, such as
-// that of a monitoring agent.
+// allowsUnknownUser reports whether etcd serves a request for a certificate whose name is not a
+// user, such as that of a monitoring agent.
 func allowsUnknownUser(request any) bool {
 	switch r := request.(type) {
 	case *pb.StatusRequest, *pb.MemberListRequest, *pb.LeaseGrantRequest:
@@ -153,7 +153,7 @@ func (p *Pending[Req, Resp]) reserveMemory(waited bool) (err error) {
 		p.step.Bytes, err = p.reserveForValues()
 	default:
 		p.need = p.workNeed()
-		p.step.Effort = p.need.Effort // for the response too: a delete leaves nothing to weigh
+		p.step.Effort = p.need.Effort // for the response too: a delete leaves nothing to measure
 	}
 	if err == ErrMemoryWait {
 		p.need = p.workNeed()
@@ -178,13 +178,13 @@ func (p *Pending[Req, Resp]) prepare(waited bool) error {
 
 var markDeniedLocally = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
 
-// needsLinearizedAuth reports whether a linearized view must authorize the caller first. A write that the
-// local state allows goes on, as the log authorizes it. One that it denies may be allowed by a newer
-// state, but must not reach the log otherwise.
+// needsLinearizedAuth reports whether a linearized view must authorize the caller first. A write
+// that the local state allows proceeds, as it is authorized again on apply. One that it denies may
+// be allowed by a newer state, but must not reach the log otherwise.
 func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 	switch p.step.Kind {
 	case Work, Linearize, TimeToLive:
-		return p.step.Look != nil // else the answer's view judges
+		return p.step.Look != nil // otherwise the response's view authorizes
 	}
 	v := p.member.AcquireView()
 	defer v.Release()
@@ -196,7 +196,7 @@ func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 	return denied || p.step.Judged
 }
 
-// authorizeEarly refuses who may not make a call that has another effect than its answer.
+// authorizeEarly checks the caller's permission before a call with side effects.
 func (p *Pending[Req, Resp]) authorizeEarly(v *statemachine.View) error {
 	if p.step.Look != nil {
 		return p.step.Look(v)
@@ -211,8 +211,8 @@ func (p *Pending[Req, Resp]) authorizeEarly(v *statemachine.View) error {
 	return p.method.May(a, p.request)
 }
 
-// asNotProposed turns the error of a read that a write has waited for into that of a write which has not
-// left its member. Clients make a write again after those alone.
+// asNotProposed converts the error of a read that preceded a write into an error that guarantees
+// the write was not proposed. Clients retry writes only after such errors.
 func (p *Pending[Req, Resp]) asNotProposed(err error) error {
 	switch {
 	case err == nil, p.step.Kind != Propose:

@@ -13,10 +13,10 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// The calls of the Auth service. What changes users and roles goes through the log, and its errors are the state machine's (statemachine/auth.go). What asks for them is answered
-// from a linearized view.
+// This file implements the Auth service. Changes of users and roles go through the Raft log, and
+// fail with the errors of statemachine/auth.go. Queries read a linearized view.
 
-// AuthStatus says whether authentication is on (Auth.AuthStatus). Everybody may ask.
+// AuthStatus reports whether authentication is enabled (Auth.AuthStatus). It needs no permission.
 var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
 	Method: pb.Auth_AuthStatus_FullMethodName,
 	scope:  statusScope[*pb.AuthStatusRequest],
@@ -27,12 +27,12 @@ var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
 	},
 }
 
-// AuthEnable switches authentication on (Auth.AuthEnable). A user named root must have the role of that name.
+// AuthEnable enables authentication (Auth.AuthEnable). The user root must have the role root.
 var AuthEnable = Unary[*pb.AuthEnableRequest, *pb.AuthEnableResponse]{
 	Method: pb.Auth_AuthEnable_FullMethodName,
 	scope:  adminScope[*pb.AuthEnableRequest],
 	Begin: func(l Limits, r *pb.AuthEnableRequest) (Step, error) {
-		// etcd keeps there what its API makes up for a token. Here it is what all tokens are signed with.
+		// etcd uses this field for a simple token. Here it carries the token signing key.
 		key := &pb.InternalAuthenticateRequest{}
 		s, err := propose(l, &pb.InternalRaftRequest{AuthEnable: r, Authenticate: key})
 		s.Prepare = func(secrets Secrets) error {
@@ -44,16 +44,16 @@ var AuthEnable = Unary[*pb.AuthEnableRequest, *pb.AuthEnableResponse]{
 	Finish: appliedResponse[*pb.AuthEnableRequest, *pb.AuthEnableResponse],
 }
 
-// AuthDisable switches authentication off (Auth.AuthDisable). All tokens are void then.
+// AuthDisable disables authentication and invalidates all tokens (Auth.AuthDisable).
 var AuthDisable = authChange[*pb.AuthDisableRequest, *pb.AuthDisableResponse](pb.Auth_AuthDisable_FullMethodName,
 	func(r *pb.AuthDisableRequest) *pb.InternalRaftRequest { return &pb.InternalRaftRequest{AuthDisable: r} })
 
-// errNoPassword is etcd's word for a password of a user who has none.
+// errNoPassword is etcd's error for a password given for a user without one.
 var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, password was given for no password user")
 
-// Authenticate answers a password with a token (Auth.Authenticate). It takes as long for a user that there is not as for a wrong password. Hashes may differ in how long they take, so another
-// user's stands for the missing one. To check one takes long, and with many who log in
-// one waits for the other: meanwhile no view is held.
+// Authenticate exchanges a password for a token (Auth.Authenticate). An unknown user takes as long
+// to refuse as a wrong password. Hashes differ in cost, so another user's hash stands in for the
+// missing one. Password checks are slow and may queue, so no view is held meanwhile.
 var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	Method: pb.Auth_Authenticate_FullMethodName, Anonymous: true,
 	scope: statusScope[*pb.AuthenticateRequest],
@@ -79,7 +79,7 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 		return Step{Need: Need{Kind: Work}, Look: look, Prepare: check, Known: known}, nil
 	},
 	Finish: func(r *pb.AuthenticateRequest, o Outcome) (*pb.AuthenticateResponse, error) {
-		// The password may be another one by now. The same one takes no time: it is known to be right.
+		// The password may have changed meanwhile. If not, this check hits the cache.
 		hash, err := passwordHash(o.View, r)
 		switch {
 		case err != nil:
@@ -92,7 +92,7 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	},
 }
 
-// passwordHash returns the hash of a user's password; nil where there is no such user.
+// passwordHash returns a user's password hash, or nil if the user does not exist.
 func passwordHash(v *statemachine.View, r *pb.AuthenticateRequest) ([]byte, error) {
 	if on, _ := v.Auth(); !on {
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
@@ -143,9 +143,9 @@ var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserCh
 	Finish: appliedResponse[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse],
 }
 
-// proposeAuth is propose, and refuses to make a user or a role whose name is too long for a backup.
-// Here, and not as the entry is applied: older entries mean what they always did, and who has such
-// a name already goes on with it, and can be deleted.
+// proposeAuth is like propose, but refuses to create a user or role whose name is too long for a
+// backup. The check is not made on apply, so older entries keep their meaning, and an existing name
+// can still be used and deleted.
 func proposeAuth(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	if n := max(len(r.AuthUserAdd.GetName()), len(r.AuthRoleAdd.GetName())); n > backup.NameMax {
 		return Step{}, status.Errorf(codes.InvalidArgument, "etcdserver: the name has %d bytes; "+
@@ -172,8 +172,8 @@ func prepareFromPassword(hash *string, password string) func(Secrets) error {
 	}
 }
 
-// prepareFromHash decodes a client's hash into *hash at once, so that it counts towards the size limit. It
-// returns a Step.Prepare that refuses invalid base64 with etcd's error, or nil.
+// prepareFromHash decodes a client's hash into *hash at once, so that it counts towards the size
+// limit. It returns a Step.Prepare that refuses invalid base64 with etcd's error, or nil.
 func prepareFromHash(hash *string, hashedPassword string) func(Secrets) error {
 	decoded, err := auth.DecodeHash(hashedPassword)
 	if err != nil {
@@ -183,9 +183,9 @@ func prepareFromHash(hash *string, hashedPassword string) func(Secrets) error {
 	return nil
 }
 
-// Changes of users and roles that need nothing but the log.
+// Changes of users and roles that are proposed without preparation.
 var (
-	// UserDelete deletes a user, whose tokens are void then (Auth.UserDelete).
+	// UserDelete deletes a user and invalidates its tokens (Auth.UserDelete).
 	UserDelete = authChange[*pb.AuthUserDeleteRequest, *pb.AuthUserDeleteResponse](pb.Auth_UserDelete_FullMethodName,
 		func(r *pb.AuthUserDeleteRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthUserDelete: r}
@@ -195,7 +195,7 @@ var (
 		func(r *pb.AuthUserGrantRoleRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthUserGrantRole: r}
 		})
-	// UserRevokeRole takes a role from a user (Auth.UserRevokeRole).
+	// UserRevokeRole revokes a user's role (Auth.UserRevokeRole).
 	UserRevokeRole = authChange[*pb.AuthUserRevokeRoleRequest, *pb.AuthUserRevokeRoleResponse](pb.Auth_UserRevokeRole_FullMethodName,
 		func(r *pb.AuthUserRevokeRoleRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthUserRevokeRole: r}
@@ -203,7 +203,7 @@ var (
 	// RoleAdd adds a role (Auth.RoleAdd).
 	RoleAdd = authChange[*pb.AuthRoleAddRequest, *pb.AuthRoleAddResponse](pb.Auth_RoleAdd_FullMethodName,
 		func(r *pb.AuthRoleAddRequest) *pb.InternalRaftRequest { return &pb.InternalRaftRequest{AuthRoleAdd: r} })
-	// RoleDelete deletes a role, and takes it from its users (Auth.RoleDelete).
+	// RoleDelete deletes a role, and revokes it from its users (Auth.RoleDelete).
 	RoleDelete = authChange[*pb.AuthRoleDeleteRequest, *pb.AuthRoleDeleteResponse](pb.Auth_RoleDelete_FullMethodName,
 		func(r *pb.AuthRoleDeleteRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthRoleDelete: r}
@@ -213,14 +213,15 @@ var (
 		func(r *pb.AuthRoleGrantPermissionRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthRoleGrantPermission: r}
 		})
-	// RoleRevokePermission takes that back, for the very same range (Auth.RoleRevokePermission).
+	// RoleRevokePermission revokes the permission for exactly that range
+	// (Auth.RoleRevokePermission).
 	RoleRevokePermission = authChange[*pb.AuthRoleRevokePermissionRequest, *pb.AuthRoleRevokePermissionResponse](pb.Auth_RoleRevokePermission_FullMethodName,
 		func(r *pb.AuthRoleRevokePermissionRequest) *pb.InternalRaftRequest {
 			return &pb.InternalRaftRequest{AuthRoleRevokePermission: r}
 		})
 )
 
-// authChange is a call that goes through the log as it is.
+// authChange returns a call that proposes its request unchanged.
 func authChange[Req any, Resp headerResponse](method string, request func(Req) *pb.InternalRaftRequest) Unary[Req, Resp] {
 	return Unary[Req, Resp]{
 		Method: method, Finish: appliedResponse[Req, Resp], scope: adminScope[Req],
@@ -228,7 +229,7 @@ func authChange[Req any, Resp headerResponse](method string, request func(Req) *
 	}
 }
 
-// UserGet lists the roles of a user (Auth.UserGet). A user may ask for itself.
+// UserGet lists the roles of a user (Auth.UserGet). A user may query itself.
 var UserGet = Unary[*pb.AuthUserGetRequest, *pb.AuthUserGetResponse]{
 	Method: pb.Auth_UserGet_FullMethodName, Begin: beginLinearized[*pb.AuthUserGetRequest],
 	scope: adminScope[*pb.AuthUserGetRequest],
@@ -251,7 +252,7 @@ var UserList = Unary[*pb.AuthUserListRequest, *pb.AuthUserListResponse]{
 	},
 }
 
-// RoleGet lists what a role may do (Auth.RoleGet). A user may ask for the roles that it has.
+// RoleGet lists a role's permissions (Auth.RoleGet). A user may query its own roles.
 var RoleGet = Unary[*pb.AuthRoleGetRequest, *pb.AuthRoleGetResponse]{
 	Method: pb.Auth_RoleGet_FullMethodName, Begin: beginLinearized[*pb.AuthRoleGetRequest],
 	scope: adminScope[*pb.AuthRoleGetRequest],
@@ -281,23 +282,23 @@ func beginLinearized[Req any](Limits, Req) (Step, error) {
 	return Step{Need: Need{Kind: Linearize}}, nil
 }
 
-// headerResponse is what the state machine answers, with a header that has the revision only.
+// headerResponse is a response of the state machine, whose header has only the revision.
 type headerResponse interface {
 	proto.Message
 	GetHeader() *pb.ResponseHeader
 }
 
-// appliedResponse answers with what the state machine has answered.
+// appliedResponse returns the state machine's response, with its header filled in.
 func appliedResponse[Req any, Resp headerResponse](_ Req, o Outcome) (Resp, error) {
 	resp := o.Applied.Response.(Resp)
 	fillHeader(resp.GetHeader(), o.Status)
 	return resp, nil
 }
 
-// requireAdmin is for those who have the role root.
+// requireAdmin requires the root role.
 func requireAdmin[Req any](a statemachine.Access, _ Req) error { return a.Admin() }
 
-// requireUser is for all who have proved who they are.
+// requireUser requires an authenticated user.
 func requireUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
 
 func viewHeader(o Outcome) *pb.ResponseHeader { return newHeader(o.Status, o.View.Revision()) }

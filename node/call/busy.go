@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// maxSampledWrites is about how many writes are looked at. If there were more, the others are taken to
-	// be like these: so the answer never takes long.
+	// maxSampledWrites is roughly how many writes are sampled. The counts are extrapolated, which
+	// bounds the time for a response.
 	maxSampledWrites = 4096
-	// hotShareDivisor: what has less than this part of all writes is not named by itself.
+	// A key or prefix is listed only if it has more than 1/hotShareDivisor of the writes.
 	hotShareDivisor = 20
-	// maxHotNames is how many prefixes and keys are named at most.
+	// maxHotNames limits the listed prefixes and keys.
 	maxHotNames = 10
-	// maxPrefixDepth is how many separators of a key are looked at.
+	// maxPrefixDepth limits the separators considered in a key.
 	maxPrefixDepth = 16
 )
 
-// hotKeysAndUsers names what most writes after a revision went to: keys, and prefixes that end with "/". A
-// write counts for one name only, the longest that has enough of them; the empty prefix has the
-// rest. Only keys count that the caller may read.
+// hotKeysAndUsers returns the keys, and the prefixes ending in "/", with the most writes after a
+// revision. A write counts only for the longest name that has enough writes; the empty prefix gets
+// the rest. Only keys that the caller may read count.
 //
-// It also names the users who have made most of these writes. Root is told the addresses of those who don't
-// say who they are.
+// It also returns the users with the most writes. For root, anonymous writers are listed by
+// address.
 func hotKeysAndUsers(v *statemachine.View, access statemachine.Access, after int64) (names, users []*inspectpb.Busy) {
 	it, err := v.Events(max(after+1, v.CompactRevision()))
 	if err != nil {
@@ -38,7 +38,7 @@ func hotKeysAndUsers(v *statemachine.View, access statemachine.Access, after int
 	var keys [][]byte
 	writesByUser := map[string]int64{} // sorted below
 	for ; it.Remaining() > 0; samples++ {
-		// Clients write the same keys in turn. With even steps it could always be the same one.
+		// Clients write their keys cyclically, so a fixed stride could always hit the same key.
 		skip := scramble(samples) % stride
 		it.Skip(min(skip, it.Remaining()-1))
 		e, _ := it.Next()
@@ -56,7 +56,7 @@ func hotKeysAndUsers(v *statemachine.View, access statemachine.Access, after int
 	}
 	slices.SortFunc(keys, bytes.Compare)
 	b := hotKeyFinder{minWrites: len(keys)/hotShareDivisor + 1}
-	if len(keys) > maxHotNames { // not all of them can be named one by one
+	if len(keys) > maxHotNames { // there are too many to list them all
 		b.minWrites = max(b.minWrites, 2)
 	}
 	b.split(keys, 0, 0)
@@ -66,7 +66,7 @@ func hotKeysAndUsers(v *statemachine.View, access statemachine.Access, after int
 	return topByWrites(b.found, total, samples), topByWrites(users, total, samples)
 }
 
-// topByWrites sorts what was counted in looks of all writes, and leaves the busiest.
+// topByWrites scales sampled counts up to the total, and returns the highest.
 func topByWrites(found []*inspectpb.Busy, total, samples int64) []*inspectpb.Busy {
 	for _, f := range found {
 		f.Writes = f.Writes * total / samples
@@ -77,17 +77,17 @@ func topByWrites(found []*inspectpb.Busy, total, samples int64) []*inspectpb.Bus
 	return found[:min(len(found), maxHotNames)]
 }
 
-// scramble is a number that looks as if chance had chosen it, and is the same each time.
+// scramble returns a deterministic pseudorandom number for i.
 func scramble(i int64) int64 { return int64(uint64(i+1) * 0x9E3779B97F4A7C15 >> 33) }
 
-// hotKeyFinder finds the names that have at least least of some keys.
+// hotKeyFinder finds the keys and prefixes with at least minWrites writes.
 type hotKeyFinder struct {
 	minWrites int
 	found     []*inspectpb.Busy
 }
 
-// split finds names among keys, which are sorted, and alike in their first at bytes. It returns how
-// many keys count for none of them.
+// split finds hot names among keys, which are sorted and share their first offset bytes. It returns
+// how many keys count for no name.
 func (b *hotKeyFinder) split(keys [][]byte, offset, depth int) (rest int) {
 	if len(keys) == 0 {
 		return 0
@@ -121,12 +121,12 @@ func (b *hotKeyFinder) split(keys [][]byte, offset, depth int) (rest int) {
 	return rest
 }
 
-// add keeps a copy: the keys go with the view.
+// add copies name, as keys are valid only with the view.
 func (b *hotKeyFinder) add(name []byte, writes int) {
 	b.found = append(b.found, &inspectpb.Busy{Name: bytes.Clone(name), Writes: int64(writes)})
 }
 
-// segmentEnd is where the part of a key ends that begins at at: after the next "/", or with the key.
+// segmentEnd returns the end of the key segment at offset: after the next "/", or the key's end.
 func segmentEnd(key []byte, offset int) (end int, isKeyEnd bool) {
 	if i := bytes.IndexByte(key[offset:], '/'); i >= 0 {
 		return offset + i + 1, false

@@ -1,9 +1,10 @@
-// Package call is what each call of the API means, and the gate that all of them pass (Gate): how a request is validated, whether it goes through the
-// log, reads a linearizable view, asks the leader or is answered at once, and what is made of the outcome. It is written once, and
-// never waits: package serve carries each call through it (Pending).
+// Package call defines the semantics of each API call, and the admission checks that all calls pass
+// (Gate). A call validates its request, chooses a route (the Raft log, a linearizable read, the
+// leader or local state) and builds its response. It is the only implementation, and never blocks:
+// package serve drives each call (Pending).
 //
-// Concurrency: a Gate and the kinds of calls may be used by any goroutine. A call that is under way belongs to one caller at a time; those that begin in a turn of
-// the member belong to its turns.
+// Concurrency: any goroutine may use a Gate and the call definitions. A call in progress belongs to
+// one goroutine at a time. A call that starts on the event loop stays there.
 package call
 
 import (
@@ -14,67 +15,70 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Limits are the bounds on a request that a member is configured with.
+// Limits are a member's configured limits on requests.
 type Limits struct {
 	MaxTxnOps       int   // operations in one transaction (etcd's --max-txn-ops)
 	MaxRequestBytes int   // encoded size of one request (etcd's --max-request-bytes)
 	QuotaBytes      int64 // reported size limit of the stored data (etcd's --quota-backend-bytes)
-	MinLeaseTTL     int64 // seconds; a lease that is to be shorter gets this (see MinLeaseTTL)
-	// StreamKeys is how many keys the first chunk of a RangeStream has at most, 10 if 0; from there the chunks grow. StreamBytes is about how large they get,
-	// MaxRequestBytes if 0. The defaults are etcd's.
+	MinLeaseTTL     int64 // seconds; shorter TTLs are raised to this (see MinLeaseTTL)
+	// StreamKeys limits the keys in the first chunk of a RangeStream, 10 if 0. Later chunks grow to
+	// about StreamBytes, MaxRequestBytes if 0. The defaults are etcd's.
 	StreamKeys, StreamBytes int
-	// SnapshotBytes is how much of a backup an answer holds at most, nearly 32 KiB if 0. It is also what waits for a client that is slow.
+	// SnapshotBytes limits a snapshot chunk, and so the data buffered for a slow client. It is
+	// nearly 32 KiB if 0.
 	SnapshotBytes int
-	// MaxLearners is how many learners a cluster may have for one more to be let in (etcd's --max-learners counts that one, too). StrictReconfig refuses changes of the
-	// members that may cost the cluster its majority (etcd's --strict-reconfig-check).
+	// MaxLearners limits the number of learners (etcd's --max-learners). StrictReconfig refuses
+	// membership changes that risk quorum loss (etcd's --strict-reconfig-check).
 	MaxLearners    int
 	StrictReconfig bool
 	// LargeAnswer is the size from which a list stays compressed until it is sent, 1 MiB if 0.
 	LargeAnswer int
-	// LongWork is from how many bytes on work takes turns with that of others, 256 KiB if 0.
+	// LongWork is the size in bytes from which work needs a permit, 256 KiB if 0.
 	LongWork int64
 }
 
-// DefaultLimits are etcd's.
+// DefaultLimits returns etcd's defaults.
 func DefaultLimits() Limits {
 	return Limits{MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, QuotaBytes: 2 << 30, MinLeaseTTL: 2, MaxLearners: 1, StrictReconfig: true}
 }
 
-// Step is which way a call goes.
+// Step is a call's route, with its preconditions.
 type Step struct {
-	// Need is the way: Work where the newest view at hand will do, which may be old.
+	// Need is the route. Work reads the newest local view, which may be stale.
 	Need
-	// View, with TimeToLive, asks for a linearized view, too, of after the leader's answer.
-	// With Propose it asks for the newest view at hand, once the request is applied.
+	// View, with TimeToLive, also requests a linearized view after the leader's response. With
+	// Propose, it requests the newest local view after the apply.
 	View bool
-	// Ends, with Linearize, asks for when leases end, too, as far as the member knows.
+	// Ends, with Linearize, also requests the lease deadlines that the member knows.
 	Ends bool
-	// Judged has the caller judged before the way, by a linearized view: where the way shows nothing to judge by, or where Prepare is work that not everybody may cause.
+	// Judged authorizes the caller by a linearized view before routing. It is for routes that yield
+	// no view, and for an expensive Prepare.
 	Judged bool
-	// Look, unless nil, is shown a linearized view before the way, and may refuse the call by it. It must not keep the view.
+	// Look, unless nil, inspects a linearized view before routing, and may refuse the call. It must
+	// not keep the view.
 	Look func(*statemachine.View) error
-	// Prepare, unless nil, is work before the way, such as to complete what is proposed. It may take its time: no view is held meanwhile.
+	// Prepare, unless nil, runs before routing, for example to complete the proposal. It may be
+	// slow, as no view is held.
 	Prepare func(Secrets) error
-	// Known, unless nil, says that Prepare takes no time, as the password is known to be right.
+	// Known, unless nil, reports that Prepare is cheap, as the password was verified before.
 	Known func(Secrets) bool
-	// loadsValues has a write weighed before it is proposed, as it brings stored values into memory: see
-	// Pending.weigh. heavy: more than a few. ranged: it is weighed by a linearized view, as a member
-	// that lags knows nothing of how much a range holds.
+	// loadsValues marks a write that loads stored values (see Pending.reserveForValues), and
+	// loadsManyValues one that may load more than a few. A ranged write is measured by a linearized
+	// view, as a lagging member does not know a range's size.
 	loadsValues, loadsManyValues, ranged bool
 }
 
-// Outcome is what came of the way.
+// Outcome is the result of a call's route.
 type Outcome struct {
-	// View is pinned while Finish runs (with Work and Linearize, and where Step.View has asked for
-	// it).
+	// View is pinned while Finish runs. It is set with Work, Linearize and Step.View.
 	View    *statemachine.View
 	Applied node.Applied // with Propose
-	// Revision, with Renew and TimeToLive, is that of the newest view before the leader was asked: what the answer's header says, so that it is
-	// not ahead of what the lease was seen alive at.
+	// Revision, with Renew and TimeToLive, is the newest view's revision before the request to the
+	// leader. The header uses it, so it is never later than when the lease was seen alive.
 	Revision    int64
-	Lease       node.LeaseTTL // with TimeToLive; with Renew only its Granted, 0 if there is no such lease
-	Ends        []lessor.End  // with Linearize where it was asked for: Replica.LeaseEnds, as of after the view
-	Status      node.Status   // the answering member's, as of the answer; zero where the gate has refused the call
+	Lease       node.LeaseTTL // with TimeToLive; Renew sets only Granted, 0 for an unknown lease
+	Ends        []lessor.End  // with Step.Ends: Replica.LeaseEnds, read after the view
+	Status      node.Status   // the member's when it responds; zero if admission failed
 	Limits      Limits
 	Tokens      Tokens
 	Secrets     Secrets
@@ -84,32 +88,34 @@ type Outcome struct {
 	reservation *reservation
 }
 
-// Unary is one call of the API: a request, and an answer.
+// Unary defines an API call with one request and one response.
 type Unary[Req, Resp any] struct {
-	// Method is its full name in gRPC.
+	// Method is the full gRPC method name.
 	Method string
-	// Learners says whether learners serve a request, as etcd's do. Nil: they refuse all.
+	// Learners reports whether learners serve a request, as in etcd. If nil, they refuse all.
 	Learners func(r Req) bool
-	// Anonymous says that it does not matter who the caller is, or says it is: its token is not looked at.
+	// Anonymous skips authentication: the caller's token is ignored.
 	Anonymous bool
-	// Mends says which requests go before others': those with which a cluster is mended that has too
-	// much to do, or no room, and those that ask how it is. Nil: none.
+	// Mends reports whether a request has priority: it repairs an overloaded or full cluster, or
+	// queries its health. If nil, none has.
 	Mends func(r Req) bool
-	// Begin validates the request. Its errors are the API's (rpctypes), and certain: nothing has happened.
+	// Begin validates the request. It returns API errors (rpctypes), after which the call has had
+	// no effect.
 	Begin func(l Limits, r Req) (Step, error)
-	// Weigh is about how many bytes the call looks at by a view, and so its Effort. It takes no time.
-	// 0: none but a few that are in memory. Nil: it may take a while, and takes no turns.
+	// Weigh cheaply estimates the bytes that the call reads from v, and so its Effort. 0 means a
+	// few bytes in memory. If Weigh is nil, the effort is Aside.
 	Weigh func(r Req, v *statemachine.View) int64
-	// May refuses who may not make the call, by the view that it is answered from. Nil: the log judges, or everybody may.
+	// May authorizes the call by the view that it reads. If nil, the call is authorized on apply,
+	// or needs no permission.
 	May func(a statemachine.Access, r Req) error
-	// Finish makes the answer, with its header. It may take as long as the answer is large.
+	// Finish builds the response and its header. It may take time proportional to the size.
 	Finish func(r Req, o Outcome) (Resp, error)
-	// Tell, unless nil, is there in place of Finish where the answer depends on who asks: a is what the
-	// caller may do by Outcome.View, which there must be.
+	// Tell, unless nil, replaces Finish if the response depends on the caller. a holds the caller's
+	// permissions in Outcome.View, which must be set.
 	Tell func(a statemachine.Access, r Req, o Outcome) (Resp, error)
-	// scope says what a request touches. Nil: scopeData.
+	// scope returns a request's scope. Nil means scopeData.
 	scope func(r Req) scope
-	// libraryErrors says that its errors are told toClientLibraryError.
+	// libraryErrors converts the call's errors with toClientLibraryError.
 	libraryErrors bool
 }
 
@@ -119,13 +125,14 @@ func headRevision(member Local) int64 {
 	return v.Revision()
 }
 
-// newHeader is an answer's header; revision is that of the state it speaks of.
+// newHeader returns a response header for the state at revision.
 func newHeader(s node.Status, revision int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: uint64(s.ID), RaftTerm: s.ShownTerm(),
 		Revision: revision}
 }
 
-// fillHeader fills in the header of an applied request's answer, of which the state machine knows the revision only.
+// fillHeader completes an applied request's header, in which the state machine sets only the
+// revision.
 func fillHeader(h *pb.ResponseHeader, s node.Status) {
 	h.ClusterId, h.MemberId, h.RaftTerm = s.ClusterID, uint64(s.ID), s.ShownTerm()
 }

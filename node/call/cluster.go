@@ -8,18 +8,18 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Version is the version of the etcd API that is served: what /version and Maintenance.Status report. Clients parse it.
+// Version is the etcd API version that /version and Maintenance.Status report. Clients parse it.
 const Version = "3.7.3"
 
 // StorageVersion is reported where etcd reports the version of its storage schema.
 const StorageVersion = "3.7.0"
 
-// emptyStoreBytes is reported for a store that holds nothing, in bytes: clients divide by the size, so it is never zero.
+// emptyStoreBytes is the reported size of an empty store. Clients divide by the size, so it is
+// never zero.
 const emptyStoreBytes = 4 << 10
 
-// Status says how one member is (Maintenance.Status), from what it knows itself. Its errors are
-// what operators and tools look at: no leader, each alarm that is up, and which client asks for
-// more than the member can do.
+// Status reports one member's status from its local state (Maintenance.Status). Its Errors, which
+// operators and tools check, list a missing leader and each active alarm.
 var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	Method:   pb.Maintenance_Status_FullMethodName,
 	scope:    statusScope[*pb.StatusRequest],
@@ -45,7 +45,7 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 			DbSizeQuota:      o.Limits.QuotaBytes,
 			DowngradeInfo:    &pb.DowngradeInfo{Enabled: o.View.Downgrade().Enabled, TargetVersion: o.View.Downgrade().Target},
 		}
-		// Programs take a member with errors for unhealthy. So these are only what etcd has there.
+		// Tools treat a member with errors as unhealthy, so report only those that etcd does.
 		if s.Leader == 0 && !s.ExpectsLeader {
 			resp.Errors = append(resp.Errors, rpctypes.ErrNoLeader.Error())
 		}
@@ -53,11 +53,11 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 		if s.Corrupt && !slices.ContainsFunc(alarms, func(a *pb.AlarmMember) bool {
 			return a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == uint64(s.ID)
 		}) {
-			// It has ended before it could apply the alarm.
+			// The member stopped before it could apply the alarm.
 			alarms = append(alarms, &pb.AlarmMember{MemberID: uint64(s.ID), Alarm: pb.AlarmType_CORRUPT})
 		}
 		for _, a := range alarms {
-			// etcd prints the message as its library does in text, with two spaces.
+			// etcd prints the protobuf text format, with two spaces.
 			resp.Errors = append(resp.Errors, fmt.Sprintf("memberID:%d  alarm:%s", a.GetMemberID(), a.GetAlarm()))
 		}
 		return resp, nil

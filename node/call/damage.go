@@ -6,11 +6,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// repairWait is the damaged value that an answer has waited for last.
+// repairWait remembers the last damaged value that a call waited for.
 type repairWait struct{ last *statemachine.ValueError }
 
-// needFor says what an answer waits for that has failed with err, before it reads again. False: the
-// error is final. It is not about a value, or about the one that was just waited for in vain.
+// needFor returns the wait after which a read that failed with err can be retried. It returns false
+// if err is final: no damaged value caused it, or the last wait did not repair that value.
 func (w *repairWait) needFor(err error) (Need, bool) {
 	var v *statemachine.ValueError
 	if !errors.As(err, &v) || v.Repeats(w.last) {

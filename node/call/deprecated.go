@@ -38,16 +38,16 @@ func withPace[Req, Resp any](u Unary[Req, Resp], pace Pace) Unary[Req, Resp] {
 //
 // Deprecated: Use serve.Budget, with which calls wait instead. A Gate still consults its Memory.
 type Memory interface {
-	// Take reports whether so many more bytes may be used.
+	// Take reports whether this many more bytes may be used.
 	Take(bytes int64) bool
-	// Return reports that a response is sent for which so many bytes were taken.
+	// Return releases the bytes taken for a response that is now sent.
 	Return(bytes int64)
 }
 
 // memoryHook consults Gate.Memory for one call.
 type memoryHook struct {
 	memory   Memory
-	minBytes int64 // the smallest response that it is asked about
+	minBytes int64 // smaller responses are not checked
 	taken    int64
 }
 
@@ -73,13 +73,13 @@ func (h *memoryHook) release() {
 	}
 }
 
-// RoomForRevision reports whether Gate.Memory lets a watcher be sent a large revision in one
-// message. It is true if there is none.
+// RoomForRevision reports whether Gate.Memory allows sending a large revision to a watcher in one
+// message. It returns true if Gate.Memory is nil.
 func (g *Gate) RoomForRevision(caller *Caller, bytes int) bool {
 	return caller.Copies == 0 || g.Memory == nil || g.Memory.Take(caller.Copies*int64(bytes))
 }
 
-// streamBytes is what Gate.Memory is asked for a watch stream.
+// streamBytes is the memory requested from Gate.Memory for a watch stream.
 const streamBytes = 16 << 10
 
 // checkStreamMemory consults Gate.Memory about a stream.

@@ -12,8 +12,9 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// Downgrade asks whether the cluster can go back by one minor version, says that it is to, or ends that (Maintenance.Downgrade). The answers are etcd's. While a downgrade is
-// enabled, the cluster's format version is not raised: members can step back to a build that reads what there is by now.
+// Downgrade validates, enables or cancels a downgrade by one minor version (Maintenance.Downgrade).
+// The responses are etcd's. While a downgrade is enabled there is no format upgrade, so members can
+// roll back to any build that reads the current format.
 var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 	Method: pb.Maintenance_Downgrade_FullMethodName,
 	scope:  adminScope[*pb.DowngradeRequest],
@@ -51,7 +52,8 @@ var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 	},
 }
 
-// parseDowngradeTarget reads a version such as 3.6 or 3.6.1, and wants the one before the cluster's. What follows the minor version does not count.
+// parseDowngradeTarget parses a version such as 3.6 or 3.6.1, ignoring the patch level. It must be
+// one minor version below the cluster's.
 func parseDowngradeTarget(text string) (string, error) {
 	requested, err := semver.NewVersion(text)
 	if err != nil {

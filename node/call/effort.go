@@ -9,27 +9,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Effort is how much a piece of work takes. It is decided here, for every call and every way in.
+// Effort is the cost class of a piece of work. This package decides it for all calls and
+// transports.
 type Effort uint8
 
 const (
-	// Brief work takes microseconds, and never waits for the disk. Whoever is at hand does it.
+	// Brief work takes microseconds, and never waits for the disk. It runs inline.
 	Brief Effort = iota
-	// Aside is work that must hold up no other call.
+	// Aside work runs on its own goroutine, so it delays no other call.
 	Aside
-	// Long work takes a processor for long. Clients take turns at it.
+	// Long work is CPU-intensive. It needs a permit, which clients get round-robin.
 	Long
-	// Hashing is work on a password. It has turns of its own, so that lists delay no login.
+	// Hashing is work on a password. It has its own permits, so that lists delay no login.
 	Hashing
-	// Backup is the making of one. It has turns of its own: it takes thousands, and would wait
-	// for each behind all the lists from its address.
+	// Backup is work on a snapshot. It has its own permits, as each of its thousands of steps would
+	// otherwise wait behind all lists from its address.
 	Backup
 )
 
 // defaultLongWorkBytes is the default of Limits.LongWork.
 const defaultLongWorkBytes = 256 << 10
 
-// workNeed is the need to weigh a write, or to make an answer.
+// workNeed returns the Need for measuring a write or building a response.
 func (p *Pending[Req, Resp]) workNeed() Need {
 	n := Need{Kind: Work, Effort: p.step.Effort}
 	if n.Effort == Brief && (p.step.Kind != Propose || p.step.loadsManyValues) {
@@ -42,7 +43,7 @@ func (p *Pending[Req, Resp]) workNeed() Need {
 	return n
 }
 
-// estimateEffort weighs the request, by the view that it will read or else by the newest.
+// estimateEffort classifies the request by the view that it will read, or else the newest.
 func (p *Pending[Req, Resp]) estimateEffort() Effort {
 	if p.method.Weigh == nil {
 		return Aside
@@ -102,9 +103,10 @@ func weighSearch[Req interface{ GetPrefix() []byte }](r Req, v *statemachine.Vie
 	return 1 + v.SearchWeight(r.GetPrefix())
 }
 
-// Pace is how a search lets others go on, and hears that its client has gone.
+// Pace lets a search yield the CPU, and notice that its client has gone.
 type Pace interface {
-	// GoOnFor returns what a search asks whether it is to go on. 0: it may take any time.
+	// GoOnFor returns the function that a search polls for whether to continue. A timeout of 0
+	// means none.
 	GoOnFor(timeout time.Duration) statemachine.GoOn
 }
 

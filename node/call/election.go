@@ -9,16 +9,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What etcd's election service answers beside the errors of KV and leases.
+// Errors of etcd's election service, besides those of KV and Lease.
 var (
 	errMissingLeaderKey = status.Error(codes.Unknown, `"leader" field must be provided`)
 	errNotLeader        = status.Error(codes.Unknown, "election: not leader")
 	errNoLeader         = status.Error(codes.Unknown, "election: no leader")
 )
 
-// Campaign waits until it is elected (Election.Campaign). It queues up as Lock does, and is answered, refused and cancelled as that
-// is; a lease that campaigns already keeps its place and gets the request's value. The header is that of the entry into the queue, and where that gave
-// a place its new value, of the state before, as etcd's. Where the key is gone while it waits the error is "election: not leader"; etcd would answer that it is elected.
+// Campaign waits until the caller is elected (Election.Campaign). It queues, fails and is cancelled
+// like Lock. A lease that already campaigns keeps its position, and gets the request's value. As in
+// etcd, the header is that of the enqueuing transaction, or of the revision before if that only
+// updated the value. If the key is deleted during the wait, the error is "election: not leader";
+// etcd would report success.
 func Campaign(g *Gate, m Replica, caller Caller, r *v3electionpb.CampaignRequest, done func(*v3electionpb.CampaignResponse, error)) (cancel func()) {
 	c := &contender{
 		gate: g, member: m, caller: caller, prefix: queuePrefix(r.GetName()), lease: r.GetLease(), value: r.GetValue(), expiredErr: errNotLeader,
@@ -37,8 +39,9 @@ func Campaign(g *Gate, m Replica, caller Caller, r *v3electionpb.CampaignRequest
 	return c.start(v3electionpb.Election_Campaign_FullMethodName)
 }
 
-// Proclaim gives the leader a new value, if it still leads (Election.Proclaim): else the error is "election: not leader". A leader key
-// without a lease gets one of 60 s, as in etcd. It begins in a turn, as Do; done is called once.
+// Proclaim updates the leader's value, or fails with "election: not leader" (Election.Proclaim). A
+// leader key without a lease gets one of 60 s, as in etcd. Like Do, it runs on the event loop, and
+// calls done once.
 func Proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
 	g.admit(caller, m, v3electionpb.Election_Proclaim_FullMethodName, checkLeaderKey(r.GetLeader()), func(caller Caller, err error) {
 		if err != nil {
@@ -49,7 +52,7 @@ func Proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest
 	})
 }
 
-// proclaim is Proclaim once the call is through the gate.
+// proclaim is Proclaim after admission.
 func proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest, done func(*v3electionpb.ProclaimResponse, error)) {
 	leader := r.GetLeader()
 	put := func(lease int64) {
@@ -78,7 +81,8 @@ func proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest
 	})
 }
 
-// Resign ends a leadership: it deletes the leader's key, if that is still the same one (Election.Resign). It begins in a turn, as Do.
+// Resign deletes the leader's key, unless that was recreated (Election.Resign). Like Do, it runs on
+// the event loop.
 func Resign(g *Gate, m Replica, caller Caller, r *v3electionpb.ResignRequest, done func(*v3electionpb.ResignResponse, error)) {
 	leader := r.GetLeader()
 	g.admit(caller, m, v3electionpb.Election_Resign_FullMethodName, checkLeaderKey(leader), func(caller Caller, err error) {
@@ -96,7 +100,7 @@ func Resign(g *Gate, m Replica, caller Caller, r *v3electionpb.ResignRequest, do
 	})
 }
 
-// checkLeaderKey refuses a call of whoever leads that does not name its key.
+// checkLeaderKey refuses a request without a leader key.
 func checkLeaderKey(leader *v3electionpb.LeaderKey) error {
 	if leader == nil {
 		return errMissingLeaderKey
@@ -104,13 +108,14 @@ func checkLeaderKey(leader *v3electionpb.LeaderKey) error {
 	return nil
 }
 
-// txnIfLeader makes an operation on a leader's key, if that exists since the leader was elected.
+// txnIfLeader applies op if the leader's key still has the create revision of its election.
 func txnIfLeader(g *Gate, m Replica, caller Caller, leader *v3electionpb.LeaderKey, op *pb.RequestOp, done func(*pb.TxnResponse, error)) {
 	r := &pb.TxnRequest{Compare: []*pb.Compare{revisionEquals(pb.Compare_CREATE, leader.GetKey(), leader.GetRev())}, Success: []*pb.RequestOp{op}}
 	Do(g, m, caller, &Txn, r, func(resp *pb.TxnResponse, _ *Outcome, err error) { done(resp, err) })
 }
 
-// Leader says who leads, linearized; "election: no leader" where nobody does (Election.Leader).
+// Leader returns the current leader by a linearizable read, or fails with "election: no leader"
+// (Election.Leader).
 var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
 	Method: v3electionpb.Election_Leader_FullMethodName, libraryErrors: true,
 	Begin: func(Limits, *v3electionpb.LeaderRequest) (Step, error) {

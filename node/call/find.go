@@ -10,14 +10,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// maxPatternBytes bounds what it takes to compare a key with a pattern.
+// maxPatternBytes bounds the cost of matching a key.
 const maxPatternBytes = 1 << 10
 
-// findTimeout is for how long one answer searches. It has what was found until then.
+// findTimeout limits the search for one response, which returns the matches so far.
 const findTimeout = 50 * time.Millisecond
 
-// Find searches for keys by a part of their names (Inspect.Find), by what the member that is asked
-// knows.
+// Find searches the member's local state for keys that match a pattern (Inspect.Find).
 var Find = Unary[*inspectpb.FindRequest, *inspectpb.FindResponse]{
 	Method: inspectpb.Inspect_Find_FullMethodName, Learners: servedByLearners[*inspectpb.FindRequest],
 	Begin: func(_ Limits, r *inspectpb.FindRequest) (Step, error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ShadowStatus tells how a shadow stands, from what the member knows itself (Shadow.Status). So it
-// answers while the keys are being copied, without a majority, and without the source.
+// ShadowStatus reports a shadow's status from local state (Shadow.Status). It therefore works
+// during the initial copy, without a quorum, and without the source.
 var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus]{
 	Method:   inspectpb.Shadow_Status_FullMethodName,
 	scope:    statusScope[*inspectpb.ShadowStatusRequest],
@@ -26,8 +26,8 @@ var ShadowStatus = Unary[*inspectpb.ShadowStatusRequest, *inspectpb.ShadowStatus
 	Finish: shadowStatus[*inspectpb.ShadowStatusRequest],
 }
 
-// ShadowCommand is an operator's step of a promotion (Shadow.Command). The log judges it: who may
-// give it, and whether it fits the phase. The answer is of a state that has it, or of a later one.
+// ShadowCommand proposes an operator's step of a promotion (Shadow.Command). The permission and the
+// phase are checked on apply. The response describes a state that includes the command.
 var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
 	Method: inspectpb.Shadow_Command_FullMethodName,
 	scope:  adminScope[*inspectpb.ShadowCommand],
@@ -42,11 +42,11 @@ var ShadowCommand = Unary[*inspectpb.ShadowCommand, *inspectpb.ShadowStatus]{
 	Finish: shadowStatus[*inspectpb.ShadowCommand],
 }
 
-// maxRevisionBump is how many revisions a forced promotion may skip. No source makes so many, and clients
-// that read numbers as floats still tell one revision from the next.
+// maxRevisionBump is how many revisions a forced promotion may skip. No source reaches it, and
+// clients that parse numbers as floats can still distinguish consecutive revisions.
 const maxRevisionBump int64 = 1e15
 
-// followProposal is what a command proposes.
+// followProposal returns the proposal for a command.
 func followProposal(r *inspectpb.ShadowCommand) (*statemachine.Follow, error) {
 	deadline := r.GetDeadlineMs()
 	if deadline != 0 && (deadline < 3_000 || deadline > 3_600_000) {
@@ -85,7 +85,7 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 		EqualRevision: f.Equal, EqualUnixMs: f.EqualUnixMs,
 		SourceEndpoints: f.Source.Endpoints, Forced: f.Forced,
 	}
-	if f.Phase >= statemachine.Frozen { // before that it is of a promotion that has failed
+	if f.Phase >= statemachine.Frozen { // earlier, it belongs to a failed promotion
 		s.FinalRevision = f.Final
 	}
 	// A promotion drops the source's URLs from the state. detcdctl needs them to detect a rollback.
@@ -110,11 +110,11 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 	return s, nil
 }
 
-// validUTF8 mends what quotes the words of another server: an answer's strings must be UTF-8.
+// validUTF8 sanitizes text quoted from another server, as protobuf strings must be UTF-8.
 func validUTF8(s string) string { return strings.ToValidUTF8(s, "?") }
 
-// localObstacles are what would have this member refuse writes after a promotion. As a shadow it
-// takes over all that the source has accepted, so nothing else shows them.
+// localObstacles lists the reasons why this member would refuse writes after a promotion. A shadow
+// accepts every write of its source, so nothing else reveals them.
 func localObstacles(o *Outcome) (obstacles []string) {
 	if size, _ := o.View.Sizes(); o.Limits.QuotaBytes > 0 && size >= o.Limits.QuotaBytes {
 		obstacles = append(obstacles, fmt.Sprintf("the data takes %d bytes, and the quota of member %x is %d: "+

@@ -14,42 +14,43 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Caller is who makes a call. The zero value is nobody.
+// Caller identifies the client of a call. The zero value is anonymous.
 type Caller struct {
-	// Caller is who a certificate says it is, if there is one. The gate puts the user here whose the Token is.
+	// Caller is the identity in the client's certificate, if any. The gate replaces it with the
+	// Token's user.
 	statemachine.Caller
-	// Token is what the client proves with who it is: what Authenticate has answered.
+	// Token is the client's auth token, as returned by Authenticate.
 	Token string
-	// Address is where the client is, without its port. Who has not proved who it is counts by that.
+	// Address is the client's address, without the port. It identifies unauthenticated clients.
 	Address string
-	// RequiresLeader says that the client wants no answer from a member that knows of no leader.
-	// Its call waits for one, for as long as the member expects one (node.Status.ExpectsLeader).
-	// Then it is refused.
+	// RequiresLeader refuses the call if the member has no leader. The call first waits while the
+	// member expects one (node.Status.ExpectsLeader).
 	RequiresLeader bool
 	// Retries reports that the client repeats a call at its next endpoint after ErrElsewhere.
 	Retries bool
-	// Patience ends with ErrClientGone or ErrClientLate; nil: it never does.
+	// Patience reports cancellation, as ErrClientGone or ErrClientLate. It may be nil.
 	Patience node.Patience
-	// Pace lets others go on during a search; nil: it goes on without a break.
+	// Pace yields the CPU during a search. If nil, a search never yields.
 	Pace Pace
-	// Copies is how many more times its encoded size a response takes if the transport buffers it
-	// whole, as for JSON. 0 means that it leaves as it is encoded.
+	// Copies is how many extra copies of an encoded response the transport holds, if it buffers it
+	// whole, as for JSON. 0 means that it is streamed.
 	Copies int64
-	// authenticated: it has been found out already whose the token is; unproved is why nobody's, or nil.
+	// authenticated is set once the token has been checked. authErr is the result.
 	authenticated bool
 	// nested marks a call that another call makes.
 	nested  bool
 	authErr error
 }
 
-// forNestedCalls is the caller of the calls that a call makes on its way. The client's condition was checked as the first one entered, and who the caller is, too.
+// forNestedCalls returns the caller for nested calls. The outer call has already checked the leader
+// requirement and the token.
 func (c Caller) forNestedCalls() Caller {
 	c.RequiresLeader, c.authenticated, c.authErr = false, true, nil
 	c.nested = true
 	return c
 }
 
-// canceledErr says why the client waits no longer; nil: it waits.
+// canceledErr returns why the client stopped waiting, or nil.
 func (c *Caller) canceledErr() error {
 	if c.Patience == nil {
 		return nil
@@ -57,67 +58,72 @@ func (c *Caller) canceledErr() error {
 	return c.Patience.Ended()
 }
 
-// Local is what a call can have of its member at once. Any goroutine may call it, where the member is not within its turns.
+// Local is the member state that a call can read without waiting. Outside the event loop, any
+// goroutine may call it.
 type Local interface {
-	// AcquireView returns a pinned view of the newest state at hand, which may be old. The caller releases it.
+	// AcquireView returns a pinned view of the newest local state, which may be stale. The caller
+	// releases it.
 	AcquireView() *statemachine.View
-	// Status returns what the member said of itself last.
+	// Status returns the member's last published status.
 	Status() node.Status
 }
 
-// Gate is where every call of the API enters, whatever it came through: gRPC, JSON, the services for
-// locks and elections, or a simulated client. A call is a Unary (Pending), a Stream (Open), or a
-// function that waits for others, such as Lock. admission.go lists the checks in order.
+// Gate admits and routes every API call: from gRPC, JSON, the lock and election services, or a
+// simulated client. A call is a Unary (Pending), a Stream (Open), or a function that waits for
+// other clients, such as Lock. admission.go lists the checks in order.
 //
-// A call is finally authorized (Unary.May) by the state that it takes effect in, or is answered
-// from. For a write that is its place in the log (statemachine/access.go). Two more refusals follow
-// admission: the member's, when too many requests wait in it, and the log's, during an alarm.
+// A call is finally authorized (Unary.May) by the state that it changes or reads. For a write, that
+// is the state at its log index (statemachine/access.go). An admitted call can still be refused: by
+// the member if too many requests are pending, and on apply during an alarm.
 //
-// A Gate must not be changed once calls pass it.
+// A Gate must not be modified once it is in use.
 type Gate struct {
 	Limits Limits
-	// Log is told when the quota is used up. Nil: nobody is.
+	// Log, unless nil, reports that the quota is exceeded.
 	Log port.Logger
-	// Entered is told of every call as it comes, before anything is decided on it. Nil: nobody is.
+	// Entered, unless nil, is called for every call, before any check.
 	Entered func(caller Caller, method string)
 	// Admit refuses the methods that a starting member does not serve yet. Nil admits all.
 	Admit func(method string) error
-	// Tokens reads and makes what clients prove with who they are. Nil: no client has any.
+	// Tokens issues and verifies auth tokens. If nil, tokens are ignored.
 	Tokens Tokens
-	// Secrets is needed by the calls that change passwords, check them, and switch authentication on.
+	// Secrets is needed by the calls that change or check passwords, and by AuthEnable.
 	Secrets Secrets
 	// Memory, unless nil, can refuse large responses and new watches. detcd uses serve.Budget.
 	Memory Memory
-	// Recorder tells how this member does. Nil: nobody can say.
+	// Recorder, unless nil, provides this member's activity.
 	Recorder Recorder
-	// Astray says why this member can write nothing any more, in words for clients; nil: it can.
-	// Nil: it always can.
+	// Astray, unless nil, checks that the member can still write its files. Its error is shown to
+	// clients.
 	Astray func() error
 }
 
-// Tokens are what clients prove with who they are (see package token). Any goroutine may call it.
+// Tokens issues and verifies auth tokens (see package token). Any goroutine may call it.
 type Tokens interface {
-	// Issue makes a token for a user who has proved by v who it is.
+	// Issue returns a token for a user that was authenticated against v.
 	Issue(v *statemachine.View, user string) (string, error)
-	// Read says whose a token is; nobody's, while authentication is off. It fails with ErrBehind where v is older than the token, and with ErrGRPCInvalidAuthToken.
+	// Read returns a token's user, or the zero Caller if authentication is off. It fails with
+	// ErrBehind if v is older than the token, or with ErrGRPCInvalidAuthToken.
 	Read(v *statemachine.View, token string) (statemachine.Caller, error)
 }
 
-// Secrets is what needs chance, and more time than a turn has. Any goroutine may call it.
+// Secrets provides the operations that need randomness, or are too slow for the event loop. Any
+// goroutine may call it.
 type Secrets interface {
-	// Hash makes a hash of a password, which is slow to find the password from.
+	// Hash returns a password hash that is expensive to reverse.
 	Hash(password string) ([]byte, error)
-	// Matches says whether a password has that hash. No password has an empty one.
+	// Matches reports whether password has that hash. An empty hash never matches.
 	Matches(hash []byte, password string) bool
-	// Knows says at once that Matches has found a password to have that hash.
+	// Knows cheaply reports whether Matches has already accepted this hash and password.
 	Knows(hash []byte, password string) bool
 	// Refuse takes as long as Matches does for a hash and a wrong password.
 	Refuse(hash []byte, password string)
-	// Key makes a key that nobody can guess.
+	// Key returns a random secret key.
 	Key() string
 }
 
-// ErrBehind is about a token that is newer than what the member knows. Whoever carries the call has the member catch up by a linearized read, and asks again.
+// ErrBehind reports that a token is newer than the member's state. The caller should catch up by a
+// linearizable read, and retry.
 var ErrBehind = status.Error(codes.Unavailable, "detcd: the member does not know yet what the token rests on; try again")
 
 var (
@@ -126,8 +132,8 @@ var (
 	markCorrupt  = mark.Staged("a member whose state is known to be corrupt refuses a call")
 )
 
-// checkMember checks the member. learners says that learners serve the call. Where the call is to wait
-// for a leader (Replica.AwaitLeader) before it goes on, awaits is true.
+// checkMember checks that the member can serve the call. If awaitLeader is true, the call must
+// first wait for a leader (Replica.AwaitLeader).
 func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callScope scope,
 	learnerServes bool) (awaitLeader bool, _ error) {
 	if g.Entered != nil {
@@ -141,7 +147,7 @@ func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callSco
 	if s.Corrupt && callScope == scopeData {
 		markCorrupt.Hit()
 		if s.Failed != nil {
-			return false, node.ErrElsewhere // so that clients go to the others by themselves
+			return false, node.ErrElsewhere // so that clients fail over
 		}
 		return false, rpctypes.ErrGRPCCorrupt
 	}
@@ -164,8 +170,10 @@ func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callSco
 
 var markTokenAhead = mark.Rare("a member is shown a token that is newer than its state")
 
-// authenticate finds whose the token is. For the calls that go through the log it also brings the caller up to date: a proof that is valid by this member's state
-// is as good as a new one. So the callers of a batch are few. level says that the member holds everything that was acknowledged before the call: then no token can be newer.
+// authenticate sets caller to the token's user. It also updates the caller's auth revision: a token
+// that is valid in this state is as good as a new one. A batch thus has few distinct callers.
+// caughtUp means that the member has applied all writes acknowledged before the call, so no valid
+// token can be newer.
 func (g *Gate) authenticate(caller *Caller, member Local, caughtUp bool) error {
 	if caller.authenticated || caller.Token == "" || g.Tokens == nil {
 		return caller.authErr
@@ -176,7 +184,7 @@ func (g *Gate) authenticate(caller *Caller, member Local, caughtUp bool) error {
 	if errors.Is(err, ErrBehind) {
 		markTokenAhead.Hit()
 		if on, _ := v.Auth(); caughtUp && on {
-			return rpctypes.ErrGRPCInvalidAuthToken // it rests on what there is not
+			return rpctypes.ErrGRPCInvalidAuthToken // its auth revision does not exist
 		} else if caughtUp {
 			return nil
 		}
@@ -194,8 +202,9 @@ func (g *Gate) authenticate(caller *Caller, member Local, caughtUp bool) error {
 	return nil
 }
 
-// Prove authenticates ahead, for a call that begins in one of the member's turns: there is no time there to look at signatures. What it has found counts once the step comes. behind
-// says that the member must catch up first, by a linearized read; level, that it has done so.
+// Prove authenticates a call before it starts on the event loop, which has no time to verify
+// signatures. Admission later uses the result. If behind is true, the member must catch up by a
+// linearizable read, and Prove be called again with caughtUp set.
 func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behind bool) {
 	err := g.authenticate(&caller, member, caughtUp)
 	if errors.Is(err, ErrBehind) {
@@ -205,12 +214,12 @@ func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behi
 	return caller, false
 }
 
-// markFilesMissing is out of the simulator's reach: nobody deletes files there while a member runs.
+// markFilesMissing is staged, as the simulator never deletes a running member's files.
 var markFilesMissing = mark.Staged("a member whose files went away refuses a write")
 
-// checkWritable refuses what would have to be written by a member that can't. The request has not
-// left it, so clients may safely make it again. They do so at another member if there is one that
-// votes. What ends something that was begun before goes on: another member may still write it.
+// checkWritable refuses a write if the member cannot write its files. The request was not proposed,
+// so clients may safely retry, at another voter if there is one. A request that completes an
+// earlier one proceeds, as another member may still write it.
 func (g *Gate) checkWritable(kind Kind, member Local) error {
 	if g.Astray == nil || kind != Propose && kind != ChangeMembers && kind != Tidy {
 		return nil
@@ -234,8 +243,8 @@ func (g *Gate) checkWritable(kind Kind, member Local) error {
 
 var markShadowRefuses = mark.Rare("a shadow refuses a write")
 
-// checkShadowWrite refuses what belongs to a shadow's source. The log would refuse it, too, but for a
-// renewal, which does not go there.
+// checkShadowWrite refuses writes that belong to a shadow's source. Apply would refuse them too,
+// except renewals, which bypass the log.
 func checkShadowWrite(need *Need, member Local) error {
 	if need.Kind != Renew && (need.Kind != Propose || !statemachine.BelongsToSource(need.Request)) {
 		return nil
@@ -255,7 +264,8 @@ func (g *Gate) warn(msg string, kv ...any) {
 	}
 }
 
-// authenticateOuter authenticates a call that is no Unary. It returns the caller of the calls that this one makes on its way, each of which is judged.
+// authenticateOuter authenticates a call that is not a Unary. It returns the caller for the nested
+// calls, which are authorized individually.
 func (g *Gate) authenticateOuter(caller Caller, member Local) (Caller, error) {
 	if err := g.authenticate(&caller, member, false); err != nil {
 		return caller, err
@@ -263,10 +273,9 @@ func (g *Gate) authenticateOuter(caller Caller, member Local) (Caller, error) {
 	return caller.forNestedCalls(), nil
 }
 
-// admit takes a call that waits for others through the gate, in a turn. shape is what is wrong with
-// its request, if anything is; the rest of that, those calls judge that it makes on its way. then
-// is given the caller of these, or the call's error: at once, or in a later turn where the call
-// waits for a leader.
+// admit admits a lock or election call on the event loop. validationErr is the request's own
+// validation error, if any; the nested calls check the rest. next receives their caller, or an
+// error: at once, or in a later turn if the call waits for a leader.
 func (g *Gate) admit(caller Caller, m Replica, method string, validationErr error, next func(Caller, error)) {
 	proceed := func(err error) {
 		if err == nil {
@@ -287,19 +296,19 @@ func (g *Gate) admit(caller Caller, m Replica, method string, validationErr erro
 	proceed(err)
 }
 
-// Stream is a kind of stream that goes on for as long as its client likes.
+// Stream defines a streaming call that lasts until its client ends it.
 type Stream struct {
-	// Method is its full name in gRPC.
+	// Method is the full gRPC method name.
 	Method string
-	// Learners says that learners serve it.
+	// Learners is set if learners serve the stream.
 	Learners bool
-	// Anonymous says that the stream opens for everybody, whatever its token is worth.
+	// Anonymous opens the stream without checking the token.
 	Anonymous bool
-	// Bytes is what a stream may take of the memory, if it can be refused for that.
+	// Bytes is the memory to request for the stream. If 0, lack of memory never refuses it.
 	Bytes int64
 }
 
-// Open admits a stream. It returns the caller of what the stream's messages ask for.
+// Open admits a stream. It returns the caller for the stream's requests.
 func (g *Gate) Open(caller Caller, member Local, s *Stream) (Caller, error) {
 	memberStatus := member.Status()
 	if _, err := g.checkMember(caller, &memberStatus, s.Method, scopeData, s.Learners); err != nil {
@@ -309,20 +318,21 @@ func (g *Gate) Open(caller Caller, member Local, s *Stream) (Caller, error) {
 		return caller, err
 	}
 	if s.Anonymous {
-		caller.RequiresLeader = false // the condition was checked
+		caller.RequiresLeader = false // already checked
 		return caller, nil
 	}
 	return g.authenticateOuter(caller, member)
 }
 
-// The end of a client's patience, as whoever waits for a call reports it (Result.Err). What the client is told depends on what was waited for.
+// The reasons why a client stops waiting, as passed in Result.Err. Impatient converts them to the
+// error for the client.
 var (
 	ErrClientGone = errors.New("the client canceled the request")
 	ErrClientLate = errors.New("the client's deadline was exceeded")
 )
 
-// Impatient is what a client is told that waited no longer; other errors are told as they are. Where the log was waited for, etcd has errors of its own: nobody
-// knows whether the request was applied.
+// Impatient converts ErrClientGone and ErrClientLate to gRPC errors, and returns other errors
+// unchanged. For a proposal, whose outcome is unknown, etcd has special errors.
 func Impatient(err error, kind Kind) error {
 	if kind == ChangeMembers {
 		kind = Propose
@@ -341,8 +351,8 @@ func Impatient(err error, kind Kind) error {
 	return err
 }
 
-// ImpatientForOthers is Impatient for a call that waits for other clients. The client's clock and the member's run beside each other there: whichever is first, it is
-// the same word.
+// ImpatientForOthers is Impatient for a call that waits for other clients. The client's timer races
+// with the member's, so both must give the same error.
 func ImpatientForOthers(err error) error {
 	if errors.Is(err, ErrClientLate) {
 		return Impatient(err, Linearize)

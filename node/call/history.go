@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// defaultHistoryLimit is how many versions an answer has if nobody says it.
+	// defaultHistoryLimit is the default number of versions in a response.
 	defaultHistoryLimit = 100
-	// maxHistoryBytes is about how large an answer gets. Who wants more asks again.
+	// maxHistoryBytes roughly limits a response. Clients paginate for more.
 	maxHistoryBytes = 512 << 10
 )
 
-// History has the versions of a key, the newest first, and who wrote them (Inspect.History).
+// History returns a key's versions and their authors, newest first (Inspect.History).
 var History = Unary[*inspectpb.HistoryRequest, *inspectpb.HistoryResponse]{
 	Method: inspectpb.Inspect_History_FullMethodName,
 	Begin: func(_ Limits, r *inspectpb.HistoryRequest) (Step, error) {

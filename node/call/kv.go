@@ -7,14 +7,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// RangeAnswer is a range's answer that is not put into a message yet, so that a door can write the stored bytes straight out. It
-// stays valid after its view is released. A large list may be packed (RangeResult.Packed).
+// RangeAnswer is a range response that is not yet a message, so a transport can write the stored
+// bytes directly. It stays valid after its view is released. A large list may be compressed
+// (RangeResult.Packed).
 type RangeAnswer struct {
 	Header *pb.ResponseHeader
 	Result *statemachine.RangeResult
 }
 
-// Response is the answer as the API's message. A packed one needs RangeResult.Unpack before.
+// Response returns the protobuf message. A packed result needs RangeResult.Unpack first.
 func (a RangeAnswer) Response() *pb.RangeResponse {
 	r := a.Result.Response()
 	r.Header = a.Header
@@ -43,7 +44,7 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 	},
 }
 
-// loadValues brings the values of an answer. Those of a large list stay compressed until they are sent.
+// loadValues loads a result's values. Those of a large list stay compressed until they are sent.
 func (o *Outcome) loadValues(result *statemachine.RangeResult) error {
 	packed := result.Len() > 1 && result.Size() >= o.Limits.largeResponseBytes()
 	if err := o.reservation.reserveRange(result, true, packed); err != nil {
@@ -91,7 +92,7 @@ var DeleteRange = Unary[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]{
 	},
 }
 
-// Txn compares and then reads or writes in one step (KV.Txn). One that can't write reads a view.
+// Txn atomically compares, and then reads or writes (KV.Txn). A read-only transaction reads a view.
 var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 	Method: pb.KV_Txn_FullMethodName, Weigh: weighTxn,
 	Begin: func(l Limits, r *pb.TxnRequest) (Step, error) {
@@ -119,8 +120,9 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 	},
 }
 
-// Compact forgets history (KV.Compact). From its place in the log on, what is compacted can't be read any more. The memory is freed after that, in small steps. The
-// answer to a physical compaction waits for that.
+// Compact discards revision history (KV.Compact). Compacted revisions are unreadable once the entry
+// is applied. Their memory is freed later, in small steps. A physical compaction responds only
+// after that.
 var Compact = Unary[*pb.CompactionRequest, *pb.CompactionResponse]{
 	Method: pb.KV_Compact_FullMethodName, Mends: alwaysPriority[*pb.CompactionRequest],
 	Begin: func(l Limits, r *pb.CompactionRequest) (Step, error) {
@@ -133,7 +135,7 @@ var Compact = Unary[*pb.CompactionRequest, *pb.CompactionResponse]{
 	},
 }
 
-// readKind is what a read needs.
+// readKind returns the route of a read.
 func readKind(serializable bool) Kind {
 	if serializable {
 		return Work
@@ -149,8 +151,8 @@ func propose(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	return Step{Need: Need{Kind: Propose, Request: r}, loadsValues: values > 0, loadsManyValues: ranged || values > maxBriefValues, ranged: ranged}, nil
 }
 
-// isTxnSerializable says whether a read-only transaction may be answered from an old state. A transaction that holds another one may not: etcd puts those through the log,
-// so nobody expects a stale answer from them.
+// isTxnSerializable reports whether a read-only transaction may read a stale view. One with a
+// nested transaction may not: etcd proposes those, so clients expect no stale response.
 func isTxnSerializable(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {

@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// MinLeaseTTL is the least TTL of a lease, in seconds, for an election timeout in ticks of that length: as etcd, one and a half times the
-// timeout, rounded up, so that an election ends no lease.
+// MinLeaseTTL returns the minimum lease TTL in seconds. As in etcd, it is 1.5 election timeouts,
+// rounded up, so that no lease expires because of an election.
 func MinLeaseTTL(tick time.Duration, electionTicks int) int64 {
 	minTTL := time.Duration(3*electionTicks/2) * tick
 	return int64((minTTL + time.Second - 1) / time.Second)
 }
 
-// LeaseGrant creates a lease (Lease.LeaseGrant). A TTL below the least is raised to that, and the answer says so; without an id the
-// member chooses one.
+// LeaseGrant creates a lease (Lease.LeaseGrant). A TTL below the minimum is raised, as the response
+// shows. If the id is 0, the member chooses one.
 var LeaseGrant = Unary[*pb.LeaseGrantRequest, *pb.LeaseGrantResponse]{
 	Method: pb.Lease_LeaseGrant_FullMethodName,
 	Begin: func(l Limits, r *pb.LeaseGrantRequest) (Step, error) {
@@ -37,7 +37,7 @@ var LeaseGrant = Unary[*pb.LeaseGrantRequest, *pb.LeaseGrantResponse]{
 	},
 }
 
-// LeaseRevoke ends a lease and deletes its keys, in one revision (Lease.LeaseRevoke).
+// LeaseRevoke revokes a lease and deletes its keys, in one revision (Lease.LeaseRevoke).
 var LeaseRevoke = Unary[*pb.LeaseRevokeRequest, *pb.LeaseRevokeResponse]{
 	Method: pb.Lease_LeaseRevoke_FullMethodName,
 	Begin: func(l Limits, r *pb.LeaseRevokeRequest) (Step, error) {
@@ -50,8 +50,8 @@ var LeaseRevoke = Unary[*pb.LeaseRevokeRequest, *pb.LeaseRevokeResponse]{
 	},
 }
 
-// LeaseKeepAlive gives a lease its full TTL again: what one message on a Lease.LeaseKeepAlive stream means. TTL 0 in the answer says that
-// there is no such lease.
+// LeaseKeepAlive renews a lease, for one request of a Lease.LeaseKeepAlive stream. The response has
+// TTL 0 if the lease does not exist.
 var LeaseKeepAlive = Unary[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]{
 	Method: pb.Lease_LeaseKeepAlive_FullMethodName, Mends: alwaysPriority[*pb.LeaseKeepAliveRequest],
 	Begin: func(_ Limits, r *pb.LeaseKeepAliveRequest) (Step, error) {
@@ -65,8 +65,8 @@ var LeaseKeepAlive = Unary[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse
 
 var markExpiredBeforeKeys = mark.Rare("a lease ends between the leader's word on it and the look at its keys")
 
-// LeaseTimeToLive says how much is left of a lease, and which keys are attached to it (Lease.LeaseTimeToLive). TTL -1 in the answer says
-// that there is no such lease.
+// LeaseTimeToLive returns a lease's remaining TTL and attached keys (Lease.LeaseTimeToLive). The
+// response has TTL -1 if the lease does not exist.
 var LeaseTimeToLive = Unary[*pb.LeaseTimeToLiveRequest, *pb.LeaseTimeToLiveResponse]{
 	Method: pb.Lease_LeaseTimeToLive_FullMethodName,
 	Begin: func(_ Limits, r *pb.LeaseTimeToLiveRequest) (Step, error) {
@@ -87,18 +87,19 @@ var LeaseTimeToLive = Unary[*pb.LeaseTimeToLiveRequest, *pb.LeaseTimeToLiveRespo
 			resp.Header.Revision = o.View.Revision()
 			if _, ok := o.View.Lease(r.GetID()); !ok {
 				markExpiredBeforeKeys.Hit()
-				return resp, nil // it ended after the leader had answered
+				return resp, nil // it was revoked after the leader responded
 			}
 			resp.Keys = o.View.LeaseKeys(r.GetID())
 		}
-		// A new leader adds some time to what is left, which it does not promise.
+		// A new leader extends the remaining time, but does not guarantee the extension.
 		resp.TTL, resp.GrantedTTL = min(o.Lease.Remaining, o.Lease.Granted), o.Lease.Granted
 		return resp, nil
 	},
 }
 
-// LeaseLeases lists all leases (Lease.LeaseLeases). The leader, which alone knows when they end, lists the one that ends soonest first. Other members list them by
-// id; etcd's order means nothing there. etcd answers from what the member happens to know. Here every lease that was granted before the call is in the list.
+// LeaseLeases lists all leases (Lease.LeaseLeases). Only the leader knows the deadlines, and lists
+// the earliest first. Other members sort by id; etcd's order is meaningless there. Unlike etcd's,
+// the list is linearizable: it has every lease granted before the call.
 var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 	Method: pb.Lease_LeaseLeases_FullMethodName,
 	Begin: func(Limits, *pb.LeaseLeasesRequest) (Step, error) {
@@ -118,7 +119,7 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 			return true
 		}
 		for _, e := range o.Ends {
-			if l, ok := o.View.Lease(e.ID); ok { // else it was granted since the view
+			if l, ok := o.View.Lease(e.ID); ok { // otherwise it is newer than the view
 				list(l)
 			}
 		}

@@ -20,7 +20,7 @@ var (
 )
 
 // removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
-// repeated request does what is missing of that.
+// repeated request completes the remaining steps.
 func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
 	_, exists := v.Member(uint64(r.Old))
 	added, err := r.isAdded(v)
@@ -40,7 +40,7 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 				done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
 				return
 			}
-			if added { // by somebody else, while the old one was still there
+			if added { // by another request, before the old member was removed
 				done(nil)
 				return
 			}
@@ -54,7 +54,8 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 	}
 }
 
-// isAdded says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.
+// isAdded reports whether the replacement exists: an unstarted member with these peer URLs. It
+// fails if another member uses one of them.
 func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	urls := slices.Sorted(slices.Values(r.PeerURLs))
 	for _, o := range v.Members() {
@@ -69,7 +70,7 @@ func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	return false, nil
 }
 
-// addLearner adds a learner. The bound on learners does not count: the cluster has no more members than before.
+// addLearner adds the replacement. The learner limit does not apply, as the cluster does not grow.
 func (r *Replacement) addLearner(m Replica, done func(error)) {
 	c := statemachine.MemberChange{
 		Kind: statemachine.AddLearner, Member: statemachine.MemberInfo{PeerURLs: slices.Sorted(slices.Values(r.PeerURLs))}, By: statemachine.Itself,

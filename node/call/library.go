@@ -8,9 +8,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// toClientLibraryError gives an error of KV or Lease the code that it has in the lock and election services. There etcd goes through its own client library, whose
-// errors have lost their code by the time a client sees them: it is Unknown, with the same text. Clients compare either. What says that the call may be
-// made again, or elsewhere, keeps its code, which etcd's loses, too: a client that tries again on Unavailable is better off.
+// toClientLibraryError gives a KV or Lease error the code that it has in the lock and election
+// services. etcd implements those with its client library, which drops the code: clients see
+// Unknown with the same text, and compare either. Unlike in etcd, retryable errors keep their code,
+// which helps clients that retry on Unavailable.
 func toClientLibraryError(err error) error {
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.NotFound, codes.FailedPrecondition, codes.OutOfRange, codes.ResourceExhausted, codes.Unauthenticated, codes.PermissionDenied:

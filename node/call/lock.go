@@ -7,18 +7,21 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// errSessionExpired is what etcd's lock service answers when the lease ended during the wait.
+// errSessionExpired is etcd's error for a lease that expires while Lock waits.
 var errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 
-// Lock waits for a lock and takes it (Lock.Lock). The answer's key exists as long as the lock is held, and names the holder: the lock's
-// name, a slash and the lease in hex. The header's revision is of a state in which it is held. A lease that holds the lock already, or
-// waits for it, keeps its place in the queue. A request without a lease gets one of 60 s, which nobody keeps alive, as in etcd.
+// Lock waits for a lock and acquires it (Lock.Lock). The response's key exists while the lock is
+// held. It is the lock's name, a slash and the lease id in hex. The lock is held at the header's
+// revision. A lease that already holds or awaits the lock keeps its position in the queue. As in
+// etcd, a request without a lease gets one of 60 s, which is not renewed.
 //
-// Lock begins in a turn and goes on in turns; done is called once, in one of them, in this very one if the request is refused at once.
-// Errors are those of a Txn and of a lease's grant, toClientLibraryError (ErrGRPCLeaseNotFound's text for one that is gone), and etcd's "mutex: session is expired"
-// where the lease ends, or the key is deleted, while it waits; etcd says so only once it would have been its turn.
-// cancel, to be called in a turn, gives the place in the queue back and then calls done with ErrGRPCCanceled; where done was called it
-// does nothing.
+// Lock runs on the event loop, and calls done once there, possibly before it returns. It fails with
+// the errors of Txn and LeaseGrant, converted by toClientLibraryError (an unknown lease gives
+// ErrGRPCLeaseNotFound's text). If the lease expires or the key is deleted during the wait, it
+// fails with "mutex: session is expired"; etcd does so only at the front of the queue.
+//
+// cancel must be called on the event loop. It leaves the queue, and then calls done with
+// ErrGRPCCanceled. It does nothing once done was called.
 func Lock(g *Gate, m Replica, caller Caller, r *v3lockpb.LockRequest, done func(*v3lockpb.LockResponse, error)) (cancel func()) {
 	c := &contender{
 		gate: g, member: m, caller: caller, prefix: queuePrefix(r.GetName()), lease: r.GetLease(), expiredErr: errSessionExpired,
@@ -33,7 +36,8 @@ func Lock(g *Gate, m Replica, caller Caller, r *v3lockpb.LockRequest, done func(
 	return c.start(v3lockpb.Lock_Lock_FullMethodName)
 }
 
-// Unlock gives a lock back: it deletes the key (Lock.Unlock), whether it is there or not. It begins in a turn, as Do.
+// Unlock releases a lock by deleting its key, if that exists (Lock.Unlock). Like Do, it runs on the
+// event loop.
 func Unlock(g *Gate, m Replica, caller Caller, r *v3lockpb.UnlockRequest, done func(*v3lockpb.UnlockResponse, error)) {
 	g.admit(caller, m, v3lockpb.Lock_Unlock_FullMethodName, nil, func(caller Caller, err error) {
 		if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Alarm lists, raises or ends alarms (Maintenance.Alarm). It goes through the log, also to list, as in etcd: `etcdctl endpoint health`
-// takes it for a proof that proposals work.
+// Alarm lists, raises or clears alarms (Maintenance.Alarm). As in etcd, even listing goes through
+// the Raft log: `etcdctl endpoint health` uses it to check that proposals work.
 var Alarm = Unary[*pb.AlarmRequest, *pb.AlarmResponse]{
 	Method: pb.Maintenance_Alarm_FullMethodName, Mends: alwaysPriority[*pb.AlarmRequest],
 	scope: alarmScope,
@@ -23,8 +23,8 @@ var Alarm = Unary[*pb.AlarmRequest, *pb.AlarmResponse]{
 	},
 }
 
-// Hash is the hash of the whole replicated state as this member knows it (Maintenance.Hash). It is comparable between members of this
-// software only.
+// Hash returns the hash of this member's whole replicated state (Maintenance.Hash). It is
+// comparable only between detcd members.
 var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 	Method: pb.Maintenance_Hash_FullMethodName,
 	scope:  adminScope[*pb.HashRequest],
@@ -36,9 +36,11 @@ var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 	},
 }
 
-// HashKV is etcd's hash of the keys and their history up to a revision, 0 for the newest that this member has (Maintenance.HashKV). It is equal on
-// members with the same history and compacted revision, stock etcd's included. Of the last ten revisions to which the history was compacted the member remembers the hash that they had
-// before (node.PointHash), as etcd does. Else Finish visits all that is stored: run it off the member.
+// HashKV returns etcd's hash of the revision history up to a revision, 0 for the member's newest
+// (Maintenance.HashKV). It is equal on members with the same history and compacted revision,
+// including stock etcd. Like etcd, the member remembers the hashes from before the last ten
+// compactions (node.PointHash). For other revisions Finish scans the whole store, so run it outside
+// the event loop.
 var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	Method: pb.Maintenance_HashKV_FullMethodName,
 	scope:  adminScope[*pb.HashKVRequest],
@@ -64,7 +66,8 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	},
 }
 
-// MoveLeader has a chosen member lead (Maintenance.MoveLeader). Only the leader is asked for it. As etcd's, the answer has no header.
+// MoveLeader transfers leadership (Maintenance.MoveLeader). Only the leader serves it. As in etcd,
+// the response has no header.
 var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
 	Method: pb.Maintenance_MoveLeader_FullMethodName, Mends: alwaysPriority[*pb.MoveLeaderRequest],
 	scope: adminScope[*pb.MoveLeaderRequest],
@@ -77,12 +80,13 @@ var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
 	},
 }
 
-// errDiskStalled is the answer where there is no disk to give room back on.
+// errDiskStalled refuses a Defragment, which cannot free space on a stalled disk.
 var errDiskStalled = status.Error(codes.Unavailable, "detcd: disk writes on this member are stalled; "+
 	"see its server log")
 
-// Defragment has the member that is asked give back room on its disk and memory (Maintenance.Defragment). It answers at once, for nothing is fragmented: see node.Member.Tidy. As etcd's,
-// the answer has no header.
+// Defragment makes the member release unused disk space and memory (Maintenance.Defragment). It
+// responds at once, as nothing is fragmented: see node.Member.Tidy. As in etcd, the response has no
+// header.
 var Defragment = Unary[*pb.DefragmentRequest, *pb.DefragmentResponse]{
 	Method: pb.Maintenance_Defragment_FullMethodName, Mends: alwaysPriority[*pb.DefragmentRequest],
 	scope: adminScope[*pb.DefragmentRequest],

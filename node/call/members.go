@@ -24,7 +24,8 @@ var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
 	},
 }
 
-// MemberAdd adds a member, as a voter or as a learner (Cluster.MemberAdd). It takes part once it is started.
+// MemberAdd adds a voter or a learner (Cluster.MemberAdd). The member participates once it is
+// started.
 var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 	Method: pb.Cluster_MemberAdd_FullMethodName, Mends: alwaysPriority[*pb.MemberAddRequest],
 	scope: adminScope[*pb.MemberAddRequest],
@@ -49,7 +50,7 @@ var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 	},
 }
 
-// MemberRemove removes a member for good (Cluster.MemberRemove).
+// MemberRemove removes a member permanently (Cluster.MemberRemove).
 var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 	Method: pb.Cluster_MemberRemove_FullMethodName, Mends: alwaysPriority[*pb.MemberRemoveRequest],
 	scope: adminScope[*pb.MemberRemoveRequest],
@@ -63,8 +64,8 @@ var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 	},
 }
 
-// MemberUpdate changes where other members reach one, and nothing else of it (Cluster.MemberUpdate). etcd takes any text for a URL here, and then nobody reaches the
-// member any more.
+// MemberUpdate changes only a member's peer URLs (Cluster.MemberUpdate). It validates them; etcd
+// accepts any text, which leaves the member unreachable.
 var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
 	Method: pb.Cluster_MemberUpdate_FullMethodName, Mends: alwaysPriority[*pb.MemberUpdateRequest],
 	scope: adminScope[*pb.MemberUpdateRequest],
@@ -82,7 +83,7 @@ var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
 	},
 }
 
-// MemberPromote makes a voter of a learner that keeps up with the leader (Cluster.MemberPromote).
+// MemberPromote promotes a learner that has caught up with the leader (Cluster.MemberPromote).
 var MemberPromote = Unary[*pb.MemberPromoteRequest, *pb.MemberPromoteResponse]{
 	Method: pb.Cluster_MemberPromote_FullMethodName, Mends: alwaysPriority[*pb.MemberPromoteRequest],
 	scope: adminScope[*pb.MemberPromoteRequest],
@@ -96,7 +97,8 @@ var MemberPromote = Unary[*pb.MemberPromoteRequest, *pb.MemberPromoteResponse]{
 	},
 }
 
-// proposeMemberChange goes through the log. Every member has an id but a new one, which is given one; nothing has the id 0.
+// proposeMemberChange returns the step for a membership change. Only a new member may lack an id,
+// which is assigned later. No member has id 0.
 func proposeMemberChange(c statemachine.MemberChange) (Step, error) {
 	if adds := c.Kind == statemachine.AddVoter || c.Kind == statemachine.AddLearner; !adds && c.Member.ID == 0 {
 		return Step{}, rpctypes.ErrGRPCMemberNotFound
@@ -104,7 +106,8 @@ func proposeMemberChange(c statemachine.MemberChange) (Step, error) {
 	return Step{Need: Need{Kind: ChangeMembers, Change: &c}}, nil
 }
 
-// parsePeerURLs returns the URLs of a member in order, or refuses them, by etcd's rules: http or https with a port and without a path, or a Unix socket.
+// parsePeerURLs validates and sorts peer URLs. As in etcd, each must be a Unix socket, or http or
+// https with a port and no path.
 func parsePeerURLs(rawURLs []string) ([]string, error) {
 	var urls []string
 	for _, raw := range rawURLs {

@@ -12,10 +12,10 @@ import (
 
 // Reserver holds the memory for one call's response. Package serve implements it with its budget.
 type Reserver interface {
-	// Reserve replaces what the call holds. It is called before the response is made, and before a
-	// write is proposed. Its error is ErrMemoryWait, or a refusal for the client.
+	// Reserve replaces the call's reservation. It is called before the response is built, and
+	// before a write is proposed. Its error is ErrMemoryWait, or a refusal for the client.
 	Reserve(bytes int64, write bool) error
-	// Release returns what the call holds.
+	// Release releases the call's reservation.
 	Release()
 }
 
@@ -27,12 +27,12 @@ var ErrMemoryWait = errors.New("call: waiting for memory")
 var ErrMemory = status.Error(codes.ResourceExhausted, "detcd: this member is short of memory: "+
 	"read fewer keys at a time (limit, or RangeStream), or use another member")
 
-// ErrStreamMemory refuses a stream. Clients open it again after this code, and give it up after
-// that of ErrMemory.
+// ErrStreamMemory refuses a stream. Clients reopen a stream after this code, but not after that of
+// ErrMemory.
 var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no memory for "+
 	"another stream: retry, or use another member")
 
-// How key-values are encoded for gRPC. That determines the memory which a response takes.
+// Thresholds of the gRPC encoding of key-values, which determines a response's memory.
 const (
 	// SharedFrom is the mean size from which key-values are sent as they are stored. Copying
 	// smaller ones is cheaper than tracking them.
@@ -40,7 +40,7 @@ const (
 	// PiecewiseFrom is the size from which a list of smaller ones is encoded while it is sent, in
 	// pieces of about PieceBytes.
 	PiecewiseFrom, PieceBytes = 4 << 20, 128 << 10
-	// sharedOverheadBytes tracks one key-value that is sent as it is stored.
+	// sharedOverheadBytes is the cost of tracking one key-value that is sent without a copy.
 	sharedOverheadBytes = 88
 	// compressorBytes is the state of gzip, which a response of several pieces holds between them.
 	compressorBytes = 1 << 20
@@ -49,7 +49,7 @@ const (
 const (
 	// defaultLargeResponseBytes is the default of Limits.LargeAnswer.
 	defaultLargeResponseBytes = 1 << 20
-	// maxBriefValues is how many stored values a write may bring for that to be brief work.
+	// maxBriefValues is how many stored values a write may load as brief work.
 	maxBriefValues = 2
 )
 
@@ -57,15 +57,15 @@ const (
 type reservation struct {
 	reserver Reserver
 	copies   int64 // Caller.Copies
-	// reserved reports that the current attempt at the response has asked for memory.
+	// reserved is set if the current attempt at the response has requested memory.
 	reserved bool
 	hook     memoryHook
 }
 
-// ReserveFrom has the call reserve its response's memory. It must be called before Begin.
+// ReserveFrom makes the call reserve its response's memory from r. It must be called before Begin.
 func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.reservation.reserver = r }
 
-// End is Release for when the response is sent, or never will be.
+// End is like Release, for when the response is sent or abandoned.
 func (p *Pending[Req, Resp]) End() {
 	p.Release()
 	p.reservation.hook.release()
@@ -75,7 +75,8 @@ func (res *reservation) metered() bool {
 	return res != nil && (res.reserver != nil || res.hook.memory != nil)
 }
 
-// reserve asks for a response of an encoded size, which takes so many bytes if it is not copied.
+// reserve reserves memory for a response. size is its encoded size, and bytes its memory without
+// transport copies.
 func (res *reservation) reserve(size, bytes int64, write bool) error {
 	if !res.metered() {
 		return nil
@@ -121,7 +122,7 @@ func (res *reservation) reserveRange(r *statemachine.RangeResult, list, packed b
 	return res.reserve(size, f.Bytes, false)
 }
 
-// reserveResponse covers the reads whose responses are small as a rule, and so are made first.
+// reserveResponse covers reads whose responses are usually small, and so are built first.
 func (p *Pending[Req, Resp]) reserveResponse() error {
 	k := p.step.Kind
 	if !p.reservation.metered() || p.reservation.reserved || k != Work && k != Linearize && k != TimeToLive {
@@ -139,7 +140,8 @@ func (p *Pending[Req, Resp]) reserveResponse() error {
 	return err
 }
 
-// reserveForValues reserves memory for the values that a write brings. Once it is applied it is too late.
+// reserveForValues reserves memory for the values that a write loads. After the apply it is too
+// late.
 func (p *Pending[Req, Resp]) reserveForValues() (bytes int64, _ error) {
 	v := p.member.AcquireView()
 	defer v.Release()
@@ -147,7 +149,7 @@ func (p *Pending[Req, Resp]) reserveForValues() (bytes int64, _ error) {
 	return bytes, p.reservation.reserve(bytes, 2*bytes, true)
 }
 
-// largeResponseBytes is largeAnswer, unless the limits say otherwise.
+// largeResponseBytes returns LargeAnswer or its default.
 func (l *Limits) largeResponseBytes() int {
 	if l.LargeAnswer > 0 {
 		return l.LargeAnswer

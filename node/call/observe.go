@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// observer follows one election. It belongs to its member's turns.
+// observer follows one election. It belongs to the event loop.
 type observer struct {
 	member   Replica
 	caller   Caller
@@ -23,19 +23,19 @@ type observer struct {
 	done     func(error)
 
 	interest *watch.Interest
-	nextRev  int64            // first revision whose changes were not looked at
-	leader   *mvccpb.KeyValue // as of the revision before, without its value; nil: nobody leads
+	nextRev  int64            // first unprocessed revision
+	leader   *mvccpb.KeyValue // at nextRev-1, without its value; nil if there is no leader
 	finished bool
 }
 
-// Leading is a change of an election, as an observer has seen it. The leader's value is not in it:
-// that may be on the disk only, and a turn must not wait for it.
+// Leading is an observed leader change. It omits the leader's value, which may need a disk read
+// that the event loop must not wait for.
 type Leading struct {
 	Header *pb.ResponseHeader
 	key    *mvccpb.KeyValue
 }
 
-// Response reads the leader's value, and may wait for the disk. It returns nil where the value was
+// Response reads the leader's value, and may wait for the disk. It returns nil if the value was
 // replaced and compacted meanwhile. Its error is a ValueError.
 func (l *Leading) Response(member Local) (*v3electionpb.LeaderResponse, error) {
 	v := member.AcquireView()
@@ -47,12 +47,14 @@ func (l *Leading) Response(member Local) (*v3electionpb.LeaderResponse, error) {
 	return &v3electionpb.LeaderResponse{Header: l.Header, Kv: kv}, nil
 }
 
-// Observe calls each with the leader of now, and then at each change: another leader, or another value of the same leader (Election.Observe). Changes come in the
-// order of revisions, none twice. Nothing is said of times without a leader. The header's revision is that of the change. Where the history was compacted before it
-// was looked at, or a snapshot took its place, what was missed is left out, but never who leads now.
+// Observe calls onChange with the current leader, and then for each new leader or value
+// (Election.Observe). Changes come once each, in revision order, with their revision in the header.
+// Periods without a leader are not reported. Changes lost to a compaction or a snapshot are
+// skipped, but the current leader never is.
 //
-// It begins in a turn and goes on in turns; each must not block. done is called once: with ErrGRPCCanceled after cancel, or when the member can't go on. cancel is
-// to be called in a turn.
+// Observe runs on the event loop, so onChange must not block. done is called once: with
+// ErrGRPCCanceled after cancel, or when the member cannot continue. cancel must be called on the
+// event loop.
 func Observe(g *Gate, m Replica, caller Caller, r *v3electionpb.LeaderRequest, onChange func(*Leading), done func(error)) (cancel func()) {
 	o := &observer{member: m, prefix: queuePrefix(r.GetName()), onChange: onChange, done: done}
 	g.admit(caller, m, v3electionpb.Election_Observe_FullMethodName, nil, func(caller Caller, err error) {
@@ -79,7 +81,7 @@ func (o *observer) finish(err error) {
 	o.done(err)
 }
 
-// begin finds the leader of now.
+// begin finds the current leader.
 func (o *observer) begin() {
 	o.member.Linearize(o.caller.rank(), func(v *statemachine.View, err error) {
 		if v != nil {
@@ -105,8 +107,9 @@ func (o *observer) begin() {
 	})
 }
 
-// wake is called while a view is being published, as the election, or users and roles have changed. So the changes are looked at later. To be called back, it asks the member for a linearized read. What the read
-// answers does not matter: the observer tells what this member knows by then, and promises nothing newer.
+// wake is called while a view is being published, if the election, users or roles changed. It
+// defers the processing by a linearizable read, which serves only as a callback. Its result is
+// ignored: the observer reports the member's local state, and guarantees nothing newer.
 func (o *observer) wake() {
 	if o.finished {
 		return
@@ -127,9 +130,9 @@ func (o *observer) wake() {
 
 var markObservedCompacted = mark.Rare("changes of an election's leader are compacted before their observer has looked")
 
-// processEvents looks at all changes up to the newest view's head, unless the client may not see them any more.
+// processEvents processes all changes up to the newest view, if the client may still read them.
 func (o *observer) processEvents() {
-	// The mark is taken first: a view acquired after that holds all that made it.
+	// Take the mark first, so that the view contains every marked event.
 	from, marked := o.interest.Take()
 	v := o.member.AcquireView()
 	defer v.Release()
@@ -147,8 +150,9 @@ func (o *observer) processEvents() {
 	o.nextRev = max(o.nextRev, head+1)
 }
 
-// scanEvents finds the leader after each revision that may have changed it. Such a revision touches the leader's key, or, while nobody leads, any key of the election. A
-// key that is not the first can't come to lead by a change of its own.
+// scanEvents finds the leader after each revision that may have changed it. Such a revision touches
+// the leader's key or, if there is no leader, any key of the election. Changing another key cannot
+// make that key the leader.
 func (o *observer) scanEvents(v *statemachine.View, events statemachine.EventIterator) {
 	pendingRev := int64(0)
 	for e, ok := events.Next(); ok && !o.finished; e, ok = events.Next() {
@@ -175,7 +179,7 @@ func (o *observer) affectsLeader(key []byte) bool {
 
 var markObserverForbidden = mark.Rare("an observer's stream ends, as its client may not see the election any more")
 
-// finishIfDenied ends the call if by v its client may not see the election.
+// finishIfDenied ends the call and returns true if v denies the client access to the election.
 func (o *observer) finishIfDenied(v *statemachine.View) bool {
 	err := v.Access(o.caller.Caller).Read(o.prefix, prefixEnd(o.prefix))
 	if err != nil {
@@ -185,7 +189,7 @@ func (o *observer) finishIfDenied(v *statemachine.View) bool {
 	return err != nil
 }
 
-// notifyLeaderAt tells who leads at a revision, unless that is what it told last.
+// notifyLeaderAt reports the leader at a revision, unless it is unchanged.
 func (o *observer) notifyLeaderAt(v *statemachine.View, rev int64) {
 	r := firstCreatedRequest(o.prefix)
 	r.Revision, r.KeysOnly = rev, true

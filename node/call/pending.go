@@ -10,43 +10,42 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Kind is what a call needs from its member: but for Nothing and Work, the method of Replica with that
-// name. A call's Step says what comes first, and Pending.Next what follows.
+// Kind is the kind of a Need. Most kinds are named after the Replica method that serves them. A
+// call's Step has its first need, and Pending.Next returns the following ones.
 type Kind uint8
 
 const (
-	// Nothing: the call is over, and Answer says how.
+	// Nothing means that the call is finished, and Answer has its result.
 	Nothing Kind = iota
-	// Work: nothing is waited for. Resume goes on, and takes as long as the answer is large.
+	// Work needs no wait. Resume continues, in time proportional to the response's size.
 	Work
-	// Propose: Request is to be put into the log, and applied.
+	// Propose appends Request to the Raft log, and waits until it is applied.
 	Propose
-	// Linearize: a view that holds all that was acknowledged.
+	// Linearize gets a view with all acknowledged writes.
 	Linearize
-	// TimeToLive: the leader's word how much is left of Lease.
+	// TimeToLive gets the remaining TTL of Lease from the leader.
 	TimeToLive
-	// Renew: the leader's word that Lease has its full TTL again.
+	// Renew renews Lease at the leader.
 	Renew
-	// LeaseEnds: when leases end, as far as the member knows.
+	// LeaseEnds gets the lease deadlines that the member knows.
 	LeaseEnds
-	// ChangeMembers: the cluster's members are to be changed by Need.Change, through the log.
+	// ChangeMembers proposes the membership change Need.Change.
 	ChangeMembers
-	// HandOver: Member is to lead.
+	// HandOver transfers leadership to Member.
 	HandOver
-	// Tidy: the member is to give back what it can spare.
+	// Tidy releases unused disk space and memory.
 	Tidy
-	// AwaitLeader: the member is to know of a leader.
+	// AwaitLeader waits until the member knows a leader.
 	AwaitLeader
-	// AwaitValue: a value that is damaged on the member's disk is to be there again. Where no member
-	// has it, the wait ends as well.
+	// AwaitValue waits until a damaged value on the member's disk is repaired, or no member has it.
 	AwaitValue
-	// InTurns: Need.Begin is to be called in a turn, and to call done in that one or a later one.
+	// InTurns calls Need.Begin on the event loop, which calls done in that turn or a later one.
 	InTurns
-	// Backoff: package serve decides when to send the client elsewhere, by its earlier attempts.
+	// Backoff lets package serve decide when to redirect the client, based on its earlier attempts.
 	Backoff
 )
 
-// Need is what a call waits for.
+// Need describes the operation that a call waits for.
 type Need struct {
 	Kind    Kind
 	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
@@ -60,20 +59,21 @@ type Need struct {
 	Member  port.MemberID                // with HandOver
 	Value   *statemachine.ValueError     // with AwaitValue
 	Begin   func(m Replica, done func()) // with InTurns
-	// Rank says whose turn it is where many wait. It is set by Pending.Next.
+	// Rank orders the call among other waiting requests. Pending.Next sets it.
 	node.Rank
 }
 
-// Result is what came of the wait: Err, or the one other field that the need was about. Where Err is the request's own, Applied is set as well.
+// Result is the result of a Need: Err, or the field for its kind. If applying the request caused
+// Err, Applied is set too.
 type Result struct {
 	Applied node.Applied
 	View    *statemachine.View // pinned; it belongs to the call
-	Lease   node.LeaseTTL      // with Renew only Granted is set, to 0 where there is no such lease
+	Lease   node.LeaseTTL      // Renew sets only Granted, 0 for an unknown lease
 	Ends    []lessor.End
 	Err     error
 }
 
-// Replica is what a call sees of the member that carries it. *node.Member is one, within its turns.
+// Replica is the member's interface for calls. *node.Member implements it on the event loop.
 type Replica interface {
 	Local
 	Propose(node.Rank, *pb.InternalRaftRequest, func(node.Applied, error))
@@ -91,7 +91,7 @@ type Replica interface {
 
 var _ Replica = (*node.Member)(nil)
 
-// exemptReplica is a member that is owed what is proposed: it refuses nothing of that because others wait.
+// exemptReplica exempts its proposals from the limit on pending requests.
 type exemptReplica struct{ Replica }
 
 // Propose implements Replica.
@@ -100,7 +100,8 @@ func (o exemptReplica) Propose(rank node.Rank, r *pb.InternalRaftRequest, done f
 	o.Replica.Propose(rank, r, done)
 }
 
-// Question asks a member for what a call needs. It is for one wait at a time, and may be used again: each of its callbacks is made once, when it is first needed.
+// Question submits a call's needs to its member, one at a time. It is reusable, and allocates each
+// callback once, on first use.
 type Question struct {
 	done          func(Result)
 	onApplied     func(node.Applied, error)
@@ -111,10 +112,10 @@ type Question struct {
 	onLeader      func(error)
 }
 
-// NewQuestion returns a question whose answers go to done.
+// NewQuestion returns a Question that passes its results to done.
 func NewQuestion(done func(Result)) *Question { return &Question{done: done} }
 
-// Ask asks m, in a turn. The answer comes in this turn or a later one.
+// Ask submits need to m, on the event loop. The result comes in this turn or a later one.
 func (q *Question) Ask(m Replica, need Need) {
 	switch need.Kind {
 	case Propose, ChangeMembers:
@@ -167,11 +168,11 @@ func (q *Question) Ask(m Replica, need Need) {
 	}
 }
 
-// Pending is a Unary call on its way through the gate. It never waits: Next says what for, and
-// package serve waits and then calls Resume, again and again until Next says Nothing. With
-// callbacks in its place, a lone read would need a turn.
+// Pending is a Unary call in progress. It never blocks: package serve waits for the need that Next
+// returns, and calls Resume, until Next returns Nothing. With callbacks instead, even a lone read
+// would need a turn.
 //
-// It belongs to one caller at a time.
+// It belongs to one goroutine at a time.
 type Pending[Req, Resp any] struct {
 	gate    *Gate
 	member  Local
@@ -181,11 +182,11 @@ type Pending[Req, Resp any] struct {
 	caller       Caller
 	step         Step
 	stage        stage
-	priority     bool // see node.Rank
-	raisingAlarm bool // the space is used up: what is applied is the alarm
+	priority     bool // node.Rank.First
+	raisingAlarm bool // the NOSPACE alarm is proposed instead of the request
 	unpinned     bool // see Unpin
-	shadow       bool // the member followed another cluster as the call came
-	unhealthy    bool // the member redirected some calls as this one came
+	shadow       bool // the member was a shadow when the call arrived
+	unhealthy    bool // the member was redirecting calls when this one arrived
 	need         Need
 	repairWait   repairWait
 	outcome      Outcome
@@ -194,7 +195,7 @@ type Pending[Req, Resp any] struct {
 	err          error
 }
 
-// Begin takes a call through the gate as far as the way: see Gate.
+// Begin starts the call's admission: see Gate.
 func (p *Pending[Req, Resp]) Begin(g *Gate, member Local, caller Caller, u *Unary[Req, Resp], r Req) {
 	p.gate, p.member, p.method, p.request = g, member, u, r
 	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
@@ -206,7 +207,8 @@ func (p *Pending[Req, Resp]) Begin(g *Gate, member Local, caller Caller, u *Unar
 	p.admit(false, nil)
 }
 
-// route sends an admitted call to the log, the leader or a view. raise is proposed in its place.
+// route sends an admitted call to the log, the leader or a view. A non-nil alarm is proposed
+// instead.
 func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 	p.need = p.step.Need
 	switch p.need.Kind {
@@ -229,14 +231,15 @@ func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 	}
 }
 
-// Next says what the call waits for.
+// Next returns the call's current need.
 func (p *Pending[Req, Resp]) Next() Need {
 	n := p.need
 	n.Rank = p.rank()
 	return n
 }
 
-// Resume goes on with what came of the wait for Next. With Work, r is empty, or the error with which the client's patience has ended.
+// Resume continues with the result of the current need. For Work, r is empty, or has the client's
+// cancellation error.
 func (p *Pending[Req, Resp]) Resume(r Result) {
 	if p.stage != admitted {
 		p.resumeAdmission(r)
@@ -281,7 +284,7 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 	}
 }
 
-// finish makes the answer.
+// finish builds the response.
 func (p *Pending[Req, Resp]) finish() {
 	p.reservation.reserved = false
 	if p.method.Tell != nil {
@@ -295,7 +298,7 @@ func (p *Pending[Req, Resp]) finish() {
 	}
 }
 
-// retryAfterMemoryWait schedules the work again if it has lacked memory.
+// retryAfterMemoryWait reschedules work that lacked memory.
 func (p *Pending[Req, Resp]) retryAfterMemoryWait() {
 	if p.err == ErrMemoryWait {
 		p.need = p.workNeed()
@@ -303,14 +306,16 @@ func (p *Pending[Req, Resp]) retryAfterMemoryWait() {
 	}
 }
 
-// awaitValue has a call wait whose answer has a damaged value. It is answered from the same view then.
+// awaitValue waits for the repair if the response hit a damaged value. The retry reads the same
+// view.
 func (p *Pending[Req, Resp]) awaitValue() {
 	if need, wait := p.repairWait.needFor(p.err); wait {
 		p.need, p.err = need, nil
 	}
 }
 
-// authorizeResponse refuses who may not make the call, by the view that it is answered from. Where it is answered from none, it is judged by the member's own state.
+// authorizeResponse authorizes the call by the view that it reads, or else by the newest local
+// view.
 func (p *Pending[Req, Resp]) authorizeResponse() error {
 	if p.method.May == nil || p.step.Judged || p.step.Kind == Renew || p.step.Kind == Propose {
 		return nil
@@ -326,7 +331,7 @@ func (p *Pending[Req, Resp]) authorizeResponse() error {
 	return p.method.May(v.Access(p.caller.Caller), p.request)
 }
 
-// nextNeed is the next part of the way.
+// nextNeed returns the need that follows a completed one.
 func (p *Pending[Req, Resp]) nextNeed(completed Kind) (n Need) {
 	switch {
 	case completed == TimeToLive && p.step.View:
@@ -334,13 +339,14 @@ func (p *Pending[Req, Resp]) nextNeed(completed Kind) (n Need) {
 	case completed == Linearize && p.step.Ends:
 		n.Kind = LeaseEnds
 	case completed == Linearize, completed == LeaseEnds, completed == AwaitValue, completed == Propose && p.step.loadsValues:
-		// Reading a view is most of the work of a range. Where nobody waits for the answer any more, others' requests do.
+		// Reading the view is most of a range's work. As its own need, it can be skipped if the
+		// client has gone.
 		n = p.workNeed()
 	}
 	return n
 }
 
-// Answer is the answer of a call that is over. The outcome's view stays pinned until Release.
+// Answer returns the result of a finished call. The outcome's view stays pinned until Release.
 func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) {
 	if p.method.libraryErrors {
 		return p.response, &p.outcome, toClientLibraryError(p.err)
@@ -348,8 +354,8 @@ func (p *Pending[Req, Resp]) Answer() (Resp, *Outcome, error) {
 	return p.response, &p.outcome, p.err
 }
 
-// Unpin is for a read that has to wait before its Work, perhaps for as long as its client likes. It
-// gives its view back, and will read the newest one: that holds all that was acknowledged, too.
+// Unpin releases the view of a read that must wait before its Work, perhaps indefinitely. The read
+// then uses the newest view, which also has all acknowledged writes.
 func (p *Pending[Req, Resp]) Unpin() {
 	if p.outcome.View != nil && (p.step.Kind == Linearize && !p.step.Ends || p.step.Kind == Work) {
 		p.unpinned = true
@@ -357,7 +363,7 @@ func (p *Pending[Req, Resp]) Unpin() {
 	}
 }
 
-// Release gives back what the call holds of its member, if anything.
+// Release releases the call's view, if any.
 func (p *Pending[Req, Resp]) Release() {
 	if v := p.outcome.View; v != nil {
 		p.outcome.View = nil

@@ -7,9 +7,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Pieces of the requests that the services above KV are made of.
+// This file has request builders for the lock and election services.
 
-// revisionEquals compares a key's create or mod revision, 0 where there is no such key.
+// revisionEquals compares a key's create or mod revision, which is 0 for a missing key.
 func revisionEquals(target pb.Compare_CompareTarget, key []byte, rev int64) *pb.Compare {
 	c := &pb.Compare{Key: key, Target: target, Result: pb.Compare_EQUAL}
 	if target == pb.Compare_CREATE {
@@ -32,24 +32,25 @@ func deleteOp(key []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}
 }
 
-// firstCreatedRequest asks for the key under a prefix that was created first.
+// firstCreatedRequest returns a request for the oldest key under a prefix.
 func firstCreatedRequest(prefix []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND}
 }
 
-// queuePrefix is where the keys of a lock or an election lie.
+// queuePrefix returns the key prefix of a lock or an election.
 func queuePrefix(name []byte) []byte {
 	return append(append(make([]byte, 0, len(name)+1), name...), '/')
 }
 
-// prefixEnd is the end of the range of all keys with a prefix that ends in a slash.
+// prefixEnd returns the range end for a prefix that ends in a slash.
 func prefixEnd(prefix []byte) []byte {
 	last := len(prefix) - 1
 	return append(prefix[:last:last], prefix[last]+1)
 }
 
-// firstKeyAtHead is the first key of a range at the view's head, nil if there is none.
+// firstKeyAtHead returns the first key of a range at the view's revision, without its value, or
+// nil.
 func firstKeyAtHead(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
 	r.KeysOnly = true
 	kv, err := firstKeyValue(v, r)
@@ -59,7 +60,7 @@ func firstKeyAtHead(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
 	return kv
 }
 
-// firstKeyValue is one for a range that has a revision. Its errors are those of View.Range.
+// firstKeyValue returns the first key-value of a range, or nil. Its errors are those of View.Range.
 func firstKeyValue(v *statemachine.View, r *pb.RangeRequest) (*mvccpb.KeyValue, error) {
 	res, err := v.Range(r)
 	if err != nil || res.Len() == 0 {

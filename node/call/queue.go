@@ -13,23 +13,27 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// contender is one call's wait for its turn. A lock and an election are no more than that. Keys under a prefix queue up in the order of their creation. Each key
-// is bound to a lease and named for it. The first one holds the lock, or leads. The layout is that of etcd's client library, so clients with that library may
-// contend beside these calls.
+// contender is one Lock or Campaign call that waits in a queue. The queue consists of the keys
+// under a prefix, ordered by create revision. Each key is attached to a lease and named after it.
+// The first key holds the lock, or leads. The layout is that of etcd's client library, whose users
+// can join the same queue.
 //
-// A step that ran out of time is made again. That is safe: to enter is to create the key if it is not there, so a second try finds the place that the first one
-// may have taken. Only cancel, or an answer that is certain, ends the call. (The network may hold an entry back until the key is gone again. Such an entry takes
-// a place for nobody, and the end of the lease frees it.)
+// A step that times out is retried. That is safe, because enqueuing creates the key only if it is
+// missing, so a retry finds the key of an earlier attempt. Only cancel or a definite result ends
+// the call. (The network may delay a proposal until the key is deleted again. It then creates an
+// orphaned key, which lasts until the lease expires.)
 //
-// A call that has waited is told that it holds only after a linearized read has shown that its key is still there: the lease may have ended during the wait
-// (etcd's issue 11456).
+// A call that has waited succeeds only after a linearizable read shows that its key still exists,
+// as the lease may have expired meanwhile (etcd's issue 11456).
 //
-// Calls with the same lease share one place, and one key. A client that lost its connection and comes back makes such calls. The end of one call must not delete
-// the key while the client of another one has been told that it holds. So every entry writes the key, also where the lease has a place already. (etcd leaves such a key
-// as it is.) A call that ends deletes the key only if no other call has written it since (withdraw). A call whose turn has come writes the key once more if another
-// call has written it since (takeOver).
+// Calls with the same lease share one key, for example after a client reconnects. One such call
+// must not delete the key after another has succeeded. So enqueuing always writes the key, even if
+// it exists (etcd leaves it unchanged). A failing call deletes the key only if no other call has
+// written it since (cleanUp). A call at the front rewrites the key if another call has written it
+// since (takeOver).
 //
-// It belongs to its member's turns. A member that stops does not end a wait: whoever drives the member answers those who wait.
+// A contender belongs to the event loop. A stopping member does not end the wait: its driver must
+// respond to the waiting clients.
 type contender struct {
 	gate       *Gate
 	member     Replica
@@ -37,38 +41,42 @@ type contender struct {
 	prefix     []byte
 	lease      int64
 	value      []byte
-	expiredErr error // the answer where the key is gone while it waits
-	// respond answers the call, once: with an error, or with the header of the answer that showed that the place is the first one.
+	expiredErr error // returned if the key is deleted during the wait
+	// respond is called once: with an error, or with a header at which the key was first in the
+	// queue.
 	respond func(*pb.ResponseHeader, error)
 
-	ownsLease         bool   // the lease was granted for this call alone
-	key               []byte // of the place
-	createRev, modRev int64  // of the key, as this call entered; 0: it did not, as far as it knows
-	keyShared         bool   // the place was the first one already as this call entered: another may have been told so
+	ownsLease bool   // the lease was granted for this call alone
+	key       []byte // in the queue
+	// of the key after this call enqueued it; 0 if not known to be enqueued
+	createRev, modRev int64
+	// the key was already first, so another call may have succeeded with it
+	keyShared bool
 
-	header                     *pb.ResponseHeader // of the entry
-	alreadyQueued              bool               // the lease had its place already, so that the entry gave its key a new value
-	ownWatch, predecessorWatch *watch.Interest    // in the key, and in the one before it in the queue
+	header *pb.ResponseHeader // of the enqueuing transaction
+	// the key existed, so enqueuing only updated its value
+	alreadyQueued              bool
+	ownWatch, predecessorWatch *watch.Interest
 	predecessorKey             string
 
-	proposing, reading bool // what is under way
+	proposing, reading bool // the operation in flight
 	canceled, finished bool
-	// attemptsLeft is how often a cancelled call still tries to learn what came of its proposal, or to give its place back.
+	// attemptsLeft bounds the retries to learn a cancelled proposal's outcome, and to clean up.
 	attemptsLeft int
 }
 
-// sessionTTL is the TTL of the lease that a call without one gets, in seconds; etcd's client library's.
+// sessionTTL is the TTL, in seconds, of the lease granted to a call without one, as in clientv3.
 const sessionTTL = 60
 
-// cleanupAttempts is the patience of a cancelled call.
+// cleanupAttempts is the initial contender.attemptsLeft.
 const cleanupAttempts = 3
 
-// start begins the call, in a turn.
+// start begins the call, on the event loop.
 func (c *contender) start(method string) (cancel func()) {
 	c.attemptsLeft = cleanupAttempts
 	c.gate.admit(c.caller, c.member, method, nil, func(caller Caller, err error) {
 		c.caller = caller
-		c.caller.Patience = nil // it must learn what came of its entry, and take that back: see cancel
+		c.caller.Patience = nil // a proposal's outcome is needed to undo it: see cancel
 		switch {
 		case c.finished: // cancelled while it waited for a leader
 		case err != nil:
@@ -84,27 +92,30 @@ func (c *contender) start(method string) (cancel func()) {
 
 var markCancelEnqueuing = mark.Rare("a lock or a campaign is cancelled while its entry into the queue is under way")
 
-// cancel gives the place back; then the call ends with ErrGRPCCanceled. It does nothing where the call is over.
+// cancel leaves the queue, and then ends the call with ErrGRPCCanceled. It does nothing if the call
+// has finished.
 func (c *contender) cancel() {
 	if c.finished || c.canceled {
 		return
 	}
 	c.canceled = true
 	markCancelEnqueuing.HitIf(c.proposing)
-	if !c.proposing { // else the answer to that goes on from here
+	if !c.proposing { // otherwise the proposal's callback continues
 		c.fail(rpctypes.ErrGRPCCanceled)
 	}
 }
 
 var markEnqueueRetried = mark.Rare("nobody knows whether a lock or a campaign has entered the queue: it tries again")
 
-// doWithRetry makes a request on a contender's way, again and again while nobody knows whether it was applied. Where the contender is cancelled meanwhile it still tries,
-// as often as patience says, to learn what came of the request: it may have a place to give back. request makes each try anew, as a request belongs to the member.
+// doWithRetry makes a nested call, and retries while its outcome is unknown. After a cancellation
+// it retries only while attemptsLeft allows, as there may be a key to delete. Each attempt gets a
+// new request, because the member takes ownership of it.
 func doWithRetry[Req, Resp any](c *contender, u *Unary[Req, Resp], newRequest func() Req, next func(Resp)) {
 	doWithRetryOn(c.member, c, u, newRequest, next)
 }
 
-// doWithRetryOn makes the first try through a member that may refuse it. The next ones are owed: what the first one did must be known.
+// doWithRetryOn makes the first attempt on member, which may refuse it under load. Retries are
+// exempt from that, as the outcome must become known.
 func doWithRetryOn[Req, Resp any](member Replica, c *contender, u *Unary[Req, Resp], newRequest func() Req, next func(Resp)) {
 	c.proposing = true
 	Do(c.gate, member, c.caller, u, newRequest(), func(resp Resp, o *Outcome, err error) {
@@ -127,7 +138,7 @@ func doWithRetryOn[Req, Resp any](member Replica, c *contender, u *Unary[Req, Re
 	})
 }
 
-// isTimeout says that an error is the end of a member's patience, not a refusal.
+// isTimeout reports whether err is a member's timeout rather than a refusal.
 func isTimeout(err error) bool {
 	return errors.Is(err, node.ErrNotProposed) || errors.Is(err, rpctypes.ErrGRPCTimeout) || errors.Is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) ||
 		errors.Is(err, rpctypes.ErrGRPCTimeoutDueToConnectionLost)
@@ -150,7 +161,7 @@ var (
 	markAlreadyOwner  = mark.Rare("a lease asks for a lock that it holds, or to be elected where it leads")
 )
 
-// enqueue takes a place in the queue, or the one that the lease has.
+// enqueue creates the lease's key, or takes its existing position in the queue.
 func (c *contender) enqueue() {
 	c.key = strconv.AppendInt(c.prefix[:len(c.prefix):len(c.prefix)], c.lease, 16)
 	doWithRetry(c, &Txn, c.enqueueTxn, func(resp *pb.TxnResponse) {
@@ -168,15 +179,15 @@ func (c *contender) enqueue() {
 		case c.canceled:
 			c.fail(rpctypes.ErrGRPCCanceled)
 		case isOwner:
-			c.finish(c.header, nil) // as of its place in the log
+			c.finish(c.header, nil) // as of the transaction's revision
 		default:
 			c.checkPosition(false)
 		}
 	})
 }
 
-// enqueueTxn is the request that takes a place. Its answer has no values: with one that is damaged here
-// the answer would be an error, and the call would not know the place that it has to give back.
+// enqueueTxn returns the transaction that joins the queue. It reads no values: a damaged one would
+// fail the response, and the call would not know the key that it must delete.
 func (c *contender) enqueueTxn() *pb.TxnRequest {
 	own, oldest := &pb.RangeRequest{Key: c.key}, firstCreatedRequest(c.prefix)
 	own.KeysOnly, oldest.KeysOnly = true, true
@@ -188,7 +199,7 @@ func (c *contender) enqueueTxn() *pb.TxnRequest {
 	}
 }
 
-// checkLinearized looks whether it is this place's turn, in the state as it is now.
+// checkLinearized checks the key's position after a linearizable read.
 func (c *contender) checkLinearized() {
 	if c.reading || c.proposing || c.finished {
 		return
@@ -197,7 +208,7 @@ func (c *contender) checkLinearized() {
 	c.member.Linearize(c.caller.rank(), func(v *statemachine.View, err error) {
 		c.reading = false
 		if err == nil {
-			v.Release() // it is only the promise that any later one is new enough
+			v.Release() // it only guarantees that later views are new enough
 		}
 		switch {
 		case c.finished:
@@ -218,10 +229,10 @@ var (
 	markPermissionRevoked = mark.Rare("a lock or a campaign comes to its turn, and its caller may not have it any more")
 )
 
-// checkPosition finds the place in the newest view: gone, the first, or behind another, for which it waits then. current says that the view
-// is linearized.
+// checkPosition checks in the newest view whether the key is gone, is first, or must wait for a
+// predecessor. linearized is set if the view has all acknowledged writes.
 func (c *contender) checkPosition(linearized bool) {
-	// Marks are taken first: a view acquired after that holds all that made them.
+	// Take the marks first, so that the view contains every marked event.
 	for _, i := range []*watch.Interest{c.ownWatch, c.predecessorWatch} {
 		if i != nil {
 			i.Take()
@@ -232,7 +243,7 @@ func (c *contender) checkPosition(linearized bool) {
 	kv := firstKeyAtHead(v, &pb.RangeRequest{Key: c.key})
 	if kv.GetCreateRevision() != c.createRev {
 		markKeyGone.Hit()
-		c.modRev = 0 // there is nothing to give back
+		c.modRev = 0 // there is no key to delete
 		c.fail(c.expiredErr)
 		return
 	}
@@ -240,12 +251,13 @@ func (c *contender) checkPosition(linearized bool) {
 		Key: c.prefix, RangeEnd: prefixEnd(c.prefix), Limit: 1, KeysOnly: true, MaxCreateRevision: c.createRev - 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 	})
-	// Who may not enter the queue by now is told so, not that it holds.
+	// A caller that has lost its permission must not get the lock.
 	authErr := v.Access(c.caller.Caller).Txn(c.enqueueTxn())
 	switch {
 	case linearized && authErr != nil:
 		markPermissionRevoked.Hit()
-		c.caller = Caller{Caller: statemachine.Itself}.forNestedCalls() // the caller may not even give the place back
+		// the caller may not even delete its key
+		c.caller = Caller{Caller: statemachine.Itself}.forNestedCalls()
 		c.fail(authErr)
 	case predecessor != nil:
 		markPredecessorGone.HitIf(c.predecessorWatch != nil && c.predecessorKey != string(predecessor.GetKey()))
@@ -260,8 +272,9 @@ func (c *contender) checkPosition(linearized bool) {
 	}
 }
 
-// takeOver writes the key once more, where another call with the same lease has entered since this one. This call's client is about to be told that it holds, and the
-// end of the other call would delete the key. The other call loses nothing by this: its client has been told that it holds, or it takes over in its turn.
+// takeOver rewrites the key after another call with the same lease has enqueued. This call is about
+// to succeed, and the other call's cleanup would delete the key. The other call loses nothing: it
+// has already succeeded, or takes over later.
 func (c *contender) takeOver() {
 	request := func() *pb.TxnRequest {
 		put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: c.key, IgnoreValue: true, Lease: c.lease}}
@@ -283,7 +296,7 @@ func (c *contender) takeOver() {
 	})
 }
 
-// watchKeys has the call woken by a change, after revision seen, of its own key or of the key before it.
+// watchKeys wakes the call when its own key or its predecessor's changes after seenRev.
 func (c *contender) watchKeys(predecessorKey string, seenRev int64) {
 	hub := c.member.Watch()
 	if c.ownWatch == nil {
@@ -300,13 +313,14 @@ func (c *contender) watchKeys(predecessorKey string, seenRev int64) {
 	hub.Attach(c.predecessorWatch, seenRev+1)
 }
 
-// fail gives the place back, as far as that can be done, and ends the call.
+// fail leaves the queue as far as possible, and ends the call.
 func (c *contender) fail(err error) {
 	c.stopWatching()
 	c.cleanUp(func() { c.finish(nil, err) })
 }
 
-// cleanUp removes what only this call knows of: the lease, if that was granted for this call, or the key, if no other call has entered with the same lease since.
+// cleanUp removes state that only this call uses: the lease if it was granted for this call, or the
+// key if no other call has written it since.
 func (c *contender) cleanUp(done func()) {
 	switch {
 	case c.ownsLease:
@@ -325,8 +339,9 @@ func (c *contender) cleanUp(done func()) {
 
 var markCleanupRetried = mark.Rare("nobody knows whether a place in a queue was given back: the call tries again")
 
-// cleanUpWithRetry makes a request that removes something, and again while nobody knows whether it was applied and there is patience left. A member with much to do does not refuse it:
-// the place would stay for as long as the lease lives, and all others would wait behind it.
+// cleanUpWithRetry makes a cleanup request, and retries while its outcome is unknown and attempts
+// are left. An overloaded member does not refuse it, as the key would block the queue until its
+// lease expires.
 func cleanUpWithRetry[Req, Resp any](c *contender, u *Unary[Req, Resp], newRequest func() Req, done func()) {
 	Do(c.gate, exemptReplica{c.member}, c.caller, u, newRequest(), func(_ Resp, o *Outcome, err error) {
 		c.attemptsLeft--
@@ -344,7 +359,7 @@ func (c *contender) finish(h *pb.ResponseHeader, err error) {
 	c.respond(h, err)
 }
 
-// stopWatching has nothing wake the call any more.
+// stopWatching marks the call as finished, and detaches its watches.
 func (c *contender) stopWatching() {
 	c.finished = true
 	for _, i := range []*watch.Interest{c.ownWatch, c.predecessorWatch} {
@@ -355,5 +370,5 @@ func (c *contender) stopWatching() {
 	c.ownWatch, c.predecessorWatch = nil, nil
 }
 
-// sessionLeaseRequest asks for the lease of a call that has none. The member chooses its id.
+// sessionLeaseRequest requests a lease for a call that has none. The member chooses its id.
 func sessionLeaseRequest() *pb.LeaseGrantRequest { return &pb.LeaseGrantRequest{TTL: sessionTTL} }

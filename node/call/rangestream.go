@@ -12,37 +12,39 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// RangeStream reads one range in chunks of bounded size (KV.RangeStream), so that neither side needs memory for all of it. Put together, the
-// chunks are what Range answers.
+// RangeStream reads one range in chunks of bounded size (KV.RangeStream), so neither side needs
+// memory for all of it. Together, the chunks equal Range's response.
 //
-// No view is held between two chunks. In the order of keys each chunk is read from a new view, at the revision of the first chunk. So a client that is slow, or has
-// gone to sleep, pins nothing, and compaction frees what it must. The price is the same as etcd's: where the revision is compacted before the stream is through, the
-// stream ends with ErrGRPCCompacted, and the client begins again.
+// No view is held between chunks. In key order, each chunk is read from a new view, at the first
+// chunk's revision. A slow client thus pins nothing, and does not hold back compaction. As in etcd,
+// the stream fails with ErrGRPCCompacted if that revision is compacted, and the client must start
+// over.
 //
-// In any other order the whole range has to be looked at before the first key-value is known. That is done once, in the first view, as Range does it. Between chunks
-// a word is kept for each key-value that is left, and those key-values themselves, even when they are compacted. (To look at the range again for each chunk
-// would keep nothing, and take time by the square of what is stored.)
+// Any other order needs the whole range before the first key-value is known. It is read once, from
+// the first view, as Range does. The remaining key-values then stay in memory, with a word for
+// each, even if they are compacted. Rereading the range for each chunk would take quadratic time.
 //
-// Chunks are cut as etcd cuts them: ten keys first, then twice as many each time until a chunk has about MaxRequestBytes (see Limits.StreamKeys). Unlike etcd's, a chunk is never larger
-// than twice that, unless it is a single key-value. etcd streams in the order of keys only, and without revision filters.
+// Chunks are sized as in etcd: ten keys first, then doubling until a chunk has about
+// MaxRequestBytes (see Limits.StreamKeys). Unlike in etcd, only a single key-value can exceed twice
+// that size. etcd streams only in key order, and without revision filters.
 type RangeStream struct {
-	request   *pb.RangeRequest // the client's, with the revision that is read once that is known
-	next      pb.RangeRequest  // of the next chunk: the range of what is left, and how many keys
-	remaining int64            // keys that may yet be sent, -1: any number
+	request   *pb.RangeRequest // the client's; the first chunk fixes its revision
+	next      pb.RangeRequest  // the remaining range, and the next chunk's limit
+	remaining int64            // keys that may still be sent; -1 for no limit
 	sent      int64
-	headerRev int64 // revision of the header: the head's as the stream began; 0 before the first chunk
-	// sorted is what is left to send, in another order than that of keys.
+	headerRev int64 // the member's revision when the stream began; 0 before the first chunk
+	// sorted holds the unsent key-values if the order is not by key.
 	sorted       *statemachine.RangeResult
 	targetBytes  int
 	done         bool
 	first        Chunk // read with the view that the call waited for
-	firstPending bool  // first was not taken yet
+	firstPending bool  // Read has not returned first yet
 	repairWait   repairWait
-	reservation  *reservation // of the call that has opened the stream, or nil
+	reservation  *reservation // of the call that opened the stream, or nil
 }
 
-// OpenRangeStream begins a stream (KV.RangeStream): its answer has read the first chunk, and Read reads on. A learner refuses it, as etcd's does, also where it
-// is serializable.
+// OpenRangeStream starts a stream and reads its first chunk (KV.RangeStream). As in etcd, a learner
+// refuses it even if it is serializable.
 var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 	Method: pb.KV_RangeStream_FullMethodName,
 	Begin: func(_ Limits, r *pb.RangeRequest) (Step, error) {
@@ -63,8 +65,8 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 	},
 }
 
-// Read returns the next chunk: the one that OpenRangeStream has read, or one from the newest view at hand.
-// After ErrMemoryWait it can be called again.
+// Read returns the next chunk: first the one that OpenRangeStream read, then chunks from the newest
+// local view. It can be retried after ErrMemoryWait.
 func (s *RangeStream) Read(member Local) (Chunk, error) {
 	if s.firstPending {
 		c := s.first
@@ -83,16 +85,16 @@ func (s *RangeStream) Sent() {
 	}
 }
 
-// Await says whether an error of Read is about a damaged value that is to be waited for. After that
-// wait Read goes on. If not, the stream has ended.
+// Await returns the wait for a repair if Read failed on a damaged value. Read can continue after
+// that wait. Any other error ends the stream.
 func (s *RangeStream) Await(err error) (Need, bool) {
 	need, wait := s.repairWait.needFor(err)
 	s.done = !wait
 	return need, wait
 }
 
-// NewRangeStream checks the request and says what the view of the first chunk needs: Linearize, or Work
-// where the one at hand will do. Its errors are those of a Range.
+// NewRangeStream validates the request. It also returns the need for the first chunk's view:
+// Linearize, or Work if a local view suffices. Its errors are those of Range.
 func NewRangeStream(l Limits, r *pb.RangeRequest) (*RangeStream, Kind, error) {
 	if err := statemachine.CheckRange(r); err != nil {
 		return nil, Nothing, err
@@ -108,23 +110,24 @@ func NewRangeStream(l Limits, r *pb.RangeRequest) (*RangeStream, Kind, error) {
 	return s, readKind(r.GetSerializable()), nil
 }
 
-// inKeyOrder says that the answer comes in the order of keys.
+// inKeyOrder reports whether the response is in ascending key order.
 func (s *RangeStream) inKeyOrder() bool {
 	return s.request.GetSortTarget() == pb.RangeRequest_KEY && s.request.GetSortOrder() != pb.RangeRequest_DESCEND
 }
 
-// filtered says that revision filters leave out some of what is counted.
+// filtered reports whether the request has revision filters, which the count ignores.
 func (s *RangeStream) filtered() bool {
 	return s.next.MinModRevision != 0 || s.next.MaxModRevision != 0 || s.next.MinCreateRevision != 0 || s.next.MaxCreateRevision != 0
 }
 
-// Done says that there is no further chunk to read: the last one was read, or an error ended the stream.
+// Done reports whether the last chunk was read, or an error ended the stream.
 func (s *RangeStream) Done() bool { return s.done && !s.firstPending }
 
 var markStreamCompacted = mark.Rare("a range's revision is compacted while the range is being streamed")
 
-// Next makes the next chunk from v, the newest view of the member that answers. For the first chunk NewRangeStream says which way v is to be had. The chunk stays
-// valid after v is released. Errors are ErrGRPCCompacted and ErrGRPCFutureRev.
+// Next reads the next chunk from v, the member's newest view. For the first chunk, v must meet the
+// need from NewRangeStream. The chunk stays valid after v is released. Errors include
+// ErrGRPCCompacted and ErrGRPCFutureRev.
 func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 	if s.done {
 		panic("call: a chunk was asked for after the last one")
@@ -154,7 +157,7 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 	}
 }
 
-// readInKeyOrder reads the next chunk in the order of keys.
+// readInKeyOrder reads the next chunk of an unsorted stream.
 func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	part, err := v.RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {
@@ -180,7 +183,7 @@ func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	}
 	c := Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sent, More: part.More}
 	switch {
-	case s.filtered(): // the filters do not count
+	case s.filtered(): // the count ignores the filters
 		c.Count, err = s.count(v, s.request.Key)
 	case part.More:
 		c.Count, err = s.count(v, s.next.Key)
@@ -192,7 +195,7 @@ func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	return c, nil
 }
 
-// readSorted takes the next chunk off the sorted range, which the first one finds.
+// readSorted takes the next chunk from the sorted range, which the first call reads.
 func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
@@ -200,7 +203,7 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 			err = s.reservation.reserveRange(all, false, false)
 		}
 		if err == nil {
-			err = all.Load() // the next chunks come when the view is gone
+			err = all.Load() // later chunks outlive the view
 		}
 		if err != nil {
 			return Chunk{}, err
@@ -215,7 +218,7 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	return Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sorted.Count, More: s.sorted.More}, nil
 }
 
-// count is the number of keys in the range from a key on.
+// count returns the number of keys in the range, starting at from.
 func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
 	res, err := v.Range(&pb.RangeRequest{Key: from, RangeEnd: s.request.RangeEnd, Revision: s.request.Revision, CountOnly: true})
 	if err != nil {
@@ -224,7 +227,7 @@ func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
 	return res.Count, nil
 }
 
-// growLimit sets the limit of the next chunk by the last one, of n keys in size bytes.
+// growLimit sets the next chunk's limit after a chunk of n keys and size bytes.
 func (s *RangeStream) growLimit(n int64, size int) {
 	if size < s.targetBytes/2 {
 		n *= 2
@@ -235,18 +238,18 @@ func (s *RangeStream) growLimit(n int64, size int) {
 	}
 }
 
-// Chunk is one piece of a stream's answer.
+// Chunk is one response of a RangeStream.
 type Chunk struct {
-	// Result is the chunk's key-values; its own numbers are of no use. Nil where only a count was asked for.
+	// Result has the chunk's key-values; ignore its counts. It is nil for a count-only request.
 	Result *statemachine.RangeResult
-	// Last says that the stream ends with this chunk. Only the last chunk has the fields that follow.
+	// Last marks the final chunk. Only that one sets the following fields.
 	Last     bool
 	Revision int64 // of the header
 	Count    int64 // keys in the whole range
-	More     bool  // the request's limit cut something off
+	More     bool  // the request's limit truncated the range
 }
 
-// Response is the chunk as the API's message; st is the answering member's.
+// Response returns the chunk as a protobuf message. st is the member's status.
 func (c *Chunk) Response(st node.Status) *pb.RangeStreamResponse {
 	resp := &pb.RangeResponse{}
 	if c.Result != nil {
@@ -266,8 +269,8 @@ const (
 	fieldCount         = 4
 )
 
-// Around is what stands before and after the key-values (RangeResult.AppendKVs) in the encoded RangeStreamResponse, so that a door can write the
-// stored bytes out as they are.
+// Around returns the bytes before and after the key-values (RangeResult.AppendKVs) in the encoded
+// RangeStreamResponse, so a transport can write the stored bytes directly.
 func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	kvs := 0
 	if c.Result != nil {
@@ -286,7 +289,7 @@ func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	return before, after
 }
 
-// Append appends the chunk as an encoded RangeStreamResponse, from the bytes that are stored, without making a message.
+// Append appends the chunk as an encoded RangeStreamResponse, directly from the stored bytes.
 func (c *Chunk) Append(dst []byte, st node.Status) []byte {
 	before, after := c.Around(st)
 	dst = append(dst, before...)
@@ -296,7 +299,7 @@ func (c *Chunk) Append(dst []byte, st node.Status) []byte {
 	return append(dst, after...)
 }
 
-// Size bounds what Append appends, in bytes.
+// Size returns an upper bound on the bytes that Append appends.
 func (c *Chunk) Size() int {
 	n := 128 // tags, lengths, header, count
 	if c.Result != nil {

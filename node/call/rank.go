@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Client is whom a call is charged to: the user, or whom the certificate names, or else the address.
-// The gate finds the user. Until then it is one of the others.
+// Client returns the account that a call is charged to: the token's user, the certificate's name,
+// or the address. Before authentication it is one of the last two.
 func (c *Caller) Client() string {
 	if c.User != "" {
 		return c.User
@@ -16,37 +16,36 @@ func (c *Caller) Client() string {
 	return c.Address
 }
 
-// rank is that of what a call that waits for others asks of its member by itself.
+// rank returns the Rank of the reads that a lock or election call makes directly.
 func (c *Caller) rank() node.Rank { return node.Rank{Client: c.Client(), Address: c.Address} }
 
-// isAuthenticatedRoot says that it is the user root who calls, and has proved it: an operator, who may have
-// come to mend something.
+// isAuthenticatedRoot reports whether the caller is root, and so may be an operator repairing the
+// cluster.
 func (c *Caller) isAuthenticatedRoot(member Local) bool {
 	if c.User != statemachine.RootName {
 		return false
 	}
 	v := member.AcquireView()
 	defer v.Release()
-	on, _ := v.Auth() // while it is off, a certificate may say so of anybody
+	on, _ := v.Auth() // while it is off, any certificate may claim to be root
 	return on
 }
 
-// alwaysPriority is Unary.Mends of the calls that always do.
+// alwaysPriority is a Unary.Mends that accepts all requests.
 func alwaysPriority[Req any](Req) bool { return true }
 
-// isHealthCheck says whether a range is etcdctl's question whether a member is healthy: it asks for
-// the key of that name, and does not care whether there is one.
+// isHealthCheck reports whether r is etcdctl's health check, which reads the key "health".
 func isHealthCheck(r *pb.RangeRequest) bool {
 	return string(r.GetKey()) == "health" && len(r.GetRangeEnd()) == 0
 }
 
-// rank says where the call stands among others.
+// rank returns the call's scheduling rank.
 func (p *Pending[Req, Resp]) rank() node.Rank {
 	rank := node.Rank{Client: p.caller.Client(), Address: p.caller.Address, First: p.priority}
-	// Who logs in, or asks about members, needs no source that may be gone.
+	// Logins and membership queries must not depend on a shadow's source, which may be gone.
 	rank.Local = p.need.Kind == Linearize &&
 		(p.stage != admitted || p.method.scopeOf(p.request) != scopeData)
-	if !p.raisingAlarm { // the alarm is not the client's to give up
+	if !p.raisingAlarm { // the client must not cancel the alarm
 		rank.Patience = p.caller.Patience
 	}
 	return rank

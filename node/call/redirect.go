@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// Timed is what a Caller's Patience implements if it knows the client's deadline.
+// Timed is implemented by a Caller's Patience that knows the client's deadline.
 type Timed interface {
 	// TimeLeft returns the time until the deadline, or 0 if there is none.
 	TimeLeft() time.Duration
@@ -75,7 +75,7 @@ func (p *Pending[Req, Resp]) timeLeft() time.Duration {
 	return 0
 }
 
-// affectedBy reports whether the call needs what the member lacks.
+// affectedBy reports whether cause would delay or mislead the call.
 func (p *Pending[Req, Resp]) affectedBy(cause node.HealthCause) bool {
 	kind := p.step.Kind
 	switch {

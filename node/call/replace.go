@@ -14,18 +14,19 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Replacement is what a member asks for whose data is lost or damaged: that a new member takes its place.
+// Replacement is the request of a member with lost or damaged data to be replaced by a new member.
 type Replacement struct {
-	// Old is the member that can't come back. Its id is never used again.
+	// Old is the member to replace. Its id is never reused.
 	Old port.MemberID
-	// PeerURLs are where the new member will be reached: most often where the old one was.
+	// PeerURLs are the new member's, usually the same as the old one's.
 	PeerURLs []string
-	// Again says that this was asked before, and that the outcome is unknown. Else a member that is gone already was removed by somebody else, and is not let in again.
+	// Again marks a retry after an unknown outcome. Without it, a missing member counts as
+	// deliberately removed, and is not replaced.
 	Again bool
 	// Strict is Limits.StrictReconfig.
 	Strict bool
-	// Recorded asks for the repair of format 13, which needs no Again. The fields below are part
-	// of it.
+	// Recorded requests the repair of format 13, which needs no Again. The fields below are part of
+	// it.
 	Recorded bool
 	// HasData reports that the old member's disk may hold entries of the history History.
 	HasData bool
@@ -38,17 +39,17 @@ var ErrOtherHistory = errors.New("this member's data and the cluster's are of di
 // ErrNoRepairRecords refuses Replacement.Recorded in a cluster before format 13.
 var ErrNoRepairRecords = errors.New("the cluster's format version does not record repairs")
 
-// ErrUntouched ends the text of a refusal that has certainly changed nothing. Who asks again after
-// it does so as for the first time.
+// ErrUntouched ends the text of a refusal that has certainly changed nothing. A retry after it does
+// not count for Replacement.Again.
 var ErrUntouched = errors.New("no member was removed")
 
-// ErrRemovedBefore refuses to replace a member that was removed from its cluster: somebody did not want it there any more.
+// ErrRemovedBefore refuses to replace a member that was deliberately removed from its cluster.
 var ErrRemovedBefore = errors.New("this member was removed from its cluster before its data was found to be lost")
 
-// Replace gives a new member the place of one that cannot come back. The old member itself asks for
-// that, over the peer network. A repeated request has no further effect.
+// Replace replaces a member that has lost its data. The old member itself requests it, over the
+// peer network. A repeated request has no further effect.
 //
-// It is called in one of m's turns, and done is called in the same turn or in a later one.
+// Replace runs on the event loop, and calls done in the same turn or a later one.
 func Replace(m Replica, r Replacement, done func(error)) {
 	m.Linearize(node.Rank{First: true, Local: true}, func(v *statemachine.View, err error) {
 		if err != nil {

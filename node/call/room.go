@@ -9,15 +9,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// overQuota says whether there is no room for so many bytes under the quota. A quota of 0 or less is none.
+// overQuota reports whether cost more bytes would reach the quota. A quota of 0 or less is
+// unlimited.
 func (g *Gate) overQuota(cost int64, v *statemachine.View) bool {
 	total, _ := v.Sizes()
 	return g.Limits.QuotaBytes > 0 && cost > 0 && total+cost >= g.Limits.QuotaBytes
 }
 
-// quotaReserve is what may be stored beyond the quota, in bytes, by requests that the alarm lets
-// through. That lasts for the heartbeats of a full Kubernetes cluster until it compacts. What
-// deletions take is not bounded.
+// quotaReserve returns the bytes that requests exempt from the alarm may store beyond the quota.
+// That covers the heartbeats of a full Kubernetes cluster until it compacts. Deletions are not
+// limited.
 func (l *Limits) quotaReserve() int64 {
 	return min(max(l.QuotaBytes/10, 4<<20), l.QuotaBytes/4)
 }
@@ -28,16 +29,15 @@ var (
 	markExemptFromAlarm = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
 )
 
-// checkQuota is the last stage of admission. It judges a request that is about to be proposed, by the
-// member's own state. So the quota is approximate, as etcd's is.
+// checkQuota is the last stage of admission. It checks a proposal against the local state, so the
+// quota is approximate, as in etcd.
 //
-// Where the quota is used up, the alarm for space comes first: raise is to be proposed in place of
-// the request. From then on the whole cluster stores nothing new, until there is room and the alarm
-// is ended, by the member itself (node.Config.AlarmQuota) or by an operator. What may be stored all
-// the same goes on to the log, which has the last word (statemachine/reserve.go). The rest is
-// refused here: it would take room in the log.
+// If the quota is exceeded, it returns a NOSPACE alarm to propose instead of the request. The
+// cluster then stores nothing new until space is freed and the alarm is cleared, by the member
+// (node.Config.AlarmQuota) or an operator. Exempt requests are still proposed, and finally checked
+// on apply (statemachine/reserve.go). Others are refused here, as they would take space in the log.
 //
-// The caller may make the request: else anybody could raise the alarm.
+// The caller must be authorized first, or any client could raise the alarm.
 func (p *Pending[Req, Resp]) checkQuota(
 	linearized *statemachine.View,
 ) (alarm *pb.InternalRaftRequest, _ error) {
@@ -72,20 +72,20 @@ func (p *Pending[Req, Resp]) checkQuota(
 		return nil, rpctypes.ErrGRPCNoSpace
 	}
 	markNoSpaceLocally.Hit()
-	p.need.Kind = Linearize // this member may not know yet what has made room
+	p.need.Kind = Linearize // a newer state may have free space
 	return nil, nil
 }
 
 var markNoSpaceLocally = mark.New("a request that there is no room for waits for a newer state to say so")
 
-// continueAfterAlarm takes what came of an alarm that was proposed in place of the request. It says whether
-// the call goes on all the same.
+// continueAfterAlarm handles the result of an alarm proposed instead of the request. It reports
+// whether the request is proposed anyway.
 func (p *Pending[Req, Resp]) continueAfterAlarm(r *Result) bool {
 	if r.Err != nil {
 		p.gate.warn("failed to raise the alarm", "error", r.Err)
 		if r.Applied.Index != 0 {
-			// The alarm was refused, and not the request: of entries in the oldest format nobody knows that
-			// a member asks. Clients may safely try again.
+			// The alarm was refused, not the request: entries in the oldest format cannot identify
+			// a member as their caller. Clients may safely retry.
 			*r = Result{Err: node.ErrElsewhere}
 		}
 		return false
@@ -97,19 +97,18 @@ func (p *Pending[Req, Resp]) continueAfterAlarm(r *Result) bool {
 		return false
 	}
 	markExemptFromAlarm.Hit()
-	p.priority = p.caller.isAuthenticatedRoot(p.member) // the alarm went first
+	p.priority = p.caller.isAuthenticatedRoot(p.member) // drop the alarm's priority
 	p.route(nil)
 	return true
 }
 
-// What a stored key costs beside its own bytes and those of its value, and what a lease costs, in
-// bytes, as etcd estimates it.
+// etcd's estimates, in bytes, of a stored key's overhead and of a lease.
 const (
 	keyOverhead = 256
 	leaseCost   = 64
 )
 
-// storageCost estimates what a request will store, in bytes; 0: nothing.
+// storageCost estimates the bytes that a request will store.
 func storageCost(r *pb.InternalRaftRequest) int64 {
 	switch {
 	case r.Put != nil:
@@ -124,7 +123,7 @@ func storageCost(r *pb.InternalRaftRequest) int64 {
 
 func putCost(r *pb.PutRequest) int64 { return keyOverhead + int64(len(r.GetKey())+len(r.GetValue())) }
 
-// txnCost is that of the branch that would store more.
+// txnCost returns the cost of the more expensive branch.
 func txnCost(r *pb.TxnRequest) int64 {
 	branch := func(ops []*pb.RequestOp) (sum int64) {
 		for _, op := range ops {

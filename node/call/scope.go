@@ -2,8 +2,8 @@ package call
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// scope is what a call touches. It decides whether a member with a corrupt or incomplete state
-// serves the call.
+// scope classifies the state that a call touches. It decides whether a member with a corrupt or
+// incomplete state serves the call.
 type scope uint8
 
 const (

@@ -11,11 +11,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// defaultSnapshotBytes is how much of a backup an answer holds: with what is around it, as much as gRPC's buffers of 32 KiB hold. For a byte more, it takes one of 1 MiB.
+// defaultSnapshotBytes makes an encoded response just fit gRPC's 32 KiB buffers. A larger one would
+// take a 1 MiB buffer.
 const defaultSnapshotBytes = 32<<10 - 256
 
-// OpenSnapshot begins a backup of all that is stored, as this member knows it (Maintenance.Snapshot). Its answer reads on, and must be closed. A learner serves it, and so does a member without a
-// leader. Finish visits all that is stored: run it off the member.
+// OpenSnapshot starts a backup of this member's whole state (Maintenance.Snapshot). The returned
+// Snapshot must be closed. Learners and members without a leader serve it. Finish scans the whole
+// store, so run it outside the event loop.
 var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Method:   pb.Maintenance_Snapshot_FullMethodName,
 	Learners: func(*pb.SnapshotRequest) bool { return true },
@@ -35,21 +37,22 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	},
 }
 
-// Snapshot is a backup that is on its way to a client. It is made as the client takes it, from one view, which stays pinned until the end. So a client that is slow keeps history in memory that is
-// compacted meanwhile, and delays nobody.
+// Snapshot is a backup being streamed to a client. It is generated on demand from one view, which
+// stays pinned until the end. A slow client thus keeps compacted revisions in memory, but delays no
+// other call.
 type Snapshot struct {
-	view       *statemachine.View // nil: given back
+	view       *statemachine.View // nil once released
 	version    string
 	writer     *backup.Writer
-	chunkBytes int // bytes of a piece
+	chunkBytes int
 	repairWait repairWait
 }
 
-// Err says why a backup has ended too early: a value can't be read.
+// Err returns the error that ended the backup early: an unreadable value.
 func (s *Snapshot) Err() error { return s.writer.Err() }
 
-// Await is called when Next has returned nil. It says whether a damaged value is to be waited for.
-// After that wait Next goes on. If not, the backup has ended, and Err says how.
+// Await is called after Next returns nil. If a damaged value was the cause, it returns the wait for
+// the repair, after which Next continues. Otherwise the backup has ended: see Err.
 func (s *Snapshot) Await() (Need, bool) {
 	need, wait := s.repairWait.needFor(s.Err())
 	if wait {
@@ -60,8 +63,9 @@ func (s *Snapshot) Await() (Need, bool) {
 	return need, wait
 }
 
-// Next returns the next piece, which is valid until the following call; nil after the last, and at
-// a damaged value: see Await. The last one is the SHA-256 of all others. It may wait for the disk.
+// Next returns the next chunk, which is valid until the following call. It returns nil at the end,
+// or at a damaged value: see Await. The last chunk is the SHA-256 of all others. Next may wait for
+// the disk.
 func (s *Snapshot) Next() *pb.SnapshotResponse {
 	if s.view == nil {
 		return nil
@@ -76,10 +80,10 @@ func (s *Snapshot) Next() *pb.SnapshotResponse {
 	return &pb.SnapshotResponse{RemainingBytes: uint64(s.writer.Remaining()), Blob: blob, Version: s.version}
 }
 
-// Revision is that of the state that the backup is of.
+// Revision returns the revision of the backup.
 func (s *Snapshot) Revision() int64 { return s.view.Revision() }
 
-// Close gives the view back. It may be called again.
+// Close releases the view. It is idempotent.
 func (s *Snapshot) Close() {
 	if s.view != nil {
 		s.view.Release()

@@ -1,8 +1,7 @@
 package call
 
-// Do makes one of the calls that a lock or an election is made of. It begins in one of the member's
-// turns and goes on in turns. done is called once, in one of them: in this very one if the call is
-// refused at once. The outcome is valid until done returns.
+// Do makes a nested call of a lock or an election, on the event loop. It calls done once there,
+// before it returns if the call is refused at once. The outcome is valid until done returns.
 func Do[Req, Resp any](g *Gate, m Replica, caller Caller, u *Unary[Req, Resp], r Req, done func(Resp, *Outcome, error)) {
 	var p Pending[Req, Resp]
 	var question *Question

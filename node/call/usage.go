@@ -12,15 +12,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// How many items an answer has if the request does not say it, and at most.
+// Default and maximum numbers of items in a response.
 const (
 	defaultParts, maxParts             = 100, 1000
 	defaultLargestKeys, maxLargestKeys = 10, 1000
 	defaultFoundKeys, maxFoundKeys     = 100, 1000
 )
 
-// Usage tells what takes space below a prefix (Inspect.Usage), by what the member that is asked knows:
-// it answers where no leader is known, too.
+// Usage reports the space used under a prefix (Inspect.Usage). It reads local state, so it needs no
+// leader.
 var Usage = Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
 	Method: inspectpb.Inspect_Usage_FullMethodName, Learners: servedByLearners[*inspectpb.UsageRequest],
 	Begin: func(_ Limits, r *inspectpb.UsageRequest) (Step, error) {
@@ -32,7 +32,7 @@ var Usage = Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
 func finishUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
 	amount := func(a *statemachine.Amount) *inspectpb.Amount {
 		result := &inspectpb.Amount{Keys: a.Keys, LiveBytes: a.Live, HistoryBytes: a.History}
-		if o.Status.Lately.For > 0 { // else nothing is known to be recent
+		if o.Status.Lately.For > 0 { // otherwise no write is known to be recent
 			result.RecentWrites = a.Recent
 		}
 		return result
@@ -54,8 +54,8 @@ func finishUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*
 	return resp, nil
 }
 
-// PrepareUsage adds up the sizes of all keys if the next Usage would else take long: see
-// View.UsageOutdated. A member does so now and then, outside of its turns.
+// PrepareUsage precomputes the sizes of all keys if the next Usage would be slow: see
+// View.UsageOutdated. A member calls it periodically, outside the event loop.
 func PrepareUsage(v *statemachine.View, s node.Status, shouldContinue statemachine.GoOn) {
 	if q := usageQuery(nil, s); v.UsageOutdated(q.Since) {
 		v.Usage(v.Access(statemachine.Itself), q, shouldContinue)
@@ -74,10 +74,10 @@ func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQue
 	return q
 }
 
-// servedByLearners says that learners serve a call, too.
+// servedByLearners is a Unary.Learners that accepts all requests.
 func servedByLearners[Req any](Req) bool { return true }
 
-// requireKnownUser refuses who is no user. What the others are told depends on what they may read.
+// requireKnownUser requires an authenticated user. The response is filtered by read permission.
 func requireKnownUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
 
 func checkNonNegative(limits ...int32) error {
@@ -89,7 +89,7 @@ func checkNonNegative(limits ...int32) error {
 	return nil
 }
 
-// clampLimit is how many items an answer has, where so many were asked for.
+// clampLimit returns the requested limit or its default, up to maxLimit.
 func clampLimit(requested int32, defaultLimit, maxLimit int) int {
 	return min(cmp.Or(int(requested), defaultLimit), maxLimit)
 }

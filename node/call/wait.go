@@ -1,12 +1,12 @@
 package call
 
-// Wait is what a call waits for, and who is told of its end. It is for a door that begins many calls
-// at a time, and has no goroutine for each.
+// Wait pairs a call's need with the receiver of its result. It lets a server submit many calls at
+// once, without a goroutine for each.
 type Wait struct {
 	Need Need
-	// For is told once, in one of the member's turns, or at once where the member has ended.
+	// For is notified once: on the event loop, or at once if the member has stopped.
 	For Waiter
 }
 
-// Waiter is told what came of a wait. It must not block.
+// Waiter receives the result of a Wait. It must not block.
 type Waiter interface{ Resumed(Result) }

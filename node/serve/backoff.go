@@ -16,8 +16,8 @@ func (c *Call) TimeLeft() time.Duration {
 	return 0
 }
 
-// redirectTable holds, by digest, the recent attempts of calls at an unhealthy member. A collision only
-// makes a first attempt count as a later one.
+// redirectTable holds, by digest, the recent attempts of calls at an unhealthy member. A collision
+// only makes a first attempt count as a later one.
 type redirectTable [4096]struct {
 	attempts int
 	expires  port.Instant
@@ -31,13 +31,13 @@ const (
 	slowAttempts = 6
 )
 
-// backoff returns when the call goes on, and the error that ends it then. Without an error it is
-// judged again. A first attempt is redirected at once, so a client with a healthy endpoint loses
-// only a round trip.
+// backoff returns how long to delay the call, and the error that then ends it. Without an error,
+// the health check is repeated. A first attempt is redirected at once, so a client with a healthy
+// endpoint loses only a round trip.
 //
-// A call that keeps coming back has no such endpoint. A member that would be in time then serves
-// it. Another one delays it: clientv3 makes 100 attempts, nearly without a pause, and they must last
-// until its deadline, as a waiting call would have.
+// A call that keeps coming back has no such endpoint. A member that can meet the deadline then
+// serves it. Any other delays it: clientv3 makes 100 attempts, nearly without a pause, and they
+// must last until its deadline, as a waiting call would.
 func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	carrier := c.carrier
 	now := carrier.Host.Now()

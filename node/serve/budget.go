@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Share says what memory is used for. All shares draw from one pool.
+// Share is a category of memory use. All shares draw from one pool.
 type Share uint8
 
 // Shares of a budget.
@@ -36,8 +36,8 @@ type BudgetConfig struct {
 	// StallTimeout is how long a client may hold memory without progress while other calls wait for
 	// it; 5 s if 0.
 	StallTimeout time.Duration
-	// Fits measures whether the process has room for memory that the pool does not cover: a new
-	// stream or, without SetCeiling, an oversized response. Nil means yes.
+	// Fits reports whether the process has free memory beyond the pool: for a new stream or,
+	// without SetCeiling, an oversized response. Nil means yes.
 	Fits func(bytes int64) bool
 	// Log, unless nil, reports refusals.
 	Log port.Logger
@@ -54,22 +54,22 @@ type Budget struct {
 	size, ceiling, streams atomic.Int64
 	// used is the sum of held, without the reserve.
 	used atomic.Int64
-	// excess is what an oversized response takes beyond its charge.
+	// excess is the memory that an oversized response takes beyond its charge.
 	excess atomic.Int64
 	held   [reserve + 1][Buffers + 1]atomic.Int64
-	// waiting counts queued slots. It rises before used is read, and a release lowers used before
+	// waiting counts queued claims. It rises before used is read, and a release lowers used before
 	// it reads waiting, so no wakeup is lost.
 	waiting atomic.Int64
 	nextLog atomic.Int64 // a port.Instant
 
-	// The host's lock guards the rest, and all slots and lanes.
-	queues     map[queueKey]*claimQueue // looked up, never ranged
-	roundRobin [work + 1]list.List      // of the lanes with a queue
-	stalled    list.List                // of slots, the longest stalled first
-	timerArmed bool                     // a timer will look at stalled
+	// The host's lock guards the rest, and every claimState and claimQueue.
+	queues     map[queueKey]*claimQueue // never iterated
+	roundRobin [work + 1]list.List      // of the queues with waiters
+	stalled    list.List                // of *claimState, the longest stalled first
+	timerArmed bool                     // a timer will check stalled
 }
 
-// NewBudget returns a budget of which nothing is reserved.
+// NewBudget returns a budget with nothing reserved.
 func NewBudget(c BudgetConfig) *Budget {
 	c.Small = cmp.Or(c.Small, 64<<10)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 5*time.Second)
@@ -78,7 +78,7 @@ func NewBudget(c BudgetConfig) *Budget {
 	return b
 }
 
-// Resize changes the size. What is reserved beyond it stays so until it is released.
+// Resize changes the size. Existing reservations stay until they are released.
 func (b *Budget) Resize(bytes int64) {
 	if b.size.Swap(bytes) != bytes {
 		b.update(func() {})
@@ -124,7 +124,7 @@ func (b *Budget) Waiting() (all []Queue) {
 // warnInterval limits the rate of warnings.
 const warnInterval = 10 * time.Second
 
-// Refuse counts a refusal for lack of so many bytes, and logs it: the client's error may not name
+// Refuse counts and logs a request refused for lack of memory, as the client's error may not name
 // the cause.
 func (b *Budget) Refuse(client string, bytes int64) {
 	markRequestRefused.Hit()
@@ -139,14 +139,14 @@ func (b *Budget) Refuse(client string, bytes int64) {
 	}
 }
 
-// Mode says what Reserve does if memory is short.
+// Mode selects the behavior of Reserve when memory is short.
 type Mode uint8
 
 // Modes of a Claim.
 const (
-	// IfSpare fails unless the pool has plenty of room. It is for optional memory.
+	// IfSpare fails unless much of the pool is free. It is for optional memory.
 	IfSpare Mode = iota
-	// NoWait fails instead of waiting. It is for what is in memory already.
+	// NoWait fails instead of waiting. It is for memory that is already allocated.
 	NoWait
 	// Exempt is NoWait without the limit per client.
 	Exempt
@@ -156,15 +156,15 @@ const (
 	WaitFirst
 )
 
-// Claim asks for memory.
+// Claim is a request for memory.
 type Claim struct {
 	Share Share
 	Bytes int64
 	Mode  Mode
-	// Client is whose turn the claim takes.
+	// Client is the account for round-robin scheduling.
 	Client string
 	Owner  Owner
-	// Upload marks a request that has yet to be received. Its call may wait again while it holds this.
+	// Upload marks a request that is not yet received. Its call may wait again while it holds this.
 	Upload bool
 }
 
@@ -172,7 +172,7 @@ type Claim struct {
 type Owner interface {
 	// Wake reports that a claim which had to wait is granted.
 	Wake()
-	// Evict asks the owner to end its stalled transfer, and to release the memory.
+	// Evict requests that the owner end its stalled transfer, and release the memory.
 	Evict()
 }
 
@@ -208,21 +208,21 @@ func (b *Budget) RequestClaim(size int64) Claim {
 // messages to two followers, and the store.
 const writeCopies = 5
 
-// isPrepaid reports whether a response, or the copies of a request, are part of RequestClaim.
+// isPrepaid reports whether RequestClaim covers a response of this size, or a request's copies.
 func (b *Budget) isPrepaid(size int64) bool { return size <= b.config.Small/prepaidDivisor }
 
-// Parts of BudgetConfig.Small.
+// Divisors of BudgetConfig.Small.
 const (
-	// callStateDivisor is the state of a call. That includes a response of up to prepaidDivisor, which therefore
-	// never waits.
+	// callStateDivisor gives the size of a call's state. That includes a response of up to
+	// Small/prepaidDivisor, which therefore never waits.
 	callStateDivisor, prepaidDivisor = 32, 64
-	// progressDivisor is how much a transfer must move to restart its stall timeout.
+	// progressDivisor gives the bytes that a transfer must move to restart its stall timeout.
 	progressDivisor = 4
-	// streamDivisor is about what a stream and its connection take.
+	// streamDivisor gives the approximate memory of a stream and its connection.
 	streamDivisor = 4
 )
 
-// fits reports whether the process has room for so many bytes of calls, which may exceed the pool.
+// fits reports whether the process can hold this many bytes for calls, even beyond the pool.
 func (b *Budget) fits(bytes int64) bool {
 	if ceiling := b.ceiling.Load(); ceiling > 0 || bytes <= b.size.Load() {
 		return bytes <= max(ceiling, b.size.Load())

@@ -13,71 +13,71 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Call is one call on its way: see Carrier.Open.
+// Call is one call in progress: see Carrier.Open.
 type Call struct {
 	carrier *Carrier
 	link    Link
 	caller  call.Caller
-	// client is whose turn long work takes: the user, once the gate has found it.
+	// client is the account for permits and memory: the user, once authenticated.
 	client string
 
-	// wakeups counts the reasons to run that were not looked at. Who raises it from 0 has the call
-	// run, and until it is 0 again nobody else does. All fields below belong to who runs it.
+	// wakeups counts unhandled wakeups. The goroutine that raises it from 0 schedules the call, and
+	// no other does until it is 0 again. The non-atomic fields below belong to the call's runner.
 	wakeups atomic.Int64
-	// endErr is why this side has ended the call.
+	// endErr is the error passed to End.
 	endErr atomic.Pointer[error]
 
-	job     job // nil: the call is over
+	job     job // nil once the call has finished
 	jobPool Pool
-	// offloaded says that the call runs aside, or will when it is woken.
+	// offloaded is set if the call runs through Host.Aside, or will when it is woken.
 	offloaded bool
-	// effort is that of what the call does now. It is Brief while the call waits for its member.
+	// effort is that of the current work. It is Brief while the call waits for its member.
 	effort call.Effort
 	// inBurst keeps a permit through the brief steps between two requests.
 	inBurst bool
-	// hasEffect reports that the call may have changed something, so its response is never dropped.
+	// hasEffect is set if the call may have changed state, so its response is never dropped.
 	hasEffect bool
 	// stalled reports that the call holds memory while it waits for its client. See Evict.
 	stalled bool
 	evicted atomic.Bool
 	permit  permit
 	memory  callMemory
-	// sending: the link has an answer that is not sent yet. last: the job has no more to do.
+	// sending is set while the link has an unsent response, and jobDone after the last step.
 	sending, jobDone bool
 	isWrite          bool // see Writes
-	// waits is what the member is to be asked, once the call has stopped.
+	// waits are submitted to the member once the call has paused.
 	waits    []call.Wait
 	waitsBuf [1]call.Wait
 }
 
-// job is what a kind of call does.
+// job is a call's handler.
 type job interface {
-	// step does a bounded piece of work. It is not called while an answer is being sent.
+	// step does a bounded piece of work. It is not called while a response is being sent.
 	step(c *Call) (stepResult, error)
-	// interruptError is what the client is told whose patience has ended.
+	// interruptError returns the error for a client that cancelled or timed out.
 	interruptError(c *Call, cause error) error
-	// release gives back all that the job holds, wherever it has stopped.
+	// release releases all of the job's resources, in any state.
 	release(c *Call)
 }
 
-// stepResult is what follows a step.
+// stepResult is the action that follows a step.
 type stepResult uint8
 
 const (
-	// stepContinue: another step.
+	// stepContinue takes another step.
 	stepContinue stepResult = iota
-	// stepPause: the call waits until it is woken.
+	// stepPause waits until the call is woken.
 	stepPause
-	// stepDone: the call ends, once its last answer is sent.
+	// stepDone ends the call once its last response is sent.
 	stepDone
 )
 
-// ErrBug is what a client is told whose call has met a bug. The member's state is not touched: it
-// changes in turns only.
+// ErrBug is returned for a call that panicked. The member's state is intact, as only the event loop
+// changes it.
 var ErrBug = status.Error(codes.Internal, "detcd: internal error while handling this request; "+
 	"please report the panic in the server log")
 
-// Wake has the call look at what it waits for. It does not block, and may come at any time.
+// Wake schedules the call to recheck its wait. It does not block, and may be called at any time.
 func (c *Call) Wake() {
 	switch {
 	case c.wakeups.Add(1) > 1:
@@ -88,7 +88,7 @@ func (c *Call) Wake() {
 	}
 }
 
-// End ends the call with an error, once the message is sent that it has begun.
+// End ends the call with an error, once the current message is sent.
 func (c *Call) End(reason error) {
 	c.endErr.CompareAndSwap(nil, &reason)
 	c.Wake()
@@ -102,18 +102,18 @@ func (c *Call) Ended() error {
 	return c.link.Ended()
 }
 
-// Writes says that the call has come as far as its proposal. It is for who runs the call.
+// Writes reports whether the call has reached its proposal. Only the call's runner may use it.
 func (c *Call) Writes() bool { return c.isWrite }
 
-// Run moves the call on until it has to wait. It is for Link.Soon and Host.Aside.
+// Run advances the call until it must wait. It is for Link.Soon and Host.Aside.
 func (c *Call) Run() {
 	if waits := c.run(nil); len(waits) > 0 {
 		c.carrier.Member.Ask(waits)
 	}
 }
 
-// run is Run, but appends what the member is to be asked. To ask may mean to take its turn, and
-// nobody should wait for this call meanwhile.
+// run is like Run, but appends the waits instead of submitting them. Submitting may run a turn of
+// the event loop, which must not hold up this call.
 func (c *Call) run(waits []call.Wait) []call.Wait {
 	for {
 		wakeups, wasOffloaded := c.wakeups.Load(), c.offloaded
@@ -127,13 +127,13 @@ func (c *Call) run(waits []call.Wait) []call.Wait {
 			c.link.Flush()
 		}
 		if c.job == nil {
-			return waits // wakes stays above 0, so nobody runs it again
+			return waits // wakeups stays above 0, so the call never runs again
 		}
 		if c.offloaded && !wasOffloaded {
 			c.carrier.Host.Aside(c)
 			return waits
 		}
-		// Invariant: a call that waits has no place. It may be in the queue for one.
+		// Invariant: a waiting call holds no permit. It may be queued for one.
 		if !c.permit.queued {
 			c.permit.release()
 		}
@@ -146,7 +146,7 @@ func (c *Call) run(waits []call.Wait) []call.Wait {
 	}
 }
 
-// advanceSafely is move. A bug in it costs this call, and no more.
+// advanceSafely calls advance. A panic fails only this call.
 func (c *Call) advanceSafely() (done bool, err error) {
 	defer func() {
 		if value := recover(); value != nil {
@@ -157,12 +157,12 @@ func (c *Call) advanceSafely() (done bool, err error) {
 	return c.advance()
 }
 
-// maxInlineSteps is how many brief steps a call takes in a row before it goes aside.
+// maxInlineSteps is how many consecutive brief steps a call takes before it is offloaded.
 const maxInlineSteps = 256
 
 var markInterrupted = mark.New("a call ends while its answer is being sent, or it waits for its turn")
 
-// advance takes steps until the call is over, has to wait, or has to go aside.
+// advance takes steps until the call finishes, must wait, or must be offloaded.
 func (c *Call) advance() (done bool, err error) {
 	for steps := 0; ; steps++ {
 		if c.jobDone && !c.sending {
@@ -201,7 +201,7 @@ func (c *Call) interruptError(cause error) error {
 	return c.job.interruptError(c, cause)
 }
 
-// finish gives back all that the call holds.
+// finish releases all of the call's resources.
 func (c *Call) finish(err error) {
 	c.permit.release()
 	c.job.release(c)
@@ -212,11 +212,11 @@ func (c *Call) finish(err error) {
 
 var markQueued = mark.New("a call waits for its turn at long work")
 
-// tryStart says whether work of some effort can be done here and now. If not, the step is to pause: it
-// is taken again aside, or when it is the client's turn.
+// tryStart reports whether work of this effort may run now. If not, the step must pause. It is
+// repeated once the call is offloaded, or has a permit.
 func (c *Call) tryStart(e call.Effort) bool { return c.tryStartWith(e, c.carrier.semaphoreFor(e)) }
 
-// tryStartSend is may for a response that is ready.
+// tryStartSend is tryStart for sending a finished response.
 func (c *Call) tryStartSend(e call.Effort) bool {
 	if e == call.Long {
 		return c.tryStartWith(e, &c.carrier.sending)
@@ -224,14 +224,15 @@ func (c *Call) tryStartSend(e call.Effort) bool {
 	return c.tryStart(e)
 }
 
-// tryStartWith is may with the permits to take, or nil for none.
+// tryStartWith is tryStart with an explicit semaphore, or nil for none.
 func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
 	if c.effort = e; e > call.Brief && !c.offloaded {
 		c.offloaded = true
 		return false
 	}
 	if sem == nil {
-		if c.permit.held && !c.inBurst { // a watch stream that is queued keeps its turn while it sends events
+		// a queued watch stream keeps its position while it sends events
+		if c.permit.held && !c.inBurst {
 			c.permit.release()
 		}
 		return true
@@ -241,7 +242,7 @@ func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
 	return held
 }
 
-// send hands an answer to the link. Whoever calls it may do work of the answer's effort.
+// send passes a response to the link. The caller must be allowed work of the response's effort.
 func (c *Call) send(answer any, next stepResult) (stepResult, error) {
 	c.sending = true
 	return next, c.link.Send(answer)
@@ -258,7 +259,7 @@ func (c *Call) push() (stepResult, error) {
 	return stepContinue, err
 }
 
-// searchSlice is for how long a search computes until whoever else has something to do goes first.
+// searchSlice is how long a search runs before it yields the CPU.
 const searchSlice = 500 * time.Microsecond
 
 // GoOnFor implements call.Pace.
@@ -267,8 +268,8 @@ func (c *Call) GoOnFor(timeout time.Duration) statemachine.GoOn {
 	return func() bool { return paced() && c.Ended() == nil }
 }
 
-// Paced has a search let others have the processor now and then, and end after most, unless that
-// is 0.
+// Paced returns a function that makes a search yield the CPU periodically, and stop after timeout
+// unless that is 0.
 func Paced(h Host, timeout time.Duration) statemachine.GoOn {
 	start := h.Now()
 	lastYield := start

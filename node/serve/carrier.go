@@ -12,35 +12,36 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// Config is what a Carrier is told.
+// Config configures a Carrier.
 type Config struct {
 	Gate   *call.Gate
 	Member Member
 	Host   Host
-	// Places is how many calls may do each kind of long work at a time: see call.Effort.
+	// Places is the number of permits for each kind of long work: see call.Effort.
 	Places int
 	// Budget bounds the memory of all calls. Nil means no bound.
 	Budget *Budget
 	// ElectionTimeout bounds a wait for a linearized view that a call can do without.
 	ElectionTimeout time.Duration
-	// Watch has the sizes and the shared encodings of watch streams. Its functions are set here.
+	// Watch has the sizes and the shared encodings of watch streams. The carrier sets its
+	// functions.
 	Watch watch.Options
-	// ProgressInterval returns the time to a watch stream's next notifications of progress.
+	// ProgressInterval returns the time until a watch stream's next progress notifications.
 	ProgressInterval func() time.Duration
-	// LargePinned is for how long a compaction leaves a large revision alone while it is sent.
+	// LargePinned is how long a large revision is protected from compaction while it is sent.
 	LargePinned time.Duration
-	// WatchHandled and WatchStepped see a watch stream after it has taken a request, and after a
-	// step. The simulator checks streams by them. Nil: nobody looks.
+	// WatchHandled and WatchStepped, unless nil, are called after a watch stream's request and
+	// step. The simulator's checks use them.
 	WatchHandled func(*watch.Stream, *pb.WatchRequest)
 	WatchStepped func(_ *watch.Stream, out []watch.Response, more bool)
 }
 
-// Carrier carries the calls of one member.
+// Carrier is the runtime that executes one member's calls.
 type Carrier struct {
 	Config
-	// Serving is what Health reports.
+	// Serving is the status that Health reports.
 	Serving atomic.Bool
-	// Watches counts what all watch streams do.
+	// Watches has the totals of all watch streams.
 	Watches                WatchCounts
 	long, hashing, backups semaphore
 	// sending is for large responses, which free memory and so must not wait behind long work.
@@ -53,9 +54,9 @@ type Carrier struct {
 // readsPerPermit is how many small reads may wait for the disk, for each of Config.Places.
 const readsPerPermit = 128
 
-// WatchCounts are the numbers of watch streams that metrics show.
+// WatchCounts are the metrics of watch streams.
 type WatchCounts struct {
-	// Behind are the watchers that catch up, and Pending the events that have yet to be sent.
+	// Behind counts the watchers that are catching up, and Pending the unsent events.
 	Streams, Watchers, Behind, Pending atomic.Int64
 	// Sent counts an event once for each watcher.
 	Sent atomic.Int64
@@ -72,7 +73,7 @@ func New(c Config) *Carrier {
 	return k
 }
 
-// semaphoreFor returns the permits for work of an effort, or nil if it needs none.
+// semaphoreFor returns the semaphore for work of an effort, or nil if it needs no permit.
 func (k *Carrier) semaphoreFor(e call.Effort) *semaphore {
 	switch e {
 	case call.Long:
@@ -85,18 +86,18 @@ func (k *Carrier) semaphoreFor(e call.Effort) *semaphore {
 	return nil
 }
 
-// Method is a method of the API, as it is carried.
+// Method is an API method and its handler.
 type Method struct {
-	// Path is its full name in gRPC.
+	// Path is the full gRPC method name.
 	Path string
-	// Spare keeps what calls that are over have taken, for later ones. Nil: nothing is kept.
+	// Spare, unless nil, keeps the jobs of finished calls for reuse.
 	Spare    Pool
 	allocJob func() job
 }
 
-// Pool keeps things for use again, as a sync.Pool does. Any goroutine may call it.
+// Pool is a free list, like sync.Pool. Any goroutine may call it.
 type Pool interface {
-	// Get returns nil where there is none.
+	// Get returns nil if the pool is empty.
 	Get() any
 	Put(any)
 }
@@ -110,7 +111,7 @@ func (m *Method) newJob() job {
 	return m.allocJob()
 }
 
-// Open makes c a call of a method. From now on it may be woken. It does nothing before Begin.
+// Open initializes c as a call of m. It may then be woken, but does not run before Begin.
 func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
 	c.carrier, c.link, c.job, c.caller = k, link, m.newJob(), caller
 	c.caller.Patience, c.caller.Pace, c.client = c, c, caller.Client()
@@ -119,9 +120,10 @@ func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
 	c.wakeups.Store(1)
 }
 
-// Begin runs calls that came together until each has to wait, and asks the member for all of them
-// at once. Each has taken its request by then, if that had come, unless its answers are made in
-// one piece (call.Caller.Copies): such a call only ever runs aside. asks is room, and returned.
+// Begin runs calls that arrived together until each must wait, and submits their waits to the
+// member at once. By then each call has read its request, if that has arrived. The exception is a
+// call with buffered responses (call.Caller.Copies), which is always offloaded. waits is a scratch
+// buffer, and is returned.
 func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 	waits = waits[:0]
 	for _, c := range calls {
@@ -138,15 +140,15 @@ func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 	return waits
 }
 
-// Waiting tells which clients wait for a permit: for long work, a backup, or to send a large
-// response. The one that has waited longest is first.
+// Waiting returns the clients that wait for a permit: for long work, a backup, or to send a large
+// response. The longest waiting is first.
 func (k *Carrier) Waiting() []Queue {
 	all := k.sending.appendWaiting(k.backups.appendWaiting(k.long.appendWaiting(nil)))
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
 }
 
-// PlacesTaken is how many calls have a place, or wait for one.
+// PlacesTaken returns how many calls hold or await a permit.
 func (k *Carrier) PlacesTaken() int {
 	return k.long.inUse() + k.hashing.inUse() + k.backups.inUse() + k.sending.inUse() +
 		k.reading.inUse()

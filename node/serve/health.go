@@ -9,7 +9,7 @@ import (
 )
 
 // Health is gRPC's health service, which reports Carrier.Serving and the member's health. It
-// bypasses the gate, as probes have no credentials. A watch looks again whenever its call is woken.
+// bypasses the gate, as probes have no credentials. A watch rechecks whenever its call is woken.
 var Health = []*Method{
 	{Path: healthpb.Health_Check_FullMethodName, allocJob: func() job { return new(healthJob) }},
 	{Path: healthpb.Health_List_FullMethodName, allocJob: func() job { return &healthJob{list: true} }},
@@ -19,7 +19,7 @@ var Health = []*Method{
 type healthJob struct {
 	streamBase
 	list, watch  bool
-	serviceKnown bool // the service
+	serviceKnown bool
 	lastSent     healthpb.HealthCheckResponse_ServingStatus
 }
 

@@ -8,27 +8,27 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// KeepAlive renews leases. It takes the next request without waiting for the answer to the one
-// before, so those that come together go to the leader together. Answers keep their order.
+// KeepAlive renews leases. It pipelines requests, so those that arrive together go to the leader
+// together. Responses keep their order.
 var KeepAlive = &Method{Path: call.KeepAliveStream.Method, allocJob: func() job { return new(keepAliveJob) }}
 
-// RenewalsMax is how many renewals of one stream may wait for their answers. Beyond that the
-// client's sending waits.
+// RenewalsMax limits the pending renewals of one stream. Beyond that, flow control blocks the
+// client.
 const RenewalsMax = 1024
 
-// maxFreeRenewals is how many that are over a stream keeps for later ones.
+// maxFreeRenewals is how many finished renewals a stream keeps for reuse.
 const maxFreeRenewals = 16
 
 type keepAliveJob struct {
 	streamBase
-	queue []*renewal // in the order of the requests
-	free  []*renewal // for those that come next
-	// recvDone: no more requests come. failed is why, unless the client just has no more.
+	queue []*renewal // in request order
+	free  []*renewal // for reuse
+	// recvDone is set when no more requests will come. recvErr is the cause, or nil for io.EOF.
 	recvDone bool
 	recvErr  error
 }
 
-// renewal is one request on its way through the gate.
+// renewal is one keep-alive request in progress.
 type renewal struct {
 	request pb.LeaseKeepAliveRequest
 	pending call.Pending[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse]
@@ -83,7 +83,7 @@ func (k *keepAliveJob) receive(c *Call) stepResult {
 	return stepContinue
 }
 
-// advance says whether the renewal is through the gate.
+// advance runs the renewal until it must wait, and reports whether it has finished.
 func (r *renewal) advance(c *Call) bool {
 	for need := r.pending.Next(); need.Kind != call.Nothing; need = r.pending.Next() {
 		result, ok := r.wait.await(c, need)
@@ -102,10 +102,10 @@ func (k *keepAliveJob) release(*Call) {
 	}
 }
 
-// streamBase is a stream that goes on for as long as its client likes.
+// streamBase is embedded in the jobs of long-lived streams.
 type streamBase struct{ opened bool }
 
-// open takes the stream through the gate, unless that was done.
+// open admits the stream on its first call.
 func (e *streamBase) open(c *Call, s *call.Stream) (err error) {
 	if !e.opened {
 		e.opened = true

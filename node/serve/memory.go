@@ -14,29 +14,29 @@ import (
 var ErrStalled = status.Error(codes.Unavailable, "detcd: the client stopped reading this "+
 	"response while other requests were waiting for memory; retry")
 
-// Meter is what a Link implements for a Budget. Without it, a request counts as empty, and a
+// Meter is implemented by a Link to support a Budget. Without it, a request counts as empty, and a
 // stalled response as making no progress.
 type Meter interface {
-	// Request returns the size of the message that Receive has returned, and hands over what the
-	// transport has reserved for it.
+	// Request returns the size of the last received message, and hands over the transport's
+	// reservation for it.
 	Request() (size int64, reserved Reservation)
-	// Progress returns how many bytes the client has taken. blocked is false if a stalled Push waits
-	// for something other than the client.
+	// Progress returns how many bytes the client has taken. blocked is false if a stalled Push
+	// waits for something other than the client.
 	Progress() (sent int64, blocked bool)
 }
 
-// callMemory is what a call has of the budget. Call.finish releases all of it.
+// callMemory holds a call's reservations. Call.finish releases all of them.
 type callMemory struct {
 	// response may be awaited, or granted and not used yet.
 	request, response Reservation
-	// backlog, unless nil, is for the next long step of a watch stream. That keeps its turn while
-	// the stream sends new events.
+	// backlog, unless nil, is for the next long step of a watch stream. It stays queued while the
+	// stream sends new events.
 	backlog *Reservation
-	// copyBytes is what the request takes in addition if it is proposed.
+	// copyBytes is the additional memory that the request takes if it is proposed.
 	copyBytes int64
-	// isStream reports that the call counts in Budget.streams.
+	// isStream is set if the call counts in Budget.streams.
 	isStream bool
-	// delays counts how often the write has waited for storage, and delayed that it does now.
+	// delays counts the write's waits for storage, and delayed is set during one.
 	delays  uint8
 	delayed atomic.Bool
 }
@@ -69,9 +69,9 @@ var (
 	markGrown          = mark.Rare("a response has grown while its call waited for memory")
 )
 
-// CallMemory is what a call has of the budget.
+// CallMemory describes a call's reservations.
 type CallMemory struct {
-	// Total is all that it holds, and Response the part for what it is sending.
+	// Total is all memory that the call holds, and Response the part for its current response.
 	Total, Response int64
 	// ResponseShare is that of Response, unless that is 0.
 	ResponseShare Share
@@ -80,7 +80,7 @@ type CallMemory struct {
 	AwaitedShare Share
 }
 
-// Memory returns what the call has of the budget. It is for the goroutine that runs the call.
+// Memory returns the call's reservations. Only the call's runner may use it.
 func (c *Call) Memory() CallMemory {
 	m := &c.memory
 	usage := CallMemory{
@@ -108,8 +108,8 @@ func (c *Call) Evict() {
 	c.Wake()
 }
 
-// chargeRequest charges the request that has just been received. It is in memory already, so waiting would
-// save nothing. urgent lifts the limit per client.
+// chargeRequest charges the request that was just received. It is in memory already, so waiting
+// would save nothing. urgent lifts the limit per client.
 func (c *Call) chargeRequest(urgent bool) error {
 	b, m := c.carrier.Budget, &c.memory
 	var size int64
@@ -139,7 +139,7 @@ func (c *Call) chargeRequest(urgent bool) error {
 	return node.ErrElsewhere
 }
 
-// jsonRequestCopies bounds what a transport keeps of a request while its call runs.
+// jsonRequestCopies bounds the copies of a request that a transport keeps during its call.
 const jsonRequestCopies = 5
 
 // admitStream admits a call that may never end, and so is not charged to the pool. The estimate
@@ -189,13 +189,14 @@ func (r *callReserver) Reserve(bytes int64, write bool) error {
 	return call.ErrMemory
 }
 
-// A write is delayed for 3/5 of the stall timeout at most: the disk may hang, and etcdctl waits 5 s.
+// A write is delayed for at most 3/5 of the stall timeout: the disk may hang, and etcdctl waits 5
+// s.
 const maxWriteDelays, delaysPerTimeout = 150, 250
 
 var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 
-// delayWrite slows an import down to what storage takes. Otherwise unwritten values would fill the
-// memory, and a WAL too large to replay would raise NOSPACE for everyone.
+// delayWrite throttles an import to the speed of storage. Otherwise unwritten values would fill the
+// memory, and a WAL too large to replay would raise NOSPACE for all clients.
 func (c *Call) delayWrite() bool {
 	carrier, m := c.carrier, &c.memory
 	if m.request.share != Writes || m.delays == maxWriteDelays || !carrier.Member.Status().Backpressure {
@@ -222,7 +223,8 @@ func (c *Call) responseClaim(bytes int64, mode Mode) Claim {
 	return claim
 }
 
-// ensureReserved reports whether next holds a claim. If not, and the claim waits, the call is woken.
+// ensureReserved reports whether r holds the claim. If the claim is queued, the call is woken
+// later.
 func (c *Call) ensureReserved(r *Reservation, claim Claim) (held bool) {
 	b := c.carrier.Budget
 	switch {
@@ -231,7 +233,7 @@ func (c *Call) ensureReserved(r *Reservation, claim Claim) (held bool) {
 	case r.Waits():
 		return false
 	case r.Held():
-		// The call has had its turn. The margin keeps a growing range from waiting forever.
+		// The call has already waited once. The margin keeps a growing range from waiting forever.
 		markGrown.Hit()
 		r.Release()
 		claim.Bytes += claim.Bytes / 8
@@ -246,14 +248,14 @@ func (c *Call) ensureReserved(r *Reservation, claim Claim) (held bool) {
 func (c *Call) stall() {
 	m := &c.memory
 	if m.backlog != nil && m.backlog.Held() {
-		m.backlog.Release() // it could not be used before the client reads on
+		m.backlog.Release() // it is useless until the client reads again
 	}
 	if c.hasEffect {
 		m.parkUpload()
 		m.response.park()
 		return
 	}
-	if c.carrier.Budget == nil || c.effort == call.Backup { // which holds next to nothing
+	if c.carrier.Budget == nil || c.effort == call.Backup { // a backup holds almost no memory
 		return
 	}
 	sent, blocked := int64(0), true

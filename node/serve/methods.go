@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Methods are all methods of the API. Each says which call of package call it is.
+// Methods lists all API methods, each with its definition in package call.
 var Methods = []*Method{
 	Unary(&call.Range), RangeStream, Unary(&call.Put),
 	Unary(&call.DeleteRange), Unary(&call.Txn), Unary(&call.Compact),

@@ -9,21 +9,22 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Locks and elections wait for other clients, within the member's turns. Here they are begun,
-// heard, and cancelled.
+// Locks and elections wait for other clients on the event loop. The jobs in this file start them,
+// send their results and cancel them.
 
-// Starter begins such a call in a turn, and returns how to cancel it in a turn.
+// Starter starts a lock or election call. It and cancel run on the event loop.
 type Starter[Req, Resp any] func(
 	g *call.Gate, m call.Replica, caller call.Caller, r Req, done func(Resp, error),
 ) (cancel func())
 
-// Waiting is a method that may wait for other clients. However it ends before its answer, what it
-// has put down is taken away again.
+// Waiting returns a method that may wait for other clients. If the call ends before its result, it
+// is cancelled, which removes its key.
 func Waiting[M any, Req messagePtr[M], Resp any](path string, start Starter[Req, Resp]) *Method {
 	return &Method{Path: path, allocJob: func() job { return &blockingJob[M, Req, Resp]{start: start} }}
 }
 
-// AtOnce is a method of the same services that waits for nobody, and so has nothing to cancel.
+// AtOnce returns a lock or election method that waits for no other client, and so needs no
+// cancellation.
 func AtOnce[M any, Req messagePtr[M], Resp any](
 	path string, start func(*call.Gate, call.Replica, call.Caller, Req, func(Resp, error)),
 ) *Method {
@@ -33,18 +34,19 @@ func AtOnce[M any, Req messagePtr[M], Resp any](
 	})
 }
 
-// loopCall is the beginning and the end of such a call.
+// loopCall prepares and cancels a call that runs on the event loop.
 type loopCall[M any, Req messagePtr[M]] struct {
 	request       Req
 	authWait      catchUp
 	authenticated bool
 	wait          memberWait
-	// These belong to the member's turns. cancel is nil once the call is over there.
+	// These belong to the event loop.
 	cancel   func()
 	finished bool
 }
 
-// prepare says whether the request has come, and its token is read: a turn has no time for that.
+// prepare reports whether the request is received and authenticated, which is too slow for the
+// event loop.
 func (l *loopCall[M, Req]) prepare(c *Call) (ready bool, err error) {
 	if l.request == nil {
 		if l.request, err = receiveOne[M, Req](c, nil); l.request == nil {
@@ -67,7 +69,7 @@ func (l *loopCall[M, Req]) interruptError(_ *Call, cause error) error {
 	return call.ImpatientForOthers(cause)
 }
 
-// abort cancels what may go on in the member's turns.
+// abort cancels the call on the event loop, if it still runs.
 func (l *loopCall[M, Req]) abort(c *Call) {
 	c.carrier.Member.Turn(func(call.Replica) {
 		if l.cancel != nil && !l.finished {
@@ -80,7 +82,7 @@ func (l *loopCall[M, Req]) abort(c *Call) {
 type blockingJob[M any, Req messagePtr[M], Resp any] struct {
 	loopCall[M, Req]
 	start Starter[Req, Resp]
-	// These are written in a turn, before the wait ends.
+	// The event loop writes these before the wait ends.
 	resp Resp
 	err  error
 }
@@ -90,7 +92,7 @@ func (w *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 		return stepPause, err
 	}
 	result, ok := w.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
-		if w.finished { // it was given up before it began
+		if w.finished { // aborted before it started
 			done()
 			return
 		}
@@ -116,19 +118,19 @@ func (w *blockingJob[M, Req, Resp]) release(c *Call) {
 	w.wait.drop()
 }
 
-// Observe tells who leads an election, and again each time that changes.
+// Observe streams an election's current leader, and each change.
 var Observe = &Method{Path: v3electionpb.Election_Observe_FullMethodName, allocJob: func() job { return new(observeJob) }}
 
-// maxBufferedChanges is how many changes of an election wait for a client that reads slowly. Beyond that
-// it misses the oldest: what it wants to know is who leads now.
+// maxBufferedChanges limits the changes buffered for a slow client. Beyond that the oldest are
+// dropped, as the current leader matters most.
 const maxBufferedChanges = 1000
 
 type observeJob struct {
 	loopCall[v3electionpb.LeaderRequest, *v3electionpb.LeaderRequest]
-	// These are written in a turn, before the wait ends. failed is why no more will come.
+	// The event loop writes these before the wait ends. deliveredErr ends the stream.
 	delivered    []*call.Leading
 	deliveredErr error
-	// These belong to the member's turns. asker waits for news.
+	// These belong to the event loop. waiter, unless nil, ends the call's wait.
 	buffered []*call.Leading
 	endErr   error
 	waiter   func()
@@ -187,7 +189,7 @@ func (o *observeJob) onEnd(err error) {
 	o.deliver()
 }
 
-// deliver hands over what there is to tell, if somebody asks.
+// deliver passes the buffered changes or the final error to the call, if it is waiting.
 func (o *observeJob) deliver() {
 	if done := o.waiter; done != nil && (len(o.buffered) > 0 || o.finished) {
 		o.delivered, o.deliveredErr, o.buffered, o.waiter = o.buffered, o.endErr, nil, nil

@@ -10,57 +10,57 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// semaphore are for work that takes a processor for long. There are few, so that short calls still
-// get a CPU. Clients get equal time at them, however many calls each has and however large its
-// steps are: who asks for much delays itself. This is deficit round robin.
+// semaphore is a fair semaphore for CPU-intensive work. It has few permits, so that short calls
+// still get a CPU. It uses deficit round robin: clients get equal time, regardless of their number
+// of calls and step sizes, so a heavy client delays only itself.
 type semaphore struct {
-	host     Host // its lock guards all that follows, and the tickets' line, entry and since
+	host     Host // its lock guards the rest, and each permit's queue, queueElem and since
 	capacity int
 	free     int
-	// roundRobin is the round of the lines, which begins at the front. A line in which nobody waits stays
-	// until the round has paid its debt, or all places are free.
+	// roundRobin lists the client queues, the next one first. An empty queue stays until its debt
+	// is paid, or all permits are free.
 	roundRobin list.List
 	queues     map[string]*clientQueue
-	// waiting is how many calls wait. It is read without the lock.
+	// waiting counts the queued calls. It is read without the lock.
 	waiting atomic.Int64
-	// contendedSince is since when calls have waited. Work before that has cost nobody anything.
+	// contendedSince is when calls began to wait. Earlier work is not charged.
 	contendedSince port.Instant
 }
 
 const (
-	// timeSlice is how long work goes on while others wait for its place, and what a client gets in a
-	// round. A step is never cut short, so a turn may take longer.
+	// timeSlice is how long a call keeps a contended permit, and a client's quantum per round. A
+	// step is never preempted, so a run may take longer.
 	timeSlice = time.Millisecond
-	// grantOverhead is what a turn costs besides its time. maxDebt is the most that a client can owe:
-	// the whole process may have stood still.
+	// grantOverhead is charged for each run, besides its time. maxDebt caps a client's debt, as the
+	// whole process may have been paused.
 	grantOverhead, maxDebt = timeSlice / 8, time.Second
 )
 
-// clientQueue is the calls of one client that wait.
+// clientQueue holds the waiting calls of one client.
 type clientQueue struct {
 	client    string
 	waiters   list.List
 	roundElem *list.Element
-	// debt is the time that the client has had beyond its share.
+	// debt is the time that the client has used beyond its share.
 	debt time.Duration
-	// longestRun is the longest of its recent turns. A call stays first in the line until it has had
-	// as much: or else work in small steps would get next to nothing beside work in large ones.
+	// longestRun is the client's longest recent run. A call stays first in the queue until it has
+	// run as long. Otherwise work in large steps would starve work in small ones.
 	longestRun time.Duration
 }
 
-// permit is a call's place, or its wait for one.
+// permit is a call's hold on a semaphore, or its wait for one.
 type permit struct {
-	// These belong to who runs the call.
-	sem      *semaphore    // nil: it has no place, and waits for none
-	held     bool          // it has seen that it has the place
-	queued   bool          // its last step has stopped to wait for one
-	runStart port.Instant  // when its present turn began
-	runTime  time.Duration // the time of its turns after since
+	// These belong to the call's runner.
+	sem      *semaphore    // nil if the permit is neither held nor awaited
+	held     bool          // the call has seen the grant
+	queued   bool          // its last step paused to wait for the grant
+	runStart port.Instant  // when the current run began
+	runTime  time.Duration // total time of its runs after since
 
 	call      *Call
 	queue     *clientQueue
-	queueElem *list.Element // in the line; nil: it has a place
-	since     port.Instant  // when it came, or last went to the end of its line
+	queueElem *list.Element // in queue; nil once granted
+	since     port.Instant  // when it arrived, or last moved to the back of its queue
 }
 
 func (s *semaphore) init(h Host, n int) {
@@ -72,8 +72,8 @@ var (
 	markLeavesQueue   = mark.New("a call leaves the queue for a place")
 )
 
-// acquire says whether a call has a place. If not, it waits for one, and is woken then. A call that
-// has had its place for long gives way to those that wait.
+// acquire reports whether the call holds a permit. If not, the call is queued, and woken on the
+// grant. A call that has used its time slice yields to waiting calls.
 func (s *semaphore) acquire(p *permit, c *Call) (held bool) {
 	if p.sem == s && p.held && (s.waiting.Load() == 0 || s.host.Now().Sub(p.runStart) < timeSlice) {
 		return true
@@ -87,7 +87,7 @@ func (s *semaphore) acquire(p *permit, c *Call) (held bool) {
 	return p.held
 }
 
-// acquireSlow is enter under the lock. If the call ends a turn, next is whose turn it is now.
+// acquireSlow is acquire under the lock. If the call yields, next is the permit's new holder.
 func (s *semaphore) acquireSlow(p *permit, c *Call) (next *Call) {
 	s.host.Lock()
 	defer s.host.Unlock()
@@ -140,7 +140,7 @@ func (s *semaphore) dequeue(p *permit) {
 	s.waiting.Add(-1)
 }
 
-// charge adds a turn that ends to its client's debt, as far as others have waited for it.
+// charge adds the contended part of a finished run to its client's debt.
 func (s *semaphore) charge(p *permit, now port.Instant) {
 	if s.waiting.Load() == 0 {
 		return
@@ -150,7 +150,7 @@ func (s *semaphore) charge(p *permit, now port.Instant) {
 	p.runTime += elapsed
 }
 
-// dequeueNext takes the call out of its line whose turn it is. Somebody must be waiting.
+// dequeueNext removes and returns the next call to run. At least one call must be waiting.
 func (s *semaphore) dequeueNext() *Call {
 	for {
 		switch q := s.roundRobin.Front().Value.(*clientQueue); {
@@ -168,7 +168,7 @@ func (s *semaphore) dequeueNext() *Call {
 	}
 }
 
-// release gives the place to the next one, or ends the wait for it.
+// release passes the permit to the next call, or ends the wait for it.
 func (p *permit) release() {
 	s := p.sem
 	if s == nil {
@@ -180,7 +180,7 @@ func (p *permit) release() {
 	}
 }
 
-// handOff returns the call that has the ticket's place now, if any.
+// handOff gives up p, and returns the call that is granted a permit instead, if any.
 func (s *semaphore) handOff(p *permit) *Call {
 	s.host.Lock()
 	defer s.host.Unlock()
@@ -211,7 +211,7 @@ func (s *semaphore) inUse() int {
 	return s.capacity - s.free + int(s.waiting.Load())
 }
 
-// Place says whether the call has a place for long work, or waits for one. It is for who runs it.
+// Place reports whether the call holds or awaits a permit. Only the call's runner may use it.
 func (c *Call) Place() (held, waits bool) {
 	p := &c.permit
 	if p.sem == nil {
@@ -222,15 +222,15 @@ func (c *Call) Place() (held, waits bool) {
 	return p.queueElem == nil, p.queueElem != nil
 }
 
-// Queue is what one client waits for.
+// Queue describes one client's waiting requests.
 type Queue struct {
 	Client   string
 	Requests int
-	// Oldest is for how long the first of them has waited.
+	// Oldest is how long the first of them has waited.
 	Oldest time.Duration
 }
 
-// appendWaiting adds those who wait here to all, which names each client once.
+// appendWaiting merges the waiting clients into all, which lists each client once.
 func (s *semaphore) appendWaiting(all []Queue) []Queue {
 	s.host.Lock()
 	defer s.host.Unlock()

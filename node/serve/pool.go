@@ -27,21 +27,22 @@ const (
 	reserve
 )
 
-// stageLevels is how far each stage may fill the pool, in sixteenths. What can wait leaves room for what
-// would have to be refused. The rest is the reserve.
+// stageLevels is how far each stage may fill the pool, in sixteenths. Claims that can wait leave
+// space for those that cannot. The rest is the reserve.
 var stageLevels = [...]int64{resident: 14, upload: 12, work: 11}
 
-// More sixteenths of the pool.
+// Further fractions of the pool, in sixteenths.
 const (
 	reserveFraction = 2
-	// optionalLevel is the level of optional memory.
+	// optionalLevel is the level for IfSpare claims.
 	optionalLevel = 6
 	// These bound memory that makes no progress by itself.
 	maxUploadsFraction, maxParkedFraction, maxBuffersFraction = 6, 4, 1
-	// maxClaimFraction is the most that work is charged. A larger response takes the rest from the headroom,
-	// one at a time, and leaves room for the largest write.
+	// maxClaimFraction is the largest charge for work. A larger response takes the rest from the
+	// headroom, one at a time, and leaves space for the largest write.
 	maxClaimFraction = 7
-	// minWritesFraction and one more write are granted at any level, so that slow readers cannot stop them.
+	// minWritesFraction and one more write are granted at any level, so that slow readers cannot
+	// block writes.
 	minWritesFraction = 1
 )
 
@@ -65,15 +66,15 @@ type queueKey struct {
 	magnitude uint8
 }
 
-// claimQueue is one kind of claims of one client, while it waits, or holds uploads or some of the
-// reserve.
+// claimQueue tracks one kind of claims of one client, while they wait, or hold uploads or some of
+// the reserve.
 type claimQueue struct {
 	queueKey
 	held      int64
 	waiters   list.List
-	roundElem *list.Element // in Budget.rounds
-	// hasStalled reports that the client has lost a stalled call. More of its queue may stall, each for
-	// a timeout, so every other grant goes to its newest slot.
+	roundElem *list.Element // in Budget.roundRobin
+	// hasStalled is set once a stalled call of the client was evicted. More of its queue may stall,
+	// each for a timeout, so every other grant goes to its newest claim.
 	hasStalled, grantNewest bool
 }
 
@@ -85,10 +86,12 @@ type claimState struct {
 	queue         *claimQueue
 	granted       atomic.Bool
 	inReserve     bool
-	// overtook is the waiting slot that this one has passed. overtaken is what such slots hold.
+	// overtook is the waiting claim that this one passed. overtakenBytes is held by the claims that
+	// passed this one.
 	overtook       *claimState
 	overtakenBytes int64
-	// queueElem is in lane.queue, and stalled in Budget.stalled. since is when it joined either.
+	// queueElem is in claimQueue.waiters, and stalledElem in Budget.stalled. since is when it
+	// joined either.
 	queueElem, stalledElem *list.Element
 	since                  port.Instant
 	// progress is Reservation.Stall's argument at since. It belongs to the owner, like stalling.
@@ -117,7 +120,7 @@ func (b *Budget) maxLevel() int64 {
 	return max(cmp.Or(b.ceiling.Load(), math.MaxInt64), b.size.Load()) - b.excess.Load()
 }
 
-// tryCharge books bytes, unless that fills the pool beyond a level.
+// tryCharge charges bytes, unless that fills the pool beyond level.
 func (b *Budget) tryCharge(s stage, share Share, bytes, level int64) bool {
 	for used := b.used.Load(); used+bytes <= level; used = b.used.Load() {
 		if b.used.CompareAndSwap(used, used+bytes) {
@@ -188,7 +191,7 @@ func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	return held
 }
 
-// update makes a change under the lock, and grants what fits afterwards.
+// update makes a change under the lock, and then grants the claims that fit.
 func (b *Budget) update(change func()) {
 	b.config.Host.Lock()
 	change()
@@ -206,8 +209,8 @@ func notify(woken, evicted []Owner) {
 	}
 }
 
-// dispatch grants slots round-robin, and appends their owners. The first slot of a stage that does
-// not fit is its head, which the others must not starve.
+// dispatch grants claims round-robin, and appends their owners. The first claim of a stage that
+// does not fit is its head, which the others must not starve.
 func (b *Budget) dispatch(woken []Owner) []Owner {
 	for _, s := range [...]stage{work, upload} {
 		round := &b.roundRobin[s]
@@ -241,8 +244,8 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 	return woken
 }
 
-// tryGrant books a slot that fits. Those that overtake the head leave room for it, so it waits only
-// for the calls that came before it.
+// tryGrant charges a claim if it fits. Claims that overtake the head leave space for it, so it
+// waits only for the calls that came before it.
 func (b *Budget) tryGrant(cs, head *claimState) bool {
 	capacity := b.sixteenths(stageLevels[cs.stage])
 	level := min(capacity, b.maxLevel()-cs.excess)
@@ -267,13 +270,14 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 	return true
 }
 
-// forceGrant books a slot beyond its level, as there is nothing left to wait for.
+// forceGrant charges a claim beyond its level, as there is nothing left to wait for.
 func (b *Budget) forceGrant(cs *claimState) bool {
 	return b.tryCharge(cs.stage, cs.share, cs.bytes, math.MaxInt64)
 }
 
-// tryGrantFromReserve books a slot that must not wait behind large calls. A lane gets one slot or an
-// eighth of the reserve. The last quarter is for small requests, which would be refused otherwise.
+// tryGrantFromReserve charges a claim that must not wait behind large calls. A queue gets one claim
+// or an eighth of the reserve. The last quarter is for small requests, which would be refused
+// otherwise.
 func (b *Budget) tryGrantFromReserve(cs *claimState) bool {
 	size := b.sixteenths(reserveFraction)
 	level := size / 2
@@ -317,7 +321,7 @@ func (b *Budget) dequeue(cs *claimState) {
 	}
 }
 
-// deleteIfIdle forgets a lane that holds and awaits nothing.
+// deleteIfIdle deletes a queue that holds and awaits nothing.
 func (b *Budget) deleteIfIdle(q *claimQueue) {
 	if q.held == 0 && q.waiters.Len() == 0 && b.queues[q.queueKey] == q {
 		delete(b.queues, q.queueKey)

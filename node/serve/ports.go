@@ -12,66 +12,69 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Member is the member that calls are for, from outside its turns. Any goroutine may call it.
-// Views come pinned.
+// Member is the member's interface outside its event loop. Any goroutine may call it. Returned
+// views are pinned.
 type Member interface {
 	call.Local
 	watch.Port
-	// Ask has the member asked for what calls need, all in one turn. It does not keep the list.
+	// Ask submits waits to the member, all in one turn. It does not keep the slice.
 	Ask([]call.Wait)
-	// TryLinearize returns a view that holds all that was acknowledged, if that needs no wait.
+	// TryLinearize returns a view with all acknowledged writes, if that needs no wait.
 	TryLinearize() (*statemachine.View, bool)
-	// Turn has fn run in a later turn, after what was asked before. False: the member has ended.
+	// Turn runs fn in a later turn, after earlier submissions. It returns false if the member has
+	// stopped.
 	Turn(fn func(call.Replica)) bool
 }
 
 // Host is the process in which calls run. Any goroutine may call it.
 type Host interface {
-	// Now is the time.
+	// Now returns the current time.
 	Now() port.Instant
-	// After has fn called after a while, unless stop is called first.
+	// After calls fn after d, unless stop is called first.
 	After(d time.Duration, fn func()) (stop func())
-	// Aside has Call.Run called, later, by somebody whom nobody waits for.
+	// Aside offloads a call: it schedules Call.Run on a goroutine that nothing waits for.
 	Aside(*Call)
-	// Yield lets others have the processor for a moment.
+	// Yield briefly yields the CPU.
 	Yield()
-	// Lock and Unlock guard what calls share: the places for long work, and the budget.
+	// Lock and Unlock guard the state that calls share: the semaphores and the budget.
 	Lock()
 	Unlock()
-	// Panicked is told what a call has panicked with, while the stack is still there.
+	// Panicked reports a call's panic, before the stack is unwound.
 	Panicked(value any)
 }
 
-// Link is the way between one call and its client. It never blocks. Where it says that the call has
-// to wait, it calls Call.Wake later; so it does when the client's patience ends.
+// Link is the transport between one call and its client. It never blocks. After reporting that the
+// call must wait, it calls Call.Wake later. It also does so when the client cancels or times out.
 type Link interface {
-	// Patience ends with call.ErrClientGone or call.ErrClientLate. Any goroutine may ask, also when
-	// the call is over.
+	// Patience reports call.ErrClientGone or call.ErrClientLate. Any goroutine may call it, even
+	// after the call has finished.
 	node.Patience
-	// Receive reads the client's next message into m. False: none has come yet. After the last one
-	// the error is io.EOF.
+	// Receive reads the client's next message into m, and reports whether there was one. After the
+	// last message it returns io.EOF.
 	Receive(m proto.Message) (received bool, err error)
 	// Ready is no longer called: Config.Budget decides when a response may be made.
 	Ready(bytes int64) bool
-	// Send takes the next answer, once the last one is sent: a proto.Message, a call.RangeAnswer or
-	// a *call.Chunk. The call keeps it as it is until it is sent.
+	// Send accepts the next response, once the previous one is sent: a proto.Message, a
+	// call.RangeAnswer or a *call.Chunk. The call leaves it unchanged until it is sent.
 	Send(answer any) error
-	// Tell is Send for the first of some responses to watchers, and for as many small ones after it
-	// as the link likes.
+	// Tell is Send for watch responses. It accepts the first, and any number of small ones after
+	// it.
 	Tell([]watch.Response) (taken int, err error)
-	// Push moves a bounded piece of that answer towards the client.
+	// Push moves a bounded piece of the response towards the client.
 	Push() (port.Progress, error)
-	// Flush has what was pushed leave, where the call runs aside. After Soon the link sees to that.
+	// Flush writes out the data that an offloaded call has pushed. After Soon, the link flushes by
+	// itself.
 	Flush()
-	// Finish ends the call with an error, or with success. It is called once, and last but for Flush.
+	// Finish ends the call with an error, or with success. It is called once, and only Flush
+	// follows.
 	Finish(err error)
-	// Soon has Call.Run called, later, by whoever is at hand.
+	// Soon schedules Call.Run inline, on a goroutine that also serves other calls.
 	Soon(*Call)
 
-	// Awaits and Resumed tell what a call with one request waits for or works at, and when that is
-	// over. entry is that of the log which it was applied with, or 0.
+	// Awaits and Resumed report when a call with one request starts and completes a need. entry is
+	// the request's Raft log index if it was applied, or 0.
 	Awaits(call.Need)
 	Resumed(entry uint64)
-	// Decided tells how such a call has come through the gate. The outcome is valid until it returns.
+	// Decided reports such a call's result. The outcome is valid until Decided returns.
 	Decided(*call.Outcome, error)
 }

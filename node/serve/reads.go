@@ -6,30 +6,30 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// RangeStream answers a range in chunks. The next one is made when the client has taken the last.
+// RangeStream sends a range in chunks. Each is read once the client has taken the previous one.
 var RangeStream = &Method{Path: call.OpenRangeStream.Method, allocJob: func() job {
 	j := new(rangeStreamJob)
 	j.method = &call.OpenRangeStream
 	return j
 }}
 
-// Snapshot sends a backup in pieces, as the client takes them.
+// Snapshot sends a backup in chunks, as the client takes them.
 var Snapshot = &Method{Path: call.OpenSnapshot.Method, allocJob: func() job {
 	j := new(snapshotJob)
 	j.method = &call.OpenSnapshot
 	return j
 }}
 
-// chunkedRead is a call that reads on after its request is through the gate.
+// chunkedRead is a call that keeps reading from a source after admission.
 type chunkedRead[M any, Req messagePtr[M], From any] struct {
 	admission[M, Req, *From]
 	source *From
 	effort call.Effort
-	// repairNeed is the wait for a value that is damaged on this member's disk, if there is one.
+	// repairNeed is the wait, if any, for a value that is damaged on this member's disk.
 	repairNeed call.Need
 }
 
-// ready says whether the next piece can be read now. If not, the step is to pause.
+// ready reports whether the next chunk can be read now. If not, the step must pause.
 func (r *chunkedRead[M, Req, From]) ready(c *Call) (ready bool, err error) {
 	if r.source == nil {
 		if r.source, _, err = r.open(c); r.source == nil || err != nil {
@@ -49,7 +49,7 @@ func (r *chunkedRead[M, Req, From]) ready(c *Call) (ready bool, err error) {
 
 type rangeStreamJob struct {
 	chunkedRead[pb.RangeRequest, *pb.RangeRequest, call.RangeStream]
-	chunkSent bool // the last step has sent a chunk
+	chunkSent bool // by the last step
 }
 
 func (s *rangeStreamJob) step(c *Call) (stepResult, error) {

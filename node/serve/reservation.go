@@ -24,7 +24,7 @@ func (r *Reservation) Bytes() int64 {
 	return r.bytes
 }
 
-// claimed returns what a held reservation stands for, which may exceed its charge.
+// claimed returns the requested size of a held reservation, which may exceed its charge.
 func (r *Reservation) claimed() int64 {
 	if r.state == nil {
 		return r.bytes
@@ -38,7 +38,7 @@ func (r *Reservation) Take() (taken Reservation) {
 	return taken
 }
 
-// Shrink releases what a held reservation has beyond so many bytes.
+// Shrink reduces a held reservation to at most bytes.
 func (r *Reservation) Shrink(bytes int64) {
 	b, freed := r.budget, r.bytes-bytes
 	switch {
@@ -70,7 +70,7 @@ func (r *Reservation) Release() {
 	})
 }
 
-// free takes bytes off the books. It needs the lock if r has a slot.
+// free uncharges bytes. It needs the lock if r.state is set.
 func (r *Reservation) free(bytes int64) {
 	b, cs := r.budget, r.state
 	r.bytes -= bytes

@@ -8,9 +8,9 @@ import (
 
 var markEvicted = mark.Rare("a stalled transfer is ended, as another call needs its memory")
 
-// Stall reports that a held reservation waits for its client, which has moved so many bytes so far.
-// Unless that number grows, or Resume is called, the owner is evicted after the stall timeout, as
-// soon as another call lacks memory.
+// Stall reports that a held reservation waits for its client, which has moved progress bytes so
+// far. Unless that number grows, or Resume is called, the owner is evicted after the stall timeout,
+// as soon as another call lacks memory.
 func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	if !r.Held() {
 		return
@@ -35,7 +35,7 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	b.armStallTimer()
 }
 
-// Resume takes Stall back. An eviction may still be on its way.
+// Resume undoes Stall. An eviction may still be in flight.
 func (r *Reservation) Resume() {
 	if r.state == nil || !r.state.stalling {
 		return
@@ -54,7 +54,8 @@ func (b *Budget) unstall(cs *claimState) {
 	}
 }
 
-// expireStalled returns the owners that have stalled for too long. It is called when memory is lacking.
+// expireStalled returns the owners that have stalled for too long. It is called when memory is
+// short.
 func (b *Budget) expireStalled() (evicted []Owner) {
 	c := &b.config
 	for b.stalled.Len() > 0 {

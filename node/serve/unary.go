@@ -18,8 +18,8 @@ type messagePtr[M any] interface {
 
 var errNoRequest = status.Error(codes.Internal, "detcd: the stream ended without a request")
 
-// receiveOne returns the request of a call that has one; nil: the step is to pause. urgent, unless
-// nil, says which requests have priority.
+// receiveOne returns a call's single request, or nil if the step must pause. urgent, unless nil,
+// reports whether a request has priority.
 func receiveOne[M any, Req messagePtr[M]](c *Call, urgent func(Req) bool) (Req, error) {
 	r := Req(new(M))
 	received, err := c.link.Receive(r)
@@ -35,7 +35,7 @@ func receiveOne[M any, Req messagePtr[M]](c *Call, urgent func(Req) bool) (Req, 
 	return r, nil
 }
 
-// Unary is a method with one request and one answer.
+// Unary returns a method with one request and one response.
 func Unary[M any, Req messagePtr[M], Resp any](u *call.Unary[Req, Resp]) *Method {
 	return &Method{Path: u.Method, allocJob: func() job { return &unaryJob[M, Req, Resp]{admission[M, Req, Resp]{method: u}} }}
 }
@@ -50,7 +50,7 @@ func (u *unaryJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 	return c.send(resp, stepDone)
 }
 
-// release keeps the job for another call, unless the member may still answer it.
+// release recycles the job, unless the member may still deliver a result to it.
 func (u *unaryJob[M, Req, Resp]) release(c *Call) {
 	pending := u.wait.pending()
 	if u.admission.release(c); !pending && c.jobPool != nil {
@@ -59,16 +59,17 @@ func (u *unaryJob[M, Req, Resp]) release(c *Call) {
 	}
 }
 
-// admission takes the one request of a call through the gate.
+// admission receives a call's single request, and drives it through the gate to its result.
 type admission[M any, Req messagePtr[M], Resp any] struct {
 	method  *call.Unary[Req, Resp]
 	pending call.Pending[Req, Resp]
 	wait    memberWait
-	// started: the request has come. decided: it is through.
+	// started is set once the request is received, and finished once it has its result.
 	started, finished bool
 }
 
-// open is a step. With done the request is through, and the call may do work of the answer's effort.
+// open takes a step. After stepDone the result is ready, and the call may do work of the response's
+// effort.
 func (a *admission[M, Req, Resp]) open(c *Call) (resp Resp, _ stepResult, _ error) {
 	if !a.started {
 		if err := a.begin(c); !a.started {
@@ -100,7 +101,7 @@ func (a *admission[M, Req, Resp]) begin(c *Call) error {
 	return err
 }
 
-// satisfy brings about what a call needs. False: it has to wait.
+// satisfy fulfills a need. It returns false if the call must wait.
 func (a *admission[M, Req, Resp]) satisfy(c *Call, need call.Need) (result call.Result, ok bool) {
 	if !a.wait.pending() {
 		c.client, c.isWrite = need.Client, c.isWrite || need.Kind == call.Propose
@@ -128,7 +129,7 @@ func (a *admission[M, Req, Resp]) satisfy(c *Call, need call.Need) (result call.
 	return result, ok
 }
 
-// finish ends the way through the gate. No view is held while an answer is sent.
+// finish returns the result and releases the view, so none is pinned while a response is sent.
 func (a *admission[M, Req, Resp]) finish(c *Call) (Resp, error) {
 	resp, outcome, err := a.pending.Answer()
 	a.finished = true
@@ -139,7 +140,7 @@ func (a *admission[M, Req, Resp]) finish(c *Call) (Resp, error) {
 
 func (a *admission[M, Req, Resp]) interruptError(c *Call, cause error) error {
 	if !a.started {
-		_ = a.begin(c) // the gate knows what such a call is told, and takes it no further
+		_ = a.begin(c) // the gate chooses the error, and stops the call there
 	}
 	if !a.started || a.finished {
 		return call.Impatient(cause, call.Work)

@@ -7,14 +7,14 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// memberWait is a call's question to its member. It may be used again once it is answered.
+// memberWait is a call's wait for its member. It is reusable once its result is taken.
 type memberWait struct {
 	call   *Call
 	state  atomic.Uint32
-	result call.Result // written before the state becomes answered
+	result call.Result // written before state becomes waitCompleted
 }
 
-// States of a wait.
+// States of a memberWait.
 const (
 	waitIdle uint32 = iota
 	waitPending
@@ -22,8 +22,8 @@ const (
 	waitDropped
 )
 
-// await asks the member for something, unless that was done, and returns the answer once it is
-// there. Until then the step is to pause.
+// await submits need on its first call, and returns the result once it is available. Until then the
+// step must pause.
 func (w *memberWait) await(c *Call, need call.Need) (result call.Result, ok bool) {
 	switch w.state.Load() {
 	case waitIdle:
@@ -48,7 +48,7 @@ func (w *memberWait) await(c *Call, need call.Need) (result call.Result, ok bool
 	return result, false
 }
 
-// pending says that the member has been asked, and its answer not taken yet.
+// pending reports whether a need was submitted, and its result not taken yet.
 func (w *memberWait) pending() bool { return w.state.Load() != waitIdle }
 
 var (
@@ -67,7 +67,7 @@ func (w *memberWait) Resumed(r call.Result) {
 	}
 }
 
-// drop ends the wait for good. A view that has come, or will, is released.
+// drop abandons the wait. A view is released, even if it arrives later.
 func (w *memberWait) drop() {
 	if w.state.Swap(waitDropped) == waitCompleted && w.result.View != nil {
 		markViewUnused.Hit()
@@ -75,16 +75,16 @@ func (w *memberWait) drop() {
 	}
 }
 
-// catchUp has the member's view hold all that was acknowledged so far. It waits only if there is a
-// leader, or one is expected, and no longer than an election timeout. After that, what this member
-// has is as good an answer as there is: etcd answers its watchers without a leader, too.
+// catchUp waits until the member's view has all acknowledged writes. It waits only if there is a
+// leader, or one is expected, and for at most an election timeout. After that the local state is
+// used: etcd also serves watchers without a leader.
 type catchUp struct {
-	wait      *memberWait // nil: it has not begun
+	wait      *memberWait // nil until started
 	timedOut  *atomic.Bool
 	stopTimer func()
 }
 
-// step says whether the wait is over, and then whether the view holds all that.
+// step reports whether the wait is over, and if so, whether the member has caught up.
 func (u *catchUp) step(c *Call, rank node.Rank) (done, caughtUp bool) {
 	carrier := c.carrier
 	if u.wait == nil {
@@ -116,8 +116,8 @@ func (u *catchUp) release() {
 	}
 }
 
-// authenticate finds whose the caller's token is, for what does not pass the gate by a call.Pending.
-// False: the member has to catch up first, and the step is to pause.
+// authenticate verifies the token of a call that does not use a call.Pending. It returns false if
+// the member must catch up first, and the step must pause.
 func (u *catchUp) authenticate(c *Call, caller call.Caller) (call.Caller, bool) {
 	carrier := c.carrier
 	if u.wait == nil {

@@ -16,46 +16,46 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Watch serves the watchers of one stream. A stream that nobody reads takes no requests and pins no
-// view, but for a while for a large revision. It is ended only if other calls need its memory: its
-// client may be stopped, as by a debugger, and go on later.
+// Watch serves the watchers of one stream. While the client does not read, the stream takes no
+// requests, and pins a view only briefly for a large revision. It is ended only if other calls need
+// its memory, as the client may be paused, for example by a debugger.
 var Watch = &Method{Path: call.WatchStream.Method, allocJob: func() job { return new(watchJob) }}
 
 type watchJob struct {
 	streamBase
 	stream *watch.Stream
-	// notified says that the stream has something to do.
+	// notified is set when the stream has work to do.
 	notified  atomic.Bool
 	scheduler stepScheduler
-	backlog   Reservation // memory.backlog
+	backlog   Reservation // callMemory.backlog
 
-	// out is what the last step has brought, of which sent responses are with the link. rest makes
-	// the messages of a large one that is being sent.
+	// out has the last step's responses, of which sent were passed to the link. nextFragment splits
+	// the large one that is being sent.
 	out             []watch.Response
 	sent            int
-	uncountedEvents int // events that are with the link, and not counted yet
+	uncountedEvents int // events passed to the link, but not yet in WatchCounts.Sent
 	sendEffort      call.Effort
 	nextFragment    func() (*watch.Response, error)
 	stopUnpin       func()
 
-	// request has come, and waits until its token can be judged.
+	// request is received, but waits for authentication or a permit.
 	request  *pb.WatchRequest
 	authWait catchUp
 	recvDone bool // the client sends no more requests
-	// burst counts the requests of a burst, and last is when the latest was handled.
+	// burst counts recent requests, and lastRequest is when the latest was handled.
 	burst       int
 	lastRequest port.Instant
 	progressState
 	counted struct{ watchers, behind, pending int }
 }
 
-// progressState is how a stream's watchers hear how far they are. A request for that waits for a
-// linearized view: so its answer is not behind any write that was acknowledged before it.
+// progressState tracks a stream's progress notifications. A progress request waits for a linearized
+// view, so its response covers every write acknowledged before it.
 type progressState struct {
-	// Requests wait for the next view, wait for the one that was asked for, or can be answered.
+	// Counts of requests that wait for the next read, wait for the current one, or can be answered.
 	queued, inFlight, ready int
 	catchUp                 catchUp
-	// periodicDue says that it is time for the notifications that come by themselves.
+	// periodicDue is set when periodic notifications are due.
 	periodicDue atomic.Bool
 	stopTimer   func()
 }
@@ -111,7 +111,7 @@ func (w *watchJob) begin(c *Call) {
 	w.startProgressTimer(c)
 }
 
-// setOutput takes over the responses of a step.
+// setOutput stores the responses of a step for sending.
 func (w *watchJob) setOutput(c *Call, step *watch.Step, effort call.Effort) {
 	w.out = step.Out
 	w.sendEffort = effort
@@ -150,7 +150,7 @@ func (w *watchJob) sendNext(c *Call) (_ stepResult, err error) {
 	return stepContinue, err
 }
 
-// sendFragment sends the next message of a large response. With its last one, that is taken.
+// sendFragment sends the next fragment of a large response. taken is 1 after the last.
 func (w *watchJob) sendFragment(c *Call, r *watch.Response) (taken int, err error) {
 	if w.nextFragment == nil {
 		w.nextFragment = r.Parts()
@@ -166,7 +166,7 @@ func (w *watchJob) sendFragment(c *Call, r *watch.Response) (taken int, err erro
 	return taken, err
 }
 
-// releaseSent lets go of a step whose responses are sent.
+// releaseSent releases a step whose responses are sent.
 func (w *watchJob) releaseSent(c *Call) {
 	if w.sent == 0 {
 		return
@@ -188,7 +188,7 @@ func (w *watchJob) unpin() {
 	}
 }
 
-// updateCounts brings the carrier's counts up to date.
+// updateCounts updates the carrier's WatchCounts.
 func (w *watchJob) updateCounts(c *Call, watchers, behind, pending int) {
 	update := func(total *atomic.Int64, old *int, value int) {
 		if value != *old {
@@ -206,11 +206,11 @@ func (w *watchJob) updateCounts(c *Call, watchers, behind, pending int) {
 	}
 }
 
-// A stream may make maxRequestBurst requests at once, and one per requestInterval. More are long work.
-// Clients take turns at that, so one that creates watches in a loop delays only itself.
+// A stream may make maxRequestBurst requests at once, and one per requestInterval. Further ones
+// need a permit, so a client that creates watches in a loop delays only itself.
 const maxRequestBurst, requestInterval = 4, 25 * time.Millisecond
 
-// handleNextRequest hands the client's next request to the stream. False: there is none.
+// handleNextRequest passes the client's next request to the stream, and reports whether it did.
 func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
 	if c.inBurst = false; w.recvDone {
 		return false, nil
@@ -235,7 +235,7 @@ func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
 	}
 	w.lastRequest = c.carrier.Host.Now()
 	if w.request.GetCreateRequest() != nil {
-		if _, ok := w.authWait.authenticate(c, c.caller); !ok { // what the token rests on
+		if _, ok := w.authWait.authenticate(c, c.caller); !ok { // catch up if the token is newer
 			return false, nil
 		}
 	}
@@ -259,14 +259,14 @@ var progressRequest = &pb.WatchRequest{
 	RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
 }
 
-// handleProgress has the stream tell its progress. False: nobody is to hear of it now.
+// handleProgress triggers a progress notification if one is due, and reports whether it did.
 func (w *watchJob) handleProgress(c *Call) bool {
 	for w.inFlight+w.queued > 0 {
 		if w.inFlight == 0 {
 			w.inFlight, w.queued = w.queued, 0
 		}
-		// The read is owed: a request for progress can't be refused, only answered with an old
-		// revision. A stream waits for one such read at a time.
+		// The read is exempt from load limits: a progress request cannot be refused, only answered
+		// with an old revision. A stream has one such read at a time.
 		if done, _ := w.catchUp.step(c, node.Rank{Owed: true}); !done {
 			break
 		}

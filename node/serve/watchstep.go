@@ -7,17 +7,18 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// stepScheduler decides which step a watch stream takes next, and gets the memory for it.
+// stepScheduler decides which step a watch stream takes next, and how much memory it needs.
 //
 // New events get a brief step, and then one that may read the disk. Neither needs a permit, so they
 // do not wait behind lists, or behind the stream's own watchers that catch up. All else is long
 // work, and so are the new events of a stream that these two steps did not drain.
 type stepScheduler struct {
-	// hasNew reports that there is something new to look at, and backlog that there is long work.
+	// hasNew is set if there may be new events or responses, and hasBacklog if there is long work.
 	hasNew, hasBacklog bool
-	// liveStepDue reports that new events are due their own step, and overloaded that it has left some.
+	// liveStepDue is set if new events need their second step, and overloaded if that left some.
 	liveStepDue, overloaded bool
-	// neededBytes is the memory that the last step lacked, and live whether that was for a new event.
+	// neededBytes is the memory that the last step lacked, and neededForLive whether for a new
+	// event.
 	neededBytes   int
 	neededForLive bool
 }
@@ -43,7 +44,7 @@ func (w *watchJob) advance(c *Call) (stepped bool) {
 	return false
 }
 
-// tryStep takes a step once it has the memory, and the permit if it needs one.
+// tryStep takes a step if it has the memory, and the permit if it needs one.
 func (w *watchJob) tryStep(c *Call, scope watch.Scope, effort call.Effort) bool {
 	memory, held := w.reserve(c, scope)
 	if !held || !c.tryStart(effort) {
@@ -110,7 +111,7 @@ func (w *watchJob) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 	r := m.backlog
 	if scope == watch.LiveWatchers {
 		claim = c.responseClaim(small, WaitFirst)
-		r = &m.response // the backlog may be queued for long work, and keeps its turn
+		r = &m.response // the backlog may be queued for long work, and keeps its position
 	}
 	memory = int(claim.Bytes / factor)
 	if s.neededBytes > memory && (s.neededForLive || scope == watch.AllWatchers) {
@@ -133,7 +134,7 @@ func (w *watchJob) reserve(c *Call, scope watch.Scope) (memory int, held bool) {
 	return memory, held
 }
 
-// withCopies returns the memory that so many encoded bytes take on their way to this call's client.
+// withCopies returns the memory for sending this many encoded bytes to the call's client.
 func (c *Call) withCopies(bytes int) int64 { return int64(bytes) * (1 + c.caller.Copies) }
 
 // fitsInOneMessage reports whether a revision of this size can be sent as one message.

@@ -59,7 +59,7 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 	scope: statusScope[*pb.AuthenticateRequest],
 	Begin: func(_ Limits, r *pb.AuthenticateRequest) (Step, error) {
 		var hash, decoyHash []byte
-		look := func(v *statemachine.View) (err error) {
+		readHash := func(v *statemachine.View) (err error) {
 			if hash, err = passwordHash(v, r); len(hash) == 0 {
 				decoyHash = v.PasswordHashAfter(r.GetName())
 			}
@@ -75,8 +75,8 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 			}
 			return nil
 		}
-		known := func(secrets Secrets) bool { return secrets.Knows(hash, r.GetPassword()) }
-		return Step{Need: Need{Kind: Work}, Look: look, Prepare: check, Known: known}, nil
+		isCached := func(secrets Secrets) bool { return secrets.Knows(hash, r.GetPassword()) }
+		return Step{Need: Need{Kind: Work}, Look: readHash, Prepare: check, Known: isCached}, nil
 	},
 	Finish: func(r *pb.AuthenticateRequest, o Outcome) (*pb.AuthenticateResponse, error) {
 		// The password may have changed meanwhile. If not, this check hits the cache.

@@ -337,15 +337,15 @@ func Impatient(err error, kind Kind) error {
 	if kind == ChangeMembers {
 		kind = Propose
 	}
-	gone, late := errors.Is(err, ErrClientGone), errors.Is(err, ErrClientLate)
+	canceled, timedOut := errors.Is(err, ErrClientGone), errors.Is(err, ErrClientLate)
 	switch {
-	case gone && kind == Propose:
+	case canceled && kind == Propose:
 		return rpctypes.ErrGRPCCanceled
-	case late && kind == Propose:
+	case timedOut && kind == Propose:
 		return rpctypes.ErrGRPCTimeout
-	case gone:
+	case canceled:
 		return status.Error(codes.Canceled, "context canceled")
-	case late:
+	case timedOut:
 		return status.Error(codes.DeadlineExceeded, "context deadline exceeded")
 	}
 	return err

@@ -48,7 +48,7 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	May:    requireAdmin[*pb.HashKVRequest],
 	Finish: func(r *pb.HashKVRequest, o Outcome) (*pb.HashKVResponse, error) {
 		rev := r.GetRevision()
-		if p, known := o.Status.PointHash(rev); known && p.Compacted <= o.View.CompactRevision() {
+		if p, isCached := o.Status.PointHash(rev); isCached && p.Compacted <= o.View.CompactRevision() {
 			return &pb.HashKVResponse{
 				Header: newHeader(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
 			}, nil

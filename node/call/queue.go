@@ -276,14 +276,14 @@ func (c *contender) checkPosition(linearized bool) {
 // to succeed, and the other call's cleanup would delete the key. The other call loses nothing: it
 // has already succeeded, or takes over later.
 func (c *contender) takeOver() {
-	request := func() *pb.TxnRequest {
+	newRequest := func() *pb.TxnRequest {
 		put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: c.key, IgnoreValue: true, Lease: c.lease}}
 		return &pb.TxnRequest{
 			Compare: []*pb.Compare{revisionEquals(pb.Compare_CREATE, c.key, c.createRev)},
 			Success: []*pb.RequestOp{{Request: put}},
 		}
 	}
-	doWithRetry(c, &Txn, request, func(resp *pb.TxnResponse) {
+	doWithRetry(c, &Txn, newRequest, func(resp *pb.TxnResponse) {
 		c.keyShared = true
 		switch {
 		case c.canceled:

@@ -89,8 +89,8 @@ func (c *Call) Wake() {
 }
 
 // End ends the call with an error, once the current message is sent.
-func (c *Call) End(reason error) {
-	c.endErr.CompareAndSwap(nil, &reason)
+func (c *Call) End(err error) {
+	c.endErr.CompareAndSwap(nil, &err)
 	c.Wake()
 }
 
@@ -195,8 +195,8 @@ func (c *Call) advance() (done bool, err error) {
 }
 
 func (c *Call) interruptError(cause error) error {
-	if reason := c.endErr.Load(); reason != nil {
-		return *reason
+	if endErr := c.endErr.Load(); endErr != nil {
+		return *endErr
 	}
 	return c.job.interruptError(c, cause)
 }
@@ -243,9 +243,9 @@ func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
 }
 
 // send passes a response to the link. The caller must be allowed work of the response's effort.
-func (c *Call) send(answer any, next stepResult) (stepResult, error) {
+func (c *Call) send(resp any, next stepResult) (stepResult, error) {
 	c.sending = true
-	return next, c.link.Send(answer)
+	return next, c.link.Send(resp)
 }
 
 func (c *Call) push() (stepResult, error) {

@@ -36,9 +36,9 @@ type callMemory struct {
 	copyBytes int64
 	// isStream is set if the call counts in Budget.streams.
 	isStream bool
-	// delays counts the write's waits for storage, and delayed is set during one.
-	delays  uint8
-	delayed atomic.Bool
+	// delayCount counts the write's waits for storage, and delayed is set during one.
+	delayCount uint8
+	delayed    atomic.Bool
 }
 
 func (m *callMemory) release(b *Budget) {
@@ -199,11 +199,11 @@ var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 // memory, and a WAL too large to replay would raise NOSPACE for all clients.
 func (c *Call) delayWrite() bool {
 	carrier, m := c.carrier, &c.memory
-	if m.request.share != Writes || m.delays == maxWriteDelays || !carrier.Member.Status().Backpressure {
+	if m.request.share != Writes || m.delayCount == maxWriteDelays || !carrier.Member.Status().Backpressure {
 		return false
 	}
 	markWriteDelayed.Hit()
-	m.delays++
+	m.delayCount++
 	m.delayed.Store(true)
 	carrier.Host.After(carrier.Budget.config.StallTimeout/delaysPerTimeout, func() {
 		m.delayed.Store(false)

@@ -213,9 +213,9 @@ func notify(woken, evicted []Owner) {
 // does not fit is its head, which the others must not starve.
 func (b *Budget) dispatch(woken []Owner) []Owner {
 	for _, s := range [...]stage{work, upload} {
-		round := &b.roundRobin[s]
+		queues := &b.roundRobin[s]
 		var head *claimState
-		for e := round.Front(); e != nil; {
+		for e := queues.Front(); e != nil; {
 			q, next := e.Value.(*claimQueue), e.Next()
 			cs := q.waiters.Front().Value.(*claimState)
 			if q.grantNewest {
@@ -229,7 +229,7 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 					q.held += cs.bytes
 				}
 				q.grantNewest = q.hasStalled && !q.grantNewest
-				round.MoveToBack(e)
+				queues.MoveToBack(e)
 				b.dequeue(cs)
 				if cs.granted.Store(true); cs.owner != nil {
 					woken = append(woken, cs.owner)

@@ -43,9 +43,9 @@ func Unary[M any, Req messagePtr[M], Resp any](u *call.Unary[Req, Resp]) *Method
 type unaryJob[M any, Req messagePtr[M], Resp any] struct{ admission[M, Req, Resp] }
 
 func (u *unaryJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
-	resp, n, err := u.open(c)
-	if n != stepDone || err != nil {
-		return n, err
+	resp, result, err := u.open(c)
+	if result != stepDone || err != nil {
+		return result, err
 	}
 	return c.send(resp, stepDone)
 }

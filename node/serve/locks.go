@@ -87,35 +87,35 @@ type blockingJob[M any, Req messagePtr[M], Resp any] struct {
 	err  error
 }
 
-func (w *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
-	if ready, err := w.prepare(c); !ready {
+func (j *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
+	if ready, err := j.prepare(c); !ready {
 		return stepPause, err
 	}
-	result, ok := w.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
-		if w.finished { // aborted before it started
+	result, ok := j.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
+		if j.finished { // aborted before it started
 			done()
 			return
 		}
-		w.cancel = w.start(c.carrier.Gate, m, c.caller, w.request, func(resp Resp, err error) {
-			w.resp, w.err, w.finished = resp, err, true
+		j.cancel = j.start(c.carrier.Gate, m, c.caller, j.request, func(resp Resp, err error) {
+			j.resp, j.err, j.finished = resp, err, true
 			done()
 		})
 	}})
 	switch {
 	case !ok || result.Err != nil:
 		return stepPause, result.Err
-	case w.err != nil:
-		return stepDone, w.err
+	case j.err != nil:
+		return stepDone, j.err
 	}
 	c.hasEffect = true
-	return c.send(w.resp, stepDone)
+	return c.send(j.resp, stepDone)
 }
 
-func (w *blockingJob[M, Req, Resp]) release(c *Call) {
-	if w.authWait.release(); w.wait.pending() {
-		w.abort(c)
+func (j *blockingJob[M, Req, Resp]) release(c *Call) {
+	if j.authWait.release(); j.wait.pending() {
+		j.abort(c)
 	}
-	w.wait.drop()
+	j.wait.drop()
 }
 
 // Observe streams an election's current leader, and each change.

@@ -55,15 +55,15 @@ func hotKeysAndUsers(v *statemachine.View, access statemachine.Access, after int
 		}
 	}
 	slices.SortFunc(keys, bytes.Compare)
-	b := hotKeyFinder{minWrites: len(keys)/hotShareDivisor + 1}
+	finder := hotKeyFinder{minWrites: len(keys)/hotShareDivisor + 1}
 	if len(keys) > maxHotNames { // there are too many to list them all
-		b.minWrites = max(b.minWrites, 2)
+		finder.minWrites = max(finder.minWrites, 2)
 	}
-	b.split(keys, 0, 0)
+	finder.split(keys, 0, 0)
 	for user, writes := range writesByUser {
 		users = append(users, &inspectpb.Busy{Name: []byte(user), Writes: writes})
 	}
-	return topByWrites(b.found, total, samples), topByWrites(users, total, samples)
+	return topByWrites(finder.found, total, samples), topByWrites(users, total, samples)
 }
 
 // topByWrites scales sampled counts up to the total, and returns the highest.
@@ -88,7 +88,7 @@ type hotKeyFinder struct {
 
 // split finds hot names among keys, which are sorted and share their first offset bytes. It returns
 // how many keys count for no name.
-func (b *hotKeyFinder) split(keys [][]byte, offset, depth int) (rest int) {
+func (f *hotKeyFinder) split(keys [][]byte, offset, depth int) (rest int) {
 	if len(keys) == 0 {
 		return 0
 	}
@@ -97,33 +97,33 @@ func (b *hotKeyFinder) split(keys [][]byte, offset, depth int) (rest int) {
 		end, isKeyEnd := segmentEnd(keys[0], offset)
 		name, n := keys[0][:end], 1
 		for n < len(keys) && bytes.HasPrefix(keys[n], name) {
-			if e, w := segmentEnd(keys[n], offset); e != end || w != isKeyEnd {
+			if otherEnd, otherIsKeyEnd := segmentEnd(keys[n], offset); otherEnd != end || otherIsKeyEnd != isKeyEnd {
 				break
 			}
 			n++
 		}
 		switch {
-		case n < b.minWrites:
+		case n < f.minWrites:
 			rest += n
 		case isKeyEnd:
-			b.add(name, n)
+			f.add(name, n)
 		case depth == maxPrefixDepth:
 			rest += n
 		default:
-			rest += b.split(keys[:n], end, depth+1)
+			rest += f.split(keys[:n], end, depth+1)
 		}
 		keys = keys[n:]
 	}
-	if rest >= b.minWrites {
-		b.add(prefix, rest)
+	if rest >= f.minWrites {
+		f.add(prefix, rest)
 		rest = 0
 	}
 	return rest
 }
 
 // add copies name, as keys are valid only with the view.
-func (b *hotKeyFinder) add(name []byte, writes int) {
-	b.found = append(b.found, &inspectpb.Busy{Name: bytes.Clone(name), Writes: int64(writes)})
+func (f *hotKeyFinder) add(name []byte, writes int) {
+	f.found = append(f.found, &inspectpb.Busy{Name: bytes.Clone(name), Writes: int64(writes)})
 }
 
 // segmentEnd returns the end of the key segment at offset: after the next "/", or the key's end.

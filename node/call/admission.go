@@ -176,7 +176,7 @@ func (p *Pending[Req, Resp]) prepare(waited bool) error {
 	return nil
 }
 
-var markDeniedLocally = mark.Rare("a call is refused by what its member knows: a newer state is asked before the call has its way")
+var markDeniedLocally = mark.Rare("a call that the local state denies is authorized by a linearizable read")
 
 // needsLinearizedAuth reports whether a linearized view must authorize the caller first. A write
 // that the local state allows proceeds, as it is authorized again on apply. One that it denies may

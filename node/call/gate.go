@@ -168,7 +168,7 @@ func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callSco
 	return false, rpctypes.ErrGRPCNoLeader
 }
 
-var markTokenAhead = mark.Rare("a member is shown a token that is newer than its state")
+var markTokenAhead = mark.Rare("a member receives a token that is newer than its state")
 
 // authenticate sets caller to the token's user. It also updates the caller's auth revision: a token
 // that is valid in this state is as good as a new one. A batch thus has few distinct callers.
@@ -215,7 +215,7 @@ func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behi
 }
 
 // markFilesMissing is staged, as the simulator never deletes a running member's files.
-var markFilesMissing = mark.Staged("a member whose files went away refuses a write")
+var markFilesMissing = mark.Staged("a member whose files are missing refuses a write")
 
 // checkWritable refuses a write if the member cannot write its files. The request was not proposed,
 // so clients may safely retry, at another voter if there is one. A request that completes an

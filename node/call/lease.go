@@ -63,7 +63,7 @@ var LeaseKeepAlive = Unary[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse
 	},
 }
 
-var markExpiredBeforeKeys = mark.Rare("a lease ends between the leader's word on it and the look at its keys")
+var markExpiredBeforeKeys = mark.Rare("a lease is revoked before TimeToLive reads its keys")
 
 // LeaseTimeToLive returns a lease's remaining TTL and attached keys (Lease.LeaseTimeToLive). The
 // response has TTL -1 if the lease does not exist.

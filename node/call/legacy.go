@@ -15,8 +15,8 @@ import (
 // This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
 
 var (
-	markAlreadyReplaced = mark.Rare("a member that lost its data asks again, and was replaced already")
-	markRemovedNotAdded = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
+	markAlreadyReplaced = mark.Rare("a retried repair finds the member already replaced")
+	markRemovedNotAdded = mark.Rare("a retried repair finds the member removed, and no learner added")
 )
 
 // removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A

@@ -128,7 +128,7 @@ func (o *observer) wake() {
 	})
 }
 
-var markObservedCompacted = mark.Rare("changes of an election's leader are compacted before their observer has looked")
+var markObservedCompacted = mark.Rare("an election's changes are compacted before they are observed")
 
 // processEvents processes all changes up to the newest view, if the client may still read them.
 func (o *observer) processEvents() {
@@ -177,7 +177,7 @@ func (o *observer) affectsLeader(key []byte) bool {
 	return string(key) >= string(o.prefix) && string(key) < string(prefixEnd(o.prefix))
 }
 
-var markObserverForbidden = mark.Rare("an observer's stream ends, as its client may not see the election any more")
+var markObserverForbidden = mark.Rare("an election's observer loses its read permission")
 
 // finishIfDenied ends the call and returns true if v denies the client access to the election.
 func (o *observer) finishIfDenied(v *statemachine.View) bool {
@@ -195,7 +195,7 @@ func (o *observer) notifyLeaderAt(v *statemachine.View, rev int64) {
 	r.Revision, r.KeysOnly = rev, true
 	kv, err := firstKeyValue(v, r)
 	if err != nil {
-		panic("call: a revision within the view's own history can't be read: " + err.Error())
+		panic("call: cannot read an uncompacted revision: " + err.Error())
 	}
 	old := o.leader
 	o.leader = kv

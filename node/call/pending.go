@@ -164,7 +164,7 @@ func (q *Question) Ask(m Replica, need Need) {
 		m.Tidy()
 		q.done(Result{})
 	default:
-		panic("call: a call was waited for that waits for nothing")
+		panic("call: Ask called with a need that requires no wait")
 	}
 }
 

@@ -55,7 +55,7 @@ func firstKeyAtHead(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
 	r.KeysOnly = true
 	kv, err := firstKeyValue(v, r)
 	if err != nil {
-		panic("call: the head can't be read: " + err.Error())
+		panic("call: cannot read the view's current revision: " + err.Error())
 	}
 	return kv
 }

@@ -90,7 +90,7 @@ func (c *contender) start(method string) (cancel func()) {
 	return c.cancel
 }
 
-var markCancelEnqueuing = mark.Rare("a lock or a campaign is cancelled while its entry into the queue is under way")
+var markCancelEnqueuing = mark.Rare("a lock or campaign is cancelled during a proposal")
 
 // cancel leaves the queue, and then ends the call with ErrGRPCCanceled. It does nothing if the call
 // has finished.
@@ -105,7 +105,7 @@ func (c *contender) cancel() {
 	}
 }
 
-var markEnqueueRetried = mark.Rare("nobody knows whether a lock or a campaign has entered the queue: it tries again")
+var markEnqueueRetried = mark.Rare("a lock or campaign retries after an unknown outcome")
 
 // doWithRetry makes a nested call, and retries while its outcome is unknown. After a cancellation
 // it retries only while attemptsLeft allows, as there may be a key to delete. Each attempt gets a
@@ -157,8 +157,8 @@ func (c *contender) grantLease() {
 }
 
 var (
-	markAlreadyQueued = mark.Rare("a lease enters a queue in which it has a place")
-	markAlreadyOwner  = mark.Rare("a lease asks for a lock that it holds, or to be elected where it leads")
+	markAlreadyQueued = mark.Rare("a lock or campaign finds its lease already queued")
+	markAlreadyOwner  = mark.Rare("a lock or campaign finds its lease already first in the queue")
 )
 
 // enqueue creates the lease's key, or takes its existing position in the queue.
@@ -223,10 +223,10 @@ func (c *contender) checkLinearized() {
 }
 
 var (
-	markKeyGone           = mark.Rare("the lease of a lock or a campaign ends while it waits")
-	markPredecessorGone   = mark.New("in a queue, the one before goes, and there is another before that")
-	markTakenOver         = mark.Rare("a lock or a campaign comes to its turn in a place that a later call has written anew")
-	markPermissionRevoked = mark.Rare("a lock or a campaign comes to its turn, and its caller may not have it any more")
+	markKeyGone           = mark.Rare("a waiting lock or campaign loses its key")
+	markPredecessorGone   = mark.New("a waiting lock or campaign gets a new predecessor")
+	markTakenOver         = mark.Rare("a lock or campaign takes over a key that a later call rewrote")
+	markPermissionRevoked = mark.Rare("a waiting lock or campaign loses its permission")
 )
 
 // checkPosition checks in the newest view whether the key is gone, is first, or must wait for a
@@ -337,7 +337,7 @@ func (c *contender) cleanUp(done func()) {
 	}
 }
 
-var markCleanupRetried = mark.Rare("nobody knows whether a place in a queue was given back: the call tries again")
+var markCleanupRetried = mark.Rare("a lock or campaign retries its cleanup after a timeout")
 
 // cleanUpWithRetry makes a cleanup request, and retries while its outcome is unknown and attempts
 // are left. An overloaded member does not refuse it, as the key would block the queue until its

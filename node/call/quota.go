@@ -24,9 +24,9 @@ func (l *Limits) quotaReserve() int64 {
 }
 
 var (
-	markQuota           = mark.Rare("the space quota is used up, and the alarm is raised")
+	markQuota           = mark.Rare("the space quota is exceeded, and the alarm is raised")
 	markLowResources    = mark.Rare("a member that is short of memory or disk refuses to store more")
-	markExemptFromAlarm = mark.Rare("a request goes on although its member has raised the alarm for space in its place")
+	markExemptFromAlarm = mark.Rare("an exempt request is proposed after it raised the NOSPACE alarm")
 )
 
 // checkQuota is the last stage of admission. It checks a proposal against the local state, so the
@@ -76,7 +76,7 @@ func (p *Pending[Req, Resp]) checkQuota(
 	return nil, nil
 }
 
-var markNoSpaceLocally = mark.New("a request that there is no room for waits for a newer state to say so")
+var markNoSpaceLocally = mark.New("a request without free space is rechecked by a linearizable read")
 
 // continueAfterAlarm handles the result of an alarm proposed instead of the request. It reports
 // whether the request is proposed anyway.

@@ -130,7 +130,7 @@ var markStreamCompacted = mark.Rare("a range's revision is compacted while the r
 // ErrGRPCCompacted and ErrGRPCFutureRev.
 func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 	if s.done {
-		panic("call: a chunk was asked for after the last one")
+		panic("call: RangeStream.Next called after the last chunk")
 	}
 	if s.headerRev == 0 {
 		s.headerRev = v.Revision()
@@ -280,7 +280,7 @@ func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	if c.Last {
 		encoded, err := proto.Marshal(newHeader(st, c.Revision))
 		if err != nil {
-			panic("call: a header of four numbers can't be encoded: " + err.Error())
+			panic("call: cannot encode a response header: " + err.Error())
 		}
 		head = pbfield.AppendMessage(nil, fieldHeader, encoded)
 		after = pbfield.AppendInt(pbfield.AppendBool(nil, fieldMore, c.More), fieldCount, c.Count)

@@ -18,7 +18,7 @@ type Timed interface {
 }
 
 var (
-	markRedirected = mark.New("an unhealthy member sends a call elsewhere")
+	markRedirected = mark.New("an unhealthy member redirects a call")
 	markRecovered  = mark.Rare("a member recovers while it delays a redirect")
 )
 

@@ -31,7 +31,7 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 			return nil, status.Error(codes.FailedPrecondition, "etcdserver: cannot create a snapshot: "+err.Error())
 		}
 		if !o.View.Acquire() {
-			panic("call: a view that is in use can't be pinned")
+			panic("call: cannot pin a view that is in use")
 		}
 		return &Snapshot{view: o.View, version: backup.StorageVersion(o.View), writer: file, chunkBytes: cmp.Or(o.Limits.SnapshotBytes, defaultSnapshotBytes)}, nil
 	},

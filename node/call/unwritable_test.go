@@ -16,7 +16,7 @@ import (
 // A member that can't write refuses what would be written, and serves reads. What a lock has left
 // in the log before is given back all the same: another member may still write that.
 func TestAstray_OnlyNewWritesAreRefused(t *testing.T) {
-	mark.Named("a member whose files went away refuses a write").Expect(t)
+	mark.Named("a member whose files are missing refuses a write").Expect(t)
 	c := newCluster(t, 1)
 	c.grant(1, 60)
 	c.grant(2, 60)

@@ -160,7 +160,7 @@ func (c *Call) advanceSafely() (done bool, err error) {
 // maxInlineSteps is how many consecutive brief steps a call takes before it is offloaded.
 const maxInlineSteps = 256
 
-var markInterrupted = mark.New("a call ends while its answer is being sent, or it waits for its turn")
+var markInterrupted = mark.New("a call is interrupted while it sends, or waits for a permit")
 
 // advance takes steps until the call finishes, must wait, or must be offloaded.
 func (c *Call) advance() (done bool, err error) {
@@ -210,7 +210,7 @@ func (c *Call) finish(err error) {
 	c.link.Finish(err)
 }
 
-var markQueued = mark.New("a call waits for its turn at long work")
+var markQueued = mark.New("a call waits for a permit")
 
 // tryStart reports whether work of this effort may run now. If not, the step must pause. It is
 // repeated once the call is offloaded, or has a permit.

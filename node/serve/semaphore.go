@@ -68,8 +68,8 @@ func (s *semaphore) init(h Host, n int) {
 }
 
 var (
-	markPermitYielded = mark.New("a call that has had its place for long gives way")
-	markLeavesQueue   = mark.New("a call leaves the queue for a place")
+	markPermitYielded = mark.New("a call yields its permit after its time slice")
+	markLeavesQueue   = mark.New("a call stops waiting for a permit")
 )
 
 // acquire reports whether the call holds a permit. If not, the call is queued, and woken on the

@@ -52,8 +52,8 @@ func (w *memberWait) await(c *Call, need call.Need) (result call.Result, ok bool
 func (w *memberWait) pending() bool { return w.state.Load() != waitIdle }
 
 var (
-	markViewLate   = mark.New("a view comes for a call that has ended")
-	markViewUnused = mark.New("a call ends before it has taken the view that has come for it")
+	markViewLate   = mark.New("a view arrives for a call that has ended")
+	markViewUnused = mark.New("a call ends without using the view that it received")
 )
 
 // Resumed implements call.Waiter.

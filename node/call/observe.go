@@ -136,7 +136,8 @@ func (o *observer) processEvents() {
 	from, marked := o.interest.Take()
 	v := o.member.AcquireView()
 	defer v.Release()
-	if o.finishIfDenied(v) || !marked {
+	denied := o.finishIfDenied(v)
+	if denied || !marked {
 		return
 	}
 	head := v.Revision()

@@ -252,8 +252,11 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 	case ChangeMembers:
 		o.Applied = r.Applied
 	case Propose:
-		if p.raisingAlarm && p.continueAfterAlarm(&r) {
-			return
+		if p.raisingAlarm {
+			rerouted := p.continueAfterAlarm(&r)
+			if rerouted {
+				return
+			}
 		}
 		o.Applied = r.Applied
 	case Linearize:

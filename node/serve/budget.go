@@ -183,7 +183,10 @@ func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
 		return true
 	}
 	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
-	held = b.reserveFast(r, &c) || c.Mode != IfSpare && b.reserveSlow(r, &c)
+	held = b.reserveFast(r, &c)
+	if !held && c.Mode != IfSpare {
+		held = b.reserveSlow(r, &c)
+	}
 	if !held && c.Mode < Wait {
 		*r = Reservation{}
 	}

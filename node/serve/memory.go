@@ -151,7 +151,8 @@ func (c *Call) admitStream() error {
 	}
 	c.memory.isStream = true
 	bytes := b.config.Small / streamDivisor
-	if b.streams.Add(1)*bytes <= b.ceiling.Load()/2 || b.config.Fits == nil || b.config.Fits(bytes) {
+	streams := b.streams.Add(1)
+	if streams*bytes <= b.ceiling.Load()/2 || b.config.Fits == nil || b.config.Fits(bytes) {
 		return nil
 	}
 	b.Refuse(c.client, bytes)

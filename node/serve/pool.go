@@ -179,7 +179,11 @@ func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 		markMemoryWait.HitIf(cs.queueElem != nil)
 	} else {
 		noOtherWrite := cs.share == Writes && b.held[resident][Writes].Load() == 0
-		cs.granted.Store(b.tryGrantFromReserve(cs) || noOtherWrite && b.forceGrant(cs))
+		granted := b.tryGrantFromReserve(cs)
+		if !granted && noOtherWrite {
+			granted = b.forceGrant(cs)
+		}
+		cs.granted.Store(granted)
 		b.deleteIfIdle(cs.queue)
 	}
 	if held = cs.granted.Load(); !held {
@@ -223,8 +227,11 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 			}
 			// Each further write could add a response that its client never reads.
 			canBeHead := head == nil && (cs.share != Writes || b.heldIn(parked) <= b.sixteenths(maxParkedFraction))
-			if b.tryGrant(cs, head) || b.tryGrantFromReserve(cs) ||
-				canBeHead && b.heldIn(s) <= cs.overtakenBytes && b.forceGrant(cs) {
+			granted := b.tryGrant(cs, head) || b.tryGrantFromReserve(cs)
+			if !granted && canBeHead && b.heldIn(s) <= cs.overtakenBytes {
+				granted = b.forceGrant(cs)
+			}
+			if granted {
 				if b.excess.Add(cs.excess); s == upload {
 					q.held += cs.bytes
 				}
@@ -259,8 +266,10 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 		}
 	}
 	if head != nil && head.overtakenBytes+cs.bytes > capacity-head.bytes ||
-		cs.stage == upload && b.heldIn(upload)+cs.bytes > capacity ||
-		!b.tryCharge(cs.stage, cs.share, cs.bytes, level) {
+		cs.stage == upload && b.heldIn(upload)+cs.bytes > capacity {
+		return false
+	}
+	if !b.tryCharge(cs.stage, cs.share, cs.bytes, level) {
 		return false
 	}
 	if cs.overtook = head; head != nil {

@@ -79,7 +79,8 @@ func (w *watchJob) step(c *Call) (stepResult, error) {
 	if err != nil || c.offloaded != wasOffloaded {
 		return stepPause, err
 	}
-	if w.handleProgress(c) || handled || w.notified.Swap(false) {
+	hasProgress := w.handleProgress(c)
+	if hasProgress || handled || w.notified.Swap(false) {
 		w.scheduler.hasNew = true
 	}
 	if !w.advance(c) {

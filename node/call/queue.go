@@ -48,14 +48,15 @@ type contender struct {
 
 	ownsLease bool   // the lease was granted for this call alone
 	key       []byte // in the queue
-	// of the key after this call enqueued it; 0 if not known to be enqueued
+	// createRev and modRev are the key's after enqueuing, or 0 if that is not known to be done.
 	createRev, modRev int64
-	// the key was already first, so another call may have succeeded with it
+	// keyShared is set if another call may have succeeded with the key, which then stays.
 	keyShared bool
 
 	header *pb.ResponseHeader // of the enqueuing transaction
-	// the key existed, so enqueuing only updated its value
-	alreadyQueued              bool
+	// alreadyQueued is set if the key existed, so enqueuing only updated its value.
+	alreadyQueued bool
+
 	ownWatch, predecessorWatch *watch.Interest
 	predecessorKey             string
 
@@ -256,7 +257,7 @@ func (c *contender) checkPosition(linearized bool) {
 	switch {
 	case linearized && authErr != nil:
 		markPermissionRevoked.Hit()
-		// the caller may not even delete its key
+		// The caller may not even delete its key, so the member does.
 		c.caller = Caller{Caller: statemachine.Itself}.forNestedCalls()
 		c.fail(authErr)
 	case predecessor != nil:

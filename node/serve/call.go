@@ -231,7 +231,7 @@ func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
 		return false
 	}
 	if sem == nil {
-		// a queued watch stream keeps its position while it sends events
+		// A queued watch stream keeps its position while it sends events.
 		if c.permit.held && !c.inBurst {
 			c.permit.release()
 		}

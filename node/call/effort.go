@@ -9,51 +9,52 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Effort is how much a piece of work takes. It is decided here, for every call and every way in.
+// Effort is the cost class of a piece of work. This package decides it for all calls and
+// transports.
 type Effort uint8
 
 const (
-	// Brief work takes microseconds, and never waits for the disk. Whoever is at hand does it.
+	// Brief work takes microseconds, and never waits for the disk. It runs inline.
 	Brief Effort = iota
-	// Aside is work that must hold up no other call.
+	// Aside work runs on its own goroutine, so it delays no other call.
 	Aside
-	// Long work takes a processor for long. Clients take turns at it.
+	// Long work is CPU-intensive. It needs a permit, which clients get round-robin.
 	Long
-	// Hashing is work on a password. It has turns of its own, so that lists delay no login.
+	// Hashing is work on a password. It has its own permits, so that lists delay no login.
 	Hashing
-	// Backup is the making of one. It has turns of its own: it takes thousands, and would wait
-	// for each behind all the lists from its address.
+	// Backup is work on a snapshot. It has its own permits, as each of its thousands of steps would
+	// otherwise wait behind all lists from its address.
 	Backup
 )
 
-// longWork is the default of Limits.LongWork.
-const longWork = 256 << 10
+// defaultLongWorkBytes is the default of Limits.LongWork.
+const defaultLongWorkBytes = 256 << 10
 
-// work is the need to weigh a write, or to make an answer.
-func (p *Pending[Req, Resp]) work() Need {
+// workNeed returns the Need for measuring a write or building a response.
+func (p *Pending[Req, Resp]) workNeed() Need {
 	n := Need{Kind: Work, Effort: p.step.Effort}
-	if n.Effort == Brief && (p.step.Kind != Propose || p.step.heavy) {
-		n.Effort = p.effort()
+	if n.Effort == Brief && (p.step.Kind != Propose || p.step.loadsManyValues) {
+		n.Effort = p.estimateEffort()
 	}
 	// Such a read may block a thread on the disk, so their number needs a bound.
 	if p.step.Kind != Propose && n.Effort == Aside && p.method.Weigh != nil {
-		n.Bytes = largeAnswer
+		n.Bytes = defaultLargeResponseBytes
 	}
 	return n
 }
 
-// effort weighs the request, by the view that it will read or else by the newest.
-func (p *Pending[Req, Resp]) effort() Effort {
+// estimateEffort classifies the request by the view that it will read, or else the newest.
+func (p *Pending[Req, Resp]) estimateEffort() Effort {
 	if p.method.Weigh == nil {
 		return Aside
 	}
 	v := p.outcome.View
 	if v == nil {
-		v = p.at.AcquireView()
+		v = p.member.AcquireView()
 		defer v.Release()
 	}
 	switch bytes := p.method.Weigh(p.request, v); {
-	case bytes >= cmp.Or(p.gate.Limits.LongWork, longWork):
+	case bytes >= cmp.Or(p.gate.Limits.LongWork, defaultLongWorkBytes):
 		return Long
 	case bytes > 0:
 		return Aside
@@ -102,15 +103,16 @@ func weighSearch[Req interface{ GetPrefix() []byte }](r Req, v *statemachine.Vie
 	return 1 + v.SearchWeight(r.GetPrefix())
 }
 
-// Pace is how a search lets others go on, and hears that its client has gone.
+// Pace lets a search yield the CPU, and notice that its client has gone.
 type Pace interface {
-	// GoOnFor returns what a search asks whether it is to go on. 0: it may take any time.
-	GoOnFor(most time.Duration) statemachine.GoOn
+	// GoOnFor returns the function that a search polls for whether to continue. A timeout of 0
+	// means none.
+	GoOnFor(timeout time.Duration) statemachine.GoOn
 }
 
-func (o *Outcome) goOnFor(most time.Duration) statemachine.GoOn {
+func (o *Outcome) continueFunc(timeout time.Duration) statemachine.GoOn {
 	if o.pace == nil {
 		return nil
 	}
-	return o.pace.GoOnFor(most)
+	return o.pace.GoOnFor(timeout)
 }

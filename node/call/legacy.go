@@ -15,22 +15,22 @@ import (
 // This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
 
 var (
-	markReplacedAgain = mark.Rare("a member that lost its data asks again, and was replaced already")
-	markReplacedHalf  = mark.Rare("a member that lost its data asks again, and was removed, but nobody was added")
+	markAlreadyReplaced = mark.Rare("a retried repair finds the member already replaced")
+	markRemovedNotAdded = mark.Rare("a retried repair finds the member removed, and no learner added")
 )
 
 // removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
-// repeated request does what is missing of that.
+// repeated request completes the remaining steps.
 func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
-	_, there := v.Member(uint64(r.Old))
-	added, err := r.added(v)
+	_, exists := v.Member(uint64(r.Old))
+	added, err := r.isAdded(v)
 	switch {
 	case err != nil:
 		done(fmt.Errorf("%w; %w", err, ErrUntouched))
-	case added && !there:
-		markReplacedAgain.Hit()
+	case added && !exists:
+		markAlreadyReplaced.Hit()
 		done(nil)
-	case there:
+	case exists:
 		remove := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(r.Old)}, By: statemachine.Itself}
 		m.ChangeMembers(node.Change{MemberChange: remove, Strict: r.Strict}, func(_ node.Applied, err error) {
 			if err != nil && !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
@@ -40,22 +40,23 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 				done(fmt.Errorf("remove member %x: %w", uint64(r.Old), err))
 				return
 			}
-			if added { // by somebody else, while the old one was still there
+			if added { // by another request, before the old member was removed
 				done(nil)
 				return
 			}
-			r.add(m, done)
+			r.addLearner(m, done)
 		})
 	case !r.Again:
 		done(ErrRemovedBefore)
 	default:
-		markReplacedHalf.Hit()
-		r.add(m, done)
+		markRemovedNotAdded.Hit()
+		r.addLearner(m, done)
 	}
 }
 
-// added says whether the new member is there: one with these peer URLs that has not been started yet. An error: another member is there.
-func (r *Replacement) added(v *statemachine.View) (bool, error) {
+// isAdded reports whether the replacement exists: an unstarted member with these peer URLs. It
+// fails if another member uses one of them.
+func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	urls := slices.Sorted(slices.Values(r.PeerURLs))
 	for _, o := range v.Members() {
 		switch {
@@ -69,8 +70,8 @@ func (r *Replacement) added(v *statemachine.View) (bool, error) {
 	return false, nil
 }
 
-// add adds a learner. The bound on learners does not count: the cluster has no more members than before.
-func (r *Replacement) add(m Replica, done func(error)) {
+// addLearner adds the replacement. The learner limit does not apply, as the cluster does not grow.
+func (r *Replacement) addLearner(m Replica, done func(error)) {
 	c := statemachine.MemberChange{
 		Kind: statemachine.AddLearner, Member: statemachine.MemberInfo{PeerURLs: slices.Sorted(slices.Values(r.PeerURLs))}, By: statemachine.Itself,
 	}

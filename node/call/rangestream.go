@@ -12,66 +12,68 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// RangeStream reads one range in chunks of bounded size (KV.RangeStream), so that neither side needs memory for all of it. Put together, the
-// chunks are what Range answers.
+// RangeStream reads one range in chunks of bounded size (KV.RangeStream), so neither side needs
+// memory for all of it. Together, the chunks equal Range's response.
 //
-// No view is held between two chunks. In the order of keys each chunk is read from a new view, at the revision of the first chunk. So a client that is slow, or has
-// gone to sleep, pins nothing, and compaction frees what it must. The price is the same as etcd's: where the revision is compacted before the stream is through, the
-// stream ends with ErrGRPCCompacted, and the client begins again.
+// No view is held between chunks. In key order, each chunk is read from a new view, at the first
+// chunk's revision. A slow client thus pins nothing, and does not hold back compaction. As in etcd,
+// the stream fails with ErrGRPCCompacted if that revision is compacted, and the client must start
+// over.
 //
-// In any other order the whole range has to be looked at before the first key-value is known. That is done once, in the first view, as Range does it. Between chunks
-// a word is kept for each key-value that is left, and those key-values themselves, even when they are compacted. (To look at the range again for each chunk
-// would keep nothing, and take time by the square of what is stored.)
+// Any other order needs the whole range before the first key-value is known. It is read once, from
+// the first view, as Range does. The remaining key-values then stay in memory, with a word for
+// each, even if they are compacted. Rereading the range for each chunk would take quadratic time.
 //
-// Chunks are cut as etcd cuts them: ten keys first, then twice as many each time until a chunk has about MaxRequestBytes (see Limits.StreamKeys). Unlike etcd's, a chunk is never larger
-// than twice that, unless it is a single key-value. etcd streams in the order of keys only, and without revision filters.
+// Chunks are sized as in etcd: ten keys first, then doubling until a chunk has about
+// MaxRequestBytes (see Limits.StreamKeys). Unlike in etcd, only a single key-value can exceed twice
+// that size. etcd streams only in key order, and without revision filters.
 type RangeStream struct {
-	request *pb.RangeRequest // the client's, with the revision that is read once that is known
-	next    pb.RangeRequest  // of the next chunk: the range of what is left, and how many keys
-	left    int64            // keys that may yet be sent, -1: any number
-	sent    int64
-	header  int64 // revision of the header: the head's as the stream began; 0 before the first chunk
-	// sorted is what is left to send, in another order than that of keys.
-	sorted      *statemachine.RangeResult
-	targetBytes int
-	done        bool
-	first       Chunk // read with the view that the call waited for
-	ahead       bool  // first was not taken yet
-	awaited     awaited
-	grant       *grant // of the call that has opened the stream, or nil
+	request   *pb.RangeRequest // the client's; the first chunk fixes its revision
+	next      pb.RangeRequest  // the remaining range, and the next chunk's limit
+	remaining int64            // keys that may still be sent; -1 for no limit
+	sent      int64
+	headerRev int64 // the member's revision when the stream began; 0 before the first chunk
+	// sorted holds the unsent key-values if the order is not by key.
+	sorted       *statemachine.RangeResult
+	targetBytes  int
+	done         bool
+	first        Chunk // read with the view that the call waited for
+	firstPending bool  // Read has not returned first yet
+	repairWait   repairWait
+	reservation  *reservation // of the call that opened the stream, or nil
 }
 
-// OpenRangeStream begins a stream (KV.RangeStream): its answer has read the first chunk, and Read reads on. A learner refuses it, as etcd's does, also where it
-// is serializable.
+// OpenRangeStream starts a stream and reads its first chunk (KV.RangeStream). As in etcd, a learner
+// refuses it even if it is serializable.
 var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 	Method: pb.KV_RangeStream_FullMethodName,
 	Begin: func(_ Limits, r *pb.RangeRequest) (Step, error) {
 		if err := statemachine.CheckRange(r); err != nil {
 			return Step{}, err
 		}
-		return Step{Need: Need{Kind: reading(r.GetSerializable())}}, nil
+		return Step{Need: Need{Kind: readKind(r.GetSerializable())}}, nil
 	},
-	May: mayRange, Weigh: weighRange,
+	May: authorizeRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (s *RangeStream, err error) {
 		if s, _, err = NewRangeStream(o.Limits, r); err != nil {
 			return nil, err
 		}
-		s.grant = o.grant
+		s.reservation = o.reservation
 		s.first, err = s.Next(o.View)
-		s.ahead = true
+		s.firstPending = true
 		return s, err
 	},
 }
 
-// Read returns the next chunk: the one that OpenRangeStream has read, or one from the newest view at hand.
-// After ErrMemoryWait it can be called again.
-func (s *RangeStream) Read(at Local) (Chunk, error) {
-	if s.ahead {
+// Read returns the next chunk: first the one that OpenRangeStream read, then chunks from the newest
+// local view. It can be retried after ErrMemoryWait.
+func (s *RangeStream) Read(member Local) (Chunk, error) {
+	if s.firstPending {
 		c := s.first
-		s.first, s.ahead = Chunk{}, false
+		s.first, s.firstPending = Chunk{}, false
 		return c, nil
 	}
-	v := at.AcquireView()
+	v := member.AcquireView()
 	defer v.Release()
 	return s.Next(v)
 }
@@ -79,60 +81,61 @@ func (s *RangeStream) Read(at Local) (Chunk, error) {
 // Sent releases the memory of a chunk. A sorted stream keeps that of the whole range.
 func (s *RangeStream) Sent() {
 	if s.sorted == nil {
-		s.grant.release()
+		s.reservation.release()
 	}
 }
 
-// Await says whether an error of Read is about a damaged value that is to be waited for. After that
-// wait Read goes on. If not, the stream has ended.
+// Await returns the wait for a repair if Read failed on a damaged value. Read can continue after
+// that wait. Any other error ends the stream.
 func (s *RangeStream) Await(err error) (Need, bool) {
-	need, waits := s.awaited.after(err)
-	s.done = !waits
-	return need, waits
+	need, wait := s.repairWait.needFor(err)
+	s.done = !wait
+	return need, wait
 }
 
-// NewRangeStream checks the request and says what the view of the first chunk needs: Linearize, or Work
-// where the one at hand will do. Its errors are those of a Range.
+// NewRangeStream validates the request. It also returns the need for the first chunk's view:
+// Linearize, or Work if a local view suffices. Its errors are those of Range.
 func NewRangeStream(l Limits, r *pb.RangeRequest) (*RangeStream, Kind, error) {
 	if err := statemachine.CheckRange(r); err != nil {
 		return nil, Nothing, err
 	}
-	s := &RangeStream{left: -1, targetBytes: cmp.Or(l.StreamBytes, l.MaxRequestBytes), request: proto.CloneOf(r)}
+	s := &RangeStream{remaining: -1, targetBytes: cmp.Or(l.StreamBytes, l.MaxRequestBytes), request: proto.CloneOf(r)}
 	s.next.Key, s.next.RangeEnd, s.next.KeysOnly = r.GetKey(), r.GetRangeEnd(), r.GetKeysOnly()
 	s.next.MinModRevision, s.next.MaxModRevision = r.GetMinModRevision(), r.GetMaxModRevision()
 	s.next.MinCreateRevision, s.next.MaxCreateRevision = r.GetMinCreateRevision(), r.GetMaxCreateRevision()
 	s.next.Limit = int64(cmp.Or(l.StreamKeys, 10))
 	if n := r.GetLimit(); n > 0 {
-		s.left, s.next.Limit = n, min(n, s.next.Limit)
+		s.remaining, s.next.Limit = n, min(n, s.next.Limit)
 	}
-	return s, reading(r.GetSerializable()), nil
+	return s, readKind(r.GetSerializable()), nil
 }
 
-// byKeys says that the answer comes in the order of keys.
-func (s *RangeStream) byKeys() bool {
+// inKeyOrder reports whether the response is in ascending key order.
+func (s *RangeStream) inKeyOrder() bool {
 	return s.request.GetSortTarget() == pb.RangeRequest_KEY && s.request.GetSortOrder() != pb.RangeRequest_DESCEND
 }
 
-// filtered says that revision filters leave out some of what is counted.
+// filtered reports whether the request has revision filters, which the count ignores.
 func (s *RangeStream) filtered() bool {
 	return s.next.MinModRevision != 0 || s.next.MaxModRevision != 0 || s.next.MinCreateRevision != 0 || s.next.MaxCreateRevision != 0
 }
 
-// Done says that there is no further chunk to read: the last one was read, or an error ended the stream.
-func (s *RangeStream) Done() bool { return s.done && !s.ahead }
+// Done reports whether the last chunk was read, or an error ended the stream.
+func (s *RangeStream) Done() bool { return s.done && !s.firstPending }
 
 var markStreamCompacted = mark.Rare("a range's revision is compacted while the range is being streamed")
 
-// Next makes the next chunk from v, the newest view of the member that answers. For the first chunk NewRangeStream says which way v is to be had. The chunk stays
-// valid after v is released. Errors are ErrGRPCCompacted and ErrGRPCFutureRev.
+// Next reads the next chunk from v, the member's newest view. For the first chunk, v must meet the
+// need from NewRangeStream. The chunk stays valid after v is released. Errors include
+// ErrGRPCCompacted and ErrGRPCFutureRev.
 func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 	if s.done {
-		panic("call: a chunk was asked for after the last one")
+		panic("call: RangeStream.Next called after the last chunk")
 	}
-	if s.header == 0 {
-		s.header = v.Revision()
+	if s.headerRev == 0 {
+		s.headerRev = v.Revision()
 		if s.request.Revision <= 0 {
-			s.request.Revision = s.header
+			s.request.Revision = s.headerRev
 		}
 		s.next.Revision = s.request.Revision
 	}
@@ -146,19 +149,19 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 	switch {
 	case s.request.CountOnly:
 		n, err := s.count(v, s.request.Key)
-		return Chunk{Last: true, Revision: s.header, Count: n}, err
-	case s.byKeys():
-		return s.readOn(v)
+		return Chunk{Last: true, Revision: s.headerRev, Count: n}, err
+	case s.inKeyOrder():
+		return s.readInKeyOrder(v)
 	default:
 		return s.readSorted(v)
 	}
 }
 
-// readOn reads the next chunk in the order of keys.
-func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
+// readInKeyOrder reads the next chunk of an unsorted stream.
+func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	part, err := v.RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {
-		err = s.grant.reserveRange(part, false, false)
+		err = s.reservation.reserveRange(part, false, false)
 	}
 	if err == nil {
 		err = part.Load()
@@ -168,19 +171,19 @@ func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 	}
 	n := int64(part.Len())
 	s.sent += n
-	if s.left >= 0 {
-		s.left -= n
+	if s.remaining >= 0 {
+		s.remaining -= n
 	}
 	if part.More {
 		s.next.Key = append(part.KeyValue(part.Len()-1).GetKey(), 0)
 	}
-	if part.More && s.left != 0 {
-		s.grow(n, part.Size())
+	if part.More && s.remaining != 0 {
+		s.growLimit(n, part.Size())
 		return Chunk{Result: part}, nil
 	}
-	c := Chunk{Result: part, Last: true, Revision: s.header, Count: s.sent, More: part.More}
+	c := Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sent, More: part.More}
 	switch {
-	case s.filtered(): // the filters do not count
+	case s.filtered(): // the count ignores the filters
 		c.Count, err = s.count(v, s.request.Key)
 	case part.More:
 		c.Count, err = s.count(v, s.next.Key)
@@ -192,15 +195,15 @@ func (s *RangeStream) readOn(v *statemachine.View) (Chunk, error) {
 	return c, nil
 }
 
-// readSorted takes the next chunk off the sorted range, which the first one finds.
+// readSorted takes the next chunk from the sorted range, which the first call reads.
 func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
 		all, err := v.Range(s.request)
 		if err == nil {
-			err = s.grant.reserveRange(all, false, false)
+			err = s.reservation.reserveRange(all, false, false)
 		}
 		if err == nil {
-			err = all.Load() // the next chunks come when the view is gone
+			err = all.Load() // later chunks outlive the view
 		}
 		if err != nil {
 			return Chunk{}, err
@@ -209,13 +212,13 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	}
 	part := s.sorted.Take(s.next.Limit, 2*s.targetBytes)
 	if s.sorted.Len() > 0 {
-		s.grow(int64(part.Len()), part.Size())
+		s.growLimit(int64(part.Len()), part.Size())
 		return Chunk{Result: part}, nil
 	}
-	return Chunk{Result: part, Last: true, Revision: s.header, Count: s.sorted.Count, More: s.sorted.More}, nil
+	return Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sorted.Count, More: s.sorted.More}, nil
 }
 
-// count is the number of keys in the range from a key on.
+// count returns the number of keys in the range, starting at from.
 func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
 	res, err := v.Range(&pb.RangeRequest{Key: from, RangeEnd: s.request.RangeEnd, Revision: s.request.Revision, CountOnly: true})
 	if err != nil {
@@ -224,50 +227,50 @@ func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
 	return res.Count, nil
 }
 
-// grow sets the limit of the next chunk by the last one, of n keys in size bytes.
-func (s *RangeStream) grow(n int64, size int) {
+// growLimit sets the next chunk's limit after a chunk of n keys and size bytes.
+func (s *RangeStream) growLimit(n int64, size int) {
 	if size < s.targetBytes/2 {
 		n *= 2
 	}
 	s.next.Limit = n
-	if s.left > 0 {
-		s.next.Limit = min(n, s.left)
+	if s.remaining > 0 {
+		s.next.Limit = min(n, s.remaining)
 	}
 }
 
-// Chunk is one piece of a stream's answer.
+// Chunk is one response of a RangeStream.
 type Chunk struct {
-	// Result is the chunk's key-values; its own numbers are of no use. Nil where only a count was asked for.
+	// Result has the chunk's key-values; ignore its counts. It is nil for a count-only request.
 	Result *statemachine.RangeResult
-	// Last says that the stream ends with this chunk. Only the last chunk has the fields that follow.
+	// Last marks the final chunk. Only that one sets the following fields.
 	Last     bool
 	Revision int64 // of the header
 	Count    int64 // keys in the whole range
-	More     bool  // the request's limit cut something off
+	More     bool  // the request's limit truncated the range
 }
 
-// Response is the chunk as the API's message; st is the answering member's.
+// Response returns the chunk as a protobuf message. st is the member's status.
 func (c *Chunk) Response(st node.Status) *pb.RangeStreamResponse {
 	resp := &pb.RangeResponse{}
 	if c.Result != nil {
 		resp.Kvs = c.Result.Response().GetKvs()
 	}
 	if c.Last {
-		resp.Header, resp.Count, resp.More = header(st, c.Revision), c.Count, c.More
+		resp.Header, resp.Count, resp.More = newHeader(st, c.Revision), c.Count, c.More
 	}
 	return &pb.RangeStreamResponse{RangeResponse: resp}
 }
 
 // Field numbers of RangeStreamResponse and RangeResponse.
 const (
-	chunkResponse  = 1
-	responseHeader = 1
-	responseMore   = 3
-	responseCount  = 4
+	fieldRangeResponse = 1
+	fieldHeader        = 1
+	fieldMore          = 3
+	fieldCount         = 4
 )
 
-// Around is what stands before and after the key-values (RangeResult.AppendKVs) in the encoded RangeStreamResponse, so that a door can write the
-// stored bytes out as they are.
+// Around returns the bytes before and after the key-values (RangeResult.AppendKVs) in the encoded
+// RangeStreamResponse, so a transport can write the stored bytes directly.
 func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	kvs := 0
 	if c.Result != nil {
@@ -275,18 +278,18 @@ func (c *Chunk) Around(st node.Status) (before, after []byte) {
 	}
 	var head []byte
 	if c.Last {
-		encoded, err := proto.Marshal(header(st, c.Revision))
+		encoded, err := proto.Marshal(newHeader(st, c.Revision))
 		if err != nil {
-			panic("call: a header of four numbers can't be encoded: " + err.Error())
+			panic("call: cannot encode a response header: " + err.Error())
 		}
-		head = pbfield.AppendMessage(nil, responseHeader, encoded)
-		after = pbfield.AppendInt(pbfield.AppendBool(nil, responseMore, c.More), responseCount, c.Count)
+		head = pbfield.AppendMessage(nil, fieldHeader, encoded)
+		after = pbfield.AppendInt(pbfield.AppendBool(nil, fieldMore, c.More), fieldCount, c.Count)
 	}
-	before = append(pbfield.BeginMessage(nil, chunkResponse, len(head)+kvs+len(after)), head...)
+	before = append(pbfield.BeginMessage(nil, fieldRangeResponse, len(head)+kvs+len(after)), head...)
 	return before, after
 }
 
-// Append appends the chunk as an encoded RangeStreamResponse, from the bytes that are stored, without making a message.
+// Append appends the chunk as an encoded RangeStreamResponse, directly from the stored bytes.
 func (c *Chunk) Append(dst []byte, st node.Status) []byte {
 	before, after := c.Around(st)
 	dst = append(dst, before...)
@@ -296,7 +299,7 @@ func (c *Chunk) Append(dst []byte, st node.Status) []byte {
 	return append(dst, after...)
 }
 
-// Size bounds what Append appends, in bytes.
+// Size returns an upper bound on the bytes that Append appends.
 func (c *Chunk) Size() int {
 	n := 128 // tags, lengths, header, count
 	if c.Result != nil {

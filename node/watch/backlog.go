@@ -9,17 +9,17 @@ import "github.com/detcd/detcd/mark"
 type backlog struct {
 	// responses counts those of single revisions since a step last left no live cohort waiting.
 	responses int
-	far       bool
+	farBehind bool
 }
 
 var markFarBehind = mark.Rare("live watches are so far behind that a response has several revisions")
 
-// grow notes that new changes have come. Only then does a stream become far behind: one burst,
+// update notes that new changes have come. Only then does a stream become far behind: one burst,
 // however large, says nothing about the client.
-func (b *backlog) grow(responsesMax int) {
-	b.far = b.responses >= responsesMax
-	markFarBehind.HitIf(b.far)
+func (b *backlog) update(responsesMax int) {
+	b.farBehind = b.responses >= responsesMax
+	markFarBehind.HitIf(b.farBehind)
 }
 
-// singly says whether a cohort gets one response for each revision now.
-func (b *backlog) singly(c *cohort) bool { return c.live && !b.far }
+// perRevision says whether a cohort gets one response for each revision now.
+func (b *backlog) perRevision(c *cohort) bool { return c.live && !b.farBehind }

@@ -25,7 +25,7 @@ type batch struct {
 	ends      []int // ends[i] is where the i-th event ends in encoded
 	next      int64 // the first revision that was not looked at
 	cost      int
-	looked    int // at how many events
+	scanned   int // at how many events
 	revisions int // about how many the events are of
 	// large says that the one revision before next is too large for a pack. Then there are no events.
 	large bool
@@ -33,94 +33,94 @@ type batch struct {
 	memory int
 }
 
-// limits bound a pack.
-type limits struct {
+// batchLimits bound a pack.
+type batchLimits struct {
 	cost   int // checked between two revisions, so a pack may cost somewhat more
 	bytes  int // an event that is larger by itself makes a larger pack
 	events int // checked between two revisions, so a pack may hold somewhat more
 	memory int // never exceeded
-	// costRevision is what a revision with events costs besides these: its responses.
-	costRevision int
+	// revisionCost is what a revision with events costs besides these: its responses.
+	revisionCost int
 	// shared, if not nil, has the events from so many bytes on.
-	shared     *Encodings
-	sharedFrom int
-	atHand     bool // no value may come from the disk
+	shared         *Encodings
+	sharedMinBytes int
+	inMemoryOnly   bool // no value may come from the disk
 }
 
-// briefCostMax ends a brief step within a revision, whether or not its events match.
-const briefCostMax = 4 * briefBytes
+// inMemoryCostMax ends a brief step within a revision, whether or not its events match.
+const inMemoryCostMax = 4 * inMemoryBytes
 
-// errNotAtHand says that a value would have to come from the disk, or that a revision is large.
-var errNotAtHand = errors.New("a value is not in memory")
+// errNotInMemory says that a value would have to come from the disk, or that a revision is large.
+var errNotInMemory = errors.New("a value is not in memory")
 
-// apart says that a revision does not go into a pack with those before it. These have so many events and bytes; size is that of all.
-func (l *limits) apart(before, beforeBytes, event, size int) bool {
-	if before == 0 {
+// splitsBatch says that a revision does not go into a pack with those before it. These have so many events and bytes; size is that of all.
+func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalBytes int) bool {
+	if priorEvents == 0 {
 		return false
 	}
-	return size > min(l.bytes, l.memory) || l.shared != nil && (event >= l.sharedFrom || before == 1 && beforeBytes >= l.sharedFrom)
+	return totalBytes > min(l.bytes, l.memory) || l.shared != nil && (eventBytes >= l.sharedMinBytes || priorEvents == 1 && priorBytes >= l.sharedMinBytes)
 }
 
-var markPackFull = mark.New("a revision does not fit into a response with those before it")
+var markBatchFull = mark.New("a revision does not fit into a response with those before it")
 
-// gather fills the batch with the cohort's events in [from, until], within the limits: at least one
+// fill fills the batch with the cohort's events in [from, until], within the limits: at least one
 // whole revision, unless that is large. It may wait
 // for the disk; its error is that of a value which can't be read.
-func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until int64, most limits) (err error) {
+func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until int64, limits batchLimits) (err error) {
 	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
-	b.next, b.cost, b.looked, b.revisions, b.large = until+1, 0, 0, 0, false
+	b.next, b.cost, b.scanned, b.revisions, b.large = until+1, 0, 0, 0, false
 	size, last := 0, from-1
-	whole, wholeSize := 0, 0 // the events of the revisions before last
+	priorEvents, priorBytes := 0, 0 // the events of the revisions before last
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
-		main := e.Revision().Main
-		if main > until {
+		rev := e.Revision().Main
+		if rev > until {
 			break
 		}
-		if main != last {
-			if b.cost >= most.cost || len(b.events) >= most.events {
-				b.next = main
+		if rev != last {
+			if b.cost >= limits.cost || len(b.events) >= limits.events {
+				b.next = rev
 				break
 			}
-			last, whole, wholeSize = main, len(b.events), size
+			last, priorEvents, priorBytes = rev, len(b.events), size
 		}
-		b.looked++
+		b.scanned++
 		b.cost += costScan
-		if most.atHand && b.looked*costScan > briefCostMax {
-			return errNotAtHand
+		if limits.inMemoryOnly && b.scanned*costScan > inMemoryCostMax {
+			return errNotInMemory
 		}
-		if !c.wants(e) {
+		if !c.matches(e) {
 			continue
 		}
-		n := sizeEventField(e, c.kind.has(withPrevKV))
-		if size += n; most.apart(whole, wholeSize, n, size) {
+		n := sizeEventField(e, c.options.has(withPrevKV))
+		if size += n; limits.splitsBatch(priorEvents, priorBytes, n, size) {
 			// This revision begins the next pack.
-			markPackFull.Hit()
-			clear(b.events[whole:])
-			b.events, size, b.next = b.events[:whole], wholeSize, main
+			markBatchFull.Hit()
+			clear(b.events[priorEvents:])
+			b.events, size, b.next = b.events[:priorEvents], priorBytes, rev
 			break
 		}
-		if b.cost += n; len(b.events) == whole {
-			b.cost += most.costRevision
+		if b.cost += n; len(b.events) == priorEvents {
+			b.cost += limits.revisionCost
 			b.revisions++
 		}
-		if len(b.events) > 0 && size > most.bytes { // all are of this revision
-			b.forget()
-			b.next, b.large = main+1, true
+		if len(b.events) > 0 && size > limits.bytes { // all are of this revision
+			b.clearEvents()
+			b.next, b.large = rev+1, true
 			break
 		}
 		b.events = append(b.events, e)
-		if most.atHand && (size > most.memory || e.InFile(c.kind.has(withPrevKV))) {
-			return errNotAtHand
+		if limits.inMemoryOnly && (size > limits.memory || e.InFile(c.options.has(withPrevKV))) {
+			return errNotInMemory
 		}
 	}
 	b.memory = size
-	switch prevKV := c.kind.has(withPrevKV); {
-	case b.large && most.atHand:
-		err = errNotAtHand
-	case !b.large && size > most.memory: // all are of one revision
-		err = errNoMemory
-	case len(b.events) == 1 && most.shared != nil && size >= most.sharedFrom:
-		b.encoded, err = most.shared.field(&b.events[0], prevKV, size)
+	switch prevKV := c.options.has(withPrevKV); {
+	case b.large && limits.inMemoryOnly:
+		err = errNotInMemory
+	case !b.large && size > limits.memory: // all are of one revision
+		err = errMemoryLimit
+	case len(b.events) == 1 && limits.shared != nil && size >= limits.sharedMinBytes:
+		b.encoded, err = limits.shared.encode(&b.events[0], prevKV, size)
 		b.ends = append(b.ends, size)
 	case len(b.events) > 0:
 		err = b.encode(make([]byte, 0, size), prevKV)
@@ -130,8 +130,8 @@ func (b *batch) gather(events statemachine.EventIterator, c *cohort, from, until
 
 // encode appends the events to memory that is large enough.
 // It goes on after a value that can't be read, so that the member hears of all.
-func (b *batch) encode(to []byte, prevKV bool) (err error) {
-	b.encoded = to[:0]
+func (b *batch) encode(buf []byte, prevKV bool) (err error) {
+	b.encoded = buf[:0]
 	for i := range b.events {
 		e := &b.events[i]
 		if err = cmp.Or(err, e.Load(prevKV)); err == nil {
@@ -143,8 +143,8 @@ func (b *batch) encode(to []byte, prevKV bool) (err error) {
 	return err
 }
 
-// forget lets go of the events, so that scratch keeps no versions alive.
-func (b *batch) forget() {
+// clearEvents lets go of the events, so that scratch keeps no versions alive.
+func (b *batch) clearEvents() {
 	clear(b.events)
 	b.events, b.encoded = b.events[:0], nil
 }
@@ -160,8 +160,8 @@ func (b *batch) shrink() {
 	}
 }
 
-// start is the index of the first event at or after a revision.
-func (b *batch) start(next int64) int {
+// indexOf is the index of the first event at or after a revision.
+func (b *batch) indexOf(next int64) int {
 	if len(b.events) == 0 || b.events[0].Revision().Main >= next {
 		return 0
 	}
@@ -180,9 +180,9 @@ func (b *batch) bytes(from, to int) []byte {
 	return b.encoded[begin:end:end]
 }
 
-// fragment returns where the longest run of events ends that begins with the event from and fits into so many bytes. The run holds at least
+// fragmentEnd returns where the longest run of events ends that begins with the event from and fits into so many bytes. The run holds at least
 // one event.
-func (b *batch) fragment(from, bytesMax int) (to int) {
+func (b *batch) fragmentEnd(from, bytesMax int) (to int) {
 	begin := 0
 	if from > 0 {
 		begin = b.ends[from-1]

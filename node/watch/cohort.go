@@ -6,28 +6,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// kind is what a cohort's watchers have in common besides their range.
-type kind uint8
+// eventOptions is what a cohort's watchers have in common besides their range.
+type eventOptions uint8
 
 const (
-	withoutPuts kind = 1 << iota
-	withoutDeletes
+	noPut eventOptions = 1 << iota
+	noDelete
 	withPrevKV
 
-	kinds = 1 << iota
+	numEventOptions = 1 << iota
 )
 
-func (k kind) has(flag kind) bool { return k&flag != 0 }
+func (k eventOptions) has(flag eventOptions) bool { return k&flag != 0 }
 
 // topic is one range that watchers of a stream have in common.
 type topic struct {
-	span     span
-	interest *Interest
-	live     [kinds]*cohort // those at the head, by kind
-	behind   []*cohort      // those that catch up
-	slot     int            // in Stream.topics
-	gone     bool           // its last watcher left
-	seenTo   int64          // of the interest, as of the beginning of a step with progress to tell
+	span      span
+	interest  *Interest
+	live      [numEventOptions]*cohort // those at the head, by kind
+	behind    []*cohort                // those that catch up
+	slot      int                      // in Stream.topics
+	removed   bool                     // its last watcher left
+	markedRev int64                    // of the interest, as of the beginning of a step with progress to tell
 
 	nextReady *topic // in Stream.ready
 }
@@ -38,40 +38,40 @@ type topic struct {
 // yet a compaction takes nothing from it. A cohort that catches up reads everything from its cursor to the head of a view, and then
 // its watchers join the live cohort.
 type cohort struct {
-	topic *topic
-	kind  kind
-	live  bool
+	topic   *topic
+	options eventOptions
+	live    bool
 	// next is the first revision that the cohort has yet to look at. While a live cohort rests, that revision may be a later one.
 	next int64
 	// until is the last revision that a queued live cohort has to look at for now.
-	until    int64
-	queued   bool
-	walk     int // for so many more events the log is walked, before the range's keys are searched again; see noteWalk
-	watchers []*watcher
-	// latest is the highest next of any watcher that has joined. Events from there on are for all of them.
-	latest int64
-	// awaited is the last value that the cohort was set aside for; see setAside.
-	awaited     *statemachine.ValueError
-	nextSettled *cohort // in Stream.settled
+	until       int64
+	queued      bool
+	seekBackoff int // for so many more events the log is walked, before the range's keys are searched again; see updateSeekBackoff
+	watchers    []*watcher
+	// maxWatcherNext is the highest next of any watcher that has joined. Events from there on are for all of them.
+	maxWatcherNext int64
+	// awaitedValue is the last value that the cohort was set aside for; see awaitRepair.
+	awaitedValue  *statemachine.ValueError
+	nextResumable *cohort // in Stream.settled
 }
 
 // watcher is one watch of the client's.
 type watcher struct {
-	id       int64
-	next     int64 // the first revision that it may be told of; while its cohort is live, the cohort's next counts if it is higher
-	cohort   *cohort
-	slot     int // in cohort.watchers
-	fragment bool
-	notify   bool // wants periodic progress notifications
-	told     bool // was sent events since the last notification was due
-	due      bool // a notification is due
+	id             int64
+	next           int64 // the first revision that it may be told of; while its cohort is live, the cohort's next counts if it is higher
+	cohort         *cohort
+	slot           int // in cohort.watchers
+	fragment       bool
+	progressNotify bool // wants periodic progress notifications
+	sentEvents     bool // was sent events since the last notification was due
+	progressDue    bool // a notification is due
 }
 
-func (c *cohort) wants(e statemachine.Event) bool {
+func (c *cohort) matches(e statemachine.Event) bool {
 	if !c.topic.span.contains(e.Key()) {
 		return false
 	}
-	deletes, puts := !c.kind.has(withoutDeletes), !c.kind.has(withoutPuts)
+	deletes, puts := !c.options.has(noDelete), !c.options.has(noPut)
 	if deletes != puts && e.Deleted() {
 		return deletes
 	}
@@ -92,7 +92,7 @@ func (c *cohort) moveTo(next int64) {
 func (c *cohort) add(w *watcher) {
 	w.cohort, w.slot = c, len(c.watchers)
 	c.watchers = append(c.watchers, w)
-	c.latest = max(c.latest, w.next)
+	c.maxWatcherNext = max(c.maxWatcherNext, w.next)
 }
 
 func (c *cohort) remove(w *watcher) {
@@ -104,8 +104,8 @@ func (c *cohort) remove(w *watcher) {
 	w.cohort = nil
 }
 
-// cohorts calls f with each cohort of the topic.
-func (t *topic) cohorts(f func(*cohort)) {
+// forEachCohort calls f with each cohort of the topic.
+func (t *topic) forEachCohort(f func(*cohort)) {
 	for _, c := range t.live {
 		if c != nil {
 			f(c)
@@ -117,7 +117,7 @@ func (t *topic) cohorts(f func(*cohort)) {
 }
 
 func (t *topic) empty() bool {
-	return len(t.behind) == 0 && t.live == [kinds]*cohort{}
+	return len(t.behind) == 0 && t.live == [numEventOptions]*cohort{}
 }
 
 // queue is cohorts that wait for their turn, first come, first served.

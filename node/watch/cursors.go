@@ -20,7 +20,7 @@ type Cursor struct {
 // the stream's own work.
 func (s *Stream) Cursors() []Cursor {
 	all := make([]Cursor, 0, len(s.watchers))
-	s.cohorts(func(c *cohort) {
+	s.forEachCohort(func(c *cohort) {
 		shared := make([]int64, len(c.watchers))
 		for i, w := range c.watchers {
 			shared[i] = w.id

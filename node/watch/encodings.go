@@ -22,41 +22,41 @@ const (
 	encodingsBytesMax = 8 << 20
 )
 
-// sharedBytes is the size from which on an event has a response for itself, whose bytes streams
-// share. Streams tell of what happens now at the same time, so it pays earlier there: smallerBytes.
+// sharedBytesDefault is the size from which on an event has a response for itself, whose bytes streams
+// share. Streams tell of what happens now at the same time, so it pays earlier there: sharedBytesLiveDefault.
 // A stream that catches up uses its memory again instead.
-const sharedBytes, smallerBytes = 64 << 10, 8 << 10
+const sharedBytesDefault, sharedBytesLiveDefault = 64 << 10, 8 << 10
 
 // encoding is an event as streams send it.
 type encoding struct {
-	of    eventForm
+	key   encodingKey
 	bytes []byte
 }
 
-// eventForm tells events apart, and the ways in which one is told: with the previous value or
+// encodingKey tells events apart, and the ways in which one is told: with the previous value or
 // without it, which a compaction may also have taken.
-type eventForm struct {
-	revision        statemachine.Revision
-	kvBytes, prevKV int
+type encodingKey struct {
+	revision             statemachine.Revision
+	kvBytes, prevKVBytes int
 }
 
 var markEncodingShared = mark.Rare("a stream sends a large event that another one has encoded")
 
-// field is the events field of a response with one event, of so many bytes. It may wait for the disk.
-func (s *Encodings) field(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
+// encode is the events field of a response with one event, of so many bytes. It may wait for the disk.
+func (s *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
 	kv, prev := e.Sizes(prevKV)
-	of := eventForm{e.Revision(), kv, prev}
-	for _, known := range s.list() {
-		if known.of == of {
+	key := encodingKey{e.Revision(), kv, prev}
+	for _, cached := range s.list() {
+		if cached.key == key {
 			markEncodingShared.Hit()
-			return known.bytes, nil
+			return cached.bytes, nil
 		}
 	}
 	if err := e.Load(prevKV); err != nil {
 		return nil, err
 	}
 	b := appendEventField(make([]byte, 0, size), *e, prevKV)
-	s.add(&encoding{of, b})
+	s.add(&encoding{key, b})
 	return b, nil
 }
 

@@ -35,8 +35,8 @@ type Step struct {
 	NeededLive bool
 }
 
-// errNoMemory reports that a cohort's next revision does not fit the memory of the step.
-var errNoMemory = errors.New("a revision does not fit the memory of a step")
+// errMemoryLimit reports that a cohort's next revision does not fit the memory of the step.
+var errMemoryLimit = errors.New("a revision does not fit the memory of a step")
 
 var markStepLacksMemory = mark.New("a watcher's next revision needs more memory than its step has")
 
@@ -72,19 +72,19 @@ func (s *Stream) queueOf(c *cohort) *queue {
 	return &s.behind
 }
 
-// memory returns the most that a large revision takes at a time, whichever watcher is sent it.
-func (l *Large) memory() (most int) {
+// peakMemory returns the most that a large revision takes at a time, whichever watcher is sent it.
+func (l *Large) peakMemory() (peak int) {
 	o := &l.stream.options
 	for _, w := range l.cohort.watchers {
 		switch {
 		case w.next > l.revision:
-		case l.stream.fragments(w, l.bytes):
-			most = max(most, o.FragmentBytes, l.largest)
+		case l.stream.shouldFragment(w, l.bytes):
+			peak = max(peak, o.FragmentBytes, l.maxEventBytes)
 		case !o.Buffered:
-			most = max(most, min(pieceBytes, o.PackBytes), l.largest)
-		case l.stream.refuse(&Response{Large: l}) == "":
-			return max(most, l.bytes)
+			peak = max(peak, min(pieceBytes, o.PackBytes), l.maxEventBytes)
+		case l.stream.rejectReason(&Response{Large: l}) == "":
+			return max(peak, l.bytes)
 		}
 	}
-	return most
+	return peak
 }

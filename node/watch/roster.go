@@ -2,35 +2,35 @@ package watch
 
 // The rosters that an interest stands in.
 const (
-	ofAll = iota
-	ofAudience
+	hubList = iota
+	setList
 )
 
-// roster is a list of interests in the order of their addition. Those removed leave nil behind until half the list is.
-type roster struct {
-	list  []*Interest
-	gone  int
-	which int // index of the roster's place in Interest.slot
+// interestList is a list of interests in the order of their addition. Those removed leave nil behind until half the list is.
+type interestList struct {
+	items     []*Interest
+	holes     int
+	slotIndex int // index of the roster's place in Interest.slot
 }
 
-func (r *roster) len() int { return len(r.list) - r.gone }
+func (r *interestList) len() int { return len(r.items) - r.holes }
 
-func (r *roster) add(i *Interest) {
-	i.slot[r.which] = len(r.list)
-	r.list = append(r.list, i)
+func (r *interestList) add(i *Interest) {
+	i.slot[r.slotIndex] = len(r.items)
+	r.items = append(r.items, i)
 }
 
-func (r *roster) remove(i *Interest) {
-	r.list[i.slot[r.which]] = nil
-	if r.gone++; r.gone < 16 || r.gone <= len(r.list)/2 {
+func (r *interestList) remove(i *Interest) {
+	r.items[i.slot[r.slotIndex]] = nil
+	if r.holes++; r.holes < 16 || r.holes <= len(r.items)/2 {
 		return
 	}
 	kept := make([]*Interest, 0, r.len())
-	for _, i := range r.list {
+	for _, i := range r.items {
 		if i != nil {
-			i.slot[r.which] = len(kept)
+			i.slot[r.slotIndex] = len(kept)
 			kept = append(kept, i)
 		}
 	}
-	r.list, r.gone = kept, 0
+	r.items, r.holes = kept, 0
 }

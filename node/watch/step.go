@@ -20,8 +20,8 @@ func (s *Stream) Step() (out []Response, more bool) {
 	return step.Out, step.More
 }
 
-// briefBytes is about how much a brief step gathers.
-const briefBytes = 64 << 10
+// inMemoryBytes is about how much a brief step gathers.
+const inMemoryBytes = 64 << 10
 
 // StepBriefly is Step for a caller that can't wait for the disk, and has little time. It leaves
 // what takes longer to Step: then there is more.
@@ -31,70 +31,70 @@ func (s *Stream) StepBriefly() (out []Response, more bool) {
 }
 
 // StepWithin is Step for a part of the work, whose events take no more than so much memory.
-func (s *Stream) StepWithin(scope Scope, memory int) Step {
+func (s *Stream) StepWithin(scope Scope, maxMemory int) Step {
 	if s.closed {
 		return Step{}
 	}
 	budget := s.options.ChunkBytes
 	if scope == InMemory {
-		budget = min(budget, briefBytes)
-		memory = min(memory, briefBytes)
+		budget = min(budget, inMemoryBytes)
+		maxMemory = min(maxMemory, inMemoryBytes)
 	}
 	s.Unpin()
-	s.memory = memory
-	out, more := s.step(append(s.out[:0], s.answers...), budget, scope)
+	s.memoryLeft = maxMemory
+	out, more := s.step(append(s.out[:0], s.controlResponses...), budget, scope)
 	s.batch.shrink()
-	clear(s.answers)
-	s.answers = s.answers[:0]
+	clear(s.controlResponses)
+	s.controlResponses = s.controlResponses[:0]
 	s.out = nil
-	if cap(out) <= outKeptMin+outKeptPerWatcher*len(s.watchers) {
+	if cap(out) <= outReuseBase+outReusePerWatcher*len(s.watchers) {
 		s.out = out
 	}
 	step := s.result
 	s.result = Step{}
 	step.Out, step.More = out, more
 	step.Live, step.Behind = s.live.len() > 0, s.behind.len() > 0
-	step.Memory = memory - s.memory
+	step.Memory = maxMemory - s.memoryLeft
 	return step
 }
 
 // The list of responses is used again by the next step unless it is longer than so many, and so
 // many for each watcher: a burst of changes makes a list that no later step needs.
 const (
-	outKeptMin        = 16
-	outKeptPerWatcher = 16
+	outReuseBase       = 16
+	outReusePerWatcher = 16
 )
 
 // step appends to out.
 func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, more bool) {
-	// This order must be kept: first what the hub has seen, then the marks, then the view. See Interest.seenTo and Hub.Publish.
-	s.progress.observe(s.topics)
+	// This order must be kept: first what the hub has seen, then the marks, then the view. See Interest.markedRev and Hub.Publish.
+	s.progress.loadMarkedRevs(s.topics)
 	s.takeMarks()
-	s.takeSettled()
-	if s.live.len()+s.behind.len() == 0 && !s.progress.pending() && !s.doubted.Load() {
+	s.takeResumable()
+	if s.live.len()+s.behind.len() == 0 && !s.progress.pending() && !s.authStale.Load() {
 		return out, false
 	}
-	s.doubted.Store(false)
+	s.authStale.Store(false)
 	v := s.port.AcquireView()
 	defer v.Release()
-	out = s.judgeAll(v, out)
+	out = s.reauthorize(v, out)
 	if s.progress.pending() {
-		s.advanceForProgress(v)
+		s.scheduleForProgress(v)
 	}
 	s.resumeStarved(scope)
 	for budget > 0 {
-		c := s.pick(scope != AllWatchers)
+		c := s.nextCohort(scope != AllWatchers)
 		if c == nil {
 			break
 		}
 		var cost int
-		out, cost = s.run(c, v, budget, scope == InMemory, out)
+		out, cost = s.runCohort(c, v, budget, scope == InMemory, out)
 		budget -= cost
 	}
 	if s.live.len() == 0 {
 		s.backlog = backlog{}
 	}
-	out, more = s.tellProgress(out, v.Revision())
+	out, more = s.appendProgress(out, v.Revision())
 	more = more || s.live.len()+s.behind.len() > 0
 	if !more && s.progress.awaitsHub && s.progress.pending() {
 		if more = s.options.Later == nil; !more {
@@ -104,23 +104,23 @@ func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, mo
 	return out, more
 }
 
-var markWatchForbidden = mark.Rare("a watch ends, as its client may not see those keys any more")
+var markWatchDenied = mark.Rare("a watch ends, as its client may not see those keys any more")
 
-// judgeAll ends the watches whose keys the client may not see by v, from which the events will be taken. Nobody waits for an event to find out.
-func (s *Stream) judgeAll(v *statemachine.View, out []Response) []Response {
-	now := authOf(v)
-	if s.options.May == nil || now == s.judged {
+// reauthorize ends the watches whose keys the client may not see by v, from which the events will be taken. Nobody waits for an event to find out.
+func (s *Stream) reauthorize(v *statemachine.View, out []Response) []Response {
+	auth := authStateOf(v)
+	if s.options.May == nil || auth == s.authState {
 		return out
 	}
-	s.judged = now
+	s.authState = auth
 	for _, t := range slices.Clone(s.topics) {
 		err := s.options.May(v, []byte(t.span.start), t.span.rangeEnd(), false)
 		if err == nil {
 			continue
 		}
 		for _, w := range t.watchers() {
-			markWatchForbidden.Hit()
-			s.remove(w)
+			markWatchDenied.Hit()
+			s.removeWatcher(w)
 			out = append(out, Response{WatchID: w.id, Revision: v.Revision(), Canceled: true, CancelReason: err.Error()})
 		}
 	}
@@ -141,28 +141,28 @@ func (t *topic) watchers() (all []*watcher) {
 	return all
 }
 
-var markGoneMarked = mark.New("events come for a watch that its client has just cancelled")
+var markRemovedTopicMarked = mark.New("events come for a watch that its client has just cancelled")
 
 // takeMarks queues the live cohorts of marked topics, in the order in which they were marked.
 func (s *Stream) takeMarks() {
 	var marked *topic // the stack turned over
 	for t := s.ready.Swap(nil); t != nil; {
-		below := t.nextReady
+		next := t.nextReady
 		t.nextReady, marked = marked, t
-		t = below
+		t = next
 	}
 	if marked != nil {
-		s.backlog.grow(s.options.PackEvents)
+		s.backlog.update(s.options.PackEvents)
 	}
 	for t := marked; t != nil; {
 		next := t.nextReady
 		t.nextReady = nil
-		markGoneMarked.HitIf(t.gone)
-		if !t.gone {
+		markRemovedTopicMarked.HitIf(t.removed)
+		if !t.removed {
 			// From here on the hub may push the topic again.
-			if first, last, ok := t.interest.take(); ok {
+			if first, last, ok := t.interest.takeRange(); ok {
 				for _, c := range t.live {
-					s.extend(c, first, last)
+					s.schedule(c, first, last)
 				}
 			}
 		}
@@ -170,8 +170,8 @@ func (s *Stream) takeMarks() {
 	}
 }
 
-// extend has a live cohort look at the revisions from first to last. If the cohort rests, nothing before first concerns it.
-func (s *Stream) extend(c *cohort, first, last int64) {
+// schedule has a live cohort look at the revisions from first to last. If the cohort rests, nothing before first concerns it.
+func (s *Stream) schedule(c *cohort, first, last int64) {
 	switch {
 	case c == nil:
 	case c.queued:
@@ -185,8 +185,8 @@ func (s *Stream) extend(c *cohort, first, last int64) {
 	}
 }
 
-// pick lets live cohorts and those that catch up take turns.
-func (s *Stream) pick(liveOnly bool) *cohort {
+// nextCohort lets live cohorts and those that catch up take turns.
+func (s *Stream) nextCohort(liveOnly bool) *cohort {
 	if liveOnly {
 		return s.live.pop()
 	}
@@ -202,76 +202,76 @@ func (s *Stream) pick(liveOnly bool) *cohort {
 }
 
 var (
-	markOvertakenPartly = mark.Rare("a compaction overtakes some of the watches that share a cursor")
-	markOvertaken       = mark.New("a compaction overtakes a watch that catches up")
-	markOvertakenLive   = mark.New("a compaction overtakes a watch that was level, and has not looked at what concerns it yet")
+	markCompactedPartly = mark.Rare("a compaction overtakes some of the watches that share a cursor")
+	markCompactedBehind = mark.New("a compaction overtakes a watch that catches up")
+	markCompactedLive   = mark.New("a compaction overtakes a watch that was level, and has not looked at what concerns it yet")
 )
 
-// run moves a cohort on by one batch.
-func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, out []Response) (_ []Response, cost int) {
+// runCohort moves a cohort on by one batch.
+func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemoryOnly bool, out []Response) (_ []Response, cost int) {
 	if !c.live {
 		c.until = v.Revision()
 	}
 	events, err := c.events(v, s.options.Seek)
 	if err != nil {
-		markOvertaken.HitIf(!c.live)
-		markOvertakenLive.HitIf(c.live)
-		if out = s.overtaken(c, v, out); len(c.watchers) == 0 {
+		markCompactedBehind.HitIf(!c.live)
+		markCompactedLive.HitIf(c.live)
+		if out = s.cancelCompacted(c, v, out); len(c.watchers) == 0 {
 			return out, costRun
 		}
-		markOvertakenPartly.Hit()
+		markCompactedPartly.Hit()
 		events, _ = c.events(v, s.options.Seek) // none, if all up to until is compacted
 	}
-	most := limits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, atHand: brief}
-	if most.sharedFrom = cmp.Or(s.options.SharedBytes, sharedBytes); c.live {
-		most.sharedFrom = cmp.Or(s.options.SharedBytes, smallerBytes)
+	limits := batchLimits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, inMemoryOnly: inMemoryOnly}
+	if limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesDefault); c.live {
+		limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesLiveDefault)
 	}
-	most.memory = s.memory
-	if s.backlog.singly(c) {
-		most.costRevision = costResponse * len(c.watchers)
+	limits.memory = s.memoryLeft
+	if s.backlog.perRevision(c) {
+		limits.revisionCost = costResponse * len(c.watchers)
 	}
 	var large *Large
-	if err = s.batch.gather(events, c, c.next, c.until, most); err == nil && s.batch.large {
-		large, err = s.measure(c, v, s.batch.next-1)
-		s.batch.memory = large.memory()
-		if err == nil && s.batch.memory > s.memory {
-			err = errNoMemory
+	if err = s.batch.fill(events, c, c.next, c.until, limits); err == nil && s.batch.large {
+		large, err = s.measureLarge(c, v, s.batch.next-1)
+		s.batch.memory = large.peakMemory()
+		if err == nil && s.batch.memory > s.memoryLeft {
+			err = errMemoryLimit
 		}
 	}
 	if err != nil {
-		s.batch.forget()
-		if err == errNotAtHand {
+		s.batch.clearEvents()
+		if err == errNotInMemory {
 			s.live.push(c)
 			return out, budget
 		}
-		if err == errNoMemory {
+		if err == errMemoryLimit {
 			s.postpone(c, s.batch.memory)
 			return out, budget
 		}
-		return s.unreadable(c, v, err, out), costRun
+		return s.handleReadError(c, v, err, out), costRun
 	}
-	s.memory -= s.batch.memory
-	s.noteWalk(c, &events)
+	s.memoryLeft -= s.batch.memory
+	s.updateSeekBackoff(c, &events)
 	if large == nil {
-		out = s.put(c, out)
-	} else if out = s.putLarge(large, v, out); len(c.watchers) == 0 {
+		out = s.appendBatch(c, out)
+	} else if out = s.appendLarge(large, v, out); len(c.watchers) == 0 {
 		return out, costRun + s.batch.cost
 	}
 	c.moveTo(s.batch.next)
 	cost = costRun + s.batch.cost
-	if len(s.batch.ends) > 0 && !s.backlog.singly(c) {
+	if len(s.batch.ends) > 0 && !s.backlog.perRevision(c) {
 		cost += costResponse * len(c.watchers)
 	}
-	s.batch.forget()
+	s.batch.clearEvents()
 	switch {
 	case c.next <= c.until && c.live:
 		s.live.push(c)
 	case c.next <= c.until:
 		s.behind.push(c)
 	case !c.live:
-		s.arrive(c)
+		s.joinLiveCohort(c)
 	case s.progress.pending():
-		s.advance(c, v)
+		s.scheduleToHead(c, v)
 	}
 	return out, cost
 }
@@ -280,24 +280,24 @@ func (s *Stream) run(c *cohort, v *statemachine.View, budget int, brief bool, ou
 // range by its keys: that is good where most changes are of other keys. Events walks the log. If all walked it, many watchers that lag would each look
 // at all that happened.
 func (c *cohort) events(v *statemachine.View, l statemachine.SeekLimits) (statemachine.EventIterator, error) {
-	if c.walk > 0 {
+	if c.seekBackoff > 0 {
 		return v.Events(c.next)
 	}
 	return v.EventsIn([]byte(c.topic.span.start), c.topic.span.rangeEnd(), c.next, c.until, l)
 }
 
-// noteWalk notes a search by keys that was in vain. The cohort then does without another one for a while; else each step would pay for one.
-func (s *Stream) noteWalk(c *cohort, events *statemachine.EventIterator) {
-	if vain := events.Vain(); vain > 0 {
-		c.walk = s.options.WalkPerLook * vain
-		s.searchesInVain++
+// updateSeekBackoff notes a search by keys that was in vain. The cohort then does without another one for a while; else each step would pay for one.
+func (s *Stream) updateSeekBackoff(c *cohort, events *statemachine.EventIterator) {
+	if wasted := events.Vain(); wasted > 0 {
+		c.seekBackoff = s.options.WalkPerLook * wasted
+		s.abandonedSeeks++
 	}
-	c.walk = max(0, c.walk-s.batch.looked)
+	c.seekBackoff = max(0, c.seekBackoff-s.batch.scanned)
 }
 
-// overtaken cancels those watchers of a cohort that had yet to look at revisions which are compacted. The other watchers begin later. The
+// cancelCompacted cancels those watchers of a cohort that had yet to look at revisions which are compacted. The other watchers begin later. The
 // answer's header has revision 0, as etcd's: another revision would say that the watcher was told everything up to it.
-func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Response {
+func (s *Stream) cancelCompacted(c *cohort, v *statemachine.View, out []Response) []Response {
 	compacted := v.CompactRevision()
 	for i := 0; i < len(c.watchers); {
 		w := c.watchers[i]
@@ -306,7 +306,7 @@ func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Re
 			continue
 		}
 		out = append(out, Response{WatchID: w.id, Canceled: true, CompactRevision: compacted})
-		s.remove(w)
+		s.removeWatcher(w)
 		s.compacted.add(w.id)
 	}
 	// Revisions after until may concern the other watchers: their mark is not taken yet.
@@ -314,28 +314,28 @@ func (s *Stream) overtaken(c *cohort, v *statemachine.View, out []Response) []Re
 	return out
 }
 
-var markArriveTogether = mark.New("a watch that has caught up joins others of its range")
+var markJoinedLiveCohort = mark.New("a watch that has caught up joins others of its range")
 
-// arrive moves the watchers of a cohort that has caught up into the live cohort.
-func (s *Stream) arrive(c *cohort) {
-	live := c.topic.liveCohort(c.kind, c.next)
-	markArriveTogether.HitIf(len(live.watchers) > 0)
+// joinLiveCohort moves the watchers of a cohort that has caught up into the live cohort.
+func (s *Stream) joinLiveCohort(c *cohort) {
+	live := c.topic.liveCohort(c.options, c.next)
+	markJoinedLiveCohort.HitIf(len(live.watchers) > 0)
 	for _, w := range c.watchers {
 		w.next = max(w.next, c.next)
 		live.add(w)
 	}
 	c.watchers = nil
-	c.topic.dropBehind(c)
+	c.topic.removeBehind(c)
 }
 
-// put makes the responses of a batch: one for each revision, or else one for all (see backlog).
-func (s *Stream) put(c *cohort, out []Response) []Response {
+// appendBatch makes the responses of a batch: one for each revision, or else one for all (see backlog).
+func (s *Stream) appendBatch(c *cohort, out []Response) []Response {
 	b := &s.batch
 	if len(b.events) == 0 {
 		return out
 	}
-	if !s.backlog.singly(c) {
-		return s.putEvents(c, 0, len(b.events), b.next-1, out)
+	if !s.backlog.perRevision(c) {
+		return s.appendEvents(c, 0, len(b.events), b.next-1, out)
 	}
 	before := len(out)
 	out = slices.Grow(out, b.revisions*len(c.watchers))
@@ -344,28 +344,28 @@ func (s *Stream) put(c *cohort, out []Response) []Response {
 		for to < len(b.events) && b.events[to].Revision().Main == revision {
 			to++
 		}
-		out = s.putEvents(c, from, to, revision, out)
+		out = s.appendEvents(c, from, to, revision, out)
 	}
 	s.backlog.responses += len(out) - before
 	return out
 }
 
-// putEvents makes a response of the batch's events [first, end) for each watcher. With these, all
+// appendEvents makes a response of the batch's events [first, end) for each watcher. With these, all
 // up to a revision is told.
-func (s *Stream) putEvents(c *cohort, first, end int, revision int64, out []Response) []Response {
+func (s *Stream) appendEvents(c *cohort, first, end int, revision int64, out []Response) []Response {
 	b := &s.batch
-	s.progress.told = max(s.progress.told, revision)
+	s.progress.sentRev = max(s.progress.sentRev, revision)
 	for _, w := range c.watchers {
 		from := first
-		if c.next < c.latest {
-			from = max(first, b.start(w.next))
+		if c.next < c.maxWatcherNext {
+			from = max(first, b.indexOf(w.next))
 		}
 		if from >= end {
 			continue
 		}
-		w.told, w.due = true, false
+		w.sentEvents, w.progressDue = true, false
 		whole := Response{WatchID: w.id, Revision: revision, Events: b.bytes(from, end), EventCount: end - from}
-		if s.fragments(w, len(whole.Events)) {
+		if s.shouldFragment(w, len(whole.Events)) {
 			out = b.appendFragments(out, whole, from, s.options.FragmentBytes)
 		} else {
 			out = append(out, whole)
@@ -374,8 +374,8 @@ func (s *Stream) putEvents(c *cohort, first, end int, revision int64, out []Resp
 	return out
 }
 
-// fragments says whether a watcher is told so many bytes of events in fragments.
-func (s *Stream) fragments(w *watcher, bytes int) bool {
+// shouldFragment says whether a watcher is told so many bytes of events in fragments.
+func (s *Stream) shouldFragment(w *watcher, bytes int) bool {
 	limit := s.options.FragmentBytes
 	return w.fragment && limit > 0 && bytes+responseOverheadBytes > limit
 }
@@ -386,7 +386,7 @@ var markFragments = mark.New("a response is so large that it is sent in fragment
 func (b *batch) appendFragments(out []Response, whole Response, from, limit int) []Response {
 	markFragments.Hit()
 	for end := from + whole.EventCount; from < end; {
-		to := min(end, b.fragment(from, limit-responseOverheadBytes))
+		to := min(end, b.fragmentEnd(from, limit-responseOverheadBytes))
 		part := whole
 		part.Events, part.EventCount, part.Fragment = b.bytes(from, to), to-from, to < end
 		out = append(out, part)

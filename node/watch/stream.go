@@ -87,30 +87,30 @@ type Stream struct {
 	// once at most: an interest is woken again only after its mark was taken.
 	ready atomic.Pointer[topic]
 
-	// settled is a stack of cohorts that were set aside, and may go on: see setAside.
-	settled atomic.Pointer[cohort]
+	// resumable is a stack of cohorts that were set aside, and may go on: see awaitRepair.
+	resumable atomic.Pointer[cohort]
 
-	// judged is the state of users and roles by which all watches were judged. doubted says that there may be a newer one. It is set in turns of the member, too.
-	judged  authState
-	doubted atomic.Bool
+	// authState is the state of users and roles by which all watches were judged. doubted says that there may be a newer one. It is set in turns of the member, too.
+	authState authState
+	authStale atomic.Bool
 
 	// pinned is the view of the last step, while large responses are read from it.
 	pinned atomic.Pointer[statemachine.View]
 
-	answers      []Response // to requests, not yet returned by Step
-	out          []Response // memory for what the next Step returns
-	live, behind queue
-	behindFirst  bool // whose turn it is
-	backlog      backlog
-	progress     progress
-	batch        batch
+	controlResponses []Response // to requests, not yet returned by Step
+	out              []Response // memory for what the next Step returns
+	live, behind     queue
+	behindFirst      bool // whose turn it is
+	backlog          backlog
+	progress         progress
+	batch            batch
 	// result is that of the running step, and memory what it may still use.
-	result Step
-	memory int
+	result     Step
+	memoryLeft int
 	// starved is the cohort that has lacked memory, or nil.
 	starved *cohort
-	// searchesInVain counts searches by keys that were given up.
-	searchesInVain int
+	// abandonedSeeks counts searches by keys that were given up.
+	abandonedSeeks int
 	closed         bool
 }
 
@@ -166,10 +166,10 @@ func (s *Stream) cancel(id int64) {
 		return
 	}
 	if w := s.watchers[id]; w != nil {
-		s.remove(w)
+		s.removeWatcher(w)
 	}
 	s.compacted.release(id)
-	s.answers = append(s.answers, Response{WatchID: id, Revision: s.head(), Canceled: true})
+	s.controlResponses = append(s.controlResponses, Response{WatchID: id, Revision: s.head(), Canceled: true})
 }
 
 // inUse says whether a watch id is taken.
@@ -188,39 +188,39 @@ func (s *Stream) Close() {
 		return
 	}
 	for _, t := range s.topics {
-		t.gone = true
+		t.removed = true
 		s.port.Detach(t.interest)
 	}
 	s.closed = true
 	s.starved = nil
 	s.Unpin()
 	s.watchers, s.topics, s.bySpan = nil, nil, nil
-	s.answers, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}
+	s.controlResponses, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}
 }
 
-// remove takes a watcher out, and with it what only it needed.
-func (s *Stream) remove(w *watcher) {
+// removeWatcher takes a watcher out, and with it what only it needed.
+func (s *Stream) removeWatcher(w *watcher) {
 	delete(s.watchers, w.id)
 	c := w.cohort
 	c.remove(w)
 	if len(c.watchers) == 0 {
-		s.dissolve(c)
+		s.removeCohort(c)
 	}
 }
 
-// dissolve takes a cohort without watchers out of its topic. A topic whose last cohort is gone goes, too. The cohort may still be queued: a
+// removeCohort takes a cohort without watchers out of its topic. A topic whose last cohort is gone goes, too. The cohort may still be queued: a
 // queue skips cohorts without watchers.
-func (s *Stream) dissolve(c *cohort) {
+func (s *Stream) removeCohort(c *cohort) {
 	t := c.topic
 	if c.live {
-		t.live[c.kind] = nil
+		t.live[c.options] = nil
 	} else {
-		t.dropBehind(c)
+		t.removeBehind(c)
 	}
 	if !t.empty() {
 		return
 	}
-	t.gone = true
+	t.removed = true
 	s.port.Detach(t.interest)
 	delete(s.bySpan, t.span)
 	last := len(s.topics) - 1
@@ -243,9 +243,9 @@ func (s *Stream) wakeTopic(t *topic) {
 	}
 }
 
-// wakeDoubted is called in a turn of the member.
-func (s *Stream) wakeDoubted() {
-	s.doubted.Store(true)
+// handleAuthChange is called in a turn of the member.
+func (s *Stream) handleAuthChange() {
+	s.authStale.Store(true)
 	if s.options.Wake != nil {
 		s.options.Wake()
 	}

@@ -10,38 +10,38 @@ type tree struct {
 }
 
 type node struct {
-	audience    *audience
+	set         *interestSet
 	priority    uint64
-	reach       span // of the subtree, the span that ends last
+	maxEnd      span // of the subtree, the span that ends last
 	left, right *node
 }
 
 // appendContaining appends the audiences of all ranges that contain the key, in the order of ranges.
-func (t *tree) appendContaining(to []*audience, key []byte) []*audience {
-	return t.root.appendContaining(to, key)
+func (t *tree) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+	return t.root.appendContaining(dst, key)
 }
 
-func (n *node) appendContaining(to []*audience, key []byte) []*audience {
-	for n != nil && (n.reach.open || string(key) < n.reach.end) {
-		to = n.left.appendContaining(to, key)
-		if string(key) < n.audience.span.start {
-			return to // what is to the right starts later still
+func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+	for n != nil && (n.maxEnd.open || string(key) < n.maxEnd.end) {
+		dst = n.left.appendContaining(dst, key)
+		if string(key) < n.set.span.start {
+			return dst // what is to the right starts later still
 		}
-		if n.audience.span.contains(key) {
-			to = append(to, n.audience)
+		if n.set.span.contains(key) {
+			dst = append(dst, n.set)
 		}
 		n = n.right
 	}
-	return to
+	return dst
 }
 
 // get returns the audience of a range, a new one if there is none yet.
-func (t *tree) get(s span) *audience {
+func (t *tree) get(s span) *interestSet {
 	n := t.root
 	for n != nil {
-		c := compareSpans(s, n.audience.span)
+		c := compareSpans(s, n.set.span)
 		if c == 0 {
-			return n.audience
+			return n.set
 		}
 		if c < 0 {
 			n = n.left
@@ -49,8 +49,8 @@ func (t *tree) get(s span) *audience {
 			n = n.right
 		}
 	}
-	a := newAudience(s)
-	t.root = t.root.insert(&node{audience: a, priority: priorityOf(s), reach: s})
+	a := newInterestSet(s)
+	t.root = t.root.insert(&node{set: a, priority: priorityOf(s), maxEnd: s})
 	t.len++
 	return a
 }
@@ -69,11 +69,11 @@ func (n *node) insert(added *node) *node {
 		return added
 	}
 	if added.priority > n.priority {
-		added.left, added.right = n.split(added.audience.span)
+		added.left, added.right = n.split(added.set.span)
 		added.update()
 		return added
 	}
-	if compareSpans(added.audience.span, n.audience.span) < 0 {
+	if compareSpans(added.set.span, n.set.span) < 0 {
 		n.left = n.left.insert(added)
 	} else {
 		n.right = n.right.insert(added)
@@ -87,7 +87,7 @@ func (n *node) split(s span) (before, after *node) {
 	if n == nil {
 		return nil, nil
 	}
-	if compareSpans(n.audience.span, s) < 0 {
+	if compareSpans(n.set.span, s) < 0 {
 		n.right, after = n.right.split(s)
 		before = n
 	} else {
@@ -105,7 +105,7 @@ func (t *tree) remove(s span) {
 }
 
 func (n *node) remove(s span) *node {
-	switch c := compareSpans(s, n.audience.span); {
+	switch c := compareSpans(s, n.set.span); {
 	case c < 0:
 		n.left = n.left.remove(s)
 	case c > 0:
@@ -135,10 +135,10 @@ func join(a, b *node) *node {
 }
 
 func (n *node) update() {
-	n.reach = n.audience.span
+	n.maxEnd = n.set.span
 	for _, child := range [...]*node{n.left, n.right} {
-		if child != nil && compareEnds(child.reach, n.reach) > 0 {
-			n.reach = child.reach
+		if child != nil && compareEnds(child.maxEnd, n.maxEnd) > 0 {
+			n.maxEnd = child.maxEnd
 		}
 	}
 }

@@ -60,24 +60,24 @@ func checkNode(t *rapid.T, n *node) {
 	if n == nil {
 		return
 	}
-	reach := n.audience.span
+	reach := n.set.span
 	for _, child := range []*node{n.left, n.right} {
 		if child == nil {
 			continue
 		}
 		checkNode(t, child)
 		if child.priority > n.priority {
-			t.Fatalf("%v is above one of a higher priority", n.audience.span)
+			t.Fatalf("%v is above one of a higher priority", n.set.span)
 		}
-		if before := compareSpans(child.audience.span, n.audience.span) < 0; before != (child == n.left) {
-			t.Fatalf("%v is on the wrong side of %v", child.audience.span, n.audience.span)
+		if before := compareSpans(child.set.span, n.set.span) < 0; before != (child == n.left) {
+			t.Fatalf("%v is on the wrong side of %v", child.set.span, n.set.span)
 		}
-		if compareEnds(child.reach, reach) > 0 {
-			reach = child.reach
+		if compareEnds(child.maxEnd, reach) > 0 {
+			reach = child.maxEnd
 		}
 	}
-	if compareEnds(n.reach, reach) != 0 {
-		t.Fatalf("%v reaches %v, not %v", n.audience.span, reach, n.reach)
+	if compareEnds(n.maxEnd, reach) != 0 {
+		t.Fatalf("%v reaches %v, not %v", n.set.span, reach, n.maxEnd)
 	}
 }
 
@@ -102,7 +102,7 @@ func depth(n *node) int {
 
 func TestRoster_KeepsTheOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := roster{which: ofAudience}
+		r := interestList{slotIndex: setList}
 		var want []*Interest
 		for range rapid.IntRange(0, 200).Draw(t, "operations") {
 			if len(want) > 0 && rapid.Bool().Draw(t, "remove") {
@@ -113,9 +113,9 @@ func TestRoster_KeepsTheOrder(t *testing.T) {
 				want = append(want, &Interest{})
 				r.add(want[len(want)-1])
 			}
-			got := slices.DeleteFunc(slices.Clone(r.list), func(i *Interest) bool { return i == nil })
-			if !slices.Equal(got, want) || r.len() != len(want) || len(r.list) > 2*len(want)+16 {
-				t.Fatalf("%d interests in %d places, want %d", len(got), len(r.list), len(want))
+			got := slices.DeleteFunc(slices.Clone(r.items), func(i *Interest) bool { return i == nil })
+			if !slices.Equal(got, want) || r.len() != len(want) || len(r.items) > 2*len(want)+16 {
+				t.Fatalf("%d interests in %d places, want %d", len(got), len(r.items), len(want))
 			}
 		}
 	})

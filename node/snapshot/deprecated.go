@@ -11,7 +11,7 @@ import (
 //
 // Deprecated: Use LoadWith.
 func Load(
-	d port.Disk, mark wal.SnapshotMark, known format.Version,
+	d port.Disk, mark wal.SnapshotMark, maxVersion format.Version,
 ) (*statemachine.Machine, int64, error) {
-	return LoadWith(d, mark, known, statemachine.Outside{})
+	return LoadWith(d, mark, maxVersion, statemachine.Outside{})
 }

@@ -14,10 +14,10 @@ import (
 // Whatever byte is wrong, and wherever the file ends, reading it ends in a CorruptError that names the block.
 func TestRead_RefusesAnyDamage(t *testing.T) {
 	d := world.NewDisk()
-	write(t, d, testMark, stream(contentBytes+100))
+	write(t, d, testMark, stream(maxContentBytes+100))
 	name := Name(70, 3)
 	header := frameBytes + headerBytes + len(testMark.ConfState)
-	starts := []int{0, header, header + frameBytes + contentBytes, header + 2*frameBytes + contentBytes + 100}
+	starts := []int{0, header, header + frameBytes + maxContentBytes, header + 2*frameBytes + maxContentBytes + 100}
 	whole := d.Content(name)
 	if starts[3]+frameBytes+trailerBytes != len(whole) {
 		t.Fatalf("%d bytes, blocks at %v", len(whole), starts)
@@ -60,12 +60,12 @@ func TestRead_RefusesAnyDamage(t *testing.T) {
 // Blocks that are intact but of another snapshot of the same name, or missing, are noticed by the trailer or the numbers.
 func TestRead_RefusesBlocksThatDoNotBelong(t *testing.T) {
 	d, e := world.NewDisk(), world.NewDisk()
-	a, b := stream(3*contentBytes), stream(3*contentBytes)
-	b[contentBytes+7]++
+	a, b := stream(3*maxContentBytes), stream(3*maxContentBytes)
+	b[maxContentBytes+7]++
 	write(t, d, testMark, a)
 	write(t, e, testMark, b)
 	name := Name(70, 3)
-	block := frameBytes + contentBytes
+	block := frameBytes + maxContentBytes
 	first := frameBytes + headerBytes + len(testMark.ConfState)
 	mixed := append([]byte(nil), d.Content(name)...)
 	copy(mixed[first+block:][:block], e.Content(name)[first+block:])
@@ -84,7 +84,7 @@ func TestRead_RefusesBlocksThatDoNotBelong(t *testing.T) {
 // A crash at any operation leaves a snapshot that is listed and whole, or none, or the old one; and once Write has
 // returned, it stays.
 func TestCrash_AtEveryOperation(t *testing.T) {
-	content := stream(2*contentBytes + 300)
+	content := stream(2*maxContentBytes + 300)
 	next := wal.SnapshotMark{Index: 90, Term: 4}
 	for crashAt := 1; ; crashAt++ {
 		for seed := range uint64(50) {
@@ -128,7 +128,7 @@ func TestCrash_AtEveryOperation(t *testing.T) {
 
 // An operation that fails (a full disk) leaves the old snapshot readable, and gives the space back.
 func TestFailure_AtEveryOperation(t *testing.T) {
-	content := stream(contentBytes + 300)
+	content := stream(maxContentBytes + 300)
 	for failAt := 1; ; failAt++ {
 		d := world.NewDisk()
 		write(t, d, testMark, []byte("old"))

@@ -25,12 +25,12 @@ func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 
 // LoadWith reads a snapshot file back into a state machine, which may have values outside. It
 // returns the size of the file, too. known is the newest format version that is read. It blocks.
-func LoadWith(d port.Disk, mark wal.SnapshotMark, known format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
+func LoadWith(d port.Disk, mark wal.SnapshotMark, maxVersion format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
 	r, err := OpenMarked(d, mark.Index, mark.Term)
 	if err != nil {
 		return nil, 0, err
 	}
-	machine, err := statemachine.RestoreWith(r, known, o)
+	machine, err := statemachine.RestoreWith(r, maxVersion, o)
 	if err != nil {
 		r.Close()
 		return nil, 0, err
@@ -55,11 +55,11 @@ func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 
 // Files reads a snapshot file, and returns the numbers of the files of values that it names. It
 // blocks.
-func Files(d port.Disk, index, term uint64, known format.Version) ([]uint32, error) {
+func Files(d port.Disk, index, term uint64, maxVersion format.Version) ([]uint32, error) {
 	r, err := Open(d, index, term)
 	if err != nil {
 		return nil, err
 	}
-	files, err := statemachine.SnapshotFiles(r, known)
+	files, err := statemachine.SnapshotFiles(r, maxVersion)
 	return files, errors.Join(err, r.Close())
 }

@@ -13,19 +13,19 @@ import (
 // Reader reads a snapshot's content. It checks each block before it hands any of it out, and the whole before it returns io.EOF. So the content
 // is good only if reading has ended in io.EOF.
 type Reader struct {
-	file   port.File
-	name   string
-	size   int64
-	id     wal.Identity
-	mark   wal.SnapshotMark
-	check  checker
-	block  []byte // buffer
-	rest   []byte // of the current block, not handed out yet
-	number uint64 // of the next block
-	offset int64  // of the next block
-	bytes  uint64
-	crcs   uint32
-	err    error
+	file         port.File
+	name         string
+	size         int64
+	id           wal.Identity
+	mark         wal.SnapshotMark
+	crc          checksummer
+	block        []byte // buffer
+	unread       []byte // of the current block, not handed out yet
+	number       uint64 // of the next block
+	offset       int64  // of the next block
+	contentBytes uint64
+	crcs         uint32
+	err          error
 }
 
 // Open opens the snapshot of an index and term and reads its header. It returns port.ErrNotExist when there is none, a
@@ -36,19 +36,19 @@ func Open(d port.Disk, index, term uint64) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: open %s: %w", name, err)
 	}
-	r := &Reader{file: f, name: name, check: newChecker(index, term)}
-	if err := r.header(index, term); err != nil {
+	r := &Reader{file: f, name: name, crc: newChecksummer(index, term)}
+	if err := r.readHeader(index, term); err != nil {
 		_ = f.Close() // the first error is the one that matters
 		return nil, err
 	}
 	return r, nil
 }
 
-func (r *Reader) header(index, term uint64) (err error) {
+func (r *Reader) readHeader(index, term uint64) (err error) {
 	if r.size, err = r.file.Size(); err != nil {
 		return fmt.Errorf("snapshot: size of %s: %w", r.name, err)
 	}
-	p, kind, err := r.next(maxHeaderBytes)
+	p, kind, err := r.readBlock(maxHeaderBytes)
 	if err != nil {
 		return err
 	}
@@ -87,32 +87,32 @@ func (r *Reader) Sum() (sum Sum, err error) {
 
 // Read is io.Reader's. It fails with a wal.CorruptError at the first block that is not what was written.
 func (r *Reader) Read(p []byte) (int, error) {
-	for len(r.rest) == 0 && r.err == nil {
+	for len(r.unread) == 0 && r.err == nil {
 		r.err = r.advance()
 	}
-	if len(r.rest) == 0 {
+	if len(r.unread) == 0 {
 		return 0, r.err
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
 // advance reads the next block; io.EOF after a good trailer.
 func (r *Reader) advance() error {
 	at, blocks := r.offset, r.number-1
-	p, kind, err := r.next(contentBytes)
+	p, kind, err := r.readBlock(maxContentBytes)
 	switch {
 	case err != nil:
 		return err
 	case kind == kindContent && len(p) > 0:
-		r.rest = p
-		r.bytes += uint64(len(p))
+		r.unread = p
+		r.contentBytes += uint64(len(p))
 		r.crcs = crc32.Update(r.crcs, castagnoli, r.block[:4])
 		return nil
 	case kind != kindTrailer || len(p) != trailerBytes:
 		return corrupt(r.name, at, "block is neither content nor a valid trailer")
-	case order.Uint64(p) != blocks || order.Uint64(p[8:]) != r.bytes || order.Uint32(p[16:]) != r.crcs:
+	case order.Uint64(p) != blocks || order.Uint64(p[8:]) != r.contentBytes || order.Uint32(p[16:]) != r.crcs:
 		return corrupt(r.name, at, "trailer does not match the content")
 	case r.offset != r.size:
 		return corrupt(r.name, r.offset, "bytes after the trailer")
@@ -120,8 +120,8 @@ func (r *Reader) advance() error {
 	return io.EOF
 }
 
-// next reads and checks one block with a payload of at most limit bytes. The payload is valid until the next call.
-func (r *Reader) next(limit int) (payload []byte, kind uint32, err error) {
+// readBlock reads and checks one block with a payload of at most limit bytes. The payload is valid until the next call.
+func (r *Reader) readBlock(limit int) (payload []byte, kind uint32, err error) {
 	if r.size-r.offset < frameBytes {
 		return nil, 0, corrupt(r.name, r.offset, "the file is truncated")
 	}
@@ -142,7 +142,7 @@ func (r *Reader) next(limit int) (payload []byte, kind uint32, err error) {
 	if err := r.readFull(r.block[frameBytes:], r.offset+frameBytes); err != nil {
 		return nil, 0, err
 	}
-	if r.check.checksum(r.block) != order.Uint32(frame[:]) || order.Uint64(frame[16:]) != r.number {
+	if r.crc.checksum(r.block) != order.Uint32(frame[:]) || order.Uint64(frame[16:]) != r.number {
 		return nil, 0, corrupt(r.name, r.offset, "block checksum or sequence number mismatch")
 	}
 	r.number++
@@ -166,7 +166,7 @@ func (r *Reader) readFull(b []byte, off int64) error {
 
 // Close closes the file.
 func (r *Reader) Close() error {
-	r.rest, r.err = nil, fmt.Errorf("snapshot: %s is closed", r.name)
+	r.unread, r.err = nil, fmt.Errorf("snapshot: %s is closed", r.name)
 	if err := r.file.Close(); err != nil {
 		return fmt.Errorf("snapshot: close %s: %w", r.name, err)
 	}

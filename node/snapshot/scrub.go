@@ -41,17 +41,17 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	if err != nil {
 		return true, corrupt(name, 0, err.Error())
 	}
-	defer f.Close()                            // it was opened for reading, so an error of Close loses nothing
-	if now := trailerOf(f); now != s.trailer { // the snapshot was written anew in its place
+	defer f.Close()                                    // it was opened for reading, so an error of Close loses nothing
+	if trailer := trailerOf(f); trailer != s.trailer { // the snapshot was written anew in its place
 		s.Again(s.index, s.term)
-		s.trailer = now
+		s.trailer = trailer
 	}
 	r := s.reader
 	if r == nil {
 		port.Uncache(f, 0, limit)
-		r = &Reader{file: f, name: name, check: newChecker(s.index, s.term), block: s.block}
-		if err = r.header(s.index, s.term); err != nil {
-			return true, atPlace(r, err)
+		r = &Reader{file: f, name: name, crc: newChecksummer(s.index, s.term), block: s.block}
+		if err = r.readHeader(s.index, s.term); err != nil {
+			return true, asCorruptError(r, err)
 		}
 		s.reader = r
 	}
@@ -61,7 +61,7 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 		if err := r.advance(); errors.Is(err, io.EOF) {
 			return true, nil
 		} else if err != nil {
-			return true, atPlace(r, err)
+			return true, asCorruptError(r, err)
 		}
 	}
 	return false, nil
@@ -76,8 +76,8 @@ func trailerOf(f port.File) (last [trailerBytes]byte) {
 	return last
 }
 
-// atPlace makes any error of reading a CorruptError.
-func atPlace(r *Reader, err error) error {
+// asCorruptError makes any error of reading a CorruptError.
+func asCorruptError(r *Reader, err error) error {
 	if errors.Is(err, wal.ErrCorrupt) {
 		return err
 	}

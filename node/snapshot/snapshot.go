@@ -41,16 +41,16 @@ import (
 )
 
 const (
-	filePrefix   = "snap-"
-	fileSuffix   = ".snap"
-	tempSuffix   = ".tmp"
-	partSuffix   = ".part" // of what earlier builds were receiving
-	magic        = "detcdSNP"
-	version      = format.Snapshot
-	frameBytes   = 24
-	headerBytes  = 48 // payload without the conf state
-	trailerBytes = 20
-	contentBytes = 256 << 10 // most in one block, whoever wrote it
+	filePrefix      = "snap-"
+	fileSuffix      = ".snap"
+	tempSuffix      = ".tmp"
+	partSuffix      = ".part" // of what earlier builds were receiving
+	magic           = "detcdSNP"
+	version         = format.Snapshot
+	frameBytes      = 24
+	headerBytes     = 48 // payload without the conf state
+	trailerBytes    = 20
+	maxContentBytes = 256 << 10 // most in one block, whoever wrote it
 
 	kindHeader  = 1
 	kindContent = 2
@@ -212,16 +212,18 @@ func RemoveOlder(d port.Disk, index uint64) error {
 	return nil
 }
 
-// checker computes the CRCs of one snapshot's blocks.
-type checker struct{ salt uint32 }
+// checksummer computes the CRCs of one snapshot's blocks.
+type checksummer struct{ salt uint32 }
 
-func newChecker(index, term uint64) checker {
+func newChecksummer(index, term uint64) checksummer {
 	b := order.AppendUint64(nil, index)
-	return checker{crc32.Checksum(order.AppendUint64(b, term), castagnoli)}
+	return checksummer{crc32.Checksum(order.AppendUint64(b, term), castagnoli)}
 }
 
 // checksum returns the CRC of a block, whose own CRC field is left out.
-func (c checker) checksum(block []byte) uint32 { return crc32.Update(c.salt, castagnoli, block[4:]) }
+func (c checksummer) checksum(block []byte) uint32 {
+	return crc32.Update(c.salt, castagnoli, block[4:])
+}
 
 func corrupt(file string, off int64, reason string) error {
 	return &wal.CorruptError{File: file, Offset: off, Reason: reason}

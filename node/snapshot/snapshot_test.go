@@ -38,7 +38,7 @@ func stream(n int) []byte {
 }
 
 func TestWrite_ReadsBack(t *testing.T) {
-	for _, n := range []int{0, 1, contentBytes - 1, contentBytes, contentBytes + 1, 3*contentBytes + 77} {
+	for _, n := range []int{0, 1, maxContentBytes - 1, maxContentBytes, maxContentBytes + 1, 3*maxContentBytes + 77} {
 		d := world.NewDisk()
 		want := stream(n)
 		size, err := Write(d, testID, testMark, iotest.HalfReader(bytes.NewReader(want)), Options{})
@@ -68,7 +68,7 @@ func TestWrite_ReadsBack(t *testing.T) {
 // The size of the blocks is the writer's affair: a snapshot of any is read alike.
 func TestWrite_BlocksOfAnySize(t *testing.T) {
 	want := stream(3000)
-	for _, o := range []Options{{BlockBytes: 1, SyncBytes: 1}, {BlockBytes: 64}, {BlockBytes: 1000, SyncBytes: 999}, {BlockBytes: contentBytes}} {
+	for _, o := range []Options{{BlockBytes: 1, SyncBytes: 1}, {BlockBytes: 64}, {BlockBytes: 1000, SyncBytes: 999}, {BlockBytes: maxContentBytes}} {
 		d := world.NewDisk()
 		if _, err := Write(d, testID, testMark, bytes.NewReader(want), o); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestWrite_BlocksOfAnySize(t *testing.T) {
 			t.Errorf("%+v: read %d bytes back (%v), want %d", o, len(got), err, len(want))
 		}
 	}
-	if _, err := Write(world.NewDisk(), testID, testMark, bytes.NewReader(want), Options{BlockBytes: contentBytes + 1}); err == nil {
+	if _, err := Write(world.NewDisk(), testID, testMark, bytes.NewReader(want), Options{BlockBytes: maxContentBytes + 1}); err == nil {
 		t.Error("a block was written that no reader takes")
 	}
 }
@@ -106,9 +106,9 @@ func names(t testing.TB, d port.Disk) string {
 }
 
 func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
-	markPartLeft.Expect(t)
+	markTempExists.Expect(t)
 	d := world.NewDisk()
-	d.Put(Name(70, 3)+tempSuffix, stream(3*contentBytes))
+	d.Put(Name(70, 3)+tempSuffix, stream(3*maxContentBytes))
 	write(t, d, testMark, []byte("short"))
 	if got, err := read(d, 70, 3); err != nil || string(got) != "short" || names(t, d) != Name(70, 3) {
 		t.Fatalf("read back %d bytes: %v; files: %s", len(got), err, names(t, d))
@@ -118,20 +118,20 @@ func TestWrite_TakesThePlaceOfALeftover(t *testing.T) {
 // A snapshot that is written anew between two reads is not taken for damaged.
 func TestScrubber_BeginsAgainWithANewFile(t *testing.T) {
 	d := world.NewDisk()
-	write(t, d, testMark, stream(3*contentBytes))
+	write(t, d, testMark, stream(3*maxContentBytes))
 	s := NewScrubber(d, 70, 3)
 	if done, err := s.Next(1); done || err != nil {
 		t.Fatalf("done: %v, error %v", done, err)
 	}
-	write(t, d, testMark, stream(2*contentBytes+1))
-	if done, err := s.Next(4 * contentBytes); !done || err != nil {
+	write(t, d, testMark, stream(2*maxContentBytes+1))
+	if done, err := s.Next(4 * maxContentBytes); !done || err != nil {
 		t.Errorf("done: %v, error %v", done, err)
 	}
 }
 
 func TestWrite_FailingContentLeavesNothing(t *testing.T) {
 	broken := errors.New("broken")
-	for _, n := range []int{0, 10, contentBytes, contentBytes + 10} {
+	for _, n := range []int{0, 10, maxContentBytes, maxContentBytes + 10} {
 		d := world.NewDisk()
 		old := stream(44)
 		write(t, d, testMark, old)

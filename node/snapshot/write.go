@@ -46,7 +46,7 @@ type Writer struct {
 	mark    wal.SnapshotMark
 	content io.Reader
 	options Options
-	draft   *draft // nil before the first step and after the last
+	temp    *tempFile // nil before the first step and after the last
 }
 
 // NewWriter prepares a snapshot. It does not touch the disk.
@@ -59,205 +59,205 @@ func NewWriter(
 // Step writes the next blocks. It returns 0 and nil while content is left, and then the result of
 // Write, after which it must not be called again.
 func (w *Writer) Step() (size int64, err error) {
-	if w.draft == nil {
-		w.draft, err = begin(w.disk, w.id, w.mark, w.options)
+	if w.temp == nil {
+		w.temp, err = createTemp(w.disk, w.id, w.mark, w.options)
 		if err != nil {
 			return 0, err
 		}
 	}
-	in := w.draft
-	err = in.from(w.content)
+	t := w.temp
+	err = t.readFrom(w.content)
 	if err == nil {
 		return 0, nil
 	}
 	if err == io.EOF {
-		err = in.finish()
+		err = t.finish()
 	}
 	if err != nil {
 		return 0, errors.Join(err, w.Abort())
 	}
-	w.draft = nil
-	return in.publish(w.mark)
+	w.temp = nil
+	return t.publish(w.mark)
 }
 
 // Abort closes and removes the file of an unfinished snapshot, if there is one.
 func (w *Writer) Abort() error {
-	in := w.draft
-	if in == nil {
+	t := w.temp
+	if t == nil {
 		return nil
 	}
-	w.draft = nil
-	return in.abort()
+	w.temp = nil
+	return t.abort()
 }
 
 // publish durably gives a finished draft its name, and returns its size.
-func (in *draft) publish(mark wal.SnapshotMark) (int64, error) {
-	if err := in.disk.Rename(in.temp, Name(mark.Index, mark.Term)); err != nil {
-		return 0, fmt.Errorf("snapshot: rename %s: %w", in.temp, err)
+func (t *tempFile) publish(mark wal.SnapshotMark) (int64, error) {
+	if err := t.disk.Rename(t.name, Name(mark.Index, mark.Term)); err != nil {
+		return 0, fmt.Errorf("snapshot: rename %s: %w", t.name, err)
 	}
-	if err := in.disk.SyncDir(); err != nil {
+	if err := t.disk.SyncDir(); err != nil {
 		return 0, fmt.Errorf("snapshot: sync directory: %w", err)
 	}
-	return in.offset, nil
+	return t.offset, nil
 }
 
-// draft is a snapshot that is being written, under its temporary name.
-type draft struct {
-	disk   port.Disk
-	file   port.File
-	full   int   // size of a full block, its frame included
-	often  int64 // bytes between two syncs
-	temp   string
-	check  checker
-	block  []byte // frame and payload of the content block being filled
-	number uint64 // of the next block
-	offset int64  // of the next block
-	synced int64  // up to here the file was synced
-	bytes  uint64 // content in written blocks
-	crcs   uint32 // CRC over their CRCs
+// tempFile is a snapshot that is being written, under its temporary name.
+type tempFile struct {
+	disk           port.Disk
+	file           port.File
+	fullBlockBytes int   // size of a full block, its frame included
+	syncBytes      int64 // bytes between two syncs
+	name           string
+	crc            checksummer
+	block          []byte // frame and payload of the content block being filled
+	number         uint64 // of the next block
+	offset         int64  // of the next block
+	synced         int64  // up to here the file was synced
+	contentBytes   uint64 // content in written blocks
+	crcs           uint32 // CRC over their CRCs
 }
 
-var markPartLeft = mark.Staged("a snapshot begins whose file was left by one that was given up")
+var markTempExists = mark.Staged("a snapshot begins whose file was left by one that was given up")
 
-func begin(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*draft, error) {
-	if o.BlockBytes < 0 || o.BlockBytes > contentBytes || o.SyncBytes < 0 {
-		return nil, fmt.Errorf("snapshot: invalid block size %d (at most %d) or sync interval %d", o.BlockBytes, contentBytes, o.SyncBytes)
+func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*tempFile, error) {
+	if o.BlockBytes < 0 || o.BlockBytes > maxContentBytes || o.SyncBytes < 0 {
+		return nil, fmt.Errorf("snapshot: invalid block size %d (at most %d) or sync interval %d", o.BlockBytes, maxContentBytes, o.SyncBytes)
 	}
 	if len(mark.ConfState) > maxHeaderBytes-headerBytes {
 		return nil, fmt.Errorf("snapshot: conf state of %d bytes is too large", len(mark.ConfState))
 	}
-	in := &draft{disk: d, temp: Name(mark.Index, mark.Term) + tempSuffix, check: newChecker(mark.Index, mark.Term)}
-	in.full, in.often = frameBytes+cmp.Or(o.BlockBytes, contentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
+	t := &tempFile{disk: d, name: Name(mark.Index, mark.Term) + tempSuffix, crc: newChecksummer(mark.Index, mark.Term)}
+	t.fullBlockBytes, t.syncBytes = frameBytes+cmp.Or(o.BlockBytes, maxContentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
 	var err error
-	if in.file, err = d.Create(in.temp, 0); errors.Is(err, port.ErrExist) { // left by a crash, or given up
-		markPartLeft.Hit()
-		if err = d.Remove(in.temp); err == nil {
-			in.file, err = d.Create(in.temp, 0)
+	if t.file, err = d.Create(t.name, 0); errors.Is(err, port.ErrExist) { // left by a crash, or given up
+		markTempExists.Hit()
+		if err = d.Remove(t.name); err == nil {
+			t.file, err = d.Create(t.name, 0)
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("snapshot: create %s: %w", in.temp, err)
+		return nil, fmt.Errorf("snapshot: create %s: %w", t.name, err)
 	}
-	in.block = make([]byte, frameBytes, frameBytes+headerBytes+len(mark.ConfState))
-	in.block = append(in.block, magic...)
-	in.block = order.AppendUint32(in.block, version)
-	in.block = order.AppendUint32(in.block, 0)
+	t.block = make([]byte, frameBytes, frameBytes+headerBytes+len(mark.ConfState))
+	t.block = append(t.block, magic...)
+	t.block = order.AppendUint32(t.block, version)
+	t.block = order.AppendUint32(t.block, 0)
 	for _, v := range [...]uint64{id.Cluster, id.Member, mark.Index, mark.Term} {
-		in.block = order.AppendUint64(in.block, v)
+		t.block = order.AppendUint64(t.block, v)
 	}
-	in.block = append(in.block, mark.ConfState...)
-	if err := in.flush(kindHeader); err != nil {
-		return nil, errors.Join(err, in.abort())
+	t.block = append(t.block, mark.ConfState...)
+	if err := t.flush(kindHeader); err != nil {
+		return nil, errors.Join(err, t.abort())
 	}
-	in.block = make([]byte, frameBytes, min(blockBytesLeast+o.Expected+o.Expected/8, int64(in.full)))
-	return in, nil
+	t.block = make([]byte, frameBytes, min(blockSlackBytes+o.Expected+o.Expected/8, int64(t.fullBlockBytes)))
+	return t, nil
 }
 
-// blockBytesLeast is how much more than is expected the first block has room for at first.
-const blockBytesLeast = 4 << 10
+// blockSlackBytes is how much more than is expected the first block has room for at first.
+const blockSlackBytes = 4 << 10
 
-// makeRoom gives the block being filled room for more, up to a whole block.
-func (in *draft) makeRoom() {
-	if len(in.block) == cap(in.block) {
-		in.block = append(make([]byte, 0, min(4*cap(in.block), in.full)), in.block...)
+// growBlock gives the block being filled room for more, up to a whole block.
+func (t *tempFile) growBlock() {
+	if len(t.block) == cap(t.block) {
+		t.block = append(make([]byte, 0, min(4*cap(t.block), t.fullBlockBytes)), t.block...)
 	}
 }
 
-// from reads the content of one step straight into the blocks. It returns io.EOF at its end.
-func (in *draft) from(content io.Reader) error {
-	end := in.number + stepBlocks
-	for empty := 0; in.number < end; {
-		in.makeRoom()
-		n, err := content.Read(in.block[len(in.block):cap(in.block)])
-		if in.block = in.block[:len(in.block)+n]; len(in.block) == in.full {
-			if err := in.flush(kindContent); err != nil {
+// readFrom reads the content of one step straight into the blocks. It returns io.EOF at its end.
+func (t *tempFile) readFrom(content io.Reader) error {
+	end := t.number + stepBlocks
+	for emptyReads := 0; t.number < end; {
+		t.growBlock()
+		n, err := content.Read(t.block[len(t.block):cap(t.block)])
+		if t.block = t.block[:len(t.block)+n]; len(t.block) == t.fullBlockBytes {
+			if err := t.flush(kindContent); err != nil {
 				return err
 			}
 		}
 		if err == io.EOF {
 			return err
 		}
-		if empty++; n > 0 {
-			empty = 0
+		if emptyReads++; n > 0 {
+			emptyReads = 0
 		}
-		if err == nil && empty == 100 {
+		if err == nil && emptyReads == 100 {
 			err = io.ErrNoProgress
 		}
 		if err != nil {
-			return fmt.Errorf("snapshot: content of %s: %w", in.temp, err)
+			return fmt.Errorf("snapshot: content of %s: %w", t.name, err)
 		}
 	}
 	return nil
 }
 
 // flush writes the block being filled and begins the next.
-func (in *draft) flush(kind uint32) error {
-	b := in.block
+func (t *tempFile) flush(kind uint32) error {
+	b := t.block
 	payload := len(b) - frameBytes
 	order.PutUint32(b[4:], uint32(payload))
 	order.PutUint32(b[8:], kind)
 	order.PutUint32(b[12:], 0)
-	order.PutUint64(b[16:], in.number)
-	order.PutUint32(b, in.check.checksum(b))
-	if _, err := in.file.WriteAt(b, in.offset); err != nil {
-		return fmt.Errorf("snapshot: write %s: %w", in.temp, err)
+	order.PutUint64(b[16:], t.number)
+	order.PutUint32(b, t.crc.checksum(b))
+	if _, err := t.file.WriteAt(b, t.offset); err != nil {
+		return fmt.Errorf("snapshot: write %s: %w", t.name, err)
 	}
 	if kind == kindContent {
-		in.bytes += uint64(payload)
-		in.crcs = crc32.Update(in.crcs, castagnoli, b[:4])
+		t.contentBytes += uint64(payload)
+		t.crcs = crc32.Update(t.crcs, castagnoli, b[:4])
 	}
-	in.number++
-	in.offset += int64(len(b))
-	in.block = b[:frameBytes]
-	if in.offset-in.synced >= in.often {
-		return in.sync()
+	t.number++
+	t.offset += int64(len(b))
+	t.block = b[:frameBytes]
+	if t.offset-t.synced >= t.syncBytes {
+		return t.sync()
 	}
 	return nil
 }
 
-func (in *draft) sync() error {
-	if err := in.file.Sync(); err != nil {
-		return fmt.Errorf("snapshot: sync %s: %w", in.temp, err)
+func (t *tempFile) sync() error {
+	if err := t.file.Sync(); err != nil {
+		return fmt.Errorf("snapshot: sync %s: %w", t.name, err)
 	}
-	in.synced = in.offset
+	t.synced = t.offset
 	return nil
 }
 
 // finish writes what is left and the trailer, syncs and closes.
-func (in *draft) finish() error {
-	if len(in.block) > frameBytes {
-		if err := in.flush(kindContent); err != nil {
+func (t *tempFile) finish() error {
+	if len(t.block) > frameBytes {
+		if err := t.flush(kindContent); err != nil {
 			return err
 		}
 	}
-	in.block = order.AppendUint64(in.block, in.number-1)
-	in.block = order.AppendUint64(in.block, in.bytes)
-	in.block = order.AppendUint32(in.block, in.crcs)
-	if err := in.flush(kindTrailer); err != nil {
+	t.block = order.AppendUint64(t.block, t.number-1)
+	t.block = order.AppendUint64(t.block, t.contentBytes)
+	t.block = order.AppendUint32(t.block, t.crcs)
+	if err := t.flush(kindTrailer); err != nil {
 		return err
 	}
-	if err := in.sync(); err != nil {
+	if err := t.sync(); err != nil {
 		return err
 	}
-	f := in.file
-	in.file = nil
+	f := t.file
+	t.file = nil
 	if err := f.Close(); err != nil {
-		return fmt.Errorf("snapshot: close %s: %w", in.temp, err)
+		return fmt.Errorf("snapshot: close %s: %w", t.name, err)
 	}
 	return nil
 }
 
 // abort gives the snapshot up and removes its temporary file.
-func (in *draft) abort() error {
+func (t *tempFile) abort() error {
 	var err error
-	if in.file != nil {
-		err = in.file.Close()
+	if t.file != nil {
+		err = t.file.Close()
 	}
-	if e := in.disk.Remove(in.temp); err == nil {
+	if e := t.disk.Remove(t.name); err == nil {
 		err = e
 	}
 	if err != nil {
-		return fmt.Errorf("snapshot: abort %s: %w", in.temp, err)
+		return fmt.Errorf("snapshot: abort %s: %w", t.name, err)
 	}
 	return nil
 }

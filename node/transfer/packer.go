@@ -10,54 +10,54 @@ import (
 )
 
 // The data of a chunk of a compressed stream is one zstd frame, which needs no other chunk to be
-// read. It stands for contentMost bytes of the state at most. So a follower knows how much memory a
+// read. It stands for maxContentBytes bytes of the state at most. So a follower knows how much memory a
 // chunk takes, whoever has made it.
 //
 // With a frame for each chunk, a stream of Kubernetes' objects is 1 % larger than with one for all.
 
 const (
-	// contentMost is part of the format: a later build may send less, never more.
-	contentMost = 2 << 20
-	// historyBytes is how far back the encoder looks. More takes memory, and saves nothing among
+	// maxContentBytes is part of the format: a later build may send less, never more.
+	maxContentBytes = 2 << 20
+	// windowBytes is how far back the encoder looks. More takes memory, and saves nothing among
 	// objects of some KB.
-	historyBytes = 128 << 10
-	// packBytes is how much is compressed at once, at most. After each time the packer knows how large
+	windowBytes = 128 << 10
+	// compressStepBytes is how much is compressed at once, at most. After each time the packer knows how large
 	// the chunk is.
-	packBytes = 32 << 10
-	// packOverhead is more than what a frame adds to content that can't be compressed, or a block.
-	packOverhead = 32
+	compressStepBytes = 32 << 10
+	// frameOverhead is more than what a frame adds to content that can't be compressed, or a block.
+	frameOverhead = 32
 )
 
-// packer compresses a state.
+// compressor compresses a state.
 //
 // What it makes is the same on every platform: the simulator's runs are compared between platforms,
 // and the size of a message has a part in them. TestPacker_SameOnEveryPlatform holds it to that.
-type packer struct {
+type compressor struct {
 	chunkBytes int
 	encoder    *zstd.Encoder
 	raw        []byte       // read, and not compressed yet
-	packed     bytes.Buffer // the chunk so far
+	compressed bytes.Buffer // the chunk so far
 }
 
-func newPacker(chunkBytes int) *packer {
+func newCompressor(chunkBytes int) *compressor {
 	encoder, err := zstd.NewWriter(nil,
-		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(historyBytes),
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes),
 		zstd.WithLowerEncoderMem(true),
 		zstd.WithEncoderConcurrency(1), // no goroutines
 		zstd.WithZeroFrames(true))      // no content is a frame, too
 	if err != nil {
 		panic(fmt.Sprintf("transfer: the encoder refuses its options: %v", err)) // constants
 	}
-	raw := make([]byte, min(max(1, chunkBytes/8), packBytes))
-	return &packer{chunkBytes: chunkBytes, raw: raw, encoder: encoder}
+	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes))
+	return &compressor{chunkBytes: chunkBytes, raw: raw, encoder: encoder}
 }
 
 // next returns the data of a chunk, and how much of the state it stands for. It has chunkBytes at
 // most, unless these are very few.
-func (p *packer) next(state io.Reader) (data []byte, n int, err error) {
-	p.packed.Reset()
-	p.encoder.Reset(&p.packed)
-	for more := true; more && err == nil; more = p.fits(n) {
+func (p *compressor) next(state io.Reader) (data []byte, n int, err error) {
+	p.compressed.Reset()
+	p.encoder.Reset(&p.compressed)
+	for more := true; more && err == nil; more = p.hasSpace(n) {
 		var k int
 		k, err = fill(state, p.raw)
 		n += k
@@ -65,35 +65,35 @@ func (p *packer) next(state io.Reader) (data []byte, n int, err error) {
 		_ = p.encoder.Flush()
 	}
 	_ = p.encoder.Close()
-	return bytes.Clone(p.packed.Bytes()), n, err
+	return bytes.Clone(p.compressed.Bytes()), n, err
 }
 
-// fits says whether a chunk that stands for n bytes has room for more, even if they can't be compressed.
-func (p *packer) fits(n int) bool {
-	return p.packed.Len()+len(p.raw)+packOverhead <= p.chunkBytes && n+len(p.raw) <= contentMost
+// hasSpace says whether a chunk that stands for n bytes has room for more, even if they can't be compressed.
+func (p *compressor) hasSpace(n int) bool {
+	return p.compressed.Len()+len(p.raw)+frameOverhead <= p.chunkBytes && n+len(p.raw) <= maxContentBytes
 }
 
-// unpacker undoes what a packer does.
-type unpacker struct {
+// decompressor undoes what a packer does.
+type decompressor struct {
 	decoder *zstd.Decoder
 	content []byte
 }
 
-func newUnpacker() *unpacker {
+func newDecompressor() *decompressor {
 	decoder, err := zstd.NewReader(nil,
 		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-		zstd.WithDecoderMaxMemory(contentMost), zstd.WithDecoderMaxWindow(contentMost))
+		zstd.WithDecoderMaxMemory(maxContentBytes), zstd.WithDecoderMaxWindow(maxContentBytes))
 	if err != nil {
 		panic(fmt.Sprintf("transfer: the decoder refuses its options: %v", err)) // constants
 	}
-	return &unpacker{decoder: decoder}
+	return &decompressor{decoder: decoder}
 }
 
 // errDamaged is about a chunk that is not what any sender makes.
 var errDamaged = errors.New("a chunk of the snapshot is damaged")
 
-// unpack returns what a chunk's data stands for. It is valid until the next call.
-func (u *unpacker) unpack(data []byte) ([]byte, error) {
+// decompress returns what a chunk's data stands for. It is valid until the next call.
+func (u *decompressor) decompress(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, errDamaged // to the decoder it is no frame, and no error
 	}

@@ -38,13 +38,13 @@ func objects(n int) []byte {
 // pack returns all chunks of a state.
 func pack(t testing.TB, state []byte, chunkBytes int) (chunks [][]byte) {
 	t.Helper()
-	p, r, total := newPacker(chunkBytes), bytes.NewReader(state), 0
+	p, r, total := newCompressor(chunkBytes), bytes.NewReader(state), 0
 	for {
 		data, n, err := p.next(r)
 		if err != nil && err != io.EOF {
 			t.Fatal(err)
 		}
-		if total += n; n > contentMost {
+		if total += n; n > maxContentBytes {
 			t.Fatalf("chunk %d stands for %d bytes", len(chunks), n)
 		}
 		if chunks = append(chunks, data); err == io.EOF {
@@ -77,12 +77,12 @@ func TestPacker_ChunksAreFullAndNoLarger(t *testing.T) {
 	for _, chunkBytes := range []int{300, 5 << 10, 256 << 10} {
 		for _, n := range []int{0, 1, chunkBytes, 8 * chunkBytes, 20*chunkBytes + 1} {
 			state, content := objects(n), []byte(nil)
-			chunks, u := pack(t, state, chunkBytes), newUnpacker()
+			chunks, u := pack(t, state, chunkBytes), newDecompressor()
 			for i, data := range chunks {
 				if len(data) > chunkBytes || i < len(chunks)-1 && len(data) < chunkBytes/2 {
 					t.Errorf("chunk %d of %d has %d bytes, of %d", i, len(chunks), len(data), chunkBytes)
 				}
-				plain, err := u.unpack(data)
+				plain, err := u.decompress(data)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -94,7 +94,7 @@ func TestPacker_ChunksAreFullAndNoLarger(t *testing.T) {
 		}
 	}
 	// A chunk of zeroes would stand for gigabytes.
-	if chunks := pack(t, make([]byte, 3*contentMost), 256<<10); len(chunks) < 3 {
+	if chunks := pack(t, make([]byte, 3*maxContentBytes), 256<<10); len(chunks) < 3 {
 		t.Errorf("%d chunks", len(chunks))
 	}
 }
@@ -103,7 +103,7 @@ func TestPacker_ChunksAreFullAndNoLarger(t *testing.T) {
 func frame(t testing.TB, n int) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	e, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(contentMost))
+	e, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(maxContentBytes))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,10 +120,10 @@ func frame(t testing.TB, n int) []byte {
 }
 
 func TestUnpacker_RefusesWhatIsDamaged(t *testing.T) {
-	u := newUnpacker()
+	u := newDecompressor()
 	refused := func(what string, data []byte) {
 		t.Helper()
-		if _, err := u.unpack(data); !errors.Is(err, errDamaged) {
+		if _, err := u.decompress(data); !errors.Is(err, errDamaged) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -132,20 +132,20 @@ func TestUnpacker_RefusesWhatIsDamaged(t *testing.T) {
 		refused(fmt.Sprintf("cut off after %d bytes", n), good[:n])
 		bad := slices.Clone(good)
 		bad[n] ^= 1 << (n % 8)
-		if plain, err := u.unpack(bad); err == nil && !bytes.Equal(plain, objects(4000)) {
+		if plain, err := u.decompress(bad); err == nil && !bytes.Equal(plain, objects(4000)) {
 			t.Errorf("a wrong byte at %d makes another state", n)
 		}
 	}
-	if _, err := u.unpack(frame(t, contentMost)); err != nil {
+	if _, err := u.decompress(frame(t, maxContentBytes)); err != nil {
 		t.Errorf("as much as there may be: %v", err)
 	}
-	refused("a little too much", frame(t, contentMost+1))
-	refused("two frames that are too much together", append(frame(t, contentMost), frame(t, 1)...))
+	refused("a little too much", frame(t, maxContentBytes+1))
+	refused("two frames that are too much together", append(frame(t, maxContentBytes), frame(t, 1)...))
 	endless := frame(t, 1<<30)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	refused("a gigabyte", endless)
-	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 4*contentMost {
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 4*maxContentBytes {
 		t.Errorf("%d bytes of memory are taken for it", after.TotalAlloc-before.TotalAlloc)
 	}
 }
@@ -153,7 +153,7 @@ func TestUnpacker_RefusesWhatIsDamaged(t *testing.T) {
 // A damaged stream is the leader's fault, or that of the way here: the follower goes on, and takes
 // the next one.
 func TestTransfer_ADamagedStreamIsRefused(t *testing.T) {
-	markReceiptDamaged.Expect(t)
+	markReceiveDamaged.Expect(t)
 	w := newPair(t, 1)
 	m := state(t, 7, 300)
 	w.leader.compress = true
@@ -180,10 +180,10 @@ func TestTransfer_ADamagedStreamIsRefused(t *testing.T) {
 
 func FuzzUnpack(f *testing.F) {
 	f.Add(pack(f, objects(500), 1000)[0])
-	f.Add(frame(f, contentMost+1))
-	u := newUnpacker()
+	f.Add(frame(f, maxContentBytes+1))
+	u := newDecompressor()
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if plain, err := u.unpack(data); len(plain) > contentMost || err != nil && !errors.Is(err, errDamaged) {
+		if plain, err := u.decompress(data); len(plain) > maxContentBytes || err != nil && !errors.Is(err, errDamaged) {
 			t.Fatalf("%d bytes, error %v", len(plain), err)
 		}
 	})

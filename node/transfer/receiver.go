@@ -32,7 +32,7 @@ type Follower interface {
 	// Arrived is told of a snapshot that is durable on the disk. The member calls settled once what
 	// it has made of the snapshot is durable, too: there says whether it has come as far. Only then
 	// is the leader told, and another snapshot taken.
-	Arrived(o *Offer, a *Arrived, settled func(there bool))
+	Arrived(o *Offer, a *Arrived, settled func(delivered bool))
 	// Failed says whether the member has ended. Work of a lane that is done later changes nothing then.
 	Failed() bool
 	// Fail ends the member: its disk failed.
@@ -88,12 +88,12 @@ type Receiver struct {
 	options  ReceiverOptions
 	incoming *incoming
 	// postponed is the first chunk of a stream that waits until an own snapshot is written; nil: none.
-	postponed *postponed
-	// takeAt is when a snapshot is taken again after one was put off. Until then offers are
+	postponed *postponedOffer
+	// backoffUntil is when a snapshot is taken again after one was put off. Until then offers are
 	// postponed.
-	takeAt port.Instant
-	// done is the stream that was received last. What comes late of it, as when the answer was lost, is answered as its last chunk was.
-	done struct {
+	backoffUntil port.Instant
+	// lastCompleted is the stream that was received last. What comes late of it, as when the answer was lost, is answered as its last chunk was.
+	lastCompleted struct {
 		from   port.MemberID
 		stream uint64
 	}
@@ -107,7 +107,7 @@ type ReceiverOptions struct {
 	Logger       port.Logger
 }
 
-type postponed struct {
+type postponedOffer struct {
 	from  port.MemberID
 	chunk chunk
 }
@@ -118,13 +118,13 @@ type incoming struct {
 	// next is the chunk wanted; written counts those that the intake has. waiting came while others
 	// were being written.
 	next, written uint32
-	waiting       [][]byte
+	queued        [][]byte
 	writing       bool
-	whole         bool // the last chunk is here
+	receivedLast  bool // the last chunk is here
 	lastProgress  port.Instant
-	intake        Intake    // touched by the lane only
-	unpacker      *unpacker // likewise; nil: the chunks hold the state as it is
-	err           error     // set by the lane
+	intake        Intake        // touched by the lane only
+	decompressor  *decompressor // likewise; nil: the chunks hold the state as it is
+	err           error         // set by the lane
 }
 
 // NewReceiver makes a receiver.
@@ -137,13 +137,13 @@ func (r *Receiver) Installing() bool { return r.incoming != nil }
 
 // Expecting says whether a snapshot is on its way here, or waits for an own one to be written. In the
 // pause after one was put off, none is expected: an own snapshot may free the room that it lacks.
-func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed != nil && !r.pauses() }
+func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed != nil && !r.inBackoff() }
 
-func (r *Receiver) pauses() bool { return r.follower.Now() < r.takeAt }
+func (r *Receiver) inBackoff() bool { return r.follower.Now() < r.backoffUntil }
 
 var (
-	markReceivedBefore = mark.Rare("a piece comes of a snapshot that is here already")
-	markChunkRepeated  = mark.Rare("a piece of a snapshot comes twice, or out of its order")
+	markChunkAfterComplete = mark.Rare("a piece comes of a snapshot that is here already")
+	markChunkRepeated      = mark.Rare("a piece of a snapshot comes twice, or out of its order")
 )
 
 // HandleChunk takes one piece of a snapshot from a leader, a message of KindChunk.
@@ -153,35 +153,35 @@ func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 		return err
 	}
 	in := r.incoming
-	known := in != nil && in.From == from && in.stream == c.stream
+	isCurrent := in != nil && in.From == from && in.stream == c.stream
 	switch {
-	case !known && r.done.from == from && r.done.stream == c.stream:
-		markReceivedBefore.Hit()
-		r.answer(from, ack{stream: c.stream, state: complete})
-	case !known && c.sequence == 0:
-		return r.begin(from, c)
-	case !known:
+	case !isCurrent && r.lastCompleted.from == from && r.lastCompleted.stream == c.stream:
+		markChunkAfterComplete.Hit()
+		r.sendAck(from, ack{stream: c.stream, state: ackComplete})
+	case !isCurrent && c.sequence == 0:
+		return r.handleFirstChunk(from, c)
+	case !isCurrent:
 		// The beginning is not here (any more): the sender must start afresh. It sends no second chunk before the first is
 		// acknowledged, so this is not a matter of order.
-		r.answer(from, ack{stream: c.stream, state: refused})
-	case c.sequence != in.next || in.whole:
+		r.sendAck(from, ack{stream: c.stream, state: ackRejected})
+	case c.sequence != in.next || in.receivedLast:
 		markChunkRepeated.Hit()
 		// Repeated, or one before it was lost: say again what is wanted.
-		r.want(in)
+		r.ackProgress(in)
 	default:
-		r.take(in, c)
+		r.acceptChunk(in, c)
 	}
 	return nil
 }
 
 var (
-	markOfferWhileWhole = mark.Rare("a snapshot is offered while an earlier one is being put in place")
-	markOfferReplaces   = mark.Rare("a snapshot that is half received is given up for a newer one")
-	markOfferPostponed  = mark.Rare("a snapshot is offered while an own one is being written")
+	markOfferWhileInstalling = mark.Rare("a snapshot is offered while an earlier one is being put in place")
+	markOfferReplaces        = mark.Rare("a snapshot that is half received is given up for a newer one")
+	markOfferPostponed       = mark.Rare("a snapshot is offered while an own one is being written")
 )
 
-// begin begins to receive a stream, unless it is of the past.
-func (r *Receiver) begin(from port.MemberID, c chunk) error {
+// handleFirstChunk begins to receive a stream, unless it is of the past.
+func (r *Receiver) handleFirstChunk(from port.MemberID, c chunk) error {
 	o, err := r.decodeOffer(from, c.message)
 	if err != nil {
 		return err
@@ -190,14 +190,14 @@ func (r *Receiver) begin(from port.MemberID, c chunk) error {
 	verdict, err := r.follower.Judge(o)
 	switch verdict {
 	case Needless:
-		r.answer(from, ack{stream: c.stream, next: 1, state: complete})
+		r.sendAck(from, ack{stream: c.stream, next: 1, state: ackComplete})
 		return err
 	case Stale:
 		return err
 	}
 	if old := r.incoming; old != nil {
-		markOfferWhileWhole.HitIf(old.whole)
-		if o.Message.GetTerm() < old.Message.GetTerm() || from == old.From && c.stream < old.stream || old.whole {
+		markOfferWhileInstalling.HitIf(old.receivedLast)
+		if o.Message.GetTerm() < old.Message.GetTerm() || from == old.From && c.stream < old.stream || old.receivedLast {
 			return nil
 		}
 		markOfferReplaces.Hit()
@@ -206,17 +206,17 @@ func (r *Receiver) begin(from port.MemberID, c chunk) error {
 	r.postponed = nil
 	if r.mustWait() {
 		markOfferPostponed.HitIf(r.follower.Busy())
-		r.postponed = &postponed{from, c}
-		r.answer(from, ack{stream: c.stream, state: wanted})
+		r.postponed = &postponedOffer{from, c}
+		r.sendAck(from, ack{stream: c.stream, state: ackContinue})
 		return nil
 	}
 	in := &incoming{Offer: o, stream: c.stream, lastProgress: r.follower.Now(), intake: r.follower.Begin(o)}
 	if c.compressed {
-		in.unpacker = newUnpacker()
+		in.decompressor = newDecompressor()
 	}
 	r.incoming = in
 	r.options.Logger.Log(port.Info, "receiving snapshot", "from", from, "snapshot-index", in.Mark.Index)
-	r.take(in, c)
+	r.acceptChunk(in, c)
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, erro
 }
 
 // mustWait says whether an own snapshot is being written, or one was put off a moment ago.
-func (r *Receiver) mustWait() bool { return r.follower.Busy() || r.pauses() }
+func (r *Receiver) mustWait() bool { return r.follower.Busy() || r.inBackoff() }
 
 // Resume goes on with the stream that had to wait, if that is over.
 func (r *Receiver) Resume() {
@@ -247,86 +247,86 @@ func (r *Receiver) Resume() {
 		return
 	}
 	r.postponed = nil
-	if err := r.begin(p.from, p.chunk); err != nil {
+	if err := r.handleFirstChunk(p.from, p.chunk); err != nil {
 		r.options.Logger.Log(port.Warn, "dropped a snapshot's first chunk", "from", p.from, "error", err)
 	}
 }
 
-// take takes the chunk that was wanted.
-func (r *Receiver) take(in *incoming, c chunk) {
+// acceptChunk takes the chunk that was wanted.
+func (r *Receiver) acceptChunk(in *incoming, c chunk) {
 	in.next++
-	in.whole = c.last
+	in.receivedLast = c.last
 	in.lastProgress = r.follower.Now()
-	in.waiting = append(in.waiting, c.data)
-	r.write(in)
+	in.queued = append(in.queued, c.data)
+	r.maybeWrite(in)
 }
 
-// write writes all chunks that wait, unless some are being written.
-func (r *Receiver) write(in *incoming) {
-	if in.writing || len(in.waiting) == 0 {
+// maybeWrite writes all chunks that wait, unless some are being written.
+func (r *Receiver) maybeWrite(in *incoming) {
+	if in.writing || len(in.queued) == 0 {
 		return
 	}
-	chunks, whole := in.waiting, in.whole
-	in.waiting, in.writing = nil, true
-	var a *Arrived
+	chunks, receivedLast := in.queued, in.receivedLast
+	in.queued, in.writing = nil, true
+	var arrived *Arrived
 	r.options.Lane.Run(func() {
-		if in.append(chunks); whole && in.err == nil {
-			a, in.err = in.intake.Finish()
+		if in.writeChunks(chunks); receivedLast && in.err == nil {
+			arrived, in.err = in.intake.Finish()
 		}
 	}, func() {
-		noRoom, damaged := errors.Is(in.err, port.ErrNoSpace), errors.Is(in.err, errDamaged)
+		noSpace, damaged := errors.Is(in.err, port.ErrNoSpace), errors.Is(in.err, errDamaged)
 		noMemory := errors.Is(in.err, ErrNoMemory)
 		switch {
 		case r.follower.Failed():
-		case in.err != nil && !noRoom && !noMemory && !damaged:
+		case in.err != nil && !noSpace && !noMemory && !damaged:
 			// A disk that does not work, or a stream that does not hold what the leader has.
 			r.follower.Fail(fmt.Errorf("receive a snapshot: %w", in.err))
 		case r.incoming != in: // it was given up meanwhile
-		case noRoom:
-			markReceiptNoRoom.Hit()
-			r.putOff(in, "not enough disk space for the snapshot that this member needs to catch "+
+		case noSpace:
+			markReceiveNoSpace.Hit()
+			r.rejectAndBackOff(in, "not enough disk space for the snapshot that this member needs to catch "+
 				"up; free disk space")
 			r.follower.NoRoom(in.intake)
 		case noMemory:
-			markReceiptNoMemory.Hit()
-			r.putOff(in, "the snapshot that this member needs to catch up does not fit into "+
+			markReceiveNoMemory.Hit()
+			r.rejectAndBackOff(in, "the snapshot that this member needs to catch up does not fit into "+
 				"memory alongside its current state; add memory")
 		case damaged:
-			markReceiptDamaged.Hit()
-			r.putOff(in, "the snapshot that this member needs to catch up arrived damaged; will "+
+			markReceiveDamaged.Hit()
+			r.rejectAndBackOff(in, "the snapshot that this member needs to catch up arrived damaged; will "+
 				"retry")
 		default:
-			r.written(in, len(chunks), a)
+			r.handleWritten(in, len(chunks), arrived)
 		}
 	})
 }
 
-// putOffPause is the time until a snapshot is taken again after one was put off.
-const putOffPause = 10 * time.Second
+// receiveBackoff is the time until a snapshot is taken again after one was put off.
+const receiveBackoff = 10 * time.Second
 
 var (
-	markReceiptNoRoom = mark.Rare("there is no room for another member's snapshot: it is given up, and taken again later")
+	markReceiveNoSpace = mark.Rare("there is no room for another member's snapshot: it is given up, and taken again later")
 	// Nobody measures memory in the simulator.
-	markReceiptNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
+	markReceiveNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
 	// The simulator's network loses what is damaged, as port.Network asks for.
-	markReceiptDamaged = mark.Staged("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
+	markReceiveDamaged = mark.Staged("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
 )
 
-// putOff gives up a snapshot that there is no room for, or that came damaged. The log does not
+// rejectAndBackOff gives up a snapshot that there is no room for, or that came damaged. The log does not
 // point at it, and what is on the disk is as good as before. The leader sends another one.
-func (r *Receiver) putOff(in *incoming, why string) {
-	r.options.Logger.Log(port.Warn, why, "from", in.From, "snapshot-index", in.Mark.Index,
-		"next-try-in", putOffPause, "error", in.err)
-	r.takeAt = r.follower.Now().Add(putOffPause)
+func (r *Receiver) rejectAndBackOff(in *incoming, reason string) {
+	r.options.Logger.Log(port.Warn, reason, "from", in.From, "snapshot-index", in.Mark.Index,
+		"next-try-in", receiveBackoff, "error", in.err)
+	r.backoffUntil = r.follower.Now().Add(receiveBackoff)
 	r.incoming = nil
-	r.answer(in.From, ack{stream: in.stream, state: refused})
+	r.sendAck(in.From, ack{stream: in.stream, state: ackRejected})
 }
 
-// append gives chunks to the intake. It runs in the lane.
-func (in *incoming) append(chunks [][]byte) {
+// writeChunks gives chunks to the intake. It runs in the lane.
+func (in *incoming) writeChunks(chunks [][]byte) {
 	for _, data := range chunks {
-		if in.err == nil && in.unpacker != nil {
-			data, in.err = in.unpacker.unpack(data)
+		if in.err == nil && in.decompressor != nil {
+			data, in.err = in.decompressor.decompress(data)
 		}
 		if in.err != nil {
 			return
@@ -335,51 +335,51 @@ func (in *incoming) append(chunks [][]byte) {
 	}
 }
 
-// written goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are
+// handleWritten goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are
 // lacking yet.
-func (r *Receiver) written(in *incoming, chunks int, a *Arrived) {
+func (r *Receiver) handleWritten(in *incoming, chunks int, arrived *Arrived) {
 	in.writing = false
 	in.lastProgress = r.follower.Now()
-	if a == nil {
+	if arrived == nil {
 		in.written += uint32(chunks)
-		r.want(in)
-		r.write(in)
+		r.ackProgress(in)
+		r.maybeWrite(in)
 		return
 	}
 	// The last chunks stay unanswered meanwhile, so the leader sends them again if the answer is lost.
-	r.follower.Arrived(in.Offer, a, func(there bool) {
+	r.follower.Arrived(in.Offer, arrived, func(delivered bool) {
 		r.incoming = nil
-		if !there {
-			r.answer(in.From, ack{stream: in.stream, state: refused})
+		if !delivered {
+			r.sendAck(in.From, ack{stream: in.stream, state: ackRejected})
 			return
 		}
-		r.done.from, r.done.stream = in.From, in.stream
-		r.answer(in.From, ack{stream: in.stream, next: in.next, state: complete})
+		r.lastCompleted.from, r.lastCompleted.stream = in.From, in.stream
+		r.sendAck(in.From, ack{stream: in.stream, next: in.next, state: ackComplete})
 	})
 }
 
-// want says which chunk is wanted next: the one after those that the intake has.
-func (r *Receiver) want(in *incoming) {
-	r.answer(in.From, ack{stream: in.stream, next: in.written, state: wanted})
+// ackProgress says which chunk is wanted next: the one after those that the intake has.
+func (r *Receiver) ackProgress(in *incoming) {
+	r.sendAck(in.From, ack{stream: in.stream, next: in.written, state: ackContinue})
 }
 
-func (r *Receiver) answer(to port.MemberID, a ack) { r.follower.Send(to, port.Urgent, a.encode()) }
+func (r *Receiver) sendAck(to port.MemberID, a ack) { r.follower.Send(to, port.Urgent, a.encode()) }
 
-var markReceiptGivenUp = mark.Rare("a snapshot that is half received is given up, as nothing comes")
+var markReceiveTimeout = mark.Rare("a snapshot that is half received is given up, as nothing comes")
 
 // Tick tells a leader that waits that this member lives, and gives up where nothing has come for long.
 func (r *Receiver) Tick() {
 	r.Resume()
 	if p := r.postponed; p != nil {
-		r.answer(p.from, ack{stream: p.chunk.stream, state: wanted})
+		r.sendAck(p.from, ack{stream: p.chunk.stream, state: ackContinue})
 	}
 	in := r.incoming
 	switch {
 	case in == nil:
-	case in.whole:
-		r.want(in) // it is being made durable and installed, which takes a while
+	case in.receivedLast:
+		r.ackProgress(in) // it is being made durable and installed, which takes a while
 	case r.follower.Now().Sub(in.lastProgress) >= GiveUpTicks*r.options.TickInterval:
-		markReceiptGivenUp.Hit()
+		markReceiveTimeout.Hit()
 		r.incoming = nil
 	}
 }

@@ -30,7 +30,7 @@ type Leader interface {
 	Send(to port.MemberID, class port.Class, payload []byte)
 	// Sent tells of the end of a transfer: the follower has the snapshot, or has refused it, or does not answer. It is not told of transfers
 	// that Stop ends, or that a newer one to the same follower replaces.
-	Sent(to port.MemberID, there bool)
+	Sent(to port.MemberID, delivered bool)
 }
 
 // Sender sends snapshots to followers, one to each at a time.
@@ -41,10 +41,10 @@ type Sender struct {
 	outgoing []*outgoing
 	// streams is the number of streams begun by this run of the member.
 	streams uint64
-	// awaited are the snapshots on their way, or there but not known to be installed: the entries after them will be wanted.
-	awaited []awaited
-	// readableAt is when a state is read again after a read that failed.
-	readableAt port.Instant
+	// pendingInstalls are the snapshots on their way, or there but not known to be installed: the entries after them will be wanted.
+	pendingInstalls []pendingInstall
+	// backoffUntil is when a state is read again after a read that failed.
+	backoffUntil port.Instant
 }
 
 // SenderOptions are what a Sender is told about its member.
@@ -74,9 +74,9 @@ type outgoing struct {
 	reading bool
 	// ready holds what chunks to come will have; read: the end of the state is in it, or was sent.
 	ready [][]byte
-	read  bool
-	// unanswered holds the chunks sent and not acknowledged, encoded; the first has the number base.
-	unanswered   [][]byte
+	eof   bool
+	// unacked holds the chunks sent and not acknowledged, encoded; the first has the number base.
+	unacked      [][]byte
 	base         uint32
 	lastProgress port.Instant
 	lastSent     port.Instant
@@ -84,11 +84,11 @@ type outgoing struct {
 	lastNewChunk port.Instant
 }
 
-type awaited struct {
-	to    port.MemberID
-	index uint64
-	there bool
-	since port.Instant // when it was there
+type pendingInstall struct {
+	to          port.MemberID
+	index       uint64
+	delivered   bool
+	deliveredAt port.Instant // when it was there
 }
 
 // NewSender makes a sender.
@@ -108,39 +108,39 @@ type Snapshot struct {
 	Compress bool
 }
 
-var markStartedOver = mark.Rare("a newer snapshot takes the place of one that is on its way")
+var markTransferReplaced = mark.Rare("a newer snapshot takes the place of one that is on its way")
 
 // Start begins to send a snapshot, in the place of one that may be on its way to that follower.
 // incarnation is that of this run of the member.
 func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) {
-	markStartedOver.HitIf(slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return o.to == to }))
+	markTransferReplaced.HitIf(slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return o.to == to }))
 	s.drop(to)
-	s.awaitNoMore(to)
+	s.removePendingInstall(to)
 	s.streams++
 	o := &outgoing{to: to, stream: incarnation<<32 | s.streams, Snapshot: snapshot,
 		source: newSource(snapshot, s.options), lastProgress: s.leader.Now()}
 	at, _ := slices.BinarySearchFunc(s.outgoing, to, func(o *outgoing, to port.MemberID) int { return cmp.Compare(o.to, to) })
 	s.outgoing = slices.Insert(s.outgoing, at, o)
-	s.awaited = append(s.awaited, awaited{to: to, index: o.Index})
+	s.pendingInstalls = append(s.pendingInstalls, pendingInstall{to: to, index: o.Index})
 	s.options.Logger.Log(port.Info, "sending snapshot to a follower that is too far behind", "to", to, "snapshot-index", o.Index)
-	s.pump(o)
+	s.fillWindow(o)
 }
 
-// pump keeps the window of a stream full. The first chunk travels alone: it says what the others are.
-func (s *Sender) pump(o *outgoing) {
-	room := s.options.Window
+// fillWindow keeps the window of a stream full. The first chunk travels alone: it says what the others are.
+func (s *Sender) fillWindow(o *outgoing) {
+	window := s.options.Window
 	if o.base == 0 {
-		room = 1
+		window = 1
 	}
-	for len(o.unanswered) < room && len(o.ready) > 0 {
-		c := chunk{stream: o.stream, sequence: o.base + uint32(len(o.unanswered)), data: o.ready[0]}
-		c.last = o.read && len(o.ready) == 1
+	for len(o.unacked) < window && len(o.ready) > 0 {
+		c := chunk{stream: o.stream, sequence: o.base + uint32(len(o.unacked)), data: o.ready[0]}
+		c.last = o.eof && len(o.ready) == 1
 		if c.sequence == 0 {
 			c.message, c.compressed = o.Message, o.Compress
 		}
 		o.ready = slices.Delete(o.ready, 0, 1) // which lets go of it, as a slice from 1 on does not
 		payload := c.encode()
-		o.unanswered = append(o.unanswered, payload)
+		o.unacked = append(o.unacked, payload)
 		o.lastNewChunk = s.leader.Now()
 		s.send(o, payload)
 	}
@@ -152,65 +152,65 @@ func (s *Sender) send(o *outgoing, payload []byte) {
 	s.leader.Send(o.to, port.Bulk, payload)
 }
 
-var markReadForNothing = mark.Rare("a snapshot is sent no more while the lane reads it")
+var markReadDiscarded = mark.Rare("a snapshot is sent no more while the lane reads it")
 
 // readAhead has the lane read what comes after the window, up to another window: an answer may be
 // about all chunks under way, and then as many leave at once.
 func (s *Sender) readAhead(o *outgoing) {
-	room := s.options.Window - len(o.ready)
-	if o.reading || o.read || room == 0 {
+	maxChunks := s.options.Window - len(o.ready)
+	if o.reading || o.eof || maxChunks == 0 {
 		return
 	}
-	if o.base == 0 && len(o.unanswered) == 0 {
-		room = 1 // the first chunk leaves as soon as it can
+	if o.base == 0 && len(o.unacked) == 0 {
+		maxChunks = 1 // the first chunk leaves as soon as it can
 	}
 	o.reading = true
 	source := o.source
-	var p pieces
-	s.options.Lane.Run(func() { p = source.read(room) }, func() {
+	var result readResult
+	s.options.Lane.Run(func() { result = source.read(maxChunks) }, func() {
 		o.reading = false
 		if !slices.Contains(s.outgoing, o) {
-			markReadForNothing.Hit()
-			o.close()
+			markReadDiscarded.Hit()
+			o.closeState()
 			return
 		}
-		s.took(o, p)
+		s.handleRead(o, result)
 	})
 }
 
-// readPause is the time until a snapshot is sent again after one could not be read.
-const readPause = 5 * time.Second
+// readBackoff is the time until a snapshot is sent again after one could not be read.
+const readBackoff = 5 * time.Second
 
 var markStateUnreadable = mark.Rare("a snapshot is given up, as this leader can't read its own state")
 
-// took goes on with what the lane has read.
-func (s *Sender) took(o *outgoing, p pieces) {
-	if p.err != nil {
+// handleRead goes on with what the lane has read.
+func (s *Sender) handleRead(o *outgoing, result readResult) {
+	if result.err != nil {
 		markStateUnreadable.Hit()
-		s.readableAt = s.leader.Now().Add(readPause)
+		s.backoffUntil = s.leader.Now().Add(readBackoff)
 		s.options.Logger.Log(port.Warn, "failed to read the local state for a snapshot to a "+
 			"lagging follower; will retry: check the disk",
-			"to", o.to, "snapshot-index", o.Index, "next-try-in", readPause, "error", p.err)
-		s.end(o.to, false)
+			"to", o.to, "snapshot-index", o.Index, "next-try-in", readBackoff, "error", result.err)
+		s.finish(o.to, false)
 		return
 	}
-	if len(o.unanswered) == 0 {
+	if len(o.unacked) == 0 {
 		o.lastProgress = s.leader.Now() // it was not the follower who kept this waiting
 	}
-	o.ready, o.read = append(o.ready, p.data...), p.last
-	if o.read {
-		o.close() // the follower may take any time to install it
+	o.ready, o.eof = append(o.ready, result.data...), result.last
+	if o.eof {
+		o.closeState() // the follower may take any time to install it
 	}
-	s.pump(o)
+	s.fillWindow(o)
 }
 
 // Mended says that what could not be read of the state is there again.
-func (s *Sender) Mended() { s.readableAt = 0 }
+func (s *Sender) Mended() { s.backoffUntil = 0 }
 
 // Paused says whether the state could not be read a moment ago. Then nothing should be started.
-func (s *Sender) Paused() bool { return s.leader.Now() < s.readableAt }
+func (s *Sender) Paused() bool { return s.leader.Now() < s.backoffUntil }
 
-var markRefusedTransfer = mark.Rare("a follower has lost the beginning of a snapshot that it is being sent")
+var markTransferRejected = mark.Rare("a follower has lost the beginning of a snapshot that it is being sent")
 
 // HandleAck takes a follower's answer, a message of KindAck.
 func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
@@ -224,63 +224,63 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	}
 	o := s.outgoing[i]
 	switch {
-	case a.state == complete:
-		s.end(from, true)
-	case a.state == refused:
-		markRefusedTransfer.Hit()
-		s.end(from, false)
-	case a.next >= o.base && a.next-o.base <= uint32(len(o.unanswered)):
+	case a.state == ackComplete:
+		s.finish(from, true)
+	case a.state == ackRejected:
+		markTransferRejected.Hit()
+		s.finish(from, false)
+	case a.next >= o.base && a.next-o.base <= uint32(len(o.unacked)):
 		// Even an answer that wants nothing new says that the receiver lives.
 		o.lastProgress = s.leader.Now()
-		o.unanswered = slices.Delete(o.unanswered, 0, int(a.next-o.base))
+		o.unacked = slices.Delete(o.unacked, 0, int(a.next-o.base))
 		o.base = a.next
-		s.pump(o)
+		s.fillWindow(o)
 	}
 	return nil
 }
 
-// end ends the transfer to a follower, which has the snapshot or will not.
-func (s *Sender) end(to port.MemberID, there bool) {
+// finish ends the transfer to a follower, which has the snapshot or will not.
+func (s *Sender) finish(to port.MemberID, delivered bool) {
 	s.drop(to)
-	if !there {
-		s.awaitNoMore(to)
+	if !delivered {
+		s.removePendingInstall(to)
 	}
-	for i := range s.awaited {
-		if a := &s.awaited[i]; a.to == to {
-			a.there, a.since = true, s.leader.Now()
+	for i := range s.pendingInstalls {
+		if a := &s.pendingInstalls[i]; a.to == to {
+			a.delivered, a.deliveredAt = true, s.leader.Now()
 		}
 	}
-	s.leader.Sent(to, there)
+	s.leader.Sent(to, delivered)
 }
 
 // drop forgets the stream to a follower.
 func (s *Sender) drop(to port.MemberID) {
 	s.outgoing = slices.DeleteFunc(s.outgoing, func(o *outgoing) bool {
 		if o.to == to {
-			o.close()
+			o.closeState()
 		}
 		return o.to == to
 	})
 }
 
-// close gives the state back, unless it is being read: then that is done when the lane has read it.
-func (o *outgoing) close() {
+// closeState gives the state back, unless it is being read: then that is done when the lane has read it.
+func (o *outgoing) closeState() {
 	if !o.reading && o.State != nil {
 		_ = o.State.Close() // nothing was written
 		o.State = nil
 	}
 }
 
-func (s *Sender) awaitNoMore(to port.MemberID) {
-	s.awaited = slices.DeleteFunc(s.awaited, func(a awaited) bool { return a.to == to })
+func (s *Sender) removePendingInstall(to port.MemberID) {
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == to })
 }
 
 // Stop ends all transfers: this member leads no more.
 func (s *Sender) Stop() {
 	for _, o := range s.outgoing {
-		o.close()
+		o.closeState()
 	}
-	s.outgoing, s.awaited = nil, nil
+	s.outgoing, s.pendingInstalls = nil, nil
 }
 
 // Acknowledged returns how many chunks a follower has taken of the snapshot in flight, if any.
@@ -297,8 +297,8 @@ func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 func (s *Sender) Sending() bool { return len(s.outgoing) > 0 }
 
 var (
-	markTransferGivenUp = mark.Rare("a snapshot is given up, as its follower does not answer")
-	markChunksAgain     = mark.New("pieces of a snapshot are sent again")
+	markSendTimeout  = mark.Rare("a snapshot is given up, as its follower does not answer")
+	markChunksResent = mark.New("pieces of a snapshot are sent again")
 )
 
 // Tick sends again where nothing moves, and gives up where nothing has moved for long. Where all is
@@ -307,24 +307,24 @@ var (
 func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
-		if len(o.unanswered) == 0 {
+		if len(o.unacked) == 0 {
 			continue
 		}
-		if !o.read && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
+		if !o.eof && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower's disk is "+
 				"busy or hung; will retry", "to", o.to, "snapshot-index", o.Index)
-			s.end(o.to, false)
+			s.finish(o.to, false)
 			continue
 		}
 		if now.Sub(o.lastProgress) >= GiveUpTicks*s.options.TickInterval {
-			markTransferGivenUp.Hit()
+			markSendTimeout.Hit()
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower is not responding", "to", o.to, "snapshot-index", o.Index)
-			s.end(o.to, false)
+			s.finish(o.to, false)
 			continue
 		}
 		if now.Sub(max(o.lastProgress, o.lastSent)) >= time.Duration(s.options.RetryTicks)*s.options.TickInterval {
-			markChunksAgain.Hit()
-			for _, payload := range o.unanswered {
+			markChunksResent.Hit()
+			for _, payload := range o.unacked {
 				s.send(o, payload)
 			}
 		}
@@ -334,16 +334,16 @@ func (s *Sender) Tick() {
 // Awaited returns the indexes of the snapshots that followers are being sent, or have and are not known to have installed: the entries after
 // them will be wanted. match says how far a follower's log is known to be this leader's; one that is not in it is no member any more.
 func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint64) {
-	if len(s.awaited) == 0 {
+	if len(s.pendingInstalls) == 0 {
 		return nil
 	}
 	now, matched := s.leader.Now(), match()
-	s.awaited = slices.DeleteFunc(s.awaited, func(a awaited) bool {
-		have, member := matched[a.to]
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool {
+		matchIndex, isMember := matched[a.to]
 		// One that was there long ago, and was never heard of again, is not waited for.
-		return !member || have >= a.index || a.there && now.Sub(a.since) >= GiveUpTicks*s.options.TickInterval
+		return !isMember || matchIndex >= a.index || a.delivered && now.Sub(a.deliveredAt) >= GiveUpTicks*s.options.TickInterval
 	})
-	for _, a := range s.awaited {
+	for _, a := range s.pendingInstalls {
 		indexes = append(indexes, a.index)
 	}
 	return indexes
@@ -351,5 +351,5 @@ func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint6
 
 // HasBeyond says whether a follower has a snapshot of an entry after index, which it is not known to have installed.
 func (s *Sender) HasBeyond(follower port.MemberID, index uint64) bool {
-	return slices.ContainsFunc(s.awaited, func(a awaited) bool { return a.to == follower && a.there && index < a.index })
+	return slices.ContainsFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == follower && a.delivered && index < a.index })
 }

@@ -21,7 +21,7 @@ func TestSender_TheLaneIsLate(t *testing.T) {
 		"stopped":  func(l *leader) { l.Stop() },
 		"replaced": func(l *leader) { l.start(newer, 3) },
 		"refused": func(l *leader) {
-			if err := l.HandleAck(followerID, ack{stream: l.outgoing[0].stream, state: refused}.encode()); err != nil {
+			if err := l.HandleAck(followerID, ack{stream: l.outgoing[0].stream, state: ackRejected}.encode()); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -95,7 +95,7 @@ func TestSender_AStateThatCannotBeRead(t *testing.T) {
 				if !w.leader.Paused() {
 					t.Error("the next one may begin at once")
 				}
-				if w.run(readPause); w.leader.Paused() {
+				if w.run(readBackoff); w.leader.Paused() {
 					t.Error("no other one may ever begin")
 				}
 				w.leader.ends = nil
@@ -138,9 +138,9 @@ func TestSender_ReadsAheadOfTheWindow(t *testing.T) {
 		w.leader.start(state(t, 7, 3000), 3)
 		w.run(20 * time.Millisecond)
 		o, full := w.leader.outgoing[0], 0
-		for len(w.leader.outgoing) > 0 && !o.read {
-			if len(o.unanswered) != w.leader.options.Window {
-				t.Fatalf("compressed: %v; at chunk %d, %d chunks are under way", compress, o.base, len(o.unanswered))
+		for len(w.leader.outgoing) > 0 && !o.eof {
+			if len(o.unacked) != w.leader.options.Window {
+				t.Fatalf("compressed: %v; at chunk %d, %d chunks are under way", compress, o.base, len(o.unacked))
 			}
 			full++
 			w.run(time.Millisecond / 2)
@@ -183,7 +183,7 @@ func TestSender_CompressesForWhomReadsIt(t *testing.T) {
 	for _, compress := range []bool{false, true} {
 		w := newPair(t, 1)
 		var stream, content []byte
-		unpacker := newUnpacker()
+		unpacker := newDecompressor()
 		w.seen = func(from port.MemberID, payload []byte) {
 			if from != leaderID {
 				return
@@ -200,7 +200,7 @@ func TestSender_CompressesForWhomReadsIt(t *testing.T) {
 			}
 			stream = append(stream, c.data...)
 			if compress {
-				if c.data, err = unpacker.unpack(c.data); err != nil {
+				if c.data, err = unpacker.decompress(c.data); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -145,12 +145,12 @@ func TestTransfer_WaitsForRoom(t *testing.T) {
 			t.Fatalf("without room: error %v, the leader is told %v", w.follower.failed, w.leader.ends)
 		}
 		w.leader.start(m, 3)
-		w.run(putOffPause / 2)
+		w.run(receiveBackoff / 2)
 		if w.follower.Expecting() || len(w.leader.ends) != 1 { // else it takes no snapshot of its own
 			t.Errorf("at once again: the leader is told %v, or the follower expects it", w.leader.ends)
 		}
 		w.follower.full = false
-		w.run(putOffPause)
+		w.run(receiveBackoff)
 		if len(w.follower.arrived) != 1 || !slices.Equal(w.leader.ends, []bool{false, true}) {
 			t.Errorf("with room: %d have arrived, the leader is told %v", len(w.follower.arrived), w.leader.ends)
 		}
@@ -268,7 +268,7 @@ func TestWire_WhatIsCutOffIsRefused(t *testing.T) {
 			t.Errorf("%d bytes of a chunk are read", n)
 		}
 	}
-	a := ack{stream: 1<<40 + 2, next: 9, state: refused}
+	a := ack{stream: 1<<40 + 2, next: 9, state: ackRejected}
 	if got, err := decodeAck(a.encode()); err != nil || got != a {
 		t.Fatalf("%+v, %v", got, err)
 	}

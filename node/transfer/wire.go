@@ -93,9 +93,9 @@ func Compressed(payload []byte) (bool, error) {
 type ackState uint8
 
 const (
-	wanted   ackState = iota // go on from next
-	complete                 // all is here and durable, or no longer needed
-	refused                  // give up: the receiver can't take it
+	ackContinue ackState = iota // go on from next
+	ackComplete                 // all is here and durable, or no longer needed
+	ackRejected                 // give up: the receiver can't take it
 )
 
 type ack struct {

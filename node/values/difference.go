@@ -16,78 +16,78 @@ import (
 // do.
 
 const (
-	wordBytes = 8  // what two values have in common and is shorter is not worth a step
-	patience  = 16 // bytes that are inserted before other parts of the base are searched
-	indexBits = 16 // of the largest index, which has 256 KiB
+	wordBytes            = 8  // what two values have in common and is shorter is not worth a step
+	literalsBeforeSearch = 16 // bytes that are inserted before other parts of the base are searched
+	indexBits            = 16 // of the largest index, which has 256 KiB
 )
 
-var errDifference = errors.New("values: invalid delta")
+var errInvalidDelta = errors.New("values: invalid delta")
 
-// differ makes differences. It keeps its memory for the next one.
-type differ struct {
+// deltaEncoder makes differences. It keeps its memory for the next one.
+type deltaEncoder struct {
 	index []uint32 // by a word's hash: where a word is in the base, plus 1
 	shift int      // makes a place in the index of a hash
 }
 
 // append appends the difference of a value from a base. If that takes more than limit bytes, it
 // gives up: fits is false, and what it has appended is of no use.
-func (d *differ) append(to, value, base []byte, limit int) (_ []byte, fits bool) {
-	limit += len(to)
-	at, done := 0, 0 // in the value; there are steps for all before done
-	moved := 0       // what is at x in the value was last found at x+moved in the base
+func (d *deltaEncoder) append(dst, value, base []byte, limit int) (_ []byte, fits bool) {
+	limit += len(dst)
+	pos, encoded := 0, 0 // in the value; there are steps for all before done
+	displacement := 0    // what is at x in the value was last found at x+moved in the base
 	indexed := false
-	for at+wordBytes <= len(value) && len(to)+at-done <= limit {
-		word := order.Uint64(value[at:])
-		from := at + moved
-		if !holds(base, from, word) {
-			if at-done < patience {
-				at++
+	for pos+wordBytes <= len(value) && len(dst)+pos-encoded <= limit {
+		word := order.Uint64(value[pos:])
+		basePos := pos + displacement
+		if !hasWordAt(base, basePos, word) {
+			if pos-encoded < literalsBeforeSearch {
+				pos++
 				continue
 			}
 			if !indexed {
-				d.read(base)
+				d.buildIndex(base)
 				indexed = true
 			}
-			if from = int(d.index[d.place(word)]) - 1; !holds(base, from, word) {
-				at++
+			if basePos = int(d.index[d.bucket(word)]) - 1; !hasWordAt(base, basePos, word) {
+				pos++
 				continue
 			}
 		}
-		for at > done && from > 0 && value[at-1] == base[from-1] {
-			at, from = at-1, from-1
+		for pos > encoded && basePos > 0 && value[pos-1] == base[basePos-1] {
+			pos, basePos = pos-1, basePos-1
 		}
-		n := common(value[at:], base[from:])
-		to = appendStep(to, value[done:at], n, from-at-moved)
-		moved = from - at
-		at += n
-		done = at
+		n := commonPrefixLen(value[pos:], base[basePos:])
+		dst = appendOp(dst, value[encoded:pos], n, basePos-pos-displacement)
+		displacement = basePos - pos
+		pos += n
+		encoded = pos
 	}
-	if len(to)+len(value)-done > limit {
-		return to, false
+	if len(dst)+len(value)-encoded > limit {
+		return dst, false
 	}
-	if done < len(value) {
-		to = appendStep(to, value[done:], 0, 0)
+	if encoded < len(value) {
+		dst = appendOp(dst, value[encoded:], 0, 0)
 	}
-	return to, len(to) <= limit
+	return dst, len(dst) <= limit
 }
 
-func appendStep(to, inserted []byte, copied, moved int) []byte {
-	to = binary.AppendUvarint(to, uint64(len(inserted)))
-	to = append(to, inserted...)
-	if to = binary.AppendUvarint(to, uint64(copied)); copied > 0 {
-		to = binary.AppendVarint(to, int64(moved))
+func appendOp(dst, inserted []byte, copied, moved int) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(inserted)))
+	dst = append(dst, inserted...)
+	if dst = binary.AppendUvarint(dst, uint64(copied)); copied > 0 {
+		dst = binary.AppendVarint(dst, int64(moved))
 	}
-	return to
+	return dst
 }
 
-// holds says whether a word is at a place.
-func holds(base []byte, at int, word uint64) bool {
+// hasWordAt says whether a word is at a place.
+func hasWordAt(base []byte, at int, word uint64) bool {
 	return at >= 0 && at+wordBytes <= len(base) && order.Uint64(base[at:]) == word
 }
 
-// read makes the index of a base. Of a large one it has only some words. Long parts in common are
+// buildIndex makes the index of a base. Of a large one it has only some words. Long parts in common are
 // found all the same.
-func (d *differ) read(base []byte) {
+func (d *deltaEncoder) buildIndex(base []byte) {
 	size := min(max(bits.Len(uint(len(base)/wordBytes)), 4), indexBits)
 	d.shift = 64 - size
 	if len(d.index) < 1<<size {
@@ -97,61 +97,61 @@ func (d *differ) read(base []byte) {
 	}
 	step := max(wordBytes, len(base)>>indexBits)
 	for at := 0; at+wordBytes <= len(base); at += step {
-		d.index[d.place(order.Uint64(base[at:]))] = uint32(at + 1)
+		d.index[d.bucket(order.Uint64(base[at:]))] = uint32(at + 1)
 	}
 }
 
-func (d *differ) place(word uint64) uint64 { return word * 0x9e3779b97f4a7c15 >> d.shift }
+func (d *deltaEncoder) bucket(word uint64) uint64 { return word * 0x9e3779b97f4a7c15 >> d.shift }
 
-// common returns how many bytes two values have in common at their beginning.
-func common(a, b []byte) (n int) {
-	most := min(len(a), len(b))
-	for ; n+wordBytes <= most; n += wordBytes {
+// commonPrefixLen returns how many bytes two values have in common at their beginning.
+func commonPrefixLen(a, b []byte) (n int) {
+	limit := min(len(a), len(b))
+	for ; n+wordBytes <= limit; n += wordBytes {
 		if x := order.Uint64(a[n:]) ^ order.Uint64(b[n:]); x != 0 {
 			return n + bits.TrailingZeros64(x)/8
 		}
 	}
-	for n < most && a[n] == b[n] {
+	for n < limit && a[n] == b[n] {
 		n++
 	}
 	return n
 }
 
-// resolve makes a value of size bytes of its difference from a base.
-func resolve(difference, base []byte, size int) ([]byte, error) {
+// applyDelta makes a value of size bytes of its difference from a base.
+func applyDelta(delta, base []byte, size int) ([]byte, error) {
 	value := make([]byte, 0, size)
-	from := int64(0) // in the base
-	for len(difference) > 0 {
-		inserted, n := binary.Uvarint(difference)
-		if n <= 0 || inserted > uint64(len(difference)-n) || inserted > uint64(size-len(value)) {
-			return nil, errDifference
+	basePos := int64(0) // in the base
+	for len(delta) > 0 {
+		inserted, n := binary.Uvarint(delta)
+		if n <= 0 || inserted > uint64(len(delta)-n) || inserted > uint64(size-len(value)) {
+			return nil, errInvalidDelta
 		}
-		difference = difference[n:]
-		value = append(value, difference[:inserted]...)
-		difference = difference[inserted:]
-		copied, n := binary.Uvarint(difference)
+		delta = delta[n:]
+		value = append(value, delta[:inserted]...)
+		delta = delta[inserted:]
+		copied, n := binary.Uvarint(delta)
 		if n <= 0 || copied > uint64(size-len(value)) {
-			return nil, errDifference
+			return nil, errInvalidDelta
 		}
-		difference = difference[n:]
-		from += int64(inserted)
+		delta = delta[n:]
+		basePos += int64(inserted)
 		if copied == 0 {
 			continue
 		}
-		moved, n := binary.Varint(difference)
+		moved, n := binary.Varint(delta)
 		// from is at most len(base)+size, so nothing here leaves the bounds of an int64.
-		if n <= 0 || moved < -from || moved > int64(len(base))-from {
-			return nil, errDifference
+		if n <= 0 || moved < -basePos || moved > int64(len(base))-basePos {
+			return nil, errInvalidDelta
 		}
-		difference = difference[n:]
-		if from += moved; copied > uint64(int64(len(base))-from) {
-			return nil, errDifference
+		delta = delta[n:]
+		if basePos += moved; copied > uint64(int64(len(base))-basePos) {
+			return nil, errInvalidDelta
 		}
-		value = append(value, base[from:from+int64(copied)]...)
-		from += int64(copied)
+		value = append(value, base[basePos:basePos+int64(copied)]...)
+		basePos += int64(copied)
 	}
 	if len(value) != size {
-		return nil, errDifference
+		return nil, errInvalidDelta
 	}
 	return value, nil
 }

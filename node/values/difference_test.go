@@ -27,13 +27,13 @@ func TestDifference_OfANewStatusIsSmall(t *testing.T) {
 		"swapped":  {swapped, 60},
 		"empty":    {nil, 0},
 	} {
-		var d differ
+		var d deltaEncoder
 		got, fits := d.append([]byte("before"), c.value, base, 1<<20)
 		got = bytes.TrimPrefix(got, []byte("before"))
 		if !fits || len(got) > c.most {
 			t.Errorf("%s: %d bytes", name, len(got))
 		}
-		back, err := resolve(got, base, len(c.value))
+		back, err := applyDelta(got, base, len(c.value))
 		if err != nil || !bytes.Equal(back, c.value) {
 			t.Errorf("%s: %d bytes back, %v", name, len(back), err)
 		}
@@ -41,7 +41,7 @@ func TestDifference_OfANewStatusIsSmall(t *testing.T) {
 }
 
 func TestDifference_GivesUpWhereItSavesLittle(t *testing.T) {
-	var d differ
+	var d deltaEncoder
 	a, b := noise(20<<10, 1), noise(20<<10, 2)
 	if got, fits := d.append(nil, a, b, 1000); fits || len(got) > 1000 {
 		t.Errorf("%d bytes, fits %v", len(got), fits)
@@ -70,7 +70,7 @@ func TestResolve_RefusesWhatNoValueHas(t *testing.T) {
 		return binary.AppendVarint(binary.AppendUvarint(b, copied), moved)
 	}
 	good := step("ab", 2, 4, 1) // ab, and 3456
-	if got, err := resolve(good, base, 6); err != nil || string(got) != "ab3456" {
+	if got, err := applyDelta(good, base, 6); err != nil || string(got) != "ab3456" {
 		t.Fatalf("%q, %v", got, err)
 	}
 	for name, bad := range map[string][]byte{
@@ -87,7 +87,7 @@ func TestResolve_RefusesWhatNoValueHas(t *testing.T) {
 		"far behind the base":    step("ab", 2, 4, 1<<63-1),
 		"endless number":         bytes.Repeat([]byte{0xff}, 20),
 	} {
-		if got, err := resolve(bad, base, 6); err == nil {
+		if got, err := applyDelta(bad, base, 6); err == nil {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
@@ -97,25 +97,25 @@ func FuzzDifference_AnyTwoValues(f *testing.F) {
 	f.Add([]byte("one value, and another"), []byte("one value, or another"), 10)
 	f.Add(text(500, 1), text(500, 2), 1000)
 	f.Fuzz(func(t *testing.T, value, base []byte, limit int) {
-		var d differ
+		var d deltaEncoder
 		got, fits := d.append(nil, value, base, min(max(limit, 0), 1<<20))
 		if !fits {
 			return
 		}
-		if back, err := resolve(got, base, len(value)); err != nil || !bytes.Equal(back, value) {
+		if back, err := applyDelta(got, base, len(value)); err != nil || !bytes.Equal(back, value) {
 			t.Fatalf("%d bytes back of %d, %v", len(back), len(value), err)
 		}
 	})
 }
 
 func FuzzResolve_AnyBytes(f *testing.F) {
-	var d differ
+	var d deltaEncoder
 	base := text(300, 1)
 	seed, _ := d.append(nil, append([]byte("x"), base[7:]...), base, 1000)
 	f.Add(seed, base, 294)
 	f.Fuzz(func(t *testing.T, difference, base []byte, size int) {
 		size = min(max(size, 0), 1<<20)
-		got, err := resolve(difference, base, size)
+		got, err := applyDelta(difference, base, size)
 		if err == nil && len(got) != size || cap(got) > size+size/4+64 {
 			t.Fatalf("%d bytes with room for %d, wanted %d", len(got), cap(got), size)
 		}

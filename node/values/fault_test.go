@@ -35,12 +35,12 @@ func sample(t testing.TB, f *Files) (all []stored) {
 	must(t, err)
 	var kinds []byte
 	for i, p := range pieces {
-		frame, err := f.frame(p, nil)
+		frame, err := f.readFrame(p, nil)
 		must(t, err)
 		kinds = append(kinds, frame[8])
 		all = append(all, stored{values[i], p})
 	}
-	if !bytes.Equal(kinds, []byte{kindCompressed, kindDifference, kindPlain, kindCompressed}) {
+	if !bytes.Equal(kinds, []byte{kindCompressed, kindDelta, kindPlain, kindCompressed}) {
 		t.Fatalf("kinds %v", kinds)
 	}
 	must(t, f.Sync())
@@ -125,7 +125,7 @@ func TestRead_RefusesOthersFiles(t *testing.T) {
 		t.Errorf("under another number: %v", err)
 	}
 	order.PutUint32(content[frameBytes+8:], version+1)
-	place{testID, 1, 0}.seal(content[:frameBytes+headerBytes], kindHeader)
+	location{testID, 1, 0}.seal(content[:frameBytes+headerBytes], kindHeader)
 	content[all[0].piece.Offset]++ // as the newer version may have another sum
 	if _, err := all[0].read(open(t, d, 0)); !errors.Is(err, ErrFormat) {
 		t.Errorf("of a newer version: %v", err)
@@ -249,14 +249,14 @@ func FuzzRead_AnyPayload(f *testing.F) {
 	d := world.NewDisk()
 	files := open(f, d, 0)
 	for _, s := range sample(f, files) {
-		frame, err := files.frame(s.piece, nil)
+		frame, err := files.readFrame(s.piece, nil)
 		must(f, err)
 		f.Add(frame[8], frame[frameBytes:], s.Like, len(s.KeyValue))
 	}
 	f.Fuzz(func(t *testing.T, kind byte, payload, base []byte, size int) {
 		size = min(max(size, 0), 1<<20)
 		frame := append(make([]byte, frameBytes), payload...)
-		place{testID, 1, 0}.seal(frame, kind)
+		location{testID, 1, 0}.seal(frame, kind)
 		d := world.NewDisk()
 		d.Put(Name(1), frame)
 		p := statemachine.Piece{File: 1, Bytes: uint32(len(frame))}

@@ -10,23 +10,23 @@ const (
 	frameBytes  = 9
 	headerBytes = 40 // payload of a header
 
-	baseBytes = 4 // payload of a difference before its steps
+	baseCRCBytes = 4 // payload of a difference before its steps
 
 	kindHeader     = 1
 	kindPlain      = 2
 	kindCompressed = 3
-	kindDifference = 4
+	kindDelta      = 4
 )
 
-// place is where a frame lies. Its checksum depends on that.
-type place struct {
+// location is where a frame lies. Its checksum depends on that.
+type location struct {
 	id     wal.Identity
 	number uint32
 	offset int64
 }
 
 // checksum returns the CRC of a frame, whose own CRC field is left out.
-func (p place) checksum(frame []byte) uint32 {
+func (p location) checksum(frame []byte) uint32 {
 	var salt [32]byte
 	order.PutUint64(salt[:], p.id.Cluster)
 	order.PutUint64(salt[8:], p.id.Member)
@@ -36,14 +36,14 @@ func (p place) checksum(frame []byte) uint32 {
 }
 
 // seal completes a frame whose payload is there.
-func (p place) seal(frame []byte, kind byte) {
+func (p location) seal(frame []byte, kind byte) {
 	order.PutUint32(frame[4:], uint32(len(frame)-frameBytes))
 	frame[8] = kind
 	order.PutUint32(frame, p.checksum(frame))
 }
 
 // intact says whether a frame is what was written at this place. Its length is that of the frame.
-func (p place) intact(frame []byte) bool {
+func (p location) intact(frame []byte) bool {
 	return len(frame) >= frameBytes &&
 		uint64(order.Uint32(frame[4:])) == uint64(len(frame)-frameBytes) &&
 		order.Uint32(frame) == p.checksum(frame)
@@ -59,6 +59,6 @@ func appendHeader(b []byte, id wal.Identity, number uint32) []byte {
 	for _, v := range [...]uint64{id.Cluster, id.Member, uint64(number)} {
 		b = order.AppendUint64(b, v)
 	}
-	place{id, number, 0}.seal(b[start:], kindHeader)
+	location{id, number, 0}.seal(b[start:], kindHeader)
 	return b
 }

@@ -87,7 +87,7 @@ func TestFiles_FewAreOpen(t *testing.T) {
 			expect(t, f, p, fmt.Append(nil, "value ", i))
 		}
 	}
-	if most := d.most.Load(); most > int64(len(f.handles.places))+2 { // one is written, one opened
+	if most := d.most.Load(); most > int64(len(f.handles.slots))+2 { // one is written, one opened
 		t.Errorf("%d files were open at once", most)
 	}
 	must(t, f.Close())

@@ -23,7 +23,7 @@ func TestInterleave_ReadersOfFilesThatGo(t *testing.T) {
 		pieces, _, err := f.Write([]Value{{KeyValue: value}, {KeyValue: value}}, true)
 		must(t, err)
 		if s.Draw(2) == 0 {
-			f.handles.dropAll() // as where there are more files than places
+			f.handles.evictAll() // as where there are more files than places
 		}
 		s.Explore()
 		for range 2 {

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// leastBytes is the size from which on a value may be made smaller.
-	leastBytes = 64
-	// window is how far back a compressed value may repeat itself. A larger one makes the encoder
+	// minPackBytes is the size from which on a value may be made smaller.
+	minPackBytes = 64
+	// windowBytes is how far back a compressed value may repeat itself. A larger one makes the encoder
 	// hold more memory, and Kubernetes' objects not smaller.
-	window = 128 << 10
+	windowBytes = 128 << 10
 )
 
 // packer makes values smaller. It is for one caller at a time.
 type packer struct {
-	encoder *zstd.Encoder // nil until there is work for it: it has half a megabyte
-	decoder *zstd.Decoder
-	differ  differ
-	check   []byte
+	encoder   *zstd.Encoder // nil until there is work for it: it has half a megabyte
+	decoder   *zstd.Decoder
+	delta     deltaEncoder
+	verifyBuf []byte
 }
 
 // newDecoder returns a decoder for any number of goroutines. It allocates no more than it is told
@@ -43,7 +43,7 @@ func newEncoder() (*zstd.Encoder, error) {
 	// the comparison of bytes, and asks nothing of the machine it is on.
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
-		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(window))
+		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(windowBytes))
 }
 
 // looksRandom reports whether a sample of a value has about as many different bytes as random data,
@@ -51,7 +51,7 @@ func newEncoder() (*zstd.Encoder, error) {
 // it in vain.
 func looksRandom(value []byte) bool {
 	// Of 256 random bytes, 162 differ, with a standard deviation of 5. Text has fewer than 100.
-	const runs, runBytes, leastDistinct = 16, 16, 148
+	const runs, runBytes, minDistinct = 16, 16, 148
 	if len(value) < runs*runBytes {
 		return false
 	}
@@ -62,39 +62,39 @@ func looksRandom(value []byte) bool {
 			seen[b] = 1
 		}
 	}
-	if bytes.Count(seen[:], []byte{1}) < leastDistinct {
+	if bytes.Count(seen[:], []byte{1}) < minDistinct {
 		return false
 	}
 	return bytes.Count(value, value[len(value)/2:][:runBytes]) == 1
 }
 
-var markUnfaithful = mark.Staged("a value was made smaller and is another one then")
+var markRoundTripFailed = mark.Staged("a value was made smaller and is another one then")
 
 // append appends a value as it is to be stored, and says of what kind it is. What was made smaller
 // is made large again and compared, before anybody relies on it.
-func (p *packer) append(to []byte, v Value) (_ []byte, kind byte, err error) {
-	start, size := len(to), len(v.KeyValue)
-	if size < leastBytes {
-		return append(to, v.KeyValue...), kindPlain, nil
+func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
+	start, size := len(dst), len(v.KeyValue)
+	if size < minPackBytes {
+		return append(dst, v.KeyValue...), kindPlain, nil
 	}
 	if v.Like != nil {
-		to = order.AppendUint32(to, crc32.Checksum(v.Like, castagnoli))
+		dst = order.AppendUint32(dst, crc32.Checksum(v.Like, castagnoli))
 		// Whoever reads it has to read the other one, too. That has to be worth it: compressed,
 		// most values have more than a tenth of their size.
-		if difference, fits := p.differ.append(to, v.KeyValue, v.Like, size/16+leastBytes); fits {
-			value, err := resolve(difference[len(to):], v.Like, size)
+		if delta, fits := p.delta.append(dst, v.KeyValue, v.Like, size/16+minPackBytes); fits {
+			value, err := applyDelta(delta[len(dst):], v.Like, size)
 			if err == nil && bytes.Equal(value, v.KeyValue) {
-				return difference, kindDifference, nil
+				return delta, kindDelta, nil
 			}
-			markUnfaithful.Hit()
+			markRoundTripFailed.Hit()
 		}
-		to = to[:start]
+		dst = dst[:start]
 	}
 	if v.OnlyDifference {
-		return to, kindPlain, nil
+		return dst, kindPlain, nil
 	}
 	if looksRandom(v.KeyValue) {
-		return append(to, v.KeyValue...), kindPlain, nil
+		return append(dst, v.KeyValue...), kindPlain, nil
 	}
 	if p.encoder == nil {
 		if p.encoder, err = newEncoder(); err != nil {
@@ -102,19 +102,19 @@ func (p *packer) append(to []byte, v Value) (_ []byte, kind byte, err error) {
 		}
 	}
 	// Without room for the worst case, the encoder would copy a large value again and again.
-	to = p.encoder.EncodeAll(v.KeyValue, slices.Grow(to, p.encoder.MaxEncodedSize(size)))
-	if len(to)-start <= size-size/8 {
-		if cap(p.check) < size {
-			p.check = make([]byte, 0, size)
+	dst = p.encoder.EncodeAll(v.KeyValue, slices.Grow(dst, p.encoder.MaxEncodedSize(size)))
+	if len(dst)-start <= size-size/8 {
+		if cap(p.verifyBuf) < size {
+			p.verifyBuf = make([]byte, 0, size)
 		}
-		value, err := p.decoder.DecodeAll(to[start:], p.check[:0])
-		if cap(p.check) > writeBytes {
-			p.check = nil // one huge value must not keep its memory for ever
+		value, err := p.decoder.DecodeAll(dst[start:], p.verifyBuf[:0])
+		if cap(p.verifyBuf) > writeBytes {
+			p.verifyBuf = nil // one huge value must not keep its memory for ever
 		}
 		if err == nil && bytes.Equal(value, v.KeyValue) {
-			return to, kindCompressed, nil
+			return dst, kindCompressed, nil
 		}
-		markUnfaithful.Hit()
+		markRoundTripFailed.Hit()
 	}
-	return append(to[:start], v.KeyValue...), kindPlain, nil
+	return append(dst[:start], v.KeyValue...), kindPlain, nil
 }

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	markGone    = mark.Rare("a value is looked for in a file that is not there")
-	markDamaged = mark.Rare("a value is read that is not what was written")
+	markFileMissing = mark.Rare("a value is looked for in a file that is not there")
+	markDamaged     = mark.Rare("a value is read that is not what was written")
 )
 
 // ReadPiece implements statemachine.ValueFiles. It returns a wal.CorruptError where the piece is
@@ -29,30 +29,30 @@ func (f *Files) ReadPiece(
 		return value, err
 	}
 	if value, err = f.Unpack(make([]byte, 0, size), value, size); err != nil {
-		return nil, corrupt(p.File, p.Offset, wrongSize)
+		return nil, corrupt(p.File, p.Offset, reasonWrongSize)
 	}
 	return value, nil
 }
 
-const wrongSize = "the piece does not hold a value of the expected size"
+const reasonWrongSize = "the piece does not hold a value of the expected size"
 
 // Unpack implements statemachine.PackedFiles. Its error is a wal.ErrCorrupt.
-func (f *Files) Unpack(to, packed []byte, size int) ([]byte, error) {
-	to = slices.Grow(to, size)
+func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
+	dst = slices.Grow(dst, size)
 	// With little room beyond size, the decoder's assembly writes nothing behind the end, not even
 	// for a moment. That takes a tenth longer.
-	value, err := f.decoder.DecodeAll(packed, to[len(to):])
+	value, err := f.decoder.DecodeAll(packed, dst[len(dst):])
 	if err != nil || len(value) != size {
-		return nil, fmt.Errorf("%w: %s", wal.ErrCorrupt, wrongSize)
+		return nil, fmt.Errorf("%w: %s", wal.ErrCorrupt, reasonWrongSize)
 	}
-	return append(to, value...), nil // it lies there already, unless the decoder wanted more room
+	return append(dst, value...), nil // it lies there already, unless the decoder wanted more room
 }
 
 // ReadPacked implements statemachine.PackedFiles. Its errors are those of ReadPiece.
 func (f *Files) ReadPacked(
 	p statemachine.Piece, size int, base func() ([]byte, error),
 ) ([]byte, error) {
-	frame, err := f.frame(p, nil)
+	frame, err := f.readFrame(p, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -66,48 +66,48 @@ func (f *Files) ReadPacked(
 		if len(payload) < size {
 			return payload, nil
 		}
-	case kindDifference:
-		if len(payload) < baseBytes || base == nil {
+	case kindDelta:
+		if len(payload) < baseCRCBytes || base == nil {
 			break
 		}
-		other, err := base()
+		baseValue, err := base()
 		if err != nil {
 			return nil, err
 		}
-		if crc32.Checksum(other, castagnoli) != order.Uint32(payload) {
+		if crc32.Checksum(baseValue, castagnoli) != order.Uint32(payload) {
 			return nil, corrupt(p.File, p.Offset,
 				"it is the difference from another value than the one that was found")
 		}
-		if value, err := resolve(payload[baseBytes:], other, size); err == nil {
+		if value, err := applyDelta(payload[baseCRCBytes:], baseValue, size); err == nil {
 			return value, nil
 		}
 	}
-	return nil, corrupt(p.File, p.Offset, wrongSize)
+	return nil, corrupt(p.File, p.Offset, reasonWrongSize)
 }
 
-// frame reads the frame of a piece, into buffer if it is large enough.
-func (f *Files) frame(p statemachine.Piece, buffer []byte) ([]byte, error) {
-	known := f.find(p.File)
-	if known == nil {
-		return nil, f.missing(p)
+// readFrame reads the frame of a piece, into buffer if it is large enough.
+func (f *Files) readFrame(p statemachine.Piece, buffer []byte) ([]byte, error) {
+	vf := f.find(p.File)
+	if vf == nil {
+		return nil, f.missingError(p)
 	}
-	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > known.bytes.Load() {
+	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > vf.bytes.Load() {
 		return nil, corrupt(p.File, p.Offset, "the file ends before the piece does")
 	}
 	defer f.inFlight.begin().Add(-1)
-	open, err := f.open(known)
+	h, err := f.open(vf)
 	if errors.Is(err, port.ErrNotExist) {
-		return nil, f.missing(p)
+		return nil, f.missingError(p)
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer open.release()
+	defer h.release()
 	if cap(buffer) < int(p.Bytes) {
 		buffer = make([]byte, p.Bytes)
 	}
 	frame := buffer[:p.Bytes]
-	n, err := open.file.ReadAt(frame, p.Offset)
+	n, err := h.file.ReadAt(frame, p.Offset)
 	switch {
 	case n == len(frame):
 	case err == nil || errors.Is(err, io.EOF):
@@ -115,30 +115,30 @@ func (f *Files) frame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	default:
 		return nil, corrupt(p.File, p.Offset, err.Error())
 	}
-	if !(place{f.id, p.File, p.Offset}).intact(frame) {
+	if !(location{f.id, p.File, p.Offset}).intact(frame) {
 		markDamaged.Hit()
-		return nil, f.reason(open.file, p)
+		return nil, f.checksumError(h.file, p)
 	}
 	return frame, nil
 }
 
-func (f *Files) missing(p statemachine.Piece) error {
+func (f *Files) missingError(p statemachine.Piece) error {
 	if f.closed.Load() {
 		return ErrClosed
 	}
-	markGone.Hit()
+	markFileMissing.Hit()
 	return corrupt(p.File, p.Offset, "the file is missing")
 }
 
-// reason says why a piece is not what was written. Only now the header is looked at: pieces of a
+// checksumError says why a piece is not what was written. Only now the header is looked at: pieces of a
 // file whose header is damaged are still good.
-func (f *Files) reason(file port.File, p statemachine.Piece) error {
+func (f *Files) checksumError(file port.File, p statemachine.Piece) error {
 	var b [frameBytes + headerBytes]byte
 	if _, err := file.ReadAt(b[:], 0); err == nil {
 		h := b[frameBytes:]
 		id := wal.Identity{Cluster: order.Uint64(h[16:]), Member: order.Uint64(h[24:])}
 		switch {
-		case !place{id, p.File, 0}.intact(b[:]) || string(h[:8]) != magic:
+		case !location{id, p.File, 0}.intact(b[:]) || string(h[:8]) != magic:
 		case order.Uint32(h[8:]) != version:
 			return fmt.Errorf("%w %d: %s", ErrFormat, order.Uint32(h[8:]), Name(p.File))
 		case id != f.id:

@@ -22,18 +22,18 @@ func (f *Files) Rescue() (rescued []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("values: list: %w", err)
 	}
-	for i, known := range table {
-		name := Name(known.number)
-		if _, named := slices.BinarySearch(names, name); named || i == len(table)-1 && known.number > f.found {
+	for i, vf := range table {
+		name := Name(vf.number)
+		if _, exists := slices.BinarySearch(names, name); exists || i == len(table)-1 && vf.number > f.lastPreexisting {
 			continue
 		}
-		open := known.take()
-		if open == nil {
+		h := vf.acquireHandle()
+		if h == nil {
 			continue // it was removed meanwhile, or else readers miss it
 		}
 		markRescued.Hit()
-		err := f.writeAnew(known, open.file)
-		open.release()
+		err := f.rewrite(vf, h.file)
+		h.release()
 		if err != nil {
 			return rescued, fmt.Errorf("values: rewrite %s: %w", name, err)
 		}
@@ -42,28 +42,28 @@ func (f *Files) Rescue() (rescued []string, err error) {
 	return rescued, nil
 }
 
-// writeAnew makes a file of what its open handle reads. After an error that handle stays open.
-func (f *Files) writeAnew(known *file, from port.File) error {
-	name := Name(known.number)
-	to, err := f.disk.Create(name, 0)
+// rewrite makes a file of what its open handle reads. After an error that handle stays open.
+func (f *Files) rewrite(vf *file, src port.File) error {
+	name := Name(vf.number)
+	dst, err := f.disk.Create(name, 0)
 	if err != nil {
 		return err
 	}
-	for at := int64(0); at < known.bytes.Load() && err == nil; at += syncBytes {
-		if _, err = io.Copy(io.NewOffsetWriter(to, at), io.NewSectionReader(from, at, syncBytes)); err == nil {
-			err = to.Sync()
+	for at := int64(0); at < vf.bytes.Load() && err == nil; at += syncBytes {
+		if _, err = io.Copy(io.NewOffsetWriter(dst, at), io.NewSectionReader(src, at, syncBytes)); err == nil {
+			err = dst.Sync()
 		}
 	}
-	if err = errors.Join(err, to.Close()); err == nil {
+	if err = errors.Join(err, dst.Close()); err == nil {
 		err = f.disk.SyncDir()
 	}
-	if err != nil || f.find(known.number) == nil { // or it was removed meanwhile
+	if err != nil || f.find(vf.number) == nil { // or it was removed meanwhile
 		if e := f.disk.Remove(name); !errors.Is(e, port.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
 		return err
 	}
-	known.drop()
-	f.keepOpen(known)
+	vf.evictHandle()
+	f.preopen(vf)
 	return nil
 }

@@ -88,24 +88,24 @@ type Options struct {
 
 // Files are the files of values on one disk.
 type Files struct {
-	disk     port.Disk
-	id       wal.Identity
-	options  Options
-	table    atomic.Pointer[[]*file] // by number; a table is never changed, but replaced
-	handles  handles
-	inFlight inFlight
-	closed   atomic.Bool
-	decoder  *zstd.Decoder
-	writer   writer
-	packer   packer
-	found    uint32 // files of higher numbers are of this run
+	disk            port.Disk
+	id              wal.Identity
+	options         Options
+	table           atomic.Pointer[[]*file] // by number; a table is never changed, but replaced
+	handles         handleCache
+	inFlight        inFlight
+	closed          atomic.Bool
+	decoder         *zstd.Decoder
+	writer          writer
+	packer          packer
+	lastPreexisting uint32 // files of higher numbers are of this run
 }
 
 // file is one file of values that somebody can read.
 type file struct {
 	number uint32
 	bytes  atomic.Int64            // its size
-	place  *atomic.Pointer[handle] // where it stays open
+	slot   *atomic.Pointer[handle] // where it stays open
 }
 
 // File is what List tells of a file.
@@ -141,9 +141,9 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		if err != nil {
 			return nil, err
 		}
-		known := &file{number: number}
-		known.bytes.Store(size)
-		table = append(table, known)
+		vf := &file{number: number}
+		vf.bytes.Store(size)
+		table = append(table, vf)
 		last = max(last, number)
 	}
 	slices.SortFunc(table, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
@@ -152,11 +152,11 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{disk: d, id: id, options: o, decoder: decoder, packer: packer{decoder: decoder}}
-	for i, known := range table {
-		known.place = &f.handles.places[i%len(f.handles.places)]
+	for i, vf := range table {
+		vf.slot = &f.handles.slots[i%len(f.handles.slots)]
 	}
 	f.table.Store(&table)
-	f.writer.last, f.found = last, last
+	f.writer.lastNumber, f.lastPreexisting = last, last
 	return f, nil
 }
 
@@ -165,8 +165,8 @@ func Name(number uint32) string { return fmt.Sprintf("%s%016x%s", filePrefix, nu
 
 // IsFile says whether a file of that name has values.
 func IsFile(name string) bool {
-	_, is := parseName(name)
-	return is
+	_, ok := parseName(name)
+	return ok
 }
 
 func parseName(name string) (number uint32, ok bool) {
@@ -203,16 +203,16 @@ func sizeOf(d port.Disk, name string) (int64, error) {
 func (f *Files) List() []File {
 	table := *f.table.Load()
 	all := make([]File, len(table))
-	for i, known := range table {
-		all[i] = File{Number: known.number, Bytes: known.bytes.Load()}
+	for i, vf := range table {
+		all[i] = File{Number: vf.number, Bytes: vf.bytes.Load()}
 	}
 	return all
 }
 
 // Reaches says whether a file is there, and has at least so many bytes. It reads nothing.
 func (f *Files) Reaches(number uint32, bytes int64) bool {
-	known := f.find(number)
-	return known != nil && known.bytes.Load() >= bytes
+	vf := f.find(number)
+	return vf != nil && vf.bytes.Load() >= bytes
 }
 
 // find returns the file of a number, or nil.

@@ -113,7 +113,7 @@ func TestWrite_MakesSmaller(t *testing.T) {
 
 // What does not come back as it was is stored plain. Here the fault is the decoder's.
 func TestWrite_ChecksWhatItHasCompressed(t *testing.T) {
-	markUnfaithful.Expect(t)
+	markRoundTripFailed.Expect(t)
 	f, value := open(t, world.NewDisk(), 1<<20), text(9000, 1)
 	f.packer.decoder.Close()
 	expect(t, f, writeOne(t, f, value), value)

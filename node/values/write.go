@@ -34,15 +34,15 @@ const (
 
 // writer is the file that is being written.
 type writer struct {
-	last   uint32 // number of the newest file there ever was
-	file   *file  // nil: none
-	to     port.File
-	listed bool   // others can read the file
-	buffer []byte // what is still to be written to it
-	offset int64  // of the buffer in the file
-	synced int64  // up to here the file was synced
-	names  bool   // names have changed since the last sync of the directory
-	broken error  // a sync has failed: nothing is known of what was written before
+	lastNumber uint32 // number of the newest file there ever was
+	file       *file  // nil: none
+	out        port.File
+	published  bool   // others can read the file
+	buffer     []byte // what is still to be written to it
+	offset     int64  // of the buffer in the file
+	synced     int64  // up to here the file was synced
+	dirDirty   bool   // names have changed since the last sync of the directory
+	syncErr    error  // a sync has failed: nothing is known of what was written before
 }
 
 // syncError is the error of a sync. It is never port.ErrNoSpace, whatever the disk has said: that
@@ -59,11 +59,11 @@ func (e syncError) Is(target error) bool {
 //
 // After an error nothing of this call is there, and what was written before still is.
 func (f *Files) Write(values []Value, plain bool) (
-	pieces []statemachine.Piece, differs []bool, err error,
+	pieces []statemachine.Piece, isDelta []bool, err error,
 ) {
-	pieces, differs = make([]statemachine.Piece, len(values)), make([]bool, len(values))
+	pieces, isDelta = make([]statemachine.Piece, len(values)), make([]bool, len(values))
 	for i, v := range values {
-		frame, err := f.begin()
+		frame, err := f.beginFrame()
 		if err != nil {
 			return nil, nil, err
 		}
@@ -73,18 +73,18 @@ func (f *Files) Write(values []Value, plain bool) (
 		} else if frame, kind, err = f.packer.append(frame, v); err != nil {
 			return nil, nil, err
 		}
-		if v.OnlyDifference && kind != kindDifference {
+		if v.OnlyDifference && kind != kindDelta {
 			continue
 		}
-		if pieces[i], err = f.end(frame, kind); err != nil {
+		if pieces[i], err = f.endFrame(frame, kind); err != nil {
 			return nil, nil, err
 		}
-		differs[i] = kind == kindDifference
+		isDelta[i] = kind == kindDelta
 	}
 	if err := f.flush(); err != nil {
 		return nil, nil, err
 	}
-	return pieces, differs, nil
+	return pieces, isDelta, nil
 }
 
 // Copy copies pieces as they are stored, each to another file than its own, so that these can be
@@ -94,7 +94,7 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	w := &f.writer
 	for _, p := range pieces {
 		if w.file != nil && w.file.number == p.File {
-			if err := f.finish(); err != nil {
+			if err := f.finishFile(); err != nil {
 				return nil, err
 			}
 		}
@@ -103,14 +103,14 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	var old []byte
 	for i, p := range pieces {
 		var err error
-		if old, err = f.frame(p, old); err != nil {
+		if old, err = f.readFrame(p, old); err != nil {
 			return nil, cmp.Or(f.flush(), err)
 		}
-		frame, err := f.begin()
+		frame, err := f.beginFrame()
 		if err != nil {
 			return nil, err
 		}
-		if copies[i], err = f.end(append(frame, old[frameBytes:]...), old[8]); err != nil {
+		if copies[i], err = f.endFrame(append(frame, old[frameBytes:]...), old[8]); err != nil {
 			return nil, err
 		}
 	}
@@ -120,42 +120,42 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	return copies, nil
 }
 
-// begin makes sure that there is a file that takes more, and returns the buffer with room for the
+// beginFrame makes sure that there is a file that takes more, and returns the buffer with room for the
 // fixed part of a frame at its end. The payload is to be appended, and given to end.
-func (f *Files) begin() ([]byte, error) {
+func (f *Files) beginFrame() ([]byte, error) {
 	w := &f.writer
 	if f.closed.Load() {
 		return nil, ErrClosed
 	}
-	if w.broken != nil {
-		return nil, w.broken
+	if w.syncErr != nil {
+		return nil, w.syncErr
 	}
 	if w.file != nil && w.offset+int64(len(w.buffer)) >= f.options.FileBytes {
 		if err := f.flush(); err != nil {
 			return nil, err
 		}
-		if err := f.finish(); err != nil {
+		if err := f.finishFile(); err != nil {
 			return nil, err
 		}
 	}
 	if w.file == nil {
-		if w.last == math.MaxUint32 {
+		if w.lastNumber == math.MaxUint32 {
 			return nil, errors.New("values: file numbers exhausted")
 		}
-		w.last++
-		number := w.last
-		to, err := f.disk.Create(Name(number), 0)
+		w.lastNumber++
+		number := w.lastNumber
+		out, err := f.disk.Create(Name(number), 0)
 		if err != nil {
 			return nil, fmt.Errorf("values: create %s: %w", Name(number), err)
 		}
-		w.file, w.to, w.listed, w.names = &file{number: number}, to, false, true
+		w.file, w.out, w.published, w.dirDirty = &file{number: number}, out, false, true
 		w.buffer, w.offset, w.synced = appendHeader(w.buffer[:0], f.id, number), 0, 0
 	}
 	return append(w.buffer, make([]byte, frameBytes)...), nil
 }
 
-// end takes the buffer that begin has returned, with the payload of a frame appended.
-func (f *Files) end(buffer []byte, kind byte) (statemachine.Piece, error) {
+// endFrame takes the buffer that begin has returned, with the payload of a frame appended.
+func (f *Files) endFrame(buffer []byte, kind byte) (statemachine.Piece, error) {
 	w := &f.writer
 	frame := buffer[len(w.buffer):]
 	if int64(len(frame)) > math.MaxUint32 {
@@ -164,7 +164,7 @@ func (f *Files) end(buffer []byte, kind byte) (statemachine.Piece, error) {
 	p := statemachine.Piece{
 		File: w.file.number, Bytes: uint32(len(frame)), Offset: w.offset + int64(len(w.buffer)),
 	}
-	place{f.id, p.File, p.Offset}.seal(frame, kind)
+	location{f.id, p.File, p.Offset}.seal(frame, kind)
 	w.buffer = buffer
 	if len(w.buffer) < writeBytes {
 		return p, nil
@@ -178,24 +178,24 @@ func (f *Files) flush() error {
 	if w.file == nil || len(w.buffer) == 0 {
 		return nil
 	}
-	if _, err := w.to.WriteAt(w.buffer, w.offset); err != nil {
+	if _, err := w.out.WriteAt(w.buffer, w.offset); err != nil {
 		err = fmt.Errorf("values: write %s: %w", Name(w.file.number), err)
-		if other := f.giveUp(); w.broken == nil {
-			return errors.Join(err, other)
+		if abandonErr := f.abandonFile(); w.syncErr == nil {
+			return errors.Join(err, abandonErr)
 		}
-		return w.broken
+		return w.syncErr
 	}
 	w.offset += int64(len(w.buffer))
 	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*writeBytes {
 		w.buffer = nil // one huge value must not keep its memory for ever
 	}
 	w.file.bytes.Store(w.offset)
-	if !w.listed {
-		w.file.place = f.handles.leastUsed(*f.table.Load())
+	if !w.published {
+		w.file.slot = f.handles.leastUsedSlot(*f.table.Load())
 		table := append(slices.Clone(*f.table.Load()), w.file)
 		f.table.Store(&table)
-		f.keepOpen(w.file)
-		w.listed = true
+		f.preopen(w.file)
+		w.published = true
 	}
 	if w.offset-w.synced >= syncBytes {
 		return f.syncFile()
@@ -203,14 +203,14 @@ func (f *Files) flush() error {
 	return nil
 }
 
-var markGivenUp = mark.Rare("values can't be written, and the next ones begin another file")
+var markFileAbandoned = mark.Rare("values can't be written, and the next ones begin another file")
 
-// giveUp ends the file that is being written after a failed write. What is good in it stays.
-func (f *Files) giveUp() error {
+// abandonFile ends the file that is being written after a failed write. What is good in it stays.
+func (f *Files) abandonFile() error {
 	w := &f.writer
-	markGivenUp.Hit()
-	if w.listed {
-		return f.finish()
+	markFileAbandoned.Hit()
+	if w.published {
+		return f.finishFile()
 	}
 	name := Name(w.file.number)
 	if err := errors.Join(w.close(), f.disk.Remove(name)); err != nil {
@@ -224,18 +224,18 @@ func (f *Files) Rotate() error {
 	if f.writer.file == nil {
 		return nil
 	}
-	return f.finish()
+	return f.finishFile()
 }
 
-// finish syncs and closes the file that is being written.
-func (f *Files) finish() error {
+// finishFile syncs and closes the file that is being written.
+func (f *Files) finishFile() error {
 	w := &f.writer
 	number := w.file.number
 	_ = f.syncFile() // its error is w.broken
-	if err := w.close(); err != nil && w.broken == nil {
-		w.broken = syncError{fmt.Errorf("values: close %s: %w", Name(number), err)}
+	if err := w.close(); err != nil && w.syncErr == nil {
+		w.syncErr = syncError{fmt.Errorf("values: close %s: %w", Name(number), err)}
 	}
-	return w.broken
+	return w.syncErr
 }
 
 // close closes the file that is being written, if there is one. It makes nothing durable.
@@ -243,20 +243,20 @@ func (w *writer) close() error {
 	if w.file == nil {
 		return nil
 	}
-	err := w.to.Close()
-	w.file, w.to, w.buffer = nil, nil, w.buffer[:0]
+	err := w.out.Close()
+	w.file, w.out, w.buffer = nil, nil, w.buffer[:0]
 	return err
 }
 
 func (f *Files) syncFile() error {
 	w := &f.writer
-	if w.broken == nil && w.synced < w.offset {
-		if err := w.to.Sync(); err != nil {
-			w.broken = syncError{fmt.Errorf("values: sync %s: %w", Name(w.file.number), err)}
+	if w.syncErr == nil && w.synced < w.offset {
+		if err := w.out.Sync(); err != nil {
+			w.syncErr = syncError{fmt.Errorf("values: sync %s: %w", Name(w.file.number), err)}
 		}
 		w.synced = w.offset
 	}
-	return w.broken
+	return w.syncErr
 }
 
 // Sync makes all durable that was written so far, and all removals. After an error nothing is known
@@ -272,28 +272,28 @@ func (f *Files) Sync() error {
 			return err
 		}
 	}
-	if w.broken == nil && w.names {
+	if w.syncErr == nil && w.dirDirty {
 		if err := f.disk.SyncDir(); err != nil {
-			w.broken = syncError{fmt.Errorf("values: sync directory: %w", err)}
+			w.syncErr = syncError{fmt.Errorf("values: sync directory: %w", err)}
 		}
-		w.names = false
+		w.dirDirty = false
 	}
-	return w.broken
+	return w.syncErr
 }
 
 // Broken returns the error of a Sync that has failed. Then the member has to stop: values that it has
 // let go of may be lost.
-func (f *Files) Broken() error { return f.writer.broken }
+func (f *Files) Broken() error { return f.writer.syncErr }
 
 // Undo removes the files that this run has written, and closes the others. It is for a start that comes
 // to nothing.
-func (f *Files) Undo() error { return errors.Join(f.removeOwn(), f.Close()) }
+func (f *Files) Undo() error { return errors.Join(f.removeCreated(), f.Close()) }
 
-func (f *Files) removeOwn() error {
+func (f *Files) removeCreated() error {
 	var errs []error
-	for _, known := range f.List() {
-		if known.Number > f.found {
-			errs = append(errs, f.Remove(known.Number))
+	for _, info := range f.List() {
+		if info.Number > f.lastPreexisting {
+			errs = append(errs, f.Remove(info.Number))
 		}
 	}
 	return errors.Join(errs...)
@@ -305,17 +305,17 @@ var markNumberTaken = mark.Staged("a start has given a new file of values the nu
 // The disk alone does not tell these numbers, as the newest files may be missing. A start knows
 // last only when it has read the snapshot, and may have written files by then. If their numbers
 // were not free, Reserve removes them, and says that the snapshot has to be read again.
-func (f *Files) Reserve(last uint32) (again bool, err error) {
-	if last <= f.found {
+func (f *Files) Reserve(last uint32) (reload bool, err error) {
+	if last <= f.lastPreexisting {
 		return false, nil
 	}
-	again = f.writer.last > f.found
-	markNumberTaken.HitIf(again)
-	if err := f.removeOwn(); err != nil {
+	reload = f.writer.lastNumber > f.lastPreexisting
+	markNumberTaken.HitIf(reload)
+	if err := f.removeCreated(); err != nil {
 		return false, err
 	}
-	f.found, f.writer.last = last, max(f.writer.last, last)
-	return again, nil
+	f.lastPreexisting, f.writer.lastNumber = last, max(f.writer.lastNumber, last)
+	return reload, nil
 }
 
 // Remove removes files. Who reads one at this moment ends well, and later ones fail. It is
@@ -333,8 +333,8 @@ func (f *Files) Remove(numbers ...uint32) error {
 }
 
 func (f *Files) remove(number uint32) error {
-	before := f.table.Load()
-	i, ok := search(*before, number)
+	oldTable := f.table.Load()
+	i, ok := search(*oldTable, number)
 	if !ok {
 		return nil
 	}
@@ -342,12 +342,12 @@ func (f *Files) remove(number uint32) error {
 	if w.file != nil && w.file.number == number {
 		_ = w.close() // nobody wants its content any more
 	}
-	table := slices.Delete(slices.Clone(*before), i, i+1)
+	table := slices.Delete(slices.Clone(*oldTable), i, i+1)
 	f.table.Store(&table)
-	(*before)[i].drop()
-	w.names = true
+	(*oldTable)[i].evictHandle()
+	w.dirDirty = true
 	if err := f.disk.Remove(Name(number)); err != nil && !errors.Is(err, port.ErrNotExist) {
-		f.table.Store(before) // it is still there, to be removed later
+		f.table.Store(oldTable) // it is still there, to be removed later
 		return fmt.Errorf("values: remove %s: %w", Name(number), err)
 	}
 	return nil
@@ -359,6 +359,6 @@ func (f *Files) Close() error {
 		return nil
 	}
 	f.table.Store(new([]*file))
-	f.handles.dropAll()
+	f.handles.evictAll()
 	return f.writer.close()
 }

@@ -84,9 +84,9 @@ func TestOpen_RefusesAnyFlippedByteBeforeTheLastMark(t *testing.T) {
 // unneeded returns the segments that a start does not read.
 func unneeded(t testing.TB, d *world.Disk) (files []string) {
 	t.Helper()
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	must(t, err)
-	old, _ := history(d, nil, segments)
+	old, _ := splitHistory(d, nil, segments)
 	for i := range old {
 		files = append(files, old[i].name())
 	}
@@ -252,13 +252,13 @@ func TestOpen_RefusesBrokenRules(t *testing.T) {
 
 // A header is intact, and says what can't be.
 func TestOpen_RefusesAnImpossibleHeader(t *testing.T) {
-	sound := header{id: testID, seq: 1, incarnation: 1, size: 4096, state: state{last: 5, lastTerm: 1, commit: 5, mark: SnapshotMark{Index: 5, Term: 1}, hasMark: true}}
+	sound := header{id: testID, seq: 1, incarnation: 1, size: 4096, state: state{last: 5, lastTerm: 1, commit: 5, snapshot: SnapshotMark{Index: 5, Term: 1}, hasSnapshot: true}}
 	for name, change := range map[string]func(h *header){
 		"":                        func(*header) {},
 		"a negative size":         func(h *header) { h.size = -1 },
-		"a batch beyond the file": func(h *header) { h.first = 4097 },
+		"a batch beyond the file": func(h *header) { h.firstBatchBytes = 4097 },
 		"a commit beyond the log": func(h *header) { h.state.commit = 6 },
-		"a mark beyond the log":   func(h *header) { h.state.mark.Index = 6 },
+		"a mark beyond the log":   func(h *header) { h.state.snapshot.Index = 6 },
 	} {
 		h := sound
 		change(&h)
@@ -299,7 +299,7 @@ func TestOpen_RefusesAHeaderThatContradicts(t *testing.T) {
 	agreed := header{id: l.id, seq: 2, incarnation: 1, state: l.state, size: 4096}
 	open := func(h header) error {
 		e := d.Clone()
-		f, _, _, err := create(e, &h, l.synced, l.batch)
+		f, _, _, err := createSegment(e, &h, l.syncedCRC, l.batch)
 		must(t, err)
 		must(t, f.Close())
 		e.Ops = 0
@@ -316,12 +316,12 @@ func TestOpen_RefusesAHeaderThatContradicts(t *testing.T) {
 		"commit":      func(h *header) { h.state.commit-- },
 		"last":        func(h *header) { h.state.last++ },
 		"last term":   func(h *header) { h.state.lastTerm++ },
-		"no mark":     func(h *header) { h.state.hasMark = false },
-		"mark":        func(h *header) { h.state.mark.Index = 2 },
-		"mark's term": func(h *header) { h.state.mark.Term = 0 },
-		"members":     func(h *header) { h.state.mark.ConfState = nil },
+		"no mark":     func(h *header) { h.state.hasSnapshot = false },
+		"mark":        func(h *header) { h.state.snapshot.Index = 2 },
+		"mark's term": func(h *header) { h.state.snapshot.Term = 0 },
+		"members":     func(h *header) { h.state.snapshot.ConfState = nil },
 		"incarnation": func(h *header) { h.incarnation = 0 },
-		"hard state":  func(h *header) { h.state.hasHard = false },
+		"hard state":  func(h *header) { h.state.hasHardState = false },
 	} {
 		h := agreed
 		change(&h)

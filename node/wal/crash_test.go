@@ -146,7 +146,7 @@ func TestOpenReach_SaysWhatFailed(t *testing.T) {
 		return err
 	}
 	d := world.NewDisk()
-	d.Put(reachTemp, []byte("left over"))
+	d.Put(watermarkTemp, []byte("left over"))
 	failsAtEach(t, d, work)
 	must(t, work(d))
 	failsAtEach(t, d, work)

@@ -50,8 +50,8 @@ func (s *Summary) End() LogEnd { return LogEnd{s.LastIndex, s.LastTerm} }
 
 // Later says whether a log that ends here is more up to date than one that ends there. It is raft's rule: of the logs of a majority, one that no other is later than holds all that was
 // committed. Who has more entries may still lack some: those of an earlier term may never have been committed, and were replaced.
-func (e LogEnd) Later(than LogEnd) bool {
-	return e.Term > than.Term || e.Term == than.Term && e.Index > than.Index
+func (e LogEnd) Later(other LogEnd) bool {
+	return e.Term > other.Term || e.Term == other.Term && e.Index > other.Index
 }
 
 // Dump calls visit for every intact record in order, those of a batch that is torn included, and stops at the first error,
@@ -67,7 +67,7 @@ func Verify(d port.Disk) (*Summary, error) {
 }
 
 func inspect(d port.Disk, visit func(Record) error) (*Summary, error) {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func inspect(d port.Disk, visit func(Record) error) (*Summary, error) {
 	}
 	var old []segment
 	if visit == nil {
-		old, segments = history(d, nil, segments)
+		old, segments = splitHistory(d, nil, segments)
 	}
 	return (&replay{disk: d, visit: visit, segments: segments}).summary(old)
 }
@@ -90,7 +90,7 @@ func (p *replay) summary(old []segment) (*Summary, error) {
 		return nil, fmt.Errorf("wal: close: %w", err)
 	}
 	s := &Summary{Identity: p.header.id, Incarnation: p.incarnation, Term: p.state.term, Vote: p.state.vote, Commit: p.state.commit,
-		Snapshot: p.state.mark, Entries: uint64(len(p.entries)), LastIndex: p.state.last, LastTerm: p.state.lastTerm, Batch: p.batch, TornBytes: p.dirty - p.end}
+		Snapshot: p.state.snapshot, Entries: uint64(len(p.entries)), LastIndex: p.state.last, LastTerm: p.state.lastTerm, Batch: p.batch, TornBytes: p.dirtyEnd - p.end}
 	for i := range old {
 		s.History = append(s.History, old[i].name())
 	}
@@ -112,7 +112,7 @@ func describe(file string, rec *record) Record {
 		r.Kind = "header"
 		if h, reason, err := parseHeader(b); err == nil && reason == "" {
 			r.Text = fmt.Sprintf("cluster %x member %x segment %d incarnation %d term %d vote %x commit %d last %d/%d snapshot %d/%d", h.id.Cluster, h.id.Member,
-				h.seq, h.incarnation, h.state.term, h.state.vote, h.state.commit, h.state.last, h.state.lastTerm, h.state.mark.Index, h.state.mark.Term)
+				h.seq, h.incarnation, h.state.term, h.state.vote, h.state.commit, h.state.last, h.state.lastTerm, h.state.snapshot.Index, h.state.snapshot.Term)
 		}
 	case kindEntry:
 		r.Kind = "entry"

@@ -19,10 +19,10 @@ type Examination struct {
 
 // Examine reads a whole log, also what a start leaves out, and changes nothing. It compares all checksums, and holds the records to raft's rules. After damage it goes on with the next segment. The
 // summary is nil where a start would fail. The error is that of Visit, port.ErrNotExist where there is no log, ErrFormat, or an I/O error.
-func Examine(d port.Disk, how Examination) (*Summary, error) {
-	segments, _, err := list(d)
+func Examine(d port.Disk, exam Examination) (*Summary, error) {
+	segments, _, err := listSegments(d)
 	if damage := (*CorruptError)(nil); errors.As(err, &damage) {
-		how.Damaged(damage, false)
+		exam.Damaged(damage, false)
 		return nil, nil
 	}
 	if err != nil {
@@ -31,22 +31,22 @@ func Examine(d port.Disk, how Examination) (*Summary, error) {
 	if len(segments) == 0 {
 		return nil, fmt.Errorf("wal: %w", port.ErrNotExist)
 	}
-	old, needed := history(d, nil, segments)
+	old, needed := splitHistory(d, nil, segments)
 	for i := range old {
-		if err := how.closed(d, segments[i], segments[i+1].seq, true); err != nil {
+		if err := exam.examineSegment(d, segments[i], segments[i+1].seq, true); err != nil {
 			return nil, err
 		}
 	}
-	p := &replay{disk: d, visit: how.Visit, segments: needed, reach: how.Reach}
+	p := &replay{disk: d, visit: exam.Visit, segments: needed, watermark: exam.Reach}
 	summary, err := p.summary(old)
 	damage := (*CorruptError)(nil)
 	if !errors.As(err, &damage) {
 		return summary, err
 	}
-	how.Damaged(damage, false)
-	from := p.at + 1
-	if p.at > 0 && damage.File == needed[p.at-1].name() {
-		from = p.at // it was the header of this one that told of the damage
+	exam.Damaged(damage, false)
+	from := p.current + 1
+	if p.current > 0 && damage.File == needed[p.current-1].name() {
+		from = p.current // it was the header of this one that told of the damage
 	}
 	// No start gets further, but a person may want to see the rest.
 	for i := from; i < len(needed); i++ {
@@ -54,44 +54,44 @@ func Examine(d port.Disk, how Examination) (*Summary, error) {
 		if i+1 < len(needed) {
 			next = needed[i+1].seq
 		}
-		if err := how.closed(d, needed[i], next, false); err != nil {
+		if err := exam.examineSegment(d, needed[i], next, false); err != nil {
 			return nil, err
 		}
 	}
 	return nil, nil
 }
 
-// closed examines a segment by itself: what was before it, its header says. next is the number of the segment after it, which says where it has to end; 0: there is none.
-func (how *Examination) closed(d port.Disk, s segment, next uint64, history bool) error {
-	p := &replay{disk: d, visit: how.Visit, segments: []segment{s}}
-	err := p.alone(next)
+// examineSegment examines a segment by itself: what was before it, its header says. next is the number of the segment after it, which says where it has to end; 0: there is none.
+func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, history bool) error {
+	p := &replay{disk: d, visit: exam.Visit, segments: []segment{s}}
+	err := p.replaySingle(nextSeq)
 	if damage := (*CorruptError)(nil); errors.As(err, &damage) {
-		how.Damaged(damage, history)
+		exam.Damaged(damage, history)
 		return nil
 	}
 	return err
 }
 
-// alone replays the one segment that there is.
-func (p *replay) alone(next uint64) error {
+// replaySingle replays the one segment that there is.
+func (p *replay) replaySingle(nextSeq uint64) error {
 	r, err := p.open(&p.segments[0])
 	if err != nil {
 		return err
 	}
 	defer r.file.Close() // it was opened for reading, so an error of Close loses nothing
-	stopped, err := p.readHeader(r, 0, 0)
+	stopOffset, err := p.readHeader(r, 0, 0)
 	if err == nil {
-		stopped, err = p.records(r, &p.segments[0], stopped)
+		stopOffset, err = p.replayRecords(r, &p.segments[0], stopOffset)
 	}
-	if err != nil || next == 0 {
+	if err != nil || nextSeq == 0 {
 		return err
 	}
-	after, err := openSegment(p.disk, next)
+	nextReader, err := openSegment(p.disk, nextSeq)
 	if err != nil {
 		return err
 	}
-	defer after.file.Close()
-	rec, ok, err := after.record(0)
+	defer nextReader.file.Close()
+	rec, ok, err := nextReader.record(0)
 	if err != nil || !ok || rec.kind != kindHeader {
 		return err // whoever reads that segment says what is wrong with it
 	}
@@ -99,15 +99,15 @@ func (p *replay) alone(next uint64) error {
 	switch {
 	case err != nil || reason != "":
 		return err
-	case rec.chain != p.synced || rec.batch != p.batch:
-		return &CorruptError{File: r.name, Offset: stopped, Reason: noMore(after.name, rec.batch, p.batch)}
-	case !p.state.same(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id:
-		return &CorruptError{File: after.name, Reason: "segment header contradicts the segment before"}
+	case rec.chain != p.syncedCRC || rec.batch != p.batch:
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: endsEarlyReason(nextReader.name, rec.batch, p.batch)}
+	case !p.state.equal(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id:
+		return &CorruptError{File: nextReader.name, Reason: "segment header contradicts the segment before"}
 	}
 	return nil
 }
 
-// noMore says that a segment ends before the next one begins.
-func noMore(next string, batch, read uint64) string {
+// endsEarlyReason says that a segment ends before the next one begins.
+func endsEarlyReason(next string, batch, read uint64) string {
 	return fmt.Sprintf("no intact record, but %s says that more follows (batches up to %d, read up to %d)", next, batch, read)
 }

@@ -55,7 +55,7 @@ func FuzzOpen_AnyRecords(f *testing.F) {
 		h := header{id: testID, seq: 1, incarnation: 1}
 		h.state.last, h.state.lastTerm = last, last%5
 		if last > 0 {
-			h.state.hasMark, h.state.mark = true, SnapshotMark{Index: last, Term: last % 5}
+			h.state.hasSnapshot, h.state.snapshot = true, SnapshotMark{Index: last, Term: last % 5}
 		}
 		var e encoder
 		e.reset(1, 0, 0, 0)

@@ -31,56 +31,56 @@ func (l *Log) Spans() []Span { return *l.spans.Load() }
 
 func (l *Log) publishSpans() {
 	spans := make([]Span, len(l.segments))
-	least := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
+	minIndex := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
 	for i, s := range slices.Backward(l.segments) {
-		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.before, least), Bytes: s.size}
-		if s.before > 0 { // else its header may be damaged
-			least = spans[i].Before
+		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.prevIndex, minIndex), Bytes: s.size}
+		if s.prevIndex > 0 { // else its header may be damaged
+			minIndex = spans[i].Before
 		}
 	}
 	l.spans.Store(&spans)
 }
 
-// history parts the segments that a restart needs from the older ones. The header of the newest segment names a snapshot. The restart has to begin
+// splitHistory parts the segments that a restart needs from the older ones. The header of the newest segment names a snapshot. The restart has to begin
 // in the newest segment that began at or before the index of that snapshot. If a header can't be read, all segments are needed: then replay finds out
 // what is wrong, if it matters. id is whose log it is; nil: any.
-func history(d port.Disk, id *Identity, segments []segment) (old, needed []segment) {
+func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []segment) {
 	n := len(segments)
 	if n < 2 {
 		return nil, segments
 	}
-	newest, _, ok := peek(d, id, segments[n-1].seq)
-	if !ok || !newest.state.hasMark {
+	newest, _, ok := peekHeader(d, id, segments[n-1].seq)
+	if !ok || !newest.state.hasSnapshot {
 		return nil, segments
 	}
 	first := n - 1
-	for h := newest; h.state.last > newest.state.mark.Index; {
+	for h := newest; h.state.last > newest.state.snapshot.Index; {
 		if first--; first < 0 {
 			return nil, segments
 		}
-		if h, _, ok = peek(d, id, segments[first].seq); !ok {
+		if h, _, ok = peekHeader(d, id, segments[first].seq); !ok {
 			return nil, segments
 		}
 	}
 	old = make([]segment, first)
 	for i := range old {
-		h, size, ok := peek(d, id, segments[i].seq)
+		h, size, ok := peekHeader(d, id, segments[i].seq)
 		old[i] = segment{seq: segments[i].seq, size: size, newName: segments[i].newName}
 		if ok {
-			old[i].before, old[i].beforeTerm = h.state.last, h.state.lastTerm
+			old[i].prevIndex, old[i].prevTerm = h.state.last, h.state.lastTerm
 		}
 	}
 	return old, segments[first:]
 }
 
-// reachesBack returns an index: the segments have all entries after it up to the mark's index, and these are of the mark's term. The headers alone
+// historyStart returns an index: the segments have all entries after it up to the mark's index, and these are of the mark's term. The headers alone
 // tell that. Terms never fall along a log, so all entries between two of one term are of that term. Entries of earlier terms are left out.
-func reachesBack(segments []segment, mark *SnapshotMark) uint64 {
+func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 	index := mark.Index
 	for i := len(segments) - 1; i >= 0; i-- {
-		if s := &segments[i]; s.before < index && s.beforeTerm == mark.Term {
-			index = s.before
-		} else if s.before < index {
+		if s := &segments[i]; s.prevIndex < index && s.prevTerm == mark.Term {
+			index = s.prevIndex
+		} else if s.prevIndex < index {
 			break
 		}
 	}
@@ -90,14 +90,14 @@ func reachesBack(segments []segment, mark *SnapshotMark) uint64 {
 // peekBytes is what is read at once where only a header is wanted, which is rarely longer.
 const peekBytes = 512
 
-// peek reads a segment's header. ok is false where there is none that is intact, or another log's.
-func peek(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
+// peekHeader reads a segment's header. ok is false where there is none that is intact, or another log's.
+func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
 	r, err := openSegment(d, seq)
 	if err != nil {
 		return h, 0, false
 	}
-	defer r.file.Close()                 // it was opened for reading, so an error of Close loses nothing
-	r.most, r.salvages = peekBytes, true // the sector behind the header may be unreadable
+	defer r.file.Close()                     // it was opened for reading, so an error of Close loses nothing
+	r.readBytes, r.salvage = peekBytes, true // the sector behind the header may be unreadable
 	rec, ok, err := r.record(0)
 	if err != nil || !ok || rec.kind != kindHeader {
 		return h, r.size, false
@@ -149,7 +149,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 	if r.seq == 0 || r.next != lo {
 		r.seek(lo)
 	}
-	s := scan{want: lo, last: last, limit: limit, term: term}
+	s := entryScan{next: lo, last: last, limit: limit, term: term}
 	for _, span := range r.log.Spans() {
 		if span.seq < r.seq || s.full {
 			continue
@@ -157,7 +157,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 		if span.seq > r.seq {
 			r.seq, r.offset = span.seq, 0
 		}
-		if err := r.segment(&s); err != nil {
+		if err := r.scanSegment(&s); err != nil {
 			r.seq = 0
 			if len(s.entries) == 0 {
 				return nil, err
@@ -165,7 +165,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 			break // the entries before this error are good; the next Read meets the error again
 		}
 	}
-	r.next = s.want
+	r.next = s.next
 	if len(s.entries) == 0 {
 		r.seq = 0
 		return nil, fmt.Errorf("%w: entry %d (term %d)", ErrGone, lo, term(lo))
@@ -185,29 +185,29 @@ func (r *EntryReader) seek(lo uint64) {
 	}
 }
 
-var markPastReleased = mark.Staged("an old segment is removed while it is to be read back")
+var markReadRemovedSegment = mark.Staged("an old segment is removed while it is to be read back")
 
-// segment scans the segment that the reader is in, from where it is.
-func (r *EntryReader) segment(s *scan) error {
-	in, err := openSegment(r.log.disk, r.seq)
+// scanSegment scans the segment that the reader is in, from where it is.
+func (r *EntryReader) scanSegment(s *entryScan) error {
+	seg, err := openSegment(r.log.disk, r.seq)
 	if errors.Is(err, port.ErrNotExist) {
-		markPastReleased.Hit()
-		return fmt.Errorf("%w: entry %d: %w", ErrGone, s.want, err)
+		markReadRemovedSegment.Hit()
+		return fmt.Errorf("%w: entry %d: %w", ErrGone, s.next, err)
 	}
 	if err != nil {
 		return err
 	}
-	defer in.file.Close() // it was opened for reading, so an error of Close loses nothing
-	in.most = r.log.readBytes
+	defer seg.file.Close() // it was opened for reading, so an error of Close loses nothing
+	seg.readBytes = r.log.readBytes
 	for !s.full {
-		rec, ok, err := in.record(r.offset)
+		rec, ok, err := seg.record(r.offset)
 		if err != nil || !ok {
 			return err // the end of the segment, or damage; after damage the next entry is found nowhere, and Read fails with ErrGone
 		}
-		if !r.follows(&rec) {
-			return &CorruptError{File: in.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
+		if !r.isExpected(&rec) {
+			return &CorruptError{File: seg.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
 		}
-		if !s.take(&rec) {
+		if !s.add(&rec) {
 			break
 		}
 		r.offset, r.chain = r.offset+recordBytes(len(rec.payload)), rec.crc
@@ -215,8 +215,8 @@ func (r *EntryReader) segment(s *scan) error {
 	return nil
 }
 
-// follows says whether a record belongs where the reader is. No start has checked history, so the file may even be another log's.
-func (r *EntryReader) follows(rec *record) bool {
+// isExpected says whether a record belongs where the reader is. No start has checked history, so the file may even be another log's.
+func (r *EntryReader) isExpected(rec *record) bool {
 	if r.offset > 0 {
 		return rec.kind != kindHeader && rec.chain == r.chain
 	}
@@ -227,9 +227,9 @@ func (r *EntryReader) follows(rec *record) bool {
 	return err == nil && reason == "" && h.seq == r.seq && h.id == r.log.id
 }
 
-// scan is what one Read looks for.
-type scan struct {
-	want, last uint64
+// entryScan is what one Read looks for.
+type entryScan struct {
+	next, last uint64
 	limit      int64
 	term       func(uint64) uint64
 	entries    []*raftpb.Entry
@@ -238,18 +238,18 @@ type scan struct {
 }
 
 var (
-	markPastReplaced = mark.Rare("an old segment is read back that has entries which were replaced later")
-	markPastTerms    = mark.New("an old segment is read back across a change of term")
+	markReadReplacedEntry = mark.Rare("an old segment is read back that has entries which were replaced later")
+	markReadAcrossTerms   = mark.New("an old segment is read back across a change of term")
 )
 
-// take looks at one record. It returns false when the record is to be read again the next time.
-func (s *scan) take(rec *record) bool {
+// add looks at one record. It returns false when the record is to be read again the next time.
+func (s *entryScan) add(rec *record) bool {
 	if rec.kind != kindEntry {
 		return true
 	}
 	index, term := order.Uint64(rec.payload), order.Uint64(rec.payload[8:])
-	if index != s.want || term != s.term(index) {
-		markPastReplaced.HitIf(index == s.want)
+	if index != s.next || term != s.term(index) {
+		markReadReplacedEntry.HitIf(index == s.next)
 		return true
 	}
 	data := rec.payload[entryFixedBytes:]
@@ -262,9 +262,9 @@ func (s *scan) take(rec *record) bool {
 	if len(data) > 0 {
 		e.Data = data
 	}
-	markPastTerms.HitIf(len(s.entries) > 0 && s.entries[len(s.entries)-1].GetTerm() != term)
+	markReadAcrossTerms.HitIf(len(s.entries) > 0 && s.entries[len(s.entries)-1].GetTerm() != term)
 	s.entries, s.bytes = append(s.entries, e), s.bytes+int64(len(data))
-	s.want++
-	s.full = s.want > s.last || s.bytes >= s.limit
+	s.next++
+	s.full = s.next > s.last || s.bytes >= s.limit
 	return true
 }

@@ -196,12 +196,12 @@ func TestEntryReader_PassesOverWhatIsNoEntry(t *testing.T) {
 }
 
 func TestRecovered_HistoryBeginsWithTheOldestSegment(t *testing.T) {
-	segments := []segment{{before: 10, beforeTerm: 2}, {before: 20, beforeTerm: 2}, {before: 40, beforeTerm: 2}}
-	if got := reachesBack(segments, &SnapshotMark{Index: 30, Term: 2}); got != 10 {
+	segments := []segment{{prevIndex: 10, prevTerm: 2}, {prevIndex: 20, prevTerm: 2}, {prevIndex: 40, prevTerm: 2}}
+	if got := historyStart(segments, &SnapshotMark{Index: 30, Term: 2}); got != 10 {
 		t.Errorf("from entry %d on, want 10", got)
 	}
-	segments[0].beforeTerm = 1
-	if got := reachesBack(segments, &SnapshotMark{Index: 30, Term: 2}); got != 20 {
+	segments[0].prevTerm = 1
+	if got := historyStart(segments, &SnapshotMark{Index: 30, Term: 2}); got != 20 {
 		t.Errorf("from entry %d on, want 20: what comes before is partly of another term", got)
 	}
 }
@@ -278,8 +278,8 @@ func TestRecovered_HistoryIsOfOneTerm(t *testing.T) {
 // Release removes a file before it tells readers, which run in other lanes. They must not take that
 // for damage. But only the oldest segment can be gone so.
 func TestRelease_OvertakesItsReaders(t *testing.T) {
-	markPastReleased.Expect(t)
-	markPastScrubbed.Expect(t)
+	markReadRemovedSegment.Expect(t)
+	markScrubRemovedSegment.Expect(t)
 	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	term := longLog(t, l, 30)

@@ -103,7 +103,7 @@ func TestWrite_ReplacesAnEntryOfALaterTerm(t *testing.T) {
 }
 
 func TestWrite_SnapshotMarks(t *testing.T) {
-	markOldMark.Expect(t)
+	markStaleSnapshot.Expect(t)
 	log := Batch{Entries: entries(1, 5, 1, "e"), HardState: hard(1, 0, 3)}
 	rest := ` 4/1/EntryNormal/"e" 5/1/EntryNormal/"e"`
 	for _, c := range []struct {

@@ -36,24 +36,24 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 		return nil, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, ReachName,
 			o.Reach.Identity.Cluster, o.Reach.Identity.Member, id.Cluster, id.Member)
 	}
-	segments, temps, err := list(d)
+	segments, temps, err := listSegments(d)
 	if err != nil {
 		return nil, err
 	}
-	old, needed := history(d, &id, segments)
-	read := func(covered uint64) (*replay, error) {
+	old, needed := splitHistory(d, &id, segments)
+	read := func(skipThrough uint64) (*replay, error) {
 		p := &replay{
-			disk: d, id: &id, segments: needed, reach: o.Reach, early: min(o.SegmentBytes, earlySegmentBytes),
-			most: o.ReadBytes, scan: o.ScanBytes, fits: o.Fits, covered: covered,
+			disk: d, id: &id, segments: needed, watermark: o.Reach, legacySize: min(o.SegmentBytes, legacySegmentBytes),
+			readBytes: o.ReadBytes, scanBytes: o.ScanBytes, fits: o.Fits, skipThrough: skipThrough,
 		}
 		return p, p.run()
 	}
 	p, err := read(0)
-	if p.unfit != nil {
+	if p.fitsErr != nil {
 		// Entries are kept until a snapshot's mark comes that has them. So find the last mark first.
 		if p, err = read(math.MaxUint64); err == nil {
 			if err = p.file.Close(); err == nil {
-				p, err = read(p.state.mark.Index)
+				p, err = read(p.state.snapshot.Index)
 			}
 		}
 	}
@@ -67,9 +67,9 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 func (f *Found) Recovered() *Recovered {
 	p := f.replay
 	incarnation := p.incarnation + 1
-	r := p.recovered(incarnation, p.dirty-p.end)
+	r := p.recovered(incarnation, p.dirtyEnd-p.end)
 	if r.Snapshot != nil {
-		r.History = reachesBack(append(slices.Clone(f.history), p.segments...), r.Snapshot)
+		r.History = historyStart(append(slices.Clone(f.history), p.segments...), r.Snapshot)
 	}
 	return r
 }
@@ -89,15 +89,15 @@ func (f *Found) Close() error {
 // new incarnation. Found must not be used after that.
 func (f *Found) Begin() (*Log, error) {
 	p := f.replay
-	l := &Log{disk: f.disk, id: f.id, leastSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
-		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, synced: p.synced,
+	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
+		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, syncedCRC: p.syncedCRC,
 		readBytes: f.options.ReadBytes}
 	l.segmentBytes.Store(f.options.SegmentBytes)
 	for _, s := range l.segments {
 		l.size = s.size // of the last
-		l.total.Add(s.size)
+		l.diskBytes.Add(s.size)
 	}
-	l.files.Store(int64(len(l.segments)))
+	l.segmentCount.Store(int64(len(l.segments)))
 	l.publishSpans()
 
 	err := l.repair(p, f.temps)
@@ -106,7 +106,7 @@ func (f *Found) Begin() (*Log, error) {
 		err = l.Rename()
 	}
 	if err == nil {
-		err = l.begin()
+		err = l.startIncarnation()
 	}
 	if err != nil {
 		if l.file != nil {
@@ -146,10 +146,10 @@ func (l *Log) repair(p *replay, temps []string) error {
 	if len(l.segments) == 0 {
 		return nil
 	}
-	markTornTail.HitIf(p.dirty > p.end)
-	zeroes := make([]byte, min(cmp.Or(p.scan, scanBytes), p.dirty-p.end))
-	for at := p.end; at < p.dirty; at += int64(len(zeroes)) {
-		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirty-at)], at); err != nil {
+	markTornTail.HitIf(p.dirtyEnd > p.end)
+	zeroes := make([]byte, min(cmp.Or(p.scanBytes, scanBytesDefault), p.dirtyEnd-p.end))
+	for at := p.end; at < p.dirtyEnd; at += int64(len(zeroes)) {
+		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirtyEnd-at)], at); err != nil {
 			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
 		}
 	}
@@ -166,28 +166,28 @@ func (l *Log) repair(p *replay, temps []string) error {
 
 var markStartRotates = mark.Rare("a start finds the newest segment full")
 
-// begin makes the next incarnation durable, in a new segment if there is none yet or no room in the last.
-func (l *Log) begin() error {
-	need := recordBytes(startBytes)
-	if len(l.segments) == 0 || l.offset+need > l.size {
+// startIncarnation makes the next incarnation durable, in a new segment if there is none yet or no room in the last.
+func (l *Log) startIncarnation() error {
+	size := recordBytes(startBytes)
+	if len(l.segments) == 0 || l.offset+size > l.size {
 		markStartRotates.HitIf(len(l.segments) > 0)
 		return l.rotate(0, l.incarnation+1)
 	}
 	l.incarnation++
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.start(l.incarnation)
-	return l.append()
+	return l.writeAndSync()
 }
 
-func (p *replay) recovered(incarnation uint64, cut int64) *Recovered {
-	r := &Recovered{Entries: p.entries, Incarnation: incarnation, CutBytes: cut}
+func (p *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
+	r := &Recovered{Entries: p.entries, Incarnation: incarnation, CutBytes: tornBytes}
 	s := &p.state
-	if s.hasHard {
+	if s.hasHardState {
 		term, vote, commit := s.term, s.vote, s.commit
 		r.HardState = &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
 	}
-	if s.hasMark {
-		r.Snapshot = &SnapshotMark{Index: s.mark.Index, Term: s.mark.Term, ConfState: append([]byte(nil), s.mark.ConfState...)}
+	if s.hasSnapshot {
+		r.Snapshot = &SnapshotMark{Index: s.snapshot.Index, Term: s.snapshot.Term, ConfState: append([]byte(nil), s.snapshot.ConfState...)}
 	}
 	r.Empty = r.HardState == nil && r.Snapshot == nil && s.last == 0
 	r.None = len(p.segments) == 0

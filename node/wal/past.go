@@ -10,12 +10,12 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// pastBytes is how much of the past is read at once: whoever looks for one point in time stops there.
-const pastBytes = 32 << 10
+// replayReadBytes is how much of the past is read at once: whoever looks for one point in time stops there.
+const replayReadBytes = 32 << 10
 
 // Whose says whose log it is, and the incarnation and the term with which its newest segment begins. port.ErrNotExist: there is no log.
 func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil {
 		return id, 0, 0, err
 	}
@@ -23,7 +23,7 @@ func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 		return id, 0, 0, fmt.Errorf("wal: %w", port.ErrNotExist)
 	}
 	newest := &segments[len(segments)-1]
-	h, _, ok := peek(d, nil, newest.seq)
+	h, _, ok := peekHeader(d, nil, newest.seq)
 	if !ok {
 		return id, 0, 0, &CorruptError{File: newest.name(), Reason: "no intact segment header"}
 	}
@@ -42,13 +42,13 @@ func Replay(d port.Disk, after uint64, visit func(*raftpb.Entry) error) error {
 func ReplayAfter(
 	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
 ) error {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil {
 		return err
 	}
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
-		h, _, ok := peek(d, nil, segments[i].seq)
+		h, _, ok := peekHeader(d, nil, segments[i].seq)
 		if !ok {
 			return &CorruptError{File: segments[i].name(), Reason: "no intact segment header"}
 		}
@@ -59,7 +59,7 @@ func ReplayAfter(
 	if first < 0 {
 		return fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
-	p := &replay{disk: d, segments: segments[first:], most: pastBytes, told: func(e *raftpb.Entry) error {
+	p := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, emit: func(e *raftpb.Entry) error {
 		if e.GetIndex() <= after {
 			return nil
 		}
@@ -68,32 +68,32 @@ func ReplayAfter(
 	if err := p.run(); err != nil {
 		return err
 	}
-	return errors.Join(p.tellTail(committed), p.file.Close())
+	return errors.Join(p.emitUncommitted(committed), p.file.Close())
 }
 
-// tellTail tells the uncommitted entries, unless the log has another term at a committed entry.
+// emitUncommitted tells the uncommitted entries, unless the log has another term at a committed entry.
 // Then a leader had replaced them, and that write was lost, or had yet to follow its snapshot.
-func (p *replay) tellTail(committed LogEnd) error {
+func (p *replay) emitUncommitted(committed LogEnd) error {
 	mark := SnapshotMark{Index: committed.Index, Term: committed.Term}
 	if mark.Term != 0 && mark.Index <= p.state.last && p.state.contradicts(&mark) {
 		return nil
 	}
-	return p.tellEntries(math.MaxUint64)
+	return p.emitEntries(math.MaxUint64)
 }
 
-// tellEntries tells the entries up to an index, and forgets them.
-func (p *replay) tellEntries(upTo uint64) error {
-	if p.told == nil {
+// emitEntries tells the entries up to an index, and forgets them.
+func (p *replay) emitEntries(upTo uint64) error {
+	if p.emit == nil {
 		return nil
 	}
 	n := 0
 	for ; n < len(p.entries) && p.entries[n].GetIndex() <= upTo; n++ {
-		if err := p.told(p.entries[n]); err != nil {
+		if err := p.emit(p.entries[n]); err != nil {
 			return err
 		}
 	}
 	if n > 0 {
-		p.drop(p.entries[n-1].GetIndex(), false)
+		p.dropEntries(p.entries[n-1].GetIndex(), false)
 	}
 	return nil
 }

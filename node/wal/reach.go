@@ -37,37 +37,37 @@ type Reach struct {
 // counts. Each write goes into one slot, which the caller chooses. The caller leaves the newest synced slot alone until another one is synced, so at
 // least one slot can always be read.
 const (
-	ReachName    = "reach"
-	ReachSlots   = 4
-	reachTemp    = "reach.tmp"
-	reachPage    = 4096
-	reachVersion = format.Reach
-	reachBytes   = 96
+	ReachName          = "reach"
+	ReachSlots         = 4
+	watermarkTemp      = "reach.tmp"
+	watermarkPageBytes = 4096
+	watermarkVersion   = format.Reach
+	watermarkSlotBytes = 96
 )
 
-// reachWays says what an operator can do about a damaged reach file.
-const reachWays = "This file records the WAL's durable watermark. Remove it only if you are sure " +
+// watermarkAdvice says what an operator can do about a damaged reach file.
+const watermarkAdvice = "This file records the WAL's durable watermark. Remove it only if you are sure " +
 	"that the WAL is complete: the next start recreates it"
 
 // ReachFile is an open reach file. Put is for one caller at a time and Sync for another one; the two may overlap.
 type ReachFile struct {
-	put, sync port.File
-	count     uint64
-	buf       [reachBytes]byte
+	writeFile, syncFile port.File
+	count               uint64
+	buf                 [watermarkSlotBytes]byte
 }
 
 // ReadReach reads the reach file on a disk; nil if there is none, a CorruptError if no slot of it
 // is intact, or if it is not as long as it was made: then the newest slot may be gone, and with it
 // what it knew of the log.
 func ReadReach(d port.Disk) (*Reach, error) {
-	r, _, _, err := readReach(d)
+	r, _, _, err := readWatermark(d)
 	return r, err
 }
 
-var markReachTorn = mark.New("a start finds a slot damaged of the note how far the log reaches")
+var markWatermarkSlotTorn = mark.New("a start finds a slot damaged of the note how far the log reaches")
 
-// readReach also returns the count of the slot that counts, and the slot that is to be written next: the oldest.
-func readReach(d port.Disk) (reach *Reach, count uint64, next int, err error) {
+// readWatermark also returns the count of the slot that counts, and the slot that is to be written next: the oldest.
+func readWatermark(d port.Disk) (watermark *Reach, count uint64, next int, err error) {
 	f, err := d.Open(ReachName)
 	if errors.Is(err, port.ErrNotExist) {
 		return nil, 0, 0, nil
@@ -75,55 +75,55 @@ func readReach(d port.Disk) (reach *Reach, count uint64, next int, err error) {
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("wal: open %s: %w", ReachName, err)
 	}
-	if size, err := f.Size(); err != nil || size < ReachSlots*reachPage {
+	if size, err := f.Size(); err != nil || size < ReachSlots*watermarkPageBytes {
 		if err == nil {
-			err = &CorruptError{File: ReachName, Offset: size, Reason: fmt.Sprintf("it is truncated: it has %d of %d bytes. %s", size, ReachSlots*reachPage, reachWays)}
+			err = &CorruptError{File: ReachName, Offset: size, Reason: fmt.Sprintf("it is truncated: it has %d of %d bytes. %s", size, ReachSlots*watermarkPageBytes, watermarkAdvice)}
 		}
 		return nil, 0, 0, errors.Join(err, f.Close())
 	}
 	oldest := ^uint64(0)
 	for slot := range ReachSlots {
-		var b [reachBytes]byte
+		var b [watermarkSlotBytes]byte
 		// A slot that can't be read is treated like a damaged one: another slot may be intact.
-		n, readErr := f.ReadAt(b[:], int64(slot)*reachPage)
-		if n < len(b) || !intactReach(b[:]) {
+		n, readErr := f.ReadAt(b[:], int64(slot)*watermarkPageBytes)
+		if n < len(b) || !slotIntact(b[:]) {
 			if n < len(b) && readErr != nil {
 				err = readErr
 			}
-			markReachTorn.HitIf(n == len(b) && order.Uint64(b[8:]) != 0)
+			markWatermarkSlotTorn.HitIf(n == len(b) && order.Uint64(b[8:]) != 0)
 			if oldest > 0 {
 				oldest, next = 0, slot
 			}
 			continue
 		}
-		if v := order.Uint32(b[4:]); v != reachVersion {
+		if v := order.Uint32(b[4:]); v != watermarkVersion {
 			return nil, 0, 0, errors.Join(fmt.Errorf("%w %d: %s", ErrFormat, v, ReachName), f.Close())
 		}
-		at := order.Uint64(b[8:])
-		if reach == nil || at > count {
-			reach, count = parseReach(b[:]), at
+		slotCount := order.Uint64(b[8:])
+		if watermark == nil || slotCount > count {
+			watermark, count = parseWatermark(b[:]), slotCount
 		}
-		if at < oldest {
-			oldest, next = at, slot
+		if slotCount < oldest {
+			oldest, next = slotCount, slot
 		}
 	}
 	if closeErr := f.Close(); closeErr != nil {
 		return nil, 0, 0, fmt.Errorf("wal: close %s: %w", ReachName, closeErr)
 	}
-	if reach == nil {
+	if watermark == nil {
 		reason := "it has no intact slot"
 		if err != nil {
 			reason += fmt.Sprintf(" (%v)", err)
 		}
-		reason += ". " + reachWays
+		reason += ". " + watermarkAdvice
 		return nil, 0, 0, &CorruptError{File: ReachName, Reason: reason}
 	}
-	return reach, count, next, nil
+	return watermark, count, next, nil
 }
 
-func intactReach(b []byte) bool { return order.Uint32(b) == crcOf(b[4:]) && order.Uint64(b[8:]) > 0 }
+func slotIntact(b []byte) bool { return order.Uint32(b) == crcOf(b[4:]) && order.Uint64(b[8:]) > 0 }
 
-func parseReach(b []byte) *Reach {
+func parseWatermark(b []byte) *Reach {
 	var v [10]uint64
 	for i := range v {
 		v[i] = order.Uint64(b[16+8*i:])
@@ -135,32 +135,32 @@ func parseReach(b []byte) *Reach {
 // OpenReach opens the reach file on a disk, or makes it, and writes r into it. When it returns, r is durable. durable is the slot that holds r: the
 // caller must leave it alone until another slot was synced.
 func OpenReach(d port.Disk, r Reach) (f *ReachFile, durable int, err error) {
-	old, count, next, err := readReach(d)
+	old, count, next, err := readWatermark(d)
 	if err != nil {
 		return nil, 0, err
 	}
 	f = &ReachFile{count: count}
 	name := ReachName
 	if old == nil {
-		name = reachTemp
-		err = makeReach(d)
+		name = watermarkTemp
+		err = createWatermarkTemp(d)
 	}
 	if err == nil {
-		f.put, err = d.Open(name)
+		f.writeFile, err = d.Open(name)
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("wal: open %s: %w", name, err)
 	}
 	if err = f.Put(next, r); err == nil {
-		if err = f.put.Sync(); err != nil {
+		if err = f.writeFile.Sync(); err != nil {
 			err = fmt.Errorf("wal: sync %s: %w", name, err)
 		}
 	}
 	if err == nil && old == nil {
-		err = nameReach(d)
+		err = renameWatermarkTemp(d)
 	}
 	if err == nil {
-		f.sync, err = d.Open(ReachName)
+		f.syncFile, err = d.Open(ReachName)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
@@ -168,21 +168,21 @@ func OpenReach(d port.Disk, r Reach) (f *ReachFile, durable int, err error) {
 	return f, next, nil
 }
 
-// makeReach makes an empty file under a temporary name, in the place of one that was left over.
-func makeReach(d port.Disk) error {
-	if err := d.Remove(reachTemp); err != nil && !errors.Is(err, port.ErrNotExist) {
+// createWatermarkTemp makes an empty file under a temporary name, in the place of one that was left over.
+func createWatermarkTemp(d port.Disk) error {
+	if err := d.Remove(watermarkTemp); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return err
 	}
-	f, err := d.Create(reachTemp, ReachSlots*reachPage)
+	f, err := d.Create(watermarkTemp, ReachSlots*watermarkPageBytes)
 	if err != nil {
 		return err
 	}
 	return f.Close()
 }
 
-func nameReach(d port.Disk) error {
-	if err := d.Rename(reachTemp, ReachName); err != nil {
-		return fmt.Errorf("wal: rename %s: %w", reachTemp, err)
+func renameWatermarkTemp(d port.Disk) error {
+	if err := d.Rename(watermarkTemp, ReachName); err != nil {
+		return fmt.Errorf("wal: rename %s: %w", watermarkTemp, err)
 	}
 	if err := d.SyncDir(); err != nil {
 		return fmt.Errorf("wal: sync directory: %w", err)
@@ -195,13 +195,13 @@ func nameReach(d port.Disk) error {
 func (f *ReachFile) Put(slot int, r Reach) error {
 	f.count++
 	b := f.buf[:]
-	order.PutUint32(b[4:], reachVersion)
+	order.PutUint32(b[4:], watermarkVersion)
 	for i, v := range [...]uint64{f.count, r.Identity.Cluster, r.Identity.Member, r.Incarnation, r.Seq, uint64(r.Offset), r.Batch, uint64(r.CRC),
 		r.Last, r.Commit, r.Snapshot} {
 		order.PutUint64(b[8+8*i:], v)
 	}
 	order.PutUint32(b, crcOf(b[4:]))
-	if _, err := f.put.WriteAt(b, int64(slot)*reachPage); err != nil {
+	if _, err := f.writeFile.WriteAt(b, int64(slot)*watermarkPageBytes); err != nil {
 		return fmt.Errorf("wal: write %s: %w", ReachName, err)
 	}
 	return nil
@@ -209,7 +209,7 @@ func (f *ReachFile) Put(slot int, r Reach) error {
 
 // Sync makes durable what Put has written before.
 func (f *ReachFile) Sync() error {
-	if err := f.sync.Sync(); err != nil {
+	if err := f.syncFile.Sync(); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", ReachName, err)
 	}
 	return nil
@@ -218,7 +218,7 @@ func (f *ReachFile) Sync() error {
 // Close closes the file. It does not sync.
 func (f *ReachFile) Close() error {
 	var errs []error
-	for _, file := range []port.File{f.put, f.sync} {
+	for _, file := range []port.File{f.writeFile, f.syncFile} {
 		if file == nil {
 			continue
 		}

@@ -243,7 +243,7 @@ func TestOpen_TakesSegmentsThatDoNotSayTheirSize(t *testing.T) {
 	h := header{id: testID, seq: 2, incarnation: 1, state: l.state}
 	f, err := d.Create("x", 8192)
 	must(t, err)
-	_, _, err = establish(renamed{d}, f, &h, l.synced, l.batch)
+	_, _, err = commitSegment(renamed{d}, f, &h, l.syncedCRC, l.batch)
 	must(t, err)
 	copy(d.Content(segmentName(2))[3000:], "torn")
 	l, r := mustOpen(t, d, Options{SegmentBytes: 8192})
@@ -288,7 +288,7 @@ func TestReadReach_TakesTheNewestIntactSlot(t *testing.T) {
 		}
 		want = want[:len(want)-1]
 		for slot := range ReachSlots {
-			if b := d.Content(ReachName)[slot*reachPage:]; order.Uint64(b[8:]) == uint64(len(want))+1 {
+			if b := d.Content(ReachName)[slot*watermarkPageBytes:]; order.Uint64(b[8:]) == uint64(len(want))+1 {
 				b[20] ^= 1
 			}
 		}
@@ -303,8 +303,8 @@ func TestReadReach_RefusesAnotherFormat(t *testing.T) {
 	f, slot, err := OpenReach(d, Reach{Identity: testID, Seq: 1})
 	must(t, err)
 	must(t, f.Close())
-	b := d.Content(ReachName)[slot*reachPage:][:reachBytes]
-	order.PutUint32(b[4:], reachVersion+1)
+	b := d.Content(ReachName)[slot*watermarkPageBytes:][:watermarkSlotBytes]
+	order.PutUint32(b[4:], watermarkVersion+1)
 	order.PutUint32(b, crcOf(b[4:]))
 	if r, err := ReadReach(d); !errors.Is(err, ErrFormat) {
 		t.Errorf("%+v, %v", r, err)
@@ -370,7 +370,7 @@ func TestReadReach_NoticesThatItWasCutShort(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	whole := make([]byte, ReachSlots*reachPage)
+	whole := make([]byte, ReachSlots*watermarkPageBytes)
 	old, err := d.Open(ReachName)
 	if err != nil {
 		t.Fatal(err)
@@ -378,7 +378,7 @@ func TestReadReach_NoticesThatItWasCutShort(t *testing.T) {
 	if _, err := old.ReadAt(whole, 0); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []int{0, 50, reachBytes, reachPage, 2*reachPage + 1, len(whole) - 1, len(whole)} {
+	for _, n := range []int{0, 50, watermarkSlotBytes, watermarkPageBytes, 2*watermarkPageBytes + 1, len(whole) - 1, len(whole)} {
 		cut := world.NewDisk()
 		f, err := cut.Create(ReachName, int64(n))
 		if err != nil {

@@ -12,41 +12,41 @@ import (
 )
 
 const (
-	chunkBytes = 1 << 20  // the default of Options.ReadBytes
-	scanBytes  = 64 << 10 // the default of Options.ScanBytes
+	readBytesDefault = 1 << 20  // the default of Options.ReadBytes
+	scanBytesDefault = 64 << 10 // the default of Options.ScanBytes
 
 	firstChunkBytes = 4 << 10
 )
 
 // reader reads the records of one segment. Its chunks are never used twice, since entries share them, unless scratch says that nobody keeps what is read.
 type reader struct {
-	file  port.File
-	name  string
-	seq   uint64
-	size  int64
-	most  int64 // as Options.ReadBytes; 0: the default
-	chunk []byte
-	start int64 // offset of chunk[0]
-	salt  salt
-	// scratch: the next chunk is read into the memory of the last one, where that is large enough.
-	scratch bool
-	// salvages: what stands before a sector that can't be read is wanted.
-	salvages bool
+	file      port.File
+	name      string
+	seq       uint64
+	size      int64
+	readBytes int64 // as Options.ReadBytes; 0: the default
+	chunk     []byte
+	start     int64 // offset of chunk[0]
+	crc       crcScratch
+	// reuseChunk: the next chunk is read into the memory of the last one, where that is large enough.
+	reuseChunk bool
+	// salvage: what stands before a sector that can't be read is wanted.
+	salvage bool
 }
 
 // bytes returns the n bytes at off, which must be inside the segment.
 func (r *reader) bytes(off, n int64) ([]byte, error) {
 	if off < r.start || off+n > r.start+int64(len(r.chunk)) {
 		// Chunks begin small: a segment has its full length, however little was written to it.
-		usual := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.most, chunkBytes))
-		size := min(max(n, usual), r.size-off)
+		preferred := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.readBytes, readBytesDefault))
+		size := min(max(n, preferred), r.size-off)
 		b := r.chunk[:0]
-		if !r.scratch || int64(cap(b)) < size {
+		if !r.reuseChunk || int64(cap(b)) < size {
 			b = make([]byte, size)
 		}
 		b = b[:size]
 		err := r.readFull(b, off)
-		if err != nil && r.salvages {
+		if err != nil && r.salvage {
 			b = b[:n]
 			err = r.readFull(b, off)
 		}
@@ -87,31 +87,31 @@ func (r *reader) record(off int64) (rec record, ok bool, err error) {
 	if b, err = r.bytes(off, recordBytes(int(f.length))); err != nil {
 		return rec, false, err
 	}
-	if r.salt.checksum(r.seq, off, b[4:]) != f.crc {
+	if r.crc.checksum(r.seq, off, b[4:]) != f.crc {
 		return rec, false, nil
 	}
 	f.offset, f.payload = off, b[frameBytes:frameBytes+f.length:frameBytes+f.length]
 	return f.record, true, nil
 }
 
-// blank is what tail passes over at once, but for blankSlack bytes: a record may begin with zeroes.
-var blank [1 << 10]byte
+// zeroBlock is what tail passes over at once, but for zeroBlockSlack bytes: a record may begin with zeroes.
+var zeroBlock [1 << 10]byte
 
-const blankSlack = 16
+const zeroBlockSlack = 16
 
-// tail looks at everything from off, where no record could be read, to the end of the segment. dirty is the offset behind the last byte that is
+// scanTail looks at everything from off, where no record could be read, to the end of the segment. dirty is the offset behind the last byte that is
 // not zero; off, if all are zero. later says whether there is an intact record of a batch after the given one. It reads scan bytes at once.
-func (r *reader) tail(off int64, batch uint64, scan int64) (dirty int64, later bool, err error) {
-	dirty = off
-	buf := make([]byte, max(0, min(scan+frameBytes, r.size-off)))
-	for at := off; at < r.size; at += scan {
+func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd int64, hasLaterBatch bool, err error) {
+	dirtyEnd = off
+	buf := make([]byte, max(0, min(scanBytes+frameBytes, r.size-off)))
+	for at := off; at < r.size; at += scanBytes {
 		b := buf[:min(int64(len(buf)), r.size-at)]
 		if err := r.readFull(b, at); err != nil {
 			return 0, false, err
 		}
-		for i := 0; i < len(b) && int64(i) < scan; i += 8 {
-			if len(b)-i >= len(blank) && bytes.Equal(b[i:i+len(blank)], blank[:]) {
-				i += len(blank) - blankSlack - 8 // the usual case, a segment's unused end
+		for i := 0; i < len(b) && int64(i) < scanBytes; i += 8 {
+			if len(b)-i >= len(zeroBlock) && bytes.Equal(b[i:i+len(zeroBlock)], zeroBlock[:]) {
+				i += len(zeroBlock) - zeroBlockSlack - 8 // the usual case, a segment's unused end
 				continue
 			}
 			word := b[i:min(i+8, len(b))]
@@ -120,10 +120,10 @@ func (r *reader) tail(off int64, batch uint64, scan int64) (dirty int64, later b
 			}
 			for j, c := range word {
 				if c != 0 {
-					dirty = at + int64(i+j) + 1
+					dirtyEnd = at + int64(i+j) + 1
 				}
 			}
-			if later || len(b)-i < frameBytes {
+			if hasLaterBatch || len(b)-i < frameBytes {
 				continue
 			}
 			pos := at + int64(i)
@@ -132,18 +132,18 @@ func (r *reader) tail(off int64, batch uint64, scan int64) (dirty int64, later b
 			if !plausible || f.batch <= batch || f.batch-batch > uint64(r.size)/frameBytes {
 				continue
 			}
-			if later, err = r.intact(pos, &f); err != nil {
+			if hasLaterBatch, err = r.verifyCRC(pos, &f); err != nil {
 				return 0, false, err
 			}
 		}
 	}
-	return dirty, later, nil
+	return dirtyEnd, hasLaterBatch, nil
 }
 
-// intact checks the CRC of the record at off without keeping its bytes.
-func (r *reader) intact(off int64, f *frame) (bool, error) {
+// verifyCRC checks the CRC of the record at off without keeping its bytes.
+func (r *reader) verifyCRC(off int64, f *frame) (bool, error) {
 	var buf [4096]byte
-	crc := r.salt.checksum(r.seq, off, nil)
+	crc := r.crc.checksum(r.seq, off, nil)
 	for at, end := off+4, off+recordBytes(int(f.length)); at < end; {
 		b := buf[:min(int64(len(buf)), end-at)]
 		if err := r.readFull(b, at); err != nil {

@@ -21,14 +21,14 @@ const (
 )
 
 const (
-	frameBytes       = 24
-	entryFixedBytes  = 16
-	markFixedBytes   = 16
-	hardStateBytes   = 24
-	startBytes       = 8
-	flagLast         = 1
-	subReset         = 1
-	keepEncoderBytes = 4 << 20
+	frameBytes           = 24
+	entryFixedBytes      = 16
+	snapshotFixedBytes   = 16
+	hardStateBytes       = 24
+	startBytes           = 8
+	flagLast             = 1
+	subReset             = 1
+	encoderReuseBytesMax = 4 << 20
 )
 
 var (
@@ -43,11 +43,11 @@ func padded(n int) int64 { return (int64(n) + 7) &^ 7 }
 
 // batchBytes is how many bytes the batches take on disk at most.
 func batchBytes(batches []Batch) (n int64) {
-	hard := false
+	hasHardState := false
 	for i := range batches {
 		b := &batches[i]
 		if b.Snapshot != nil {
-			n += recordBytes(markFixedBytes + len(b.Snapshot.ConfState))
+			n += recordBytes(snapshotFixedBytes + len(b.Snapshot.ConfState))
 		}
 		for _, e := range b.Entries {
 			n += recordBytes(entryFixedBytes + len(e.Data))
@@ -55,9 +55,9 @@ func batchBytes(batches []Batch) (n int64) {
 		if b.Incarnation != 0 {
 			n += recordBytes(startBytes)
 		}
-		hard = hard || b.HardState != nil
+		hasHardState = hasHardState || b.HardState != nil
 	}
-	if hard {
+	if hasHardState {
 		n += recordBytes(hardStateBytes)
 	}
 	return n
@@ -65,26 +65,26 @@ func batchBytes(batches []Batch) (n int64) {
 
 // encoder lays out the records of one batch, in a buffer that it reuses.
 type encoder struct {
-	buf    []byte
-	seq    uint64
-	offset int64 // in the segment, of buf[0]
-	chain  uint32
-	batch  uint64
-	open   int // where the record being built starts in buf; -1: none
-	salt   salt
+	buf         []byte
+	seq         uint64
+	offset      int64 // in the segment, of buf[0]
+	chain       uint32
+	batch       uint64
+	recordStart int // where the record being built starts in buf; -1: none
+	scratch     crcScratch
 }
 
 func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
-	if cap(e.buf) > keepEncoderBytes {
+	if cap(e.buf) > encoderReuseBytesMax {
 		e.buf = nil // one huge batch must not keep its memory for ever
 	}
-	e.buf, e.seq, e.offset, e.chain, e.batch, e.open = e.buf[:0], seq, offset, chain, batch, -1
+	e.buf, e.seq, e.offset, e.chain, e.batch, e.recordStart = e.buf[:0], seq, offset, chain, batch, -1
 }
 
 // begin starts a record, whose payload is then appended to buf.
 func (e *encoder) begin(k kind, sub uint16) {
 	e.seal(0)
-	e.open = len(e.buf)
+	e.recordStart = len(e.buf)
 	var f [frameBytes]byte
 	f[12] = byte(k)
 	order.PutUint16(f[14:], sub)
@@ -94,22 +94,22 @@ func (e *encoder) begin(k kind, sub uint16) {
 
 // seal completes the record being built, if there is one.
 func (e *encoder) seal(flags byte) {
-	if e.open < 0 {
+	if e.recordStart < 0 {
 		return
 	}
-	n := len(e.buf) - e.open - frameBytes
+	n := len(e.buf) - e.recordStart - frameBytes
 	if int64(n) > math.MaxUint32 {
 		panic("wal: a record of more than 4 GiB")
 	}
 	var zero [8]byte
 	e.buf = append(e.buf, zero[:padded(n)-int64(n)]...)
-	r := e.buf[e.open:]
+	r := e.buf[e.recordStart:]
 	order.PutUint32(r[4:], uint32(n))
 	order.PutUint32(r[8:], e.chain)
 	r[13] = flags
-	e.chain = e.salt.checksum(e.seq, e.offset+int64(e.open), r[4:])
+	e.chain = e.scratch.checksum(e.seq, e.offset+int64(e.recordStart), r[4:])
 	order.PutUint32(r, e.chain)
-	e.open = -1
+	e.recordStart = -1
 }
 
 // finish ends the batch, and returns its bytes (valid until the next reset) and its last CRC.
@@ -118,8 +118,8 @@ func (e *encoder) finish() ([]byte, uint32) {
 	return e.buf, e.chain
 }
 
-// unfinished returns the records so far without ending the batch.
-func (e *encoder) unfinished() ([]byte, uint32) {
+// finishRecord returns the records so far without ending the batch.
+func (e *encoder) finishRecord() ([]byte, uint32) {
 	e.seal(0)
 	return e.buf, e.chain
 }
@@ -156,12 +156,12 @@ func (e *encoder) start(incarnation uint64) {
 
 func crcOf(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// salt is the scratch space of checksum, kept so that none is allocated.
-type salt [16]byte
+// crcScratch is the scratch space of checksum, kept so that none is allocated.
+type crcScratch [16]byte
 
 // checksum is the CRC of a record's bytes after the CRC field. It depends on the place of the record, too: the same bytes elsewhere, such as a
 // copy of a WAL stored as a value, are no record.
-func (s *salt) checksum(seq uint64, offset int64, data []byte) uint32 {
+func (s *crcScratch) checksum(seq uint64, offset int64, data []byte) uint32 {
 	order.PutUint64(s[:], seq)
 	order.PutUint64(s[8:], uint64(offset))
 	return crc32.Update(crc32.Update(0, castagnoli, s[:]), castagnoli, data)
@@ -187,21 +187,21 @@ type frame struct {
 
 // parseFrame reads the frame at the beginning of b. plausible says whether it can be a record's. room is how many bytes of the segment there are
 // from the beginning of b on.
-func parseFrame(b []byte, room int64) (f frame, plausible bool) {
-	if len(b) < frameBytes || room < frameBytes {
+func parseFrame(b []byte, available int64) (f frame, plausible bool) {
+	if len(b) < frameBytes || available < frameBytes {
 		return f, false
 	}
 	f.crc, f.length, f.chain = order.Uint32(b), order.Uint32(b[4:]), order.Uint32(b[8:])
 	f.kind, f.flags, f.sub = kind(b[12]), b[13], order.Uint16(b[14:])
 	f.batch = order.Uint64(b[16:])
-	if f.kind < kindHeader || f.kind >= kindEnd || f.flags&^flagLast != 0 || frameBytes+int64(f.length) > room-room%8 {
+	if f.kind < kindHeader || f.kind >= kindEnd || f.flags&^flagLast != 0 || frameBytes+int64(f.length) > available-available%8 {
 		return f, false
 	}
 	switch f.kind {
 	case kindEntry:
 		return f, f.length >= entryFixedBytes
 	case kindSnapshot:
-		return f, f.length >= markFixedBytes
+		return f, f.length >= snapshotFixedBytes
 	case kindHardState:
 		return f, f.length == hardStateBytes
 	case kindStart:

@@ -25,7 +25,7 @@ func (l *Log) Rename() error {
 
 // Rename is Log.Rename for a WAL that is not open.
 func Rename(d port.Disk) error {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil {
 		return err
 	}

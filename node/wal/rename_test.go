@@ -25,7 +25,7 @@ func withOldNames(t *testing.T) (*world.Disk, *Log) {
 func expectNewNames(t *testing.T, d *world.Disk) {
 	t.Helper()
 	names, err := d.List()
-	if err != nil || len(names) < 4 || strings.Contains(strings.Join(names, " "), oldSuffix) {
+	if err != nil || len(names) < 4 || strings.Contains(strings.Join(names, " "), legacySuffix) {
 		t.Fatalf("files %v, error %v", names, err)
 	}
 }

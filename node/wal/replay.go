@@ -14,56 +14,56 @@ import (
 
 // replay reads a WAL from its first segment to its last and changes nothing on disk.
 type replay struct {
-	disk  port.Disk
-	id    *Identity            // nil: any
-	visit func(r Record) error // nil: none
-	reach *Reach               // nil: nothing is known of the log but itself
-	early int64                // least size of a segment whose header does not tell its size; 0: unknown
-	most  int64                // as Options.ReadBytes; 0: the default
-	scan  int64                // as Options.ScanBytes; 0: the default
+	disk       port.Disk
+	id         *Identity            // nil: any
+	visit      func(r Record) error // nil: none
+	watermark  *Reach               // nil: nothing is known of the log but itself
+	legacySize int64                // least size of a segment whose header does not tell its size; 0: unknown
+	readBytes  int64                // as Options.ReadBytes; 0: the default
+	scanBytes  int64                // as Options.ScanBytes; 0: the default
 	// told, if not nil, gets the committed entries, in order. They are not kept then.
-	told     func(*raftpb.Entry) error
-	salvages bool // as reader.salvages
-	// unread is why a salvage could not read on in the segment before; nil: it came to its end.
-	unread error
+	emit    func(*raftpb.Entry) error
+	salvage bool // as reader.salvages
+	// readErr is why a salvage could not read on in the segment before; nil: it came to its end.
+	readErr error
 	// fits is Options.Fits. It is told held, the bytes of entries, and unfit is its error.
-	fits  func(int64) error
-	held  int64
-	unfit error
-	// covered is the last entry that need not be kept, as a snapshot's mark will follow that has it.
-	covered uint64
+	fits       func(int64) error
+	entryBytes int64
+	fitsErr    error
+	// skipThrough is the last entry that need not be kept, as a snapshot's mark will follow that has it.
+	skipThrough uint64
 
-	segments    []segment
-	at          int    // the segment that is being read
-	header      header // of the last segment
-	state       state
-	entries     []*raftpb.Entry // Invariant: consecutive, the last one is state.last
-	incarnation uint64
-	firstBatch  uint64   // number of the last batch before the first segment
-	batch       uint64   // number of the last complete batch
-	synced      uint32   // CRC of its last record
-	pending     []record // records of the batch after it
-	reached     bool     // the place that reach names was passed
-	body        int64    // where the segment's header ends
-	slab        []slot
+	segments      []segment
+	current       int    // the segment that is being read
+	header        header // of the last segment
+	state         state
+	entries       []*raftpb.Entry // Invariant: consecutive, the last one is state.last
+	incarnation   uint64
+	firstBatch    uint64   // number of the last batch before the first segment
+	batch         uint64   // number of the last complete batch
+	syncedCRC     uint32   // CRC of its last record
+	pending       []record // records of the batch after it
+	watermarkSeen bool     // the place that reach names was passed
+	headerEnd     int64    // where the segment's header ends
+	slab          []entrySlot
 
 	// Of the last segment, once all is read:
-	file  port.File // open
-	end   int64     // where the next record goes
-	chain uint32    // CRC of the record before end
-	dirty int64     // from end up to here there are bytes that must be zeroed
+	file     port.File // open
+	end      int64     // where the next record goes
+	chain    uint32    // CRC of the record before end
+	dirtyEnd int64     // from end up to here there are bytes that must be zeroed
 }
 
-// slot is an entry with the numbers it points to, so that 64 entries cost one allocation.
-type slot struct {
+// entrySlot is an entry with the numbers it points to, so that 64 entries cost one allocation.
+type entrySlot struct {
 	entry       raftpb.Entry
 	index, term uint64
 	kind        raftpb.EntryType
 }
 
-// list finds the segments, and the temporary files left over from making one. Where a segment is
+// listSegments finds the segments, and the temporary files left over from making one. Where a segment is
 // missing, it returns those before it, and a CorruptError.
-func list(d port.Disk) (segments []segment, temps []string, err error) {
+func listSegments(d port.Disk) (segments []segment, temps []string, err error) {
 	names, err := d.List()
 	if err != nil {
 		return nil, nil, fmt.Errorf("wal: list: %w", err)
@@ -92,10 +92,10 @@ func list(d port.Disk) (segments []segment, temps []string, err error) {
 
 // run replays all segments. Without an error, file is left open.
 func (p *replay) run() (err error) {
-	var stopped int64 // where reading the segment before stopped
+	var stopOffset int64 // where reading the segment before stopped
 	for i := range p.segments {
 		s := &p.segments[i]
-		p.at = i
+		p.current = i
 		r, err := p.open(s)
 		if err != nil {
 			return err
@@ -103,17 +103,17 @@ func (p *replay) run() (err error) {
 		if i == len(p.segments)-1 {
 			p.uncacheTail(r)
 		}
-		off, err := p.readHeader(r, i, stopped)
+		off, err := p.readHeader(r, i, stopOffset)
 		if err == nil {
-			stopped, err = p.records(r, s, off)
+			stopOffset, err = p.replayRecords(r, s, off)
 		}
 		if err == nil && i == len(p.segments)-1 {
 			p.file = r.file
-			if err = p.judgeEnd(r, stopped); err == nil && p.told == nil && p.covered != math.MaxUint64 {
-				err = p.checkBeginning()
+			if err = p.checkTail(r, stopOffset); err == nil && p.emit == nil && p.skipThrough != math.MaxUint64 {
+				err = p.checkFirstEntry()
 			}
 			if err == nil {
-				err = p.checkReached(r, stopped)
+				err = p.checkWatermark(r, stopOffset)
 			}
 		}
 		if err != nil || r.file != p.file {
@@ -134,15 +134,15 @@ func (p *replay) run() (err error) {
 // would write behind a hole, as no later sync writes it.
 func (p *replay) uncacheTail(r *reader) {
 	var from int64
-	if p.reach != nil && p.reach.Seq == r.seq {
-		from = p.reach.Offset &^ (pageBytesMost - 1)
+	if p.watermark != nil && p.watermark.Seq == r.seq {
+		from = p.watermark.Offset &^ (pageBytesMax - 1)
 	}
 	port.Uncache(r.file, from, r.size-from)
 }
 
-// pageBytesMost is the size of the largest pages that a system caches a file in. It drops whole
+// pageBytesMax is the size of the largest pages that a system caches a file in. It drops whole
 // ones only.
-const pageBytesMost = 2 << 20
+const pageBytesMax = 2 << 20
 
 func (p *replay) open(s *segment) (*reader, error) {
 	r, err := openSegment(p.disk, s.seq)
@@ -150,14 +150,14 @@ func (p *replay) open(s *segment) (*reader, error) {
 		return nil, err
 	}
 	s.size = r.size
-	r.most = p.most
-	r.salvages = p.salvages
+	r.readBytes = p.readBytes
+	r.salvage = p.salvage
 	return r, nil
 }
 
 // readHeader reads segment i's header, and checks that it continues the segments before it. Reading of the segment before ended at stopped.
-func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err error) {
-	bad := func(reason string) (int64, error) {
+func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err error) {
+	corrupt := func(reason string) (int64, error) {
 		return 0, &CorruptError{File: r.name, Reason: reason}
 	}
 	rec, ok, err := r.record(0)
@@ -166,14 +166,14 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 	}
 	// A segment gets its name only when its header is durable. So this is no torn write, not even in the last segment.
 	if !ok || rec.kind != kindHeader || rec.flags != flagLast {
-		return bad("no intact segment header")
+		return corrupt("no intact segment header")
 	}
 	h, reason, err := parseHeader(rec.payload)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", r.name, err)
 	}
 	if reason != "" || h.seq != r.seq {
-		return bad(reason + " (or of another segment)")
+		return corrupt(reason + " (or of another segment)")
 	}
 	if p.id != nil && h.id != *p.id {
 		return 0, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, r.name,
@@ -182,59 +182,59 @@ func (p *replay) readHeader(r *reader, i int, stopped int64) (next int64, err er
 	if i == 0 {
 		p.state, p.incarnation, p.batch, p.firstBatch = h.state, h.incarnation, rec.batch, rec.batch
 	} else {
-		if rec.chain != p.synced || rec.batch != p.batch {
+		if rec.chain != p.syncedCRC || rec.batch != p.batch {
 			// The header tells of batches that are not there: the segment before it ends too early.
-			if p.unread != nil {
-				return 0, p.unread
+			if p.readErr != nil {
+				return 0, p.readErr
 			}
-			return 0, &CorruptError{File: p.segments[i-1].name(), Offset: stopped,
-				Reason: noMore(r.name, rec.batch, p.batch)}
+			return 0, &CorruptError{File: p.segments[i-1].name(), Offset: stopOffset,
+				Reason: endsEarlyReason(r.name, rec.batch, p.batch)}
 		}
-		if !p.state.same(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id {
-			return bad("segment header contradicts the segments before")
+		if !p.state.equal(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id {
+			return corrupt("segment header contradicts the segments before")
 		}
 		p.incarnation = h.incarnation
 	}
-	made := h.size
-	if made == 0 {
-		made = p.early
+	createdSize := h.size
+	if createdSize == 0 {
+		createdSize = p.legacySize
 	}
-	if r.size < made {
-		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, but was created with %d bytes", made)}
+	if r.size < createdSize {
+		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, but was created with %d bytes", createdSize)}
 	}
-	p.segments[i].before, p.segments[i].beforeTerm = h.state.last, h.state.lastTerm
-	p.header, p.synced, p.pending = h, rec.crc, p.pending[:0]
+	p.segments[i].prevIndex, p.segments[i].prevTerm = h.state.last, h.state.lastTerm
+	p.header, p.syncedCRC, p.pending = h, rec.crc, p.pending[:0]
 	next = recordBytes(len(rec.payload))
-	p.body = next
-	if err := p.compare(r, 0); err != nil {
+	p.headerEnd = next
+	if err := p.matchWatermark(r, 0); err != nil {
 		return 0, err
 	}
-	return next, p.tell(r, &rec)
+	return next, p.visitRecord(r, &rec)
 }
 
-// compare looks whether the reading has just come to the place that the reach names. If so, what was read there must be what the reach says. It was a
+// matchWatermark looks whether the reading has just come to the place that the reach names. If so, what was read there must be what the reach says. It was a
 // header or a complete batch, and begins at off.
-func (p *replay) compare(r *reader, off int64) error {
-	k := p.reach
-	if k == nil || r.seq != k.Seq || p.batch != k.Batch {
+func (p *replay) matchWatermark(r *reader, off int64) error {
+	watermark := p.watermark
+	if watermark == nil || r.seq != watermark.Seq || p.batch != watermark.Batch {
 		return nil
 	}
-	if p.synced != k.CRC {
+	if p.syncedCRC != watermark.CRC {
 		return &CorruptError{File: r.name, Offset: off, Other: true, Reason: fmt.Sprintf("batch %d is not the "+
 			"one that this member wrote: the WAL is from another member or another point in time",
-			k.Batch)}
+			watermark.Batch)}
 	}
-	p.reached = true
+	p.watermarkSeen = true
 	return nil
 }
 
-// records replays a segment from off up to where no intact record of it stands.
-func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err error) {
-	chain := p.synced
+// replayRecords replays a segment from off up to where no intact record of it stands.
+func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int64, err error) {
+	chain := p.syncedCRC
 	for {
 		rec, ok, err := r.record(off)
-		if p.unread = nil; err != nil && p.salvages && p.at < len(p.segments)-1 {
-			p.unread, err = err, nil // it may be the unused end: the next header tells
+		if p.readErr = nil; err != nil && p.salvage && p.current < len(p.segments)-1 {
+			p.readErr, err = err, nil // it may be the unused end: the next header tells
 		}
 		if err != nil || !ok {
 			return off, err
@@ -243,7 +243,7 @@ func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err e
 			// A crash does not leave an intact record in the wrong place: whatever stood there was zeroed before anything else was written.
 			return 0, &CorruptError{File: r.name, Offset: off, Reason: fmt.Sprintf("record of batch %d out of order after batch %d", rec.batch, p.batch)}
 		}
-		if err := p.tell(r, &rec); err != nil {
+		if err := p.visitRecord(r, &rec); err != nil {
 			return 0, err
 		}
 		p.pending = append(p.pending, rec)
@@ -253,60 +253,60 @@ func (p *replay) records(r *reader, s *segment, off int64) (stopped int64, err e
 			continue
 		}
 		for i := range p.pending {
-			if broken := p.apply(s, &p.pending[i]); broken != "" {
-				return 0, &CorruptError{File: r.name, Offset: p.pending[i].offset, Reason: broken}
+			if violation := p.apply(s, &p.pending[i]); violation != "" {
+				return 0, &CorruptError{File: r.name, Offset: p.pending[i].offset, Reason: violation}
 			}
 		}
-		began := p.pending[0].offset
+		batchStart := p.pending[0].offset
 		clear(p.pending)
-		p.pending, p.batch, p.synced = p.pending[:0], rec.batch, chain
-		if err := p.compare(r, began); err != nil {
+		p.pending, p.batch, p.syncedCRC = p.pending[:0], rec.batch, chain
+		if err := p.matchWatermark(r, batchStart); err != nil {
 			return 0, err
 		}
-		if err := p.tellEntries(p.state.commit); err != nil {
+		if err := p.emitEntries(p.state.commit); err != nil {
 			return 0, err
 		}
 		if p.fits != nil {
-			if p.unfit = p.fits(p.held); p.unfit != nil {
-				return 0, p.unfit
+			if p.fitsErr = p.fits(p.entryBytes); p.fitsErr != nil {
+				return 0, p.fitsErr
 			}
 		}
 	}
 }
 
 // apply takes in one record of a complete batch, or says what is wrong with it.
-func (p *replay) apply(s *segment, rec *record) (broken string) {
+func (p *replay) apply(s *segment, rec *record) (violation string) {
 	b := rec.payload
 	switch rec.kind {
 	case kindEntry:
 		index, term := order.Uint64(b), order.Uint64(b[8:])
-		if broken = p.state.addEntry(index, term); broken != "" {
-			return broken
+		if violation = p.state.addEntry(index, term); violation != "" {
+			return violation
 		}
-		if index <= p.covered {
-			p.drop(0, true) // it takes the place of all later ones
+		if index <= p.skipThrough {
+			p.dropEntries(0, true) // it takes the place of all later ones
 			break
 		}
-		p.held += int64(len(b) - entryFixedBytes)
+		p.entryBytes += int64(len(b) - entryFixedBytes)
 		keep := 0
 		if len(p.entries) > 0 && index > p.entries[0].GetIndex() {
 			keep = int(index - p.entries[0].GetIndex())
 		}
 		for _, e := range p.entries[keep:] {
-			p.held -= int64(len(e.GetData()))
+			p.entryBytes -= int64(len(e.GetData()))
 		}
-		p.entries = append(p.entries[:keep], p.entry(index, term, raftpb.EntryType(rec.sub), b[entryFixedBytes:]))
+		p.entries = append(p.entries[:keep], p.newEntry(index, term, raftpb.EntryType(rec.sub), b[entryFixedBytes:]))
 	case kindSnapshot:
-		m := &SnapshotMark{Index: order.Uint64(b), Term: order.Uint64(b[8:]), ConfState: b[markFixedBytes:]}
-		if broken = p.state.setMark(m, rec.sub&subReset != 0); broken != "" {
-			return broken
+		m := &SnapshotMark{Index: order.Uint64(b), Term: order.Uint64(b[8:]), ConfState: b[snapshotFixedBytes:]}
+		if violation = p.state.setSnapshot(m, rec.sub&subReset != 0); violation != "" {
+			return violation
 		}
-		if p.told != nil && rec.sub&subReset == 0 {
+		if p.emit != nil && rec.sub&subReset == 0 {
 			break // they are told once the batch is read
 		}
-		p.drop(m.Index, rec.sub&subReset != 0)
+		p.dropEntries(m.Index, rec.sub&subReset != 0)
 	case kindHardState:
-		return p.state.setHard(order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:]))
+		return p.state.setHardState(order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:]))
 	case kindStart:
 		n := order.Uint64(b)
 		if n <= p.incarnation {
@@ -317,23 +317,23 @@ func (p *replay) apply(s *segment, rec *record) (broken string) {
 	return ""
 }
 
-// drop forgets the entries up to index, or all.
-func (p *replay) drop(index uint64, all bool) {
+// dropEntries forgets the entries up to index, or all.
+func (p *replay) dropEntries(index uint64, all bool) {
 	n := 0
 	for n < len(p.entries) && (all || p.entries[n].GetIndex() <= index) {
 		n++
 	}
 	for _, e := range p.entries[:n] {
-		p.held -= int64(len(e.GetData()))
+		p.entryBytes -= int64(len(e.GetData()))
 	}
 	kept := copy(p.entries, p.entries[n:])
 	clear(p.entries[kept:]) // else these entries would keep their read buffers in memory
 	p.entries = p.entries[:kept]
 }
 
-func (p *replay) entry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
+func (p *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
 	if len(p.slab) == 0 {
-		p.slab = make([]slot, 64)
+		p.slab = make([]entrySlot, 64)
 	}
 	s := &p.slab[0]
 	p.slab = p.slab[1:]
@@ -346,94 +346,94 @@ func (p *replay) entry(index, term uint64, kind raftpb.EntryType, data []byte) *
 }
 
 var (
-	markSettledAlone = mark.New("a log ends with the mark of a member at rest")
-	markLaterBatch   = mark.Rare("a start finds damage, with later writes behind it")
+	markEndsWithSettled = mark.New("a log ends with the mark of a member at rest")
+	markLaterBatch      = mark.Rare("a start finds damage, with later writes behind it")
 )
 
-// judgeEnd decides what the end of the last segment is: a clean end, a torn tail, or corruption.
-func (p *replay) judgeEnd(r *reader, stopped int64) error {
-	end, chain := stopped, p.synced
+// checkTail decides what the end of the last segment is: a clean end, a torn tail, or corruption.
+func (p *replay) checkTail(r *reader, stopOffset int64) error {
+	end, chain := stopOffset, p.syncedCRC
 	for i := range p.pending {
 		if p.pending[i].kind != kindSettled {
 			end = p.pending[i].offset
 			break
 		}
-		markSettledAlone.Hit()
+		markEndsWithSettled.Hit()
 		chain = p.pending[i].crc // a Settle mark counts by itself, though the batch that it begins was never written
 	}
-	dirty, later, err := r.tail(stopped, p.batch+1, cmp.Or(p.scan, scanBytes))
+	dirtyEnd, hasLaterBatch, err := r.scanTail(stopOffset, p.batch+1, cmp.Or(p.scanBytes, scanBytesDefault))
 	if err != nil {
 		return err
 	}
-	if later {
+	if hasLaterBatch {
 		markLaterBatch.Hit()
-		return &CorruptError{File: r.name, Offset: stopped, Reason: fmt.Sprintf("no intact record of batch %d, though a later batch follows", p.batch+1)}
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record of batch %d, though a later batch follows", p.batch+1)}
 	}
-	if most := p.tornMost(end); dirty-end > most {
-		return &CorruptError{File: r.name, Offset: stopped, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
-			dirty-end, most)}
+	if maxBytes := p.maxTornBytes(end); dirtyEnd-end > maxBytes {
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
+			dirtyEnd-end, maxBytes)}
 	}
-	p.end, p.chain, p.dirty = end, chain, dirty
+	p.end, p.chain, p.dirtyEnd = end, chain, dirtyEnd
 	return nil
 }
 
-// tornMost is the most bytes that one unfinished write can have left in the last segment, from end on: one batch, and the Settle mark before it.
-func (p *replay) tornMost(end int64) int64 {
+// maxTornBytes is the most bytes that one unfinished write can have left in the last segment, from end on: one batch, and the Settle mark before it.
+func (p *replay) maxTornBytes(end int64) int64 {
 	h := &p.header
 	if h.size == 0 {
 		return math.MaxInt64 // a segment of detcd 0.1.0
 	}
-	most := h.size / largeShare
-	if end == p.body {
-		most = max(most, h.first)
+	maxBytes := h.size / largeBatchDivisor
+	if end == p.headerEnd {
+		maxBytes = max(maxBytes, h.firstBatchBytes)
 	}
-	return most + frameBytes
+	return maxBytes + frameBytes
 }
 
 var (
-	markReachReleased = mark.Rare("what the note of the log's reach names was removed since")
-	markShortOfReach  = mark.New("a start finds a log that ends before it was known to reach")
+	markWatermarkReleased = mark.Rare("what the note of the log's reach names was removed since")
+	markBelowWatermark    = mark.New("a start finds a log that ends before it was known to reach")
 )
 
-// checkReached checks that the log leads as far as the reach says. Reading ended in the last segment, at stopped.
-func (p *replay) checkReached(r *reader, stopped int64) error {
-	k := p.reach
-	if k == nil || p.reached || k.Seq == 0 || len(p.segments) == 0 {
+// checkWatermark checks that the log leads as far as the reach says. Reading ended in the last segment, at stopped.
+func (p *replay) checkWatermark(r *reader, stopOffset int64) error {
+	watermark := p.watermark
+	if watermark == nil || p.watermarkSeen || watermark.Seq == 0 || len(p.segments) == 0 {
 		return nil
 	}
-	if p.segments[0].seq > k.Seq && p.firstBatch >= k.Batch {
-		markReachReleased.Hit()
+	if p.segments[0].seq > watermark.Seq && p.firstBatch >= watermark.Batch {
+		markWatermarkReleased.Hit()
 		return nil // what the reach names has been released since
 	}
-	markShortOfReach.Hit()
-	reached := fileName(k.Seq, p.segments[p.at].newName)
-	if r.seq < k.Seq {
-		return &CorruptError{File: reached, Short: true, Reason: fmt.Sprintf("segment is missing: "+
+	markBelowWatermark.Hit()
+	watermarkSegment := fileName(watermark.Seq, p.segments[p.current].newName)
+	if r.seq < watermark.Seq {
+		return &CorruptError{File: watermarkSegment, Short: true, Reason: fmt.Sprintf("segment is missing: "+
 			"this member's WAL reached batch %d at offset %d of that segment (entry %d), but "+
 			"ends with batch %d in %s",
-			k.Batch, k.Offset, k.Last, p.batch, r.name)}
+			watermark.Batch, watermark.Offset, watermark.Last, p.batch, r.name)}
 	}
-	return &CorruptError{File: r.name, Offset: stopped, Short: true, Reason: fmt.Sprintf("the WAL ends here, "+
+	return &CorruptError{File: r.name, Offset: stopOffset, Short: true, Reason: fmt.Sprintf("the WAL ends here, "+
 		"with batch %d (entry %d), but this member wrote and synced it up to batch %d at offset "+
 		"%d of %s (entry %d): it was truncated or damaged, or is an old copy, or a copy made "+
 		"while the member was running",
-		p.batch, p.state.last, k.Batch, k.Offset, reached, k.Last)}
+		p.batch, p.state.last, watermark.Batch, watermark.Offset, watermarkSegment, watermark.Last)}
 }
 
-// checkBeginning checks that no entries are missing between the snapshot and the first entry.
-func (p *replay) checkBeginning() error {
-	have := p.state.last + 1
+// checkFirstEntry checks that no entries are missing between the snapshot and the first entry.
+func (p *replay) checkFirstEntry() error {
+	firstIndex := p.state.last + 1
 	if len(p.entries) > 0 {
-		have = p.entries[0].GetIndex()
+		firstIndex = p.entries[0].GetIndex()
 	}
-	if have > p.state.mark.Index+1 {
-		return &CorruptError{File: p.segments[0].name(), Reason: fmt.Sprintf("the WAL begins at entry %d, but its snapshot ends at %d", have, p.state.mark.Index)}
+	if firstIndex > p.state.snapshot.Index+1 {
+		return &CorruptError{File: p.segments[0].name(), Reason: fmt.Sprintf("the WAL begins at entry %d, but its snapshot ends at %d", firstIndex, p.state.snapshot.Index)}
 	}
 	return nil
 }
 
-// tell hands a record to the visitor.
-func (p *replay) tell(r *reader, rec *record) error {
+// visitRecord hands a record to the visitor.
+func (p *replay) visitRecord(r *reader, rec *record) error {
 	if p.visit == nil {
 		return nil
 	}

@@ -31,14 +31,14 @@ func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salv
 func SalvageAfter(
 	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
 ) (s Salvaged, err error) {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil && len(segments) == 0 {
 		return Salvaged{Damage: err}, nil
 	}
 	s.Damage = err // a segment is missing behind these
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
-		h, _, ok := peek(d, nil, segments[i].seq)
+		h, _, ok := peekHeader(d, nil, segments[i].seq)
 		if !ok {
 			s.Damage = &CorruptError{File: segments[i].name(), Reason: "no intact segment header"}
 			segments = segments[:i]
@@ -54,23 +54,23 @@ func SalvageAfter(
 	case first < 0:
 		return s, fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
-	var refused error
-	p := &replay{disk: d, segments: segments[first:], most: pastBytes, salvages: true, told: func(e *raftpb.Entry) error {
+	var visitErr error
+	p := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, salvage: true, emit: func(e *raftpb.Entry) error {
 		if e.GetIndex() > after {
-			refused = visit(e)
+			visitErr = visit(e)
 		}
-		return refused
+		return visitErr
 	}}
 	if err = p.run(); err == nil {
 		_ = p.file.Close() // it was only read
 	}
-	if refused != nil {
-		return s, refused
+	if visitErr != nil {
+		return s, visitErr
 	}
 	s.Identity, s.Incarnation, s.Term, s.Commit = p.header.id, p.incarnation, p.state.term, p.state.commit
 	if err != nil {
 		s.Damage = err
 		markSalvagedTail.HitIf(len(p.entries) > 0)
 	}
-	return s, p.tellTail(committed)
+	return s, p.emitUncommitted(committed)
 }

@@ -17,13 +17,13 @@ type Scrubber struct {
 	seq    uint64
 	offset int64
 	// chain is the CRC of the record before, batch the number of the last complete batch, and synced the CRC of its last record.
-	chain, synced uint32
-	batch         uint64
-	// follows: the segment before was read to its end, at stopped of the file named last. The header of the next one says whether that was all of it.
-	follows bool
-	stopped int64
-	last    string
-	chunk   []byte // see reader.scratch
+	chain, syncedCRC uint32
+	batch            uint64
+	// hasPrev: the segment before was read to its end, at stopped of the file named last. The header of the next one says whether that was all of it.
+	hasPrev  bool
+	prevEnd  int64
+	prevName string
+	chunk    []byte // see reader.scratch
 }
 
 // NewScrubber begins a pass over the log's segments. It opens a file only while it reads.
@@ -38,14 +38,14 @@ func (s *Scrubber) Again() { *s = Scrubber{log: s.log, chunk: s.chunk} }
 func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 	for read := int64(0); read < limit; {
 		if oldest := s.log.Spans()[0].seq; s.seq < oldest {
-			s.begin(oldest)
+			s.resetTo(oldest)
 		}
 		if s.seq > end.Seq || s.seq == end.Seq && s.offset >= end.Offset {
 			return true, nil
 		}
-		n, err := s.segment(end, limit-read)
+		n, err := s.scrubSegment(end, limit-read)
 		if err != nil {
-			s.begin(s.seq + 1)
+			s.resetTo(s.seq + 1)
 			return false, err
 		}
 		read += n
@@ -53,60 +53,60 @@ func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 	return false, nil
 }
 
-// begin goes to the beginning of a segment of which nothing is known.
-func (s *Scrubber) begin(seq uint64) { s.seq, s.offset, s.follows = seq, 0, false }
+// resetTo goes to the beginning of a segment of which nothing is known.
+func (s *Scrubber) resetTo(seq uint64) { s.seq, s.offset, s.hasPrev = seq, 0, false }
 
-var markPastScrubbed = mark.Staged("an old segment is removed while it is read to compare its checksums")
+var markScrubRemovedSegment = mark.Staged("an old segment is removed while it is read to compare its checksums")
 
-// segment reads on in one segment, and returns how many bytes it has read.
-func (s *Scrubber) segment(end Reach, limit int64) (read int64, err error) {
-	in, err := openSegment(s.log.disk, s.seq)
+// scrubSegment reads on in one segment, and returns how many bytes it has read.
+func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) {
+	seg, err := openSegment(s.log.disk, s.seq)
 	if errors.Is(err, port.ErrNotExist) && s.log.Spans()[0].seq >= s.seq {
-		markPastScrubbed.Hit()
-		s.begin(s.seq + 1)
+		markScrubRemovedSegment.Hit()
+		s.resetTo(s.seq + 1)
 		return 0, nil
 	}
 	if err != nil {
 		return 0, &CorruptError{File: fileName(s.seq, s.log.Spans()[0].newName), Reason: err.Error()}
 	}
-	defer in.file.Close() // it was opened for reading, so an error of Close loses nothing
-	in.most, in.chunk, in.scratch = max(limit, frameBytes), s.chunk[:0], true
-	defer func() { s.chunk = in.chunk }()
+	defer seg.file.Close() // it was opened for reading, so an error of Close loses nothing
+	seg.readBytes, seg.chunk, seg.reuseChunk = max(limit, frameBytes), s.chunk[:0], true
+	defer func() { s.chunk = seg.chunk }()
 	uncached := limit
 	if s.seq == end.Seq {
 		uncached = min(limit, end.Offset-s.offset) // the writer is about to need what comes behind
 	}
-	port.Uncache(in.file, s.offset, uncached)
+	port.Uncache(seg.file, s.offset, uncached)
 	for from := s.offset; s.offset-from < limit; {
 		if s.seq == end.Seq && s.offset >= end.Offset {
 			break
 		}
-		rec, ok, err := in.record(s.offset)
+		rec, ok, err := seg.record(s.offset)
 		switch {
 		case err != nil:
-			return 0, &CorruptError{File: in.name, Offset: s.offset, Reason: err.Error()}
+			return 0, &CorruptError{File: seg.name, Offset: s.offset, Reason: err.Error()}
 		case s.offset == 0:
-			if err := s.header(in.name, &rec, ok); err != nil {
+			if err := s.checkHeader(seg.name, &rec, ok); err != nil {
 				return 0, err
 			}
 		case !ok && s.seq < end.Seq:
 			read += s.offset - from
-			s.seq, s.offset, s.follows, s.stopped, s.last = s.seq+1, 0, true, s.offset, in.name
+			s.seq, s.offset, s.hasPrev, s.prevEnd, s.prevName = s.seq+1, 0, true, s.offset, seg.name
 			return read, nil
 		case !ok || rec.chain != s.chain || rec.batch != s.batch+1 || rec.kind == kindHeader:
-			return 0, &CorruptError{File: in.name, Offset: s.offset, Reason: fmt.Sprintf("no intact record of batch %d, which was synced", s.batch+1)}
+			return 0, &CorruptError{File: seg.name, Offset: s.offset, Reason: fmt.Sprintf("no intact record of batch %d, which was synced", s.batch+1)}
 		}
 		s.offset, s.chain = s.offset+recordBytes(len(rec.payload)), rec.crc
 		if rec.flags&flagLast != 0 {
-			s.batch, s.synced = rec.batch, rec.crc
+			s.batch, s.syncedCRC = rec.batch, rec.crc
 		}
 		read = s.offset - from
 	}
 	return read, nil
 }
 
-// header checks the first record of a segment. It also tells whether the segment before was whole.
-func (s *Scrubber) header(name string, rec *record, ok bool) error {
+// checkHeader checks the first record of a segment. It also tells whether the segment before was whole.
+func (s *Scrubber) checkHeader(name string, rec *record, ok bool) error {
 	if !ok || rec.kind != kindHeader {
 		return &CorruptError{File: name, Reason: "no intact segment header"}
 	}
@@ -116,10 +116,10 @@ func (s *Scrubber) header(name string, rec *record, ok bool) error {
 		return &CorruptError{File: name, Reason: err.Error()}
 	case reason != "" || h.seq != s.seq || h.id != s.log.id:
 		return &CorruptError{File: name, Reason: reason + " (or of another segment, or another member)"}
-	case s.follows && (rec.chain != s.synced || rec.batch != s.batch):
+	case s.hasPrev && (rec.chain != s.syncedCRC || rec.batch != s.batch):
 		// This segment is in order. So the reading goes on with it the next time: Next begins behind the segment that s.seq names.
 		s.seq--
-		return &CorruptError{File: s.last, Offset: s.stopped, Reason: fmt.Sprintf("no intact record of "+
+		return &CorruptError{File: s.prevName, Offset: s.prevEnd, Reason: fmt.Sprintf("no intact record of "+
 			"batch %d, though %s says that the WAL reached batch %d", s.batch+1, name, rec.batch)}
 	}
 	return nil
@@ -130,18 +130,18 @@ func (s *Scrubber) header(name string, rec *record, ok bool) error {
 func (s *Scrubber) CheckSizes() error {
 	spans := s.log.Spans()
 	for _, span := range slices.Backward(spans[:len(spans)-1]) {
-		in, err := openSegment(s.log.disk, span.seq)
+		seg, err := openSegment(s.log.disk, span.seq)
 		if err == nil {
-			_ = in.file.Close() // nothing was written
+			_ = seg.file.Close() // nothing was written
 		}
 		switch {
-		case span.seq <= s.log.released.Load():
+		case span.seq <= s.log.releasedSeq.Load():
 			return nil
 		case errors.Is(err, port.ErrNotExist):
 			return &CorruptError{File: fileName(span.seq, span.newName),
 				Reason: "the segment was deleted"}
-		case err == nil && in.size < span.Bytes:
-			return &CorruptError{File: in.name, Offset: in.size,
+		case err == nil && seg.size < span.Bytes:
+			return &CorruptError{File: seg.name, Offset: seg.size,
 				Reason: fmt.Sprintf("the segment was truncated: it had %d bytes", span.Bytes)}
 		}
 	}
@@ -151,7 +151,7 @@ func (s *Scrubber) CheckSizes() error {
 // Behind says what comes after a segment that Spans names: before is Span.Before of the next one.
 // last says that there is none yet, and gone that the segment itself was removed. Any goroutine may
 // call it.
-func (l *Log) Behind(file string) (before uint64, last, gone bool) {
+func (l *Log) Behind(file string) (before uint64, last, removed bool) {
 	seq, _, _ := parseName(file) // the segment may have been renamed since
 	spans := l.Spans()
 	for i := range spans {
@@ -172,7 +172,7 @@ func (l *Log) Rotate() error {
 		return l.err
 	}
 	// After a segment that was begun and could not be made, the log is dead. So this looks first whether there is room.
-	if err := l.giveWay(l.segmentBytes.Load()); err != nil {
+	if err := l.freeSpaceFor(l.segmentBytes.Load()); err != nil {
 		return err
 	}
 	temp := tempName(l.seq() + 1)

@@ -13,36 +13,36 @@ import (
 )
 
 const (
-	filePrefix  = "wal-"
-	fileSuffix  = ".seg"
-	oldSuffix   = ".log" // see rename.go
-	tempSuffix  = ".tmp"
-	sizeUnit    = 4096
-	magic       = "detcdWAL"
-	version     = format.Log
-	headerBytes = 120 // payload without the conf state
+	filePrefix   = "wal-"
+	fileSuffix   = ".seg"
+	legacySuffix = ".log" // see rename.go
+	tempSuffix   = ".tmp"
+	sizeUnit     = 4096
+	magic        = "detcdWAL"
+	version      = format.Log
+	headerBytes  = 120 // payload without the conf state
 
-	hasHard = 1
-	hasMark = 2
+	flagHardState = 1
+	flagSnapshot  = 2
 )
 
 // segment is one file of the WAL.
 type segment struct {
 	seq  uint64
 	size int64
-	// before is the last index of the log when the segment began, as its header says. Every entry after it that is still valid is in this
+	// prevIndex is the last index of the log when the segment began, as its header says. Every entry after it that is still valid is in this
 	// segment or in a later one.
-	before uint64
-	// beforeTerm is the term of that index then; 0 where it was not read.
-	beforeTerm uint64
-	// newName says that the file name ends in fileSuffix, not oldSuffix.
+	prevIndex uint64
+	// prevTerm is the term of that index then; 0 where it was not read.
+	prevTerm uint64
+	// newName says that the file name ends in fileSuffix, not legacySuffix.
 	newName bool
 }
 
 func (s *segment) name() string { return fileName(s.seq, s.newName) }
 
 func fileName(seq uint64, newName bool) string {
-	suffix := oldSuffix
+	suffix := legacySuffix
 	if newName {
 		suffix = fileSuffix
 	}
@@ -57,7 +57,7 @@ func parseName(name string) (seq uint64, temp, ok bool) {
 	}
 	hex, ok := strings.CutSuffix(rest, fileSuffix)
 	if !ok {
-		hex, ok = strings.CutSuffix(rest, oldSuffix)
+		hex, ok = strings.CutSuffix(rest, legacySuffix)
 	}
 	if !ok {
 		if hex, ok = strings.CutSuffix(rest, tempSuffix); !ok {
@@ -79,30 +79,30 @@ type header struct {
 	seq         uint64
 	incarnation uint64
 	state       state
-	// size is the file's size in bytes, and first the size of the batch after the header where that is large (see largeShare). Both are 0 in
+	// size is the file's size in bytes, and first the size of the batch after the header where that is large (see largeBatchDivisor). Both are 0 in
 	// segments of detcd 0.1.0, which did not say.
-	size, first int64
+	size, firstBatchBytes int64
 	// newName is that of the segment to create. It is not encoded.
 	newName bool
 }
 
 func (h *header) append(b []byte) []byte {
 	var flags uint32
-	if h.state.hasHard {
-		flags |= hasHard
+	if h.state.hasHardState {
+		flags |= flagHardState
 	}
-	if h.state.hasMark {
-		flags |= hasMark
+	if h.state.hasSnapshot {
+		flags |= flagSnapshot
 	}
 	b = append(b, magic...)
 	b = order.AppendUint32(b, version)
 	b = order.AppendUint32(b, flags)
 	s := &h.state
 	for _, v := range [...]uint64{h.id.Cluster, h.id.Member, h.seq, h.incarnation, s.term, s.vote, s.commit,
-		s.last, s.lastTerm, s.mark.Index, s.mark.Term, uint64(h.size), uint64(h.first)} {
+		s.last, s.lastTerm, s.snapshot.Index, s.snapshot.Term, uint64(h.size), uint64(h.firstBatchBytes)} {
 		b = order.AppendUint64(b, v)
 	}
-	return append(b, s.mark.ConfState...)
+	return append(b, s.snapshot.ConfState...)
 }
 
 // parseHeader returns ErrFormat for another version, and a reason when the payload is none of a header.
@@ -122,35 +122,35 @@ func parseHeader(p []byte) (h header, reason string, err error) {
 		v[i] = order.Uint64(p[16+8*i:])
 	}
 	h.id, h.seq, h.incarnation = Identity{v[0], v[1]}, v[2], v[3]
-	h.size, h.first = int64(v[11]), int64(v[12])
+	h.size, h.firstBatchBytes = int64(v[11]), int64(v[12])
 	s := &h.state
 	s.term, s.vote, s.commit, s.last, s.lastTerm = v[4], v[5], v[6], v[7], v[8]
-	s.hasHard, s.hasMark = flags&hasHard != 0, flags&hasMark != 0
-	s.mark = SnapshotMark{Index: v[9], Term: v[10], ConfState: append([]byte(nil), p[headerBytes:]...)}
+	s.hasHardState, s.hasSnapshot = flags&flagHardState != 0, flags&flagSnapshot != 0
+	s.snapshot = SnapshotMark{Index: v[9], Term: v[10], ConfState: append([]byte(nil), p[headerBytes:]...)}
 	if s.last > 0 {
-		s.runs = []run{{s.last, s.lastTerm}}
+		s.runs = []termRun{{s.last, s.lastTerm}}
 	}
-	if h.size < 0 || h.first < 0 || h.first > h.size {
+	if h.size < 0 || h.firstBatchBytes < 0 || h.firstBatchBytes > h.size {
 		return h, "segment header has invalid sizes", nil
 	}
-	if s.commit > s.last || s.mark.Index > s.last {
+	if s.commit > s.last || s.snapshot.Index > s.last {
 		return h, "segment header whose commit index or snapshot is beyond its last entry", nil
 	}
 	return h, "", nil
 }
 
-// create makes a segment under a temporary name, of the size that its header says, and gives it its own name once header and size are
+// createSegment makes a segment under a temporary name, of the size that its header says, and gives it its own name once header and size are
 // durable. When it returns the name is durable too. Its first record's CRC is returned, and where the next record goes.
-func create(d port.Disk, h *header, chain uint32, batch uint64) (f port.File, crc uint32, next int64, err error) {
-	if f, err = allocate(d, h); err != nil {
+func createSegment(d port.Disk, h *header, chain uint32, batch uint64) (f port.File, crc uint32, next int64, err error) {
+	if f, err = createTemp(d, h); err != nil {
 		return nil, 0, 0, err
 	}
-	crc, next, err = establish(d, f, h, chain, batch)
+	crc, next, err = commitSegment(d, f, h, chain, batch)
 	return f, crc, next, err
 }
 
-// allocate makes the file of a segment under its temporary name.
-func allocate(d port.Disk, h *header) (port.File, error) {
+// createTemp makes the file of a segment under its temporary name.
+func createTemp(d port.Disk, h *header) (port.File, error) {
 	f, err := d.Create(tempName(h.seq), h.size)
 	if err != nil {
 		return nil, fmt.Errorf("wal: create %s: %w", tempName(h.seq), err)
@@ -158,8 +158,8 @@ func allocate(d port.Disk, h *header) (port.File, error) {
 	return f, nil
 }
 
-// establish is the rest of create. It closes the file when it fails.
-func establish(d port.Disk, f port.File, h *header, chain uint32, batch uint64) (crc uint32, next int64, err error) {
+// commitSegment is the rest of create. It closes the file when it fails.
+func commitSegment(d port.Disk, f port.File, h *header, chain uint32, batch uint64) (crc uint32, next int64, err error) {
 	var e encoder
 	e.reset(h.seq, 0, chain, batch)
 	e.begin(kindHeader, 0)
@@ -183,30 +183,30 @@ func establish(d port.Disk, f port.File, h *header, chain uint32, batch uint64) 
 	return crc, int64(len(data)), nil
 }
 
-// A batch that takes more than 1/largeShare of its segment is large. It begins a new segment, whose header tells the size of the batch before
+// A batch that takes more than 1/largeBatchDivisor of its segment is large. It begins a new segment, whose header tells the size of the batch before
 // any of it is written. So there is always a known bound on what a torn write can leave behind.
 // It is no option: a start judges by it what earlier runs have written.
-const largeShare = 4
+const largeBatchDivisor = 4
 
-// earlySegmentBytes is the least size of segments of detcd 0.1.0. Their headers do not tell it.
-const earlySegmentBytes = 64 << 20
+// legacySegmentBytes is the least size of segments of detcd 0.1.0. Their headers do not tell it.
+const legacySegmentBytes = 64 << 20
 
 // rotate goes on in a new segment with room for need bytes of records, under the given incarnation.
-func (l *Log) rotate(need int64, incarnation uint64) error {
+func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state, newName: l.newNames}
 	if len(l.segments) > 0 {
 		h.seq = l.seq() + 1
 	}
-	least := recordBytes(headerBytes+len(h.state.mark.ConfState)) + need
-	if err := l.giveWay(max(l.segmentBytes.Load(), least)); err != nil {
+	minSize := recordBytes(headerBytes+len(h.state.snapshot.ConfState)) + batchSize
+	if err := l.freeSpaceFor(max(l.segmentBytes.Load(), minSize)); err != nil {
 		return err
 	}
-	f, err := l.fit(&h, least, need)
+	f, err := l.allocateSegment(&h, minSize, batchSize)
 	var crc uint32
 	var next int64
 	if err == nil {
 		// A Settle mark at the end of the old segment may never reach the disk, so the new one continues from the batch before it.
-		crc, next, err = establish(l.disk, f, &h, l.synced, l.batch)
+		crc, next, err = commitSegment(l.disk, f, &h, l.syncedCRC, l.batch)
 	}
 	if err != nil {
 		l.err = err
@@ -219,13 +219,13 @@ func (l *Log) rotate(need int64, incarnation uint64) error {
 		}
 	}
 	l.file, l.size, l.offset, l.incarnation = f, h.size, next, incarnation
-	l.chain, l.synced, l.settled, l.syncedEnd = crc, crc, true, next
-	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, before: h.state.last, beforeTerm: h.state.lastTerm,
+	l.chain, l.syncedCRC, l.settled, l.syncedEnd = crc, crc, true, next
+	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, prevIndex: h.state.last, prevTerm: h.state.lastTerm,
 		newName: h.newName})
-	l.total.Add(h.size)
-	l.files.Add(1)
+	l.diskBytes.Add(h.size)
+	l.segmentCount.Add(1)
 	l.publishSpans()
-	l.count(next)
+	l.recordSync(next)
 	return nil
 }
 
@@ -234,34 +234,34 @@ var (
 	markSmallSegment = mark.Staged("the disk has no room for a segment of the usual size")
 )
 
-// fit makes the file of a segment, of the usual size, or larger if the next batch needs it. If the disk has no room for the usual size, this
+// allocateSegment makes the file of a segment, of the usual size, or larger if the next batch needs it. If the disk has no room for the usual size, this
 // segment and those after it are smaller: see diskspace.ShrunkSegment.
-func (l *Log) fit(h *header, least, need int64) (port.File, error) {
+func (l *Log) allocateSegment(h *header, minSize, batchSize int64) (port.File, error) {
 	for {
-		h.size, h.first = roundUp(max(l.segmentBytes.Load(), least)), 0
-		if need > h.size/largeShare {
+		h.size, h.firstBatchBytes = roundUp(max(l.segmentBytes.Load(), minSize)), 0
+		if batchSize > h.size/largeBatchDivisor {
 			markLargeBatch.Hit()
-			h.first = need
+			h.firstBatchBytes = batchSize
 		}
-		f, err := allocate(l.disk, h)
+		f, err := createTemp(l.disk, h)
 		if !errors.Is(err, port.ErrNoSpace) {
 			return f, err
 		}
-		room, e := l.room(tempName(h.seq), h.size, roundUp(least))
-		if e != nil || room == 0 {
+		available, e := l.probeFreeSpace(tempName(h.seq), h.size, roundUp(minSize))
+		if e != nil || available == 0 {
 			return nil, errors.Join(err, e)
 		}
 		markSmallSegment.Hit()
-		l.segmentBytes.Store(diskspace.ShrunkSegment(room, l.leastSegmentBytes))
+		l.segmentBytes.Store(diskspace.ShrunkSegment(available, l.minSegmentBytes))
 	}
 }
 
-// room returns the size of the largest file, smaller than tried and not smaller than least, that the disk has room for; 0: none.
-func (l *Log) room(temp string, tried, least int64) (int64, error) {
+// probeFreeSpace returns the size of the largest file, smaller than tried and not smaller than least, that the disk has room for; 0: none.
+func (l *Log) probeFreeSpace(temp string, failedSize, minSize int64) (int64, error) {
 	if err := l.disk.Remove(temp); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return 0, fmt.Errorf("wal: remove %s: %w", temp, err)
 	}
-	for size := roundUp(tried / 2); size < tried && size >= max(least, l.leastSegmentBytes); tried, size = size, roundUp(size/2) {
+	for size := roundUp(failedSize / 2); size < failedSize && size >= max(minSize, l.minSegmentBytes); failedSize, size = size, roundUp(size/2) {
 		f, err := l.disk.Create(temp, size)
 		if errors.Is(err, port.ErrNoSpace) {
 			continue

@@ -111,10 +111,10 @@ type Log struct {
 	disk        port.Disk
 	id          Identity
 	incarnation uint64
-	// segmentBytes is the size of the segments to come, leastSegmentBytes what it never goes below.
-	segmentBytes      atomic.Int64
-	leastSegmentBytes int64
-	readBytes         int64 // as Options.ReadBytes
+	// segmentBytes is the size of the segments to come, minSegmentBytes what it never goes below.
+	segmentBytes    atomic.Int64
+	minSegmentBytes int64
+	readBytes       int64 // as Options.ReadBytes
 
 	file      port.File // the last segment
 	size      int64     // of file
@@ -123,19 +123,19 @@ type Log struct {
 	segments  []segment // ascending; the last is file's
 	newNames  bool      // see Rename
 
-	state   state
-	enc     encoder
-	batch   uint64 // number of the last complete batch
-	synced  uint32 // CRC of the last record of that batch
-	chain   uint32 // CRC of the record before offset: synced's, or that of the Settle mark behind it
-	settled bool   // a Settle mark stands behind the last batch
-	err     error  // once set, every call returns it
+	state     state
+	enc       encoder
+	batch     uint64 // number of the last complete batch
+	syncedCRC uint32 // CRC of the last record of that batch
+	chain     uint32 // CRC of the record before offset: synced's, or that of the Settle mark behind it
+	settled   bool   // a Settle mark stands behind the last batch
+	err       error  // once set, every call returns it
 
-	written, syncs, total atomic.Int64
-	files                 atomic.Int64
-	spans                 atomic.Pointer[[]Span]
-	// released is the newest segment whose removal has begun.
-	released atomic.Uint64
+	bytesWritten, syncs, diskBytes atomic.Int64
+	segmentCount                   atomic.Int64
+	spans                          atomic.Pointer[[]Span]
+	// releasedSeq is the newest segment whose removal has begun.
+	releasedSeq atomic.Uint64
 }
 
 // Write makes the batches durable. If the machine dies before Write returns, all of them are there afterwards, or none is. Write costs one write
@@ -146,23 +146,23 @@ func (l *Log) Write(batches ...Batch) error {
 	if l.err != nil {
 		return l.err
 	}
-	most := batchBytes(batches)
-	if most == 0 {
+	size := batchBytes(batches)
+	if size == 0 {
 		return nil
 	}
-	if l.offset+most > l.size || most > l.size/largeShare {
-		if err := l.rotate(most, l.incarnation); err != nil {
+	if l.offset+size > l.size || size > l.size/largeBatchDivisor {
+		if err := l.rotate(size, l.incarnation); err != nil {
 			return err
 		}
 	}
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.encode(batches)
-	return l.append()
+	return l.writeAndSync()
 }
 
 var (
-	markLogReplaced = mark.New("a received snapshot takes the place of the whole log")
-	markOldMark     = mark.Staged("a snapshot's mark is passed over, as a later one is in the log")
+	markLogReplaced   = mark.New("a received snapshot takes the place of the whole log")
+	markStaleSnapshot = mark.Staged("a snapshot's mark is passed over, as a later one is in the log")
 )
 
 // encode applies the batches to the state and encodes what changes.
@@ -174,20 +174,20 @@ func (l *Log) encode(batches []Batch) {
 			l.incarnation = b.Incarnation
 			l.enc.start(b.Incarnation)
 		}
-		if m := b.Snapshot; m != nil && l.state.newer(m) {
+		if m := b.Snapshot; m != nil && l.state.isNewer(m) {
 			reset := l.state.contradicts(m)
-			l.must(l.state.setMark(m, reset))
+			l.mustBeValid(l.state.setSnapshot(m, reset))
 			markLogReplaced.HitIf(reset)
 			l.enc.snapshot(m, reset)
 		} else if m != nil {
-			markOldMark.Hit()
+			markStaleSnapshot.Hit()
 		}
 		for _, e := range b.Entries {
-			l.must(l.state.addEntry(e.GetIndex(), e.GetTerm()))
+			l.mustBeValid(l.state.addEntry(e.GetIndex(), e.GetTerm()))
 			l.enc.entry(e)
 		}
 		if h := b.HardState; h != nil {
-			l.must(l.state.setHard(h.GetTerm(), h.GetVote(), h.GetCommit()))
+			l.mustBeValid(l.state.setHardState(h.GetTerm(), h.GetVote(), h.GetCommit()))
 			hard = h
 		}
 	}
@@ -202,14 +202,14 @@ type HardState struct{ Term, Vote, Commit uint64 }
 // HardState returns what the records in the log add up to. It belongs to whoever calls Write.
 func (l *Log) HardState() HardState { return HardState{l.state.term, l.state.vote, l.state.commit} }
 
-func (l *Log) must(broken string) {
-	if broken != "" {
-		panic(fmt.Sprintf("wal: cluster %x member %x was asked to write a batch that breaks raft's rules: %s", l.id.Cluster, l.id.Member, broken))
+func (l *Log) mustBeValid(violation string) {
+	if violation != "" {
+		panic(fmt.Sprintf("wal: cluster %x member %x was asked to write a batch that breaks raft's rules: %s", l.id.Cluster, l.id.Member, violation))
 	}
 }
 
-// append writes and syncs what the encoder holds as one batch.
-func (l *Log) append() error {
+// writeAndSync writes and syncs what the encoder holds as one batch.
+func (l *Log) writeAndSync() error {
 	data, crc := l.enc.finish()
 	if len(data) == 0 {
 		return nil
@@ -222,13 +222,13 @@ func (l *Log) append() error {
 	}
 	l.offset += int64(len(data))
 	l.batch++
-	l.chain, l.synced, l.settled, l.syncedEnd = crc, crc, false, l.offset
-	l.count(int64(len(data)))
+	l.chain, l.syncedCRC, l.settled, l.syncedEnd = crc, crc, false, l.offset
+	l.recordSync(int64(len(data)))
 	return nil
 }
 
-func (l *Log) count(bytes int64) {
-	l.written.Add(bytes)
+func (l *Log) recordSync(bytes int64) {
+	l.bytesWritten.Add(bytes)
 	l.syncs.Add(1)
 }
 
@@ -245,7 +245,7 @@ func (l *Log) Settle() error {
 	// a crash, so is nothing but a batch that was never acknowledged.
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.begin(kindSettled, 0)
-	data, crc := l.enc.unfinished()
+	data, crc := l.enc.finishRecord()
 	if _, err := l.file.WriteAt(data, l.offset); err != nil {
 		return l.fail("write", err)
 	}
@@ -280,7 +280,7 @@ func (l *Log) ReleaseOldest(index uint64) (more bool, err error) {
 	return l.removable(index), nil
 }
 
-var markRoomMade = mark.New("the log gives up what followers may want, for want of room on the disk")
+var markHistoryEvicted = mark.New("the log gives up what followers may want, for want of room on the disk")
 
 // MakeRoom removes history, oldest first, until the disk has that many bytes of room or there is no history left. History is what only other
 // members may want; what this member needs comes first. A disk that can't say how much room it has counts as one with enough.
@@ -289,11 +289,11 @@ func (l *Log) MakeRoom(bytes int64) error {
 		return l.err
 	}
 	for l.removable(math.MaxUint64) {
-		room, err := l.disk.Room()
-		if err != nil || diskspace.Enough(room, bytes) {
+		available, err := l.disk.Room()
+		if err != nil || diskspace.Enough(available, bytes) {
 			return nil
 		}
-		markRoomMade.Hit()
+		markHistoryEvicted.Hit()
 		if err := l.removeOldest(); err != nil {
 			return err
 		}
@@ -301,17 +301,17 @@ func (l *Log) MakeRoom(bytes int64) error {
 	return nil
 }
 
-// giveWay makes room for a new segment.
-func (l *Log) giveWay(size int64) error { return l.MakeRoom(diskspace.FreeForSegment(size)) }
+// freeSpaceFor makes room for a new segment.
+func (l *Log) freeSpaceFor(size int64) error { return l.MakeRoom(diskspace.FreeForSegment(size)) }
 
 // removable says whether the oldest segment can go: it holds no entry after index, and a restart does not need it.
 func (l *Log) removable(index uint64) bool {
-	return len(l.segments) > 1 && l.Spans()[1].Before <= min(index, l.state.mark.Index)
+	return len(l.segments) > 1 && l.Spans()[1].Before <= min(index, l.state.snapshot.Index)
 }
 
 func (l *Log) removeOldest() error {
 	s := l.segments[0]
-	l.released.Store(s.seq)
+	l.releasedSeq.Store(s.seq)
 	if err := l.disk.Remove(s.name()); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return l.fail("remove "+s.name(), err)
 	}
@@ -321,8 +321,8 @@ func (l *Log) removeOldest() error {
 		return l.fail("sync directory", err)
 	}
 	l.segments = l.segments[1:]
-	l.total.Add(-s.size)
-	l.files.Add(-1)
+	l.diskBytes.Add(-s.size)
+	l.segmentCount.Add(-1)
 	l.publishSpans()
 	return nil
 }
@@ -342,30 +342,30 @@ func (l *Log) Close() error {
 
 // Reach says how far the log is durable: up to the end of the last Write, or of Open.
 func (l *Log) Reach() Reach {
-	return Reach{Identity: l.id, Incarnation: l.incarnation, Seq: l.seq(), Offset: l.syncedEnd, Batch: l.batch, CRC: l.synced,
-		Last: l.state.last, Commit: l.state.commit, Snapshot: l.state.mark.Index}
+	return Reach{Identity: l.id, Incarnation: l.incarnation, Seq: l.seq(), Offset: l.syncedEnd, Batch: l.batch, CRC: l.syncedCRC,
+		Last: l.state.last, Commit: l.state.commit, Snapshot: l.state.snapshot.Index}
 }
 
 // SegmentBytes is the size of segments to come, less than was asked for where the disk has no room. Any goroutine may call it.
 func (l *Log) SegmentBytes() int64 { return l.segmentBytes.Load() }
 
 // BytesWritten counts the bytes made durable since Open. Any goroutine may call it.
-func (l *Log) BytesWritten() int64 { return l.written.Load() }
+func (l *Log) BytesWritten() int64 { return l.bytesWritten.Load() }
 
 // Syncs counts the batches synced since Open. Any goroutine may call it.
 func (l *Log) Syncs() int64 { return l.syncs.Load() }
 
 // DiskBytes is the size in bytes of all segment files, preallocated space included. Any goroutine may call it.
-func (l *Log) DiskBytes() int64 { return l.total.Load() }
+func (l *Log) DiskBytes() int64 { return l.diskBytes.Load() }
 
 // Segments is the number of segment files. Any goroutine may call it.
-func (l *Log) Segments() int { return int(l.files.Load()) }
+func (l *Log) Segments() int { return int(l.segmentCount.Load()) }
 
 func (l *Log) seq() uint64 { return l.segments[len(l.segments)-1].seq }
 
 func (l *Log) name() string { return l.segments[len(l.segments)-1].name() }
 
-func (l *Log) fail(what string, err error) error {
-	l.err = fmt.Errorf("wal: %s: %w", what, err)
+func (l *Log) fail(op string, err error) error {
+	l.err = fmt.Errorf("wal: %s: %w", op, err)
 	return l.err
 }

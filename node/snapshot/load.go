@@ -13,7 +13,7 @@ import (
 
 var markSnapshotMissing = mark.Rare("the snapshot is missing from which the log goes on")
 
-// OpenMarked is Open for a snapshot that the log goes on from: without it the log is no good.
+// OpenMarked is like Open, for a snapshot that the WAL depends on. A missing file is corruption.
 func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	r, err := Open(d, index, term)
 	if errors.Is(err, port.ErrNotExist) {
@@ -23,8 +23,8 @@ func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	return r, err
 }
 
-// LoadWith reads a snapshot file back into a state machine, which may have values outside. It
-// returns the size of the file, too. known is the newest format version that is read. It blocks.
+// LoadWith restores a state machine from a snapshot file, which may reference value files. It also
+// returns the file size. maxVersion is the newest accepted format version. It blocks.
 func LoadWith(d port.Disk, mark wal.SnapshotMark, maxVersion format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
 	r, err := OpenMarked(d, mark.Index, mark.Term)
 	if err != nil {
@@ -44,8 +44,7 @@ func LoadWith(d port.Disk, mark wal.SnapshotMark, maxVersion format.Version, o s
 	return machine, r.Size(), nil
 }
 
-// Holds returns an error unless a machine has the state of the entry that a snapshot is said to be
-// of.
+// Holds returns an error unless the machine's applied index and term match mark.
 func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	if index, term := machine.Applied(); index != mark.Index || term != mark.Term {
 		return fmt.Errorf("%w: the snapshot of entry %d (term %d) holds the state at entry %d (term %d)", wal.ErrCorrupt, mark.Index, mark.Term, index, term)
@@ -53,8 +52,7 @@ func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	return nil
 }
 
-// Files reads a snapshot file, and returns the numbers of the files of values that it names. It
-// blocks.
+// Files returns the numbers of the value files that a snapshot references. It blocks.
 func Files(d port.Disk, index, term uint64, maxVersion format.Version) ([]uint32, error) {
 	r, err := Open(d, index, term)
 	if err != nil {

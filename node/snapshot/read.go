@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Reader reads a snapshot's content. It checks each block before it hands any of it out, and the whole before it returns io.EOF. So the content
-// is good only if reading has ended in io.EOF.
+// Reader reads a snapshot's content. It verifies each block before returning any of it, and the
+// whole file before returning io.EOF. So the content is valid only if reading ends with io.EOF.
 type Reader struct {
 	file         port.File
 	name         string
@@ -20,7 +20,7 @@ type Reader struct {
 	mark         wal.SnapshotMark
 	crc          checksummer
 	block        []byte // buffer
-	unread       []byte // of the current block, not handed out yet
+	unread       []byte // rest of the current block
 	number       uint64 // of the next block
 	offset       int64  // of the next block
 	contentBytes uint64
@@ -28,8 +28,8 @@ type Reader struct {
 	err          error
 }
 
-// Open opens the snapshot of an index and term and reads its header. It returns port.ErrNotExist when there is none, a
-// wal.CorruptError, ErrFormat, or an I/O error.
+// Open opens the snapshot at an index and term, and reads its header. It fails with
+// port.ErrNotExist, a wal.CorruptError, ErrFormat or an I/O error.
 func Open(d port.Disk, index, term uint64) (*Reader, error) {
 	name := Name(index, term)
 	f, err := d.Open(name)
@@ -38,7 +38,7 @@ func Open(d port.Disk, index, term uint64) (*Reader, error) {
 	}
 	r := &Reader{file: f, name: name, crc: newChecksummer(index, term)}
 	if err := r.readHeader(index, term); err != nil {
-		_ = f.Close() // the first error is the one that matters
+		_ = f.Close() // keep the first error
 		return nil, err
 	}
 	return r, nil
@@ -66,26 +66,26 @@ func (r *Reader) readHeader(index, term uint64) (err error) {
 	return nil
 }
 
-// Identity says whose snapshot it is: the member that wrote the file.
+// Identity returns the member that wrote the file.
 func (r *Reader) Identity() wal.Identity { return r.id }
 
-// Mark returns the raft position and the configuration that the snapshot stands for.
+// Mark returns the snapshot's Raft index, term and configuration.
 func (r *Reader) Mark() wal.SnapshotMark { return r.mark }
 
-// Size is the size of the file in bytes, a little more than that of the content.
+// Size returns the file size, which slightly exceeds the content size.
 func (r *Reader) Size() int64 { return r.size }
 
-// Sum tells snapshots of the same name apart. It is the trailer's payload, which has the content's
-// size and checksum.
+// Sum distinguishes snapshots of the same name. It is the trailer's payload, which has the
+// content's size and checksum.
 type Sum [trailerBytes]byte
 
-// Sum reads the end of the file. It checks nothing.
+// Sum reads the trailer without verifying it.
 func (r *Reader) Sum() (sum Sum, err error) {
 	err = r.readFull(sum[:], r.size-trailerBytes) // the header alone is longer
 	return sum, err
 }
 
-// Read is io.Reader's. It fails with a wal.CorruptError at the first block that is not what was written.
+// Read implements io.Reader. It fails with a wal.CorruptError at the first damaged block.
 func (r *Reader) Read(p []byte) (int, error) {
 	for len(r.unread) == 0 && r.err == nil {
 		r.err = r.advance()
@@ -98,7 +98,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// advance reads the next block; io.EOF after a good trailer.
+// advance reads the next block. It returns io.EOF after a valid trailer.
 func (r *Reader) advance() error {
 	at, blocks := r.offset, r.number-1
 	p, kind, err := r.readBlock(maxContentBytes)
@@ -120,7 +120,8 @@ func (r *Reader) advance() error {
 	return io.EOF
 }
 
-// readBlock reads and checks one block with a payload of at most limit bytes. The payload is valid until the next call.
+// readBlock reads and verifies one block with at most limit bytes of payload. The payload is valid
+// until the next call.
 func (r *Reader) readBlock(limit int) (payload []byte, kind uint32, err error) {
 	if r.size-r.offset < frameBytes {
 		return nil, 0, corrupt(r.name, r.offset, "the file is truncated")

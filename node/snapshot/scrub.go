@@ -8,21 +8,23 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Scrubber reads a snapshot file, a little at a time, and compares all checksums. Nobody else reads it before the member's next start. It is for one caller at a time.
+// Scrubber incrementally verifies the checksums of a snapshot file, which is otherwise not read
+// until the next startup. It is not safe for concurrent use.
 type Scrubber struct {
 	disk        port.Disk
 	index, term uint64
-	reader      *Reader            // nil: nothing was read yet
-	block       []byte             // the memory of the reader before
-	trailer     [trailerBytes]byte // of the file that the reader has begun with
+	reader      *Reader            // nil before the first read
+	block       []byte             // the previous reader's buffer
+	trailer     [trailerBytes]byte // of the file that reader started on
 }
 
-// NewScrubber begins with the snapshot of an index and term. It opens the file only while it reads.
+// NewScrubber returns a scrubber for the snapshot at an index and term. It opens the file only
+// while it reads.
 func NewScrubber(d port.Disk, index, term uint64) *Scrubber {
 	return &Scrubber{disk: d, index: index, term: term}
 }
 
-// Again begins with another snapshot, and the memory of this one.
+// Again starts on another snapshot, and reuses the buffer.
 func (s *Scrubber) Again(index, term uint64) {
 	if s.reader != nil {
 		s.block = s.reader.block
@@ -30,8 +32,8 @@ func (s *Scrubber) Again(index, term uint64) {
 	s.index, s.term, s.reader = index, term, nil
 }
 
-// Next reads on for about limit bytes. done says that all has been read, or that the file is not there any more. Where something is not as it was written, or can't be read, Next
-// returns a wal.CorruptError that names the place.
+// Next verifies about limit more bytes. done reports that the file is fully read, or no longer
+// exists. Next returns a wal.CorruptError with the position of damaged or unreadable data.
 func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	name := Name(s.index, s.term)
 	f, err := s.disk.Open(name)
@@ -41,8 +43,8 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	if err != nil {
 		return true, corrupt(name, 0, err.Error())
 	}
-	defer f.Close()                                    // it was opened for reading, so an error of Close loses nothing
-	if trailer := trailerOf(f); trailer != s.trailer { // the snapshot was written anew in its place
+	defer f.Close()                                    // read-only, so a Close error is harmless
+	if trailer := trailerOf(f); trailer != s.trailer { // the file was replaced
 		s.Again(s.index, s.term)
 		s.trailer = trailer
 	}
@@ -67,8 +69,8 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	return false, nil
 }
 
-// trailerOf returns the last bytes of a file, which tell it from others of its name. What can't be
-// read there is found when its turn comes.
+// trailerOf returns a file's last bytes, which distinguish it from others of the same name. It
+// ignores errors, which the scrub finds later.
 func trailerOf(f port.File) (last [trailerBytes]byte) {
 	if size, err := f.Size(); err == nil && size >= trailerBytes {
 		_, _ = f.ReadAt(last[:], size-trailerBytes)
@@ -76,7 +78,7 @@ func trailerOf(f port.File) (last [trailerBytes]byte) {
 	return last
 }
 
-// asCorruptError makes any error of reading a CorruptError.
+// asCorruptError converts any read error into a CorruptError.
 func asCorruptError(r *Reader, err error) error {
 	if errors.Is(err, wal.ErrCorrupt) {
 		return err

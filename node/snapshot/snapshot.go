@@ -1,14 +1,14 @@
-// Package snapshot keeps snapshot files. A snapshot file is a stream of bytes and the raft position
-// that it stands for; each block has a checksum. The caller decides when to take a snapshot, and
-// which to keep. Only load.go knows what the bytes mean: they are a state machine's.
+// Package snapshot reads and writes snapshot files. A file holds a byte stream in checksummed
+// blocks, and its Raft position. The caller decides when to take a snapshot, and which to keep.
+// Only load.go interprets the bytes, as a state machine.
 //
-// Concurrency: this is plain sequential code that blocks on its Disk. It is for one caller at a time.
+// Concurrency: the code is sequential, and blocks on its Disk. It has one caller at a time.
 //
 // # Format
 //
-// A file is called snap-<index>-<term>.snap, both as 16 hex digits. It is written under a temporary name, synced and renamed, and the directory is
-// synced. So a file with its final name is complete, and anything wrong in it is corruption. It is a sequence of blocks, all numbers
-// little-endian:
+// A file is named snap-<index>-<term>.snap, both as 16 hex digits. It is written under a temporary
+// name, synced and renamed, and the directory is synced. So a file with its final name is complete,
+// and any error in it is corruption. It is a sequence of blocks. All numbers are little-endian:
 //
 //	 0     4        8      12     16       24
 //	+-----+--------+------+------+--------+---------+
@@ -16,13 +16,16 @@
 //	+-----+--------+------+------+--------+---------+
 //	  u32   u32      u32    u32    u64      length
 //
-//	CRC     CRC-32C of the snapshot's index and term (u64 each) and all that follows the CRC: so a block of another snapshot does not pass
+//	CRC     CRC-32C of the snapshot's index and term (u64 each) and all bytes after the CRC,
+//	        so a block of another snapshot is rejected
 //	number  0 for the header, then counting up
 //
 //	kind       payload
-//	1 header   "detcdSNP", version u32, zero u32, cluster u64, member u64, index u64, term u64, conf state
-//	2 content  a piece of the stream, 1 byte to 256 KiB
-//	3 trailer  content blocks u64, content bytes u64, CRC-32C of the content blocks' CRCs (u32 each) u32; nothing follows
+//	1 header   "detcdSNP", version u32, zero u32, cluster u64, member u64, index u64, term u64,
+//	           conf state
+//	2 content  a part of the stream, 1 byte to 256 KiB
+//	3 trailer  content blocks u64, content bytes u64, CRC-32C of the content blocks' CRCs
+//	           (u32 each) u32; nothing follows
 package snapshot
 
 import (
@@ -44,20 +47,20 @@ const (
 	filePrefix      = "snap-"
 	fileSuffix      = ".snap"
 	tempSuffix      = ".tmp"
-	partSuffix      = ".part" // of what earlier builds were receiving
+	partSuffix      = ".part" // snapshots that earlier builds were receiving
 	magic           = "detcdSNP"
 	version         = format.Snapshot
 	frameBytes      = 24
 	headerBytes     = 48 // payload without the conf state
 	trailerBytes    = 20
-	maxContentBytes = 256 << 10 // most in one block, whoever wrote it
+	maxContentBytes = 256 << 10 // per block, for any writer
 
 	kindHeader  = 1
 	kindContent = 2
 	kindTrailer = 3
 )
 
-// maxHeaderBytes bounds a header's payload, so that a damaged length can't ask for much memory.
+// maxHeaderBytes bounds a header's payload, so a damaged length cannot cause a huge allocation.
 const maxHeaderBytes = headerBytes + 1<<20
 
 var (
@@ -65,7 +68,7 @@ var (
 	order      = binary.LittleEndian
 )
 
-// ErrFormat is returned for a snapshot file whose format version this software does not know.
+// ErrFormat is returned for a snapshot file with an unknown format version.
 var ErrFormat = errors.New("snapshot: unknown format version")
 
 // Info names one complete snapshot file.
@@ -98,7 +101,7 @@ func parseName(name string) (index, term uint64, ok bool) {
 	return index, term, name == Name(index, term)
 }
 
-// List returns the complete snapshots, oldest first. It reads none: whether one is intact shows when it is read.
+// List returns the complete snapshots, oldest first. It does not read or verify them.
 func List(d port.Disk) ([]Info, error) {
 	names, err := d.List()
 	if err != nil {
@@ -128,8 +131,8 @@ func isUnfinished(name string) bool {
 		(strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, partSuffix))
 }
 
-// Unfinished is what the snapshots take that are being written or received. What can't be read, or
-// goes meanwhile, takes nothing.
+// Unfinished returns the size of the snapshots being written or received. Unreadable or vanished
+// files count as empty.
 func Unfinished(d port.Disk) (bytes int64) {
 	names, _ := d.List()
 	for _, name := range names {
@@ -158,9 +161,8 @@ func sizeOf(d port.Disk, name string) (int64, error) {
 
 var markLeftover = mark.Rare("a start removes a snapshot that was not finished")
 
-// RemoveOthers removes all snapshots but those to keep, of which it compares Index and Term. It
-// also removes what an interrupted Write has left. None may be under way. When it returns, the
-// removals are durable.
+// RemoveOthers durably removes all snapshots except those in keep, compared by Index and Term. It
+// also removes the leftovers of an interrupted Write, so no Write may be in progress.
 func RemoveOthers(d port.Disk, keep ...Info) error {
 	names, err := d.List()
 	if err != nil {
@@ -191,8 +193,7 @@ func RemoveOthers(d port.Disk, keep ...Info) error {
 	return nil
 }
 
-// RemoveOlder removes the complete snapshots of entries before index, and nothing else. When it
-// returns, the removals are durable.
+// RemoveOlder durably removes the complete snapshots before index, and nothing else.
 func RemoveOlder(d port.Disk, index uint64) error {
 	infos, err := List(d)
 	if err != nil {
@@ -220,7 +221,7 @@ func newChecksummer(index, term uint64) checksummer {
 	return checksummer{crc32.Checksum(order.AppendUint64(b, term), castagnoli)}
 }
 
-// checksum returns the CRC of a block, whose own CRC field is left out.
+// checksum returns the CRC of a block, excluding its CRC field.
 func (c checksummer) checksum(block []byte) uint32 {
 	return crc32.Update(c.salt, castagnoli, block[4:])
 }

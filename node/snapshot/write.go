@@ -12,22 +12,22 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Options say how a snapshot file is written. They change nothing for who reads it. Zero means the default.
+// Options tune the writing of a snapshot file, and do not affect readers. Zero means the default.
 type Options struct {
-	// BlockBytes is how much content a full block holds (default and most 256 KiB).
+	// BlockBytes is the content size of a full block (default and maximum 256 KiB).
 	BlockBytes int
-	// SyncBytes is how much is written between two syncs (default 1 MiB). A sync of the log on the same disk waits for that much: with 16 MiB it took up to 60 ms.
+	// SyncBytes is the amount written between fsyncs (default 1 MiB). A WAL fsync on the same disk
+	// waits for that much: up to 60 ms with 16 MiB.
 	SyncBytes int
-	// Expected is about how large the file will be. It saves copies as the first block grows.
+	// Expected is the estimated file size. It saves copies as the first block grows.
 	Expected int64
 }
 
 const defaultSyncBytes = 1 << 20
 
-// Write makes a snapshot file from all that content yields, and returns the file's size in bytes.
-// When it returns without an error the snapshot is durable; it replaces one of the same index and
-// term. After an error there is no such snapshot, or still the old one. If the sync of the
-// directory has failed, it may also be the new one.
+// Write writes content to a snapshot file, and returns the file size. On success the snapshot is
+// durable, and replaces any with the same index and term. After an error there is no such snapshot,
+// or still the old one. If the directory's fsync failed, it may also be the new one.
 func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reader, o Options) (size int64, err error) {
 	w := NewWriter(d, id, mark, content, o)
 	for size == 0 && err == nil {
@@ -36,7 +36,7 @@ func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reade
 	return size, err
 }
 
-// stepBlocks is how many blocks one step writes: 4 MiB by default.
+// stepBlocks is the number of blocks per step: 4 MiB by default.
 const stepBlocks = 16
 
 // Writer is Write in bounded steps, so that its goroutine can do other work between them.
@@ -90,7 +90,7 @@ func (w *Writer) Abort() error {
 	return t.abort()
 }
 
-// publish durably gives a finished draft its name, and returns its size.
+// publish durably renames a finished file, and returns its size.
 func (t *tempFile) publish(mark wal.SnapshotMark) (int64, error) {
 	if err := t.disk.Rename(t.name, Name(mark.Index, mark.Term)); err != nil {
 		return 0, fmt.Errorf("snapshot: rename %s: %w", t.name, err)
@@ -101,18 +101,18 @@ func (t *tempFile) publish(mark wal.SnapshotMark) (int64, error) {
 	return t.offset, nil
 }
 
-// tempFile is a snapshot that is being written, under its temporary name.
+// tempFile is a snapshot being written under its temporary name.
 type tempFile struct {
 	disk           port.Disk
 	file           port.File
-	fullBlockBytes int   // size of a full block, its frame included
-	syncBytes      int64 // bytes between two syncs
+	fullBlockBytes int   // including the frame
+	syncBytes      int64 // bytes between fsyncs
 	name           string
 	crc            checksummer
 	block          []byte // frame and payload of the content block being filled
 	number         uint64 // of the next block
 	offset         int64  // of the next block
-	synced         int64  // up to here the file was synced
+	synced         int64  // the file is synced up to this offset
 	contentBytes   uint64 // content in written blocks
 	crcs           uint32 // CRC over their CRCs
 }
@@ -129,7 +129,8 @@ func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) 
 	t := &tempFile{disk: d, name: Name(mark.Index, mark.Term) + tempSuffix, crc: newChecksummer(mark.Index, mark.Term)}
 	t.fullBlockBytes, t.syncBytes = frameBytes+cmp.Or(o.BlockBytes, maxContentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
 	var err error
-	if t.file, err = d.Create(t.name, 0); errors.Is(err, port.ErrExist) { // left by a crash, or given up
+	// left by a crash or an abandoned write
+	if t.file, err = d.Create(t.name, 0); errors.Is(err, port.ErrExist) {
 		markTempExists.Hit()
 		if err = d.Remove(t.name); err == nil {
 			t.file, err = d.Create(t.name, 0)
@@ -153,17 +154,17 @@ func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) 
 	return t, nil
 }
 
-// blockSlackBytes is how much more than is expected the first block has room for at first.
+// blockSlackBytes is the first block's initial capacity beyond the expected size.
 const blockSlackBytes = 4 << 10
 
-// growBlock gives the block being filled room for more, up to a whole block.
+// growBlock grows a full block buffer, up to fullBlockBytes.
 func (t *tempFile) growBlock() {
 	if len(t.block) == cap(t.block) {
 		t.block = append(make([]byte, 0, min(4*cap(t.block), t.fullBlockBytes)), t.block...)
 	}
 }
 
-// readFrom reads the content of one step straight into the blocks. It returns io.EOF at its end.
+// readFrom reads one step's content directly into the blocks. It returns io.EOF at the end.
 func (t *tempFile) readFrom(content io.Reader) error {
 	end := t.number + stepBlocks
 	for emptyReads := 0; t.number < end; {
@@ -223,7 +224,7 @@ func (t *tempFile) sync() error {
 	return nil
 }
 
-// finish writes what is left and the trailer, syncs and closes.
+// finish writes the remaining content and the trailer, syncs and closes.
 func (t *tempFile) finish() error {
 	if len(t.block) > frameBytes {
 		if err := t.flush(kindContent); err != nil {
@@ -247,7 +248,7 @@ func (t *tempFile) finish() error {
 	return nil
 }
 
-// abort gives the snapshot up and removes its temporary file.
+// abort closes and removes the temporary file.
 func (t *tempFile) abort() error {
 	var err error
 	if t.file != nil {

@@ -15,62 +15,67 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Follower is what a Receiver asks of the member that it receives for.
+// Follower is a Receiver's interface to its member.
 type Follower interface {
-	// Now is the time of this turn.
+	// Now returns the time of the current turn.
 	Now() port.Instant
-	// Send is port.Network's.
+	// Send is port.Network.Send.
 	Send(to port.MemberID, class port.Class, payload []byte)
-	// Judge says what to do with a snapshot that a leader offers. An error is that of a message which makes no sense.
+	// Judge decides whether to accept a snapshot that a leader offers. It returns an error for an
+	// invalid message.
 	Judge(o *Offer) (Verdict, error)
-	// Busy says whether an own snapshot is being written. Then the offer waits: see Receiver.Resume.
+	// Busy reports whether a local snapshot is being written. An offer then waits; see
+	// Receiver.Resume.
 	Busy() bool
-	// Begin returns what stores the snapshot of an offer that is taken. It does not block.
+	// Begin returns the Intake that stores an accepted snapshot. It does not block.
 	Begin(o *Offer) Intake
-	// NoRoom is told of an intake that was given up, as the disk had no room for it.
+	// NoRoom is called for an intake that was abandoned for lack of disk space.
 	NoRoom(of Intake)
-	// Arrived is told of a snapshot that is durable on the disk. The member calls settled once what
-	// it has made of the snapshot is durable, too: there says whether it has come as far. Only then
-	// is the leader told, and another snapshot taken.
+	// Arrived is called once a snapshot is durable. The member calls settled once the snapshot's
+	// effect is durable too, with whether it has reached that state. Only then is the leader
+	// acknowledged, and another snapshot accepted.
 	Arrived(o *Offer, a *Arrived, settled func(delivered bool))
-	// Failed says whether the member has ended. Work of a lane that is done later changes nothing then.
+	// Failed reports whether the member has stopped. Lane work that completes afterwards has no
+	// effect.
 	Failed() bool
-	// Fail ends the member: its disk failed.
+	// Fail stops the member after a disk failure.
 	Fail(err error)
 }
 
-// Intake stores one snapshot as it comes. It is called in the lane, and blocks. It may be given up
-// at any time, and is not told: the member removes what it has left. After port.ErrNoSpace or
-// ErrNoMemory the snapshot is taken again later. Any other error ends the member.
+// Intake is the sink that stores one incoming snapshot. It runs on the lane, and blocks. It may be
+// abandoned at any time without notice; the member removes its leftovers. After port.ErrNoSpace or
+// ErrNoMemory the transfer is retried later. Any other error stops the member.
 type Intake interface {
-	// Write takes the next piece of the state, and keeps no reference to it.
+	// Write consumes the next part of the state, and does not retain it.
 	io.Writer
-	// Finish is called after the last piece. When it returns, the snapshot is durable.
+	// Finish is called after the last Write. When it returns, the snapshot is durable.
 	Finish() (*Arrived, error)
 }
 
 // ErrNoMemory is returned by an Intake whose state does not fit into memory beside the member's.
 var ErrNoMemory = errors.New("not enough memory")
 
-// Offer is a snapshot that a leader offers, as its first chunk tells.
+// Offer describes a snapshot that a leader offers in its first chunk.
 type Offer struct {
 	From    port.MemberID
 	Message *raftpb.Message // a MsgSnap, whose snapshot holds no data
 	Mark    wal.SnapshotMark
-	// Filed says that its values may go to files, whatever format version the state has.
+	// Filed reports that the values may be stored in value files, whatever the state's format
+	// version.
 	Filed bool
 }
 
-// Verdict is what a member says of an offer.
+// Verdict is a member's decision on an offer.
 type Verdict uint8
 
 // Verdicts.
 const (
-	// Take it.
+	// Take accepts the snapshot.
 	Take Verdict = iota
-	// Needless: the member has that state, or a newer one. The leader is told that it is complete.
+	// Needless means that the member has that state or a newer one. The transfer is acknowledged as
+	// complete.
 	Needless
-	// Stale: it is of a former leader, or cannot be judged yet. No answer.
+	// Stale means that the offer is from a former leader, or cannot be decided yet. No ack is sent.
 	Stale
 )
 
@@ -78,28 +83,29 @@ const (
 type Arrived struct {
 	Mark    wal.SnapshotMark
 	Machine *statemachine.Machine
-	Bytes   int64    // of the file
-	Files   []uint32 // of values, which it names
+	Bytes   int64    // file size
+	Files   []uint32 // referenced value files
 }
 
-// Receiver receives a snapshot from a leader, one at a time.
+// Receiver receives snapshots from a leader, one at a time.
 type Receiver struct {
 	follower Follower
 	options  ReceiverOptions
 	incoming *incoming
-	// postponed is the first chunk of a stream that waits until an own snapshot is written; nil: none.
+	// postponed is the first chunk of a stream that must wait (see mustWait), or nil.
 	postponed *postponedOffer
-	// backoffUntil is when a snapshot is taken again after one was put off. Until then offers are
+	// backoffUntil is the end of the backoff after a failed receive. Until then offers are
 	// postponed.
 	backoffUntil port.Instant
-	// lastCompleted is the stream that was received last. What comes late of it, as when the answer was lost, is answered as its last chunk was.
+	// lastCompleted is the last stream received. Its late chunks, as after a lost ack, are
+	// acknowledged as complete.
 	lastCompleted struct {
 		from   port.MemberID
 		stream uint64
 	}
 }
 
-// ReceiverOptions are what a Receiver is told about its member.
+// ReceiverOptions configures a Receiver.
 type ReceiverOptions struct {
 	Member       port.MemberID
 	TickInterval time.Duration // of the member's ticks
@@ -115,28 +121,28 @@ type postponedOffer struct {
 type incoming struct {
 	*Offer
 	stream uint64
-	// next is the chunk wanted; written counts those that the intake has. waiting came while others
-	// were being written.
+	// next is the expected sequence number, and written counts the chunks that the intake has.
+	// queued holds chunks that arrived during a write.
 	next, written uint32
 	queued        [][]byte
 	writing       bool
-	receivedLast  bool // the last chunk is here
+	receivedLast  bool
 	lastProgress  port.Instant
-	intake        Intake        // touched by the lane only
-	decompressor  *decompressor // likewise; nil: the chunks hold the state as it is
+	intake        Intake        // used only on the lane
+	decompressor  *decompressor // likewise; nil for an uncompressed stream
 	err           error         // set by the lane
 }
 
-// NewReceiver makes a receiver.
+// NewReceiver returns a Receiver.
 func NewReceiver(follower Follower, options ReceiverOptions) *Receiver {
 	return &Receiver{follower: follower, options: options}
 }
 
-// Installing says whether a snapshot is on its way here, is being made durable, or is not settled.
+// Installing reports whether a snapshot is being received, made durable or installed.
 func (r *Receiver) Installing() bool { return r.incoming != nil }
 
-// Expecting says whether a snapshot is on its way here, or waits for an own one to be written. In the
-// pause after one was put off, none is expected: an own snapshot may free the room that it lacks.
+// Expecting reports whether a snapshot is incoming, or waits for a local one to be written. It is
+// false during the backoff, as a local snapshot may free the missing space.
 func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed != nil && !r.inBackoff() }
 
 func (r *Receiver) inBackoff() bool { return r.follower.Now() < r.backoffUntil }
@@ -146,7 +152,7 @@ var (
 	markChunkRepeated      = mark.Rare("a piece of a snapshot comes twice, or out of its order")
 )
 
-// HandleChunk takes one piece of a snapshot from a leader, a message of KindChunk.
+// HandleChunk handles a KindChunk message from a leader.
 func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 	c, err := decodeChunk(payload)
 	if err != nil {
@@ -161,12 +167,12 @@ func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 	case !isCurrent && c.sequence == 0:
 		return r.handleFirstChunk(from, c)
 	case !isCurrent:
-		// The beginning is not here (any more): the sender must start afresh. It sends no second chunk before the first is
-		// acknowledged, so this is not a matter of order.
+		// The first chunk is lost, so the sender must restart. This is not reordering: no other
+		// chunk is sent before the first is acknowledged.
 		r.sendAck(from, ack{stream: c.stream, state: ackRejected})
 	case c.sequence != in.next || in.receivedLast:
 		markChunkRepeated.Hit()
-		// Repeated, or one before it was lost: say again what is wanted.
+		// The chunk is a duplicate, or an earlier one was lost. Repeat the ack.
 		r.ackProgress(in)
 	default:
 		r.acceptChunk(in, c)
@@ -180,7 +186,7 @@ var (
 	markOfferPostponed       = mark.Rare("a snapshot is offered while an own one is being written")
 )
 
-// handleFirstChunk begins to receive a stream, unless it is of the past.
+// handleFirstChunk starts receiving a stream, unless it is obsolete.
 func (r *Receiver) handleFirstChunk(from port.MemberID, c chunk) error {
 	o, err := r.decodeOffer(from, c.message)
 	if err != nil {
@@ -220,7 +226,7 @@ func (r *Receiver) handleFirstChunk(from port.MemberID, c chunk) error {
 	return nil
 }
 
-// decodeOffer reads the raft message that the first chunk holds.
+// decodeOffer decodes the Raft message in the first chunk.
 func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, error) {
 	msg := &raftpb.Message{}
 	if err := proto.Unmarshal(message, msg); err != nil {
@@ -237,10 +243,10 @@ func (r *Receiver) decodeOffer(from port.MemberID, message []byte) (*Offer, erro
 	return &Offer{From: from, Message: msg, Mark: wal.SnapshotMark{Index: meta.GetIndex(), Term: meta.GetTerm(), ConfState: confState}}, nil
 }
 
-// mustWait says whether an own snapshot is being written, or one was put off a moment ago.
+// mustWait reports whether a local snapshot is being written, or the receiver is backing off.
 func (r *Receiver) mustWait() bool { return r.follower.Busy() || r.inBackoff() }
 
-// Resume goes on with the stream that had to wait, if that is over.
+// Resume starts the postponed stream, if it no longer has to wait.
 func (r *Receiver) Resume() {
 	p := r.postponed
 	if p == nil || r.mustWait() {
@@ -252,7 +258,7 @@ func (r *Receiver) Resume() {
 	}
 }
 
-// acceptChunk takes the chunk that was wanted.
+// acceptChunk queues the expected chunk for writing.
 func (r *Receiver) acceptChunk(in *incoming, c chunk) {
 	in.next++
 	in.receivedLast = c.last
@@ -261,7 +267,7 @@ func (r *Receiver) acceptChunk(in *incoming, c chunk) {
 	r.maybeWrite(in)
 }
 
-// maybeWrite writes all chunks that wait, unless some are being written.
+// maybeWrite writes all queued chunks, unless a write is in progress.
 func (r *Receiver) maybeWrite(in *incoming) {
 	if in.writing || len(in.queued) == 0 {
 		return
@@ -279,9 +285,9 @@ func (r *Receiver) maybeWrite(in *incoming) {
 		switch {
 		case r.follower.Failed():
 		case in.err != nil && !noSpace && !noMemory && !damaged:
-			// A disk that does not work, or a stream that does not hold what the leader has.
+			// The disk has failed, or the stream does not hold the leader's state.
 			r.follower.Fail(fmt.Errorf("receive a snapshot: %w", in.err))
-		case r.incoming != in: // it was given up meanwhile
+		case r.incoming != in: // abandoned meanwhile
 		case noSpace:
 			markReceiveNoSpace.Hit()
 			r.rejectAndBackOff(in, "not enough disk space for the snapshot that this member needs to catch "+
@@ -301,19 +307,19 @@ func (r *Receiver) maybeWrite(in *incoming) {
 	})
 }
 
-// receiveBackoff is the time until a snapshot is taken again after one was put off.
+// receiveBackoff is the delay before another snapshot is accepted after a failed one.
 const receiveBackoff = 10 * time.Second
 
 var (
 	markReceiveNoSpace = mark.Rare("there is no room for another member's snapshot: it is given up, and taken again later")
-	// Nobody measures memory in the simulator.
+	// The simulator does not measure memory.
 	markReceiveNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
-	// The simulator's network loses what is damaged, as port.Network asks for.
+	// The simulated network drops damaged messages, as port.Network requires.
 	markReceiveDamaged = mark.Staged("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
 )
 
-// rejectAndBackOff gives up a snapshot that there is no room for, or that came damaged. The log does not
-// point at it, and what is on the disk is as good as before. The leader sends another one.
+// rejectAndBackOff abandons a snapshot that does not fit, or arrived damaged. The WAL does not
+// reference it, so the data on disk stays valid. The leader sends another one.
 func (r *Receiver) rejectAndBackOff(in *incoming, reason string) {
 	r.options.Logger.Log(port.Warn, reason, "from", in.From, "snapshot-index", in.Mark.Index,
 		"next-try-in", receiveBackoff, "error", in.err)
@@ -322,7 +328,7 @@ func (r *Receiver) rejectAndBackOff(in *incoming, reason string) {
 	r.sendAck(in.From, ack{stream: in.stream, state: ackRejected})
 }
 
-// writeChunks gives chunks to the intake. It runs in the lane.
+// writeChunks passes chunks to the intake. It runs on the lane.
 func (in *incoming) writeChunks(chunks [][]byte) {
 	for _, data := range chunks {
 		if in.err == nil && in.decompressor != nil {
@@ -335,8 +341,8 @@ func (in *incoming) writeChunks(chunks [][]byte) {
 	}
 }
 
-// handleWritten goes on when the intake has taken chunks. a is the whole snapshot, nil if chunks are
-// lacking yet.
+// handleWritten continues after the intake has consumed chunks. arrived is nil until the snapshot
+// is complete.
 func (r *Receiver) handleWritten(in *incoming, chunks int, arrived *Arrived) {
 	in.writing = false
 	in.lastProgress = r.follower.Now()
@@ -346,7 +352,7 @@ func (r *Receiver) handleWritten(in *incoming, chunks int, arrived *Arrived) {
 		r.maybeWrite(in)
 		return
 	}
-	// The last chunks stay unanswered meanwhile, so the leader sends them again if the answer is lost.
+	// The last chunks stay unacknowledged meanwhile, so the leader resends them if the ack is lost.
 	r.follower.Arrived(in.Offer, arrived, func(delivered bool) {
 		r.incoming = nil
 		if !delivered {
@@ -358,7 +364,7 @@ func (r *Receiver) handleWritten(in *incoming, chunks int, arrived *Arrived) {
 	})
 }
 
-// ackProgress says which chunk is wanted next: the one after those that the intake has.
+// ackProgress acknowledges the chunks that the intake has.
 func (r *Receiver) ackProgress(in *incoming) {
 	r.sendAck(in.From, ack{stream: in.stream, next: in.written, state: ackContinue})
 }
@@ -367,7 +373,7 @@ func (r *Receiver) sendAck(to port.MemberID, a ack) { r.follower.Send(to, port.U
 
 var markReceiveTimeout = mark.Rare("a snapshot that is half received is given up, as nothing comes")
 
-// Tick tells a leader that waits that this member lives, and gives up where nothing has come for long.
+// Tick sends keepalive acks to a waiting leader, and abandons a stalled transfer.
 func (r *Receiver) Tick() {
 	r.Resume()
 	if p := r.postponed; p != nil {
@@ -377,7 +383,7 @@ func (r *Receiver) Tick() {
 	switch {
 	case in == nil:
 	case in.receivedLast:
-		r.ackProgress(in) // it is being made durable and installed, which takes a while
+		r.ackProgress(in) // syncing and installing take a while
 	case r.follower.Now().Sub(in.lastProgress) >= GiveUpTicks*r.options.TickInterval:
 		markReceiveTimeout.Hit()
 		r.incoming = nil

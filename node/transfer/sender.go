@@ -11,25 +11,24 @@ import (
 )
 
 const (
-	// GiveUpTicks is after how many ticks without progress either side gives up. To store a large
-	// snapshot takes the receiver a while, and it is silent meanwhile but for repeated answers. For
-	// as long, the entries after a snapshot that is there are kept for a follower that is silent.
-	// It is no option, so that nobody gives up for whom the other side, or package node, still
-	// waits.
+	// GiveUpTicks is the timeout, in ticks without progress, after which either side aborts.
+	// Storing a large snapshot takes a while, during which the receiver only repeats its ack. The
+	// entries after a delivered snapshot are kept equally long for a silent follower. It is not
+	// configurable, so that both sides and package node agree on it.
 	GiveUpTicks = 100
-	// stuckTicks is for how long a follower may respond without taking a chunk, while the sender
+	// stuckTicks is how long a follower may respond without accepting a chunk, while the sender
 	// pins the state. A pinned state keeps compactions from freeing any space.
 	stuckTicks = 2 * GiveUpTicks
 )
 
-// Leader is what a Sender asks of the member that it sends for.
+// Leader is a Sender's interface to its member.
 type Leader interface {
-	// Now is the time of this turn.
+	// Now returns the time of the current turn.
 	Now() port.Instant
-	// Send is port.Network's.
+	// Send is port.Network.Send.
 	Send(to port.MemberID, class port.Class, payload []byte)
-	// Sent tells of the end of a transfer: the follower has the snapshot, or has refused it, or does not answer. It is not told of transfers
-	// that Stop ends, or that a newer one to the same follower replaces.
+	// Sent is called when a transfer ends: the follower has the snapshot, rejected it, or timed
+	// out. It is not called for a transfer that Stop ends, or that a newer one replaces.
 	Sent(to port.MemberID, delivered bool)
 }
 
@@ -37,31 +36,32 @@ type Leader interface {
 type Sender struct {
 	leader  Leader
 	options SenderOptions
-	// outgoing is ordered by the follower's id; one per follower.
+	// outgoing has one element per follower, sorted by id.
 	outgoing []*outgoing
-	// streams is the number of streams begun by this run of the member.
+	// streams counts the streams that this process has started.
 	streams uint64
-	// pendingInstalls are the snapshots on their way, or there but not known to be installed: the entries after them will be wanted.
+	// pendingInstalls are the snapshots in flight, or delivered but not known to be installed.
+	// Their followers will need the subsequent entries.
 	pendingInstalls []pendingInstall
-	// backoffUntil is when a state is read again after a read that failed.
+	// backoffUntil is the end of the backoff after a failed read of the state.
 	backoffUntil port.Instant
 }
 
-// SenderOptions are what a Sender is told about its member.
+// SenderOptions configures a Sender.
 type SenderOptions struct {
-	ChunkBytes   int           // size of a piece
+	ChunkBytes   int           // size of a chunk's data
 	TickInterval time.Duration // of the member's ticks
 	Logger       port.Logger
-	// Lane reads the states, a few chunks at a time, and compresses them. What else it does should
-	// not take long: followers wait for it.
+	// Lane reads and compresses the states, a few chunks at a time. Its other work should be short,
+	// as followers wait for it.
 	Lane port.Lane
 
-	// Begun is how many streams count as begun by this run of the member before the first.
+	// Begun is the initial value of the stream counter.
 	Begun int
-	// Window is how many chunks may be under way to one follower (default 16): enough for the network and the follower's disk to work at a time.
-	// As many more are read ahead.
+	// Window is the maximum number of chunks in flight to one follower (default 16), enough to
+	// overlap network and disk. As many again are read ahead.
 	Window int
-	// RetryTicks is after how many ticks without progress the sender goes back (default 5).
+	// RetryTicks is the retransmission timeout, in ticks without progress (default 5).
 	RetryTicks int
 }
 
@@ -69,13 +69,13 @@ type outgoing struct {
 	to     port.MemberID
 	stream uint64
 	Snapshot
-	// source is the lane's while reading, and this sender's otherwise.
+	// source belongs to the lane while reading is set, and to the sender otherwise.
 	source  *source
 	reading bool
-	// ready holds what chunks to come will have; read: the end of the state is in it, or was sent.
+	// ready holds the data of unsent chunks. eof is set once the whole state is read.
 	ready [][]byte
 	eof   bool
-	// unacked holds the chunks sent and not acknowledged, encoded; the first has the number base.
+	// unacked holds the encoded chunks in flight. The first has sequence number base.
 	unacked      [][]byte
 	base         uint32
 	lastProgress port.Instant
@@ -88,30 +88,31 @@ type pendingInstall struct {
 	to          port.MemberID
 	index       uint64
 	delivered   bool
-	deliveredAt port.Instant // when it was there
+	deliveredAt port.Instant
 }
 
-// NewSender makes a sender.
+// NewSender returns a Sender.
 func NewSender(leader Leader, options SenderOptions) *Sender {
 	options.Window, options.RetryTicks = cmp.Or(options.Window, 16), cmp.Or(options.RetryTicks, 5)
 	return &Sender{leader: leader, options: options, streams: uint64(options.Begun)}
 }
 
-// Snapshot is what a follower is sent.
+// Snapshot is a snapshot to send to a follower.
 type Snapshot struct {
-	Index   uint64 // of the entry that was applied last
-	Message []byte // the raft message that the snapshot belongs to
-	// State is read in the lane, and closed in a turn whatever becomes of the transfer: once, and
-	// never while it is being read.
+	Index   uint64 // last applied index
+	Message []byte // the snapshot's Raft message
+	// State is read on the lane. It is closed exactly once, in a turn, however the transfer ends,
+	// and never during a read.
 	State io.ReadCloser
-	// Compress: the follower reads compressed streams, and may have files of values (Offer.Filed).
+	// Compress means that the follower supports compression, and may have value files
+	// (Offer.Filed).
 	Compress bool
 }
 
 var markTransferReplaced = mark.Rare("a newer snapshot takes the place of one that is on its way")
 
-// Start begins to send a snapshot, in the place of one that may be on its way to that follower.
-// incarnation is that of this run of the member.
+// Start starts sending a snapshot, and replaces any in flight to that follower. incarnation is the
+// member's current one.
 func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) {
 	markTransferReplaced.HitIf(slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return o.to == to }))
 	s.drop(to)
@@ -126,7 +127,8 @@ func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) 
 	s.fillWindow(o)
 }
 
-// fillWindow keeps the window of a stream full. The first chunk travels alone: it says what the others are.
+// fillWindow sends chunks until the window is full. The first chunk is sent alone, as it describes
+// the others.
 func (s *Sender) fillWindow(o *outgoing) {
 	window := s.options.Window
 	if o.base == 0 {
@@ -138,7 +140,7 @@ func (s *Sender) fillWindow(o *outgoing) {
 		if c.sequence == 0 {
 			c.message, c.compressed = o.Message, o.Compress
 		}
-		o.ready = slices.Delete(o.ready, 0, 1) // which lets go of it, as a slice from 1 on does not
+		o.ready = slices.Delete(o.ready, 0, 1) // unlike reslicing, this releases the data
 		payload := c.encode()
 		o.unacked = append(o.unacked, payload)
 		o.lastNewChunk = s.leader.Now()
@@ -154,15 +156,15 @@ func (s *Sender) send(o *outgoing, payload []byte) {
 
 var markReadDiscarded = mark.Rare("a snapshot is sent no more while the lane reads it")
 
-// readAhead has the lane read what comes after the window, up to another window: an answer may be
-// about all chunks under way, and then as many leave at once.
+// readAhead reads up to one further window on the lane. One ack may cover all chunks in flight, and
+// as many are then sent at once.
 func (s *Sender) readAhead(o *outgoing) {
 	maxChunks := s.options.Window - len(o.ready)
 	if o.reading || o.eof || maxChunks == 0 {
 		return
 	}
 	if o.base == 0 && len(o.unacked) == 0 {
-		maxChunks = 1 // the first chunk leaves as soon as it can
+		maxChunks = 1 // send the first chunk as early as possible
 	}
 	o.reading = true
 	source := o.source
@@ -178,12 +180,12 @@ func (s *Sender) readAhead(o *outgoing) {
 	})
 }
 
-// readBackoff is the time until a snapshot is sent again after one could not be read.
+// readBackoff is the delay before another snapshot is sent after a read error.
 const readBackoff = 5 * time.Second
 
 var markStateUnreadable = mark.Rare("a snapshot is given up, as this leader can't read its own state")
 
-// handleRead goes on with what the lane has read.
+// handleRead processes the chunks that the lane has read.
 func (s *Sender) handleRead(o *outgoing, result readResult) {
 	if result.err != nil {
 		markStateUnreadable.Hit()
@@ -195,24 +197,25 @@ func (s *Sender) handleRead(o *outgoing, result readResult) {
 		return
 	}
 	if len(o.unacked) == 0 {
-		o.lastProgress = s.leader.Now() // it was not the follower who kept this waiting
+		o.lastProgress = s.leader.Now() // the delay was not the follower's
 	}
 	o.ready, o.eof = append(o.ready, result.data...), result.last
 	if o.eof {
-		o.closeState() // the follower may take any time to install it
+		o.closeState() // the follower may take arbitrarily long to install it
 	}
 	s.fillWindow(o)
 }
 
-// Mended says that what could not be read of the state is there again.
+// Mended ends the read backoff, after the unreadable state was repaired.
 func (s *Sender) Mended() { s.backoffUntil = 0 }
 
-// Paused says whether the state could not be read a moment ago. Then nothing should be started.
+// Paused reports whether the sender is backing off after a read error. No transfer should start
+// then.
 func (s *Sender) Paused() bool { return s.leader.Now() < s.backoffUntil }
 
 var markTransferRejected = mark.Rare("a follower has lost the beginning of a snapshot that it is being sent")
 
-// HandleAck takes a follower's answer, a message of KindAck.
+// HandleAck handles a KindAck message from a follower.
 func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	a, err := decodeAck(payload)
 	if err != nil {
@@ -220,7 +223,7 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	}
 	i := slices.IndexFunc(s.outgoing, func(o *outgoing) bool { return o.to == from && o.stream == a.stream })
 	if i < 0 {
-		return nil // late, of a stream that has ended
+		return nil // a late ack for a finished stream
 	}
 	o := s.outgoing[i]
 	switch {
@@ -230,7 +233,7 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 		markTransferRejected.Hit()
 		s.finish(from, false)
 	case a.next >= o.base && a.next-o.base <= uint32(len(o.unacked)):
-		// Even an answer that wants nothing new says that the receiver lives.
+		// Even a duplicate ack shows that the receiver is alive.
 		o.lastProgress = s.leader.Now()
 		o.unacked = slices.Delete(o.unacked, 0, int(a.next-o.base))
 		o.base = a.next
@@ -239,7 +242,7 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	return nil
 }
 
-// finish ends the transfer to a follower, which has the snapshot or will not.
+// finish ends the transfer to a follower, and reports the result.
 func (s *Sender) finish(to port.MemberID, delivered bool) {
 	s.drop(to)
 	if !delivered {
@@ -253,7 +256,7 @@ func (s *Sender) finish(to port.MemberID, delivered bool) {
 	s.leader.Sent(to, delivered)
 }
 
-// drop forgets the stream to a follower.
+// drop discards the stream to a follower.
 func (s *Sender) drop(to port.MemberID) {
 	s.outgoing = slices.DeleteFunc(s.outgoing, func(o *outgoing) bool {
 		if o.to == to {
@@ -263,10 +266,10 @@ func (s *Sender) drop(to port.MemberID) {
 	})
 }
 
-// closeState gives the state back, unless it is being read: then that is done when the lane has read it.
+// closeState closes the state. During a read, it leaves that to the read's completion.
 func (o *outgoing) closeState() {
 	if !o.reading && o.State != nil {
-		_ = o.State.Close() // nothing was written
+		_ = o.State.Close() // read-only
 		o.State = nil
 	}
 }
@@ -275,7 +278,7 @@ func (s *Sender) removePendingInstall(to port.MemberID) {
 	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == to })
 }
 
-// Stop ends all transfers: this member leads no more.
+// Stop ends all transfers, when the member loses leadership.
 func (s *Sender) Stop() {
 	for _, o := range s.outgoing {
 		o.closeState()
@@ -283,7 +286,8 @@ func (s *Sender) Stop() {
 	s.outgoing, s.pendingInstalls = nil, nil
 }
 
-// Acknowledged returns how many chunks a follower has taken of the snapshot in flight, if any.
+// Acknowledged returns how many chunks of the snapshot in flight, if any, a follower has
+// acknowledged.
 func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 	for _, o := range s.outgoing {
 		if o.to == follower {
@@ -293,7 +297,7 @@ func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 	return 0
 }
 
-// Sending says whether a snapshot is on its way to anybody.
+// Sending reports whether any snapshot is in flight.
 func (s *Sender) Sending() bool { return len(s.outgoing) > 0 }
 
 var (
@@ -301,9 +305,9 @@ var (
 	markChunksResent = mark.New("pieces of a snapshot are sent again")
 )
 
-// Tick sends again where nothing moves, and gives up where nothing has moved for long. Where all is
-// answered the follower waits for this member, whose disk is slow: then there is nothing to do.
-// Should the follower give up, it refuses what comes.
+// Tick retransmits stalled transfers, and aborts them after a timeout. If all chunks are
+// acknowledged, the follower is waiting for this member's disk, and Tick does nothing. A follower
+// that times out meanwhile rejects the later chunks.
 func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
@@ -331,8 +335,9 @@ func (s *Sender) Tick() {
 	}
 }
 
-// Awaited returns the indexes of the snapshots that followers are being sent, or have and are not known to have installed: the entries after
-// them will be wanted. match says how far a follower's log is known to be this leader's; one that is not in it is no member any more.
+// Awaited returns the indexes of the snapshots that are in flight, or delivered but not known to be
+// installed. Followers will need the subsequent entries. match returns each follower's match index;
+// a follower that it omits is no longer a member.
 func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint64) {
 	if len(s.pendingInstalls) == 0 {
 		return nil
@@ -340,7 +345,7 @@ func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint6
 	now, matched := s.leader.Now(), match()
 	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool {
 		matchIndex, isMember := matched[a.to]
-		// One that was there long ago, and was never heard of again, is not waited for.
+		// Stop waiting for a follower that stays silent long after delivery.
 		return !isMember || matchIndex >= a.index || a.delivered && now.Sub(a.deliveredAt) >= GiveUpTicks*s.options.TickInterval
 	})
 	for _, a := range s.pendingInstalls {
@@ -349,7 +354,8 @@ func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint6
 	return indexes
 }
 
-// HasBeyond says whether a follower has a snapshot of an entry after index, which it is not known to have installed.
+// HasBeyond reports whether a follower has received a snapshot after index, and is not known to
+// have installed it.
 func (s *Sender) HasBeyond(follower port.MemberID, index uint64) bool {
 	return slices.ContainsFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == follower && a.delivered && index < a.index })
 }

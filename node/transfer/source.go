@@ -2,18 +2,18 @@ package transfer
 
 import "io"
 
-// source reads a state for the chunks of one stream. It blocks, and belongs to the lane while that
-// reads.
+// source reads a state as the chunks of one stream. It blocks, and belongs to the lane during a
+// read.
 type source struct {
 	state      io.Reader
-	compressor *compressor // nil: the chunks hold the state as it is
-	// chunkBytes is the size of a chunk's data, and readBytes about how much of the state is read
-	// in one piece of work: others wait for the lane, too.
+	compressor *compressor // nil for an uncompressed stream
+	// chunkBytes is the size of a chunk's data. readBytes roughly bounds the state read per job, as
+	// the lane is shared.
 	chunkBytes, readBytes int
 }
 
-// readResult are the data of chunks, in their order. The last of them ends the state if last is set.
-// After an error nothing of them is of use.
+// readResult holds the data of consecutive chunks. last is set if they end the state. The data is
+// invalid after an error.
 type readResult struct {
 	data [][]byte
 	last bool
@@ -28,7 +28,7 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 	return s
 }
 
-// read returns the data of one chunk at least, and of most chunks at most.
+// read returns the data of 1 to maxChunks chunks.
 func (s *source) read(maxChunks int) (result readResult) {
 	for read := 0; len(result.data) < maxChunks && read < s.readBytes && !result.last; {
 		data, n, err := s.next()
@@ -41,7 +41,7 @@ func (s *source) read(maxChunks int) (result readResult) {
 	return result
 }
 
-// next returns the data of the next chunk, and how much of the state that is.
+// next returns the next chunk's data and its uncompressed size.
 func (s *source) next() (data []byte, n int, err error) {
 	if s.compressor != nil {
 		return s.compressor.next(s.state)
@@ -51,13 +51,12 @@ func (s *source) next() (data []byte, n int, err error) {
 	return data[:n], n, err
 }
 
-// maxEmptyReads is after how many reads in a row that yield nothing, not even an error, a state is
-// given up.
+// maxEmptyReads is the number of consecutive empty reads without an error after which fill fails.
 const maxEmptyReads = 100
 
-// fill reads until b is full, or until there is an error: that of the reader, whatever was read
-// before. (io.ReadFull returns io.ErrUnexpectedEOF at an end in the midst of b. A reader whose file
-// is cut off may return the same, and that is no end.)
+// fill reads until b is full or the reader fails, and returns the reader's error unchanged.
+// (io.ReadFull turns an early io.EOF into io.ErrUnexpectedEOF. A reader of a truncated file may
+// return the same, which is not a valid end.)
 func fill(r io.Reader, b []byte) (n int, err error) {
 	for emptyReads := 0; n < len(b) && err == nil; {
 		var k int

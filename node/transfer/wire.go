@@ -5,27 +5,28 @@ import (
 	"errors"
 )
 
-// Kinds of the messages of this package, among all kinds of messages between members (node/internal/wire/kind.go).
+// This package's peer message kinds. node/internal/wire/kind.go lists all kinds.
 const (
 	KindChunk byte = 3
 	KindAck   byte = 4
 )
 
-// chunk is one piece of a snapshot.
+// chunk is one part of a snapshot.
 type chunk struct {
-	// stream names one sending of one snapshot, among all that a member does in all its runs. A later one has a higher number.
+	// stream identifies a transfer among all of the sender's, across incarnations. Later transfers
+	// have higher numbers.
 	stream   uint64
 	sequence uint32 // of the chunk, from 0
 	last     bool
-	// compressed, with the first chunk: the data of all chunks is compressed.
+	// compressed is set in the first chunk if all chunks are compressed.
 	compressed bool
-	message    []byte // with the first chunk: the raft message that the snapshot belongs to
+	message    []byte // the snapshot's Raft message, in the first chunk only
 	data       []byte
 }
 
 const chunkHeaderBytes = 1 + 8 + 4 + 1 + 4
 
-// Flags of a chunk. Builds that do not know format.ValueFiles know flagLast alone.
+// Flags of a chunk. Builds without format.ValueFiles know only flagLast.
 const (
 	flagLast byte = 1 << iota
 	flagCompressed
@@ -83,19 +84,19 @@ func Stream(payload []byte) (uint64, error) {
 	return c.stream, err
 }
 
-// Compressed says whether a chunk is the first of a compressed stream, for tests and traces.
+// Compressed reports whether a chunk is the first of a compressed stream, for tests and traces.
 func Compressed(payload []byte) (bool, error) {
 	c, err := decodeChunk(payload)
 	return c.compressed, err
 }
 
-// ackState is what the receiver says of a stream of chunks.
+// ackState is the status of a stream at its receiver.
 type ackState uint8
 
 const (
-	ackContinue ackState = iota // go on from next
-	ackComplete                 // all is here and durable, or no longer needed
-	ackRejected                 // give up: the receiver can't take it
+	ackContinue ackState = iota // continue from next
+	ackComplete                 // the snapshot is durable, or no longer needed
+	ackRejected                 // the receiver cannot accept the stream
 )
 
 type ack struct {

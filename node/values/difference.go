@@ -6,35 +6,34 @@ import (
 	"math/bits"
 )
 
-// A difference says how a value is made of another one, the base. It is a sequence of steps:
+// A delta encodes a value in terms of another one, the base. It is a sequence of operations:
 //
-//	inserted (uvarint), as many bytes, copied (uvarint), moved (varint; not after copied = 0)
+//	inserted (uvarint), that many bytes, copied (uvarint), moved (varint; absent if copied = 0)
 //
-// The inserted bytes come next in the value, and then as many as copied says, out of the base.
-// These begin as many bytes behind the end of the last copy as were inserted, and moved bytes
-// further. So moved is 0 where bytes were replaced by as many others, as most changes of a status
-// do.
+// Each operation appends the inserted bytes, and then copies bytes from the base. The copy starts
+// inserted+moved bytes after the end of the previous copy. So moved is 0 if bytes were replaced by
+// as many others, as in most status updates.
 
 const (
-	wordBytes            = 8  // what two values have in common and is shorter is not worth a step
-	literalsBeforeSearch = 16 // bytes that are inserted before other parts of the base are searched
-	indexBits            = 16 // of the largest index, which has 256 KiB
+	wordBytes            = 8  // a shorter match is not worth an operation
+	literalsBeforeSearch = 16 // unmatched bytes before the rest of the base is searched
+	indexBits            = 16 // the largest index takes 256 KiB
 )
 
 var errInvalidDelta = errors.New("values: invalid delta")
 
-// deltaEncoder makes differences. It keeps its memory for the next one.
+// deltaEncoder computes deltas, and reuses its memory.
 type deltaEncoder struct {
-	index []uint32 // by a word's hash: where a word is in the base, plus 1
-	shift int      // makes a place in the index of a hash
+	index []uint32 // a word's offset in the base plus 1, by hash
+	shift int      // reduces a hash to a bucket
 }
 
-// append appends the difference of a value from a base. If that takes more than limit bytes, it
-// gives up: fits is false, and what it has appended is of no use.
+// append appends the delta of value from base. If that exceeds limit bytes, fits is false, and the
+// appended bytes are invalid.
 func (d *deltaEncoder) append(dst, value, base []byte, limit int) (_ []byte, fits bool) {
 	limit += len(dst)
-	pos, encoded := 0, 0 // in the value; there are steps for all before done
-	displacement := 0    // what is at x in the value was last found at x+moved in the base
+	pos, encoded := 0, 0 // offsets in value; operations cover value[:encoded]
+	displacement := 0    // value[x] last matched base[x+displacement]
 	indexed := false
 	for pos+wordBytes <= len(value) && len(dst)+pos-encoded <= limit {
 		word := order.Uint64(value[pos:])
@@ -80,13 +79,12 @@ func appendOp(dst, inserted []byte, copied, moved int) []byte {
 	return dst
 }
 
-// hasWordAt says whether a word is at a place.
 func hasWordAt(base []byte, at int, word uint64) bool {
 	return at >= 0 && at+wordBytes <= len(base) && order.Uint64(base[at:]) == word
 }
 
-// buildIndex makes the index of a base. Of a large one it has only some words. Long parts in common are
-// found all the same.
+// buildIndex indexes the words of base. A large base is only sampled, which still finds long
+// matches.
 func (d *deltaEncoder) buildIndex(base []byte) {
 	size := min(max(bits.Len(uint(len(base)/wordBytes)), 4), indexBits)
 	d.shift = 64 - size
@@ -103,7 +101,6 @@ func (d *deltaEncoder) buildIndex(base []byte) {
 
 func (d *deltaEncoder) bucket(word uint64) uint64 { return word * 0x9e3779b97f4a7c15 >> d.shift }
 
-// commonPrefixLen returns how many bytes two values have in common at their beginning.
 func commonPrefixLen(a, b []byte) (n int) {
 	limit := min(len(a), len(b))
 	for ; n+wordBytes <= limit; n += wordBytes {
@@ -117,10 +114,10 @@ func commonPrefixLen(a, b []byte) (n int) {
 	return n
 }
 
-// applyDelta makes a value of size bytes of its difference from a base.
+// applyDelta reconstructs a value of size bytes from its delta and base.
 func applyDelta(delta, base []byte, size int) ([]byte, error) {
 	value := make([]byte, 0, size)
-	basePos := int64(0) // in the base
+	basePos := int64(0)
 	for len(delta) > 0 {
 		inserted, n := binary.Uvarint(delta)
 		if n <= 0 || inserted > uint64(len(delta)-n) || inserted > uint64(size-len(value)) {
@@ -139,7 +136,7 @@ func applyDelta(delta, base []byte, size int) ([]byte, error) {
 			continue
 		}
 		moved, n := binary.Varint(delta)
-		// from is at most len(base)+size, so nothing here leaves the bounds of an int64.
+		// basePos is at most len(base)+size, so nothing here overflows an int64.
 		if n <= 0 || moved < -basePos || moved > int64(len(base))-basePos {
 			return nil, errInvalidDelta
 		}

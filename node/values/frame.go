@@ -10,7 +10,7 @@ const (
 	frameBytes  = 9
 	headerBytes = 40 // payload of a header
 
-	baseCRCBytes = 4 // payload of a difference before its steps
+	baseCRCBytes = 4 // payload of a delta before its operations
 
 	kindHeader     = 1
 	kindPlain      = 2
@@ -18,14 +18,14 @@ const (
 	kindDelta      = 4
 )
 
-// location is where a frame lies. Its checksum depends on that.
+// location identifies the position of a frame, which is part of its checksum.
 type location struct {
 	id     wal.Identity
 	number uint32
 	offset int64
 }
 
-// checksum returns the CRC of a frame, whose own CRC field is left out.
+// checksum returns the CRC of a frame, excluding its CRC field.
 func (p location) checksum(frame []byte) uint32 {
 	var salt [32]byte
 	order.PutUint64(salt[:], p.id.Cluster)
@@ -35,14 +35,14 @@ func (p location) checksum(frame []byte) uint32 {
 	return crc32.Update(crc32.Checksum(salt[:], castagnoli), castagnoli, frame[4:])
 }
 
-// seal completes a frame whose payload is there.
+// seal fills in the header of a frame whose payload is complete.
 func (p location) seal(frame []byte, kind byte) {
 	order.PutUint32(frame[4:], uint32(len(frame)-frameBytes))
 	frame[8] = kind
 	order.PutUint32(frame, p.checksum(frame))
 }
 
-// intact says whether a frame is what was written at this place. Its length is that of the frame.
+// intact reports whether frame has the right length and checksum for this location.
 func (p location) intact(frame []byte) bool {
 	return len(frame) >= frameBytes &&
 		uint64(order.Uint32(frame[4:])) == uint64(len(frame)-frameBytes) &&

@@ -7,25 +7,25 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// handleCache are the files that are open for reading. Each file has one place where it may stay open,
-// so there are never more than places. Files share a place only where there are more than that.
+// handleCache holds the files that are open for reading. Each file is assigned one slot, which
+// bounds the number of open files. Files share a slot only if there are more files than slots.
 //
-// A file is opened as soon as it is there. So its values can still be read, and saved in a backup,
-// when somebody deletes the data directory.
+// A file is opened as soon as it exists. So its values can still be read, and backed up, if the
+// data directory is deleted.
 type handleCache struct {
 	slots [64]atomic.Pointer[handle]
 }
 
-// handle is an open file. The last one who uses it closes it.
+// handle is a reference-counted open file.
 type handle struct {
 	file   port.File
 	number uint32
-	refs   atomic.Int64 // the place that holds it is one of them; 0: it is closed
+	refs   atomic.Int64 // includes the cache slot's reference; 0 once closed
 }
 
-// leastUsedSlot returns the place that the fewest files of a table have.
+// leastUsedSlot returns the slot that is assigned to the fewest files.
 func (h *handleCache) leastUsedSlot(table []*file) *atomic.Pointer[handle] {
-	uses := map[*atomic.Pointer[handle]]int{} // looked up, never ranged
+	uses := map[*atomic.Pointer[handle]]int{} // never iterated
 	for _, vf := range table {
 		uses[vf.slot]++
 	}
@@ -57,11 +57,11 @@ func (f *file) acquireHandle() *handle {
 
 func (h *handle) release() {
 	if h.refs.Add(-1) == 0 {
-		_ = h.file.Close() // it was opened for reading, so an error loses nothing
+		_ = h.file.Close() // read-only, so an error is harmless
 	}
 }
 
-// cacheHandle keeps a file open for others. Another one that had its place is closed once nobody reads it.
+// cacheHandle stores h in the file's slot. The evicted handle is closed after its last read.
 func (f *file) cacheHandle(h *handle) {
 	h.refs.Add(1)
 	if evicted := f.slot.Swap(h); evicted != nil {
@@ -69,7 +69,7 @@ func (f *file) cacheHandle(h *handle) {
 	}
 }
 
-// evictHandle closes a file, once nobody reads it.
+// evictHandle closes the file after its last read.
 func (f *file) evictHandle() {
 	h := f.slot.Load()
 	if h != nil && h.number == f.number && f.slot.CompareAndSwap(h, nil) {
@@ -77,7 +77,7 @@ func (f *file) evictHandle() {
 	}
 }
 
-// evictAll closes all files, once nobody reads them.
+// evictAll closes all files after their last reads.
 func (h *handleCache) evictAll() {
 	for i := range h.slots {
 		if cached := h.slots[i].Swap(nil); cached != nil {
@@ -98,20 +98,20 @@ func (f *Files) open(vf *file) (*handle, error) {
 	h := &handle{file: file, number: vf.number}
 	h.refs.Store(1)
 	vf.cacheHandle(h)
-	if f.find(vf.number) == nil { // removed in the meantime, by one who did not see this file open
+	if f.find(vf.number) == nil { // a concurrent remove missed this handle
 		vf.evictHandle()
 	}
 	return h, nil
 }
 
-// preopen opens a file before anybody reads it. Where that fails, the first reader tries again.
+// preopen opens a file before its first read. If that fails, the first reader retries.
 func (f *Files) preopen(vf *file) {
 	if h, err := f.open(vf); err == nil {
 		h.release()
 	}
 }
 
-// KeepOpen opens the files that Open has found. It is for a running member, which closes them.
+// KeepOpen opens the files that Open found. It is for a running member, which closes them.
 func (f *Files) KeepOpen() {
 	for _, vf := range *f.table.Load() {
 		f.preopen(vf)

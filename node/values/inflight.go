@@ -2,7 +2,7 @@ package values
 
 import "github.com/detcd/detcd/interleave/atomic"
 
-// inFlight finds reads that hang, without a clock or a lock. A read counts in the current one of
+// inFlight detects hung reads without a clock or a lock. A read is counted in the current one of
 // two generations. The generations swap only once the older one is empty.
 type inFlight struct {
 	current atomic.Uint32
@@ -18,8 +18,8 @@ func (f *inFlight) begin() *atomic.Int64 {
 	return count
 }
 
-// ReadTicks returns for how many of its calls the oldest read has been in flight, at least. One
-// goroutine calls it, at a fixed interval.
+// ReadTicks returns a lower bound on the age of the oldest read in flight, measured in calls of
+// ReadTicks. One goroutine calls it, at a fixed interval.
 func (f *Files) ReadTicks() int {
 	r := &f.inFlight
 	older := 1 - r.current.Load()

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// minPackBytes is the size from which on a value may be made smaller.
+	// minPackBytes is the minimum size for compression or delta encoding.
 	minPackBytes = 64
-	// windowBytes is how far back a compressed value may repeat itself. A larger one makes the encoder
-	// hold more memory, and Kubernetes' objects not smaller.
+	// windowBytes is the zstd window. A larger one costs memory, and does not shrink Kubernetes
+	// objects further.
 	windowBytes = 128 << 10
 )
 
-// packer makes values smaller. It is for one caller at a time.
+// packer compresses or delta-encodes values. It is not safe for concurrent use.
 type packer struct {
-	encoder   *zstd.Encoder // nil until there is work for it: it has half a megabyte
+	encoder   *zstd.Encoder // created lazily, as it takes half a megabyte
 	decoder   *zstd.Decoder
 	delta     deltaEncoder
 	verifyBuf []byte
 }
 
-// newDecoder returns a decoder for any number of goroutines. It allocates no more than it is told
-// to.
+// newDecoder returns a decoder that is safe for concurrent use. Its output is limited to the
+// destination's capacity.
 func newDecoder() (*zstd.Decoder, error) {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true),
-		zstd.WithDecoderConcurrency(0)) // one for each processor; the default is four at most
+		zstd.WithDecoderConcurrency(0)) // one per CPU; the default is at most four
 	if err != nil {
 		return nil, fmt.Errorf("values: %w", err)
 	}
@@ -39,18 +39,18 @@ func newDecoder() (*zstd.Decoder, error) {
 }
 
 func newEncoder() (*zstd.Encoder, error) {
-	// The bytes have to be the same on every platform. The fastest level is plain Go, apart from
-	// the comparison of bytes, and asks nothing of the machine it is on.
+	// The output must be identical on every platform. The fastest level is plain Go, apart from
+	// byte comparison, and does not depend on the machine.
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
 		zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(windowBytes))
 }
 
-// looksRandom reports whether a sample of a value has about as many different bytes as random data,
-// and does not repeat. Such a value is encrypted or already compressed, and the encoder would search
-// it in vain.
+// looksRandom reports whether a sample of value has about as many distinct bytes as random data,
+// and does not repeat. Such a value is encrypted or already compressed, so compressing it wastes
+// time.
 func looksRandom(value []byte) bool {
-	// Of 256 random bytes, 162 differ, with a standard deviation of 5. Text has fewer than 100.
+	// 256 random bytes have 162 distinct values (standard deviation 5). Text has fewer than 100.
 	const runs, runBytes, minDistinct = 16, 16, 148
 	if len(value) < runs*runBytes {
 		return false
@@ -70,8 +70,8 @@ func looksRandom(value []byte) bool {
 
 var markRoundTripFailed = mark.Staged("a value was made smaller and is another one then")
 
-// append appends a value as it is to be stored, and says of what kind it is. What was made smaller
-// is made large again and compared, before anybody relies on it.
+// append appends the stored form of a value, and returns its kind. It verifies a delta or
+// compressed form by decoding it.
 func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 	start, size := len(dst), len(v.KeyValue)
 	if size < minPackBytes {
@@ -79,8 +79,8 @@ func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 	}
 	if v.Like != nil {
 		dst = order.AppendUint32(dst, crc32.Checksum(v.Like, castagnoli))
-		// Whoever reads it has to read the other one, too. That has to be worth it: compressed,
-		// most values have more than a tenth of their size.
+		// Reading a delta also reads its base, so it must save a lot. Most values compress to more
+		// than a tenth of their size.
 		if delta, fits := p.delta.append(dst, v.KeyValue, v.Like, size/16+minPackBytes); fits {
 			value, err := applyDelta(delta[len(dst):], v.Like, size)
 			if err == nil && bytes.Equal(value, v.KeyValue) {
@@ -101,7 +101,7 @@ func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 			return nil, 0, fmt.Errorf("values: %w", err)
 		}
 	}
-	// Without room for the worst case, the encoder would copy a large value again and again.
+	// Without worst-case capacity, the encoder would copy a large value repeatedly.
 	dst = p.encoder.EncodeAll(v.KeyValue, slices.Grow(dst, p.encoder.MaxEncodedSize(size)))
 	if len(dst)-start <= size-size/8 {
 		if cap(p.verifyBuf) < size {
@@ -109,7 +109,7 @@ func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 		}
 		value, err := p.decoder.DecodeAll(dst[start:], p.verifyBuf[:0])
 		if cap(p.verifyBuf) > writeBytes {
-			p.verifyBuf = nil // one huge value must not keep its memory for ever
+			p.verifyBuf = nil // do not retain the buffer of a huge value
 		}
 		if err == nil && bytes.Equal(value, v.KeyValue) {
 			return dst, kindCompressed, nil

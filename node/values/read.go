@@ -18,9 +18,9 @@ var (
 	markDamaged     = mark.Rare("a value is read that is not what was written")
 )
 
-// ReadPiece implements statemachine.ValueFiles. It returns a wal.CorruptError where the piece is
-// not there, is not what was written or can't be read, or an error of the disk. Whoever removes a
-// file has moved its values before, so after an error the caller looks whether the value has moved.
+// ReadPiece implements statemachine.ValueFiles. It returns a wal.CorruptError if the piece is
+// missing, damaged or unreadable, or else an I/O error. Values are moved before their file is
+// removed, so after an error the caller checks whether the value has moved.
 func (f *Files) ReadPiece(
 	p statemachine.Piece, size int, base func() ([]byte, error),
 ) ([]byte, error) {
@@ -36,16 +36,16 @@ func (f *Files) ReadPiece(
 
 const reasonWrongSize = "the piece does not hold a value of the expected size"
 
-// Unpack implements statemachine.PackedFiles. Its error is a wal.ErrCorrupt.
+// Unpack implements statemachine.PackedFiles. Its error wraps wal.ErrCorrupt.
 func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
 	dst = slices.Grow(dst, size)
-	// With little room beyond size, the decoder's assembly writes nothing behind the end, not even
-	// for a moment. That takes a tenth longer.
+	// With little capacity beyond size, the decoder's assembly never writes past the end, even
+	// temporarily. That is 10% slower.
 	value, err := f.decoder.DecodeAll(packed, dst[len(dst):])
 	if err != nil || len(value) != size {
 		return nil, fmt.Errorf("%w: %s", wal.ErrCorrupt, reasonWrongSize)
 	}
-	return append(dst, value...), nil // it lies there already, unless the decoder wanted more room
+	return append(dst, value...), nil // already in place, unless the decoder reallocated
 }
 
 // ReadPacked implements statemachine.PackedFiles. Its errors are those of ReadPiece.
@@ -130,8 +130,8 @@ func (f *Files) missingError(p statemachine.Piece) error {
 	return corrupt(p.File, p.Offset, "the file is missing")
 }
 
-// checksumError says why a piece is not what was written. Only now the header is looked at: pieces of a
-// file whose header is damaged are still good.
+// checksumError explains a checksum mismatch. The file's header is read only here, so pieces stay
+// readable if it is damaged.
 func (f *Files) checksumError(file port.File, p statemachine.Piece) error {
 	var b [frameBytes + headerBytes]byte
 	if _, err := file.ReadAt(b[:], 0); err == nil {

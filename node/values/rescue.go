@@ -12,12 +12,12 @@ import (
 
 var markRescued = mark.Rare("a file of values that somebody has deleted is written anew")
 
-// Rescue writes files anew that somebody else has deleted while they were open. Readers notice
-// nothing of such a loss, but the next start would. It returns the names of these files.
+// Rescue rewrites open files that were deleted externally, and returns their names. Readers do not
+// notice such a deletion, but the next startup would.
 //
-// It leaves out the file that is being written, which the disk misses by itself.
+// It skips the file being written, whose deletion the disk itself detects.
 func (f *Files) Rescue() (rescued []string, err error) {
-	table := *f.table.Load() // before the names: a file is on the disk before it is in the table
+	table := *f.table.Load() // load before listing: a file is on disk before it is in the table
 	names, err := f.disk.List()
 	if err != nil {
 		return nil, fmt.Errorf("values: list: %w", err)
@@ -29,7 +29,7 @@ func (f *Files) Rescue() (rescued []string, err error) {
 		}
 		h := vf.acquireHandle()
 		if h == nil {
-			continue // it was removed meanwhile, or else readers miss it
+			continue // removed meanwhile; otherwise readers report it missing
 		}
 		markRescued.Hit()
 		err := f.rewrite(vf, h.file)
@@ -42,7 +42,7 @@ func (f *Files) Rescue() (rescued []string, err error) {
 	return rescued, nil
 }
 
-// rewrite makes a file of what its open handle reads. After an error that handle stays open.
+// rewrite recreates a file from its open handle. After an error that handle stays open.
 func (f *Files) rewrite(vf *file, src port.File) error {
 	name := Name(vf.number)
 	dst, err := f.disk.Create(name, 0)

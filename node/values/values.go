@@ -1,20 +1,18 @@
-// Package values keeps large key-values in files, so that a member need not hold them in memory.
-// The state machine knows where each of them lies (statemachine.Piece), and what its checksum is.
-// Snapshots name pieces, and do not repeat their bytes. So these files are data that must not be
-// lost: what is damaged is named and refused. A file that is cut or missing costs the pieces that
-// were there, and no more.
+// Package values stores large key-values in files, so that a member need not hold them in memory.
+// The state machine knows the location (statemachine.Piece) and checksum of each. Snapshots
+// reference pieces without repeating their bytes, so these files are primary data. Damaged data is
+// reported, and never returned. A truncated or missing file loses only its own pieces.
 //
-// The caller decides which values go there and what is garbage. It copies what it still needs out
-// of a file that is mostly garbage, and removes the file once no snapshot names anything there.
+// The caller decides which values to store, and which are garbage. It copies the live pieces out of
+// a mostly dead file, and removes the file once no snapshot references it.
 //
-// Concurrency: ReadPiece, ReadPacked, Unpack, Reaches, List and Rescue are for any goroutine. All else is
-// for one caller at a time, who may work while others read.
+// Concurrency: any goroutine may call ReadPiece, ReadPacked, Unpack, Reaches, List and Rescue. The
+// other methods have one caller at a time, and may run concurrently with reads.
 //
 // # Format
 //
-// A file is called values-<number as 16 hex digits>.val. One run of the program writes it from its
-// beginning to its end, and nobody changes it afterwards. It is a sequence of frames, all numbers
-// little-endian:
+// A file is named values-<number as 16 hex digits>.val. One process writes it sequentially, and it
+// is immutable afterwards. It is a sequence of frames. All numbers are little-endian:
 //
 //	 0     4        8      9
 //	+-----+--------+------+---------+
@@ -22,19 +20,19 @@
 //	+-----+--------+------+---------+
 //	  u32   u32      u8     length
 //
-//	CRC  CRC-32C of cluster, member, number of the file, offset of the frame (u64 each), and all
-//	     that follows the CRC: so a frame of another place, or of another member, does not pass
+//	CRC  CRC-32C of cluster, member, file number, frame offset (u64 each), and all bytes after
+//	     the CRC, so a frame from another position or member is rejected
 //
 //	kind          payload
-//	1 header      "detcdVAL", version u32, zero u32, cluster u64, member u64, number u64; the first
-//	              frame, and only that
-//	2 plain       a value: a key-value, which is an encoded mvccpb.KeyValue
-//	3 compressed  a value as a frame of Zstandard (RFC 8878)
-//	4 difference  CRC-32C of another value u32, and how this one is made of it: see difference.go
+//	1 header      "detcdVAL", version u32, zero u32, cluster u64, member u64, number u64; always
+//	              and only the first frame
+//	2 plain       a value, which is an encoded mvccpb.KeyValue
+//	3 compressed  a value as a Zstandard frame (RFC 8878)
+//	4 delta       CRC-32C of the base value u32, then the operations; see delta.go
 //
-// A piece is a frame with a value. It counts once a snapshot names it, which is written after the
-// sync of the file. What lies behind the last such piece may be anything after a crash, and nobody
-// reads it. So damage and a torn write need not be told apart.
+// A piece is a frame with a value. It counts once a snapshot references it, and snapshots are
+// written after the file's fsync. After a crash, the bytes after the last such piece are undefined,
+// and are never read. So corruption need not be distinguished from a torn write.
 package values
 
 import (
@@ -63,7 +61,7 @@ const (
 	magic      = "detcdVAL"
 	version    = format.Values
 
-	// DefaultFileBytes is where a new file is begun when Options says nothing.
+	// DefaultFileBytes is the default of Options.FileBytes.
 	DefaultFileBytes = 64 << 20
 )
 
@@ -72,9 +70,9 @@ var (
 	order      = binary.LittleEndian
 )
 
-// Errors that are told apart with errors.Is.
+// Errors to test for with errors.Is.
 var (
-	// ErrFormat: a file is of a format version that this software does not know.
+	// ErrFormat is returned for a file with an unknown format version.
 	ErrFormat = errors.New("values: unknown format version")
 	// ErrClosed is returned by every call after Close.
 	ErrClosed = errors.New("values: closed")
@@ -82,36 +80,36 @@ var (
 
 // Options tune the files. Zero means the default.
 type Options struct {
-	// FileBytes is the size from which on a file takes no more values.
+	// FileBytes is the size at which a new file is started.
 	FileBytes int64
 }
 
-// Files are the files of values on one disk.
+// Files manages the value files on one disk.
 type Files struct {
 	disk            port.Disk
 	id              wal.Identity
 	options         Options
-	table           atomic.Pointer[[]*file] // by number; a table is never changed, but replaced
+	table           atomic.Pointer[[]*file] // sorted by number; copy-on-write
 	handles         handleCache
 	inFlight        inFlight
 	closed          atomic.Bool
 	decoder         *zstd.Decoder
 	writer          writer
 	packer          packer
-	lastPreexisting uint32 // files of higher numbers are of this run
+	lastPreexisting uint32 // this process created the files with higher numbers
 }
 
-// file is one file of values that somebody can read.
+// file is a readable value file.
 type file struct {
 	number uint32
-	bytes  atomic.Int64            // its size
-	slot   *atomic.Pointer[handle] // where it stays open
+	bytes  atomic.Int64            // file size
+	slot   *atomic.Pointer[handle] // caches the open handle
 }
 
-// File is what List tells of a file.
+// File describes a value file.
 type File struct {
 	Number uint32
-	Bytes  int64 // its size
+	Bytes  int64 // file size
 }
 
 var (
@@ -119,8 +117,7 @@ var (
 	_ statemachine.PackedFiles = (*Files)(nil)
 )
 
-// Open finds the files of values on a disk. It reads none of them: whether a value is intact shows
-// when it is read.
+// Open lists the value files on a disk. It reads none of them: a value is verified when it is read.
 func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 	if o.FileBytes < 0 {
 		return nil, fmt.Errorf("values: invalid file size %d", o.FileBytes)
@@ -163,7 +160,7 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 // Name returns the name of a file.
 func Name(number uint32) string { return fmt.Sprintf("%s%016x%s", filePrefix, number, fileSuffix) }
 
-// IsFile says whether a file of that name has values.
+// IsFile reports whether name is that of a value file.
 func IsFile(name string) bool {
 	_, ok := parseName(name)
 	return ok
@@ -209,13 +206,13 @@ func (f *Files) List() []File {
 	return all
 }
 
-// Reaches says whether a file is there, and has at least so many bytes. It reads nothing.
+// Reaches reports whether a file exists and has at least the given size. It does no I/O.
 func (f *Files) Reaches(number uint32, bytes int64) bool {
 	vf := f.find(number)
 	return vf != nil && vf.bytes.Load() >= bytes
 }
 
-// find returns the file of a number, or nil.
+// find returns the file with the given number, or nil.
 func (f *Files) find(number uint32) *file {
 	table := *f.table.Load()
 	if i, ok := search(table, number); ok {

@@ -16,48 +16,48 @@ import (
 type Value struct {
 	// KeyValue is an encoded mvccpb.KeyValue.
 	KeyValue []byte
-	// Like is another one that it is likely to resemble, such as the next newer version of the same
-	// key; nil: none. Where that saves much, only the difference from it is stored.
+	// Like is an optional delta base, such as the next newer version of the key. Only the delta is
+	// stored if that saves much space.
 	Like []byte
-	// OnlyDifference: it is in the files already. So it is written as a difference, or not at all: then
-	// its piece is zero.
+	// OnlyDifference means that the value is already stored, and is rewritten only as a delta.
+	// Otherwise its piece is zero.
 	OnlyDifference bool
 }
 
 const (
-	// writeBytes is how much is written at once.
+	// writeBytes is the size of the write buffer.
 	writeBytes = 256 << 10
-	// syncBytes is how much is written between two syncs. A sync of the log on the same disk waits
-	// for that much.
+	// syncBytes is the amount written between fsyncs. A WAL fsync on the same disk waits for that
+	// much.
 	syncBytes = 1 << 20
 )
 
-// writer is the file that is being written.
+// writer is the state of the file being written.
 type writer struct {
-	lastNumber uint32 // number of the newest file there ever was
-	file       *file  // nil: none
+	lastNumber uint32 // highest file number ever used
+	file       *file  // nil if no file is open
 	out        port.File
-	published  bool   // others can read the file
-	buffer     []byte // what is still to be written to it
-	offset     int64  // of the buffer in the file
-	synced     int64  // up to here the file was synced
-	dirDirty   bool   // names have changed since the last sync of the directory
-	syncErr    error  // a sync has failed: nothing is known of what was written before
+	published  bool   // the file is in the table, visible to readers
+	buffer     []byte // unwritten bytes
+	offset     int64  // file offset of buffer
+	synced     int64  // the file is synced up to this offset
+	dirDirty   bool   // the directory has changed since its last fsync
+	syncErr    error  // a failed fsync, after which earlier writes may be lost
 }
 
-// syncError is the error of a sync. It is never port.ErrNoSpace, whatever the disk has said: that
-// error passes when there is room again, and values may be lost after this one.
+// syncError wraps a failed fsync. It never matches port.ErrNoSpace: that error is transient,
+// whereas values may be lost after this one.
 type syncError struct{ error }
 
 func (e syncError) Is(target error) bool {
 	return target != port.ErrNoSpace && errors.Is(e.error, target)
 }
 
-// Write appends values, and returns where they lie and which of them can't be read without Like.
-// They can be read at once, and are durable after Sync. plain: no time is spent on making them
-// smaller.
+// Write appends values. It returns their locations, and which of them are deltas that need Like to
+// be read. They are readable at once, and durable after Sync. plain disables compression and delta
+// encoding.
 //
-// After an error nothing of this call is there, and what was written before still is.
+// After an error, no value of this call is stored, and earlier values remain.
 func (f *Files) Write(values []Value, plain bool) (
 	pieces []statemachine.Piece, isDelta []bool, err error,
 ) {
@@ -87,9 +87,9 @@ func (f *Files) Write(values []Value, plain bool) (
 	return pieces, isDelta, nil
 }
 
-// Copy copies pieces as they are stored, each to another file than its own, so that these can be
-// removed. The old ones stay. After an error it is as after one of Write. A
-// wal.CorruptError is about a piece that was to be copied.
+// Copy copies pieces verbatim, each to a file other than its own, so that their files can be
+// removed. The old pieces remain. An error has the same effect as in Write. A wal.CorruptError
+// refers to a source piece.
 func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) {
 	w := &f.writer
 	for _, p := range pieces {
@@ -120,8 +120,8 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	return copies, nil
 }
 
-// beginFrame makes sure that there is a file that takes more, and returns the buffer with room for the
-// fixed part of a frame at its end. The payload is to be appended, and given to end.
+// beginFrame ensures that a file with free capacity is open, and returns the buffer with a blank
+// frame header appended. The caller appends the payload, and calls endFrame.
 func (f *Files) beginFrame() ([]byte, error) {
 	w := &f.writer
 	if f.closed.Load() {
@@ -154,7 +154,7 @@ func (f *Files) beginFrame() ([]byte, error) {
 	return append(w.buffer, make([]byte, frameBytes)...), nil
 }
 
-// endFrame takes the buffer that begin has returned, with the payload of a frame appended.
+// endFrame completes the frame. buffer is beginFrame's result with the payload appended.
 func (f *Files) endFrame(buffer []byte, kind byte) (statemachine.Piece, error) {
 	w := &f.writer
 	frame := buffer[len(w.buffer):]
@@ -172,7 +172,7 @@ func (f *Files) endFrame(buffer []byte, kind byte) (statemachine.Piece, error) {
 	return p, f.flush()
 }
 
-// flush writes what is in the buffer. After an error the next value begins a new file.
+// flush writes the buffer. After an error the next value starts a new file.
 func (f *Files) flush() error {
 	w := &f.writer
 	if w.file == nil || len(w.buffer) == 0 {
@@ -187,7 +187,7 @@ func (f *Files) flush() error {
 	}
 	w.offset += int64(len(w.buffer))
 	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*writeBytes {
-		w.buffer = nil // one huge value must not keep its memory for ever
+		w.buffer = nil // do not retain the buffer of a huge value
 	}
 	w.file.bytes.Store(w.offset)
 	if !w.published {
@@ -205,7 +205,7 @@ func (f *Files) flush() error {
 
 var markFileAbandoned = mark.Rare("values can't be written, and the next ones begin another file")
 
-// abandonFile ends the file that is being written after a failed write. What is good in it stays.
+// abandonFile closes the current file after a failed write. Its valid pieces remain.
 func (f *Files) abandonFile() error {
 	w := &f.writer
 	markFileAbandoned.Hit()
@@ -219,7 +219,7 @@ func (f *Files) abandonFile() error {
 	return nil
 }
 
-// Rotate has the next value begin a new file.
+// Rotate makes the next value start a new file.
 func (f *Files) Rotate() error {
 	if f.writer.file == nil {
 		return nil
@@ -227,18 +227,18 @@ func (f *Files) Rotate() error {
 	return f.finishFile()
 }
 
-// finishFile syncs and closes the file that is being written.
+// finishFile syncs and closes the current file.
 func (f *Files) finishFile() error {
 	w := &f.writer
 	number := w.file.number
-	_ = f.syncFile() // its error is w.broken
+	_ = f.syncFile() // the error is kept in w.syncErr
 	if err := w.close(); err != nil && w.syncErr == nil {
 		w.syncErr = syncError{fmt.Errorf("values: close %s: %w", Name(number), err)}
 	}
 	return w.syncErr
 }
 
-// close closes the file that is being written, if there is one. It makes nothing durable.
+// close closes the current file, if any, without an fsync.
 func (w *writer) close() error {
 	if w.file == nil {
 		return nil
@@ -259,9 +259,8 @@ func (f *Files) syncFile() error {
 	return w.syncErr
 }
 
-// Sync makes all durable that was written so far, and all removals. After an error nothing is known
-// of what was written since the last Sync, and the member has to stop: Sync will fail for ever,
-// and so will Write and Copy.
+// Sync makes all earlier writes and removals durable. After an error, anything written since the
+// last Sync may be lost, and the member must stop. Sync, Write and Copy then fail permanently.
 func (f *Files) Sync() error {
 	w := &f.writer
 	if f.closed.Load() {
@@ -281,12 +280,12 @@ func (f *Files) Sync() error {
 	return w.syncErr
 }
 
-// Broken returns the error of a Sync that has failed. Then the member has to stop: values that it has
-// let go of may be lost.
+// Broken returns the error of a failed Sync. The member must then stop, as values that it has
+// dropped from memory may be lost.
 func (f *Files) Broken() error { return f.writer.syncErr }
 
-// Undo removes the files that this run has written, and closes the others. It is for a start that comes
-// to nothing.
+// Undo removes the files that this process created, and closes the others. It is for an aborted
+// startup.
 func (f *Files) Undo() error { return errors.Join(f.removeCreated(), f.Close()) }
 
 func (f *Files) removeCreated() error {
@@ -301,10 +300,10 @@ func (f *Files) removeCreated() error {
 
 var markNumberTaken = mark.Staged("a start has given a new file of values the number of a missing one")
 
-// Reserve makes sure that no new file gets a number up to last, the highest that a snapshot names.
-// The disk alone does not tell these numbers, as the newest files may be missing. A start knows
-// last only when it has read the snapshot, and may have written files by then. If their numbers
-// were not free, Reserve removes them, and says that the snapshot has to be read again.
+// Reserve ensures that no new file gets a number up to last, the highest that a snapshot
+// references. The directory listing does not suffice, as the newest files may be missing. Startup
+// knows last only after reading the snapshot, and may have written files by then. If their numbers
+// collide, Reserve removes them, and reports that the snapshot must be reloaded.
 func (f *Files) Reserve(last uint32) (reload bool, err error) {
 	if last <= f.lastPreexisting {
 		return false, nil
@@ -318,8 +317,8 @@ func (f *Files) Reserve(last uint32) (reload bool, err error) {
 	return reload, nil
 }
 
-// Remove removes files. Who reads one at this moment ends well, and later ones fail. It is
-// durable after the next Sync: until then a crash may bring the files back.
+// Remove removes files. Reads in progress succeed, and later ones fail. The removal is durable
+// after the next Sync; until then a crash may bring the files back.
 func (f *Files) Remove(numbers ...uint32) error {
 	if f.closed.Load() {
 		return ErrClosed
@@ -340,20 +339,20 @@ func (f *Files) remove(number uint32) error {
 	}
 	w := &f.writer
 	if w.file != nil && w.file.number == number {
-		_ = w.close() // nobody wants its content any more
+		_ = w.close() // its content is no longer needed
 	}
 	table := slices.Delete(slices.Clone(*oldTable), i, i+1)
 	f.table.Store(&table)
 	(*oldTable)[i].evictHandle()
 	w.dirDirty = true
 	if err := f.disk.Remove(Name(number)); err != nil && !errors.Is(err, port.ErrNotExist) {
-		f.table.Store(oldTable) // it is still there, to be removed later
+		f.table.Store(oldTable) // the file still exists, and is removed later
 		return fmt.Errorf("values: remove %s: %w", Name(number), err)
 	}
 	return nil
 }
 
-// Close closes all files. It makes nothing durable. Who reads at this moment ends well.
+// Close closes all files without an fsync. Reads in progress succeed.
 func (f *Files) Close() error {
 	if f.closed.Swap(true) {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Record is one record as Dump shows it.
+// Record describes one record for Dump.
 type Record struct {
 	File   string
 	Offset int64
@@ -17,51 +17,53 @@ type Record struct {
 	Last   bool // of its batch
 	CRC    uint32
 	Kind   string
-	Text   string        // what it says, for a human
-	Entry  *raftpb.Entry // nil: it is no entry
+	Text   string        // human-readable content
+	Entry  *raftpb.Entry // nil for other kinds of record
 }
 
-// Summary is what Verify found.
+// Summary is the result of Verify.
 type Summary struct {
 	Identity            Identity
-	Segments            []string // those that Open reads
-	History             []string // those before them
+	Segments            []string // segments that Open reads
+	History             []string // older segments
 	Incarnation         uint64
 	Term, Vote, Commit  uint64
-	Snapshot            SnapshotMark // zero: none
-	FirstIndex, Entries uint64       // those after the snapshot
+	Snapshot            SnapshotMark // zero if there is none
+	FirstIndex, Entries uint64       // entries after the snapshot
 	LastIndex, LastTerm uint64
-	Batch               uint64 // number of the last whole batch
-	Stop                Place  // where the next record goes
-	TornBytes           int64  // that Open would cut
+	Batch               uint64 // number of the last complete batch
+	Stop                Place  // position of the next record
+	TornBytes           int64  // bytes that Open would discard
 }
 
-// Place is a place in a log.
+// Place is a position in a WAL.
 type Place struct {
 	File   string
 	Offset int64
 }
 
-// LogEnd is the last entry of a log.
+// LogEnd identifies the last entry of a Raft log.
 type LogEnd struct{ Index, Term uint64 }
 
-// End is the last entry.
+// End returns the last entry's index and term.
 func (s *Summary) End() LogEnd { return LogEnd{s.LastIndex, s.LastTerm} }
 
-// Later says whether a log that ends here is more up to date than one that ends there. It is raft's rule: of the logs of a majority, one that no other is later than holds all that was
-// committed. Who has more entries may still lack some: those of an earlier term may never have been committed, and were replaced.
+// Later reports whether a log that ends at e is more up to date than one that ends at other, by
+// Raft's rule. The most up-to-date log of a quorum has all committed entries. A longer log may not:
+// its entries of an earlier term may have been uncommitted, and replaced.
 func (e LogEnd) Later(other LogEnd) bool {
 	return e.Term > other.Term || e.Term == other.Term && e.Index > other.Index
 }
 
-// Dump calls visit for every intact record in order, those of a batch that is torn included, and stops at the first error,
-// visit's or that of reading. It changes nothing.
+// Dump calls visit for every valid record in order, including those of a torn batch. It stops at
+// the first error from visit or from reading, and changes nothing.
 func Dump(d port.Disk, visit func(Record) error) error {
 	_, err := inspect(d, visit)
 	return err
 }
 
-// Verify reads the whole WAL as Open does, but changes nothing and takes any identity. port.ErrNotExist: there is none.
+// Verify reads the WAL as Open does, but changes nothing and accepts any identity. It returns
+// port.ErrNotExist if there is no WAL.
 func Verify(d port.Disk) (*Summary, error) {
 	return inspect(d, nil)
 }
@@ -81,7 +83,7 @@ func inspect(d port.Disk, visit func(Record) error) (*Summary, error) {
 	return (&replay{disk: d, visit: visit, segments: segments}).summary(old)
 }
 
-// summary replays the segments, and says what they add up to. old are those before them.
+// summary replays the segments, and summarizes the result. old lists the earlier segments.
 func (p *replay) summary(old []segment) (*Summary, error) {
 	if err := p.run(); err != nil {
 		return nil, err

@@ -7,18 +7,22 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Examination says how a log is examined.
+// Examination holds the options of Examine.
 type Examination struct {
-	// Reach is how far the log is known to lead; nil: nothing is known of it.
+	// Reach is the WAL's durable watermark, or nil if it is unknown.
 	Reach *Reach
-	// Visit, if not nil, is called for every intact record in order, those of a batch that is torn included. Its error ends the examination.
+	// Visit, if not nil, is called for every valid record in order, including those of a torn
+	// batch. An error stops Examine.
 	Visit func(Record) error
-	// Damaged is told of each damage. history says that a start does not read that place: only a member that lags could miss it.
+	// Damaged is called for each corruption. history means that startup does not read that segment,
+	// which only a lagging follower could need.
 	Damaged func(damage *CorruptError, history bool)
 }
 
-// Examine reads a whole log, also what a start leaves out, and changes nothing. It compares all checksums, and holds the records to raft's rules. After damage it goes on with the next segment. The
-// summary is nil where a start would fail. The error is that of Visit, port.ErrNotExist where there is no log, ErrFormat, or an I/O error.
+// Examine verifies the checksums and Raft's rules in all segments, including those that startup
+// skips. It changes nothing. After corruption it continues with the next segment. The summary is
+// nil if startup would fail. The error is Visit's, port.ErrNotExist if there is no WAL, ErrFormat,
+// or an I/O error.
 func Examine(d port.Disk, exam Examination) (*Summary, error) {
 	segments, _, err := listSegments(d)
 	if damage := (*CorruptError)(nil); errors.As(err, &damage) {
@@ -46,9 +50,9 @@ func Examine(d port.Disk, exam Examination) (*Summary, error) {
 	exam.Damaged(damage, false)
 	from := p.current + 1
 	if p.current > 0 && damage.File == needed[p.current-1].name() {
-		from = p.current // it was the header of this one that told of the damage
+		from = p.current // this segment's header revealed the damage
 	}
-	// No start gets further, but a person may want to see the rest.
+	// Startup would stop here, but an operator may want to see the rest.
 	for i := from; i < len(needed); i++ {
 		next := uint64(0)
 		if i+1 < len(needed) {
@@ -61,7 +65,8 @@ func Examine(d port.Disk, exam Examination) (*Summary, error) {
 	return nil, nil
 }
 
-// examineSegment examines a segment by itself: what was before it, its header says. next is the number of the segment after it, which says where it has to end; 0: there is none.
+// examineSegment checks one segment, starting from the state in its header. The header of segment
+// nextSeq determines where it must end; nextSeq is 0 if there is none.
 func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, history bool) error {
 	p := &replay{disk: d, visit: exam.Visit, segments: []segment{s}}
 	err := p.replaySingle(nextSeq)
@@ -72,13 +77,13 @@ func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, 
 	return err
 }
 
-// replaySingle replays the one segment that there is.
+// replaySingle replays p's only segment.
 func (p *replay) replaySingle(nextSeq uint64) error {
 	r, err := p.open(&p.segments[0])
 	if err != nil {
 		return err
 	}
-	defer r.file.Close() // it was opened for reading, so an error of Close loses nothing
+	defer r.file.Close() // read-only, so a Close error is harmless
 	stopOffset, err := p.readHeader(r, 0, 0)
 	if err == nil {
 		stopOffset, err = p.replayRecords(r, &p.segments[0], stopOffset)
@@ -93,7 +98,7 @@ func (p *replay) replaySingle(nextSeq uint64) error {
 	defer nextReader.file.Close()
 	rec, ok, err := nextReader.record(0)
 	if err != nil || !ok || rec.kind != kindHeader {
-		return err // whoever reads that segment says what is wrong with it
+		return err // examining that segment reports its damage
 	}
 	h, reason, err := parseHeader(rec.payload)
 	switch {
@@ -107,7 +112,7 @@ func (p *replay) replaySingle(nextSeq uint64) error {
 	return nil
 }
 
-// endsEarlyReason says that a segment ends before the next one begins.
+// endsEarlyReason describes a segment that ends before the next one begins.
 func endsEarlyReason(next string, batch, read uint64) string {
 	return fmt.Sprintf("no intact record, but %s says that more follows (batches up to %d, read up to %d)", next, batch, read)
 }

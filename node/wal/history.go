@@ -12,38 +12,40 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Segments that a restart does not need are kept for a while as history: a member that lags is sent the entries in them. A start does not read
-// history. So history makes no start slower, and damage in it makes no start fail. Whoever reads entries back checks what it reads.
+// Segments that a restart does not need are retained for a while as history, to catch up lagging
+// followers. Startup does not read history, so it neither slows down nor fails because of it.
+// Readers of old entries validate them.
 
-// Span is one segment, as readers of old entries see it.
+// Span describes a segment for readers of old entries.
 type Span struct {
 	seq     uint64
 	newName bool
-	// Before is the last index of the log when the segment began, or when a later one did, if that
-	// is less. Every valid entry after that index is in this segment or in a later one.
+	// Before is the lowest last index at the start of this segment or a later one. Every valid
+	// entry after that index is in this segment or a later one.
 	Before uint64
 	// Bytes is the size of the file.
 	Bytes int64
 }
 
-// Spans returns the segments there are, oldest first. Any goroutine may call it; the slice is not to be changed.
+// Spans returns the segments, oldest first. Any goroutine may call it. The slice is read-only.
 func (l *Log) Spans() []Span { return *l.spans.Load() }
 
 func (l *Log) publishSpans() {
 	spans := make([]Span, len(l.segments))
-	minIndex := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
+	minIndex := uint64(math.MaxUint64) // the last index decreases when a leader replaces the tail
 	for i, s := range slices.Backward(l.segments) {
 		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.prevIndex, minIndex), Bytes: s.size}
-		if s.prevIndex > 0 { // else its header may be damaged
+		if s.prevIndex > 0 { // otherwise its header may be damaged
 			minIndex = spans[i].Before
 		}
 	}
 	l.spans.Store(&spans)
 }
 
-// splitHistory parts the segments that a restart needs from the older ones. The header of the newest segment names a snapshot. The restart has to begin
-// in the newest segment that began at or before the index of that snapshot. If a header can't be read, all segments are needed: then replay finds out
-// what is wrong, if it matters. id is whose log it is; nil: any.
+// splitHistory separates the segments that a restart needs from older ones. The newest segment's
+// header names a snapshot. Replay starts in the newest segment that began at or before that
+// snapshot's index. If a header is unreadable, all segments are needed, and replay reports the
+// problem if it matters. A nil id accepts any identity.
 func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []segment) {
 	n := len(segments)
 	if n < 2 {
@@ -73,8 +75,9 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 	return old, segments[first:]
 }
 
-// historyStart returns an index: the segments have all entries after it up to the mark's index, and these are of the mark's term. The headers alone
-// tell that. Terms never fall along a log, so all entries between two of one term are of that term. Entries of earlier terms are left out.
+// historyStart returns an index after which the segments hold all entries up to the mark, all of
+// the mark's term. The headers suffice for that: terms never decrease, so all entries between two
+// of one term have that term. Entries of earlier terms are excluded.
 func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 	index := mark.Index
 	for i := len(segments) - 1; i >= 0; i-- {
@@ -87,17 +90,17 @@ func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 	return index
 }
 
-// peekBytes is what is read at once where only a header is wanted, which is rarely longer.
+// peekBytes is the read size for a header, which is rarely longer.
 const peekBytes = 512
 
-// peekHeader reads a segment's header. ok is false where there is none that is intact, or another log's.
+// peekHeader reads a segment's header. ok is false if it is invalid, or belongs to another WAL.
 func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
 	r, err := openSegment(d, seq)
 	if err != nil {
 		return h, 0, false
 	}
-	defer r.file.Close()                     // it was opened for reading, so an error of Close loses nothing
-	r.readBytes, r.salvage = peekBytes, true // the sector behind the header may be unreadable
+	defer r.file.Close()                     // read-only, so a Close error is harmless
+	r.readBytes, r.salvage = peekBytes, true // the sector after the header may be unreadable
 	rec, ok, err := r.record(0)
 	if err != nil || !ok || rec.kind != kindHeader {
 		return h, r.size, false
@@ -119,7 +122,7 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 	}
 	size, err := f.Size()
 	if err != nil {
-		_ = f.Close() // the first error is the one that matters
+		_ = f.Close() // keep the first error
 		return nil, fmt.Errorf("wal: size of %s: %w", name, err)
 	}
 	return &reader{file: f, name: name, seq: seq, size: size}, nil
@@ -128,11 +131,12 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 // ErrGone is returned by EntryReader.Read when no segment has the entries any more.
 var ErrGone = errors.New("wal: the entries are no longer in the WAL segments")
 
-// EntryReader reads entries back from the segments of an open Log, while the Log is being written. It reads forward, and remembers where
-// it is. It is for one caller at a time, who may be another than the Log's.
+// EntryReader reads entries from the segments of an open Log, concurrently with writes. It reads
+// forward, and keeps its position. It has one caller at a time, which may differ from the Log's.
 type EntryReader struct {
 	log *Log
-	// Where the record after the last entry read begins, and the CRC of the record before it; seq 0: nowhere yet.
+	// The position after the last entry read, and the CRC of the preceding record. seq is 0 if
+	// there is no position.
 	seq    uint64
 	offset int64
 	chain  uint32
@@ -142,9 +146,10 @@ type EntryReader struct {
 // NewEntryReader returns a reader of the log's entries. It opens a file only while it reads.
 func NewEntryReader(l *Log) *EntryReader { return &EntryReader{log: l} }
 
-// Read returns the entries from lo on, up to last, without gaps. It returns at least one, and not more than limit bytes of data if there are more.
-// All of them must be durable and committed. term tells the term of each; a record of the same index and another term was replaced later, and is
-// passed over. Read fails with ErrGone, a CorruptError, or an error of the disk.
+// Read returns consecutive entries from lo up to last, which must be durable and committed. It
+// returns at least one, and otherwise at most limit bytes of data. term returns each index's term;
+// a record with another term was replaced later, and is skipped. Read fails with ErrGone, a
+// CorruptError or an I/O error.
 func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64) uint64) ([]*raftpb.Entry, error) {
 	if r.seq == 0 || r.next != lo {
 		r.seek(lo)
@@ -162,7 +167,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 			if len(s.entries) == 0 {
 				return nil, err
 			}
-			break // the entries before this error are good; the next Read meets the error again
+			break // return the valid entries; the next Read hits the error again
 		}
 	}
 	r.next = s.next
@@ -173,7 +178,8 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 	return s.entries, nil
 }
 
-// seek goes to the segment in which the entry may be: the newest one that began before the entry. No earlier segment has a valid entry from lo on.
+// seek moves to the newest segment that began before entry lo. No earlier segment has a valid entry
+// from lo on.
 func (r *EntryReader) seek(lo uint64) {
 	r.seq, r.offset = math.MaxUint64, 0
 	spans := r.log.Spans()
@@ -187,7 +193,7 @@ func (r *EntryReader) seek(lo uint64) {
 
 var markReadRemovedSegment = mark.Staged("an old segment is removed while it is to be read back")
 
-// scanSegment scans the segment that the reader is in, from where it is.
+// scanSegment scans the current segment from the current offset.
 func (r *EntryReader) scanSegment(s *entryScan) error {
 	seg, err := openSegment(r.log.disk, r.seq)
 	if errors.Is(err, port.ErrNotExist) {
@@ -197,12 +203,12 @@ func (r *EntryReader) scanSegment(s *entryScan) error {
 	if err != nil {
 		return err
 	}
-	defer seg.file.Close() // it was opened for reading, so an error of Close loses nothing
+	defer seg.file.Close() // read-only, so a Close error is harmless
 	seg.readBytes = r.log.readBytes
 	for !s.full {
 		rec, ok, err := seg.record(r.offset)
 		if err != nil || !ok {
-			return err // the end of the segment, or damage; after damage the next entry is found nowhere, and Read fails with ErrGone
+			return err // end of segment, or damage, after which Read fails with ErrGone
 		}
 		if !r.isExpected(&rec) {
 			return &CorruptError{File: seg.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
@@ -215,7 +221,8 @@ func (r *EntryReader) scanSegment(s *entryScan) error {
 	return nil
 }
 
-// isExpected says whether a record belongs where the reader is. No start has checked history, so the file may even be another log's.
+// isExpected reports whether rec belongs at the reader's position. Startup does not check history,
+// so the file may even be from another WAL.
 func (r *EntryReader) isExpected(rec *record) bool {
 	if r.offset > 0 {
 		return rec.kind != kindHeader && rec.chain == r.chain
@@ -227,7 +234,7 @@ func (r *EntryReader) isExpected(rec *record) bool {
 	return err == nil && reason == "" && h.seq == r.seq && h.id == r.log.id
 }
 
-// entryScan is what one Read looks for.
+// entryScan is the state of one Read.
 type entryScan struct {
 	next, last uint64
 	limit      int64
@@ -242,7 +249,7 @@ var (
 	markReadAcrossTerms   = mark.New("an old segment is read back across a change of term")
 )
 
-// add looks at one record. It returns false when the record is to be read again the next time.
+// add processes one record. It returns false if the record must be left for the next Read.
 func (s *entryScan) add(rec *record) bool {
 	if rec.kind != kindEntry {
 		return true

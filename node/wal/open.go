@@ -13,17 +13,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Found is a WAL that was read; nothing on its disk was changed.
+// Found is a WAL that has been read, but not modified.
 type Found struct {
 	disk    port.Disk
 	id      Identity
 	options Options
 	replay  *replay
-	history []segment // those before the first that replay has read
+	history []segment // segments before the first replayed one
 	temps   []string
 }
 
-// Read reads the WAL on the disk. It fails with a CorruptError, ErrIdentity or ErrFormat, or with an I/O error. Begin or Close must follow.
+// Read reads the WAL on the disk. It fails with a CorruptError, ErrIdentity, ErrFormat or an I/O
+// error. Begin or Close must follow.
 func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	if o.SegmentBytes <= 0 {
 		o.SegmentBytes = DefaultSegmentBytes
@@ -50,7 +51,7 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	}
 	p, err := read(0)
 	if p.fitsErr != nil {
-		// Entries are kept until a snapshot's mark comes that has them. So find the last mark first.
+		// Entries are kept until a snapshot mark covers them, so find the last mark first.
 		if p, err = read(math.MaxUint64); err == nil {
 			if err = p.file.Close(); err == nil {
 				p, err = read(p.state.snapshot.Index)
@@ -63,7 +64,7 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	return &Found{disk: d, id: id, options: o, replay: p, history: old, temps: temps}, nil
 }
 
-// Recovered returns what the WAL holds, in the incarnation that Begin would begin.
+// Recovered returns the WAL's contents, with the incarnation that Begin would start.
 func (f *Found) Recovered() *Recovered {
 	p := f.replay
 	incarnation := p.incarnation + 1
@@ -74,7 +75,7 @@ func (f *Found) Recovered() *Recovered {
 	return r
 }
 
-// Close gives up a WAL that was not begun.
+// Close releases the WAL without opening it for writing.
 func (f *Found) Close() error {
 	if f.replay.file == nil {
 		return nil
@@ -85,8 +86,8 @@ func (f *Found) Close() error {
 	return nil
 }
 
-// Begin opens the WAL for writing, and makes the first segment if there is none. When it returns, what Recovered tells is durable, and so is the
-// new incarnation. Found must not be used after that.
+// Begin opens the WAL for writing, and creates the first segment if needed. On return, the
+// recovered state and the new incarnation are durable. Found must not be used afterwards.
 func (f *Found) Begin() (*Log, error) {
 	p := f.replay
 	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
@@ -94,7 +95,7 @@ func (f *Found) Begin() (*Log, error) {
 		readBytes: f.options.ReadBytes}
 	l.segmentBytes.Store(f.options.SegmentBytes)
 	for _, s := range l.segments {
-		l.size = s.size // of the last
+		l.size = s.size // ends up as the last segment's size
 		l.diskBytes.Add(s.size)
 	}
 	l.segmentCount.Store(int64(len(l.segments)))
@@ -110,14 +111,14 @@ func (f *Found) Begin() (*Log, error) {
 	}
 	if err != nil {
 		if l.file != nil {
-			_ = l.file.Close() // the first error is the one that matters
+			_ = l.file.Close() // keep the first error
 		}
 		return nil, err
 	}
 	return l, nil
 }
 
-// Open is Read and Begin: it opens the WAL on the disk, or makes one if it holds none, and returns what it held.
+// Open combines Read and Begin. It opens or creates the WAL, and returns its contents.
 func Open(d port.Disk, id Identity, o Options) (*Log, *Recovered, error) {
 	f, err := Read(d, id, o)
 	if err != nil {
@@ -135,7 +136,8 @@ var (
 	markTornTail = mark.New("a start cuts what a crash has left of an unfinished write")
 )
 
-// repair cuts a torn tail, and makes durable what was read: when the process was killed, some of it may have been in the system's memory only.
+// repair zeroes a torn tail, and syncs the replayed data. If the process was killed, some of that
+// data may be in the page cache only.
 func (l *Log) repair(p *replay, temps []string) error {
 	for _, name := range temps {
 		markTempLeft.Hit()
@@ -153,8 +155,8 @@ func (l *Log) repair(p *replay, temps []string) error {
 			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
 		}
 	}
-	// The sync comes before anything new is written. Else new records could stand among remnants of the tail after a loss of power, and that
-	// looks like corruption.
+	// Sync before writing anything new. Otherwise a power loss could leave new records among
+	// remnants of the tail, which looks like corruption.
 	if err := l.file.Sync(); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", l.name(), err)
 	}
@@ -166,7 +168,8 @@ func (l *Log) repair(p *replay, temps []string) error {
 
 var markStartRotates = mark.Rare("a start finds the newest segment full")
 
-// startIncarnation makes the next incarnation durable, in a new segment if there is none yet or no room in the last.
+// startIncarnation makes the next incarnation durable, in a new segment if the last is full or
+// there is none.
 func (l *Log) startIncarnation() error {
 	size := recordBytes(startBytes)
 	if len(l.segments) == 0 || l.offset+size > l.size {

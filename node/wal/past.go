@@ -10,10 +10,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// replayReadBytes is how much of the past is read at once: whoever looks for one point in time stops there.
+// replayReadBytes is the read size of Replay. It is small, as a point-in-time search stops early.
 const replayReadBytes = 32 << 10
 
-// Whose says whose log it is, and the incarnation and the term with which its newest segment begins. port.ErrNotExist: there is no log.
+// Whose returns the WAL's identity, and the incarnation and term at the start of its newest
+// segment. It returns port.ErrNotExist if there is no WAL.
 func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 	segments, _, err := listSegments(d)
 	if err != nil {
@@ -30,9 +31,11 @@ func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 	return h.id, h.incarnation, h.state.term, nil
 }
 
-// Replay tells the entries of a log after an index, oldest first, also those that a restart does not need any more. It changes nothing, and needs no more memory than the entries
-// of which the log does not yet say that they are committed. These come last: they may have been acknowledged all the same. Where a snapshot has taken the place of a part of the
-// log, entries are missing: the next one told has a higher index than one more. An error of visit ends it, and is returned. It fails with ErrGone if the log begins later.
+// Replay calls visit for each entry after an index, oldest first, including entries that a restart
+// no longer needs. It changes nothing, and buffers only entries that the WAL does not yet show as
+// committed. These come last, since they may still have been acknowledged. The indexes have a gap
+// where a snapshot replaced part of the log. Replay stops at an error from visit, and returns it.
+// It fails with ErrGone if the WAL starts later.
 func Replay(d port.Disk, after uint64, visit func(*raftpb.Entry) error) error {
 	return ReplayAfter(d, after, LogEnd{}, visit)
 }
@@ -71,8 +74,9 @@ func ReplayAfter(
 	return errors.Join(p.emitUncommitted(committed), p.file.Close())
 }
 
-// emitUncommitted tells the uncommitted entries, unless the log has another term at a committed entry.
-// Then a leader had replaced them, and that write was lost, or had yet to follow its snapshot.
+// emitUncommitted emits the uncommitted entries, unless the WAL has another term at the committed
+// entry. In that case a leader had replaced them, and that write was lost, or had yet to follow its
+// snapshot.
 func (p *replay) emitUncommitted(committed LogEnd) error {
 	mark := SnapshotMark{Index: committed.Index, Term: committed.Term}
 	if mark.Term != 0 && mark.Index <= p.state.last && p.state.contradicts(&mark) {
@@ -81,7 +85,7 @@ func (p *replay) emitUncommitted(committed LogEnd) error {
 	return p.emitEntries(math.MaxUint64)
 }
 
-// emitEntries tells the entries up to an index, and forgets them.
+// emitEntries emits the entries up to an index, and drops them.
 func (p *replay) emitEntries(upTo uint64) error {
 	if p.emit == nil {
 		return nil

@@ -9,33 +9,35 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Reach says how far a log is known to be durable, and what its state is there. It is kept in a
-// file of its own, away from the log (see ReachFile). So a log that is missing, was cut short or is
-// another member's is noticed: it does not lead up to the reach. It is written while the member
-// runs, and not only at clean stops, as most damage comes with a crash.
+// Reach is the durable watermark of the WAL, with the WAL's state at that position. It is stored
+// apart from the WAL (see ReachFile), so a missing, truncated or foreign WAL is detected: it does
+// not contain the watermark. It is written continually, not only at a clean shutdown, as most
+// damage comes with a crash.
 type Reach struct {
 	Identity    Identity
 	Incarnation uint64
-	// Seq, Offset, Batch and CRC are a place in the log: the segment, where its next record went, the last batch before that and the CRC of
-	// that batch's last record (or of the segment's header, where that is newer). Seq 0: nothing was written yet.
+	// Seq, Offset, Batch and CRC are a position: the segment, the offset of its next record, the
+	// preceding batch, and the CRC of that batch's last record (or of the segment's header, if that
+	// is newer). Seq is 0 if nothing was written yet.
 	Seq    uint64
 	Offset int64
 	Batch  uint64
 	CRC    uint32
-	// Last, Commit and Snapshot are the last entry's index, the commit index and the snapshot mark's index as of then.
+	// Last, Commit and Snapshot are the last index, commit index and snapshot index at that
+	// position.
 	Last, Commit, Snapshot uint64
 }
 
-// A reach file is four slots, each at the beginning of a page of its own, so that no write touches two of them:
+// The watermark file has four slots. Each starts its own page, so that no write touches two:
 //
-//	 0     4         8       16        24       32            40    48       56      64    72     80       88
-//	+-----+---------+-------+---------+--------+-------------+-----+--------+-------+-----+------+--------+----------+
-//	| CRC | version | count | cluster | member | incarnation | seq | offset | batch | crc | last | commit | snapshot |
-//	+-----+---------+-------+---------+--------+-------------+-----+--------+-------+-----+------+--------+----------+
+//	offset  field
+//	0       CRC u32, version u32
+//	8       count u64
+//	16      u64s: cluster, member, incarnation, seq, offset, batch, crc, last, commit, snapshot
 //
-// All numbers are little-endian. The CRC is a CRC-32C over all that follows it. Of the slots that are intact, the one with the highest count
-// counts. Each write goes into one slot, which the caller chooses. The caller leaves the newest synced slot alone until another one is synced, so at
-// least one slot can always be read.
+// All numbers are little-endian. The CRC is the CRC-32C of the rest of the slot. The valid slot
+// with the highest count is current. The caller chooses the slot for each write. It must not
+// overwrite the newest synced slot until another is synced, so that one slot is always readable.
 const (
 	ReachName          = "reach"
 	ReachSlots         = 4
@@ -45,20 +47,20 @@ const (
 	watermarkSlotBytes = 96
 )
 
-// watermarkAdvice says what an operator can do about a damaged reach file.
+// watermarkAdvice is the advice to an operator about a damaged watermark file.
 const watermarkAdvice = "This file records the WAL's durable watermark. Remove it only if you are sure " +
 	"that the WAL is complete: the next start recreates it"
 
-// ReachFile is an open reach file. Put is for one caller at a time and Sync for another one; the two may overlap.
+// ReachFile is an open watermark file. Put and Sync each have one caller at a time, and may run
+// concurrently.
 type ReachFile struct {
 	writeFile, syncFile port.File
 	count               uint64
 	buf                 [watermarkSlotBytes]byte
 }
 
-// ReadReach reads the reach file on a disk; nil if there is none, a CorruptError if no slot of it
-// is intact, or if it is not as long as it was made: then the newest slot may be gone, and with it
-// what it knew of the log.
+// ReadReach reads the watermark file, and returns nil if there is none. It returns a CorruptError
+// if no slot is valid, or if the file is truncated, since the newest slot may then be lost.
 func ReadReach(d port.Disk) (*Reach, error) {
 	r, _, _, err := readWatermark(d)
 	return r, err
@@ -66,7 +68,7 @@ func ReadReach(d port.Disk) (*Reach, error) {
 
 var markWatermarkSlotTorn = mark.New("a start finds a slot damaged of the note how far the log reaches")
 
-// readWatermark also returns the count of the slot that counts, and the slot that is to be written next: the oldest.
+// readWatermark also returns the current slot's count, and the oldest slot, which is written next.
 func readWatermark(d port.Disk) (watermark *Reach, count uint64, next int, err error) {
 	f, err := d.Open(ReachName)
 	if errors.Is(err, port.ErrNotExist) {
@@ -84,7 +86,7 @@ func readWatermark(d port.Disk) (watermark *Reach, count uint64, next int, err e
 	oldest := ^uint64(0)
 	for slot := range ReachSlots {
 		var b [watermarkSlotBytes]byte
-		// A slot that can't be read is treated like a damaged one: another slot may be intact.
+		// Treat an unreadable slot as damaged: another slot may be valid.
 		n, readErr := f.ReadAt(b[:], int64(slot)*watermarkPageBytes)
 		if n < len(b) || !slotIntact(b[:]) {
 			if n < len(b) && readErr != nil {
@@ -132,8 +134,8 @@ func parseWatermark(b []byte) *Reach {
 		Last: v[7], Commit: v[8], Snapshot: v[9]}
 }
 
-// OpenReach opens the reach file on a disk, or makes it, and writes r into it. When it returns, r is durable. durable is the slot that holds r: the
-// caller must leave it alone until another slot was synced.
+// OpenReach opens or creates the watermark file, and durably writes r. durable is the slot that
+// holds r. The caller must not overwrite it until another slot is synced.
 func OpenReach(d port.Disk, r Reach) (f *ReachFile, durable int, err error) {
 	old, count, next, err := readWatermark(d)
 	if err != nil {
@@ -168,7 +170,7 @@ func OpenReach(d port.Disk, r Reach) (f *ReachFile, durable int, err error) {
 	return f, next, nil
 }
 
-// createWatermarkTemp makes an empty file under a temporary name, in the place of one that was left over.
+// createWatermarkTemp creates an empty temporary file, replacing any leftover.
 func createWatermarkTemp(d port.Disk) error {
 	if err := d.Remove(watermarkTemp); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return err
@@ -190,8 +192,8 @@ func renameWatermarkTemp(d port.Disk) error {
 	return nil
 }
 
-// Put writes r into a slot, without a sync. r survives the end of the process; it may be lost in a loss of power. What r claims must be durable
-// already.
+// Put writes r to a slot without an fsync, so r survives a process exit but maybe not a power loss.
+// The WAL must already be durable up to r.
 func (f *ReachFile) Put(slot int, r Reach) error {
 	f.count++
 	b := f.buf[:]
@@ -207,7 +209,7 @@ func (f *ReachFile) Put(slot int, r Reach) error {
 	return nil
 }
 
-// Sync makes durable what Put has written before.
+// Sync makes earlier calls of Put durable.
 func (f *ReachFile) Sync() error {
 	if err := f.syncFile.Sync(); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", ReachName, err)

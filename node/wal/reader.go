@@ -12,32 +12,33 @@ import (
 )
 
 const (
-	readBytesDefault = 1 << 20  // the default of Options.ReadBytes
-	scanBytesDefault = 64 << 10 // the default of Options.ScanBytes
+	readBytesDefault = 1 << 20  // for Options.ReadBytes
+	scanBytesDefault = 64 << 10 // for Options.ScanBytes
 
 	firstChunkBytes = 4 << 10
 )
 
-// reader reads the records of one segment. Its chunks are never used twice, since entries share them, unless scratch says that nobody keeps what is read.
+// reader reads the records of one segment. Entries alias its chunks, so it reuses them only if
+// reuseChunk is set.
 type reader struct {
 	file      port.File
 	name      string
 	seq       uint64
 	size      int64
-	readBytes int64 // as Options.ReadBytes; 0: the default
+	readBytes int64 // see Options.ReadBytes; 0 means the default
 	chunk     []byte
 	start     int64 // offset of chunk[0]
 	crc       crcScratch
-	// reuseChunk: the next chunk is read into the memory of the last one, where that is large enough.
+	// reuseChunk reads the next chunk into the previous buffer, if that is large enough.
 	reuseChunk bool
-	// salvage: what stands before a sector that can't be read is wanted.
+	// salvage recovers the bytes before an unreadable sector.
 	salvage bool
 }
 
 // bytes returns the n bytes at off, which must be inside the segment.
 func (r *reader) bytes(off, n int64) ([]byte, error) {
 	if off < r.start || off+n > r.start+int64(len(r.chunk)) {
-		// Chunks begin small: a segment has its full length, however little was written to it.
+		// Chunks start small, as a preallocated segment may be almost empty.
 		preferred := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.readBytes, readBytesDefault))
 		size := min(max(n, preferred), r.size-off)
 		b := r.chunk[:0]
@@ -71,7 +72,7 @@ func (r *reader) readFull(b []byte, off int64) error {
 	return fmt.Errorf("wal: read %s at offset %d: %w", r.name, off, err)
 }
 
-// record reads the record at off; ok is false if none that is intact stands there.
+// record reads the record at off. ok is false if there is no valid record.
 func (r *reader) record(off int64) (rec record, ok bool, err error) {
 	if r.size-off < frameBytes {
 		return rec, false, nil
@@ -94,13 +95,15 @@ func (r *reader) record(off int64) (rec record, ok bool, err error) {
 	return f.record, true, nil
 }
 
-// zeroBlock is what tail passes over at once, but for zeroBlockSlack bytes: a record may begin with zeroes.
+// zeroBlock is the run of zeroes that scanTail skips at once, except for the last zeroBlockSlack
+// bytes: a record may start with zeroes.
 var zeroBlock [1 << 10]byte
 
 const zeroBlockSlack = 16
 
-// scanTail looks at everything from off, where no record could be read, to the end of the segment. dirty is the offset behind the last byte that is
-// not zero; off, if all are zero. later says whether there is an intact record of a batch after the given one. It reads scan bytes at once.
+// scanTail scans from off, where no record could be read, to the end of the segment, in reads of
+// scanBytes. dirtyEnd is the offset after the last nonzero byte, or off if there is none.
+// hasLaterBatch reports a valid record of a batch after the given one.
 func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd int64, hasLaterBatch bool, err error) {
 	dirtyEnd = off
 	buf := make([]byte, max(0, min(scanBytes+frameBytes, r.size-off)))
@@ -111,7 +114,8 @@ func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd in
 		}
 		for i := 0; i < len(b) && int64(i) < scanBytes; i += 8 {
 			if len(b)-i >= len(zeroBlock) && bytes.Equal(b[i:i+len(zeroBlock)], zeroBlock[:]) {
-				i += len(zeroBlock) - zeroBlockSlack - 8 // the usual case, a segment's unused end
+				// the common case: the segment's unused tail
+				i += len(zeroBlock) - zeroBlockSlack - 8
 				continue
 			}
 			word := b[i:min(i+8, len(b))]
@@ -128,7 +132,7 @@ func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd in
 			}
 			pos := at + int64(i)
 			f, plausible := parseFrame(b[i:], r.size-pos)
-			// A batch takes at least a frame. So a segment has room for only so many batches, and a number further ahead is no batch's.
+			// A batch takes at least one frame, which bounds the batch numbers in a segment.
 			if !plausible || f.batch <= batch || f.batch-batch > uint64(r.size)/frameBytes {
 				continue
 			}

@@ -13,10 +13,10 @@ type kind uint8
 const (
 	kindHeader    kind = 1 + iota // first record of a segment, and only there
 	kindEntry                     // index, term, data; sub is raft's entry type
-	kindSnapshot                  // index, term, conf state; sub is 1 when the log before it is void
+	kindSnapshot                  // index, term, conf state; sub is 1 if it resets the log
 	kindHardState                 // term, vote, commit
 	kindStart                     // incarnation
-	kindSettled                   // nothing
+	kindSettled                   // no payload
 	kindEnd
 )
 
@@ -36,12 +36,12 @@ var (
 	order      = binary.LittleEndian
 )
 
-// recordBytes is the size on disk of a record with a payload of n bytes.
+// recordBytes returns the on-disk size of a record with an n-byte payload.
 func recordBytes(n int) int64 { return frameBytes + padded(n) }
 
 func padded(n int) int64 { return (int64(n) + 7) &^ 7 }
 
-// batchBytes is how many bytes the batches take on disk at most.
+// batchBytes returns an upper bound on the on-disk size of the batches.
 func batchBytes(batches []Batch) (n int64) {
 	hasHardState := false
 	for i := range batches {
@@ -63,20 +63,20 @@ func batchBytes(batches []Batch) (n int64) {
 	return n
 }
 
-// encoder lays out the records of one batch, in a buffer that it reuses.
+// encoder encodes the records of one batch into a reused buffer.
 type encoder struct {
 	buf         []byte
 	seq         uint64
-	offset      int64 // in the segment, of buf[0]
+	offset      int64 // segment offset of buf[0]
 	chain       uint32
 	batch       uint64
-	recordStart int // where the record being built starts in buf; -1: none
+	recordStart int // offset in buf of the record being built, or -1
 	scratch     crcScratch
 }
 
 func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
 	if cap(e.buf) > encoderReuseBytesMax {
-		e.buf = nil // one huge batch must not keep its memory for ever
+		e.buf = nil // do not retain the buffer of a huge batch
 	}
 	e.buf, e.seq, e.offset, e.chain, e.batch, e.recordStart = e.buf[:0], seq, offset, chain, batch, -1
 }
@@ -156,18 +156,19 @@ func (e *encoder) start(incarnation uint64) {
 
 func crcOf(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// crcScratch is the scratch space of checksum, kept so that none is allocated.
+// crcScratch is a buffer that saves checksum an allocation.
 type crcScratch [16]byte
 
-// checksum is the CRC of a record's bytes after the CRC field. It depends on the place of the record, too: the same bytes elsewhere, such as a
-// copy of a WAL stored as a value, are no record.
+// checksum returns the CRC of a record's bytes after the CRC field. It includes the record's
+// position, so the same bytes elsewhere, such as in a WAL stored as a value, are not a valid
+// record.
 func (s *crcScratch) checksum(seq uint64, offset int64, data []byte) uint32 {
 	order.PutUint64(s[:], seq)
 	order.PutUint64(s[8:], uint64(offset))
 	return crc32.Update(crc32.Update(0, castagnoli, s[:]), castagnoli, data)
 }
 
-// record is one record as read. Its payload shares the read buffer.
+// record is a decoded record. Its payload aliases the read buffer.
 type record struct {
 	offset  int64
 	crc     uint32
@@ -179,14 +180,14 @@ type record struct {
 	payload []byte
 }
 
-// frame is what the first bytes of a record say before its CRC is known to be right.
+// frame is a record's fixed-size header, before its CRC is verified.
 type frame struct {
 	record
 	length uint32
 }
 
-// parseFrame reads the frame at the beginning of b. plausible says whether it can be a record's. room is how many bytes of the segment there are
-// from the beginning of b on.
+// parseFrame parses the frame at the start of b, and reports whether it could be a record's.
+// available is the number of bytes from b's start to the segment's end.
 func parseFrame(b []byte, available int64) (f frame, plausible bool) {
 	if len(b) < frameBytes || available < frameBytes {
 		return f, false

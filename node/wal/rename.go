@@ -8,7 +8,7 @@ import (
 )
 
 // Before format.FileNames, segments were called *.log, and log cleanup jobs destroyed them. Readers
-// accept both names in any mix, so a crash may interrupt the renaming anywhere. Older builds don't
+// accept any mix of both names, so a crash may interrupt the renaming anywhere. Older builds don't
 // see the new names: the caller must first make them refuse the directory
 // (datadir.Dir.RaiseFormat).
 

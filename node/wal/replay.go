@@ -15,26 +15,26 @@ import (
 // replay reads a WAL from its first segment to its last and changes nothing on disk.
 type replay struct {
 	disk       port.Disk
-	id         *Identity            // nil: any
-	visit      func(r Record) error // nil: none
-	watermark  *Reach               // nil: nothing is known of the log but itself
-	legacySize int64                // least size of a segment whose header does not tell its size; 0: unknown
-	readBytes  int64                // as Options.ReadBytes; 0: the default
-	scanBytes  int64                // as Options.ScanBytes; 0: the default
-	// told, if not nil, gets the committed entries, in order. They are not kept then.
+	id         *Identity            // nil accepts any identity
+	visit      func(r Record) error // optional
+	watermark  *Reach               // optional
+	legacySize int64                // minimum size of a segment whose header has none; 0 if unknown
+	readBytes  int64                // see Options.ReadBytes; 0 means the default
+	scanBytes  int64                // see Options.ScanBytes; 0 means the default
+	// emit, if not nil, receives the committed entries in order. They are then not kept.
 	emit    func(*raftpb.Entry) error
-	salvage bool // as reader.salvages
-	// readErr is why a salvage could not read on in the segment before; nil: it came to its end.
+	salvage bool // see reader.salvage
+	// readErr is the error that stopped a salvage in the previous segment, if any.
 	readErr error
-	// fits is Options.Fits. It is told held, the bytes of entries, and unfit is its error.
+	// fits is Options.Fits. It is called with entryBytes, and fitsErr is its result.
 	fits       func(int64) error
 	entryBytes int64
 	fitsErr    error
-	// skipThrough is the last entry that need not be kept, as a snapshot's mark will follow that has it.
+	// skipThrough is the last index that need not be kept, as a later snapshot mark covers it.
 	skipThrough uint64
 
 	segments      []segment
-	current       int    // the segment that is being read
+	current       int    // index of the segment being read
 	header        header // of the last segment
 	state         state
 	entries       []*raftpb.Entry // Invariant: consecutive, the last one is state.last
@@ -43,26 +43,26 @@ type replay struct {
 	batch         uint64   // number of the last complete batch
 	syncedCRC     uint32   // CRC of its last record
 	pending       []record // records of the batch after it
-	watermarkSeen bool     // the place that reach names was passed
-	headerEnd     int64    // where the segment's header ends
+	watermarkSeen bool     // replay has passed the watermark
+	headerEnd     int64
 	slab          []entrySlot
 
-	// Of the last segment, once all is read:
+	// These describe the last segment, once replay is complete.
 	file     port.File // open
-	end      int64     // where the next record goes
+	end      int64     // offset of the next record
 	chain    uint32    // CRC of the record before end
-	dirtyEnd int64     // from end up to here there are bytes that must be zeroed
+	dirtyEnd int64     // the bytes in [end, dirtyEnd) must be zeroed
 }
 
-// entrySlot is an entry with the numbers it points to, so that 64 entries cost one allocation.
+// entrySlot holds an entry and the fields it points to, so that 64 entries cost one allocation.
 type entrySlot struct {
 	entry       raftpb.Entry
 	index, term uint64
 	kind        raftpb.EntryType
 }
 
-// listSegments finds the segments, and the temporary files left over from making one. Where a segment is
-// missing, it returns those before it, and a CorruptError.
+// listSegments returns the segments and leftover temporary files. If a segment is missing, it
+// returns the earlier ones and a CorruptError.
 func listSegments(d port.Disk) (segments []segment, temps []string, err error) {
 	names, err := d.List()
 	if err != nil {
@@ -90,9 +90,9 @@ func listSegments(d port.Disk) (segments []segment, temps []string, err error) {
 	return segments, temps, nil
 }
 
-// run replays all segments. Without an error, file is left open.
+// run replays all segments. On success, file is left open.
 func (p *replay) run() (err error) {
-	var stopOffset int64 // where reading the segment before stopped
+	var stopOffset int64 // where reading of the previous segment stopped
 	for i := range p.segments {
 		s := &p.segments[i]
 		p.current = i
@@ -129,9 +129,9 @@ func (p *replay) run() (err error) {
 	return nil
 }
 
-// uncacheTail makes what is not known to be durable come from the disk itself. After a failed sync
-// Linux counts the pages as clean, and still shows them. A start that took such a batch for written
-// would write behind a hole, as no later sync writes it.
+// uncacheTail evicts the pages that are not known to be durable, so that they are read from the
+// disk. After a failed fsync, Linux marks pages clean but still serves them. If startup accepted
+// such a batch, it would append after a hole, as no later fsync writes those pages.
 func (p *replay) uncacheTail(r *reader) {
 	var from int64
 	if p.watermark != nil && p.watermark.Seq == r.seq {
@@ -140,8 +140,7 @@ func (p *replay) uncacheTail(r *reader) {
 	port.Uncache(r.file, from, r.size-from)
 }
 
-// pageBytesMax is the size of the largest pages that a system caches a file in. It drops whole
-// ones only.
+// pageBytesMax is the largest page size of a page cache, which evicts only whole pages.
 const pageBytesMax = 2 << 20
 
 func (p *replay) open(s *segment) (*reader, error) {
@@ -155,7 +154,8 @@ func (p *replay) open(s *segment) (*reader, error) {
 	return r, nil
 }
 
-// readHeader reads segment i's header, and checks that it continues the segments before it. Reading of the segment before ended at stopped.
+// readHeader reads segment i's header, and checks that it continues the previous segment, which was
+// read up to stopOffset.
 func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err error) {
 	corrupt := func(reason string) (int64, error) {
 		return 0, &CorruptError{File: r.name, Reason: reason}
@@ -164,7 +164,7 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 	if err != nil {
 		return 0, err
 	}
-	// A segment gets its name only when its header is durable. So this is no torn write, not even in the last segment.
+	// A segment is renamed only once its header is durable, so this is never a torn write.
 	if !ok || rec.kind != kindHeader || rec.flags != flagLast {
 		return corrupt("no intact segment header")
 	}
@@ -183,7 +183,7 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 		p.state, p.incarnation, p.batch, p.firstBatch = h.state, h.incarnation, rec.batch, rec.batch
 	} else {
 		if rec.chain != p.syncedCRC || rec.batch != p.batch {
-			// The header tells of batches that are not there: the segment before it ends too early.
+			// The header refers to missing batches: the previous segment ends too early.
 			if p.readErr != nil {
 				return 0, p.readErr
 			}
@@ -212,8 +212,8 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 	return next, p.visitRecord(r, &rec)
 }
 
-// matchWatermark looks whether the reading has just come to the place that the reach names. If so, what was read there must be what the reach says. It was a
-// header or a complete batch, and begins at off.
+// matchWatermark checks the CRC against the watermark, if replay has just reached it. The header or
+// complete batch that was just read starts at off.
 func (p *replay) matchWatermark(r *reader, off int64) error {
 	watermark := p.watermark
 	if watermark == nil || r.seq != watermark.Seq || p.batch != watermark.Batch {
@@ -228,19 +228,20 @@ func (p *replay) matchWatermark(r *reader, off int64) error {
 	return nil
 }
 
-// replayRecords replays a segment from off up to where no intact record of it stands.
+// replayRecords replays a segment from off up to the first invalid record.
 func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int64, err error) {
 	chain := p.syncedCRC
 	for {
 		rec, ok, err := r.record(off)
 		if p.readErr = nil; err != nil && p.salvage && p.current < len(p.segments)-1 {
-			p.readErr, err = err, nil // it may be the unused end: the next header tells
+			p.readErr, err = err, nil // it may be the unused tail; the next header decides
 		}
 		if err != nil || !ok {
 			return off, err
 		}
 		if rec.chain != chain || rec.batch != p.batch+1 || rec.kind == kindHeader {
-			// A crash does not leave an intact record in the wrong place: whatever stood there was zeroed before anything else was written.
+			// A crash cannot leave a valid record out of order, as old bytes are zeroed before any
+			// new write.
 			return 0, &CorruptError{File: r.name, Offset: off, Reason: fmt.Sprintf("record of batch %d out of order after batch %d", rec.batch, p.batch)}
 		}
 		if err := p.visitRecord(r, &rec); err != nil {
@@ -274,7 +275,7 @@ func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int
 	}
 }
 
-// apply takes in one record of a complete batch, or says what is wrong with it.
+// apply applies one record of a complete batch, or returns the rule that it violates.
 func (p *replay) apply(s *segment, rec *record) (violation string) {
 	b := rec.payload
 	switch rec.kind {
@@ -284,7 +285,7 @@ func (p *replay) apply(s *segment, rec *record) (violation string) {
 			return violation
 		}
 		if index <= p.skipThrough {
-			p.dropEntries(0, true) // it takes the place of all later ones
+			p.dropEntries(0, true) // this entry replaces all later ones
 			break
 		}
 		p.entryBytes += int64(len(b) - entryFixedBytes)
@@ -302,7 +303,7 @@ func (p *replay) apply(s *segment, rec *record) (violation string) {
 			return violation
 		}
 		if p.emit != nil && rec.sub&subReset == 0 {
-			break // they are told once the batch is read
+			break // the entries are emitted after the batch
 		}
 		p.dropEntries(m.Index, rec.sub&subReset != 0)
 	case kindHardState:
@@ -317,7 +318,7 @@ func (p *replay) apply(s *segment, rec *record) (violation string) {
 	return ""
 }
 
-// dropEntries forgets the entries up to index, or all.
+// dropEntries drops the entries up to index, or all.
 func (p *replay) dropEntries(index uint64, all bool) {
 	n := 0
 	for n < len(p.entries) && (all || p.entries[n].GetIndex() <= index) {
@@ -327,7 +328,7 @@ func (p *replay) dropEntries(index uint64, all bool) {
 		p.entryBytes -= int64(len(e.GetData()))
 	}
 	kept := copy(p.entries, p.entries[n:])
-	clear(p.entries[kept:]) // else these entries would keep their read buffers in memory
+	clear(p.entries[kept:]) // release the read buffers of these entries
 	p.entries = p.entries[:kept]
 }
 
@@ -350,7 +351,7 @@ var (
 	markLaterBatch      = mark.Rare("a start finds damage, with later writes behind it")
 )
 
-// checkTail decides what the end of the last segment is: a clean end, a torn tail, or corruption.
+// checkTail classifies the end of the last segment as clean, torn or corrupt.
 func (p *replay) checkTail(r *reader, stopOffset int64) error {
 	end, chain := stopOffset, p.syncedCRC
 	for i := range p.pending {
@@ -359,7 +360,7 @@ func (p *replay) checkTail(r *reader, stopOffset int64) error {
 			break
 		}
 		markEndsWithSettled.Hit()
-		chain = p.pending[i].crc // a Settle mark counts by itself, though the batch that it begins was never written
+		chain = p.pending[i].crc // a settled record counts even if its batch was never written
 	}
 	dirtyEnd, hasLaterBatch, err := r.scanTail(stopOffset, p.batch+1, cmp.Or(p.scanBytes, scanBytesDefault))
 	if err != nil {
@@ -377,7 +378,8 @@ func (p *replay) checkTail(r *reader, stopOffset int64) error {
 	return nil
 }
 
-// maxTornBytes is the most bytes that one unfinished write can have left in the last segment, from end on: one batch, and the Settle mark before it.
+// maxTornBytes returns the most bytes that an unfinished write can leave after end in the last
+// segment: one batch, and the settled record before it.
 func (p *replay) maxTornBytes(end int64) int64 {
 	h := &p.header
 	if h.size == 0 {
@@ -395,7 +397,8 @@ var (
 	markBelowWatermark    = mark.New("a start finds a log that ends before it was known to reach")
 )
 
-// checkWatermark checks that the log leads as far as the reach says. Reading ended in the last segment, at stopped.
+// checkWatermark checks that the WAL extends to the watermark. Reading stopped at stopOffset in the
+// last segment.
 func (p *replay) checkWatermark(r *reader, stopOffset int64) error {
 	watermark := p.watermark
 	if watermark == nil || p.watermarkSeen || watermark.Seq == 0 || len(p.segments) == 0 {
@@ -403,7 +406,7 @@ func (p *replay) checkWatermark(r *reader, stopOffset int64) error {
 	}
 	if p.segments[0].seq > watermark.Seq && p.firstBatch >= watermark.Batch {
 		markWatermarkReleased.Hit()
-		return nil // what the reach names has been released since
+		return nil // the watermark's segment has since been released
 	}
 	markBelowWatermark.Hit()
 	watermarkSegment := fileName(watermark.Seq, p.segments[p.current].newName)
@@ -432,7 +435,6 @@ func (p *replay) checkFirstEntry() error {
 	return nil
 }
 
-// visitRecord hands a record to the visitor.
 func (p *replay) visitRecord(r *reader, rec *record) error {
 	if p.visit == nil {
 		return nil

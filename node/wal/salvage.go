@@ -9,20 +9,20 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Salvaged says what could be read of a log.
+// Salvaged describes the readable part of a WAL.
 type Salvaged struct {
 	Identity                  Identity
 	Incarnation, Term, Commit uint64
-	// Damage is why the reading ended. Nil: at the end of the log.
+	// Damage is the error that stopped the reading, or nil at the end of the WAL.
 	Damage error
 }
 
 var markSalvagedTail = mark.Rare("what is intact of a damaged log ends with entries that were not known to be committed there")
 
-// Salvage is Replay for a log that a start refuses: it ends at the first damage, and what is intact
-// before it counts. So it also tells the last entries of which the log does not say there that they
-// are committed. A place that the disk can't read is damage, too. An error of visit ends it, and is
-// returned. It fails with ErrGone if the log begins later.
+// Salvage is like Replay, for a WAL that startup rejects. It visits the valid entries before the
+// first damage, including those not yet shown as committed there. A read error counts as damage
+// too. Salvage stops at an error from visit, and returns it. It fails with ErrGone if the WAL
+// starts later.
 func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salvaged, err error) {
 	return SalvageAfter(d, after, LogEnd{}, visit)
 }
@@ -35,7 +35,7 @@ func SalvageAfter(
 	if err != nil && len(segments) == 0 {
 		return Salvaged{Damage: err}, nil
 	}
-	s.Damage = err // a segment is missing behind these
+	s.Damage = err // a segment after these is missing
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
 		h, _, ok := peekHeader(d, nil, segments[i].seq)
@@ -62,7 +62,7 @@ func SalvageAfter(
 		return visitErr
 	}}
 	if err = p.run(); err == nil {
-		_ = p.file.Close() // it was only read
+		_ = p.file.Close() // read-only
 	}
 	if visitErr != nil {
 		return s, visitErr

@@ -9,32 +9,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Scrubber reads the segments of an open Log from the oldest to the end, a little at a time, while the Log is being written, and compares all checksums. So
-// damage at rest is found while the member still has in memory what was damaged. It is for one caller at a time, who may be another than the Log's.
+// Scrubber incrementally verifies the checksums of an open Log, oldest segment first, concurrently
+// with writes. It thus finds damage at rest while the member still has the data in memory. It has
+// one caller at a time, which may differ from the Log's.
 type Scrubber struct {
 	log *Log
-	// seq and offset are where the next record begins; seq 0: nowhere yet.
+	// seq and offset are the position of the next record. seq is initially 0.
 	seq    uint64
 	offset int64
-	// chain is the CRC of the record before, batch the number of the last complete batch, and synced the CRC of its last record.
+	// chain is the previous record's CRC. batch is the last complete batch, and syncedCRC is the
+	// CRC of its last record.
 	chain, syncedCRC uint32
 	batch            uint64
-	// hasPrev: the segment before was read to its end, at stopped of the file named last. The header of the next one says whether that was all of it.
+	// hasPrev is set if the previous segment, prevName, was read to its end at prevEnd. The next
+	// header shows whether it was complete.
 	hasPrev  bool
 	prevEnd  int64
 	prevName string
-	chunk    []byte // see reader.scratch
+	chunk    []byte // see reader.reuseChunk
 }
 
-// NewScrubber begins a pass over the log's segments. It opens a file only while it reads.
+// NewScrubber starts a pass over the log's segments. It opens a file only while it reads.
 func NewScrubber(l *Log) *Scrubber { return &Scrubber{log: l} }
 
-// Again begins another pass, with the memory of this one.
+// Again starts another pass, and reuses the buffer.
 func (s *Scrubber) Again() { *s = Scrubber{log: s.log, chunk: s.chunk} }
 
-// Next reads on for about limit bytes. The log must be known to be durable up to end. done says that the pass is over: all that was durable has been read.
+// Next verifies about limit more bytes. The WAL must be durable up to end. done reports that the
+// pass has reached end.
 //
-// Where something is not as it was written, or can't be read, Next returns a CorruptError that names the place. The next call goes on behind that segment.
+// Next returns a CorruptError with the position of damaged or unreadable data. The following call
+// continues after that segment.
 func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 	for read := int64(0); read < limit; {
 		if oldest := s.log.Spans()[0].seq; s.seq < oldest {
@@ -53,12 +58,12 @@ func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 	return false, nil
 }
 
-// resetTo goes to the beginning of a segment of which nothing is known.
+// resetTo moves to the start of a segment, without state from earlier ones.
 func (s *Scrubber) resetTo(seq uint64) { s.seq, s.offset, s.hasPrev = seq, 0, false }
 
 var markScrubRemovedSegment = mark.Staged("an old segment is removed while it is read to compare its checksums")
 
-// scrubSegment reads on in one segment, and returns how many bytes it has read.
+// scrubSegment continues in the current segment, and returns the number of bytes read.
 func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) {
 	seg, err := openSegment(s.log.disk, s.seq)
 	if errors.Is(err, port.ErrNotExist) && s.log.Spans()[0].seq >= s.seq {
@@ -69,12 +74,12 @@ func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) 
 	if err != nil {
 		return 0, &CorruptError{File: fileName(s.seq, s.log.Spans()[0].newName), Reason: err.Error()}
 	}
-	defer seg.file.Close() // it was opened for reading, so an error of Close loses nothing
+	defer seg.file.Close() // read-only, so a Close error is harmless
 	seg.readBytes, seg.chunk, seg.reuseChunk = max(limit, frameBytes), s.chunk[:0], true
 	defer func() { s.chunk = seg.chunk }()
 	uncached := limit
 	if s.seq == end.Seq {
-		uncached = min(limit, end.Offset-s.offset) // the writer is about to need what comes behind
+		uncached = min(limit, end.Offset-s.offset) // the writer is about to use the later pages
 	}
 	port.Uncache(seg.file, s.offset, uncached)
 	for from := s.offset; s.offset-from < limit; {
@@ -105,7 +110,7 @@ func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) 
 	return read, nil
 }
 
-// checkHeader checks the first record of a segment. It also tells whether the segment before was whole.
+// checkHeader checks a segment's first record, and that the previous segment was complete.
 func (s *Scrubber) checkHeader(name string, rec *record, ok bool) error {
 	if !ok || rec.kind != kindHeader {
 		return &CorruptError{File: name, Reason: "no intact segment header"}
@@ -117,7 +122,7 @@ func (s *Scrubber) checkHeader(name string, rec *record, ok bool) error {
 	case reason != "" || h.seq != s.seq || h.id != s.log.id:
 		return &CorruptError{File: name, Reason: reason + " (or of another segment, or another member)"}
 	case s.hasPrev && (rec.chain != s.syncedCRC || rec.batch != s.batch):
-		// This segment is in order. So the reading goes on with it the next time: Next begins behind the segment that s.seq names.
+		// This segment is valid, so read it next time: Next resumes after segment s.seq.
 		s.seq--
 		return &CorruptError{File: s.prevName, Offset: s.prevEnd, Reason: fmt.Sprintf("no intact record of "+
 			"batch %d, though %s says that the WAL reached batch %d", s.batch+1, name, rec.batch)}
@@ -132,7 +137,7 @@ func (s *Scrubber) CheckSizes() error {
 	for _, span := range slices.Backward(spans[:len(spans)-1]) {
 		seg, err := openSegment(s.log.disk, span.seq)
 		if err == nil {
-			_ = seg.file.Close() // nothing was written
+			_ = seg.file.Close() // read-only
 		}
 		switch {
 		case span.seq <= s.log.releasedSeq.Load():
@@ -148,9 +153,9 @@ func (s *Scrubber) CheckSizes() error {
 	return nil
 }
 
-// Behind says what comes after a segment that Spans names: before is Span.Before of the next one.
-// last says that there is none yet, and gone that the segment itself was removed. Any goroutine may
-// call it.
+// Behind describes the successor of a segment file: before is its Span.Before. last reports that
+// there is no successor yet, and removed that the file itself was removed. Any goroutine may call
+// it.
 func (l *Log) Behind(file string) (before uint64, last, removed bool) {
 	seq, _, _ := parseName(file) // the segment may have been renamed since
 	spans := l.Spans()
@@ -166,12 +171,13 @@ func (l *Log) Behind(file string) (before uint64, last, removed bool) {
 	return 0, false, true
 }
 
-// Rotate goes on in a new segment, whose header says all that those before add up to. Where the disk has no room for one, nothing changes.
+// Rotate starts a new segment, whose header holds the state after all earlier ones. It does not
+// rotate if the disk lacks space.
 func (l *Log) Rotate() error {
 	if l.err != nil {
 		return l.err
 	}
-	// After a segment that was begun and could not be made, the log is dead. So this looks first whether there is room.
+	// Failing to create a segment is fatal for the Log, so check for space first.
 	if err := l.freeSpaceFor(l.segmentBytes.Load()); err != nil {
 		return err
 	}

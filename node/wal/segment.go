@@ -30,12 +30,12 @@ const (
 type segment struct {
 	seq  uint64
 	size int64
-	// prevIndex is the last index of the log when the segment began, as its header says. Every entry after it that is still valid is in this
-	// segment or in a later one.
+	// prevIndex is the last index when the segment began, from its header. Every valid entry after
+	// it is in this segment or a later one.
 	prevIndex uint64
-	// prevTerm is the term of that index then; 0 where it was not read.
+	// prevTerm is the term of prevIndex at that time, or 0 if the header was not read.
 	prevTerm uint64
-	// newName says that the file name ends in fileSuffix, not legacySuffix.
+	// newName is set if the file name ends in fileSuffix, not legacySuffix.
 	newName bool
 }
 
@@ -49,7 +49,7 @@ func fileName(seq uint64, newName bool) string {
 	return fmt.Sprintf("%s%016x%s", filePrefix, seq, suffix)
 }
 
-// parseName tells segments (temp false) and leftovers of their making (temp true) from other files.
+// parseName parses the name of a segment or its temporary file. ok is false for other files.
 func parseName(name string) (seq uint64, temp, ok bool) {
 	rest, ok := strings.CutPrefix(name, filePrefix)
 	if !ok {
@@ -72,17 +72,17 @@ func parseName(name string) (seq uint64, temp, ok bool) {
 	return seq, temp, true
 }
 
-// header is the content of a segment's first record: what all segments before it add up to, apart from entries. The record's batch and
-// chain are those of the last record before it.
+// header is the payload of a segment's first record: the state after all earlier segments, without
+// entries. The record's batch and chain are those of the preceding record.
 type header struct {
 	id          Identity
 	seq         uint64
 	incarnation uint64
 	state       state
-	// size is the file's size in bytes, and first the size of the batch after the header where that is large (see largeBatchDivisor). Both are 0 in
-	// segments of detcd 0.1.0, which did not say.
+	// size is the file size. firstBatchBytes is the size of the first batch, if that is large (see
+	// largeBatchDivisor). Both are 0 in segments of detcd 0.1.0.
 	size, firstBatchBytes int64
-	// newName is that of the segment to create. It is not encoded.
+	// newName selects the name of the segment to create. It is not encoded.
 	newName bool
 }
 
@@ -105,7 +105,7 @@ func (h *header) append(b []byte) []byte {
 	return append(b, s.snapshot.ConfState...)
 }
 
-// parseHeader returns ErrFormat for another version, and a reason when the payload is none of a header.
+// parseHeader returns ErrFormat for another version, and a reason if p is not a valid header.
 func parseHeader(p []byte) (h header, reason string, err error) {
 	if len(p) < len(magic)+4 || string(p[:len(magic)]) != magic {
 		return h, "not a WAL segment", nil
@@ -139,8 +139,9 @@ func parseHeader(p []byte) (h header, reason string, err error) {
 	return h, "", nil
 }
 
-// createSegment makes a segment under a temporary name, of the size that its header says, and gives it its own name once header and size are
-// durable. When it returns the name is durable too. Its first record's CRC is returned, and where the next record goes.
+// createSegment durably creates a segment of the size in its header. The file has a temporary name
+// until its header and size are durable. It returns the header's CRC and the offset of the next
+// record.
 func createSegment(d port.Disk, h *header, chain uint32, batch uint64) (f port.File, crc uint32, next int64, err error) {
 	if f, err = createTemp(d, h); err != nil {
 		return nil, 0, 0, err
@@ -149,7 +150,7 @@ func createSegment(d port.Disk, h *header, chain uint32, batch uint64) (f port.F
 	return f, crc, next, err
 }
 
-// createTemp makes the file of a segment under its temporary name.
+// createTemp preallocates a segment under its temporary name.
 func createTemp(d port.Disk, h *header) (port.File, error) {
 	f, err := d.Create(tempName(h.seq), h.size)
 	if err != nil {
@@ -158,7 +159,7 @@ func createTemp(d port.Disk, h *header) (port.File, error) {
 	return f, nil
 }
 
-// commitSegment is the rest of create. It closes the file when it fails.
+// commitSegment writes the header, and durably renames the file. It closes f on failure.
 func commitSegment(d port.Disk, f port.File, h *header, chain uint32, batch uint64) (crc uint32, next int64, err error) {
 	var e encoder
 	e.reset(h.seq, 0, chain, batch)
@@ -177,21 +178,22 @@ func commitSegment(d port.Disk, f port.File, h *header, chain uint32, batch uint
 		err = fmt.Errorf("wal: sync directory: %w", err)
 	}
 	if err != nil {
-		_ = f.Close() // the first error is the one that matters
+		_ = f.Close() // keep the first error
 		return 0, 0, err
 	}
 	return crc, int64(len(data)), nil
 }
 
-// A batch that takes more than 1/largeBatchDivisor of its segment is large. It begins a new segment, whose header tells the size of the batch before
-// any of it is written. So there is always a known bound on what a torn write can leave behind.
-// It is no option: a start judges by it what earlier runs have written.
+// A batch is large if it exceeds 1/largeBatchDivisor of its segment. It then starts a new segment,
+// whose header records the batch's size before the batch is written. So the size of a torn write is
+// always bounded. This is not configurable, as startup applies it to the writes of earlier
+// processes.
 const largeBatchDivisor = 4
 
-// legacySegmentBytes is the least size of segments of detcd 0.1.0. Their headers do not tell it.
+// legacySegmentBytes is the minimum size of a detcd 0.1.0 segment, whose header has no size.
 const legacySegmentBytes = 64 << 20
 
-// rotate goes on in a new segment with room for need bytes of records, under the given incarnation.
+// rotate starts a new segment with space for batchSize bytes, under the given incarnation.
 func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state, newName: l.newNames}
 	if len(l.segments) > 0 {
@@ -205,7 +207,8 @@ func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 	var crc uint32
 	var next int64
 	if err == nil {
-		// A Settle mark at the end of the old segment may never reach the disk, so the new one continues from the batch before it.
+		// A settled record at the end of the old segment may never reach the disk, so chain from
+		// the batch before it.
 		crc, next, err = commitSegment(l.disk, f, &h, l.syncedCRC, l.batch)
 	}
 	if err != nil {
@@ -234,8 +237,8 @@ var (
 	markSmallSegment = mark.Staged("the disk has no room for a segment of the usual size")
 )
 
-// allocateSegment makes the file of a segment, of the usual size, or larger if the next batch needs it. If the disk has no room for the usual size, this
-// segment and those after it are smaller: see diskspace.ShrunkSegment.
+// allocateSegment preallocates a segment of the usual size, or larger if the next batch needs it.
+// If the disk lacks space, this segment and later ones are smaller; see diskspace.ShrunkSegment.
 func (l *Log) allocateSegment(h *header, minSize, batchSize int64) (port.File, error) {
 	for {
 		h.size, h.firstBatchBytes = roundUp(max(l.segmentBytes.Load(), minSize)), 0
@@ -256,7 +259,8 @@ func (l *Log) allocateSegment(h *header, minSize, batchSize int64) (port.File, e
 	}
 }
 
-// probeFreeSpace returns the size of the largest file, smaller than tried and not smaller than least, that the disk has room for; 0: none.
+// probeFreeSpace halves failedSize until a file of that size fits on the disk, and returns the
+// size. It returns 0 if no size of at least minSize fits.
 func (l *Log) probeFreeSpace(temp string, failedSize, minSize int64) (int64, error) {
 	if err := l.disk.Remove(temp); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return 0, fmt.Errorf("wal: remove %s: %w", temp, err)

@@ -2,21 +2,23 @@ package wal
 
 import "fmt"
 
-// state is what all records up to some point add up to, apart from the entries' data. Writing and reading both go through it. So what Write
-// refuses is also what counts as corruption when it is read.
+// state is the result of applying all records up to some point, without the entries' data. Writing
+// and reading both use it, so a batch that Write rejects counts as corruption when it is read.
 type state struct {
 	term, vote, commit uint64
 	hasHardState       bool
 	snapshot           SnapshotMark
 	hasSnapshot        bool
-	last, lastTerm     uint64    // the last entry, or the mark's
-	runs               []termRun // Invariant: ascending, ends with lastTerm's; covers at least the indexes above mark.Index
+	last, lastTerm     uint64 // of the last entry, or of the snapshot
+	// Invariant: ascending, ends with lastTerm, covers all indexes above snapshot.Index
+	runs []termRun
 }
 
-// termRun says that the entries from index first up to the next run's first have this term.
+// termRun gives the term of the entries from first up to the next run's first.
 type termRun struct{ first, term uint64 }
 
-// Each method below returns "" if all is well, and else the rule that was broken. After that the state must not be used any more.
+// The mutating methods below return the violated rule, or "". After a violation the state must not
+// be used.
 
 func (s *state) addEntry(index, term uint64) string {
 	if index == 0 || index > s.last+1 {
@@ -42,11 +44,11 @@ func (s *state) addEntry(index, term uint64) string {
 	return ""
 }
 
-// isNewer reports whether m is newer than the present mark. It need not be: while a snapshot was written in the background, a later one may have
-// come from the leader. Then the mark of the first one means nothing.
+// isNewer reports whether m is newer than the current snapshot mark. It is obsolete if the leader
+// sent a later snapshot while m's was being written in the background.
 func (s *state) isNewer(m *SnapshotMark) bool { return !s.hasSnapshot || m.Index > s.snapshot.Index }
 
-// contradicts reports whether the log does not lead up to m: it ends before it, or has another term there.
+// contradicts reports whether the log ends before m, or has another term at m's index.
 func (s *state) contradicts(m *SnapshotMark) bool {
 	if m.Index > s.last {
 		return true
@@ -81,7 +83,7 @@ func (s *state) setSnapshot(m *SnapshotMark, reset bool) string {
 	}
 	s.snapshot, s.hasSnapshot = SnapshotMark{Index: m.Index, Term: m.Term, ConfState: append([]byte(nil), m.ConfState...)}, true
 	if s.commit < m.Index {
-		// A snapshot holds committed entries only. So its mark tells a commit index, as a hard state does.
+		// A snapshot holds only committed entries, so its mark implies a commit index.
 		s.commit, s.hasHardState = m.Index, true
 	}
 	if s.term < m.Term {
@@ -105,7 +107,7 @@ func (s *state) setHardState(term, vote, commit uint64) string {
 	return ""
 }
 
-// equal reports whether a segment header's state o is s, as far as headers tell.
+// equal reports whether s and o agree in all fields that a segment header stores.
 func (s *state) equal(o *state) bool {
 	return s.term == o.term && s.vote == o.vote && s.commit == o.commit && s.hasHardState == o.hasHardState &&
 		s.hasSnapshot == o.hasSnapshot && s.snapshot.Index == o.snapshot.Index && s.snapshot.Term == o.snapshot.Term &&

@@ -13,11 +13,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// DefaultSegmentBytes is the size segments are preallocated to when Options says nothing.
+// DefaultSegmentBytes is the default preallocated size of a segment.
 const DefaultSegmentBytes = 64 << 20
 
-// ErrCorrupt is what errors.Is finds in the errors of Open, Verify and Dump (and of package snapshot) when bytes that a
-// finished sync covered are not what was written. The disk is left as it was.
+// ErrCorrupt is wrapped by errors of Open, Verify, Dump and package snapshot if synced bytes differ
+// from those written. The disk is left unchanged.
 var ErrCorrupt = errors.New("data on disk is corrupt")
 
 // ErrIdentity is returned by Open for a WAL of another cluster or another member.
@@ -29,16 +29,15 @@ var ErrFormat = errors.New("wal: unknown format version")
 // ErrClosed is returned by every call on a Log after Close.
 var ErrClosed = errors.New("wal: closed")
 
-// CorruptError says where corruption was found; errors.Is(err, ErrCorrupt) holds for it.
+// CorruptError gives the location of corruption. It wraps ErrCorrupt.
 type CorruptError struct {
 	File   string // name in its directory
-	Offset int64  // in bytes, of the record or block that is not what it should be
+	Offset int64  // byte offset of the invalid record or block
 	Reason string
-	// Short says that the log itself is in order, but ends before the place up to which it is known
-	// to have been written (see Reach). It was cut off cleanly, or its files are copies of
-	// different moments.
+	// Short reports that the WAL is valid, but ends before its watermark (see Reach). It was
+	// truncated cleanly, or its files are copies from different moments.
 	Short bool
-	// Other says that the log has another batch at that place: it is not the one that was written.
+	// Other reports that the WAL has a different batch at the watermark.
 	Other bool
 }
 
@@ -49,7 +48,8 @@ func (e *CorruptError) Error() string {
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *CorruptError) Unwrap() error { return ErrCorrupt }
 
-// Identity says whose data this is. It is written into every file, and no other's file is opened.
+// Identity identifies the owner of the data. Every file records it, and a file of another owner is
+// rejected.
 type Identity struct {
 	Cluster, Member uint64
 }
@@ -60,66 +60,74 @@ type SnapshotMark struct {
 	ConfState   []byte // a raftpb.ConfState, encoded; opaque here
 }
 
-// Batch is what one raft append asks to be made durable. Its parts take effect in this order: Snapshot, Entries, HardState.
+// Batch is the data that one Raft append must persist. Its parts take effect in this order:
+// Snapshot, Entries, HardState.
 type Batch struct {
-	HardState *raftpb.HardState // nil: unchanged
-	Entries   []*raftpb.Entry   // consecutive; an index that is there already cuts the log there and replaces what followed
-	Snapshot  *SnapshotMark     // nil: none. One beyond the log, or that contradicts it, replaces the whole log
-	// Incarnation, if it is higher than the present one, is the one in which this run goes on.
+	HardState *raftpb.HardState // nil if unchanged
+	Entries   []*raftpb.Entry   // consecutive; an existing index truncates the log there
+	Snapshot  *SnapshotMark     // optional; resets the log if it is beyond it or contradicts it
+	// Incarnation replaces the current incarnation, if it is higher.
 	Incarnation uint64
 }
 
-// Recovered is what the WAL held when it was opened.
+// Recovered holds the contents of the WAL at the time it was opened.
 type Recovered struct {
-	// HardState is the last one written; nil if none ever was. Its Commit is at least Snapshot.Index and at most the last index.
+	// HardState is the last one written, or nil. Its Commit is between Snapshot.Index and the last
+	// index.
 	HardState *raftpb.HardState
-	// Entries are those after Snapshot.Index, in order and without gaps. They belong to the caller; their Data share read buffers.
+	// Entries are the consecutive entries after Snapshot.Index. The caller owns them; their Data
+	// alias read buffers.
 	Entries []*raftpb.Entry
-	// Snapshot is the newest mark, nil when there is none.
+	// Snapshot is the newest snapshot mark, or nil.
 	Snapshot *SnapshotMark
-	// History is the index after which the segments have the entries up to the snapshot's too, all of its term; EntryReader brings them.
-	// It is meaningless without a snapshot.
+	// History is the index after which EntryReader can read all entries up to the snapshot. They
+	// all have the snapshot's term. It is meaningless without a snapshot.
 	History uint64
-	// Incarnation counts the times this WAL was opened, this one included: 1 at creation. No two opens ever get the same.
+	// Incarnation counts the opens of this WAL, including this one, from 1. It never repeats.
 	Incarnation uint64
-	// Empty says that nothing was ever written: the member is new, or died before its first Write. None says that there is no segment at all.
+	// Empty reports that nothing was ever written: the member is new, or crashed before its first
+	// Write. None reports that there is no segment.
 	Empty, None bool
-	// CutBytes is the size of the torn tail that was cut off; 0 after an orderly stop.
+	// CutBytes is the size of the discarded torn tail; 0 after a clean shutdown.
 	CutBytes int64
 }
 
 // Options tune a Log.
 type Options struct {
-	// SegmentBytes is the size of a segment file; 0 means DefaultSegmentBytes. A batch larger than that gets a segment of its own size. If the
-	// disk has no room for such a file, segments are smaller, down to 1/64 of this.
+	// SegmentBytes is the size of a segment file (default DefaultSegmentBytes). A larger batch gets
+	// a segment of its own size. If the disk lacks space, segments shrink down to 1/64 of this.
 	SegmentBytes int64
-	// ReadBytes is how much is read at once (default 1 MiB). An entry that is still needed keeps in memory what was read together with it.
+	// ReadBytes is the read size (default 1 MiB). A retained entry keeps its whole read buffer in
+	// memory.
 	ReadBytes int64
-	// ScanBytes is how much is read at once behind the log's end, and written at once when a torn tail is zeroed there (default 64 KiB). It is a multiple of 8.
+	// ScanBytes is the I/O size for scanning past the WAL's end and zeroing a torn tail (default 64
+	// KiB). It must be a multiple of 8.
 	ScanBytes int64
-	// Reach is what is known of the log apart from itself. A log that does not lead up to it is refused as corrupt. Nil: nothing.
+	// Reach is the durable watermark, if known. A WAL that does not contain it is rejected as
+	// corrupt.
 	Reach *Reach
-	// Fits, unless nil, is told again and again how many bytes the entries take that are kept. Its
-	// error ends the reading, unless these are entries that a snapshot has.
+	// Fits, if not nil, is called repeatedly with the size of the retained entries. Its error stops
+	// the reading, unless a snapshot covers these entries.
 	Fits func(bytes int64) error
-	// NewNames has Begin call Log.Rename before it writes. So does a segment that has a new name.
+	// NewNames makes Begin call Log.Rename before it writes. So does a segment with a new name.
 	NewNames bool
 }
 
-// Log is an open WAL. It is used by one caller at a time, except for the counters, which any goroutine may read.
+// Log is an open WAL. It has one caller at a time, except for the counters, which any goroutine may
+// read.
 type Log struct {
 	disk        port.Disk
 	id          Identity
 	incarnation uint64
-	// segmentBytes is the size of the segments to come, minSegmentBytes what it never goes below.
+	// segmentBytes is the size of future segments, and minSegmentBytes its lower bound.
 	segmentBytes    atomic.Int64
 	minSegmentBytes int64
-	readBytes       int64 // as Options.ReadBytes
+	readBytes       int64 // see Options.ReadBytes
 
 	file      port.File // the last segment
 	size      int64     // of file
-	offset    int64     // in file, where the next record goes
-	syncedEnd int64     // where the last complete batch, or the header, ends
+	offset    int64     // offset of the next record in file
+	syncedEnd int64     // end of the last complete batch, or of the header
 	segments  []segment // ascending; the last is file's
 	newNames  bool      // see Rename
 
@@ -127,8 +135,8 @@ type Log struct {
 	enc       encoder
 	batch     uint64 // number of the last complete batch
 	syncedCRC uint32 // CRC of the last record of that batch
-	chain     uint32 // CRC of the record before offset: synced's, or that of the Settle mark behind it
-	settled   bool   // a Settle mark stands behind the last batch
+	chain     uint32 // CRC of the record before offset: syncedCRC, or that of a settled record
+	settled   bool   // a settled record follows the last batch
 	err       error  // once set, every call returns it
 
 	bytesWritten, syncs, diskBytes atomic.Int64
@@ -138,10 +146,13 @@ type Log struct {
 	releasedSeq atomic.Uint64
 }
 
-// Write makes the batches durable. If the machine dies before Write returns, all of them are there afterwards, or none is. Write costs one write
-// and one sync, and the making of a new segment when the present one is full. It keeps no reference to what it is given.
-// It panics if a batch breaks raft's rules (an index gap, a term that goes back, a commit index beyond the log, a second vote in a term): that is
-// a bug of the caller. After an I/O error the Log is dead: this and every later call return that error.
+// Write makes the batches durable atomically: after a crash, all or none are present. It costs one
+// write and one fsync, plus a new segment if the current one is full. It retains no reference to
+// its arguments.
+//
+// Write panics if a batch breaks Raft's rules (an index gap, a decreasing term, a commit index
+// beyond the log, a second vote in a term), which is a bug in the caller. After an I/O error, this
+// and every later call return that error.
 func (l *Log) Write(batches ...Batch) error {
 	if l.err != nil {
 		return l.err
@@ -165,7 +176,7 @@ var (
 	markStaleSnapshot = mark.Staged("a snapshot's mark is passed over, as a later one is in the log")
 )
 
-// encode applies the batches to the state and encodes what changes.
+// encode applies the batches to the state, and encodes the changes.
 func (l *Log) encode(batches []Batch) {
 	var hard *raftpb.HardState
 	for i := range batches {
@@ -199,7 +210,7 @@ func (l *Log) encode(batches []Batch) {
 // HardState is raft's term, vote and commit index.
 type HardState struct{ Term, Vote, Commit uint64 }
 
-// HardState returns what the records in the log add up to. It belongs to whoever calls Write.
+// HardState returns the WAL's current hard state. It must not be called concurrently with Write.
 func (l *Log) HardState() HardState { return HardState{l.state.term, l.state.vote, l.state.commit} }
 
 func (l *Log) mustBeValid(violation string) {
@@ -208,7 +219,7 @@ func (l *Log) mustBeValid(violation string) {
 	}
 }
 
-// writeAndSync writes and syncs what the encoder holds as one batch.
+// writeAndSync writes and syncs the encoder's contents as one batch.
 func (l *Log) writeAndSync() error {
 	data, crc := l.enc.finish()
 	if len(data) == 0 {
@@ -232,8 +243,9 @@ func (l *Log) recordSync(bytes int64) {
 	l.syncs.Add(1)
 }
 
-// Settle appends a mark, without a sync. The mark proves that everything before it was synced, so that later damage to the last batch is not
-// taken for a torn write. Settle is for idle moments; a second call without a Write between them does nothing.
+// Settle appends a settled record, without an fsync. The record proves that all earlier data was
+// synced, so later damage to the last batch is not mistaken for a torn write. Call it when idle. A
+// second call without a Write in between does nothing.
 func (l *Log) Settle() error {
 	if l.err != nil {
 		return l.err
@@ -241,8 +253,8 @@ func (l *Log) Settle() error {
 	if l.settled || l.offset+frameBytes > l.size {
 		return nil
 	}
-	// The mark is the first record of the batch to come: only that batch's sync makes it durable, and if the mark is lost in
-	// a crash, so is nothing but a batch that was never acknowledged.
+	// The record starts the next batch, whose fsync makes it durable. If a crash loses it, only an
+	// unacknowledged batch is lost with it.
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.begin(kindSettled, 0)
 	data, crc := l.enc.finishRecord()
@@ -254,8 +266,9 @@ func (l *Log) Settle() error {
 	return nil
 }
 
-// Release removes the segments that hold no entry after index. A restart begins at the newest snapshot mark, so what comes after the mark stays, and
-// the last segment always does. What stays before the mark is history, for EntryReader.
+// Release removes the segments that hold no entry after index. It keeps the last segment, and
+// everything after the newest snapshot mark, where a restart begins. Retained segments before the
+// mark are history, for EntryReader.
 func (l *Log) Release(index uint64) error {
 	for more := true; more; {
 		var err error
@@ -266,7 +279,7 @@ func (l *Log) Release(index uint64) error {
 	return nil
 }
 
-// ReleaseOldest is Release for one segment. more says that there is another one that can go.
+// ReleaseOldest is Release for one segment. more reports that another one can be removed.
 func (l *Log) ReleaseOldest(index uint64) (more bool, err error) {
 	if l.err != nil {
 		return false, l.err
@@ -282,8 +295,9 @@ func (l *Log) ReleaseOldest(index uint64) (more bool, err error) {
 
 var markHistoryEvicted = mark.New("the log gives up what followers may want, for want of room on the disk")
 
-// MakeRoom removes history, oldest first, until the disk has that many bytes of room or there is no history left. History is what only other
-// members may want; what this member needs comes first. A disk that can't say how much room it has counts as one with enough.
+// MakeRoom removes history, oldest first, until the disk has the given free space or no history is
+// left. Only other members need history, and this member's needs take priority. A disk that cannot
+// report its free space is assumed to have enough.
 func (l *Log) MakeRoom(bytes int64) error {
 	if l.err != nil {
 		return l.err
@@ -301,10 +315,11 @@ func (l *Log) MakeRoom(bytes int64) error {
 	return nil
 }
 
-// freeSpaceFor makes room for a new segment.
+// freeSpaceFor frees disk space for a new segment.
 func (l *Log) freeSpaceFor(size int64) error { return l.MakeRoom(diskspace.FreeForSegment(size)) }
 
-// removable says whether the oldest segment can go: it holds no entry after index, and a restart does not need it.
+// removable reports whether the oldest segment holds no entry after index, and is not needed for a
+// restart.
 func (l *Log) removable(index uint64) bool {
 	return len(l.segments) > 1 && l.Spans()[1].Before <= min(index, l.state.snapshot.Index)
 }
@@ -315,8 +330,8 @@ func (l *Log) removeOldest() error {
 	if err := l.disk.Remove(s.name()); err != nil && !errors.Is(err, port.ErrNotExist) {
 		return l.fail("remove "+s.name(), err)
 	}
-	// Each removal is synced by itself, oldest first. Of several that were not synced, a crash may undo any, and a hole in the sequence of
-	// segments counts as corruption.
+	// Sync each removal, oldest first. A crash could undo any of several unsynced removals, and a
+	// gap between segments counts as corruption.
 	if err := l.disk.SyncDir(); err != nil {
 		return l.fail("sync directory", err)
 	}
@@ -327,7 +342,7 @@ func (l *Log) removeOldest() error {
 	return nil
 }
 
-// Close settles the log if it still works, and closes it.
+// Close settles the log, unless it has failed, and closes it.
 func (l *Log) Close() error {
 	if l.file == nil {
 		return ErrClosed
@@ -340,13 +355,14 @@ func (l *Log) Close() error {
 	return err
 }
 
-// Reach says how far the log is durable: up to the end of the last Write, or of Open.
+// Reach returns the durable watermark: the end of the last Write, or of Open.
 func (l *Log) Reach() Reach {
 	return Reach{Identity: l.id, Incarnation: l.incarnation, Seq: l.seq(), Offset: l.syncedEnd, Batch: l.batch, CRC: l.syncedCRC,
 		Last: l.state.last, Commit: l.state.commit, Snapshot: l.state.snapshot.Index}
 }
 
-// SegmentBytes is the size of segments to come, less than was asked for where the disk has no room. Any goroutine may call it.
+// SegmentBytes returns the size of future segments, which shrinks if the disk lacks space. Any
+// goroutine may call it.
 func (l *Log) SegmentBytes() int64 { return l.segmentBytes.Load() }
 
 // BytesWritten counts the bytes made durable since Open. Any goroutine may call it.
@@ -355,10 +371,11 @@ func (l *Log) BytesWritten() int64 { return l.bytesWritten.Load() }
 // Syncs counts the batches synced since Open. Any goroutine may call it.
 func (l *Log) Syncs() int64 { return l.syncs.Load() }
 
-// DiskBytes is the size in bytes of all segment files, preallocated space included. Any goroutine may call it.
+// DiskBytes returns the size of all segments, including preallocated space. Any goroutine may call
+// it.
 func (l *Log) DiskBytes() int64 { return l.diskBytes.Load() }
 
-// Segments is the number of segment files. Any goroutine may call it.
+// Segments returns the number of segment files. Any goroutine may call it.
 func (l *Log) Segments() int { return int(l.segmentCount.Load()) }
 
 func (l *Log) seq() uint64 { return l.segments[len(l.segments)-1].seq }

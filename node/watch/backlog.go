@@ -2,24 +2,24 @@ package watch
 
 import "github.com/detcd/detcd/mark"
 
-// backlog decides whether live watchers get one response for each revision. They do as a rule, like
-// etcd's synced watchers: some clients look only at the first event of a response. But a client pays
-// for each message, and one that can't keep up would fall behind until a compaction ends its
-// watches. So it gets many revisions in a response until it has caught up, like etcd's victims.
+// backlog decides whether live watchers get one response per revision. Normally they do, like
+// etcd's synced watchers: some clients read only the first event of a response. But each message
+// costs the client time, and a slow client would lag until a compaction cancels its watches. It
+// therefore gets many revisions per response until it has caught up, like etcd's victims.
 type backlog struct {
-	// responses counts those of single revisions since a step last left no live cohort waiting.
+	// responses counts single-revision responses since a step last emptied the live queue.
 	responses int
 	farBehind bool
 }
 
 var markFarBehind = mark.Rare("live watches are so far behind that a response has several revisions")
 
-// update notes that new changes have come. Only then does a stream become far behind: one burst,
-// however large, says nothing about the client.
+// update is called when new events arrive. A stream becomes far behind only then: a single burst,
+// however large, does not show that the client is slow.
 func (b *backlog) update(responsesMax int) {
 	b.farBehind = b.responses >= responsesMax
 	markFarBehind.HitIf(b.farBehind)
 }
 
-// perRevision says whether a cohort gets one response for each revision now.
+// perRevision reports whether c currently gets one response per revision.
 func (b *backlog) perRevision(c *cohort) bool { return c.live && !b.farBehind }

@@ -10,50 +10,51 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// A step has a budget of bytes. What it spends its time on besides copying events costs as much as so many bytes.
+// A step's budget is in bytes. Work other than copying events is charged at these rates.
 const (
-	costScan     = 32 // looking at an event that may not match
-	costResponse = 32 // one response of a cohort
-	costRun      = 64 // looking after a cohort
+	costScan     = 32 // scanning an event, matching or not
+	costResponse = 32 // building one response
+	costRun      = 64 // running a cohort
 )
 
-// batch is a pack of events for one cohort: many revisions, each of them whole, encoded once for all its watchers. The next pack uses the
-// memory of events and ends again, but never that of encoded.
+// batch holds whole revisions of events for one cohort, encoded once for all its watchers. The next
+// batch reuses the events and ends slices, but never encoded.
 type batch struct {
 	events    []statemachine.Event
 	encoded   []byte
 	ends      []int // ends[i] is where the i-th event ends in encoded
-	next      int64 // the first revision that was not looked at
+	next      int64 // the first revision not scanned
 	cost      int
-	scanned   int // at how many events
-	revisions int // about how many the events are of
-	// large says that the one revision before next is too large for a pack. Then there are no events.
+	scanned   int // number of events scanned
+	revisions int // approximate number of revisions in events
+	// large is set if revision next-1 alone is too large for a batch. events is then empty.
 	large bool
-	// memory is what the events take when they are encoded, or would have.
+	// memory is the encoded size of the events, even if they were not encoded.
 	memory int
 }
 
-// batchLimits bound a pack.
+// batchLimits bounds a batch.
 type batchLimits struct {
-	cost   int // checked between two revisions, so a pack may cost somewhat more
-	bytes  int // an event that is larger by itself makes a larger pack
-	events int // checked between two revisions, so a pack may hold somewhat more
-	memory int // never exceeded
-	// revisionCost is what a revision with events costs besides these: its responses.
+	cost   int // soft limit, checked between revisions
+	bytes  int // a single event may exceed it
+	events int // soft limit, checked between revisions
+	memory int // hard limit
+	// revisionCost is the cost of the responses for each revision with matching events.
 	revisionCost int
-	// shared, if not nil, has the events from so many bytes on.
+	// shared, if not nil, caches events of at least sharedMinBytes.
 	shared         *Encodings
 	sharedMinBytes int
-	inMemoryOnly   bool // no value may come from the disk
+	inMemoryOnly   bool // forbids disk reads
 }
 
-// inMemoryCostMax ends a brief step within a revision, whether or not its events match.
+// inMemoryCostMax bounds the scanning of an InMemory step, even within a revision.
 const inMemoryCostMax = 4 * inMemoryBytes
 
-// errNotInMemory says that a value would have to come from the disk, or that a revision is large.
+// errNotInMemory means that a batch needs a disk read, or is too large for an InMemory step.
 var errNotInMemory = errors.New("a value is not in memory")
 
-// splitsBatch says that a revision does not go into a pack with those before it. These have so many events and bytes; size is that of all.
+// splitsBatch reports whether the current revision must start a new batch. The prior arguments
+// describe the batch's earlier revisions; totalBytes includes them and the current event.
 func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalBytes int) bool {
 	if priorEvents == 0 {
 		return false
@@ -63,14 +64,14 @@ func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalByte
 
 var markBatchFull = mark.New("a revision does not fit into a response with those before it")
 
-// fill fills the batch with the cohort's events in [from, until], within the limits: at least one
-// whole revision, unless that is large. It may wait
-// for the disk; its error is that of a value which can't be read.
+// fill collects and encodes the cohort's events in [from, until], within the limits. It takes at
+// least one whole revision, unless that revision is large. It may block on the disk, and fails if a
+// value is unreadable.
 func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until int64, limits batchLimits) (err error) {
 	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
 	b.next, b.cost, b.scanned, b.revisions, b.large = until+1, 0, 0, 0, false
 	size, last := 0, from-1
-	priorEvents, priorBytes := 0, 0 // the events of the revisions before last
+	priorEvents, priorBytes := 0, 0 // the events of revisions before last
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
 		rev := e.Revision().Main
 		if rev > until {
@@ -93,7 +94,7 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 		}
 		n := sizeEventField(e, c.options.has(withPrevKV))
 		if size += n; limits.splitsBatch(priorEvents, priorBytes, n, size) {
-			// This revision begins the next pack.
+			// This revision starts the next batch.
 			markBatchFull.Hit()
 			clear(b.events[priorEvents:])
 			b.events, size, b.next = b.events[:priorEvents], priorBytes, rev
@@ -103,7 +104,7 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 			b.cost += limits.revisionCost
 			b.revisions++
 		}
-		if len(b.events) > 0 && size > limits.bytes { // all are of this revision
+		if len(b.events) > 0 && size > limits.bytes { // all events belong to this revision
 			b.clearEvents()
 			b.next, b.large = rev+1, true
 			break
@@ -117,7 +118,7 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 	switch prevKV := c.options.has(withPrevKV); {
 	case b.large && limits.inMemoryOnly:
 		err = errNotInMemory
-	case !b.large && size > limits.memory: // all are of one revision
+	case !b.large && size > limits.memory: // all events belong to one revision
 		err = errMemoryLimit
 	case len(b.events) == 1 && limits.shared != nil && size >= limits.sharedMinBytes:
 		b.encoded, err = limits.shared.encode(&b.events[0], prevKV, size)
@@ -128,8 +129,8 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 	return err
 }
 
-// encode appends the events to memory that is large enough.
-// It goes on after a value that can't be read, so that the member hears of all.
+// encode encodes the events into buf, which must be large enough. It continues after an unreadable
+// value, so that every damaged value is reported to the member.
 func (b *batch) encode(buf []byte, prevKV bool) (err error) {
 	b.encoded = buf[:0]
 	for i := range b.events {
@@ -143,24 +144,24 @@ func (b *batch) encode(buf []byte, prevKV bool) (err error) {
 	return err
 }
 
-// clearEvents lets go of the events, so that scratch keeps no versions alive.
+// clearEvents drops the events, so that the scratch slice keeps no versions alive.
 func (b *batch) clearEvents() {
 	clear(b.events)
 	b.events, b.encoded = b.events[:0], nil
 }
 
-// scratchEvents is for how many events a stream keeps scratch memory between steps. That saves live
+// scratchEvents is the largest event capacity that a stream keeps between steps. It saves live
 // streams an allocation per step, and fits into the memory that a stream is charged.
 const scratchEvents = 128
 
-// shrink frees the scratch memory of a large step: the stream may now be idle for ever.
+// shrink frees the scratch memory of a large step, as the stream may now stay idle.
 func (b *batch) shrink() {
 	if cap(b.events) > scratchEvents {
 		*b = batch{}
 	}
 }
 
-// indexOf is the index of the first event at or after a revision.
+// indexOf returns the index of the first event at or after revision next.
 func (b *batch) indexOf(next int64) int {
 	if len(b.events) == 0 || b.events[0].Revision().Main >= next {
 		return 0
@@ -168,7 +169,7 @@ func (b *batch) indexOf(next int64) int {
 	return sort.Search(len(b.events), func(i int) bool { return b.events[i].Revision().Main >= next })
 }
 
-// bytes are the encoded events [from, to).
+// bytes returns the encoded events [from, to).
 func (b *batch) bytes(from, to int) []byte {
 	begin, end := 0, 0
 	if from > 0 {
@@ -180,8 +181,8 @@ func (b *batch) bytes(from, to int) []byte {
 	return b.encoded[begin:end:end]
 }
 
-// fragmentEnd returns where the longest run of events ends that begins with the event from and fits into so many bytes. The run holds at least
-// one event.
+// fragmentEnd returns the end of the longest run of events that starts at from and fits into
+// bytesMax. The run has at least one event.
 func (b *batch) fragmentEnd(from, bytesMax int) (to int) {
 	begin := 0
 	if from > 0 {
@@ -191,7 +192,7 @@ func (b *batch) fragmentEnd(from, bytesMax int) (to int) {
 	return from + max(n, 1)
 }
 
-// eventSize is the size of an encoded mvccpb.Event, from those of its two key-values.
+// eventSize returns the size of an encoded mvccpb.Event, given the sizes of its key-values.
 func eventSize(kv, prev int, deleted bool) int {
 	size := pbfield.MessageSize(kv)
 	if deleted {
@@ -208,8 +209,8 @@ func sizeEventField(e statemachine.Event, prevKV bool) int {
 	return pbfield.MessageSize(eventSize(kv, prev, e.Deleted()))
 }
 
-// appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv, prev_kv},
-// where PUT, being 0, is left out. The event must be loaded.
+// appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv,
+// prev_kv}. The type PUT is 0, and is omitted. The event must be loaded.
 func appendEventField(dst []byte, e statemachine.Event, prevKV bool) []byte {
 	kv, deleted := e.EncodedKV(), e.Deleted()
 	var prev []byte

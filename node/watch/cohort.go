@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// eventOptions is what a cohort's watchers have in common besides their range.
+// eventOptions are the filters and the prev_kv flag, which a cohort's watchers share.
 type eventOptions uint8
 
 const (
@@ -19,52 +19,54 @@ const (
 
 func (k eventOptions) has(flag eventOptions) bool { return k&flag != 0 }
 
-// topic is one range that watchers of a stream have in common.
+// topic groups the watchers of one stream that watch the same range.
 type topic struct {
-	span      span
-	interest  *Interest
-	live      [numEventOptions]*cohort // those at the head, by kind
-	behind    []*cohort                // those that catch up
-	slot      int                      // in Stream.topics
-	removed   bool                     // its last watcher left
-	markedRev int64                    // of the interest, as of the beginning of a step with progress to tell
+	span     span
+	interest *Interest
+	live     [numEventOptions]*cohort // synced cohorts, by options
+	behind   []*cohort                // unsynced cohorts
+	slot     int                      // index in Stream.topics
+	removed  bool                     // it has no watchers left
+	// interest.markedRev at the start of a step with pending progress
+	markedRev int64
 
 	nextReady *topic // in Stream.ready
 }
 
-// cohort is the watchers of one topic and kind that share a cursor.
+// cohort is a group of watchers with the same topic, options and cursor.
 //
-// A live cohort rests until its topic is marked. Without a mark nothing has happened that concerns it. So its cursor may be far behind, and
-// yet a compaction takes nothing from it. A cohort that catches up reads everything from its cursor to the head of a view, and then
-// its watchers join the live cohort.
+// A live (synced) cohort is idle until its topic is marked. Without a mark there is no matching
+// event, so a compaction cannot cancel the cohort, however old its cursor is. A cohort that is
+// behind reads from its cursor to the head of a view. Its watchers then join the live cohort.
 type cohort struct {
 	topic   *topic
 	options eventOptions
 	live    bool
-	// next is the first revision that the cohort has yet to look at. While a live cohort rests, that revision may be a later one.
+	// next is the first revision to scan. It is only a lower bound while a live cohort is idle.
 	next int64
-	// until is the last revision that a queued live cohort has to look at for now.
+	// until is the last revision that a queued live cohort must scan.
 	until       int64
 	queued      bool
-	seekBackoff int // for so many more events the log is walked, before the range's keys are searched again; see updateSeekBackoff
+	seekBackoff int // events to scan in the log before the next seek; see updateSeekBackoff
 	watchers    []*watcher
-	// maxWatcherNext is the highest next of any watcher that has joined. Events from there on are for all of them.
+	// maxWatcherNext is the highest next of any watcher that has joined. Events from that revision
+	// on go to all watchers.
 	maxWatcherNext int64
-	// awaitedValue is the last value that the cohort was set aside for; see awaitRepair.
+	// awaitedValue is the last damaged value that the cohort waited for; see awaitRepair.
 	awaitedValue  *statemachine.ValueError
-	nextResumable *cohort // in Stream.settled
+	nextResumable *cohort // in Stream.resumable
 }
 
-// watcher is one watch of the client's.
+// watcher is one watch of a client.
 type watcher struct {
 	id             int64
-	next           int64 // the first revision that it may be told of; while its cohort is live, the cohort's next counts if it is higher
+	next           int64 // first revision to send; a live cohort's next applies if it is higher
 	cohort         *cohort
-	slot           int // in cohort.watchers
+	slot           int // index in cohort.watchers
 	fragment       bool
-	progressNotify bool // wants periodic progress notifications
-	sentEvents     bool // was sent events since the last notification was due
-	progressDue    bool // a notification is due
+	progressNotify bool // requested periodic progress notifications
+	sentEvents     bool // was sent events since the last progress interval
+	progressDue    bool
 }
 
 func (c *cohort) matches(e statemachine.Event) bool {
@@ -78,9 +80,9 @@ func (c *cohort) matches(e statemachine.Event) bool {
 	return puts
 }
 
-// moveTo moves the cursor of a running cohort forward.
+// moveTo advances the cursor of a running cohort.
 //
-// Invariant: it does not pass until. A mark for later revisions would count as done.
+// Invariant: the cursor does not pass until+1. Otherwise a mark for later revisions would be lost.
 func (c *cohort) moveTo(next int64) {
 	if next > max(c.next, c.until+1) {
 		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, and has looked up to %d",
@@ -104,7 +106,6 @@ func (c *cohort) remove(w *watcher) {
 	w.cohort = nil
 }
 
-// forEachCohort calls f with each cohort of the topic.
 func (t *topic) forEachCohort(f func(*cohort)) {
 	for _, c := range t.live {
 		if c != nil {
@@ -120,7 +121,7 @@ func (t *topic) empty() bool {
 	return len(t.behind) == 0 && t.live == [numEventOptions]*cohort{}
 }
 
-// queue is cohorts that wait for their turn, first come, first served.
+// queue is a FIFO queue of cohorts with pending work.
 type queue struct {
 	waiting []*cohort
 	head    int
@@ -136,7 +137,7 @@ func (q *queue) push(c *cohort) {
 	q.waiting = append(q.waiting, c)
 }
 
-// pop skips cohorts whose watchers have all left.
+// pop returns the first cohort that still has watchers, or nil.
 func (q *queue) pop() *cohort {
 	for q.head < len(q.waiting) {
 		c := q.waiting[q.head]

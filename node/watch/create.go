@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What etcd says of a watch that it refuses, to the letter.
+// etcd's exact cancel reasons for a rejected watch.
 const (
 	reasonEmptyRange  = "mvcc: watcher range is empty"
 	reasonDuplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
@@ -19,7 +19,8 @@ var (
 	markWatchFuture   = mark.New("a watch begins at a revision of the future")
 )
 
-// create makes a watcher and says so. The answer's revision is the head of the view: a watch without a start revision begins after it.
+// create adds a watcher and queues the response, which carries the current revision. A watch
+// without a start revision starts after it.
 func (s *Stream) create(r *pb.WatchCreateRequest) {
 	head, auth, authErr := s.authorize(r)
 	resp := Response{WatchID: EveryWatch, Revision: head, Created: true}
@@ -59,11 +60,11 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	s.watchers[id] = w
 	s.addToCohort(w, s.topicFor(sp, head, auth), eventOptionsOf(r), head)
 	if s.options.May != nil {
-		s.authStale.Store(true) // whoever tells of changes may not have known of this watch
+		s.authStale.Store(true) // an auth change may have been announced before this watch existed
 	}
 }
 
-// authState tells states of users and roles apart.
+// authState identifies a version of the users and roles.
 type authState struct {
 	enabled  bool
 	revision uint64
@@ -74,7 +75,8 @@ func authStateOf(v *statemachine.View) (a authState) {
 	return a
 }
 
-// authorize returns the revision that the member is at, the state of users and roles, and the error with which the client may not see what it asks for.
+// authorize returns the current revision and auth state, and an error if the client may not read
+// the requested range.
 func (s *Stream) authorize(r *pb.WatchCreateRequest) (head int64, auth authState, authErr error) {
 	v := s.port.AcquireView()
 	defer v.Release()
@@ -93,7 +95,7 @@ func (s *Stream) authorize(r *pb.WatchCreateRequest) (head int64, auth authState
 
 var markIDTaken = mark.Rare("a watch gets the next id but one, as the client has chosen the next itself")
 
-// allocateID is the next id that is free, counting from 0.
+// allocateID returns the next free watch id, counting from 0.
 func (s *Stream) allocateID() int64 {
 	for s.inUse(s.nextID) {
 		markIDTaken.Hit()
@@ -118,8 +120,8 @@ func eventOptionsOf(r *pb.WatchCreateRequest) (options eventOptions) {
 	return options
 }
 
-// topicFor finds or makes the topic of a range. Its interest is marked for what comes after the head. A watcher that starts at the head or
-// before it catches up first.
+// topicFor returns the topic of a range, and creates it if needed. A new topic's interest is marked
+// for revisions after head. A watcher that starts earlier catches up first.
 func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 	if t := s.bySpan[sp]; t != nil {
 		return t
@@ -137,7 +139,7 @@ func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 
 var markShareBehind = mark.New("two watches that catch up share a cursor")
 
-// addToCohort puts a new watcher into the cohort with its cursor.
+// addToCohort adds a new watcher to the cohort with the same cursor.
 func (s *Stream) addToCohort(w *watcher, t *topic, options eventOptions, head int64) {
 	if w.next > head {
 		t.liveCohort(options, head+1).add(w)
@@ -156,7 +158,7 @@ func (s *Stream) addToCohort(w *watcher, t *topic, options eventOptions, head in
 	s.behind.push(c)
 }
 
-// liveCohort finds the live cohort of a kind, or makes one that has seen everything before next.
+// liveCohort returns the live cohort for options. If there is none, it creates one at next.
 func (t *topic) liveCohort(options eventOptions, next int64) *cohort {
 	if t.live[options] == nil {
 		t.live[options] = &cohort{topic: t, options: options, live: true, next: next}

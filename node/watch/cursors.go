@@ -5,19 +5,20 @@ import (
 	"slices"
 )
 
-// Cursor says how far a watch is.
+// Cursor is the position of a watch in the event log.
 type Cursor struct {
-	Watch int64 // its id
-	// Next is the first revision that it has yet to look at.
+	Watch int64 // the watch id
+	// Next is the first revision that the watch has not scanned.
 	Next int64
-	// Level: it has caught up once, and only looks at what the hub marks for it. Next may be long past then.
+	// Level reports that the watch is synced, and scans only revisions that the hub marks. Next may
+	// then be old.
 	Level bool
-	// Shared has the ids of the watches that go on together with it, itself among them, in the order in which they joined.
+	// Shared lists the watches that share this cursor, including this one, in joining order.
 	Shared []int64
 }
 
-// Cursors says how far each watch is, in the order of their ids. It takes time by the number of watches: it is for whoever wants to tell what a stream does, not for
-// the stream's own work.
+// Cursors returns the cursor of each watch, sorted by id. It visits every watch, and is meant for
+// diagnostics only.
 func (s *Stream) Cursors() []Cursor {
 	all := make([]Cursor, 0, len(s.watchers))
 	s.forEachCohort(func(c *cohort) {

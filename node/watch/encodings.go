@@ -6,13 +6,12 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Encodings is a small cache of the large events that were encoded last. Streams that send such an
-// event at about the same time send it from the same memory, so clients that do not read cost
-// little. The zero value is ready for use. It is for the streams of one member, and any goroutine
-// may use it.
+// Encodings is a small cache of recently encoded large events. Streams that send an event at about
+// the same time share its bytes, so clients that do not read cost little memory. The zero value is
+// ready for use. It serves the streams of one member, and is safe for concurrent use.
 type Encodings struct {
-	// recent has the newest first. A list is replaced, never changed. If two streams replace it at
-	// once, an entry is lost, and is encoded again when it is needed.
+	// recent is copy-on-write, newest first. If two streams replace it at once, an entry is lost,
+	// and is encoded again when needed.
 	recent atomic.Pointer[[]*encoding]
 }
 
@@ -22,19 +21,19 @@ const (
 	encodingsBytesMax = 8 << 20
 )
 
-// sharedBytesDefault is the size from which on an event has a response for itself, whose bytes streams
-// share. Streams tell of what happens now at the same time, so it pays earlier there: sharedBytesLiveDefault.
-// A stream that catches up uses its memory again instead.
+// An event of at least sharedBytesDefault gets its own response, whose bytes streams share. Live
+// streams send an event at the same time, so sharing pays off at a smaller size. A stream that
+// catches up reuses its memory instead.
 const sharedBytesDefault, sharedBytesLiveDefault = 64 << 10, 8 << 10
 
-// encoding is an event as streams send it.
+// encoding is an encoded event.
 type encoding struct {
 	key   encodingKey
 	bytes []byte
 }
 
-// encodingKey tells events apart, and the ways in which one is told: with the previous value or
-// without it, which a compaction may also have taken.
+// encodingKey identifies an event and its variant: with or without the previous value, which a
+// compaction may also have removed.
 type encodingKey struct {
 	revision             statemachine.Revision
 	kvBytes, prevKVBytes int
@@ -42,7 +41,7 @@ type encodingKey struct {
 
 var markEncodingShared = mark.Rare("a stream sends a large event that another one has encoded")
 
-// encode is the events field of a response with one event, of so many bytes. It may wait for the disk.
+// encode returns e as a response's events field of the given size. It may block on the disk.
 func (s *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
 	kv, prev := e.Sizes(prevKV)
 	key := encodingKey{e.Revision(), kv, prev}
@@ -67,7 +66,7 @@ func (s *Encodings) list() []*encoding {
 	return nil
 }
 
-// add puts an encoding first, and drops the oldest ones that are beyond the bounds then.
+// add prepends an encoding, and evicts the oldest ones that exceed the bounds.
 func (s *Encodings) add(e *encoding) {
 	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
 	for _, older := range s.list() {

@@ -10,62 +10,65 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Hub knows who is interested in which keys. The zero value is ready. It is called within turns of its member.
+// Hub is a member's registry of watched ranges. The zero value is ready for use. It is used only on
+// the event loop.
 type Hub struct {
-	// AttachEvents is how many events Attach looks at, at most; 0: 4,096. It is set before the first call.
+	// AttachEvents is the most events that Attach scans (default 4,096). Set it before first use.
 	AttachEvents int
 
-	markedRev    atomic.Int64 // the head of the last view published, once everyone that it concerns has been woken
-	publishedRev int64        // the head of the last view published
-	scannedRev   int64        // the last revision that Look has seen; it means nothing while it is below looked
+	markedRev    atomic.Int64 // publishedRev, stored after all affected interests are woken
+	publishedRev int64        // revision of the last published view
+	scannedRev   int64        // last revision scanned by Look; meaningless while below publishedRev
 	view         *statemachine.View
-	// authState is what the last view published says of users and roles.
+	// authState is that of the last published view.
 	authState authState
 
 	all    interestList // every interest, in the order of attachment
 	keys   map[string]*interestSet
 	ranges tree
 
-	// Scratch of Publish.
+	// Scratch space for Publish.
 	keySets, matched []*interestSet
 	toNotify         []*Interest
 }
 
-// interestSet is everyone interested in the same range.
+// interestSet holds all interests in the same range.
 type interestSet struct {
 	span      span
 	interests interestList
-	// The revisions of matching events that no mark tells of yet; first is 0 while there is none.
+	// The revision range of matching events that are not marked yet; first is 0 if there are none.
 	first, last int64
 }
 
-// HubStats are figures of a hub.
+// HubStats are the statistics of a hub.
 type HubStats struct {
 	Interests int   // attached
-	Keys      int   // distinct single keys of interest
-	Ranges    int   // distinct ranges of interest, single keys aside
-	Revision  int64 // the head of the last view published
+	Keys      int   // distinct watched keys
+	Ranges    int   // distinct watched ranges, excluding single keys
+	Revision  int64 // revision of the last published view
 }
 
-// Stats returns the hub's figures.
+// Stats returns the hub's statistics.
 func (h *Hub) Stats() HubStats {
 	return HubStats{Interests: h.all.len(), Keys: len(h.keys), Ranges: h.ranges.len, Revision: h.publishedRev}
 }
 
-// Keys lists the single keys that somebody is interested in, in order. It is for whoever wants to tell what a member does.
+// Keys returns the watched single keys in order, for diagnostics.
 func (h *Hub) Keys() []string { return slices.Sorted(maps.Keys(h.keys)) }
 
 var markHubRestored = mark.New("a snapshot takes the place of the state that clients watch")
 
-// Publish marks the interests that the events since the last published view match, and wakes those that were unmarked, in the order of
-// their attachment. The member calls it in a turn after v became what AcquireView returns.
+// Publish marks the interests that match an event since the last published view, and wakes the
+// newly marked ones in order of attachment. The member calls it in a turn, once AcquireView returns
+// v.
 //
-// restored says that a snapshot has taken the place of the machine. Then every interest is marked, from the revision after the last
-// published one on, and each stream finds out by itself what its watchers missed. Every interest is marked in two more cases: at the first
-// publication, so that no turn walks a whole log; and where a compaction has hidden some of the new events. The last case ends watches that
-// may have missed nothing. A member avoids it by calling Look before it applies a compaction.
+// restored means that a snapshot has replaced the state machine. Every interest is then marked from
+// the first unpublished revision on, and each stream determines which events its watchers missed.
+// Every interest is also marked at the first publication, so that no turn scans a whole log, and if
+// a compaction has removed some of the new events. The last case can cancel watches that missed
+// nothing. The member avoids it by calling Look before it applies a compaction.
 //
-// Where users or roles have changed, it tells the streams, each of which looks whether its watches are still allowed.
+// If users or roles have changed, Publish notifies the streams, which reauthorize their watches.
 func (h *Hub) Publish(v *statemachine.View, restored bool) {
 	if auth := authStateOf(v); auth != h.authState {
 		h.authState = auth
@@ -87,12 +90,13 @@ func (h *Hub) Publish(v *statemachine.View, restored bool) {
 	}
 	h.publishedRev, h.view = head, v
 	h.wake()
-	// This comes last. A stream that reads the new value must find every marked topic among those that are ready; else it would pass over
-	// their events.
+	// This store must come last. A stream that loads the new value must find every marked topic on
+	// its ready stack, or it would skip their events.
 	h.markedRev.Store(head)
 }
 
-// notifyAuthChange tells all who are interested that they may not be allowed to see what they see. They may attach and detach, so it comes last.
+// notifyAuthChange calls each interest's onAuthChange. The callbacks may attach and detach
+// interests, so it runs last.
 func (h *Hub) notifyAuthChange() {
 	for _, i := range h.all.items {
 		if i != nil && i.onAuthChange != nil {
@@ -118,25 +122,27 @@ func (h *Hub) markAll(first, last int64) {
 
 var markLookTwice = mark.New("two compactions come in one turn")
 
-// Look notes whom the newest events concern, before a compaction hides these events from Publish. It marks and wakes nobody. changes returns
-// the events from a revision on, up to head. The member calls Look within a turn; nothing may be attached before that turn has published.
+// Look records which interests match the newest events, before a compaction hides these events from
+// Publish. It neither marks nor wakes interests. changes returns the events from a revision up to
+// head. The member calls Look within a turn, and must not attach an interest until that turn has
+// published.
 //
-// It is called in the midst of a batch. A batch can't end at a compaction instead: older members
-// make such batches.
+// Look is called in the middle of a batch. Batches cannot simply end at a compaction, because older
+// members do not end them there.
 func (h *Hub) Look(changes func(from int64) (statemachine.EventIterator, error), head int64) {
 	markLookTwice.HitIf(h.scannedRev > h.publishedRev)
 	if h.publishedRev == 0 {
-		return // the first Publish marks everybody
+		return // the first Publish marks every interest
 	}
 	events, err := changes(max(h.publishedRev, h.scannedRev) + 1)
 	if err != nil {
-		return // the log has not got them any more; Publish will see that, too, and mark everybody
+		return // already compacted; Publish will notice that too, and mark every interest
 	}
 	h.matchEvents(events)
 	h.scannedRev = head
 }
 
-// matchEvents finds the audiences of events.
+// matchEvents records each event's revision in the sets that contain its key.
 func (h *Hub) matchEvents(events statemachine.EventIterator) {
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
 		rev, key := e.Revision().Main, e.Key()
@@ -154,7 +160,7 @@ func (h *Hub) matchEvents(events statemachine.EventIterator) {
 	}
 }
 
-// markMatches visits each audience that was noted once, however many events concern it.
+// markMatches marks the interests of each matched set once, however many events matched.
 func (h *Hub) markMatches() {
 	for _, a := range h.matched {
 		for _, i := range a.interests.items {
@@ -177,7 +183,7 @@ func (h *Hub) clearMatches() {
 	h.matched = h.matched[:0]
 }
 
-// wake calls those that became marked. They may attach and detach, so it comes last.
+// wake wakes the newly marked interests. The callbacks may attach and detach, so it runs last.
 func (h *Hub) wake() {
 	for _, i := range h.toNotify {
 		if i.set != nil {
@@ -188,8 +194,9 @@ func (h *Hub) wake() {
 	h.toNotify = h.toNotify[:0]
 }
 
-// Attach has i marked for every matching event with a main revision of at least from. If there are such events among those published
-// already, i is marked at once. Attach panics if i is attached already, and if it is called between Look and Publish.
+// Attach registers i, to be marked for every matching event with a main revision of at least from.
+// If such events are already published, i is marked at once. Attach panics if i is already
+// attached, or if it is called between Look and Publish.
 func (h *Hub) Attach(i *Interest, from int64) {
 	switch {
 	case i.set != nil:
@@ -197,7 +204,7 @@ func (h *Hub) Attach(i *Interest, from int64) {
 	case h.scannedRev > h.publishedRev:
 		panic("watch: an interest was attached between Look and Publish")
 	}
-	i.first.Store(0) // a mark of an earlier attachment means nothing now
+	i.first.Store(0) // discard a mark from an earlier attachment
 	h.all.add(i)
 	i.set, i.minRev = h.setFor(i.span), from
 	i.set.interests.add(i)
@@ -207,15 +214,15 @@ func (h *Hub) Attach(i *Interest, from int64) {
 	}
 	i.hubMarkedRev.Store(&h.markedRev) // last, as in Publish
 	if i.onAuthChange != nil && i.authState != h.authState {
-		i.onAuthChange() // users or roles have changed since, and it was not told
+		i.onAuthChange() // users or roles changed before i was attached
 	}
 }
 
 var markAttachBehind = mark.New("a watch begins after events that concern it, and were published since")
 
-// matchingRevisions finds the first and the last revision of published events that match, from a revision on; 0 if none do. The answer is exact
-// if few events have to be looked at. A mark without a matching event costs its owner a look, and a compaction could then end a watch that
-// has missed nothing.
+// matchingRevisions returns the first and last revision of the published events that match s,
+// starting at from, or 0 if none match. The result is exact if there are few events to scan. A
+// spurious mark costs a scan, and lets a compaction cancel a watch that has missed nothing.
 func (h *Hub) matchingRevisions(s span, from int64) (first, last int64) {
 	published := h.publishedRev
 	if published < from {
@@ -241,7 +248,8 @@ func (h *Hub) matchingRevisions(s span, from int64) (first, last int64) {
 	return first, last
 }
 
-// Detach undoes Attach; i is not woken any more, and may be attached again. One that is not attached is left alone.
+// Detach undoes Attach: i is no longer woken, and may be attached again. It does nothing if i is
+// not attached.
 func (h *Hub) Detach(i *Interest) {
 	a := i.set
 	if a == nil {

@@ -6,56 +6,60 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Interest is a range of keys that somebody wants to be told about. It is attached to a member's Hub, which marks it.
+// Interest is a watched key range. It is attached to a member's Hub, which marks it when a matching
+// event is published.
 type Interest struct {
 	span span
 	wake func()
-	// doubt, unless nil, is called in a turn of the member when users or roles have changed. It must not block.
+	// onAuthChange, if not nil, is called in a turn when users or roles change. It must not block.
 	onAuthChange func()
-	// authState is the state of users and roles that whoever has a doubt knew as it asked to be attached.
+	// authState is the state that the owner knew when it requested the attachment.
 	authState authState
 
-	// first is the first revision with a matching event that has not been taken yet; 0: there is none, the interest is unmarked.
+	// first is the first marked revision that is not taken yet, or 0 if the interest is unmarked.
 	first atomic.Int64
-	// last is the newest revision with a matching event. Invariant: it is stored before first, so whoever takes a mark and then loads
-	// last sees at least all that was marked by then.
+	// last is the newest marked revision. Invariant: it is stored before first, so a load after
+	// taking a mark covers everything marked by then.
 	last atomic.Int64
-	// hub's seen, while attached.
+	// hubMarkedRev points to Hub.markedRev while attached.
 	hubMarkedRev atomic.Pointer[atomic.Int64]
 
-	// What follows belongs to the hub.
+	// The hub owns the remaining fields.
 	set    *interestSet
-	minRev int64  // events below are of no interest
-	slot   [2]int // places in the rosters
+	minRev int64  // earlier events are ignored
+	slot   [2]int // indexes in the two interestLists
 }
 
-// NewInterest makes an interest in one key (end empty), in [key, end), or in all keys from key on (end is "\0"). wake is called in a turn
-// of the member each time the interest goes from unmarked to marked, after the hub has seen all that was published; it must not block,
-// and may attach and detach interests.
+// NewInterest returns an interest in one key (end is empty), in [key, end), or in all keys from key
+// on (end is "\0"). wake is called in a turn each time the interest becomes marked, after the hub
+// has scanned all published events. It must not block, and may attach and detach interests.
 func NewInterest(key, end []byte, wake func()) *Interest {
 	return &Interest{span: spanOf(key, end), wake: wake}
 }
 
-// Doubt has doubt called in a turn of the member when users or roles are others than v says: whoever may no longer see the keys need not wait for an event to find out. It must not
-// block. The interest must not be attached yet.
+// Doubt registers an auth change callback, which runs in a turn when users or roles differ from
+// those in v. A client that loses access thus notices without waiting for an event. onChange must
+// not block. The interest must not be attached yet.
 func (i *Interest) Doubt(v *statemachine.View, onChange func()) {
 	i.onAuthChange, i.authState = onChange, authStateOf(v)
 }
 
-// Take unmarks the interest, and says from which revision on there may be matching events that were not taken before. Views acquired
-// afterwards hold them. Any goroutine may call it, one at a time.
+// Take unmarks the interest, and returns the first revision that may have a matching event not
+// taken before. Views acquired afterwards contain these events. Any goroutine may call it, one at a
+// time.
 func (i *Interest) Take() (from int64, marked bool) {
 	from = i.first.Swap(0)
 	return from, from != 0
 }
 
-// takeRange is Take with the last revision that may hold a matching event of those taken.
+// takeRange is like Take, but also returns the last marked revision.
 func (i *Interest) takeRange() (first, last int64, marked bool) {
 	first = i.first.Swap(0)
 	return first, i.last.Load(), first != 0
 }
 
-// markedRev is a revision up to which every matching event has led to a mark that is visible by now; 0 while not attached.
+// markedRev returns a revision up to which every matching event has a visible mark, or 0 if the
+// interest is not attached.
 func (i *Interest) markedRev() int64 {
 	if rev := i.hubMarkedRev.Load(); rev != nil {
 		return rev.Load()
@@ -65,13 +69,13 @@ func (i *Interest) markedRev() int64 {
 
 var markMarkedTwice = mark.New("an interest is marked again before its stream has looked")
 
-// mark says that matching events lie within [first, last]; it reports whether the interest was unmarked before.
+// mark records matching events in [first, last], and reports whether the interest was unmarked.
 func (i *Interest) mark(first, last int64) (wasUnmarked bool) {
 	if last < i.minRev {
 		return false
 	}
 	i.last.Store(last)
-	// An older mark that has not been taken stays: it is the earlier one.
+	// Keep a mark that is not taken yet, as it starts earlier.
 	wasUnmarked = i.first.CompareAndSwap(0, max(first, i.minRev))
 	markMarkedTwice.HitIf(!wasUnmarked)
 	return wasUnmarked

@@ -14,21 +14,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// One revision may be larger than the memory: a delete of many keys, told with their old values. So
-// a step only measures a revision that is larger than a pack. Its events are read as they are sent.
+// A single revision may exceed memory, such as a delete of many keys with prev_kv. So a step only
+// measures a revision that is larger than a batch. Its events are read as they are sent.
 
-// Large is the events of such a revision that concern a cohort. It is valid until the next step.
+// Large stands for a cohort's events in a revision that exceeds a batch. It is valid until the next
+// step.
 type Large struct {
 	stream   *Stream
 	cohort   *cohort
 	revision int64
-	// hasPrev: the events are told with their previous values, as no compaction has taken these.
+	// hasPrev is set if the events include previous values, which are not compacted yet.
 	hasPrev       bool
 	events, bytes int
-	maxEventBytes int // of the events
+	maxEventBytes int
 }
 
-// pieceBytes is about how much of a message is in memory at a time.
+// pieceBytes is the approximate size of the part of a message that is in memory.
 const pieceBytes = 128 << 10
 
 var (
@@ -37,9 +38,9 @@ var (
 	markLargeCompacted = mark.Staged("a large revision is compacted while it is being sent")
 )
 
-// measureLarge finds the size of a revision. It also reads each value once, and keeps none: a message
-// that has begun can neither wait for a damaged value, nor be taken back. Its error is that of the
-// first value which can't be read. It goes on after that, so that the member hears of all.
+// measureLarge computes the size of a revision. It also reads each value once without keeping it,
+// because a partly sent message can neither wait for a repair nor be withdrawn. It returns the
+// first read error, but continues, so that every damaged value is reported to the member.
 func (s *Stream) measureLarge(c *cohort, v *statemachine.View, revision int64) (*Large, error) {
 	prevKV := c.options.has(withPrevKV)
 	l := &Large{stream: s, cohort: c, revision: revision, hasPrev: prevKV && revision > v.CompactRevision()}
@@ -56,7 +57,7 @@ func (s *Stream) measureLarge(c *cohort, v *statemachine.View, revision int64) (
 	return l, err
 }
 
-// appendLarge makes the responses of a large revision, and keeps its view pinned for them.
+// appendLarge appends the responses for a large revision, and pins v for them.
 func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []Response {
 	markLarge.Hit()
 	if s.pinned.Load() == nil && v.Acquire() {
@@ -79,7 +80,7 @@ func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []R
 	return out
 }
 
-// rejectReason says why a large response can't be sent; empty: it can.
+// rejectReason returns the reason why a large response cannot be sent, or "".
 func (s *Stream) rejectReason(r *Response) string {
 	l, reason := r.Large, ""
 	switch {
@@ -96,9 +97,9 @@ func (s *Stream) rejectReason(r *Response) string {
 		l.revision, l.bytes, reason)
 }
 
-// Unpin releases the view that the last step has kept for its large responses. Call it when these
-// are sent, or when the client takes too long. What is left of them is then read from the newest
-// view, and fails if a compaction comes first. Any goroutine may call it.
+// Unpin releases the view that the last step pinned for its large responses. Call it when they are
+// sent, or when the client takes too long. The remainder is then read from the newest view, and
+// fails if a compaction comes first. Any goroutine may call it.
 func (s *Stream) Unpin() {
 	if v := s.pinned.Swap(nil); v != nil {
 		v.Release()
@@ -106,8 +107,8 @@ func (s *Stream) Unpin() {
 }
 
 // Pieces returns the size of the encoded events, and a function that returns their next piece. A
-// piece is valid until the next call. The function may wait for the disk. After an error the
-// client's stream must be ended with it: the client then watches again from where it was.
+// piece is valid until the next call. The function may block on the disk. If it fails, the caller
+// must end the client's stream with the error; the client then resumes its watches.
 func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	r := &largeReader{Large: l}
 	var piece []byte
@@ -117,9 +118,9 @@ func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	}
 }
 
-// Parts returns what makes the messages of a large response, each with its Events: all fragments,
-// or all of it in one. The last one is no Fragment. It may wait for the disk. Its errors are those
-// of Large.Pieces.
+// Parts returns a function that builds the next message of a large response, with its Events: a
+// fragment, or the whole response. Fragment is false in the last message. The function may block on
+// the disk, and fails like that of Large.Pieces.
 func (r *Response) Parts() (next func() (*Response, error)) {
 	maxBytes, reader := r.Large.bytes, largeReader{Large: r.Large}
 	if r.Fragment {
@@ -133,7 +134,7 @@ func (r *Response) Parts() (next func() (*Response, error)) {
 	}
 }
 
-// Messages returns a response as the messages that are sent for it: itself, or its Parts.
+// Messages returns the messages to send for r: r itself, or its Parts.
 func (r *Response) Messages() iter.Seq2[Response, error] {
 	return func(yield func(Response, error) bool) {
 		if r.Large == nil {
@@ -148,14 +149,14 @@ func (r *Response) Messages() iter.Seq2[Response, error] {
 	}
 }
 
-// largeReader is a place within a large revision. It holds no view.
+// largeReader is a position in a large revision. It holds no view.
 type largeReader struct {
 	*Large
-	scanned int64 // events of the revision that were looked at
-	read    int   // those of them that concern the cohort
+	scanned int64 // events of the revision scanned so far
+	read    int   // matching events among them
 }
 
-// append appends the next events, as many as fit into most bytes, and at least one.
+// append appends as many of the next events as fit into maxBytes, and at least one.
 func (r *largeReader) append(dst []byte, maxBytes int) (_ []byte, n int, err error) {
 	v := r.stream.pinned.Load()
 	if v == nil || !v.Acquire() {
@@ -185,7 +186,7 @@ func (r *largeReader) append(dst []byte, maxBytes int) (_ []byte, n int, err err
 	return dst, n, nil
 }
 
-// abortError is the error of a revision that can't be sent to its end. Clients watch again after this code.
+// abortError returns the error for a partly sent revision. Clients retry after its status code.
 func (l *Large) abortError(reason string) error {
 	return status.Errorf(codes.Unavailable, "detcd: cannot finish sending revision %d: %s; "+
 		"restart the watch", l.revision, reason)

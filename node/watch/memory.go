@@ -12,11 +12,11 @@ type Scope uint8
 
 // Scopes of a step.
 const (
-	// InMemory is a little work for live watchers, without disk reads.
+	// InMemory is a small amount of work for live watchers, without disk reads.
 	InMemory Scope = iota
-	// LiveWatchers leaves out the watchers that catch up.
+	// LiveWatchers excludes watchers that are catching up.
 	LiveWatchers
-	// AllWatchers leaves out nothing.
+	// AllWatchers includes all work.
 	AllWatchers
 )
 
@@ -27,20 +27,20 @@ type Step struct {
 	More bool
 	// Live and Behind report that live watchers, or watchers that catch up, have work left.
 	Live, Behind bool
-	// Memory is how many bytes the events of Out take until they are sent.
+	// Memory is the number of bytes that Out's events occupy until they are sent.
 	Memory int
-	// Needed, unless 0, is the memory without which a watcher cannot pass its next revision.
-	// NeededLive reports that this watcher is live. A step of InMemory sets neither.
+	// Needed, if not 0, is the memory that a watcher needs for its next revision. NeededLive
+	// reports that this watcher is live. An InMemory step sets neither.
 	Needed     int
 	NeededLive bool
 }
 
-// errMemoryLimit reports that a cohort's next revision does not fit the memory of the step.
+// errMemoryLimit means that a cohort's next revision exceeds the step's memory.
 var errMemoryLimit = errors.New("a revision does not fit the memory of a step")
 
 var markStepLacksMemory = mark.New("a watcher's next revision needs more memory than its step has")
 
-// postpone queues a cohort that lacks memory. It comes first in the next step, which has that.
+// postpone requeues a cohort that lacks memory. It runs first in the next step, which has enough.
 func (s *Stream) postpone(c *cohort, needed int) {
 	markStepLacksMemory.Hit()
 	s.result.Needed = needed
@@ -49,7 +49,7 @@ func (s *Stream) postpone(c *cohort, needed int) {
 	s.queueOf(c).push(c)
 }
 
-// resumeStarved moves the cohort that was postponed to the front.
+// resumeStarved moves the postponed cohort to the front of its queue.
 func (s *Stream) resumeStarved(scope Scope) {
 	c := s.starved
 	if c == nil || scope == InMemory || scope == LiveWatchers && !c.live {
@@ -72,7 +72,7 @@ func (s *Stream) queueOf(c *cohort) *queue {
 	return &s.behind
 }
 
-// peakMemory returns the most that a large revision takes at a time, whichever watcher is sent it.
+// peakMemory returns the most memory needed at a time to send l to any of its watchers.
 func (l *Large) peakMemory() (peak int) {
 	o := &l.stream.options
 	for _, w := range l.cohort.watchers {

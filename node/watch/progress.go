@@ -7,14 +7,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// progress is what a stream has yet to say about how far its watchers are. While there is something to say, every step has the cohorts look
-// as far as the head of its view. The stream reports only what the cohorts have passed, so a report never overtakes an event.
+// progress tracks a stream's pending progress notifications. While any is pending, each step makes
+// the cohorts scan up to the head of its view. The stream reports only revisions that the cohorts
+// have passed, so a notification never overtakes an event.
 type progress struct {
-	requested int   // how many of the client's requests await their answers
+	requested int   // unanswered progress requests
 	due       int   // watchers whose periodic notification is due
-	target    int64 // the head when it was asked for: no lower revision is reported
-	sentRev   int64 // the highest revision that any answer has had
-	// awaitsHub says that some cohort could not look as far as the head in this step; see advance.
+	target    int64 // the head at request time; no lower revision is reported
+	sentRev   int64 // highest revision sent with events or progress
+	// awaitsHub is set if a cohort could not scan up to the head in this step; see scheduleToHead.
 	awaitsHub bool
 }
 
@@ -22,15 +23,15 @@ func (p *progress) pending() bool { return p.requested > 0 || p.due > 0 }
 
 func (p *progress) raiseTarget(head int64) { p.target = max(p.target, head) }
 
-// requestProgress notes a client's request. Each has an answer of its own, as with etcd: clients
-// count them. Without watchers there is no answer, as with etcd, too.
+// requestProgress records a progress request. As in etcd, each request gets its own response, since
+// clients count them, and a stream without watchers does not respond.
 func (s *Stream) requestProgress() {
 	s.progress.requested++
 	s.progress.raiseTarget(s.head())
 }
 
-// NotifyProgress says that the periodic notification is due. One of the next steps sends an empty response to each watcher that asked for
-// notifications and was sent no events since the last one was due.
+// NotifyProgress schedules the periodic progress notification. A later step sends an empty response
+// to each watcher that requested notifications and was sent no events since the previous call.
 func (s *Stream) NotifyProgress() {
 	p := &s.progress
 	p.due = 0
@@ -55,7 +56,7 @@ func (s *Stream) forEachCohort(f func(*cohort)) {
 	}
 }
 
-// loadMarkedRevs notes how far the hub has looked for each topic, before the marks are taken.
+// loadMarkedRevs records each topic's markedRev. It must run before the marks are taken.
 func (p *progress) loadMarkedRevs(topics []*topic) {
 	if !p.pending() {
 		return
@@ -65,7 +66,8 @@ func (p *progress) loadMarkedRevs(topics []*topic) {
 	}
 }
 
-// scheduleForProgress has every resting cohort look as far as the head. A queued cohort does so once it has done what it is queued for.
+// scheduleForProgress schedules every idle cohort up to the head. A queued cohort follows once it
+// has finished its current work.
 func (s *Stream) scheduleForProgress(v *statemachine.View) {
 	s.progress.awaitsHub = false
 	for _, t := range s.topics {
@@ -79,9 +81,10 @@ func (s *Stream) scheduleForProgress(v *statemachine.View) {
 
 var markProgressAwaitsHub = mark.Staged("progress can't be told yet: a compaction hides what the hub has yet to look at")
 
-// scheduleToHead has a resting cohort look at what the hub had not seen when this step began: the few events that are published, but not marked yet.
-// A compaction may have hidden some of them. Then only the hub can say whether they concerned the cohort. It does so in the turn that is
-// running, or in the one that attaches the topic, and a later step finds its mark.
+// scheduleToHead schedules an idle cohort for the few events that were published but not yet marked
+// when the step began. If a compaction has removed some of them, only the hub knows whether they
+// matched. It decides that in the current turn, or in the one that attaches the topic, and a later
+// step finds the mark.
 func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
 	head, first := v.Revision(), max(c.next, c.topic.markedRev+1)
 	if first < v.CompactRevision() && first <= head {
@@ -92,13 +95,14 @@ func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
 	s.schedule(c, first, head)
 }
 
-// progressResponsesMax is how many requests a step answers. Any number may wait while watchers lag.
+// progressResponsesMax bounds the requests that one step answers. Any number may be pending while
+// watchers lag.
 const progressResponsesMax = 256
 
 var markProgressDeferred = mark.New("progress is asked for, and can't be told yet: the client knows of a higher revision")
 
-// appendProgress reports what has become true by the end of a step. When no cohort has anything left
-// to do, no report is left either, unless more says that they are too many for one step.
+// appendProgress appends the progress responses that are valid at the end of a step. Once all
+// cohorts are idle, none stays pending, unless more reports that there are too many for one step.
 func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more bool) {
 	p := &s.progress
 	if p.due > 0 {
@@ -108,12 +112,13 @@ func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more 
 	if p.requested == 0 {
 		return out, false
 	}
-	syncedRev, hasWatchers := int64(math.MaxInt64), false // what every watcher has passed
+	syncedRev, hasWatchers := int64(math.MaxInt64), false // every watcher has passed syncedRev
 	s.forEachCohort(func(c *cohort) { syncedRev, hasWatchers = min(syncedRev, c.next-1), true })
 	switch {
 	case hasWatchers && syncedRev < max(p.target, p.sentRev), hasWatchers && syncedRev < head && s.anyStartsAfter(syncedRev+1):
 		markProgressDeferred.Hit()
-		return out, false // a client was told a higher revision, or watches from one: reporting a lower revision looks like going backwards
+		// the client has seen or requested a higher revision, and must not go back
+		return out, false
 	case hasWatchers && !s.anyStartsAfter(syncedRev+1):
 		p.sentRev = syncedRev
 		for range min(p.requested, progressResponsesMax) {
@@ -126,8 +131,8 @@ func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more 
 	return out, p.requested > 0
 }
 
-// anyStartsAfter says that some watcher starts after a revision. Then that revision is not reported, as by etcd: a client that comes back goes
-// on from the last revision it was told, and would be told of events before its start.
+// anyStartsAfter reports whether a watcher starts after revision. As in etcd, that revision is then
+// not reported: a reconnecting client resumes from it, and would get events from before its start.
 func (s *Stream) anyStartsAfter(revision int64) (found bool) {
 	s.forEachCohort(func(c *cohort) {
 		if c.maxWatcherNext <= revision {
@@ -142,7 +147,7 @@ func (s *Stream) anyStartsAfter(revision int64) (found bool) {
 
 var markNotifyDeferred = mark.Rare("the periodic progress of a watch that lags is told later")
 
-// appendNotifications sends a cohort's due notifications, and counts those that stay due.
+// appendNotifications appends a cohort's due notifications, and counts those that stay due.
 func (p *progress) appendNotifications(c *cohort, head int64, out []Response) []Response {
 	for _, w := range c.watchers {
 		switch {

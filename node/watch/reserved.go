@@ -1,6 +1,6 @@
 package watch
 
-// reservedMin is how many of the most recently reserved ids a stream remembers at least.
+// reservedMin is the minimum number of recently reserved ids that a stream remembers.
 const reservedMin = 4096
 
 // reservedIDs is a set of watch ids that forgets old ones, as some clients never cancel a compacted

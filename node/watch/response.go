@@ -7,29 +7,30 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// EveryWatch is the watch id of a progress answer that speaks for all watchers of a stream, and of an answer to a refused creation.
+// EveryWatch is the watch id of a stream-wide progress response, and of the response to a rejected
+// create request.
 const EveryWatch = -1
 
-// Response is one answer on a stream. Answers leave in the order in which Step returns them.
+// Response is one response on a stream. Responses are sent in the order in which Step returns them.
 type Response struct {
 	WatchID int64
-	// Revision belongs in the header. In an answer with events and in a progress answer it says: the watcher was told everything up to this
-	// revision, by this answer and earlier ones (of several fragments, by the last one). In the answer that ends a watch for a compaction it is
-	// 0. In every other answer it is the head of the view that was looked at.
+	// Revision is the header's revision. In event and progress responses, the watcher has now been
+	// sent all events up to it (with fragments, after the last one). It is 0 in a cancellation due
+	// to compaction. Otherwise it is the revision of the view that was read.
 	Revision        int64
 	Created         bool
 	Canceled        bool
-	Fragment        bool // the rest of these events follows in the next response
+	Fragment        bool // the events continue in the next response
 	CompactRevision int64
 	CancelReason    string
-	Events          []byte // the encoded `events` fields of the message; shared between watchers, not to be changed
+	Events          []byte // the encoded `events` fields; shared between watchers, and read-only
 	EventCount      int
-	// Large, unless nil, stands in for Events, and Fragment says that they go in fragments. Such a
-	// response is sent by Messages, or by Large.Pieces. A brief step returns none.
+	// Large, if not nil, replaces Events; Fragment then means that the events are sent in
+	// fragments. Send such a response with Messages or Large.Pieces. An InMemory step returns none.
 	Large *Large
 }
 
-// The fields of etcdserverpb.WatchResponse, and those of mvccpb.Event.
+// Field numbers of etcdserverpb.WatchResponse and mvccpb.Event.
 const (
 	fieldHeader          = 1
 	fieldWatchID         = 2
@@ -45,10 +46,12 @@ const (
 	fieldEventPrevKV = 3
 )
 
-// responseOverheadBytes bounds the size of a response with events, its events aside: a header of four numbers, a watch id and a flag.
+// responseOverheadBytes bounds the size of a response without its events: a header of four numbers,
+// a watch id and a flag.
 const responseOverheadBytes = 64
 
-// Append appends the encoded etcdserverpb.WatchResponse. header is an encoded ResponseHeader; its revision should be r.Revision.
+// Append appends the encoded etcdserverpb.WatchResponse. header is an encoded ResponseHeader, whose
+// revision should be r.Revision.
 func (r *Response) Append(dst []byte, header []byte) []byte {
 	dst = pbfield.AppendMessage(dst, fieldHeader, header)
 	dst = pbfield.AppendInt(dst, fieldWatchID, r.WatchID)
@@ -60,7 +63,7 @@ func (r *Response) Append(dst []byte, header []byte) []byte {
 	return append(dst, r.Events...)
 }
 
-// Message is the response as a message of its own, with h as its header; h.Revision is set.
+// Message returns r as a protobuf message with header h. It sets h.Revision.
 func (r *Response) Message(h *pb.ResponseHeader) *pb.WatchResponse {
 	m := &pb.WatchResponse{}
 	if err := proto.Unmarshal(r.Events, m); err != nil {

@@ -1,16 +1,17 @@
 package watch
 
-// The rosters that an interest stands in.
+// The lists that contain an interest, as indexes into Interest.slot.
 const (
 	hubList = iota
 	setList
 )
 
-// interestList is a list of interests in the order of their addition. Those removed leave nil behind until half the list is.
+// interestList holds interests in insertion order. Removal leaves nil holes, until they exceed half
+// the list.
 type interestList struct {
 	items     []*Interest
 	holes     int
-	slotIndex int // index of the roster's place in Interest.slot
+	slotIndex int // hubList or setList
 }
 
 func (r *interestList) len() int { return len(r.items) - r.holes }

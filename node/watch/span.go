@@ -2,13 +2,14 @@ package watch
 
 import "cmp"
 
-// span is a set of keys: one key, those of [start, end), or all from start on. Equal ranges are equal spans.
+// span is a key range: one key, [start, end), or all keys from start on. Equal ranges compare
+// equal.
 type span struct {
 	start, end string // end is empty for a single key and for an open span
 	open       bool   // every key from start on
 }
 
-// spanOf reads the API's form: an empty end is a single key, "\0" means from key on.
+// spanOf converts the API's form: an empty end is a single key, and "\0" means from key on.
 func spanOf(key, end []byte) span {
 	switch {
 	case len(end) == 1 && end[0] == 0:
@@ -20,7 +21,7 @@ func spanOf(key, end []byte) span {
 
 func (s span) single() bool { return s.end == "" && !s.open }
 
-// rangeEnd is the end in the API's form.
+// rangeEnd returns the end in the API's form.
 func (s span) rangeEnd() []byte {
 	if s.open {
 		return []byte{0}
@@ -42,7 +43,7 @@ func compareSpans(a, b span) int {
 	return compareEnds(a, b)
 }
 
-// compareEnds compares how far two ranges reach; the open one reaches farthest.
+// compareEnds compares the ends of two ranges. An open end is the greatest.
 func compareEnds(a, b span) int {
 	switch {
 	case a.open && b.open:

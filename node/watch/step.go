@@ -9,28 +9,29 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Step does a bounded piece of work and returns what is to be sent to the client, in this order. It reads from one view, and releases that
-// before it returns, so a client that reads slowly pins nothing; but see Unpin. more says that there is work left: call Step again. If not, there is
-// nothing to do until Wake, or until Handle or NotifyProgress has been called.
+// Step does a bounded amount of work, and returns the responses to send, in order. It reads from
+// one view and releases it before returning, so a slow client pins nothing (but see Unpin). If more
+// is true, call Step again. Otherwise there is no work until Wake, Handle or NotifyProgress is
+// called.
 //
-// The list belongs to the caller until the next Step, which uses the list's memory again. The bytes that responses point at are never
-// overwritten by a Step. A caller that may rest for long clears the list, so that it keeps no events alive.
+// The next Step reuses the returned slice, but never overwrites the bytes that responses point to.
+// A caller that may stay idle for long should clear the slice, so that it keeps no events alive.
 func (s *Stream) Step() (out []Response, more bool) {
 	step := s.StepWithin(AllWatchers, math.MaxInt)
 	return step.Out, step.More
 }
 
-// inMemoryBytes is about how much a brief step gathers.
+// inMemoryBytes is the approximate number of bytes that an InMemory step collects.
 const inMemoryBytes = 64 << 10
 
-// StepBriefly is Step for a caller that can't wait for the disk, and has little time. It leaves
-// what takes longer to Step: then there is more.
+// StepBriefly is like Step, but is quick and never reads the disk. It leaves slower work to Step,
+// and then reports more.
 func (s *Stream) StepBriefly() (out []Response, more bool) {
 	step := s.StepWithin(InMemory, math.MaxInt)
 	return step.Out, step.More
 }
 
-// StepWithin is Step for a part of the work, whose events take no more than so much memory.
+// StepWithin is like Step, but limited to scope and to maxMemory bytes of events.
 func (s *Stream) StepWithin(scope Scope, maxMemory int) Step {
 	if s.closed {
 		return Step{}
@@ -58,16 +59,16 @@ func (s *Stream) StepWithin(scope Scope, maxMemory int) Step {
 	return step
 }
 
-// The list of responses is used again by the next step unless it is longer than so many, and so
-// many for each watcher: a burst of changes makes a list that no later step needs.
+// The next step reuses the response slice, unless its capacity exceeds this base plus this amount
+// per watcher. A burst of events grows the slice beyond any later need.
 const (
 	outReuseBase       = 16
 	outReusePerWatcher = 16
 )
 
-// step appends to out.
 func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, more bool) {
-	// This order must be kept: first what the hub has seen, then the marks, then the view. See Interest.markedRev and Hub.Publish.
+	// The order matters: the hub's marked revision, then the marks, then the view. See
+	// Interest.markedRev and Hub.Publish.
 	s.progress.loadMarkedRevs(s.topics)
 	s.takeMarks()
 	s.takeResumable()
@@ -106,7 +107,8 @@ func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, mo
 
 var markWatchDenied = mark.Rare("a watch ends, as its client may not see those keys any more")
 
-// reauthorize ends the watches whose keys the client may not see by v, from which the events will be taken. Nobody waits for an event to find out.
+// reauthorize cancels the watches that the client may not read in v, the view that supplies the
+// events. It does not wait for a matching event.
 func (s *Stream) reauthorize(v *statemachine.View, out []Response) []Response {
 	auth := authStateOf(v)
 	if s.options.May == nil || auth == s.authState {
@@ -127,7 +129,7 @@ func (s *Stream) reauthorize(v *statemachine.View, out []Response) []Response {
 	return out
 }
 
-// watchers are all of a topic, in the order of their ids.
+// watchers returns the topic's watchers, sorted by id.
 func (t *topic) watchers() (all []*watcher) {
 	for _, c := range t.live {
 		if c != nil {
@@ -145,7 +147,7 @@ var markRemovedTopicMarked = mark.New("events come for a watch that its client h
 
 // takeMarks queues the live cohorts of marked topics, in the order in which they were marked.
 func (s *Stream) takeMarks() {
-	var marked *topic // the stack turned over
+	var marked *topic // the stack, reversed
 	for t := s.ready.Swap(nil); t != nil; {
 		next := t.nextReady
 		t.nextReady, marked = marked, t
@@ -170,7 +172,8 @@ func (s *Stream) takeMarks() {
 	}
 }
 
-// schedule has a live cohort look at the revisions from first to last. If the cohort rests, nothing before first concerns it.
+// schedule queues a live cohort to scan the revisions [first, last]. An idle cohort has no matching
+// events before first.
 func (s *Stream) schedule(c *cohort, first, last int64) {
 	switch {
 	case c == nil:
@@ -185,7 +188,7 @@ func (s *Stream) schedule(c *cohort, first, last int64) {
 	}
 }
 
-// nextCohort lets live cohorts and those that catch up take turns.
+// nextCohort alternates between live cohorts and those that are behind.
 func (s *Stream) nextCohort(liveOnly bool) *cohort {
 	if liveOnly {
 		return s.live.pop()
@@ -207,7 +210,7 @@ var (
 	markCompactedLive   = mark.New("a compaction overtakes a watch that was level, and has not looked at what concerns it yet")
 )
 
-// runCohort moves a cohort on by one batch.
+// runCohort advances a cohort by one batch.
 func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemoryOnly bool, out []Response) (_ []Response, cost int) {
 	if !c.live {
 		c.until = v.Revision()
@@ -220,7 +223,7 @@ func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemory
 			return out, costRun
 		}
 		markCompactedPartly.Hit()
-		events, _ = c.events(v, s.options.Seek) // none, if all up to until is compacted
+		events, _ = c.events(v, s.options.Seek) // empty if everything up to until is compacted
 	}
 	limits := batchLimits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, inMemoryOnly: inMemoryOnly}
 	if limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesDefault); c.live {
@@ -276,9 +279,9 @@ func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemory
 	return out, cost
 }
 
-// events returns the events that a cohort has yet to look at, and perhaps others. There are two ways. EventsIn finds the few changes of the
-// range by its keys: that is good where most changes are of other keys. Events walks the log. If all walked it, many watchers that lag would each look
-// at all that happened.
+// events returns a superset of the cohort's pending events. EventsIn seeks the range's changes by
+// key, which is fast if most changes are to other keys. Events scans the log. With scans alone,
+// each lagging watcher would read every event.
 func (c *cohort) events(v *statemachine.View, l statemachine.SeekLimits) (statemachine.EventIterator, error) {
 	if c.seekBackoff > 0 {
 		return v.Events(c.next)
@@ -286,7 +289,8 @@ func (c *cohort) events(v *statemachine.View, l statemachine.SeekLimits) (statem
 	return v.EventsIn([]byte(c.topic.span.start), c.topic.span.rangeEnd(), c.next, c.until, l)
 }
 
-// updateSeekBackoff notes a search by keys that was in vain. The cohort then does without another one for a while; else each step would pay for one.
+// updateSeekBackoff suspends seeks for a while after an abandoned one. Otherwise each step would
+// pay for another.
 func (s *Stream) updateSeekBackoff(c *cohort, events *statemachine.EventIterator) {
 	if wasted := events.Vain(); wasted > 0 {
 		c.seekBackoff = s.options.WalkPerLook * wasted
@@ -295,8 +299,9 @@ func (s *Stream) updateSeekBackoff(c *cohort, events *statemachine.EventIterator
 	c.seekBackoff = max(0, c.seekBackoff-s.batch.scanned)
 }
 
-// cancelCompacted cancels those watchers of a cohort that had yet to look at revisions which are compacted. The other watchers begin later. The
-// answer's header has revision 0, as etcd's: another revision would say that the watcher was told everything up to it.
+// cancelCompacted cancels the cohort's watchers that have unscanned, compacted revisions. The other
+// watchers start later. As in etcd, the response header has revision 0: another value would claim
+// that all events up to it were sent.
 func (s *Stream) cancelCompacted(c *cohort, v *statemachine.View, out []Response) []Response {
 	compacted := v.CompactRevision()
 	for i := 0; i < len(c.watchers); {
@@ -309,7 +314,7 @@ func (s *Stream) cancelCompacted(c *cohort, v *statemachine.View, out []Response
 		s.removeWatcher(w)
 		s.compacted.add(w.id)
 	}
-	// Revisions after until may concern the other watchers: their mark is not taken yet.
+	// Revisions after until may match for the other watchers: their mark is not taken yet.
 	c.moveTo(min(compacted, c.until+1))
 	return out
 }
@@ -328,7 +333,7 @@ func (s *Stream) joinLiveCohort(c *cohort) {
 	c.topic.removeBehind(c)
 }
 
-// appendBatch makes the responses of a batch: one for each revision, or else one for all (see backlog).
+// appendBatch appends the batch's responses: one per revision, or one for all (see backlog).
 func (s *Stream) appendBatch(c *cohort, out []Response) []Response {
 	b := &s.batch
 	if len(b.events) == 0 {
@@ -350,8 +355,8 @@ func (s *Stream) appendBatch(c *cohort, out []Response) []Response {
 	return out
 }
 
-// appendEvents makes a response of the batch's events [first, end) for each watcher. With these, all
-// up to a revision is told.
+// appendEvents appends a response with the batch's events [first, end) for each watcher. These
+// complete the events up to revision.
 func (s *Stream) appendEvents(c *cohort, first, end int, revision int64, out []Response) []Response {
 	b := &s.batch
 	s.progress.sentRev = max(s.progress.sentRev, revision)
@@ -374,7 +379,7 @@ func (s *Stream) appendEvents(c *cohort, first, end int, revision int64, out []R
 	return out
 }
 
-// shouldFragment says whether a watcher is told so many bytes of events in fragments.
+// shouldFragment reports whether events of the given size go to w in fragments.
 func (s *Stream) shouldFragment(w *watcher, bytes int) bool {
 	limit := s.options.FragmentBytes
 	return w.fragment && limit > 0 && bytes+responseOverheadBytes > limit
@@ -382,7 +387,8 @@ func (s *Stream) shouldFragment(w *watcher, bytes int) bool {
 
 var markFragments = mark.New("a response is so large that it is sent in fragments")
 
-// appendFragments cuts a response, event by event, into parts below the limit as far as single events allow that.
+// appendFragments splits a response between events into parts within limit. A single event may
+// exceed it.
 func (b *batch) appendFragments(out []Response, whole Response, from, limit int) []Response {
 	markFragments.Hit()
 	for end := from + whole.EventCount; from < end; {

@@ -7,69 +7,77 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Port is what a stream needs of its member. Any goroutine may call it, and it does not block.
+// Port is a stream's interface to its member. Its methods are safe for concurrent use, and do not
+// block.
 type Port interface {
-	// AcquireView returns a pinned view of the newest state that the member knows of; the caller releases it. Views never go back.
+	// AcquireView returns a pinned view of the member's newest state, which the caller releases.
+	// Successive views never get older.
 	AcquireView() *statemachine.View
-	// Attach and Detach are Hub.Attach and Hub.Detach, carried out in turns of the member, in the order given.
+	// Attach and Detach run Hub.Attach and Hub.Detach on the event loop, in call order.
 	Attach(i *Interest, from int64)
 	Detach(i *Interest)
 }
 
-// Bounds of what a step and a response hold, where the options do not say otherwise.
+// Default bounds of a step and a response.
 const (
-	// ChunkBytesDefault is about how much a step gathers.
+	// ChunkBytesDefault is the approximate size of the events that a step collects.
 	ChunkBytesDefault = 1 << 20
-	// PackBytesDefault is how large the events of a response may be together. Many gRPC clients take messages of no more than 4 MiB.
+	// PackBytesDefault bounds the total size of a response's events. Many gRPC clients accept at
+	// most 4 MiB.
 	PackBytesDefault = 2 << 20
-	// PackEventsDefault is how many events of whole revisions a response holds before the next revision goes into another.
+	// PackEventsDefault is the number of events at which a response takes no further revision.
 	PackEventsDefault = 16 << 10
-	// WalkPerLookDefault is how many events are walked for each look at a key that was in vain.
+	// WalkPerLookDefault is the seek backoff: the events scanned per key of an abandoned seek.
 	WalkPerLookDefault = 32
 )
 
-// Options of a stream.
+// Options configures a stream.
 type Options struct {
-	// FragmentBytes is the encoded size from which on a response is cut, where its watcher allows that; 0: never. etcd takes
-	// --max-request-bytes and half a MiB.
+	// FragmentBytes is the encoded size above which a response is fragmented, if its watcher allows
+	// that; 0 means never. etcd uses --max-request-bytes plus 512 KiB.
 	FragmentBytes int
-	// ChunkBytes is about how many bytes of events a step gathers, ChunkBytesDefault if 0. A revision is never split, so a step may gather
-	// one that is larger, up to PackBytes.
+	// ChunkBytes is the approximate size of the events that a step collects (default
+	// ChunkBytesDefault). A revision is never split, so a step may collect a larger one, up to
+	// PackBytes.
 	ChunkBytes int
-	// PackBytes bounds the encoded events of a response that holds several revisions, PackBytesDefault if 0. PackEvents bounds their
-	// number, PackEventsDefault if 0: with so many, no further revision is added. A revision that is larger goes alone,
-	// and is read as it is sent: see Large. Live watchers get such responses only while their stream
-	// is far behind: changes still come, and it has sent PackEvents responses without catching up.
+	// PackBytes bounds the encoded events of a multi-revision response (default PackBytesDefault).
+	// At PackEvents events, no further revision is added (default PackEventsDefault). A larger
+	// revision is sent alone, and is read as it is sent; see Large. Live watchers get
+	// multi-revision responses only while their stream is far behind: events still arrive, and it
+	// has sent PackEvents responses without catching up.
 	PackBytes, PackEvents int
-	// Seek bounds the search for events by keys. WalkPerLook is how many events watchers that catch up then walk in the log for each key of their range that
-	// it looked at in vain, WalkPerLookDefault if 0.
+	// Seek bounds the search for events by key. WalkPerLook is the backoff after an abandoned seek:
+	// the number of log events to scan per key that it visited (default WalkPerLookDefault).
 	Seek        statemachine.SeekLimits
 	WalkPerLook int
-	// Encodings has large events in memory once for all streams that are given it; nil: each stream has its own.
+	// Encodings shares large encoded events among streams. If it is nil, each stream encodes its
+	// own.
 	Encodings *Encodings
-	// SharedBytes is the size from which on they have an event, 64 KiB if 0, and 8 KiB for what
-	// happens now.
+	// SharedBytes is the minimum size of a shared event (default 64 KiB, or 8 KiB for live
+	// watchers).
 	SharedBytes int
-	// May refuses a range of keys, as the API has it, that the stream's client may not see by a view. It is asked for each new watch, and for all again when users or roles have
-	// changed: watches that are refused then end, before the stream tells any event of that view. Only who calls the stream's methods calls it. Nil: the client may see everything.
-	// begins says that the watch is a new one.
+	// May authorizes the stream's client to read a key range, given in the API's form, in v. It is
+	// called for each new watch, with begins set, and for all watches when users or roles change.
+	// Denied watches are cancelled before the stream sends any event of that view. It runs only
+	// within the stream's methods. Nil allows everything.
 	May func(v *statemachine.View, key, end []byte, begins bool) error
-	// Await has the member get a value from others that is damaged on its own disk, and calls done in one of
-	// its turns: when the value is there, or nobody has it. Nil: a watch that is to tell such a value ends.
+	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
+	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is
+	// cancelled.
 	Await func(v *statemachine.ValueError, done func())
-	// Whole says whether a large response of so many bytes can be sent as one message. If not, its
-	// watch ends. Nil: it can.
+	// Whole reports whether a large response of this size can be sent as one message. If not, its
+	// watch is cancelled. Nil allows any size.
 	Whole func(bytes int) bool
 	// Buffered reports that a large response is built whole, and not sent in pieces.
 	Buffered bool
-	// Later calls a function in a later turn of the member. A stream that has to wait for the hub is
-	// woken by that. Nil: it says that there is more, and is stepped until the hub has come so far.
+	// Later calls a function in a later turn, to wake a stream that waits for the hub. If it is
+	// nil, Step reports more until the hub has caught up.
 	Later func(func())
-	// Wake says that the stream has something to do: call Step. It is called within turns of the member and must not block.
+	// Wake signals that Step has work to do. It is called on the event loop, and must not block.
 	Wake func()
 }
 
-// Stream is the watchers of one client stream. It belongs to one caller at a time.
+// Stream holds the watchers of one client stream. It is not safe for concurrent use.
 type Stream struct {
 	port    Port
 	options Options
@@ -79,42 +87,42 @@ type Stream struct {
 	topics   []*topic
 	bySpan   map[span]*topic
 
-	// compacted has the ids of watchers that a compaction has ended. As in etcd, such an id stays in
-	// use until the client cancels it, so a late cancel cannot hit a new watcher.
+	// compacted holds the ids of watchers that a compaction has cancelled. As in etcd, such an id
+	// stays in use until the client cancels it, so a late cancel cannot hit a new watcher.
 	compacted reservedIDs
 
-	// ready is a stack of topics that were marked, pushed in turns of the member and taken as a whole by Step. A topic is on it
-	// once at most: an interest is woken again only after its mark was taken.
+	// ready is a stack of marked topics. The event loop pushes, and Step takes the whole stack. A
+	// topic is on it at most once, as an interest is woken again only after its mark is taken.
 	ready atomic.Pointer[topic]
 
-	// resumable is a stack of cohorts that were set aside, and may go on: see awaitRepair.
+	// resumable is a stack of cohorts whose wait for a repair is over; see awaitRepair.
 	resumable atomic.Pointer[cohort]
 
-	// authState is the state of users and roles by which all watches were judged. doubted says that there may be a newer one. It is set in turns of the member, too.
+	// authState is the state under which all watches are authorized. authStale is set, also by the
+	// event loop, if there may be a newer one.
 	authState authState
 	authStale atomic.Bool
 
 	// pinned is the view of the last step, while large responses are read from it.
 	pinned atomic.Pointer[statemachine.View]
 
-	controlResponses []Response // to requests, not yet returned by Step
-	out              []Response // memory for what the next Step returns
+	controlResponses []Response // responses to requests, not yet returned by Step
+	out              []Response // reused for the next Step's result
 	live, behind     queue
-	behindFirst      bool // whose turn it is
+	behindFirst      bool // selects the queue to serve next
 	backlog          backlog
 	progress         progress
 	batch            batch
-	// result is that of the running step, and memory what it may still use.
+	// result and memoryLeft belong to the running step.
 	result     Step
 	memoryLeft int
-	// starved is the cohort that has lacked memory, or nil.
-	starved *cohort
-	// abandonedSeeks counts searches by keys that were given up.
+	// starved is the cohort that was postponed for lack of memory, or nil.
+	starved        *cohort
 	abandonedSeeks int
 	closed         bool
 }
 
-// NewStream makes a stream without watchers.
+// NewStream returns a stream without watchers.
 func NewStream(p Port, o Options) *Stream {
 	if o.ChunkBytes <= 0 {
 		o.ChunkBytes = ChunkBytesDefault
@@ -131,15 +139,15 @@ func NewStream(p Port, o Options) *Stream {
 	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic)}
 }
 
-// Watchers is the number of watchers.
+// Watchers returns the number of watchers.
 func (s *Stream) Watchers() int { return len(s.watchers) }
 
-// Behind is the number of watchers that have something to look at: those that catch up, and those that the last steps had no time for. It is
-// for metrics.
+// Behind returns the number of watchers with pending work, for metrics: unsynced ones, and those
+// that the last steps had no budget for.
 func (s *Stream) Behind() (n int) { return s.live.watchers() + s.behind.watchers() }
 
-// Handle takes a request of the client's. The next Step returns the answer: call it now. To keep the memory of the stream bounded, a caller
-// takes no requests from a client while it cannot send answers to it.
+// Handle processes a client request. Call Step next, which returns the response. To bound the
+// stream's memory, the caller must not accept requests while it cannot send responses.
 func (s *Stream) Handle(r *pb.WatchRequest) {
 	if s.closed {
 		return
@@ -160,7 +168,7 @@ func (s *Stream) Handle(r *pb.WatchRequest) {
 	}
 }
 
-// cancel ends a watcher and says so. If there is no such watcher it says nothing, as etcd.
+// cancel removes a watcher and queues the response. As in etcd, an unknown id gets no response.
 func (s *Stream) cancel(id int64) {
 	if !s.inUse(id) {
 		return
@@ -172,17 +180,16 @@ func (s *Stream) cancel(id int64) {
 	s.controlResponses = append(s.controlResponses, Response{WatchID: id, Revision: s.head(), Canceled: true})
 }
 
-// inUse says whether a watch id is taken.
 func (s *Stream) inUse(id int64) bool { return s.watchers[id] != nil || s.compacted.has(id) }
 
-// head is the revision that the member is at.
+// head returns the member's current revision.
 func (s *Stream) head() int64 {
 	v := s.port.AcquireView()
 	defer v.Release()
 	return v.Revision()
 }
 
-// Close ends the stream: its interests are detached, and it has nothing more to say.
+// Close detaches the stream's interests, and discards its pending responses.
 func (s *Stream) Close() {
 	if s.closed {
 		return
@@ -198,7 +205,7 @@ func (s *Stream) Close() {
 	s.controlResponses, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}
 }
 
-// removeWatcher takes a watcher out, and with it what only it needed.
+// removeWatcher removes w, and its cohort if that becomes empty.
 func (s *Stream) removeWatcher(w *watcher) {
 	delete(s.watchers, w.id)
 	c := w.cohort
@@ -208,8 +215,8 @@ func (s *Stream) removeWatcher(w *watcher) {
 	}
 }
 
-// removeCohort takes a cohort without watchers out of its topic. A topic whose last cohort is gone goes, too. The cohort may still be queued: a
-// queue skips cohorts without watchers.
+// removeCohort removes an empty cohort, and its topic if that becomes empty. The cohort may stay
+// queued, as a queue skips empty cohorts.
 func (s *Stream) removeCohort(c *cohort) {
 	t := c.topic
 	if c.live {
@@ -230,7 +237,7 @@ func (s *Stream) removeCohort(c *cohort) {
 	s.topics = s.topics[:last]
 }
 
-// wakeTopic is called in a turn of the member.
+// wakeTopic is called on the event loop.
 func (s *Stream) wakeTopic(t *topic) {
 	for {
 		t.nextReady = s.ready.Load()
@@ -243,7 +250,7 @@ func (s *Stream) wakeTopic(t *topic) {
 	}
 }
 
-// handleAuthChange is called in a turn of the member.
+// handleAuthChange is called on the event loop.
 func (s *Stream) handleAuthChange() {
 	s.authStale.Store(true)
 	if s.options.Wake != nil {

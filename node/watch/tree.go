@@ -2,8 +2,9 @@ package watch
 
 import "github.com/cespare/xxhash/v2"
 
-// tree finds the ranges that contain a key. It is a search tree, ordered by start and then by end. Each node knows how far the ranges of its
-// subtree reach. The tree is a treap: its priorities are hashes of the ranges, so its shape depends on nothing but the ranges in it.
+// tree is an interval tree that finds the ranges containing a key. It is a treap, ordered by start
+// and then by end. Its priorities are hashes of the ranges, so its shape depends only on its
+// contents.
 type tree struct {
 	root *node
 	len  int
@@ -12,11 +13,11 @@ type tree struct {
 type node struct {
 	set         *interestSet
 	priority    uint64
-	maxEnd      span // of the subtree, the span that ends last
+	maxEnd      span // the span in this subtree that ends last
 	left, right *node
 }
 
-// appendContaining appends the audiences of all ranges that contain the key, in the order of ranges.
+// appendContaining appends the sets of all ranges that contain key, in range order.
 func (t *tree) appendContaining(dst []*interestSet, key []byte) []*interestSet {
 	return t.root.appendContaining(dst, key)
 }
@@ -25,7 +26,7 @@ func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
 	for n != nil && (n.maxEnd.open || string(key) < n.maxEnd.end) {
 		dst = n.left.appendContaining(dst, key)
 		if string(key) < n.set.span.start {
-			return dst // what is to the right starts later still
+			return dst // the right subtree starts even later
 		}
 		if n.set.span.contains(key) {
 			dst = append(dst, n.set)
@@ -35,7 +36,7 @@ func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
 	return dst
 }
 
-// get returns the audience of a range, a new one if there is none yet.
+// get returns the set of a range, and creates it if needed.
 func (t *tree) get(s span) *interestSet {
 	n := t.root
 	for n != nil {
@@ -82,7 +83,7 @@ func (n *node) insert(added *node) *node {
 	return n
 }
 
-// split parts a subtree into what lies before s and what lies after it; s itself is not in it.
+// split divides a subtree into the ranges before and after s, which must not be in it.
 func (n *node) split(s span) (before, after *node) {
 	if n == nil {
 		return nil, nil
@@ -98,7 +99,7 @@ func (n *node) split(s span) (before, after *node) {
 	return before, after
 }
 
-// remove takes a range out, which must be there.
+// remove deletes a range, which must exist.
 func (t *tree) remove(s span) {
 	t.root = t.root.remove(s)
 	t.len--
@@ -117,7 +118,7 @@ func (n *node) remove(s span) *node {
 	return n
 }
 
-// join makes one subtree of two, all of the first before all of the second.
+// join merges two subtrees. All ranges in a must precede those in b.
 func join(a, b *node) *node {
 	switch {
 	case a == nil:

@@ -8,16 +8,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// A value that watchers are to be told may be damaged on this member's disk. The member then asks the
-// others for it. Meanwhile these watchers are set aside, and those of other ranges go on.
+// A value that watchers need may be damaged on this member's disk. The member then fetches it from
+// its peers. Meanwhile these watchers are suspended, and those of other ranges continue.
 
 var (
 	markAwaitingRepair  = mark.Rare("watches wait for a value that is damaged here")
 	markWatchUnreadable = mark.Rare("a watch ends, as a value that it is to tell can't be read")
 )
 
-// handleReadError sets a cohort aside that can't be told what comes next. If that value was awaited already,
-// nobody has it, and its watchers are cancelled.
+// handleReadError suspends a cohort whose next value is unreadable. If the cohort has already
+// waited for that value, no peer has it, and its watchers are cancelled.
 func (s *Stream) handleReadError(c *cohort, v *statemachine.View, err error, out []Response) []Response {
 	if s.awaitRepair(c, err) {
 		return out
@@ -39,12 +39,12 @@ func (s *Stream) awaitRepair(c *cohort, err error) bool {
 		return false
 	}
 	markAwaitingRepair.Hit()
-	c.awaitedValue, c.queued = damaged, true // for all others it is like one that waits for its turn
+	c.awaitedValue, c.queued = damaged, true // queued keeps other code from scheduling it
 	s.options.Await(damaged, func() { s.repairDone(c) })
 	return true
 }
 
-// repairDone is called in a turn of the member, once for each time that a cohort was set aside.
+// repairDone is called on the event loop, once per suspension of a cohort.
 func (s *Stream) repairDone(c *cohort) {
 	for {
 		c.nextResumable = s.resumable.Load()
@@ -57,7 +57,7 @@ func (s *Stream) repairDone(c *cohort) {
 	}
 }
 
-// takeResumable has cohorts go on that were set aside.
+// takeResumable requeues the cohorts whose wait for a repair is over.
 func (s *Stream) takeResumable() {
 	for c := s.resumable.Swap(nil); c != nil; {
 		next := c.nextResumable

@@ -79,7 +79,7 @@ func TestOpen_HasAHarmedFileMendedAtOnce(t *testing.T) {
 
 // The newest files are gone, so the disk does not tell which numbers were used.
 func TestOpen_GivesOutNoNumberThatTheSnapshotNames(t *testing.T) {
-	mark.Named("a start has given a new file of values the number of a missing one").Expect(t)
+	mark.Named("startup gave a new value file the number of a missing one").Expect(t)
 	for _, early := range []bool{false, true} {
 		t.Run(fmt.Sprint("values are written as the snapshot is read: ", early), func(t *testing.T) {
 			c := newCluster(t, 1, outsiding)

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-var markSnapshotMissing = mark.Rare("the snapshot is missing from which the log goes on")
+var markSnapshotMissing = mark.Rare("the snapshot that the WAL depends on is missing")
 
 // OpenMarked is like Open, for a snapshot that the WAL depends on. A missing file is corruption.
 func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {

@@ -159,7 +159,7 @@ func sizeOf(d port.Disk, name string) (int64, error) {
 	return size, nil
 }
 
-var markLeftover = mark.Rare("a start removes a snapshot that was not finished")
+var markLeftover = mark.Rare("startup removes an unfinished snapshot")
 
 // RemoveOthers durably removes all snapshots except those in keep, compared by Index and Term. It
 // also removes the leftovers of an interrupted Write, so no Write may be in progress.

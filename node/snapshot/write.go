@@ -117,7 +117,7 @@ type tempFile struct {
 	crcs           uint32 // CRC over their CRCs
 }
 
-var markTempExists = mark.Staged("a snapshot begins whose file was left by one that was given up")
+var markTempExists = mark.Staged("a new snapshot finds a leftover temporary file")
 
 func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) (*tempFile, error) {
 	if o.BlockBytes < 0 || o.BlockBytes > maxContentBytes || o.SyncBytes < 0 {

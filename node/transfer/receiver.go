@@ -148,8 +148,8 @@ func (r *Receiver) Expecting() bool { return r.incoming != nil || r.postponed !=
 func (r *Receiver) inBackoff() bool { return r.follower.Now() < r.backoffUntil }
 
 var (
-	markChunkAfterComplete = mark.Rare("a piece comes of a snapshot that is here already")
-	markChunkRepeated      = mark.Rare("a piece of a snapshot comes twice, or out of its order")
+	markChunkAfterComplete = mark.Rare("a chunk arrives for a completed snapshot transfer")
+	markChunkRepeated      = mark.Rare("a snapshot chunk is duplicated or out of order")
 )
 
 // HandleChunk handles a KindChunk message from a leader.
@@ -181,9 +181,9 @@ func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 }
 
 var (
-	markOfferWhileInstalling = mark.Rare("a snapshot is offered while an earlier one is being put in place")
-	markOfferReplaces        = mark.Rare("a snapshot that is half received is given up for a newer one")
-	markOfferPostponed       = mark.Rare("a snapshot is offered while an own one is being written")
+	markOfferWhileInstalling = mark.Rare("a snapshot is offered while an earlier one is being installed")
+	markOfferReplaces        = mark.Rare("a partly received snapshot is abandoned for a newer one")
+	markOfferPostponed       = mark.Rare("a snapshot is offered while a local one is being written")
 )
 
 // handleFirstChunk starts receiving a stream, unless it is obsolete.
@@ -311,11 +311,11 @@ func (r *Receiver) maybeWrite(in *incoming) {
 const receiveBackoff = 10 * time.Second
 
 var (
-	markReceiveNoSpace = mark.Rare("there is no room for another member's snapshot: it is given up, and taken again later")
+	markReceiveNoSpace = mark.Rare("an incoming snapshot is rejected for lack of disk space")
 	// The simulator does not measure memory.
-	markReceiveNoMemory = mark.Rare("there is no memory for another member's snapshot: it is given up, and taken again later")
+	markReceiveNoMemory = mark.Rare("an incoming snapshot is rejected for lack of memory")
 	// The simulated network drops damaged messages, as port.Network requires.
-	markReceiveDamaged = mark.Staged("a chunk of a snapshot can't be read: the snapshot is given up, and taken again later")
+	markReceiveDamaged = mark.Staged("an incoming snapshot is rejected because a chunk is damaged")
 )
 
 // rejectAndBackOff abandons a snapshot that does not fit, or arrived damaged. The WAL does not
@@ -371,7 +371,7 @@ func (r *Receiver) ackProgress(in *incoming) {
 
 func (r *Receiver) sendAck(to port.MemberID, a ack) { r.follower.Send(to, port.Urgent, a.encode()) }
 
-var markReceiveTimeout = mark.Rare("a snapshot that is half received is given up, as nothing comes")
+var markReceiveTimeout = mark.Rare("a partly received snapshot times out")
 
 // Tick sends keepalive acks to a waiting leader, and abandons a stalled transfer.
 func (r *Receiver) Tick() {

@@ -109,7 +109,7 @@ type Snapshot struct {
 	Compress bool
 }
 
-var markTransferReplaced = mark.Rare("a newer snapshot takes the place of one that is on its way")
+var markTransferReplaced = mark.Rare("a newer snapshot replaces one in flight")
 
 // Start starts sending a snapshot, and replaces any in flight to that follower. incarnation is the
 // member's current one.
@@ -154,7 +154,7 @@ func (s *Sender) send(o *outgoing, payload []byte) {
 	s.leader.Send(o.to, port.Bulk, payload)
 }
 
-var markReadDiscarded = mark.Rare("a snapshot is sent no more while the lane reads it")
+var markReadDiscarded = mark.Rare("a snapshot transfer ends while the lane reads its state")
 
 // readAhead reads up to one further window on the lane. One ack may cover all chunks in flight, and
 // as many are then sent at once.
@@ -183,7 +183,7 @@ func (s *Sender) readAhead(o *outgoing) {
 // readBackoff is the delay before another snapshot is sent after a read error.
 const readBackoff = 5 * time.Second
 
-var markStateUnreadable = mark.Rare("a snapshot is given up, as this leader can't read its own state")
+var markStateUnreadable = mark.Rare("a snapshot transfer is aborted because the leader's state is unreadable")
 
 // handleRead processes the chunks that the lane has read.
 func (s *Sender) handleRead(o *outgoing, result readResult) {
@@ -213,7 +213,7 @@ func (s *Sender) Mended() { s.backoffUntil = 0 }
 // then.
 func (s *Sender) Paused() bool { return s.leader.Now() < s.backoffUntil }
 
-var markTransferRejected = mark.Rare("a follower has lost the beginning of a snapshot that it is being sent")
+var markTransferRejected = mark.Rare("a follower rejects a snapshot transfer")
 
 // HandleAck handles a KindAck message from a follower.
 func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
@@ -301,8 +301,8 @@ func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 func (s *Sender) Sending() bool { return len(s.outgoing) > 0 }
 
 var (
-	markSendTimeout  = mark.Rare("a snapshot is given up, as its follower does not answer")
-	markChunksResent = mark.New("pieces of a snapshot are sent again")
+	markSendTimeout  = mark.Rare("a snapshot transfer times out waiting for the follower")
+	markChunksResent = mark.New("snapshot chunks are retransmitted")
 )
 
 // Tick retransmits stalled transfers, and aborts them after a timeout. If all chunks are

@@ -68,7 +68,7 @@ func looksRandom(value []byte) bool {
 	return bytes.Count(value, value[len(value)/2:][:runBytes]) == 1
 }
 
-var markRoundTripFailed = mark.Staged("a value was made smaller and is another one then")
+var markRoundTripFailed = mark.Staged("a compressed or delta-encoded value fails verification")
 
 // append appends the stored form of a value, and returns its kind. It verifies a delta or
 // compressed form by decoding it.

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	markFileMissing = mark.Rare("a value is looked for in a file that is not there")
-	markDamaged     = mark.Rare("a value is read that is not what was written")
+	markFileMissing = mark.Rare("a value is read from a missing file")
+	markDamaged     = mark.Rare("a value read from a file has a wrong checksum")
 )
 
 // ReadPiece implements statemachine.ValueFiles. It returns a wal.CorruptError if the piece is

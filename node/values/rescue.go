@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-var markRescued = mark.Rare("a file of values that somebody has deleted is written anew")
+var markRescued = mark.Rare("an externally deleted value file is rewritten")
 
 // Rescue rewrites open files that were deleted externally, and returns their names. Readers do not
 // notice such a deletion, but the next startup would.

@@ -203,7 +203,7 @@ func (f *Files) flush() error {
 	return nil
 }
 
-var markFileAbandoned = mark.Rare("values can't be written, and the next ones begin another file")
+var markFileAbandoned = mark.Rare("a value file is abandoned after a failed write")
 
 // abandonFile closes the current file after a failed write. Its valid pieces remain.
 func (f *Files) abandonFile() error {
@@ -298,7 +298,7 @@ func (f *Files) removeCreated() error {
 	return errors.Join(errs...)
 }
 
-var markNumberTaken = mark.Staged("a start has given a new file of values the number of a missing one")
+var markNumberTaken = mark.Staged("startup gave a new value file the number of a missing one")
 
 // Reserve ensures that no new file gets a number up to last, the highest that a snapshot
 // references. The directory listing does not suffice, as the newest files may be missing. Startup

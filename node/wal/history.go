@@ -191,7 +191,7 @@ func (r *EntryReader) seek(lo uint64) {
 	}
 }
 
-var markReadRemovedSegment = mark.Staged("an old segment is removed while it is to be read back")
+var markReadRemovedSegment = mark.Staged("a WAL segment is removed before its entries are read")
 
 // scanSegment scans the current segment from the current offset.
 func (r *EntryReader) scanSegment(s *entryScan) error {
@@ -245,8 +245,8 @@ type entryScan struct {
 }
 
 var (
-	markReadReplacedEntry = mark.Rare("an old segment is read back that has entries which were replaced later")
-	markReadAcrossTerms   = mark.New("an old segment is read back across a change of term")
+	markReadReplacedEntry = mark.Rare("a read of old WAL entries skips a replaced entry")
+	markReadAcrossTerms   = mark.New("a read of old WAL entries spans a term change")
 )
 
 // add processes one record. It returns false if the record must be left for the next Read.

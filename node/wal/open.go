@@ -132,8 +132,8 @@ func Open(d port.Disk, id Identity, o Options) (*Log, *Recovered, error) {
 }
 
 var (
-	markTempLeft = mark.Rare("a start finds a segment that was being made when the member crashed")
-	markTornTail = mark.New("a start cuts what a crash has left of an unfinished write")
+	markTempLeft = mark.Rare("startup finds a temporary WAL segment left by a crash")
+	markTornTail = mark.New("startup discards a torn WAL write")
 )
 
 // repair zeroes a torn tail, and syncs the replayed data. If the process was killed, some of that
@@ -166,7 +166,7 @@ func (l *Log) repair(p *replay, temps []string) error {
 	return nil
 }
 
-var markStartRotates = mark.Rare("a start finds the newest segment full")
+var markStartRotates = mark.Rare("startup finds the last WAL segment full")
 
 // startIncarnation makes the next incarnation durable, in a new segment if the last is full or
 // there is none.

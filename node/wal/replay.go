@@ -347,8 +347,8 @@ func (p *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte
 }
 
 var (
-	markEndsWithSettled = mark.New("a log ends with the mark of a member at rest")
-	markLaterBatch      = mark.Rare("a start finds damage, with later writes behind it")
+	markEndsWithSettled = mark.New("the WAL ends with a settled record")
+	markLaterBatch      = mark.Rare("startup finds WAL damage followed by a later batch")
 )
 
 // checkTail classifies the end of the last segment as clean, torn or corrupt.
@@ -393,8 +393,8 @@ func (p *replay) maxTornBytes(end int64) int64 {
 }
 
 var (
-	markWatermarkReleased = mark.Rare("what the note of the log's reach names was removed since")
-	markBelowWatermark    = mark.New("a start finds a log that ends before it was known to reach")
+	markWatermarkReleased = mark.Rare("the WAL segment of the watermark was already released")
+	markBelowWatermark    = mark.New("startup finds that the WAL ends before its watermark")
 )
 
 // checkWatermark checks that the WAL extends to the watermark. Reading stopped at stopOffset in the

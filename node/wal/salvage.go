@@ -17,7 +17,7 @@ type Salvaged struct {
 	Damage error
 }
 
-var markSalvagedTail = mark.Rare("what is intact of a damaged log ends with entries that were not known to be committed there")
+var markSalvagedTail = mark.Rare("a salvaged WAL ends with entries not known to be committed")
 
 // Salvage is like Replay, for a WAL that startup rejects. It visits the valid entries before the
 // first damage, including those not yet shown as committed there. A read error counts as damage

@@ -61,7 +61,7 @@ func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 // resetTo moves to the start of a segment, without state from earlier ones.
 func (s *Scrubber) resetTo(seq uint64) { s.seq, s.offset, s.hasPrev = seq, 0, false }
 
-var markScrubRemovedSegment = mark.Staged("an old segment is removed while it is read to compare its checksums")
+var markScrubRemovedSegment = mark.Staged("a WAL segment is removed during a scrub")
 
 // scrubSegment continues in the current segment, and returns the number of bytes read.
 func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) {

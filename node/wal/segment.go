@@ -233,8 +233,8 @@ func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 }
 
 var (
-	markLargeBatch   = mark.New("a batch is so large that it begins a segment of its own")
-	markSmallSegment = mark.Staged("the disk has no room for a segment of the usual size")
+	markLargeBatch   = mark.New("a large batch starts a new WAL segment")
+	markSmallSegment = mark.Staged("the disk lacks space for a full-size WAL segment")
 )
 
 // allocateSegment preallocates a segment of the usual size, or larger if the next batch needs it.

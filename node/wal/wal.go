@@ -172,8 +172,8 @@ func (l *Log) Write(batches ...Batch) error {
 }
 
 var (
-	markLogReplaced   = mark.New("a received snapshot takes the place of the whole log")
-	markStaleSnapshot = mark.Staged("a snapshot's mark is passed over, as a later one is in the log")
+	markLogReplaced   = mark.New("a received snapshot resets the Raft log in the WAL")
+	markStaleSnapshot = mark.Staged("a snapshot mark is skipped, as the WAL has a later one")
 )
 
 // encode applies the batches to the state, and encodes the changes.
@@ -293,7 +293,7 @@ func (l *Log) ReleaseOldest(index uint64) (more bool, err error) {
 	return l.removable(index), nil
 }
 
-var markHistoryEvicted = mark.New("the log gives up what followers may want, for want of room on the disk")
+var markHistoryEvicted = mark.New("old WAL segments are removed to free disk space")
 
 // MakeRoom removes history, oldest first, until the disk has the given free space or no history is
 // left. Only other members need history, and this member's needs take priority. A disk that cannot

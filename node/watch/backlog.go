@@ -12,7 +12,7 @@ type backlog struct {
 	farBehind bool
 }
 
-var markFarBehind = mark.Rare("live watches are so far behind that a response has several revisions")
+var markFarBehind = mark.Rare("synced watchers lag so far that a response holds several revisions")
 
 // update is called when new events arrive. A stream becomes far behind only then: a single burst,
 // however large, does not show that the client is slow.

@@ -62,7 +62,7 @@ func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalByte
 	return totalBytes > min(l.bytes, l.memory) || l.shared != nil && (eventBytes >= l.sharedMinBytes || priorEvents == 1 && priorBytes >= l.sharedMinBytes)
 }
 
-var markBatchFull = mark.New("a revision does not fit into a response with those before it")
+var markBatchFull = mark.New("a revision does not fit into the current watch response")
 
 // fill collects and encodes the cohort's events in [from, until], within the limits. It takes at
 // least one whole revision, unless that revision is large. It may block on the disk, and fails if a

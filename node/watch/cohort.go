@@ -85,7 +85,7 @@ func (c *cohort) matches(e statemachine.Event) bool {
 // Invariant: the cursor does not pass until+1. Otherwise a mark for later revisions would be lost.
 func (c *cohort) moveTo(next int64) {
 	if next > max(c.next, c.until+1) {
-		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, and has looked up to %d",
+		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, but it has scanned only up to %d",
 			c.topic.span.start, c.next, next, c.until))
 	}
 	c.next = max(c.next, next)

@@ -15,8 +15,8 @@ const (
 )
 
 var (
-	markWatchRejected = mark.New("a watch is refused")
-	markWatchFuture   = mark.New("a watch begins at a revision of the future")
+	markWatchRejected = mark.New("a watch create request is rejected")
+	markWatchFuture   = mark.New("a watch starts at a future revision")
 )
 
 // create adds a watcher and queues the response, which carries the current revision. A watch
@@ -93,7 +93,7 @@ func (s *Stream) authorize(r *pb.WatchCreateRequest) (head int64, auth authState
 	return v.Revision(), authStateOf(v), authErr
 }
 
-var markIDTaken = mark.Rare("a watch gets the next id but one, as the client has chosen the next itself")
+var markIDTaken = mark.Rare("watch id allocation skips an id that the client has chosen")
 
 // allocateID returns the next free watch id, counting from 0.
 func (s *Stream) allocateID() int64 {
@@ -137,7 +137,7 @@ func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 	return t
 }
 
-var markShareBehind = mark.New("two watches that catch up share a cursor")
+var markShareBehind = mark.New("two unsynced watchers share a cursor")
 
 // addToCohort adds a new watcher to the cohort with the same cursor.
 func (s *Stream) addToCohort(w *watcher, t *topic, options eventOptions, head int64) {

@@ -39,7 +39,7 @@ type encodingKey struct {
 	kvBytes, prevKVBytes int
 }
 
-var markEncodingShared = mark.Rare("a stream sends a large event that another one has encoded")
+var markEncodingShared = mark.Rare("a watch stream reuses another stream's encoding of a large event")
 
 // encode returns e as a response's events field of the given size. It may block on the disk.
 func (s *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {

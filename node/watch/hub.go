@@ -56,7 +56,7 @@ func (h *Hub) Stats() HubStats {
 // Keys returns the watched single keys in order, for diagnostics.
 func (h *Hub) Keys() []string { return slices.Sorted(maps.Keys(h.keys)) }
 
-var markHubRestored = mark.New("a snapshot takes the place of the state that clients watch")
+var markHubRestored = mark.New("a snapshot replaces the state while clients watch it")
 
 // Publish marks the interests that match an event since the last published view, and wakes the
 // newly marked ones in order of attachment. The member calls it in a turn, once AcquireView returns
@@ -120,7 +120,7 @@ func (h *Hub) markAll(first, last int64) {
 	}
 }
 
-var markLookTwice = mark.New("two compactions come in one turn")
+var markLookTwice = mark.New("two compactions are applied in one turn")
 
 // Look records which interests match the newest events, before a compaction hides these events from
 // Publish. It neither marks nor wakes interests. changes returns the events from a revision up to
@@ -218,7 +218,7 @@ func (h *Hub) Attach(i *Interest, from int64) {
 	}
 }
 
-var markAttachBehind = mark.New("a watch begins after events that concern it, and were published since")
+var markAttachBehind = mark.New("matching events are published before a watch's interest is attached")
 
 // matchingRevisions returns the first and last revision of the published events that match s,
 // starting at from, or 0 if none match. The result is exact if there are few events to scan. A

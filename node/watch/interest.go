@@ -67,7 +67,7 @@ func (i *Interest) markedRev() int64 {
 	return 0
 }
 
-var markMarkedTwice = mark.New("an interest is marked again before its stream has looked")
+var markMarkedTwice = mark.New("an interest is marked again before its stream takes the mark")
 
 // mark records matching events in [first, last], and reports whether the interest was unmarked.
 func (i *Interest) mark(first, last int64) (wasUnmarked bool) {

@@ -33,8 +33,8 @@ type Large struct {
 const pieceBytes = 128 << 10
 
 var (
-	markLarge          = mark.New("a revision is so large that it is read as it is sent")
-	markLargeRejected  = mark.Rare("a watch ends, as a revision is too large for one response")
+	markLarge          = mark.New("a large revision is streamed to a watcher")
+	markLargeRejected  = mark.Rare("a watch is cancelled because a revision exceeds one response")
 	markLargeCompacted = mark.Staged("a large revision is compacted while it is being sent")
 )
 

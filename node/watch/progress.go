@@ -79,7 +79,7 @@ func (s *Stream) scheduleForProgress(v *statemachine.View) {
 	}
 }
 
-var markProgressAwaitsHub = mark.Staged("progress can't be told yet: a compaction hides what the hub has yet to look at")
+var markProgressAwaitsHub = mark.Staged("watch progress waits for the hub, as unmarked events are compacted")
 
 // scheduleToHead schedules an idle cohort for the few events that were published but not yet marked
 // when the step began. If a compaction has removed some of them, only the hub knows whether they
@@ -99,7 +99,7 @@ func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
 // watchers lag.
 const progressResponsesMax = 256
 
-var markProgressDeferred = mark.New("progress is asked for, and can't be told yet: the client knows of a higher revision")
+var markProgressDeferred = mark.New("a progress response is deferred, as the client knows a higher revision")
 
 // appendProgress appends the progress responses that are valid at the end of a step. Once all
 // cohorts are idle, none stays pending, unless more reports that there are too many for one step.
@@ -145,7 +145,7 @@ func (s *Stream) anyStartsAfter(revision int64) (found bool) {
 	return found
 }
 
-var markNotifyDeferred = mark.Rare("the periodic progress of a watch that lags is told later")
+var markNotifyDeferred = mark.Rare("a lagging watcher's periodic progress notification is deferred")
 
 // appendNotifications appends a cohort's due notifications, and counts those that stay due.
 func (p *progress) appendNotifications(c *cohort, head int64, out []Response) []Response {

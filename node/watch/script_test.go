@@ -65,7 +65,7 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			if filepath.Base(file) == "progress.txt" {
-				mark.Named("progress can't be told yet: a compaction hides what the hub has yet to look at").Expect(t)
+				mark.Named("watch progress waits for the hub, as unmarked events are compacted").Expect(t)
 			}
 			s := &script{}
 			datadriven.RunTest(t, file, s.block)

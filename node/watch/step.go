@@ -105,7 +105,7 @@ func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, mo
 	return out, more
 }
 
-var markWatchDenied = mark.Rare("a watch ends, as its client may not see those keys any more")
+var markWatchDenied = mark.Rare("a watch is cancelled because its client lost permission")
 
 // reauthorize cancels the watches that the client may not read in v, the view that supplies the
 // events. It does not wait for a matching event.
@@ -143,7 +143,7 @@ func (t *topic) watchers() (all []*watcher) {
 	return all
 }
 
-var markRemovedTopicMarked = mark.New("events come for a watch that its client has just cancelled")
+var markRemovedTopicMarked = mark.New("events arrive for a watch that was just cancelled")
 
 // takeMarks queues the live cohorts of marked topics, in the order in which they were marked.
 func (s *Stream) takeMarks() {
@@ -205,9 +205,9 @@ func (s *Stream) nextCohort(liveOnly bool) *cohort {
 }
 
 var (
-	markCompactedPartly = mark.Rare("a compaction overtakes some of the watches that share a cursor")
-	markCompactedBehind = mark.New("a compaction overtakes a watch that catches up")
-	markCompactedLive   = mark.New("a compaction overtakes a watch that was level, and has not looked at what concerns it yet")
+	markCompactedPartly = mark.Rare("a compaction cancels only some watchers of a cohort")
+	markCompactedBehind = mark.New("a compaction passes an unsynced watcher")
+	markCompactedLive   = mark.New("a compaction passes a synced watcher with pending events")
 )
 
 // runCohort advances a cohort by one batch.
@@ -319,7 +319,7 @@ func (s *Stream) cancelCompacted(c *cohort, v *statemachine.View, out []Response
 	return out
 }
 
-var markJoinedLiveCohort = mark.New("a watch that has caught up joins others of its range")
+var markJoinedLiveCohort = mark.New("a watcher catches up and joins the synced watchers of its range")
 
 // joinLiveCohort moves the watchers of a cohort that has caught up into the live cohort.
 func (s *Stream) joinLiveCohort(c *cohort) {
@@ -385,7 +385,7 @@ func (s *Stream) shouldFragment(w *watcher, bytes int) bool {
 	return w.fragment && limit > 0 && bytes+responseOverheadBytes > limit
 }
 
-var markFragments = mark.New("a response is so large that it is sent in fragments")
+var markFragments = mark.New("a watch response is sent in fragments")
 
 // appendFragments splits a response between events into parts within limit. A single event may
 // exceed it.

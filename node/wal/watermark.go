@@ -66,7 +66,7 @@ func ReadReach(d port.Disk) (*Reach, error) {
 	return r, err
 }
 
-var markWatermarkSlotTorn = mark.New("a start finds a slot damaged of the note how far the log reaches")
+var markWatermarkSlotTorn = mark.New("startup finds a damaged slot in the watermark file")
 
 // readWatermark also returns the current slot's count, and the oldest slot, which is written next.
 func readWatermark(d port.Disk) (watermark *Reach, count uint64, next int, err error) {

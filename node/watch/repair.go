@@ -12,8 +12,8 @@ import (
 // its peers. Meanwhile these watchers are suspended, and those of other ranges continue.
 
 var (
-	markAwaitingRepair  = mark.Rare("watches wait for a value that is damaged here")
-	markWatchUnreadable = mark.Rare("a watch ends, as a value that it is to tell can't be read")
+	markAwaitingRepair  = mark.Rare("watchers wait for the repair of a damaged value")
+	markWatchUnreadable = mark.Rare("a watch is cancelled because a value is unreadable")
 )
 
 // handleReadError suspends a cohort whose next value is unreadable. If the cohort has already

@@ -45,7 +45,7 @@ func newCompressor(chunkBytes int) *compressor {
 		zstd.WithZeroFrames(true))      // empty content also yields a frame
 	if err != nil {
 		// they are constants
-		panic(fmt.Sprintf("transfer: the encoder refuses its options: %v", err))
+		panic(fmt.Sprintf("transfer: invalid encoder options: %v", err))
 	}
 	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes))
 	return &compressor{chunkBytes: chunkBytes, raw: raw, encoder: encoder}
@@ -84,7 +84,7 @@ func newDecompressor() *decompressor {
 		zstd.WithDecoderMaxMemory(maxContentBytes), zstd.WithDecoderMaxWindow(maxContentBytes))
 	if err != nil {
 		// they are constants
-		panic(fmt.Sprintf("transfer: the decoder refuses its options: %v", err))
+		panic(fmt.Sprintf("transfer: invalid decoder options: %v", err))
 	}
 	return &decompressor{decoder: decoder}
 }

@@ -276,7 +276,8 @@ func (r *Receiver) maybeWrite(in *incoming) {
 	in.queued, in.writing = nil, true
 	var arrived *Arrived
 	r.options.Lane.Run(func() {
-		if in.writeChunks(chunks); receivedLast && in.err == nil {
+		in.writeChunks(chunks)
+		if receivedLast && in.err == nil {
 			arrived, in.err = in.intake.Finish()
 		}
 	}, func() {

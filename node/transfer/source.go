@@ -61,9 +61,13 @@ func fill(r io.Reader, b []byte) (n int, err error) {
 	for emptyReads := 0; n < len(b) && err == nil; {
 		var k int
 		k, err = r.Read(b[n:])
-		if n += k; k > 0 {
+		n += k
+		if k > 0 {
 			emptyReads = 0
-		} else if emptyReads++; emptyReads == maxEmptyReads && err == nil {
+			continue
+		}
+		emptyReads++
+		if emptyReads == maxEmptyReads && err == nil {
 			err = io.ErrNoProgress
 		}
 	}

@@ -94,7 +94,8 @@ func (f *Files) readFrame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > vf.bytes.Load() {
 		return nil, corrupt(p.File, p.Offset, "the file ends before the piece does")
 	}
-	defer f.inFlight.begin().Add(-1)
+	reads := f.inFlight.begin()
+	defer reads.Add(-1)
 	h, err := f.open(vf)
 	if errors.Is(err, port.ErrNotExist) {
 		return nil, f.missingError(p)

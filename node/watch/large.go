@@ -142,7 +142,9 @@ func (r *Response) Messages() iter.Seq2[Response, error] {
 			return
 		}
 		for next := r.Parts(); ; {
-			if part, err := next(); !yield(*part, err) || err != nil || !part.Fragment {
+			part, err := next()
+			wantsMore := yield(*part, err)
+			if !wantsMore || err != nil || !part.Fragment {
 				return
 			}
 		}

@@ -98,7 +98,9 @@ func (s *Stream) step(out []Response, budget int, scope Scope) (_ []Response, mo
 	out, more = s.appendProgress(out, v.Revision())
 	more = more || s.live.len()+s.behind.len() > 0
 	if !more && s.progress.awaitsHub && s.progress.pending() {
-		if more = s.options.Later == nil; !more {
+		if s.options.Later == nil {
+			more = true
+		} else {
 			s.options.Later(s.options.Wake)
 		}
 	}
@@ -257,8 +259,11 @@ func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemory
 	s.updateSeekBackoff(c, &events)
 	if large == nil {
 		out = s.appendBatch(c, out)
-	} else if out = s.appendLarge(large, v, out); len(c.watchers) == 0 {
-		return out, costRun + s.batch.cost
+	} else {
+		out = s.appendLarge(large, v, out)
+		if len(c.watchers) == 0 {
+			return out, costRun + s.batch.cost
+		}
 	}
 	c.moveTo(s.batch.next)
 	cost = costRun + s.batch.cost

@@ -11,9 +11,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-var markSnapshotMissing = mark.Rare("the snapshot is missing from which the log goes on")
+var markSnapshotMissing = mark.Rare("the snapshot that the WAL depends on is missing")
 
-// OpenMarked is Open for a snapshot that the log goes on from: without it the log is no good.
+// OpenMarked is like Open, for a snapshot that the WAL depends on. A missing file is corruption.
 func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	r, err := Open(d, index, term)
 	if errors.Is(err, port.ErrNotExist) {
@@ -23,14 +23,14 @@ func OpenMarked(d port.Disk, index, term uint64) (*Reader, error) {
 	return r, err
 }
 
-// LoadWith reads a snapshot file back into a state machine, which may have values outside. It
-// returns the size of the file, too. known is the newest format version that is read. It blocks.
-func LoadWith(d port.Disk, mark wal.SnapshotMark, known format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
+// LoadWith restores a state machine from a snapshot file, which may reference value files. It also
+// returns the file size. maxVersion is the newest accepted format version. It blocks.
+func LoadWith(d port.Disk, mark wal.SnapshotMark, maxVersion format.Version, o statemachine.Outside) (*statemachine.Machine, int64, error) {
 	r, err := OpenMarked(d, mark.Index, mark.Term)
 	if err != nil {
 		return nil, 0, err
 	}
-	machine, err := statemachine.RestoreWith(r, known, o)
+	machine, err := statemachine.RestoreWith(r, maxVersion, o)
 	if err != nil {
 		r.Close()
 		return nil, 0, err
@@ -44,8 +44,7 @@ func LoadWith(d port.Disk, mark wal.SnapshotMark, known format.Version, o statem
 	return machine, r.Size(), nil
 }
 
-// Holds returns an error unless a machine has the state of the entry that a snapshot is said to be
-// of.
+// Holds returns an error unless the machine's applied index and term match mark.
 func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	if index, term := machine.Applied(); index != mark.Index || term != mark.Term {
 		return fmt.Errorf("%w: the snapshot of entry %d (term %d) holds the state at entry %d (term %d)", wal.ErrCorrupt, mark.Index, mark.Term, index, term)
@@ -53,13 +52,12 @@ func Holds(machine *statemachine.Machine, mark wal.SnapshotMark) error {
 	return nil
 }
 
-// Files reads a snapshot file, and returns the numbers of the files of values that it names. It
-// blocks.
-func Files(d port.Disk, index, term uint64, known format.Version) ([]uint32, error) {
+// Files returns the numbers of the value files that a snapshot references. It blocks.
+func Files(d port.Disk, index, term uint64, maxVersion format.Version) ([]uint32, error) {
 	r, err := Open(d, index, term)
 	if err != nil {
 		return nil, err
 	}
-	files, err := statemachine.SnapshotFiles(r, known)
+	files, err := statemachine.SnapshotFiles(r, maxVersion)
 	return files, errors.Join(err, r.Close())
 }

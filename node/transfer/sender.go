@@ -11,57 +11,57 @@ import (
 )
 
 const (
-	// GiveUpTicks is after how many ticks without progress either side gives up. To store a large
-	// snapshot takes the receiver a while, and it is silent meanwhile but for repeated answers. For
-	// as long, the entries after a snapshot that is there are kept for a follower that is silent.
-	// It is no option, so that nobody gives up for whom the other side, or package node, still
-	// waits.
+	// GiveUpTicks is the timeout, in ticks without progress, after which either side aborts.
+	// Storing a large snapshot takes a while, during which the receiver only repeats its ack. The
+	// entries after a delivered snapshot are kept equally long for a silent follower. It is not
+	// configurable, so that both sides and package node agree on it.
 	GiveUpTicks = 100
-	// stuckTicks is for how long a follower may respond without taking a chunk, while the sender
+	// stuckTicks is how long a follower may respond without accepting a chunk, while the sender
 	// pins the state. A pinned state keeps compactions from freeing any space.
 	stuckTicks = 2 * GiveUpTicks
 )
 
-// Leader is what a Sender asks of the member that it sends for.
+// Leader is a Sender's interface to its member.
 type Leader interface {
-	// Now is the time of this turn.
+	// Now returns the time of the current turn.
 	Now() port.Instant
-	// Send is port.Network's.
+	// Send is port.Network.Send.
 	Send(to port.MemberID, class port.Class, payload []byte)
-	// Sent tells of the end of a transfer: the follower has the snapshot, or has refused it, or does not answer. It is not told of transfers
-	// that Stop ends, or that a newer one to the same follower replaces.
-	Sent(to port.MemberID, there bool)
+	// Sent is called when a transfer ends: the follower has the snapshot, rejected it, or timed
+	// out. It is not called for a transfer that Stop ends, or that a newer one replaces.
+	Sent(to port.MemberID, delivered bool)
 }
 
 // Sender sends snapshots to followers, one to each at a time.
 type Sender struct {
 	leader  Leader
 	options SenderOptions
-	// outgoing is ordered by the follower's id; one per follower.
+	// outgoing has one element per follower, sorted by id.
 	outgoing []*outgoing
-	// streams is the number of streams begun by this run of the member.
+	// streams counts the streams that this process has started.
 	streams uint64
-	// awaited are the snapshots on their way, or there but not known to be installed: the entries after them will be wanted.
-	awaited []awaited
-	// readableAt is when a state is read again after a read that failed.
-	readableAt port.Instant
+	// pendingInstalls are the snapshots in flight, or delivered but not known to be installed.
+	// Their followers will need the subsequent entries.
+	pendingInstalls []pendingInstall
+	// backoffUntil is the end of the backoff after a failed read of the state.
+	backoffUntil port.Instant
 }
 
-// SenderOptions are what a Sender is told about its member.
+// SenderOptions configures a Sender.
 type SenderOptions struct {
-	ChunkBytes   int           // size of a piece
+	ChunkBytes   int           // size of a chunk's data
 	TickInterval time.Duration // of the member's ticks
 	Logger       port.Logger
-	// Lane reads the states, a few chunks at a time, and compresses them. What else it does should
-	// not take long: followers wait for it.
+	// Lane reads and compresses the states, a few chunks at a time. Its other work should be short,
+	// as followers wait for it.
 	Lane port.Lane
 
-	// Begun is how many streams count as begun by this run of the member before the first.
+	// Begun is the initial value of the stream counter.
 	Begun int
-	// Window is how many chunks may be under way to one follower (default 16): enough for the network and the follower's disk to work at a time.
-	// As many more are read ahead.
+	// Window is the maximum number of chunks in flight to one follower (default 16), enough to
+	// overlap network and disk. As many again are read ahead.
 	Window int
-	// RetryTicks is after how many ticks without progress the sender goes back (default 5).
+	// RetryTicks is the retransmission timeout, in ticks without progress (default 5).
 	RetryTicks int
 }
 
@@ -69,14 +69,14 @@ type outgoing struct {
 	to     port.MemberID
 	stream uint64
 	Snapshot
-	// source is the lane's while reading, and this sender's otherwise.
+	// source belongs to the lane while reading is set, and to the sender otherwise.
 	source  *source
 	reading bool
-	// ready holds what chunks to come will have; read: the end of the state is in it, or was sent.
+	// ready holds the data of unsent chunks. eof is set once the whole state is read.
 	ready [][]byte
-	read  bool
-	// unanswered holds the chunks sent and not acknowledged, encoded; the first has the number base.
-	unanswered   [][]byte
+	eof   bool
+	// unacked holds the encoded chunks in flight. The first has sequence number base.
+	unacked      [][]byte
 	base         uint32
 	lastProgress port.Instant
 	lastSent     port.Instant
@@ -84,63 +84,65 @@ type outgoing struct {
 	lastNewChunk port.Instant
 }
 
-type awaited struct {
-	to    port.MemberID
-	index uint64
-	there bool
-	since port.Instant // when it was there
+type pendingInstall struct {
+	to          port.MemberID
+	index       uint64
+	delivered   bool
+	deliveredAt port.Instant
 }
 
-// NewSender makes a sender.
+// NewSender returns a Sender.
 func NewSender(leader Leader, options SenderOptions) *Sender {
 	options.Window, options.RetryTicks = cmp.Or(options.Window, 16), cmp.Or(options.RetryTicks, 5)
 	return &Sender{leader: leader, options: options, streams: uint64(options.Begun)}
 }
 
-// Snapshot is what a follower is sent.
+// Snapshot is a snapshot to send to a follower.
 type Snapshot struct {
-	Index   uint64 // of the entry that was applied last
-	Message []byte // the raft message that the snapshot belongs to
-	// State is read in the lane, and closed in a turn whatever becomes of the transfer: once, and
-	// never while it is being read.
+	Index   uint64 // last applied index
+	Message []byte // the snapshot's Raft message
+	// State is read on the lane. It is closed exactly once, in a turn, however the transfer ends,
+	// and never during a read.
 	State io.ReadCloser
-	// Compress: the follower reads compressed streams, and may have files of values (Offer.Filed).
+	// Compress means that the follower supports compression, and may have value files
+	// (Offer.Filed).
 	Compress bool
 }
 
-var markStartedOver = mark.Rare("a newer snapshot takes the place of one that is on its way")
+var markTransferReplaced = mark.Rare("a newer snapshot replaces one in flight")
 
-// Start begins to send a snapshot, in the place of one that may be on its way to that follower.
-// incarnation is that of this run of the member.
+// Start starts sending a snapshot, and replaces any in flight to that follower. incarnation is the
+// member's current one.
 func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) {
-	markStartedOver.HitIf(slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return o.to == to }))
+	markTransferReplaced.HitIf(slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return o.to == to }))
 	s.drop(to)
-	s.awaitNoMore(to)
+	s.removePendingInstall(to)
 	s.streams++
 	o := &outgoing{to: to, stream: incarnation<<32 | s.streams, Snapshot: snapshot,
 		source: newSource(snapshot, s.options), lastProgress: s.leader.Now()}
 	at, _ := slices.BinarySearchFunc(s.outgoing, to, func(o *outgoing, to port.MemberID) int { return cmp.Compare(o.to, to) })
 	s.outgoing = slices.Insert(s.outgoing, at, o)
-	s.awaited = append(s.awaited, awaited{to: to, index: o.Index})
+	s.pendingInstalls = append(s.pendingInstalls, pendingInstall{to: to, index: o.Index})
 	s.options.Logger.Log(port.Info, "sending snapshot to a follower that is too far behind", "to", to, "snapshot-index", o.Index)
-	s.pump(o)
+	s.fillWindow(o)
 }
 
-// pump keeps the window of a stream full. The first chunk travels alone: it says what the others are.
-func (s *Sender) pump(o *outgoing) {
-	room := s.options.Window
+// fillWindow sends chunks until the window is full. The first chunk is sent alone, as it describes
+// the others.
+func (s *Sender) fillWindow(o *outgoing) {
+	window := s.options.Window
 	if o.base == 0 {
-		room = 1
+		window = 1
 	}
-	for len(o.unanswered) < room && len(o.ready) > 0 {
-		c := chunk{stream: o.stream, sequence: o.base + uint32(len(o.unanswered)), data: o.ready[0]}
-		c.last = o.read && len(o.ready) == 1
+	for len(o.unacked) < window && len(o.ready) > 0 {
+		c := chunk{stream: o.stream, sequence: o.base + uint32(len(o.unacked)), data: o.ready[0]}
+		c.last = o.eof && len(o.ready) == 1
 		if c.sequence == 0 {
 			c.message, c.compressed = o.Message, o.Compress
 		}
-		o.ready = slices.Delete(o.ready, 0, 1) // which lets go of it, as a slice from 1 on does not
+		o.ready = slices.Delete(o.ready, 0, 1) // unlike reslicing, this releases the data
 		payload := c.encode()
-		o.unanswered = append(o.unanswered, payload)
+		o.unacked = append(o.unacked, payload)
 		o.lastNewChunk = s.leader.Now()
 		s.send(o, payload)
 	}
@@ -152,67 +154,68 @@ func (s *Sender) send(o *outgoing, payload []byte) {
 	s.leader.Send(o.to, port.Bulk, payload)
 }
 
-var markReadForNothing = mark.Rare("a snapshot is sent no more while the lane reads it")
+var markReadDiscarded = mark.Rare("a snapshot transfer ends while the lane reads its state")
 
-// readAhead has the lane read what comes after the window, up to another window: an answer may be
-// about all chunks under way, and then as many leave at once.
+// readAhead reads up to one further window on the lane. One ack may cover all chunks in flight, and
+// as many are then sent at once.
 func (s *Sender) readAhead(o *outgoing) {
-	room := s.options.Window - len(o.ready)
-	if o.reading || o.read || room == 0 {
+	maxChunks := s.options.Window - len(o.ready)
+	if o.reading || o.eof || maxChunks == 0 {
 		return
 	}
-	if o.base == 0 && len(o.unanswered) == 0 {
-		room = 1 // the first chunk leaves as soon as it can
+	if o.base == 0 && len(o.unacked) == 0 {
+		maxChunks = 1 // send the first chunk as early as possible
 	}
 	o.reading = true
 	source := o.source
-	var p pieces
-	s.options.Lane.Run(func() { p = source.read(room) }, func() {
+	var result readResult
+	s.options.Lane.Run(func() { result = source.read(maxChunks) }, func() {
 		o.reading = false
 		if !slices.Contains(s.outgoing, o) {
-			markReadForNothing.Hit()
-			o.close()
+			markReadDiscarded.Hit()
+			o.closeState()
 			return
 		}
-		s.took(o, p)
+		s.handleRead(o, result)
 	})
 }
 
-// readPause is the time until a snapshot is sent again after one could not be read.
-const readPause = 5 * time.Second
+// readBackoff is the delay before another snapshot is sent after a read error.
+const readBackoff = 5 * time.Second
 
-var markStateUnreadable = mark.Rare("a snapshot is given up, as this leader can't read its own state")
+var markStateUnreadable = mark.Rare("a snapshot transfer is aborted because the leader's state is unreadable")
 
-// took goes on with what the lane has read.
-func (s *Sender) took(o *outgoing, p pieces) {
-	if p.err != nil {
+// handleRead processes the chunks that the lane has read.
+func (s *Sender) handleRead(o *outgoing, result readResult) {
+	if result.err != nil {
 		markStateUnreadable.Hit()
-		s.readableAt = s.leader.Now().Add(readPause)
+		s.backoffUntil = s.leader.Now().Add(readBackoff)
 		s.options.Logger.Log(port.Warn, "failed to read the local state for a snapshot to a "+
 			"lagging follower; will retry: check the disk",
-			"to", o.to, "snapshot-index", o.Index, "next-try-in", readPause, "error", p.err)
-		s.end(o.to, false)
+			"to", o.to, "snapshot-index", o.Index, "next-try-in", readBackoff, "error", result.err)
+		s.finish(o.to, false)
 		return
 	}
-	if len(o.unanswered) == 0 {
-		o.lastProgress = s.leader.Now() // it was not the follower who kept this waiting
+	if len(o.unacked) == 0 {
+		o.lastProgress = s.leader.Now() // the delay was not the follower's
 	}
-	o.ready, o.read = append(o.ready, p.data...), p.last
-	if o.read {
-		o.close() // the follower may take any time to install it
+	o.ready, o.eof = append(o.ready, result.data...), result.last
+	if o.eof {
+		o.closeState() // the follower may take arbitrarily long to install it
 	}
-	s.pump(o)
+	s.fillWindow(o)
 }
 
-// Mended says that what could not be read of the state is there again.
-func (s *Sender) Mended() { s.readableAt = 0 }
+// Mended ends the read backoff, after the unreadable state was repaired.
+func (s *Sender) Mended() { s.backoffUntil = 0 }
 
-// Paused says whether the state could not be read a moment ago. Then nothing should be started.
-func (s *Sender) Paused() bool { return s.leader.Now() < s.readableAt }
+// Paused reports whether the sender is backing off after a read error. No transfer should start
+// then.
+func (s *Sender) Paused() bool { return s.leader.Now() < s.backoffUntil }
 
-var markRefusedTransfer = mark.Rare("a follower has lost the beginning of a snapshot that it is being sent")
+var markTransferRejected = mark.Rare("a follower rejects a snapshot transfer")
 
-// HandleAck takes a follower's answer, a message of KindAck.
+// HandleAck handles a KindAck message from a follower.
 func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	a, err := decodeAck(payload)
 	if err != nil {
@@ -220,70 +223,71 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	}
 	i := slices.IndexFunc(s.outgoing, func(o *outgoing) bool { return o.to == from && o.stream == a.stream })
 	if i < 0 {
-		return nil // late, of a stream that has ended
+		return nil // a late ack for a finished stream
 	}
 	o := s.outgoing[i]
 	switch {
-	case a.state == complete:
-		s.end(from, true)
-	case a.state == refused:
-		markRefusedTransfer.Hit()
-		s.end(from, false)
-	case a.next >= o.base && a.next-o.base <= uint32(len(o.unanswered)):
-		// Even an answer that wants nothing new says that the receiver lives.
+	case a.state == ackComplete:
+		s.finish(from, true)
+	case a.state == ackRejected:
+		markTransferRejected.Hit()
+		s.finish(from, false)
+	case a.next >= o.base && a.next-o.base <= uint32(len(o.unacked)):
+		// Even a duplicate ack shows that the receiver is alive.
 		o.lastProgress = s.leader.Now()
-		o.unanswered = slices.Delete(o.unanswered, 0, int(a.next-o.base))
+		o.unacked = slices.Delete(o.unacked, 0, int(a.next-o.base))
 		o.base = a.next
-		s.pump(o)
+		s.fillWindow(o)
 	}
 	return nil
 }
 
-// end ends the transfer to a follower, which has the snapshot or will not.
-func (s *Sender) end(to port.MemberID, there bool) {
+// finish ends the transfer to a follower, and reports the result.
+func (s *Sender) finish(to port.MemberID, delivered bool) {
 	s.drop(to)
-	if !there {
-		s.awaitNoMore(to)
+	if !delivered {
+		s.removePendingInstall(to)
 	}
-	for i := range s.awaited {
-		if a := &s.awaited[i]; a.to == to {
-			a.there, a.since = true, s.leader.Now()
+	for i := range s.pendingInstalls {
+		if a := &s.pendingInstalls[i]; a.to == to {
+			a.delivered, a.deliveredAt = true, s.leader.Now()
 		}
 	}
-	s.leader.Sent(to, there)
+	s.leader.Sent(to, delivered)
 }
 
-// drop forgets the stream to a follower.
+// drop discards the stream to a follower.
 func (s *Sender) drop(to port.MemberID) {
 	s.outgoing = slices.DeleteFunc(s.outgoing, func(o *outgoing) bool {
 		if o.to == to {
-			o.close()
+			o.closeState()
 		}
 		return o.to == to
 	})
 }
 
-// close gives the state back, unless it is being read: then that is done when the lane has read it.
-func (o *outgoing) close() {
+// closeState closes the state. During a read, it leaves that to the read's completion.
+func (o *outgoing) closeState() {
 	if !o.reading && o.State != nil {
-		_ = o.State.Close() // nothing was written
+		_ = o.State.Close() // read-only
 		o.State = nil
 	}
 }
 
-func (s *Sender) awaitNoMore(to port.MemberID) {
-	s.awaited = slices.DeleteFunc(s.awaited, func(a awaited) bool { return a.to == to })
+func (s *Sender) removePendingInstall(to port.MemberID) {
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == to })
 }
 
-// Stop ends all transfers: this member leads no more.
+// Stop ends all transfers, when the member loses leadership.
 func (s *Sender) Stop() {
 	for _, o := range s.outgoing {
-		o.close()
+		o.closeState()
 	}
-	s.outgoing, s.awaited = nil, nil
+	s.outgoing, s.pendingInstalls = nil, nil
 }
 
-// Acknowledged returns how many chunks a follower has taken of the snapshot in flight, if any.
+// Acknowledged returns how many chunks of the snapshot in flight, if any, a follower has
+// acknowledged.
 func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 	for _, o := range s.outgoing {
 		if o.to == follower {
@@ -293,63 +297,65 @@ func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 	return 0
 }
 
-// Sending says whether a snapshot is on its way to anybody.
+// Sending reports whether any snapshot is in flight.
 func (s *Sender) Sending() bool { return len(s.outgoing) > 0 }
 
 var (
-	markTransferGivenUp = mark.Rare("a snapshot is given up, as its follower does not answer")
-	markChunksAgain     = mark.New("pieces of a snapshot are sent again")
+	markSendTimeout  = mark.Rare("a snapshot transfer times out waiting for the follower")
+	markChunksResent = mark.New("snapshot chunks are retransmitted")
 )
 
-// Tick sends again where nothing moves, and gives up where nothing has moved for long. Where all is
-// answered the follower waits for this member, whose disk is slow: then there is nothing to do.
-// Should the follower give up, it refuses what comes.
+// Tick retransmits stalled transfers, and aborts them after a timeout. If all chunks are
+// acknowledged, the follower is waiting for this member's disk, and Tick does nothing. A follower
+// that times out meanwhile rejects the later chunks.
 func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
-		if len(o.unanswered) == 0 {
+		if len(o.unacked) == 0 {
 			continue
 		}
-		if !o.read && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
+		if !o.eof && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower's disk is "+
 				"busy or hung; will retry", "to", o.to, "snapshot-index", o.Index)
-			s.end(o.to, false)
+			s.finish(o.to, false)
 			continue
 		}
 		if now.Sub(o.lastProgress) >= GiveUpTicks*s.options.TickInterval {
-			markTransferGivenUp.Hit()
+			markSendTimeout.Hit()
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower is not responding", "to", o.to, "snapshot-index", o.Index)
-			s.end(o.to, false)
+			s.finish(o.to, false)
 			continue
 		}
 		if now.Sub(max(o.lastProgress, o.lastSent)) >= time.Duration(s.options.RetryTicks)*s.options.TickInterval {
-			markChunksAgain.Hit()
-			for _, payload := range o.unanswered {
+			markChunksResent.Hit()
+			for _, payload := range o.unacked {
 				s.send(o, payload)
 			}
 		}
 	}
 }
 
-// Awaited returns the indexes of the snapshots that followers are being sent, or have and are not known to have installed: the entries after
-// them will be wanted. match says how far a follower's log is known to be this leader's; one that is not in it is no member any more.
+// Awaited returns the indexes of the snapshots that are in flight, or delivered but not known to be
+// installed. Followers will need the subsequent entries. match returns each follower's match index;
+// a follower that it omits is no longer a member.
 func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint64) {
-	if len(s.awaited) == 0 {
+	if len(s.pendingInstalls) == 0 {
 		return nil
 	}
 	now, matched := s.leader.Now(), match()
-	s.awaited = slices.DeleteFunc(s.awaited, func(a awaited) bool {
-		have, member := matched[a.to]
-		// One that was there long ago, and was never heard of again, is not waited for.
-		return !member || have >= a.index || a.there && now.Sub(a.since) >= GiveUpTicks*s.options.TickInterval
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool {
+		matchIndex, isMember := matched[a.to]
+		// Stop waiting for a follower that stays silent long after delivery.
+		return !isMember || matchIndex >= a.index || a.delivered && now.Sub(a.deliveredAt) >= GiveUpTicks*s.options.TickInterval
 	})
-	for _, a := range s.awaited {
+	for _, a := range s.pendingInstalls {
 		indexes = append(indexes, a.index)
 	}
 	return indexes
 }
 
-// HasBeyond says whether a follower has a snapshot of an entry after index, which it is not known to have installed.
+// HasBeyond reports whether a follower has received a snapshot after index, and is not known to
+// have installed it.
 func (s *Sender) HasBeyond(follower port.MemberID, index uint64) bool {
-	return slices.ContainsFunc(s.awaited, func(a awaited) bool { return a.to == follower && a.there && index < a.index })
+	return slices.ContainsFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == follower && a.delivered && index < a.index })
 }

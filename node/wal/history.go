@@ -12,92 +12,95 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Segments that a restart does not need are kept for a while as history: a member that lags is sent the entries in them. A start does not read
-// history. So history makes no start slower, and damage in it makes no start fail. Whoever reads entries back checks what it reads.
+// Segments that a restart does not need are retained for a while as history, to catch up lagging
+// followers. Startup does not read history, so it neither slows down nor fails because of it.
+// Readers of old entries validate them.
 
-// Span is one segment, as readers of old entries see it.
+// Span describes a segment for readers of old entries.
 type Span struct {
 	seq     uint64
 	newName bool
-	// Before is the last index of the log when the segment began, or when a later one did, if that
-	// is less. Every valid entry after that index is in this segment or in a later one.
+	// Before is the lowest last index at the start of this segment or a later one. Every valid
+	// entry after that index is in this segment or a later one.
 	Before uint64
 	// Bytes is the size of the file.
 	Bytes int64
 }
 
-// Spans returns the segments there are, oldest first. Any goroutine may call it; the slice is not to be changed.
+// Spans returns the segments, oldest first. Any goroutine may call it. The slice is read-only.
 func (l *Log) Spans() []Span { return *l.spans.Load() }
 
 func (l *Log) publishSpans() {
 	spans := make([]Span, len(l.segments))
-	least := uint64(math.MaxUint64) // a log gets shorter when a leader replaces its end
+	minIndex := uint64(math.MaxUint64) // the last index decreases when a leader replaces the tail
 	for i, s := range slices.Backward(l.segments) {
-		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.before, least), Bytes: s.size}
-		if s.before > 0 { // else its header may be damaged
-			least = spans[i].Before
+		spans[i] = Span{seq: s.seq, newName: s.newName, Before: min(s.prevIndex, minIndex), Bytes: s.size}
+		if s.prevIndex > 0 { // otherwise its header may be damaged
+			minIndex = spans[i].Before
 		}
 	}
 	l.spans.Store(&spans)
 }
 
-// history parts the segments that a restart needs from the older ones. The header of the newest segment names a snapshot. The restart has to begin
-// in the newest segment that began at or before the index of that snapshot. If a header can't be read, all segments are needed: then replay finds out
-// what is wrong, if it matters. id is whose log it is; nil: any.
-func history(d port.Disk, id *Identity, segments []segment) (old, needed []segment) {
+// splitHistory separates the segments that a restart needs from older ones. The newest segment's
+// header names a snapshot. Replay starts in the newest segment that began at or before that
+// snapshot's index. If a header is unreadable, all segments are needed, and replay reports the
+// problem if it matters. A nil id accepts any identity.
+func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []segment) {
 	n := len(segments)
 	if n < 2 {
 		return nil, segments
 	}
-	newest, _, ok := peek(d, id, segments[n-1].seq)
-	if !ok || !newest.state.hasMark {
+	newest, _, ok := peekHeader(d, id, segments[n-1].seq)
+	if !ok || !newest.state.hasSnapshot {
 		return nil, segments
 	}
 	first := n - 1
-	for h := newest; h.state.last > newest.state.mark.Index; {
+	for h := newest; h.state.last > newest.state.snapshot.Index; {
 		if first--; first < 0 {
 			return nil, segments
 		}
-		if h, _, ok = peek(d, id, segments[first].seq); !ok {
+		if h, _, ok = peekHeader(d, id, segments[first].seq); !ok {
 			return nil, segments
 		}
 	}
 	old = make([]segment, first)
 	for i := range old {
-		h, size, ok := peek(d, id, segments[i].seq)
+		h, size, ok := peekHeader(d, id, segments[i].seq)
 		old[i] = segment{seq: segments[i].seq, size: size, newName: segments[i].newName}
 		if ok {
-			old[i].before, old[i].beforeTerm = h.state.last, h.state.lastTerm
+			old[i].prevIndex, old[i].prevTerm = h.state.last, h.state.lastTerm
 		}
 	}
 	return old, segments[first:]
 }
 
-// reachesBack returns an index: the segments have all entries after it up to the mark's index, and these are of the mark's term. The headers alone
-// tell that. Terms never fall along a log, so all entries between two of one term are of that term. Entries of earlier terms are left out.
-func reachesBack(segments []segment, mark *SnapshotMark) uint64 {
+// historyStart returns an index after which the segments hold all entries up to the mark, all of
+// the mark's term. The headers suffice for that: terms never decrease, so all entries between two
+// of one term have that term. Entries of earlier terms are excluded.
+func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 	index := mark.Index
 	for i := len(segments) - 1; i >= 0; i-- {
-		if s := &segments[i]; s.before < index && s.beforeTerm == mark.Term {
-			index = s.before
-		} else if s.before < index {
+		if s := &segments[i]; s.prevIndex < index && s.prevTerm == mark.Term {
+			index = s.prevIndex
+		} else if s.prevIndex < index {
 			break
 		}
 	}
 	return index
 }
 
-// peekBytes is what is read at once where only a header is wanted, which is rarely longer.
+// peekBytes is the read size for a header, which is rarely longer.
 const peekBytes = 512
 
-// peek reads a segment's header. ok is false where there is none that is intact, or another log's.
-func peek(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
+// peekHeader reads a segment's header. ok is false if it is invalid, or belongs to another WAL.
+func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
 	r, err := openSegment(d, seq)
 	if err != nil {
 		return h, 0, false
 	}
-	defer r.file.Close()                 // it was opened for reading, so an error of Close loses nothing
-	r.most, r.salvages = peekBytes, true // the sector behind the header may be unreadable
+	defer r.file.Close()                     // read-only, so a Close error is harmless
+	r.readBytes, r.salvage = peekBytes, true // the sector after the header may be unreadable
 	rec, ok, err := r.record(0)
 	if err != nil || !ok || rec.kind != kindHeader {
 		return h, r.size, false
@@ -119,7 +122,7 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 	}
 	size, err := f.Size()
 	if err != nil {
-		_ = f.Close() // the first error is the one that matters
+		_ = f.Close() // keep the first error
 		return nil, fmt.Errorf("wal: size of %s: %w", name, err)
 	}
 	return &reader{file: f, name: name, seq: seq, size: size}, nil
@@ -128,11 +131,12 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 // ErrGone is returned by EntryReader.Read when no segment has the entries any more.
 var ErrGone = errors.New("wal: the entries are no longer in the WAL segments")
 
-// EntryReader reads entries back from the segments of an open Log, while the Log is being written. It reads forward, and remembers where
-// it is. It is for one caller at a time, who may be another than the Log's.
+// EntryReader reads entries from the segments of an open Log, concurrently with writes. It reads
+// forward, and keeps its position. It has one caller at a time, which may differ from the Log's.
 type EntryReader struct {
 	log *Log
-	// Where the record after the last entry read begins, and the CRC of the record before it; seq 0: nowhere yet.
+	// The position after the last entry read, and the CRC of the preceding record. seq is 0 if
+	// there is no position.
 	seq    uint64
 	offset int64
 	chain  uint32
@@ -142,14 +146,15 @@ type EntryReader struct {
 // NewEntryReader returns a reader of the log's entries. It opens a file only while it reads.
 func NewEntryReader(l *Log) *EntryReader { return &EntryReader{log: l} }
 
-// Read returns the entries from lo on, up to last, without gaps. It returns at least one, and not more than limit bytes of data if there are more.
-// All of them must be durable and committed. term tells the term of each; a record of the same index and another term was replaced later, and is
-// passed over. Read fails with ErrGone, a CorruptError, or an error of the disk.
+// Read returns consecutive entries from lo up to last, which must be durable and committed. It
+// returns at least one, and otherwise at most limit bytes of data. term returns each index's term;
+// a record with another term was replaced later, and is skipped. Read fails with ErrGone, a
+// CorruptError or an I/O error.
 func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64) uint64) ([]*raftpb.Entry, error) {
 	if r.seq == 0 || r.next != lo {
 		r.seek(lo)
 	}
-	s := scan{want: lo, last: last, limit: limit, term: term}
+	s := entryScan{next: lo, last: last, limit: limit, term: term}
 	for _, span := range r.log.Spans() {
 		if span.seq < r.seq || s.full {
 			continue
@@ -157,15 +162,15 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 		if span.seq > r.seq {
 			r.seq, r.offset = span.seq, 0
 		}
-		if err := r.segment(&s); err != nil {
+		if err := r.scanSegment(&s); err != nil {
 			r.seq = 0
 			if len(s.entries) == 0 {
 				return nil, err
 			}
-			break // the entries before this error are good; the next Read meets the error again
+			break // return the valid entries; the next Read hits the error again
 		}
 	}
-	r.next = s.want
+	r.next = s.next
 	if len(s.entries) == 0 {
 		r.seq = 0
 		return nil, fmt.Errorf("%w: entry %d (term %d)", ErrGone, lo, term(lo))
@@ -173,7 +178,8 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 	return s.entries, nil
 }
 
-// seek goes to the segment in which the entry may be: the newest one that began before the entry. No earlier segment has a valid entry from lo on.
+// seek moves to the newest segment that began before entry lo. No earlier segment has a valid entry
+// from lo on.
 func (r *EntryReader) seek(lo uint64) {
 	r.seq, r.offset = math.MaxUint64, 0
 	spans := r.log.Spans()
@@ -185,29 +191,29 @@ func (r *EntryReader) seek(lo uint64) {
 	}
 }
 
-var markPastReleased = mark.Staged("an old segment is removed while it is to be read back")
+var markReadRemovedSegment = mark.Staged("a WAL segment is removed before its entries are read")
 
-// segment scans the segment that the reader is in, from where it is.
-func (r *EntryReader) segment(s *scan) error {
-	in, err := openSegment(r.log.disk, r.seq)
+// scanSegment scans the current segment from the current offset.
+func (r *EntryReader) scanSegment(s *entryScan) error {
+	seg, err := openSegment(r.log.disk, r.seq)
 	if errors.Is(err, port.ErrNotExist) {
-		markPastReleased.Hit()
-		return fmt.Errorf("%w: entry %d: %w", ErrGone, s.want, err)
+		markReadRemovedSegment.Hit()
+		return fmt.Errorf("%w: entry %d: %w", ErrGone, s.next, err)
 	}
 	if err != nil {
 		return err
 	}
-	defer in.file.Close() // it was opened for reading, so an error of Close loses nothing
-	in.most = r.log.readBytes
+	defer seg.file.Close() // read-only, so a Close error is harmless
+	seg.readBytes = r.log.readBytes
 	for !s.full {
-		rec, ok, err := in.record(r.offset)
+		rec, ok, err := seg.record(r.offset)
 		if err != nil || !ok {
-			return err // the end of the segment, or damage; after damage the next entry is found nowhere, and Read fails with ErrGone
+			return err // end of segment, or damage, after which Read fails with ErrGone
 		}
-		if !r.follows(&rec) {
-			return &CorruptError{File: in.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
+		if !r.isExpected(&rec) {
+			return &CorruptError{File: seg.name, Offset: r.offset, Reason: "an intact record is out of order, or belongs to another WAL"}
 		}
-		if !s.take(&rec) {
+		if !s.add(&rec) {
 			break
 		}
 		r.offset, r.chain = r.offset+recordBytes(len(rec.payload)), rec.crc
@@ -215,8 +221,9 @@ func (r *EntryReader) segment(s *scan) error {
 	return nil
 }
 
-// follows says whether a record belongs where the reader is. No start has checked history, so the file may even be another log's.
-func (r *EntryReader) follows(rec *record) bool {
+// isExpected reports whether rec belongs at the reader's position. Startup does not check history,
+// so the file may even be from another WAL.
+func (r *EntryReader) isExpected(rec *record) bool {
 	if r.offset > 0 {
 		return rec.kind != kindHeader && rec.chain == r.chain
 	}
@@ -227,9 +234,9 @@ func (r *EntryReader) follows(rec *record) bool {
 	return err == nil && reason == "" && h.seq == r.seq && h.id == r.log.id
 }
 
-// scan is what one Read looks for.
-type scan struct {
-	want, last uint64
+// entryScan is the state of one Read.
+type entryScan struct {
+	next, last uint64
 	limit      int64
 	term       func(uint64) uint64
 	entries    []*raftpb.Entry
@@ -238,18 +245,18 @@ type scan struct {
 }
 
 var (
-	markPastReplaced = mark.Rare("an old segment is read back that has entries which were replaced later")
-	markPastTerms    = mark.New("an old segment is read back across a change of term")
+	markReadReplacedEntry = mark.Rare("a read of old WAL entries skips a replaced entry")
+	markReadAcrossTerms   = mark.New("a read of old WAL entries spans a term change")
 )
 
-// take looks at one record. It returns false when the record is to be read again the next time.
-func (s *scan) take(rec *record) bool {
+// add processes one record. It returns false if the record must be left for the next Read.
+func (s *entryScan) add(rec *record) bool {
 	if rec.kind != kindEntry {
 		return true
 	}
 	index, term := order.Uint64(rec.payload), order.Uint64(rec.payload[8:])
-	if index != s.want || term != s.term(index) {
-		markPastReplaced.HitIf(index == s.want)
+	if index != s.next || term != s.term(index) {
+		markReadReplacedEntry.HitIf(index == s.next)
 		return true
 	}
 	data := rec.payload[entryFixedBytes:]
@@ -262,9 +269,9 @@ func (s *scan) take(rec *record) bool {
 	if len(data) > 0 {
 		e.Data = data
 	}
-	markPastTerms.HitIf(len(s.entries) > 0 && s.entries[len(s.entries)-1].GetTerm() != term)
+	markReadAcrossTerms.HitIf(len(s.entries) > 0 && s.entries[len(s.entries)-1].GetTerm() != term)
 	s.entries, s.bytes = append(s.entries, e), s.bytes+int64(len(data))
-	s.want++
-	s.full = s.want > s.last || s.bytes >= s.limit
+	s.next++
+	s.full = s.next > s.last || s.bytes >= s.limit
 	return true
 }

@@ -13,17 +13,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Found is a WAL that was read; nothing on its disk was changed.
+// Found is a WAL that has been read, but not modified.
 type Found struct {
 	disk    port.Disk
 	id      Identity
 	options Options
 	replay  *replay
-	history []segment // those before the first that replay has read
+	history []segment // segments before the first replayed one
 	temps   []string
 }
 
-// Read reads the WAL on the disk. It fails with a CorruptError, ErrIdentity or ErrFormat, or with an I/O error. Begin or Close must follow.
+// Read reads the WAL on the disk. It fails with a CorruptError, ErrIdentity, ErrFormat or an I/O
+// error. Begin or Close must follow.
 func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	if o.SegmentBytes <= 0 {
 		o.SegmentBytes = DefaultSegmentBytes
@@ -36,24 +37,24 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 		return nil, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, ReachName,
 			o.Reach.Identity.Cluster, o.Reach.Identity.Member, id.Cluster, id.Member)
 	}
-	segments, temps, err := list(d)
+	segments, temps, err := listSegments(d)
 	if err != nil {
 		return nil, err
 	}
-	old, needed := history(d, &id, segments)
-	read := func(covered uint64) (*replay, error) {
+	old, needed := splitHistory(d, &id, segments)
+	read := func(skipThrough uint64) (*replay, error) {
 		p := &replay{
-			disk: d, id: &id, segments: needed, reach: o.Reach, early: min(o.SegmentBytes, earlySegmentBytes),
-			most: o.ReadBytes, scan: o.ScanBytes, fits: o.Fits, covered: covered,
+			disk: d, id: &id, segments: needed, watermark: o.Reach, legacySize: min(o.SegmentBytes, legacySegmentBytes),
+			readBytes: o.ReadBytes, scanBytes: o.ScanBytes, fits: o.Fits, skipThrough: skipThrough,
 		}
 		return p, p.run()
 	}
 	p, err := read(0)
-	if p.unfit != nil {
-		// Entries are kept until a snapshot's mark comes that has them. So find the last mark first.
+	if p.fitsErr != nil {
+		// Entries are kept until a snapshot mark covers them, so find the last mark first.
 		if p, err = read(math.MaxUint64); err == nil {
 			if err = p.file.Close(); err == nil {
-				p, err = read(p.state.mark.Index)
+				p, err = read(p.state.snapshot.Index)
 			}
 		}
 	}
@@ -63,18 +64,18 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	return &Found{disk: d, id: id, options: o, replay: p, history: old, temps: temps}, nil
 }
 
-// Recovered returns what the WAL holds, in the incarnation that Begin would begin.
+// Recovered returns the WAL's contents, with the incarnation that Begin would start.
 func (f *Found) Recovered() *Recovered {
 	p := f.replay
 	incarnation := p.incarnation + 1
-	r := p.recovered(incarnation, p.dirty-p.end)
+	r := p.recovered(incarnation, p.dirtyEnd-p.end)
 	if r.Snapshot != nil {
-		r.History = reachesBack(append(slices.Clone(f.history), p.segments...), r.Snapshot)
+		r.History = historyStart(append(slices.Clone(f.history), p.segments...), r.Snapshot)
 	}
 	return r
 }
 
-// Close gives up a WAL that was not begun.
+// Close releases the WAL without opening it for writing.
 func (f *Found) Close() error {
 	if f.replay.file == nil {
 		return nil
@@ -85,19 +86,19 @@ func (f *Found) Close() error {
 	return nil
 }
 
-// Begin opens the WAL for writing, and makes the first segment if there is none. When it returns, what Recovered tells is durable, and so is the
-// new incarnation. Found must not be used after that.
+// Begin opens the WAL for writing, and creates the first segment if needed. On return, the
+// recovered state and the new incarnation are durable. Found must not be used afterwards.
 func (f *Found) Begin() (*Log, error) {
 	p := f.replay
-	l := &Log{disk: f.disk, id: f.id, leastSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
-		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, synced: p.synced,
+	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
+		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, syncedCRC: p.syncedCRC,
 		readBytes: f.options.ReadBytes}
 	l.segmentBytes.Store(f.options.SegmentBytes)
 	for _, s := range l.segments {
-		l.size = s.size // of the last
-		l.total.Add(s.size)
+		l.size = s.size // ends up as the last segment's size
+		l.diskBytes.Add(s.size)
 	}
-	l.files.Store(int64(len(l.segments)))
+	l.segmentCount.Store(int64(len(l.segments)))
 	l.publishSpans()
 
 	err := l.repair(p, f.temps)
@@ -106,18 +107,18 @@ func (f *Found) Begin() (*Log, error) {
 		err = l.Rename()
 	}
 	if err == nil {
-		err = l.begin()
+		err = l.startIncarnation()
 	}
 	if err != nil {
 		if l.file != nil {
-			_ = l.file.Close() // the first error is the one that matters
+			_ = l.file.Close() // keep the first error
 		}
 		return nil, err
 	}
 	return l, nil
 }
 
-// Open is Read and Begin: it opens the WAL on the disk, or makes one if it holds none, and returns what it held.
+// Open combines Read and Begin. It opens or creates the WAL, and returns its contents.
 func Open(d port.Disk, id Identity, o Options) (*Log, *Recovered, error) {
 	f, err := Read(d, id, o)
 	if err != nil {
@@ -131,11 +132,12 @@ func Open(d port.Disk, id Identity, o Options) (*Log, *Recovered, error) {
 }
 
 var (
-	markTempLeft = mark.Rare("a start finds a segment that was being made when the member crashed")
-	markTornTail = mark.New("a start cuts what a crash has left of an unfinished write")
+	markTempLeft = mark.Rare("startup finds a temporary WAL segment left by a crash")
+	markTornTail = mark.New("startup discards a torn WAL write")
 )
 
-// repair cuts a torn tail, and makes durable what was read: when the process was killed, some of it may have been in the system's memory only.
+// repair zeroes a torn tail, and syncs the replayed data. If the process was killed, some of that
+// data may be in the page cache only.
 func (l *Log) repair(p *replay, temps []string) error {
 	for _, name := range temps {
 		markTempLeft.Hit()
@@ -146,15 +148,15 @@ func (l *Log) repair(p *replay, temps []string) error {
 	if len(l.segments) == 0 {
 		return nil
 	}
-	markTornTail.HitIf(p.dirty > p.end)
-	zeroes := make([]byte, min(cmp.Or(p.scan, scanBytes), p.dirty-p.end))
-	for at := p.end; at < p.dirty; at += int64(len(zeroes)) {
-		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirty-at)], at); err != nil {
+	markTornTail.HitIf(p.dirtyEnd > p.end)
+	zeroes := make([]byte, min(cmp.Or(p.scanBytes, scanBytesDefault), p.dirtyEnd-p.end))
+	for at := p.end; at < p.dirtyEnd; at += int64(len(zeroes)) {
+		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirtyEnd-at)], at); err != nil {
 			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
 		}
 	}
-	// The sync comes before anything new is written. Else new records could stand among remnants of the tail after a loss of power, and that
-	// looks like corruption.
+	// Sync before writing anything new. Otherwise a power loss could leave new records among
+	// remnants of the tail, which looks like corruption.
 	if err := l.file.Sync(); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", l.name(), err)
 	}
@@ -164,30 +166,31 @@ func (l *Log) repair(p *replay, temps []string) error {
 	return nil
 }
 
-var markStartRotates = mark.Rare("a start finds the newest segment full")
+var markStartRotates = mark.Rare("startup finds the last WAL segment full")
 
-// begin makes the next incarnation durable, in a new segment if there is none yet or no room in the last.
-func (l *Log) begin() error {
-	need := recordBytes(startBytes)
-	if len(l.segments) == 0 || l.offset+need > l.size {
+// startIncarnation makes the next incarnation durable, in a new segment if the last is full or
+// there is none.
+func (l *Log) startIncarnation() error {
+	size := recordBytes(startBytes)
+	if len(l.segments) == 0 || l.offset+size > l.size {
 		markStartRotates.HitIf(len(l.segments) > 0)
 		return l.rotate(0, l.incarnation+1)
 	}
 	l.incarnation++
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.start(l.incarnation)
-	return l.append()
+	return l.writeAndSync()
 }
 
-func (p *replay) recovered(incarnation uint64, cut int64) *Recovered {
-	r := &Recovered{Entries: p.entries, Incarnation: incarnation, CutBytes: cut}
+func (p *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
+	r := &Recovered{Entries: p.entries, Incarnation: incarnation, CutBytes: tornBytes}
 	s := &p.state
-	if s.hasHard {
+	if s.hasHardState {
 		term, vote, commit := s.term, s.vote, s.commit
 		r.HardState = &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
 	}
-	if s.hasMark {
-		r.Snapshot = &SnapshotMark{Index: s.mark.Index, Term: s.mark.Term, ConfState: append([]byte(nil), s.mark.ConfState...)}
+	if s.hasSnapshot {
+		r.Snapshot = &SnapshotMark{Index: s.snapshot.Index, Term: s.snapshot.Term, ConfState: append([]byte(nil), s.snapshot.ConfState...)}
 	}
 	r.Empty = r.HardState == nil && r.Snapshot == nil && s.last == 0
 	r.None = len(p.segments) == 0

@@ -8,7 +8,7 @@ import (
 )
 
 // Before format.FileNames, segments were called *.log, and log cleanup jobs destroyed them. Readers
-// accept both names in any mix, so a crash may interrupt the renaming anywhere. Older builds don't
+// accept any mix of both names, so a crash may interrupt the renaming anywhere. Older builds don't
 // see the new names: the caller must first make them refuse the directory
 // (datadir.Dir.RaiseFormat).
 
@@ -25,7 +25,7 @@ func (l *Log) Rename() error {
 
 // Rename is Log.Rename for a WAL that is not open.
 func Rename(d port.Disk) error {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil {
 		return err
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Salvaged says what could be read of a log.
+// Salvaged describes the readable part of a WAL.
 type Salvaged struct {
 	Identity                  Identity
 	Incarnation, Term, Commit uint64
-	// Damage is why the reading ended. Nil: at the end of the log.
+	// Damage is the error that stopped the reading, or nil at the end of the WAL.
 	Damage error
 }
 
-var markSalvagedTail = mark.Rare("what is intact of a damaged log ends with entries that were not known to be committed there")
+var markSalvagedTail = mark.Rare("a salvaged WAL ends with entries not known to be committed")
 
-// Salvage is Replay for a log that a start refuses: it ends at the first damage, and what is intact
-// before it counts. So it also tells the last entries of which the log does not say there that they
-// are committed. A place that the disk can't read is damage, too. An error of visit ends it, and is
-// returned. It fails with ErrGone if the log begins later.
+// Salvage is like Replay, for a WAL that startup rejects. It visits the valid entries before the
+// first damage, including those not yet shown as committed there. A read error counts as damage
+// too. Salvage stops at an error from visit, and returns it. It fails with ErrGone if the WAL
+// starts later.
 func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salvaged, err error) {
 	return SalvageAfter(d, after, LogEnd{}, visit)
 }
@@ -31,14 +31,14 @@ func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salv
 func SalvageAfter(
 	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
 ) (s Salvaged, err error) {
-	segments, _, err := list(d)
+	segments, _, err := listSegments(d)
 	if err != nil && len(segments) == 0 {
 		return Salvaged{Damage: err}, nil
 	}
-	s.Damage = err // a segment is missing behind these
+	s.Damage = err // a segment after these is missing
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
-		h, _, ok := peek(d, nil, segments[i].seq)
+		h, _, ok := peekHeader(d, nil, segments[i].seq)
 		if !ok {
 			s.Damage = &CorruptError{File: segments[i].name(), Reason: "no intact segment header"}
 			segments = segments[:i]
@@ -54,23 +54,23 @@ func SalvageAfter(
 	case first < 0:
 		return s, fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
-	var refused error
-	p := &replay{disk: d, segments: segments[first:], most: pastBytes, salvages: true, told: func(e *raftpb.Entry) error {
+	var visitErr error
+	p := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, salvage: true, emit: func(e *raftpb.Entry) error {
 		if e.GetIndex() > after {
-			refused = visit(e)
+			visitErr = visit(e)
 		}
-		return refused
+		return visitErr
 	}}
 	if err = p.run(); err == nil {
-		_ = p.file.Close() // it was only read
+		_ = p.file.Close() // read-only
 	}
-	if refused != nil {
-		return s, refused
+	if visitErr != nil {
+		return s, visitErr
 	}
 	s.Identity, s.Incarnation, s.Term, s.Commit = p.header.id, p.incarnation, p.state.term, p.state.commit
 	if err != nil {
 		s.Damage = err
 		markSalvagedTail.HitIf(len(p.entries) > 0)
 	}
-	return s, p.tellTail(committed)
+	return s, p.emitUncommitted(committed)
 }

@@ -6,84 +6,86 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// kind is what a cohort's watchers have in common besides their range.
-type kind uint8
+// eventOptions are the filters and the prev_kv flag, which a cohort's watchers share.
+type eventOptions uint8
 
 const (
-	withoutPuts kind = 1 << iota
-	withoutDeletes
+	noPut eventOptions = 1 << iota
+	noDelete
 	withPrevKV
 
-	kinds = 1 << iota
+	numEventOptions = 1 << iota
 )
 
-func (k kind) has(flag kind) bool { return k&flag != 0 }
+func (k eventOptions) has(flag eventOptions) bool { return k&flag != 0 }
 
-// topic is one range that watchers of a stream have in common.
+// topic groups the watchers of one stream that watch the same range.
 type topic struct {
 	span     span
 	interest *Interest
-	live     [kinds]*cohort // those at the head, by kind
-	behind   []*cohort      // those that catch up
-	slot     int            // in Stream.topics
-	gone     bool           // its last watcher left
-	seenTo   int64          // of the interest, as of the beginning of a step with progress to tell
+	live     [numEventOptions]*cohort // synced cohorts, by options
+	behind   []*cohort                // unsynced cohorts
+	slot     int                      // index in Stream.topics
+	removed  bool                     // it has no watchers left
+	// interest.markedRev at the start of a step with pending progress
+	markedRev int64
 
 	nextReady *topic // in Stream.ready
 }
 
-// cohort is the watchers of one topic and kind that share a cursor.
+// cohort is a group of watchers with the same topic, options and cursor.
 //
-// A live cohort rests until its topic is marked. Without a mark nothing has happened that concerns it. So its cursor may be far behind, and
-// yet a compaction takes nothing from it. A cohort that catches up reads everything from its cursor to the head of a view, and then
-// its watchers join the live cohort.
+// A live (synced) cohort is idle until its topic is marked. Without a mark there is no matching
+// event, so a compaction cannot cancel the cohort, however old its cursor is. A cohort that is
+// behind reads from its cursor to the head of a view. Its watchers then join the live cohort.
 type cohort struct {
-	topic *topic
-	kind  kind
-	live  bool
-	// next is the first revision that the cohort has yet to look at. While a live cohort rests, that revision may be a later one.
+	topic   *topic
+	options eventOptions
+	live    bool
+	// next is the first revision to scan. It is only a lower bound while a live cohort is idle.
 	next int64
-	// until is the last revision that a queued live cohort has to look at for now.
-	until    int64
-	queued   bool
-	walk     int // for so many more events the log is walked, before the range's keys are searched again; see noteWalk
-	watchers []*watcher
-	// latest is the highest next of any watcher that has joined. Events from there on are for all of them.
-	latest int64
-	// awaited is the last value that the cohort was set aside for; see setAside.
-	awaited     *statemachine.ValueError
-	nextSettled *cohort // in Stream.settled
+	// until is the last revision that a queued live cohort must scan.
+	until       int64
+	queued      bool
+	seekBackoff int // events to scan in the log before the next seek; see updateSeekBackoff
+	watchers    []*watcher
+	// maxWatcherNext is the highest next of any watcher that has joined. Events from that revision
+	// on go to all watchers.
+	maxWatcherNext int64
+	// awaitedValue is the last damaged value that the cohort waited for; see awaitRepair.
+	awaitedValue  *statemachine.ValueError
+	nextResumable *cohort // in Stream.resumable
 }
 
-// watcher is one watch of the client's.
+// watcher is one watch of a client.
 type watcher struct {
-	id       int64
-	next     int64 // the first revision that it may be told of; while its cohort is live, the cohort's next counts if it is higher
-	cohort   *cohort
-	slot     int // in cohort.watchers
-	fragment bool
-	notify   bool // wants periodic progress notifications
-	told     bool // was sent events since the last notification was due
-	due      bool // a notification is due
+	id             int64
+	next           int64 // first revision to send; a live cohort's next applies if it is higher
+	cohort         *cohort
+	slot           int // index in cohort.watchers
+	fragment       bool
+	progressNotify bool // requested periodic progress notifications
+	sentEvents     bool // was sent events since the last progress interval
+	progressDue    bool
 }
 
-func (c *cohort) wants(e statemachine.Event) bool {
+func (c *cohort) matches(e statemachine.Event) bool {
 	if !c.topic.span.contains(e.Key()) {
 		return false
 	}
-	deletes, puts := !c.kind.has(withoutDeletes), !c.kind.has(withoutPuts)
+	deletes, puts := !c.options.has(noDelete), !c.options.has(noPut)
 	if deletes != puts && e.Deleted() {
 		return deletes
 	}
 	return puts
 }
 
-// moveTo moves the cursor of a running cohort forward.
+// moveTo advances the cursor of a running cohort.
 //
-// Invariant: it does not pass until. A mark for later revisions would count as done.
+// Invariant: the cursor does not pass until+1. Otherwise a mark for later revisions would be lost.
 func (c *cohort) moveTo(next int64) {
 	if next > max(c.next, c.until+1) {
-		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, and has looked up to %d",
+		panic(fmt.Sprintf("watch: the cursor of %q moves from revision %d to %d, but it has scanned only up to %d",
 			c.topic.span.start, c.next, next, c.until))
 	}
 	c.next = max(c.next, next)
@@ -92,7 +94,7 @@ func (c *cohort) moveTo(next int64) {
 func (c *cohort) add(w *watcher) {
 	w.cohort, w.slot = c, len(c.watchers)
 	c.watchers = append(c.watchers, w)
-	c.latest = max(c.latest, w.next)
+	c.maxWatcherNext = max(c.maxWatcherNext, w.next)
 }
 
 func (c *cohort) remove(w *watcher) {
@@ -104,8 +106,7 @@ func (c *cohort) remove(w *watcher) {
 	w.cohort = nil
 }
 
-// cohorts calls f with each cohort of the topic.
-func (t *topic) cohorts(f func(*cohort)) {
+func (t *topic) forEachCohort(f func(*cohort)) {
 	for _, c := range t.live {
 		if c != nil {
 			f(c)
@@ -117,10 +118,10 @@ func (t *topic) cohorts(f func(*cohort)) {
 }
 
 func (t *topic) empty() bool {
-	return len(t.behind) == 0 && t.live == [kinds]*cohort{}
+	return len(t.behind) == 0 && t.live == [numEventOptions]*cohort{}
 }
 
-// queue is cohorts that wait for their turn, first come, first served.
+// queue is a FIFO queue of cohorts with pending work.
 type queue struct {
 	waiting []*cohort
 	head    int
@@ -136,7 +137,7 @@ func (q *queue) push(c *cohort) {
 	q.waiting = append(q.waiting, c)
 }
 
-// pop skips cohorts whose watchers have all left.
+// pop returns the first cohort that still has watchers, or nil.
 func (q *queue) pop() *cohort {
 	for q.head < len(q.waiting) {
 		c := q.waiting[q.head]

@@ -14,50 +14,51 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// One revision may be larger than the memory: a delete of many keys, told with their old values. So
-// a step only measures a revision that is larger than a pack. Its events are read as they are sent.
+// A single revision may exceed memory, such as a delete of many keys with prev_kv. So a step only
+// measures a revision that is larger than a batch. Its events are read as they are sent.
 
-// Large is the events of such a revision that concern a cohort. It is valid until the next step.
+// Large stands for a cohort's events in a revision that exceeds a batch. It is valid until the next
+// step.
 type Large struct {
 	stream   *Stream
 	cohort   *cohort
 	revision int64
-	// hasPrev: the events are told with their previous values, as no compaction has taken these.
+	// hasPrev is set if the events include previous values, which are not compacted yet.
 	hasPrev       bool
 	events, bytes int
-	largest       int // of the events
+	maxEventBytes int
 }
 
-// pieceBytes is about how much of a message is in memory at a time.
+// pieceBytes is the approximate size of the part of a message that is in memory.
 const pieceBytes = 128 << 10
 
 var (
-	markLarge        = mark.New("a revision is so large that it is read as it is sent")
-	markLargeRefused = mark.Rare("a watch ends, as a revision is too large for one response")
-	markLargeCut     = mark.Staged("a large revision is compacted while it is being sent")
+	markLarge          = mark.New("a large revision is streamed to a watcher")
+	markLargeRejected  = mark.Rare("a watch is cancelled because a revision exceeds one response")
+	markLargeCompacted = mark.Staged("a large revision is compacted while it is being sent")
 )
 
-// measure finds the size of a revision. It also reads each value once, and keeps none: a message
-// that has begun can neither wait for a damaged value, nor be taken back. Its error is that of the
-// first value which can't be read. It goes on after that, so that the member hears of all.
-func (s *Stream) measure(c *cohort, v *statemachine.View, revision int64) (*Large, error) {
-	prevKV := c.kind.has(withPrevKV)
+// measureLarge computes the size of a revision. It also reads each value once without keeping it,
+// because a partly sent message can neither wait for a repair nor be withdrawn. It returns the
+// first read error, but continues, so that every damaged value is reported to the member.
+func (s *Stream) measureLarge(c *cohort, v *statemachine.View, revision int64) (*Large, error) {
+	prevKV := c.options.has(withPrevKV)
 	l := &Large{stream: s, cohort: c, revision: revision, hasPrev: prevKV && revision > v.CompactRevision()}
 	events, err := v.Events(revision)
 	for e, ok := events.Next(); ok && e.Revision().Main == revision; e, ok = events.Next() {
-		if c.wants(e) {
+		if c.matches(e) {
 			l.events++
 			size := sizeEventField(e, prevKV)
 			l.bytes += size
-			l.largest = max(l.largest, size)
+			l.maxEventBytes = max(l.maxEventBytes, size)
 			err = cmp.Or(err, e.Load(prevKV))
 		}
 	}
 	return l, err
 }
 
-// putLarge makes the responses of a large revision, and keeps its view pinned for them.
-func (s *Stream) putLarge(l *Large, v *statemachine.View, out []Response) []Response {
+// appendLarge appends the responses for a large revision, and pins v for them.
+func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []Response {
 	markLarge.Hit()
 	if s.pinned.Load() == nil && v.Acquire() {
 		s.pinned.Store(v)
@@ -66,39 +67,39 @@ func (s *Stream) putLarge(l *Large, v *statemachine.View, out []Response) []Resp
 		if w.next > l.revision {
 			continue
 		}
-		r := Response{WatchID: w.id, Revision: l.revision, Large: l, EventCount: l.events, Fragment: s.fragments(w, l.bytes)}
-		if reason := s.refuse(&r); reason != "" {
-			markLargeRefused.Hit()
+		r := Response{WatchID: w.id, Revision: l.revision, Large: l, EventCount: l.events, Fragment: s.shouldFragment(w, l.bytes)}
+		if reason := s.rejectReason(&r); reason != "" {
+			markLargeRejected.Hit()
 			r = Response{WatchID: w.id, Revision: v.Revision(), Canceled: true, CancelReason: reason}
-			s.remove(w)
+			s.removeWatcher(w)
 		}
-		w.told, w.due = true, false
+		w.sentEvents, w.progressDue = true, false
 		out = append(out, r)
 	}
-	s.progress.told = max(s.progress.told, l.revision)
+	s.progress.sentRev = max(s.progress.sentRev, l.revision)
 	return out
 }
 
-// refuse says why a large response can't be sent; empty: it can.
-func (s *Stream) refuse(r *Response) string {
-	l, why := r.Large, ""
+// rejectReason returns the reason why a large response cannot be sent, or "".
+func (s *Stream) rejectReason(r *Response) string {
+	l, reason := r.Large, ""
 	switch {
 	case r.Fragment:
 		return ""
 	case l.bytes > math.MaxInt32-responseOverheadBytes:
-		why = "that exceeds the maximum message size"
+		reason = "that exceeds the maximum message size"
 	case s.options.Whole != nil && !s.options.Whole(l.bytes):
-		why = "this member has no memory for such a message"
+		reason = "this member has no memory for such a message"
 	default:
 		return ""
 	}
 	return fmt.Sprintf("detcd: the events of revision %d take %d bytes, and %s; watch from that revision with fragment=true, or without prev_kv",
-		l.revision, l.bytes, why)
+		l.revision, l.bytes, reason)
 }
 
-// Unpin releases the view that the last step has kept for its large responses. Call it when these
-// are sent, or when the client takes too long. What is left of them is then read from the newest
-// view, and fails if a compaction comes first. Any goroutine may call it.
+// Unpin releases the view that the last step pinned for its large responses. Call it when they are
+// sent, or when the client takes too long. The remainder is then read from the newest view, and
+// fails if a compaction comes first. Any goroutine may call it.
 func (s *Stream) Unpin() {
 	if v := s.pinned.Swap(nil); v != nil {
 		v.Release()
@@ -106,8 +107,8 @@ func (s *Stream) Unpin() {
 }
 
 // Pieces returns the size of the encoded events, and a function that returns their next piece. A
-// piece is valid until the next call. The function may wait for the disk. After an error the
-// client's stream must be ended with it: the client then watches again from where it was.
+// piece is valid until the next call. The function may block on the disk. If it fails, the caller
+// must end the client's stream with the error; the client then resumes its watches.
 func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	r := &largeReader{Large: l}
 	var piece []byte
@@ -117,23 +118,23 @@ func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	}
 }
 
-// Parts returns what makes the messages of a large response, each with its Events: all fragments,
-// or all of it in one. The last one is no Fragment. It may wait for the disk. Its errors are those
-// of Large.Pieces.
+// Parts returns a function that builds the next message of a large response, with its Events: a
+// fragment, or the whole response. Fragment is false in the last message. The function may block on
+// the disk, and fails like that of Large.Pieces.
 func (r *Response) Parts() (next func() (*Response, error)) {
-	most, from := r.Large.bytes, largeReader{Large: r.Large}
+	maxBytes, reader := r.Large.bytes, largeReader{Large: r.Large}
 	if r.Fragment {
-		most = max(0, r.Large.stream.options.FragmentBytes-responseOverheadBytes)
+		maxBytes = max(0, r.Large.stream.options.FragmentBytes-responseOverheadBytes)
 	}
 	return func() (_ *Response, err error) {
 		part := &Response{WatchID: r.WatchID, Revision: r.Revision}
-		part.Events, part.EventCount, err = from.append(make([]byte, 0, most), most)
-		part.Fragment = from.read < from.events
+		part.Events, part.EventCount, err = reader.append(make([]byte, 0, maxBytes), maxBytes)
+		part.Fragment = reader.read < reader.events
 		return part, err
 	}
 }
 
-// Messages returns a response as the messages that are sent for it: itself, or its Parts.
+// Messages returns the messages to send for r: r itself, or its Parts.
 func (r *Response) Messages() iter.Seq2[Response, error] {
 	return func(yield func(Response, error) bool) {
 		if r.Large == nil {
@@ -141,22 +142,24 @@ func (r *Response) Messages() iter.Seq2[Response, error] {
 			return
 		}
 		for next := r.Parts(); ; {
-			if part, err := next(); !yield(*part, err) || err != nil || !part.Fragment {
+			part, err := next()
+			wantsMore := yield(*part, err)
+			if !wantsMore || err != nil || !part.Fragment {
 				return
 			}
 		}
 	}
 }
 
-// largeReader is a place within a large revision. It holds no view.
+// largeReader is a position in a large revision. It holds no view.
 type largeReader struct {
 	*Large
-	looked int64 // events of the revision that were looked at
-	read   int   // those of them that concern the cohort
+	scanned int64 // events of the revision scanned so far
+	read    int   // matching events among them
 }
 
-// append appends the next events, as many as fit into most bytes, and at least one.
-func (r *largeReader) append(to []byte, most int) (_ []byte, n int, err error) {
+// append appends as many of the next events as fit into maxBytes, and at least one.
+func (r *largeReader) append(dst []byte, maxBytes int) (_ []byte, n int, err error) {
 	v := r.stream.pinned.Load()
 	if v == nil || !v.Acquire() {
 		v = r.stream.port.AcquireView()
@@ -164,29 +167,29 @@ func (r *largeReader) append(to []byte, most int) (_ []byte, n int, err error) {
 	defer v.Release()
 	events, err := v.Events(r.revision)
 	if err != nil || r.hasPrev && v.CompactRevision() == r.revision {
-		markLargeCut.Hit()
-		return nil, 0, r.cut("it was compacted before the client finished reading it")
+		markLargeCompacted.Hit()
+		return nil, 0, r.abortError("it was compacted before the client finished reading it")
 	}
-	events.Skip(r.looked)
-	for prevKV := r.cohort.kind.has(withPrevKV); r.read < r.events; r.looked++ {
+	events.Skip(r.scanned)
+	for prevKV := r.cohort.options.has(withPrevKV); r.read < r.events; r.scanned++ {
 		e, _ := events.Next()
-		if !r.cohort.wants(e) {
+		if !r.cohort.matches(e) {
 			continue
 		}
-		if n > 0 && len(to)+sizeEventField(e, prevKV) > most {
+		if n > 0 && len(dst)+sizeEventField(e, prevKV) > maxBytes {
 			break
 		}
 		if err := e.Load(prevKV); err != nil {
-			return nil, 0, r.cut(err.Error())
+			return nil, 0, r.abortError(err.Error())
 		}
-		to = appendEventField(to, e, prevKV)
+		dst = appendEventField(dst, e, prevKV)
 		n, r.read = n+1, r.read+1
 	}
-	return to, n, nil
+	return dst, n, nil
 }
 
-// cut is the error of a revision that can't be sent to its end. Clients watch again after this code.
-func (l *Large) cut(why string) error {
+// abortError returns the error for a partly sent revision. Clients retry after its status code.
+func (l *Large) abortError(reason string) error {
 	return status.Errorf(codes.Unavailable, "detcd: cannot finish sending revision %d: %s; "+
-		"restart the watch", l.revision, why)
+		"restart the watch", l.revision, reason)
 }

@@ -2,46 +2,47 @@ package watch
 
 import "github.com/cespare/xxhash/v2"
 
-// tree finds the ranges that contain a key. It is a search tree, ordered by start and then by end. Each node knows how far the ranges of its
-// subtree reach. The tree is a treap: its priorities are hashes of the ranges, so its shape depends on nothing but the ranges in it.
+// tree is an interval tree that finds the ranges containing a key. It is a treap, ordered by start
+// and then by end. Its priorities are hashes of the ranges, so its shape depends only on its
+// contents.
 type tree struct {
 	root *node
 	len  int
 }
 
 type node struct {
-	audience    *audience
+	set         *interestSet
 	priority    uint64
-	reach       span // of the subtree, the span that ends last
+	maxEnd      span // the span in this subtree that ends last
 	left, right *node
 }
 
-// appendContaining appends the audiences of all ranges that contain the key, in the order of ranges.
-func (t *tree) appendContaining(to []*audience, key []byte) []*audience {
-	return t.root.appendContaining(to, key)
+// appendContaining appends the sets of all ranges that contain key, in range order.
+func (t *tree) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+	return t.root.appendContaining(dst, key)
 }
 
-func (n *node) appendContaining(to []*audience, key []byte) []*audience {
-	for n != nil && (n.reach.open || string(key) < n.reach.end) {
-		to = n.left.appendContaining(to, key)
-		if string(key) < n.audience.span.start {
-			return to // what is to the right starts later still
+func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+	for n != nil && (n.maxEnd.open || string(key) < n.maxEnd.end) {
+		dst = n.left.appendContaining(dst, key)
+		if string(key) < n.set.span.start {
+			return dst // the right subtree starts even later
 		}
-		if n.audience.span.contains(key) {
-			to = append(to, n.audience)
+		if n.set.span.contains(key) {
+			dst = append(dst, n.set)
 		}
 		n = n.right
 	}
-	return to
+	return dst
 }
 
-// get returns the audience of a range, a new one if there is none yet.
-func (t *tree) get(s span) *audience {
+// get returns the set of a range, and creates it if needed.
+func (t *tree) get(s span) *interestSet {
 	n := t.root
 	for n != nil {
-		c := compareSpans(s, n.audience.span)
+		c := compareSpans(s, n.set.span)
 		if c == 0 {
-			return n.audience
+			return n.set
 		}
 		if c < 0 {
 			n = n.left
@@ -49,8 +50,8 @@ func (t *tree) get(s span) *audience {
 			n = n.right
 		}
 	}
-	a := newAudience(s)
-	t.root = t.root.insert(&node{audience: a, priority: priorityOf(s), reach: s})
+	a := newInterestSet(s)
+	t.root = t.root.insert(&node{set: a, priority: priorityOf(s), maxEnd: s})
 	t.len++
 	return a
 }
@@ -69,11 +70,11 @@ func (n *node) insert(added *node) *node {
 		return added
 	}
 	if added.priority > n.priority {
-		added.left, added.right = n.split(added.audience.span)
+		added.left, added.right = n.split(added.set.span)
 		added.update()
 		return added
 	}
-	if compareSpans(added.audience.span, n.audience.span) < 0 {
+	if compareSpans(added.set.span, n.set.span) < 0 {
 		n.left = n.left.insert(added)
 	} else {
 		n.right = n.right.insert(added)
@@ -82,12 +83,12 @@ func (n *node) insert(added *node) *node {
 	return n
 }
 
-// split parts a subtree into what lies before s and what lies after it; s itself is not in it.
+// split divides a subtree into the ranges before and after s, which must not be in it.
 func (n *node) split(s span) (before, after *node) {
 	if n == nil {
 		return nil, nil
 	}
-	if compareSpans(n.audience.span, s) < 0 {
+	if compareSpans(n.set.span, s) < 0 {
 		n.right, after = n.right.split(s)
 		before = n
 	} else {
@@ -98,14 +99,14 @@ func (n *node) split(s span) (before, after *node) {
 	return before, after
 }
 
-// remove takes a range out, which must be there.
+// remove deletes a range, which must exist.
 func (t *tree) remove(s span) {
 	t.root = t.root.remove(s)
 	t.len--
 }
 
 func (n *node) remove(s span) *node {
-	switch c := compareSpans(s, n.audience.span); {
+	switch c := compareSpans(s, n.set.span); {
 	case c < 0:
 		n.left = n.left.remove(s)
 	case c > 0:
@@ -117,7 +118,7 @@ func (n *node) remove(s span) *node {
 	return n
 }
 
-// join makes one subtree of two, all of the first before all of the second.
+// join merges two subtrees. All ranges in a must precede those in b.
 func join(a, b *node) *node {
 	switch {
 	case a == nil:
@@ -135,10 +136,10 @@ func join(a, b *node) *node {
 }
 
 func (n *node) update() {
-	n.reach = n.audience.span
+	n.maxEnd = n.set.span
 	for _, child := range [...]*node{n.left, n.right} {
-		if child != nil && compareEnds(child.reach, n.reach) > 0 {
-			n.reach = child.reach
+		if child != nil && compareEnds(child.maxEnd, n.maxEnd) > 0 {
+			n.maxEnd = child.maxEnd
 		}
 	}
 }

@@ -1,0 +1,106 @@
+package transfer
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// Each chunk of a compressed stream is an independent zstd frame. It decompresses to at most
+// maxContentBytes, which bounds a follower's memory for any sender.
+//
+// A frame per chunk makes a stream of Kubernetes objects 1% larger than a single frame.
+
+const (
+	// maxContentBytes is part of the format: a later build may send less, never more.
+	maxContentBytes = 2 << 20
+	// windowBytes is the zstd window. A larger one costs memory, and saves nothing for objects of a
+	// few KB.
+	windowBytes = 128 << 10
+	// compressStepBytes is the most input that is compressed between checks of the chunk's size.
+	compressStepBytes = 32 << 10
+	// frameOverhead exceeds the bytes that a frame or block adds to incompressible content.
+	frameOverhead = 32
+)
+
+// compressor compresses a state.
+//
+// Its output must be identical on every platform: simulator runs are compared across platforms, and
+// depend on message sizes. TestPacker_SameOnEveryPlatform checks that.
+type compressor struct {
+	chunkBytes int
+	encoder    *zstd.Encoder
+	raw        []byte       // input buffer
+	compressed bytes.Buffer // the chunk so far
+}
+
+func newCompressor(chunkBytes int) *compressor {
+	encoder, err := zstd.NewWriter(nil,
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes),
+		zstd.WithLowerEncoderMem(true),
+		zstd.WithEncoderConcurrency(1), // no goroutines
+		zstd.WithZeroFrames(true))      // empty content also yields a frame
+	if err != nil {
+		// they are constants
+		panic(fmt.Sprintf("transfer: invalid encoder options: %v", err))
+	}
+	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes))
+	return &compressor{chunkBytes: chunkBytes, raw: raw, encoder: encoder}
+}
+
+// next returns a chunk's data and its uncompressed size. The data is at most chunkBytes long,
+// unless chunkBytes is tiny.
+func (p *compressor) next(state io.Reader) (data []byte, n int, err error) {
+	p.compressed.Reset()
+	p.encoder.Reset(&p.compressed)
+	for more := true; more && err == nil; more = p.hasSpace(n) {
+		var k int
+		k, err = fill(state, p.raw)
+		n += k
+		_, _ = p.encoder.Write(p.raw[:k]) // writes to a bytes.Buffer cannot fail
+		_ = p.encoder.Flush()
+	}
+	_ = p.encoder.Close()
+	return bytes.Clone(p.compressed.Bytes()), n, err
+}
+
+// hasSpace reports whether a chunk with n bytes of content can take another step, even an
+// incompressible one.
+func (p *compressor) hasSpace(n int) bool {
+	return p.compressed.Len()+len(p.raw)+frameOverhead <= p.chunkBytes && n+len(p.raw) <= maxContentBytes
+}
+
+type decompressor struct {
+	decoder *zstd.Decoder
+	content []byte
+}
+
+func newDecompressor() *decompressor {
+	decoder, err := zstd.NewReader(nil,
+		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+		zstd.WithDecoderMaxMemory(maxContentBytes), zstd.WithDecoderMaxWindow(maxContentBytes))
+	if err != nil {
+		// they are constants
+		panic(fmt.Sprintf("transfer: invalid decoder options: %v", err))
+	}
+	return &decompressor{decoder: decoder}
+}
+
+// errDamaged means that a chunk cannot be decompressed.
+var errDamaged = errors.New("a chunk of the snapshot is damaged")
+
+// decompress returns a chunk's content, which is valid until the next call.
+func (u *decompressor) decompress(data []byte) ([]byte, error) {
+	if len(data) == 0 {
+		return nil, errDamaged // the decoder would accept empty input
+	}
+	content, err := u.decoder.DecodeAll(data, u.content[:0])
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	u.content = content
+	return content, nil
+}

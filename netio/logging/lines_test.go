@@ -81,8 +81,8 @@ var composed = map[string]string{
 	"server.go: w": "the path of the data directory", "server.go: how": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
-	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
-	"receiver.go: why":    "fixed texts", "verify.go: reach": "it is no line of a log",
+	"raftlogger.go: line":  "raft's words: ids of members, terms and indexes",
+	"receiver.go: why":     "fixed texts",
 	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",
 

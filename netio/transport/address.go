@@ -17,7 +17,7 @@ type address struct {
 	network string // tcp or unix
 	address string // host:port, or a path
 	host    string // the name that the certificate must have
-	secure  bool
+	useTLS  bool
 }
 
 // parseURL reads a peer URL: http, https, unix or unixs. As with etcd, the file name of a socket is all that follows unix://, host part and path.
@@ -31,9 +31,9 @@ func parseURL(raw string) (address, error) {
 		if u.Port() == "" {
 			return address{}, fmt.Errorf("peer URL %q has no port", raw)
 		}
-		return address{network: "tcp", address: u.Host, host: u.Hostname(), secure: u.Scheme == "https"}, nil
+		return address{network: "tcp", address: u.Host, host: u.Hostname(), useTLS: u.Scheme == "https"}, nil
 	case "unix", "unixs":
-		return address{network: "unix", address: u.Host + u.Path, host: u.Hostname(), secure: u.Scheme == "unixs"}, nil
+		return address{network: "unix", address: u.Host + u.Path, host: u.Hostname(), useTLS: u.Scheme == "unixs"}, nil
 	}
 	return address{}, fmt.Errorf("peer URL %q: scheme must be http, https, unix or unixs", raw)
 }
@@ -51,7 +51,7 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 	if err != nil {
 		return nil, err
 	}
-	if a.secure && credentials == nil {
+	if a.useTLS && credentials == nil {
 		return nil, fmt.Errorf("dial %s: %w", raw, errNoTLS)
 	}
 	var d net.Dialer
@@ -63,15 +63,15 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 		return nil, err
 	}
 	tune(conn)
-	if !a.secure {
+	if !a.useTLS {
 		return conn, nil
 	}
-	secure, err := credentials.Client(ctx, &corkedConn{Conn: conn}, a.host)
+	tlsConn, err := credentials.Client(ctx, &corkedConn{Conn: conn}, a.host)
 	if err != nil {
 		_ = conn.Close()
-		return nil, &stoodError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
+		return nil, &postConnectError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
 	}
-	return secure, nil
+	return tlsConn, nil
 }
 
 // Listen opens a listener for each peer URL, https and unixs ones with TLS. On an error none stays open.
@@ -89,7 +89,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 		if err != nil {
 			return listeners, err
 		}
-		if a.secure && credentials == nil {
+		if a.useTLS && credentials == nil {
 			return listeners, fmt.Errorf("listen on %s: %w", raw, errNoTLS)
 		}
 		l, err := a.listen(options)
@@ -97,7 +97,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 			return listeners, fmt.Errorf("listen on %s: %w", raw, err)
 		}
 		l = tuningListener{l}
-		if a.secure {
+		if a.useTLS {
 			l = credentials.Listener(corkingListener{l})
 		}
 		listeners = append(listeners, l)

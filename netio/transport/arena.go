@@ -16,9 +16,9 @@ type arena struct {
 	buffer []byte
 }
 
-// take returns an empty buffer with a capacity of size. It comes from the heap if the arena is
+// alloc returns an empty buffer with a capacity of size. It comes from the heap if the arena is
 // full, as when the peer is slow.
-func (a *arena) take(size int) []byte {
+func (a *arena) alloc(size int) []byte {
 	if size > cap(a.buffer)-len(a.buffer) {
 		if cap(a.buffer) == maxArenaBytes || size > maxArenaBytes {
 			return make([]byte, 0, size)

@@ -24,7 +24,7 @@ func TestEncodeAndSend_MessagesArriveIntact(t *testing.T) {
 			b := openOn(t, 2, scheme+"://127.0.0.1:0", secure, dial)
 			introduceAll(a, b)
 			reach(t, a, b, 2, "first")
-			sizes := []int{9, directBytes, minArenaBytes + 1, 200 << 10, maxArenaBytes + 1, 77}
+			sizes := []int{9, maxDirectBytes, minArenaBytes + 1, 200 << 10, maxArenaBytes + 1, 77}
 			var sent, got [][]byte
 			for burst := range 12 {
 				for range 1 + burst*burst/4 {
@@ -54,8 +54,8 @@ func TestEncodeAndSend_MessagesArriveIntact(t *testing.T) {
 func TestArena_IsReusedAndBounded(t *testing.T) {
 	var a arena
 	round := func() {
-		a.take(100 << 10)
-		a.take(300 << 10)
+		a.alloc(100 << 10)
+		a.alloc(300 << 10)
 		a.reset()
 	}
 	round()
@@ -63,7 +63,7 @@ func TestArena_IsReusedAndBounded(t *testing.T) {
 		t.Errorf("a round allocates %v times", n)
 	}
 	for range 100 {
-		if b := a.take(100 << 10); len(b) != 0 || cap(b) != 100<<10 {
+		if b := a.alloc(100 << 10); len(b) != 0 || cap(b) != 100<<10 {
 			t.Fatalf("a buffer has length %d and capacity %d", len(b), cap(b))
 		}
 	}

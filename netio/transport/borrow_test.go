@@ -136,10 +136,10 @@ func TestTransport_SendsNothingOverAnOlderPeersConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := conn.Write(encodeGreeting(links.Greeting{Version: links.DuplexVersion - 1, Oldest: 1, Cluster: testCluster, From: 2, To: 1})); err != nil {
+	if _, err := conn.Write(encodeHandshake(links.Greeting{Version: links.DuplexVersion - 1, Oldest: 1, Cluster: testCluster, From: 2, To: 1})); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readGreeting(conn); err != nil {
+	if _, err := readHandshake(conn); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "attempts to dial", func() bool {

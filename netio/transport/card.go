@@ -6,31 +6,31 @@ import (
 	"io"
 )
 
-// cardBytes bounds a card. The list of a hundred members takes a tenth of it.
-const cardBytes = 256 << 10
+// maxPayloadBytes bounds a card. The list of a hundred members takes a tenth of it.
+const maxPayloadBytes = 256 << 10
 
-// writeCard writes what is to be said beside a greeting.
-func writeCard(w io.Writer, text []byte) error {
-	if len(text) > cardBytes {
+// writePayload writes what is to be said beside a greeting.
+func writePayload(w io.Writer, payload []byte) error {
+	if len(payload) > maxPayloadBytes {
 		return fmt.Errorf("handshake payload of %d bytes exceeds the limit of %d",
-			len(text), cardBytes)
+			len(payload), maxPayloadBytes)
 	}
-	_, err := w.Write(append(binary.LittleEndian.AppendUint32(make([]byte, 0, 4+len(text)), uint32(len(text))), text...))
+	_, err := w.Write(append(binary.LittleEndian.AppendUint32(make([]byte, 0, 4+len(payload)), uint32(len(payload))), payload...))
 	return err
 }
 
-// readCard reads it.
-func readCard(r io.Reader) ([]byte, error) {
-	var head [4]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
+// readPayload reads it.
+func readPayload(r io.Reader) ([]byte, error) {
+	var header [4]byte
+	if _, err := io.ReadFull(r, header[:]); err != nil {
 		return nil, err
 	}
-	n := binary.LittleEndian.Uint32(head[:])
-	if n > cardBytes {
+	n := binary.LittleEndian.Uint32(header[:])
+	if n > maxPayloadBytes {
 		return nil, fmt.Errorf("handshake payload of %d bytes exceeds the limit of %d",
-			n, cardBytes)
+			n, maxPayloadBytes)
 	}
-	text := make([]byte, n)
-	_, err := io.ReadFull(r, text)
-	return text, err
+	payload := make([]byte, n)
+	_, err := io.ReadFull(r, payload)
+	return payload, err
 }

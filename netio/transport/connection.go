@@ -20,94 +20,94 @@ const batchBytes = 128 << 10
 // connection is one with a peer that has said who it is.
 type connection struct {
 	net.Conn
-	number links.Conn
-	url    string       // where it leads to; "" if the peer has dialled it
-	reads  format.Range // what the peer reads
+	id      links.Conn
+	url     string       // where it leads to; "" if the peer has dialled it
+	formats format.Range // what the peer reads
 	// duplex: messages go both ways on it. In older versions of the protocol they go only from the
 	// one who has dialled.
-	duplex bool
-	heard  chan struct{} // closed when its reader is over
+	duplex     bool
+	readerDone chan struct{} // closed when its reader is over
 
-	// turn is held while written changes, and while the reader answers a ping.
-	turn sync.Mutex
+	// writeMu is held while written changes, and while the reader answers a ping.
+	writeMu sync.Mutex
 	// Guarded by peer.mu. written: run writes to it, and nobody else does. pongs are the answers to
 	// pings that run is to write. superfluous: another one has taken its place. over: it has ended.
-	written, superfluous, over bool
-	pongs                      []byte
+	hasWriter, redundant, closed bool
+	pendingPong                  []byte
 }
 
 func newConnection(conn net.Conn, g links.Greeting) *connection {
-	return &connection{Conn: conn, reads: g.Formats.Reads.Known(), duplex: g.Duplex(), heard: make(chan struct{})}
+	return &connection{Conn: conn, formats: g.Formats.Reads.Known(), duplex: g.Duplex(), readerDone: make(chan struct{})}
 }
 
-// run writes to the peer, over the connection that the link has chosen, until the peer is removed.
-func (p *peer) run() {
-	defer close(p.ended)
+// writeLoop writes to the peer, over the connection that the link has chosen, until the peer is removed.
+func (p *peer) writeLoop() {
+	defer close(p.writerDone)
 	for {
-		c := p.take()
+		c := p.acquireConn()
 		if c == nil {
 			select {
-			case <-p.turned:
+			case <-p.outChanged:
 				continue
-			case <-p.wanted.Done():
+			case <-p.ctx.Done():
 				return
 			}
 		}
 		err := p.write(c)
-		p.leave(c)
+		p.releaseConn(c)
 		switch {
-		case err != nil && p.wanted.Err() != nil:
-			p.finish(c, err)
+		case err != nil && p.ctx.Err() != nil:
+			p.closeGracefully(c, err)
 			return
 		case err != nil:
-			p.end(c, connectionError(err, p.t.config.IdleTimeout))
+			p.closeConn(c, connectionError(err, p.t.config.IdleTimeout))
 		}
 	}
 }
 
-// take makes run the one who writes to the connection that messages go over. Nil: there is none.
-func (p *peer) take() *connection {
+// acquireConn makes run the one who writes to the connection that messages go over. Nil: there is none.
+func (p *peer) acquireConn() *connection {
 	p.mu.Lock()
 	c := p.out
 	p.mu.Unlock()
 	if c == nil {
 		return nil
 	}
-	c.turn.Lock() // an answer to a ping may be under way
-	defer c.turn.Unlock()
+	c.writeMu.Lock() // an answer to a ping may be under way
+	defer c.writeMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.written = true
+	c.hasWriter = true
 	for i := range p.queues {
 		p.queues[i].rewind()
 	}
-	if p.rest = nil; p.out == c {
-		p.direct = p.t.direct(c.Conn)
+	if p.unwritten = nil; p.out == c {
+		p.writeDirect = p.t.newDirectWriter(c.Conn)
 	}
 	return c
 }
 
-// leave gives a connection up that run has written to.
-func (p *peer) leave(c *connection) {
+// releaseConn gives a connection up that run has written to.
+func (p *peer) releaseConn(c *connection) {
 	p.mu.Lock()
-	c.written, c.pongs = false, nil
-	superfluous := c.superfluous
+	c.hasWriter, c.pendingPong = false, nil
+	redundant := c.redundant
 	p.mu.Unlock()
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); superfluous && (!ok || half.CloseWrite() != nil) {
+	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); redundant && (!ok || halfCloser.CloseWrite() != nil) {
 		_ = c.Close()
 	}
 }
 
-// finish lets the peer read what was written, when the transport closes. To close a connection on which answers to pings have come that nobody has read resets it, and
+// closeGracefully lets the peer read what was written, when the transport closes. To close a connection on which answers to pings have come that nobody has read resets it, and
 // the other side's system then throws away what it has not read yet (RFC 1122, section 4.2.2.13). So this side says that it has ended, and reads until the other
 // side has ended too. Close bounds how long that takes: it closes the connection.
-func (p *peer) finish(c *connection, why error) {
-	half, ok := c.Conn.(interface{ CloseWrite() error })
-	if !ok || p.t.closing.Err() == nil || !errors.Is(why, p.wanted.Err()) || half.CloseWrite() != nil {
+func (p *peer) closeGracefully(c *connection, cause error) {
+	halfCloser, ok := c.Conn.(interface{ CloseWrite() error })
+	if !ok || p.t.closing.Err() == nil || !errors.Is(cause, p.ctx.Err()) || halfCloser.CloseWrite() != nil {
 		_ = c.Close()
 		return
 	}
-	<-c.heard
+	<-c.readerDone
 }
 
 // write writes what is queued until the connection fails, the peer is not wanted any more, or the
@@ -129,14 +129,14 @@ func (p *peer) write(c *connection) error {
 			}
 			buffer = buffer[:0]
 		}
-		buffer = p.takeRest(c, buffer)
+		buffer = p.appendPending(c, buffer)
 		select {
 		case <-pings.C: // a ping is due, also when there is always something else to send
 			buffer = p.appendPing(buffer)
 		default:
 		}
-		var stay bool
-		frames, stay = p.cut(c, frames[:0], batchBytes, len(buffer) == 0)
+		var current bool
+		frames, current = p.nextFrames(c, frames[:0], batchBytes, len(buffer) == 0)
 		for i := range frames {
 			buffer = frames[i].Append(buffer)
 			if frames[i].Flags&frame.Last != 0 {
@@ -147,23 +147,23 @@ func (p *peer) write(c *connection) error {
 		if len(buffer) > 0 {
 			continue
 		}
-		if !stay {
+		if !current {
 			return nil
 		}
 		ping := false
 		select {
 		case <-p.wake:
 			continue
-		case <-p.turned:
+		case <-p.outChanged:
 		case <-pings.C:
 			ping = true
-		case <-p.wanted.Done():
-			p.awake()
-			return p.wanted.Err()
+		case <-p.ctx.Done():
+			p.clearSleeping()
+			return p.ctx.Err()
 		}
-		p.awake()
+		p.clearSleeping()
 		// The rest of a message that a direct write has begun comes before anything else.
-		if buffer = p.takeRest(c, buffer); ping {
+		if buffer = p.appendPending(c, buffer); ping {
 			buffer = p.appendPing(buffer)
 		}
 	}
@@ -178,15 +178,15 @@ func appendPing(b []byte, now int64) []byte {
 	return f.Append(b)
 }
 
-// hear takes what comes on a connection, until that ends.
-func (p *peer) hear(c *connection) {
+// readLoop takes what comes on a connection, until that ends.
+func (p *peer) readLoop(c *connection) {
 	err := p.read(c)
-	p.end(c, connectionError(err, p.t.config.IdleTimeout))
-	close(c.heard)
+	p.closeConn(c, connectionError(err, p.t.config.IdleTimeout))
+	close(c.readerDone)
 }
 
 func (p *peer) read(c *connection) error {
-	r := frame.NewReader(&countingReader{patientReader{c, p.t.config.IdleTimeout}, &p.stats.receivedBytes})
+	r := frame.NewReader(&countingReader{timeoutReader{c, p.t.config.IdleTimeout}, &p.stats.receivedBytes})
 	dialled := c.url != ""
 	for {
 		f, err := r.Next()
@@ -201,39 +201,39 @@ func (p *peer) read(c *connection) error {
 			p.stats.receivedMessages.Add(1)
 			p.t.config.Deliver(p.id, f.Payload)
 		case frame.Ping:
-			if err := p.answer(c, f, dialled); err != nil {
+			if err := p.handlePing(c, f, dialled); err != nil {
 				return err
 			}
 		case frame.Pong:
-			took := time.Duration(p.t.now() - int64(binary.LittleEndian.Uint64(f.Payload)))
-			p.stats.roundTrip(took)
+			rtt := time.Duration(p.t.now() - int64(binary.LittleEndian.Uint64(f.Payload)))
+			p.stats.observeRTT(rtt)
 			if p.t.config.ObserveRoundTrip != nil {
-				p.t.config.ObserveRoundTrip(p.id, took)
+				p.t.config.ObserveRoundTrip(p.id, rtt)
 			}
 		}
 	}
 }
 
-// answer answers a ping. borrowed: it came on a connection that this member has dialled.
-func (p *peer) answer(c *connection, ping frame.Frame, borrowed bool) error {
+// handlePing answers a ping. borrowed: it came on a connection that this member has dialled.
+func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error {
 	ping.Kind = frame.Pong
 	pong := ping.Append(make([]byte, 0, frame.HeaderBytes+frame.PingBytes))
-	c.turn.Lock()
-	defer c.turn.Unlock()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	p.mu.Lock()
 	if borrowed {
 		p.link.Borrowed(p.t.instant())
 	}
-	written, wake := c.written, false
-	if written {
-		c.pongs = pong // if there is one already, the newer is worth more
+	hasWriter, wake := c.hasWriter, false
+	if hasWriter {
+		c.pendingPong = pong // if there is one already, the newer is worth more
 		wake, p.sleeping = p.sleeping, false
 	}
 	p.mu.Unlock()
 	if wake {
 		p.wake <- struct{}{}
 	}
-	if written {
+	if hasWriter {
 		return nil
 	}
 	if err := c.SetWriteDeadline(time.Now().Add(p.t.config.WriteTimeout)); err != nil {
@@ -243,14 +243,14 @@ func (p *peer) answer(c *connection, ping frame.Frame, borrowed bool) error {
 	return err
 }
 
-// patientReader reads from a connection. It fails when nothing has come for limit.
-type patientReader struct {
-	conn  net.Conn
-	limit time.Duration
+// timeoutReader reads from a connection. It fails when nothing has come for limit.
+type timeoutReader struct {
+	conn    net.Conn
+	timeout time.Duration
 }
 
-func (r *patientReader) Read(b []byte) (int, error) {
-	if err := r.conn.SetReadDeadline(time.Now().Add(r.limit)); err != nil {
+func (r *timeoutReader) Read(b []byte) (int, error) {
+	if err := r.conn.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
 		return 0, err
 	}
 	return r.conn.Read(b)

@@ -24,16 +24,16 @@ type corkedConn struct {
 // writeBatch writes b to conn with one system call, if the socket's buffer has room. Only one
 // goroutine may call it at a time.
 func writeBatch(conn net.Conn, b []byte) (int, error) {
-	secure, ok := conn.(*tls.Conn)
+	tlsConn, ok := conn.(*tls.Conn)
 	if !ok || len(b) <= tlsRecordBytes {
 		return conn.Write(b)
 	}
-	socket, ok := secure.NetConn().(*corkedConn)
+	socket, ok := tlsConn.NetConn().(*corkedConn)
 	if !ok {
 		return conn.Write(b)
 	}
 	socket.cork()
-	n, err := secure.Write(b)
+	n, err := tlsConn.Write(b)
 	if err != nil {
 		return n, err
 	}

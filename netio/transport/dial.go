@@ -14,7 +14,7 @@ import (
 
 // dial connects to the peer and greets it. g is what the peer answers.
 func (p *peer) dial(url string) (conn net.Conn, g links.Greeting, err error) {
-	ctx, cancel := context.WithTimeout(p.wanted, p.t.config.DialTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, p.t.config.DialTimeout)
 	defer cancel()
 	if url == "" {
 		return nil, g, errors.New("no peer URL is known")
@@ -22,39 +22,39 @@ func (p *peer) dial(url string) (conn net.Conn, g links.Greeting, err error) {
 	if conn, err = p.t.dial(ctx, url); err != nil {
 		return nil, g, err
 	}
-	if g, err = p.introduce(ctx, conn); err != nil {
+	if g, err = p.handshake(ctx, conn); err != nil {
 		_ = conn.Close()
 		return nil, g, err
 	}
 	return conn, g, nil
 }
 
-// stoodError is about a connection that was made, and then failed before the peer had greeted.
-type stoodError struct{ error }
+// postConnectError is about a connection that was made, and then failed before the peer had greeted.
+type postConnectError struct{ error }
 
-func (e *stoodError) Unwrap() error { return e.error }
+func (e *postConnectError) Unwrap() error { return e.error }
 
-// failure says in the link's terms why an attempt to dial has failed.
-func failure(err error) links.Failure {
+// classifyDialError says in the link's terms why an attempt to dial has failed.
+func classifyDialError(err error) links.Failure {
 	var refusal *links.Refusal
-	var stood *stoodError
+	var postConnect *postConnectError
 	switch {
 	case errors.As(err, &refusal):
 		return refusal.Why
-	case errors.As(err, &stood):
-		if isCut(stood.error) {
+	case errors.As(err, &postConnect):
+		if isConnLost(postConnect.error) {
 			return links.Cut
 		}
 		return links.NoWay // one side does not take the other's certificate, or speaks no TLS
-	case refused(err):
+	case isConnRefused(err):
 		return links.NobodyListens
 	}
 	return links.NoWay
 }
 
-// isCut says that a connection was silent, or ended without a word. What TLS has against the other
+// isConnLost says that a connection was silent, or ended without a word. What TLS has against the other
 // side is something else: it says "remote error" or "local error" then.
-func isCut(err error) bool {
+func isConnLost(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Op == "read" || op.Op == "write"
@@ -63,8 +63,8 @@ func isCut(err error) bool {
 	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
 }
 
-// introduce greets the other side, and checks that the peer answers, and nobody else.
-func (p *peer) introduce(ctx context.Context, conn net.Conn) (g links.Greeting, err error) {
+// handshake greets the other side, and checks that the peer answers, and nobody else.
+func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Greeting, err error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := conn.SetDeadline(deadline); err != nil {
 			return g, err
@@ -72,19 +72,19 @@ func (p *peer) introduce(ctx context.Context, conn net.Conn) (g links.Greeting, 
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := conn.Write(p.t.greet(p.id, links.Welcome)); err != nil {
-		return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
+	if _, err := conn.Write(p.t.handshakeFor(p.id, links.Welcome)); err != nil {
+		return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 	}
-	g, err = readGreeting(conn)
+	g, err = readHandshake(conn)
 	switch {
-	case errors.Is(err, errNotAMember):
+	case errors.Is(err, errNotPeerProtocol):
 		return g, &links.Refusal{Text: "peer handshake: " + err.Error(), Why: links.SomebodyElse}
 	case err != nil:
-		return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
+		return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 	}
 	known, err := p.t.self.Answered(p.id, g, *p.t.formats.Load())
 	if known {
-		p.t.greeted(g)
+		p.t.notifyFormats(g)
 	}
 	if known && g.Verdict.Refuses() && p.t.config.Refused != nil {
 		p.t.config.Refused(p.id, g.Verdict)
@@ -93,8 +93,8 @@ func (p *peer) introduce(ctx context.Context, conn net.Conn) (g links.Greeting, 
 		return g, err
 	}
 	if g.Verdict == links.WhereAreYou {
-		if err := writeCard(conn, []byte(strings.Join(p.t.config.URLs, "\n"))); err != nil {
-			return g, &stoodError{fmt.Errorf("peer handshake: %w", err)}
+		if err := writePayload(conn, []byte(strings.Join(p.t.config.URLs, "\n"))); err != nil {
+			return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 		}
 	}
 	return g, conn.SetDeadline(time.Time{})

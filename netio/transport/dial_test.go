@@ -19,13 +19,13 @@ func TestFailure_TellsACutFromNoWay(t *testing.T) {
 	op := func(what string, err error) error {
 		return &net.OpError{Op: what, Net: "tcp", Err: os.NewSyscallError(what, err)}
 	}
-	stood := func(err error) error { return &stoodError{fmt.Errorf("peer handshake: %w", err)} }
+	stood := func(err error) error { return &postConnectError{fmt.Errorf("peer handshake: %w", err)} }
 	for _, c := range []struct {
 		err  error
 		want links.Failure
 	}{
 		{op("dial", syscall.ECONNREFUSED), links.NobodyListens},
-		{op("dial", refusedOnWindows), links.NobodyListens},
+		{op("dial", errWSAConnRefused), links.NobodyListens},
 		{op("dial", syscall.EHOSTUNREACH), links.NoWay},
 		{op("dial", context.DeadlineExceeded), links.NoWay}, // no answer to the connect
 		{errNoTLS, links.NoWay},
@@ -39,7 +39,7 @@ func TestFailure_TellsACutFromNoWay(t *testing.T) {
 		{stood(cryptotls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}), links.NoWay},
 		{&links.Refusal{Text: "somebody else", Why: links.SomebodyElse}, links.SomebodyElse},
 	} {
-		if got := failure(c.err); got != c.want {
+		if got := classifyDialError(c.err); got != c.want {
 			t.Errorf("%v: %d, want %d", c.err, got, c.want)
 		}
 	}

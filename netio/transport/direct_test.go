@@ -22,9 +22,9 @@ func TestDirect_KeepsTheStreamWhole(t *testing.T) {
 	p := newPeer(tr, port.Peer{ID: 2})
 	draw := rand.New(rand.NewPCG(1, 2))
 	var directs, partial int
-	c := &connection{Conn: here, written: true}
+	c := &connection{Conn: here, hasWriter: true}
 	p.out = c
-	p.direct = func(b []byte) (int, error) {
+	p.writeDirect = func(b []byte) (int, error) {
 		n := draw.IntN(len(b) + 1)
 		directs++
 		if n < len(b) {
@@ -36,7 +36,7 @@ func TestDirect_KeepsTheStreamWhole(t *testing.T) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		r := frame.NewReader(there)
-		var next [classes]uint32
+		var next [numClasses]uint32
 		for total := 0; total < messages; {
 			f, err := r.Next()
 			if err != nil {
@@ -59,12 +59,12 @@ func TestDirect_KeepsTheStreamWhole(t *testing.T) {
 	})
 	written := make(chan error, 1)
 	go func() { written <- p.write(c) }()
-	var sent [classes]uint32
+	var sent [numClasses]uint32
 	for i := range messages {
-		class := port.Class(i % classes)
+		class := port.Class(i % numClasses)
 		size := draw.IntN(200)
 		if i%50 == 0 {
-			size = directBytes + draw.IntN(100)
+			size = maxDirectBytes + draw.IntN(100)
 		}
 		p.send(class, append(binary.LittleEndian.AppendUint32(nil, sent[class]), pattern(size, int(sent[class]))...))
 		sent[class]++
@@ -73,7 +73,7 @@ func TestDirect_KeepsTheStreamWhole(t *testing.T) {
 		}
 	}
 	reading.Wait()
-	p.unwant()
+	p.cancel()
 	<-written
 	p.mu.Lock()
 	defer p.mu.Unlock()

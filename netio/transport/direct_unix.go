@@ -22,17 +22,17 @@ func directWriter(conn net.Conn) func([]byte) (int, error) {
 	// These are made once, as every message uses them.
 	var data []byte
 	var n int
-	var failed error
-	write := func(fd uintptr) { n, failed = unix.Write(int(fd), data) }
+	var writeErr error
+	write := func(fd uintptr) { n, writeErr = unix.Write(int(fd), data) }
 	return func(b []byte) (int, error) {
-		data, n, failed = b, 0, nil
+		data, n, writeErr = b, 0, nil
 		if err := raw.Control(write); err != nil {
 			return 0, err
 		}
 		data = nil
-		if errors.Is(failed, unix.EAGAIN) || errors.Is(failed, unix.EINTR) {
+		if errors.Is(writeErr, unix.EAGAIN) || errors.Is(writeErr, unix.EINTR) {
 			return 0, nil
 		}
-		return max(n, 0), failed
+		return max(n, 0), writeErr
 	}
 }

@@ -41,10 +41,10 @@ func TestTransport_RefusesAGuestThatDoesNotReadWhatIsNeeded(t *testing.T) {
 			}
 			defer conn.Close()
 			g := links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Formats: c.guest, Cluster: testCluster, From: 2, To: 1}
-			if _, err := conn.Write(encodeGreeting(g)); err != nil {
+			if _, err := conn.Write(encodeHandshake(g)); err != nil {
 				t.Fatal(err)
 			}
-			answer, err := readGreeting(conn)
+			answer, err := readHandshake(conn)
 			if err != nil || answer.Verdict != c.want || answer.Formats != says {
 				t.Errorf("answer %+v, error %v; want %v and %+v", answer, err, c.want, says)
 			}
@@ -81,12 +81,12 @@ func TestTransport_SendsNothingToAHostThatDoesNotReadWhatIsNeeded(t *testing.T) 
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		g, err := readGreeting(conn)
+		g, err := readHandshake(conn)
 		if err != nil || g.Formats != saying(2, 2) {
 			t.Fatalf("greeted with %+v, error %v", g, err)
 		}
 		host := links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: verdict, Formats: formats, Cluster: testCluster, From: 2, To: 1}
-		if _, err := conn.Write(encodeGreeting(host)); err != nil {
+		if _, err := conn.Write(encodeHandshake(host)); err != nil {
 			t.Fatal(err)
 		}
 		b := make([]byte, 1)

@@ -14,7 +14,7 @@ import (
 func wire(p *peer) []byte {
 	var b []byte
 	for {
-		frames, _ := p.cut(nil, nil, 1, true)
+		frames, _ := p.nextFrames(nil, nil, 1, true)
 		if len(frames) == 0 {
 			return b
 		}
@@ -38,7 +38,7 @@ func TestFrames_UrgentOvertakes(t *testing.T) {
 	bulk, normal := pattern(5*frame.FragmentBytes, 1), pattern(3*frame.FragmentBytes, 2)
 	var stream []byte
 	step := func() {
-		frames, _ := p.cut(nil, nil, 1, true)
+		frames, _ := p.nextFrames(nil, nil, 1, true)
 		for i := range frames {
 			stream = frames[i].Append(stream)
 		}
@@ -64,14 +64,14 @@ func TestFrames_UrgentOvertakes(t *testing.T) {
 }
 
 func FuzzGreeting(f *testing.F) {
-	f.Add(encodeGreeting(links.Greeting{Version: 1, Oldest: 1, Cluster: 2, From: 3, To: 4}))
-	f.Add([]byte(greetingMagic))
+	f.Add(encodeHandshake(links.Greeting{Version: 1, Oldest: 1, Cluster: 2, From: 3, To: 4}))
+	f.Add([]byte(handshakeMagic))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := readGreeting(bytes.NewReader(b))
+		g, err := readHandshake(bytes.NewReader(b))
 		if err != nil {
 			return
 		}
-		again, err := decodeGreeting(encodeGreeting(g))
+		again, err := decodeHandshake(encodeHandshake(g))
 		if err != nil || again != g {
 			t.Errorf("%+v became %+v, error %v", g, again, err)
 		}
@@ -79,14 +79,14 @@ func FuzzGreeting(f *testing.F) {
 }
 
 func TestGreeting_DamageIsSeen(t *testing.T) {
-	whole := encodeGreeting(links.Greeting{Version: 3, Oldest: 2, Verdict: links.WrongTarget, Cluster: 1 << 60, From: 7, To: 9})
-	if len(whole) != greetingBytes {
-		t.Fatalf("%d bytes, want %d", len(whole), greetingBytes)
+	whole := encodeHandshake(links.Greeting{Version: 3, Oldest: 2, Verdict: links.WrongTarget, Cluster: 1 << 60, From: 7, To: 9})
+	if len(whole) != handshakeBytes {
+		t.Fatalf("%d bytes, want %d", len(whole), handshakeBytes)
 	}
 	for i := range whole {
 		damaged := slices.Clone(whole)
 		damaged[i] ^= 0x10
-		if g, err := decodeGreeting(damaged); err == nil {
+		if g, err := decodeHandshake(damaged); err == nil {
 			t.Errorf("byte %d: %+v was read without an error", i, g)
 		}
 	}

@@ -13,15 +13,15 @@ import (
 
 // doc.go draws a greeting.
 const (
-	greetingBytes = 48
-	greetingMagic = "detcd\x00mp" // member to peer
+	handshakeBytes = 48
+	handshakeMagic = "detcd\x00mp" // member to peer
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func encodeGreeting(g links.Greeting) []byte {
-	b := make([]byte, 0, greetingBytes)
-	b = append(b, greetingMagic...)
+func encodeHandshake(g links.Greeting) []byte {
+	b := make([]byte, 0, handshakeBytes)
+	b = append(b, handshakeMagic...)
 	b = binary.LittleEndian.AppendUint16(b, g.Version)
 	b = binary.LittleEndian.AppendUint16(b, g.Oldest)
 	b = append(b, byte(g.Verdict), byte(g.Formats.Reads.Oldest), byte(g.Formats.Reads.Newest), byte(g.Formats.Needs))
@@ -32,12 +32,12 @@ func encodeGreeting(g links.Greeting) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// errNotAMember is about a connection whose first bytes are no greeting: a browser, a port scan, another protocol.
-var errNotAMember = errors.New("the remote end does not speak detcd's peer protocol")
+// errNotPeerProtocol is about a connection whose first bytes are no greeting: a browser, a port scan, another protocol.
+var errNotPeerProtocol = errors.New("the remote end does not speak detcd's peer protocol")
 
-func decodeGreeting(b []byte) (links.Greeting, error) {
-	if len(b) != greetingBytes || string(b[:len(greetingMagic)]) != greetingMagic {
-		return links.Greeting{}, errNotAMember
+func decodeHandshake(b []byte) (links.Greeting, error) {
+	if len(b) != handshakeBytes || string(b[:len(handshakeMagic)]) != handshakeMagic {
+		return links.Greeting{}, errNotPeerProtocol
 	}
 	if binary.LittleEndian.Uint32(b[44:]) != crc32.Checksum(b[:44], castagnoli) {
 		return links.Greeting{}, errors.New("corrupt handshake message")
@@ -57,17 +57,17 @@ func decodeGreeting(b []byte) (links.Greeting, error) {
 	}, nil
 }
 
-// readGreeting reads the magic first. So it does not wait for more bytes when the other side speaks another protocol, with a shorter hello.
-func readGreeting(r io.Reader) (links.Greeting, error) {
-	b := make([]byte, greetingBytes)
-	if _, err := io.ReadFull(r, b[:len(greetingMagic)]); err != nil {
+// readHandshake reads the magic first. So it does not wait for more bytes when the other side speaks another protocol, with a shorter hello.
+func readHandshake(r io.Reader) (links.Greeting, error) {
+	b := make([]byte, handshakeBytes)
+	if _, err := io.ReadFull(r, b[:len(handshakeMagic)]); err != nil {
 		return links.Greeting{}, err
 	}
-	if string(b[:len(greetingMagic)]) != greetingMagic {
-		return links.Greeting{}, errNotAMember
+	if string(b[:len(handshakeMagic)]) != handshakeMagic {
+		return links.Greeting{}, errNotPeerProtocol
 	}
-	if _, err := io.ReadFull(r, b[len(greetingMagic):]); err != nil {
+	if _, err := io.ReadFull(r, b[len(handshakeMagic):]); err != nil {
 		return links.Greeting{}, err
 	}
-	return decodeGreeting(b)
+	return decodeHandshake(b)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// meet takes in a guest (see links.Peers), who has greeted and been asked where it can be reached.
-func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
-	card, err := readCard(conn)
+// addUnlistedPeer takes in a guest (see links.Peers), who has greeted and been asked where it can be reached.
+func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, error) {
+	payload, err := readPayload(conn)
 	if err != nil {
 		return nil, fmt.Errorf("read the peer URLs of member %x: %w", uint64(g.From), err)
 	}
@@ -25,20 +25,20 @@ func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
 	if p := t.peers[g.From]; p != nil {
 		return p, nil // SetPeers, or another connection, came first
 	}
-	urls := strings.Fields(string(card))
+	urls := strings.Fields(string(payload))
 	p := newPeer(t, port.Peer{ID: g.From, URLs: urls})
-	t.add(p)
+	t.addPeer(p)
 	t.log(port.Info, "contacted by a peer that is not in the local member list yet", "remote-peer-id", g.From, "urls", strings.Join(urls, ","))
 	return p, nil
 }
 
-// dismiss forgets a guest whose connection has ended.
-func (t *Transport) dismiss(p *peer) {
+// removeUnlistedPeer forgets a guest whose connection has ended.
+func (t *Transport) removeUnlistedPeer(p *peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.peers[p.id] == p && t.known.Dismiss(p.id) {
 		delete(t.peers, p.id)
-		p.remove()
+		p.stop()
 	}
 }
 

@@ -10,26 +10,26 @@ import (
 )
 
 // Inquire asks the member at a peer URL about its cluster, as somebody who is no member yet. It returns the cluster's id, and what the member says (Config.AboutUs).
-func Inquire(ctx context.Context, url string, secure *tls.Credentials) (cluster uint64, about []byte, err error) {
-	conn, err := dialURL(ctx, url, secure)
+func Inquire(ctx context.Context, url string, credentials *tls.Credentials) (cluster uint64, memberList []byte, err error) {
+	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {
 		return 0, nil, err
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := conn.Write(encodeGreeting(links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest})); err != nil {
+	if _, err := conn.Write(encodeHandshake(links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest})); err != nil {
 		return 0, nil, err
 	}
-	g, err := readGreeting(conn)
+	g, err := readHandshake(conn)
 	if err != nil {
 		return 0, nil, err
 	}
 	if g.Verdict != links.AboutUs {
 		return 0, nil, fmt.Errorf("%w: %v", ErrNoAnswer, g.Verdict)
 	}
-	if about, err = readCard(conn); err == nil && len(about) == 0 {
+	if memberList, err = readPayload(conn); err == nil && len(memberList) == 0 {
 		err = ErrNoAnswer
 	}
-	return g.Cluster, about, err
+	return g.Cluster, memberList, err
 }

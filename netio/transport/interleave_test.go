@@ -51,7 +51,7 @@ func connectVia(s *explore.Schedule, room int, fails func(from int) error) *betw
 			}
 			return b.dial(ctx, b.doors[1-i], room)
 		}
-		t.direct = func(c net.Conn) func([]byte) (int, error) { return c.(*line).writeNow }
+		t.newDirectWriter = func(c net.Conn) func([]byte) (int, error) { return c.(*line).writeNow }
 		b.ends[i] = t
 	}
 	for _, t := range b.ends {
@@ -249,7 +249,7 @@ func (b *between) count(at int, ordered bool) int {
 
 // send has some goroutines send messages from the first member to the second one, each of a class of its own.
 func (b *between) send(messages int) {
-	for sender := range classes {
+	for sender := range numClasses {
 		b.Go(fmt.Sprint("sender ", sender), func() {
 			for n := range messages {
 				encodeAndSend(b.ends[0], 2, port.Class(sender), message(sender, n))
@@ -268,8 +268,8 @@ func TestInterleave_Sending(t *testing.T) {
 		b.send(messages)
 		s.Wait()
 		s.Rest()
-		if n := b.count(1, true); n != classes*messages {
-			s.Errorf("%d of %d messages have arrived, and nobody is at work", n, classes*messages)
+		if n := b.count(1, true); n != numClasses*messages {
+			s.Errorf("%d of %d messages have arrived, and nobody is at work", n, numClasses*messages)
 		}
 		s.Settle()
 		b.close()
@@ -294,7 +294,7 @@ func TestInterleave_Replaced(t *testing.T) {
 			s.Rest() // everybody has seen the trouble
 			b.active()
 			before := b.count(1, false)
-			b.ends[0].Send(2, port.Normal, message(classes, 0))
+			b.ends[0].Send(2, port.Normal, message(numClasses, 0))
 			s.Rest()
 			if b.count(1, false) == before {
 				s.Errorf("a message that was sent after the trouble has not arrived")
@@ -333,8 +333,8 @@ func TestInterleave_Borrowed(t *testing.T) {
 		}
 		s.Wait()
 		s.Rest()
-		if there, back := b.count(1, false), b.count(0, false); there != classes*3 || back != 3 {
-			s.Errorf("%d of %d messages have arrived, and %d of 3 on the way back", there, classes*3, back)
+		if there, back := b.count(1, false), b.count(0, false); there != numClasses*3 || back != 3 {
+			s.Errorf("%d of %d messages have arrived, and %d of 3 on the way back", there, numClasses*3, back)
 		}
 		b.close()
 	})

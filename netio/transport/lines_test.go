@@ -100,8 +100,8 @@ func TestTransport_ReceiverSlowsTheSenderDown(t *testing.T) {
 	i := 1
 	dropped := func() uint64 {
 		s, _ := a.Peer(2)
-		if s.QueuedBytes > limits[port.Bulk].bytes {
-			t.Fatalf("%d bytes are queued, the limit is %d", s.QueuedBytes, limits[port.Bulk].bytes)
+		if s.QueuedBytes > queueLimits[port.Bulk].bytes {
+			t.Fatalf("%d bytes are queued, the limit is %d", s.QueuedBytes, queueLimits[port.Bulk].bytes)
 		}
 		return s.DroppedMessages
 	}

@@ -83,9 +83,9 @@ func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 			if n := host.log.count("127.0.0.1:"); n == 0 {
 				t.Error("no line has an address")
 			}
-			host.greeters.mu.Lock()
-			defer host.greeters.mu.Unlock()
-			if n := host.greeters.places.Len(); n > places {
+			host.peerHandshakes.mu.Lock()
+			defer host.peerHandshakes.mu.Unlock()
+			if n := host.peerHandshakes.lobby.Len(); n > places {
 				t.Errorf("%d guests", n)
 			}
 		})

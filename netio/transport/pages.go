@@ -16,33 +16,33 @@ import (
 // Such a connection gets one answer, and ends. Until then it has its place among those who have not
 // said who they are, and no longer than these.
 
-// requestBytes bounds a request.
-const requestBytes = 16 << 10
+// maxHTTPRequestBytes bounds a request.
+const maxHTTPRequestBytes = 16 << 10
 
-// asksForPage says that a connection begins as an HTTP request does, and not as a greeting.
-func asksForPage(first []byte) bool {
-	method, _, found := strings.Cut(string(first), " ")
+// isHTTPRequest says that a connection begins as an HTTP request does, and not as a greeting.
+func isHTTPRequest(prefix []byte) bool {
+	method, _, found := strings.Cut(string(prefix), " ")
 	return found && slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodDelete, http.MethodPatch, http.MethodOptions}, method)
 }
 
-// servePage answers the request that begins with first.
-func (t *Transport) servePage(conn net.Conn, first []byte) error {
-	limited := io.LimitReader(io.MultiReader(bytes.NewReader(first), conn), requestBytes)
+// serveHTTP answers the request that begins with first.
+func (t *Transport) serveHTTP(conn net.Conn, prefix []byte) error {
+	limited := io.LimitReader(io.MultiReader(bytes.NewReader(prefix), conn), maxHTTPRequestBytes)
 	r, err := http.ReadRequest(bufio.NewReader(limited))
 	if err != nil {
-		return errNotAMember
+		return errNotPeerProtocol
 	}
 	r.RemoteAddr = conn.RemoteAddr().String()
-	w := &page{header: http.Header{}}
+	w := &responseBuffer{header: http.Header{}}
 	t.config.Pages.ServeHTTP(w, r)
 	w.header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
-	answer := http.Response{StatusCode: max(w.code, http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Request: r, Header: w.header, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body), Close: true}
-	if err := answer.Write(conn); err != nil {
+	response := http.Response{StatusCode: max(w.code, http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Request: r, Header: w.header, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body), Close: true}
+	if err := response.Write(conn); err != nil {
 		return io.EOF // whoever asked has gone
 	}
 	// To close a connection with something unread resets it, and the answer may be lost.
-	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
-		_, _ = io.Copy(io.Discard, io.LimitReader(conn, requestBytes))
+	if halfCloser, ok := conn.(interface{ CloseWrite() error }); ok && halfCloser.CloseWrite() == nil {
+		_, _ = io.Copy(io.Discard, io.LimitReader(conn, maxHTTPRequestBytes))
 	}
 	return nil
 }
@@ -54,16 +54,16 @@ func (t *Transport) AskForPage(url string, r *http.Request) (*http.Response, err
 	return (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 }
 
-// page is an http.ResponseWriter that keeps the answer.
-type page struct {
+// responseBuffer is an http.ResponseWriter that keeps the answer.
+type responseBuffer struct {
 	header http.Header
 	code   int // 0: 200
 	body   bytes.Buffer
 }
 
-func (p *page) Header() http.Header         { return p.header }
-func (p *page) Write(b []byte) (int, error) { return p.body.Write(b) }
-func (p *page) WriteHeader(code int) {
+func (p *responseBuffer) Header() http.Header         { return p.header }
+func (p *responseBuffer) Write(b []byte) (int, error) { return p.body.Write(b) }
+func (p *responseBuffer) WriteHeader(code int) {
 	if p.code == 0 {
 		p.code = code
 	}

@@ -79,7 +79,7 @@ func TestTransport_ARequestThatNeverEndsIsGivenUp(t *testing.T) {
 	host := open(t, 1, func(c *Config) {
 		c.Pages, c.DialTimeout = http.NotFoundHandler(), 50*time.Millisecond
 	})
-	for _, request := range []string{"GET / HTTP/1.1\r\nHost: x\r\n", "GET / HTTP/1.1\r\nHost: " + strings.Repeat("x", 2*requestBytes), "GET nonsense\r\n\r\n"} {
+	for _, request := range []string{"GET / HTTP/1.1\r\nHost: x\r\n", "GET / HTTP/1.1\r\nHost: " + strings.Repeat("x", 2*maxHTTPRequestBytes), "GET nonsense\r\n\r\n"} {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(host.url, "http://"))
 		if err != nil {
 			t.Fatal(err)

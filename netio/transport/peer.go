@@ -14,43 +14,43 @@ import (
 // peer is another member: what waits for it, the connections with it, and the link that decides
 // which of them is used, and when to dial.
 type peer struct {
-	t     *Transport
-	id    port.MemberID
-	ended chan struct{} // closed when run is over
-	// wanted ends when the peer is removed or the transport's Close begins.
-	wanted context.Context
-	unwant context.CancelFunc
-	// kick has keep ask the link again, and turned has run look at out again.
-	kick, turned chan struct{} // capacity 1
-	stats        stats
+	t          *Transport
+	id         port.MemberID
+	writerDone chan struct{} // closed when run is over
+	// ctx ends when the peer is removed or the transport's Close begins.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// linkChanged has keep ask the link again, and turned has run look at out again.
+	linkChanged, outChanged chan struct{} // capacity 1
+	stats                   stats
 
 	mu   sync.Mutex
 	link *links.Link
-	// standing are the connections that the link knows of, and those that it has given up and that
+	// conns are the connections that the link knows of, and those that it has given up and that
 	// are about to end. numbered is how many there ever were.
-	standing []*connection
-	numbered links.Conn
+	conns      []*connection
+	lastConnID links.Conn
 	// out is the one that messages go over, nil for none.
 	out    *connection
-	queues [classes]queue
+	queues [numClasses]queue
 	// sleeping says that the writer waits on wake, or will do so in a moment.
 	sleeping bool
 	wake     chan struct{} // capacity 1
-	// direct writes to out without waiting. It is nil if there is no connection, or none that can do that. It is used only while the
+	// writeDirect writes to out without waiting. It is nil if there is no connection, or none that can do that. It is used only while the
 	// writer sleeps, so there is one writer at a time. rest is what a direct write has left for the writer.
-	direct func([]byte) (int, error)
-	rest   []byte
+	writeDirect func([]byte) (int, error)
+	unwritten   []byte
 	// scratch is where direct writes put their frame together.
 	scratch []byte
 	arena   arena
-	reports reports
+	logged  logState
 }
 
 func newPeer(t *Transport, q port.Peer) *peer {
-	p := &peer{t: t, id: q.ID, ended: make(chan struct{}), kick: make(chan struct{}, 1), turned: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	p := &peer{t: t, id: q.ID, writerDone: make(chan struct{}), linkChanged: make(chan struct{}, 1), outChanged: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	c := t.config
-	p.link = links.New(links.Config{BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, Silence: c.IdleTimeout, Draw: t.draw}, t.instant(), q.ID, slices.Clone(q.URLs))
-	p.wanted, p.unwant = context.WithCancel(t.closing)
+	p.link = links.New(links.Config{BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, Silence: c.IdleTimeout, Draw: t.randN}, t.instant(), q.ID, slices.Clone(q.URLs))
+	p.ctx, p.cancel = context.WithCancel(t.closing)
 	return p
 }
 
@@ -63,7 +63,7 @@ func (p *peer) send(class port.Class, payload []byte) {
 // sendEncoded is send for a message that is built in the arena.
 func (p *peer) sendEncoded(class port.Class, size int, encode func([]byte) []byte) {
 	p.mu.Lock()
-	p.sendAndUnlock(class, encode(p.arena.take(size)))
+	p.sendAndUnlock(class, encode(p.arena.alloc(size)))
 }
 
 func (p *peer) sendAndUnlock(class port.Class, payload []byte) {
@@ -84,23 +84,23 @@ func (p *peer) sendAndUnlock(class port.Class, payload []byte) {
 	}
 }
 
-// cut takes frames of about size bytes off the queues for the connection c, urgent ones first. If
+// nextFrames takes frames of about size bytes off the queues for the connection c, urgent ones first. If
 // there are none and the writer may sleep, the next send wakes it or writes in its place. stay is
 // false if c has been given up. Then there are frames only of messages that have begun on it.
-func (p *peer) cut(c *connection, frames []frame.Frame, size int, maySleep bool) (_ []frame.Frame, stay bool) {
+func (p *peer) nextFrames(c *connection, frames []frame.Frame, size int, maySleep bool) (_ []frame.Frame, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.queues[port.Urgent].len()+p.queues[port.Normal].len()+p.queues[port.Bulk].len() == 0 {
 		p.arena.reset() // the frames of the last call have been copied
 	}
-	stay = p.out == c
-	if !stay && c.over {
+	current = p.out == c
+	if !current && c.closed {
 		return frames, false // they begin anew on another connection
 	}
 	for class := range p.queues {
 		q := &p.queues[class]
-		for size > 0 && (stay || q.offset > 0) {
-			f, ok := q.cut(port.Class(class))
+		for size > 0 && (current || q.offset > 0) {
+			f, ok := q.nextFrame(port.Class(class))
 			if !ok {
 				break
 			}
@@ -108,100 +108,100 @@ func (p *peer) cut(c *connection, frames []frame.Frame, size int, maySleep bool)
 			size -= frame.HeaderBytes + len(f.Payload)
 		}
 	}
-	p.sleeping = stay && maySleep && len(frames) == 0
-	return frames, stay
+	p.sleeping = current && maySleep && len(frames) == 0
+	return frames, current
 }
 
-// awake says that the writer sleeps no more. If somebody has just woken it, awake takes that wake-up from the channel.
-func (p *peer) awake() {
+// clearSleeping says that the writer sleeps no more. If somebody has just woken it, awake takes that wake-up from the channel.
+func (p *peer) clearSleeping() {
 	p.mu.Lock()
-	slept := p.sleeping
+	wasSleeping := p.sleeping
 	p.sleeping = false
 	p.mu.Unlock()
-	if !slept {
+	if !wasSleeping {
 		<-p.wake
 	}
 }
 
-// redirect changes where the peer is said to be.
-func (p *peer) redirect(urls []string) {
+// setURLs changes where the peer is said to be.
+func (p *peer) setURLs(urls []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.link.SetURLs(p.t.instant(), slices.Clone(urls))
-	p.follow(0)
+	p.syncWithLink(0)
 }
 
-// outdate ends the connections whose other ends do not read what this member needs.
-func (p *peer) outdate() {
+// closeOutdatedConns ends the connections whose other ends do not read what this member needs.
+func (p *peer) closeOutdatedConns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.standing {
-		if p.t.readable(c.reads) != nil {
+	for _, c := range p.conns {
+		if p.t.checkReadable(c.formats) != nil {
 			_ = c.Close()
 			if p.out == c {
-				p.direct = nil // nothing that is sent from now on goes there
+				p.writeDirect = nil // nothing that is sent from now on goes there
 			}
 		}
 	}
 }
 
-// remove ends the peer and its connections.
-func (p *peer) remove() {
-	p.unwant()
+// stop ends the peer and its connections.
+func (p *peer) stop() {
+	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.standing {
+	for _, c := range p.conns {
 		_ = c.Close()
 	}
 }
 
-// follow does what the link has decided, after anything that it was told. p.mu is held.
-func (p *peer) follow(superfluous links.Conn) {
+// syncWithLink does what the link has decided, after anything that it was told. p.mu is held.
+func (p *peer) syncWithLink(redundant links.Conn) {
 	var out links.Conn
 	if p.out != nil {
-		out = p.out.number
+		out = p.out.id
 	}
-	if sends := p.link.Sends(); sends != out {
-		if sends == 0 {
+	if sendConn := p.link.Sends(); sendConn != out {
+		if sendConn == 0 {
 			p.stats.disconnects.Add(1)
 		}
-		p.out, p.direct = p.connection(sends), nil
-		nudge(p.turned)
+		p.out, p.writeDirect = p.findConn(sendConn), nil
+		notify(p.outChanged)
 	}
-	if c := p.connection(superfluous); c != nil {
-		if c.superfluous = true; !c.written {
+	if c := p.findConn(redundant); c != nil {
+		if c.redundant = true; !c.hasWriter {
 			_ = c.Close()
 		}
 	}
-	nudge(p.kick)
+	notify(p.linkChanged)
 }
 
-// connection returns the one with this number, nil if there is none. p.mu is held.
-func (p *peer) connection(n links.Conn) *connection {
-	for _, c := range p.standing {
-		if c.number == n {
+// findConn returns the one with this number, nil if there is none. p.mu is held.
+func (p *peer) findConn(id links.Conn) *connection {
+	for _, c := range p.conns {
+		if c.id == id {
 			return c
 		}
 	}
 	return nil
 }
 
-// nudge tells whoever waits on a channel of capacity 1 to look again.
-func nudge(c chan struct{}) {
+// notify tells whoever waits on a channel of capacity 1 to look again.
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// keep dials whenever the link wants that, until the peer is removed.
-func (p *peer) keep() {
-	for p.wanted.Err() == nil {
+// dialLoop dials whenever the link wants that, until the peer is removed.
+func (p *peer) dialLoop() {
+	for p.ctx.Err() == nil {
 		p.mu.Lock()
 		url, wait, ok := p.link.Dial(p.t.instant())
 		p.mu.Unlock()
 		if ok {
-			p.attempt(url)
+			p.dialOnce(url)
 			continue
 		}
 		var due <-chan time.Time
@@ -210,76 +210,76 @@ func (p *peer) keep() {
 		}
 		select {
 		case <-due:
-		case <-p.kick:
-		case <-p.wanted.Done():
+		case <-p.linkChanged:
+		case <-p.ctx.Done():
 		}
 	}
 }
 
-// attempt dials once, and tells the link how that ended.
-func (p *peer) attempt(url string) {
+// dialOnce dials once, and tells the link how that ended.
+func (p *peer) dialOnce(url string) {
 	conn, g, err := p.dial(url)
 	if err == nil {
 		c := newConnection(conn, g)
 		c.url = url
-		if err = p.join(c, func() links.Conn { return p.link.Greeted(p.t.instant(), c.number, g.From) }); err == nil {
-			p.t.workers.Go(func() { p.hear(c) })
+		if err = p.addConn(c, func() links.Conn { return p.link.Greeted(p.t.instant(), c.id, g.From) }); err == nil {
+			p.t.workers.Go(func() { p.readLoop(c) })
 			return
 		}
 		_ = conn.Close()
 	}
 	p.mu.Lock()
-	p.link.Failed(p.t.instant(), failure(err))
-	p.follow(0)
+	p.link.Failed(p.t.instant(), classifyDialError(err))
+	p.syncWithLink(0)
 	if p.out == nil { // a peer that can't be reached now is not sent old news later
 		for i := range p.queues {
-			p.stats.dropped.Add(uint64(p.queues[i].drop()))
+			p.stats.dropped.Add(uint64(p.queues[i].dropAll()))
 		}
 	}
-	report := p.failed(url, err)
+	event := p.dialFailedEvent(url, err)
 	p.mu.Unlock()
 	p.stats.dialFailures.Add(1)
-	p.tell(report)
+	p.emit(event)
 }
 
-// join makes c one of the peer's connections; tell tells the link of it.
-func (p *peer) join(c *connection, tell func() (superfluous links.Conn)) error {
+// addConn makes c one of the peer's connections; tell tells the link of it.
+func (p *peer) addConn(c *connection, register func() (redundant links.Conn)) error {
 	p.mu.Lock()
-	if err := p.wanted.Err(); err != nil { // remove would not see c
+	if err := p.ctx.Err(); err != nil { // remove would not see c
 		p.mu.Unlock()
 		return err
 	}
-	if err := p.t.readable(c.reads); err != nil { // SetFormats came meanwhile, and outdate did not see c
+	if err := p.t.checkReadable(c.formats); err != nil { // SetFormats came meanwhile, and outdate did not see c
 		p.mu.Unlock()
 		return err
 	}
-	p.numbered++
-	c.number = p.numbered
-	p.standing = append(p.standing, c)
-	p.follow(tell())
-	report := p.joined(c)
+	p.lastConnID++
+	c.id = p.lastConnID
+	p.conns = append(p.conns, c)
+	p.syncWithLink(register())
+	event := p.connectedEvent(c)
 	p.mu.Unlock()
-	p.tell(report)
+	p.emit(event)
 	return nil
 }
 
-// end tells the link that a connection is over. Whoever notices first says why.
-func (p *peer) end(c *connection, why error) {
+// closeConn tells the link that a connection is over. Whoever notices first says why.
+func (p *peer) closeConn(c *connection, cause error) {
 	_ = c.Close()
 	p.mu.Lock()
-	if c.over {
+	if c.closed {
 		p.mu.Unlock()
 		return
 	}
-	c.over = true
-	p.standing = slices.DeleteFunc(p.standing, func(o *connection) bool { return o == c })
-	p.link.Ended(p.t.instant(), c.number)
-	p.follow(0)
-	alone := !p.link.Calls()
-	report := p.lost(c, why)
+	c.closed = true
+	p.conns = slices.DeleteFunc(p.conns, func(o *connection) bool { return o == c })
+	p.link.Ended(p.t.instant(), c.id)
+	p.syncWithLink(0)
+	noInbound := !p.link.Calls()
+	event := p.disconnectedEvent(c, cause)
 	p.mu.Unlock()
-	if alone && c.url == "" {
-		p.t.dismiss(p)
+	if noInbound && c.url == "" {
+		p.t.removeUnlistedPeer(p)
 	}
-	p.tell(report)
+	p.emit(event)
 }

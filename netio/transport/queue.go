@@ -5,16 +5,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-const classes = int(port.Bulk) + 1
+const numClasses = int(port.Bulk) + 1
 
-// limits bound what waits for one peer, by class. A message that is larger than its bound is taken if nothing else waits.
-var limits = [classes]struct {
+// queueLimits bound what waits for one peer, by class. A message that is larger than its bound is taken if nothing else waits.
+var queueLimits = [numClasses]struct {
 	bytes, messages int
-	// newest says which messages are kept if there are too many. Of urgent ones it is the newest: an old heartbeat is worth nothing. Of
+	// keepNewest says which messages are kept if there are too many. Of urgent ones it is the newest: an old heartbeat is worth nothing. Of
 	// log entries it is the oldest: a gap among them would have raft go back.
-	newest bool
+	keepNewest bool
 }{
-	port.Urgent: {bytes: 4 << 20, messages: 4096, newest: true},
+	port.Urgent: {bytes: 4 << 20, messages: 4096, keepNewest: true},
 	port.Normal: {bytes: 64 << 20, messages: 16384},
 	port.Bulk:   {bytes: 16 << 20, messages: 256},
 }
@@ -31,9 +31,9 @@ func (q *queue) len() int { return len(q.messages) - q.head }
 
 // push adds a message. It returns how many messages were dropped, as there was no room; the new one may be among them.
 func (q *queue) push(class port.Class, payload []byte) (dropped int) {
-	l := &limits[class]
+	l := &queueLimits[class]
 	for q.len() > 0 && (q.len() >= l.messages || q.bytes+len(payload) > l.bytes) {
-		if !l.newest || !q.dropOldest() {
+		if !l.keepNewest || !q.dropOldest() {
 			return dropped + 1
 		}
 		dropped++
@@ -76,8 +76,8 @@ func (q *queue) pop() {
 	}
 }
 
-// cut takes the next frame off the queue.
-func (q *queue) cut(class port.Class) (frame.Frame, bool) {
+// nextFrame takes the next frame off the queue.
+func (q *queue) nextFrame(class port.Class) (frame.Frame, bool) {
 	if q.len() == 0 {
 		return frame.Frame{}, false
 	}
@@ -92,8 +92,8 @@ func (q *queue) cut(class port.Class) (frame.Frame, bool) {
 // rewind has the message that has begun to be sent start anew, on another connection.
 func (q *queue) rewind() { q.offset = 0 }
 
-// drop drops all, and returns how many messages those were.
-func (q *queue) drop() int {
+// dropAll drops all, and returns how many messages those were.
+func (q *queue) dropAll() int {
 	n := q.len()
 	*q = queue{}
 	return n

@@ -12,7 +12,7 @@ import (
 func rest(q *queue, class port.Class) (messages [][]byte) {
 	var m []byte
 	for {
-		f, ok := q.cut(class)
+		f, ok := q.nextFrame(class)
 		if !ok {
 			return messages
 		}
@@ -25,7 +25,7 @@ func rest(q *queue, class port.Class) (messages [][]byte) {
 
 func TestQueue_KeepsTheNewestUrgent(t *testing.T) {
 	var q queue
-	n := limits[port.Urgent].messages
+	n := queueLimits[port.Urgent].messages
 	for i := range n {
 		if q.push(port.Urgent, []byte{byte(i)}) != 0 {
 			t.Fatalf("message %d of %d was too many", i, n)
@@ -47,7 +47,7 @@ func TestQueue_KeepsTheNewestUrgent(t *testing.T) {
 
 func TestQueue_KeepsTheOldestNormal(t *testing.T) {
 	var q queue
-	n := limits[port.Normal].messages
+	n := queueLimits[port.Normal].messages
 	for i := range n {
 		q.push(port.Normal, []byte{byte(i)})
 	}
@@ -62,11 +62,11 @@ func TestQueue_KeepsTheOldestNormal(t *testing.T) {
 func TestQueue_IsBoundedInBytes(t *testing.T) {
 	for class := port.Urgent; class <= port.Bulk; class++ {
 		var q queue
-		limit := limits[class].bytes
+		limit := queueLimits[class].bytes
 		if q.push(class, make([]byte, 2*limit)) != 0 {
 			t.Errorf("class %d: a large message alone was refused", class)
 		}
-		q.drop()
+		q.dropAll()
 		q.push(class, make([]byte, limit-10))
 		if q.push(class, make([]byte, 11)) != 1 || q.bytes > limit {
 			t.Errorf("class %d: %d bytes wait, the limit is %d", class, q.bytes, limit)
@@ -79,8 +79,8 @@ func TestQueue_FinishesWhatHasBegun(t *testing.T) {
 	var q queue
 	begun := pattern(frame.FragmentBytes+100, 0)
 	q.push(port.Urgent, begun)
-	first, _ := q.cut(port.Urgent)
-	n := limits[port.Urgent].messages
+	first, _ := q.nextFrame(port.Urgent)
+	n := queueLimits[port.Urgent].messages
 	for i := range n + 5 {
 		q.push(port.Urgent, []byte{byte(i), byte(i >> 8)})
 	}
@@ -103,8 +103,8 @@ func TestQueue_StartsAnewOnAnotherConnection(t *testing.T) {
 	var q queue
 	m := pattern(3*frame.FragmentBytes, 0)
 	q.push(port.Bulk, m)
-	q.cut(port.Bulk)
-	q.cut(port.Bulk)
+	q.nextFrame(port.Bulk)
+	q.nextFrame(port.Bulk)
 	q.rewind()
 	if all := rest(&q, port.Bulk); len(all) != 1 || !bytes.Equal(all[0], m) {
 		t.Errorf("%d messages, or not the whole one", len(all))

@@ -24,18 +24,18 @@ var ErrCantReplace = errors.New("the peer does not support member replacement; u
 
 // AskToBeReplaced asks the member at a peer URL to replace a member of its cluster whose data is lost. The member itself asks, before it has any part in the cluster again. card says how
 // (Config.Replace). An answer that is not empty says why not. It waits until ctx ends.
-func AskToBeReplaced(ctx context.Context, url string, secure *tls.Credentials, cluster uint64, old port.MemberID, card []byte) (answer []byte, err error) {
-	conn, err := dialURL(ctx, url, secure)
+func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
+	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := conn.Write(encodeGreeting(links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: links.ReplaceMe, Cluster: cluster, From: old})); err != nil {
+	if _, err := conn.Write(encodeHandshake(links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: links.ReplaceMe, Cluster: cluster, From: old})); err != nil {
 		return nil, err
 	}
-	g, err := readGreeting(conn)
+	g, err := readHandshake(conn)
 	if err != nil {
 		return nil, err
 	}
@@ -46,15 +46,15 @@ func AskToBeReplaced(ctx context.Context, url string, secure *tls.Credentials, c
 	default:
 		return nil, fmt.Errorf("refused: %v", g.Verdict)
 	}
-	if err := writeCard(conn, card); err != nil {
+	if err := writePayload(conn, payload); err != nil {
 		return nil, err
 	}
-	return readCard(conn)
+	return readPayload(conn)
 }
 
-// replace answers such a question.
-func (t *Transport) replace(conn net.Conn, g links.Greeting) error {
-	card, err := readCard(conn)
+// handleReplace answers such a question.
+func (t *Transport) handleReplace(conn net.Conn, g links.Greeting) error {
+	payload, err := readPayload(conn)
 	if err != nil {
 		return fmt.Errorf("read the replacement request of member %x: %w", uint64(g.From), err)
 	}
@@ -64,5 +64,5 @@ func (t *Transport) replace(conn net.Conn, g links.Greeting) error {
 	}
 	ctx, cancel := context.WithTimeout(t.closing, timeout)
 	defer cancel()
-	return writeCard(conn, t.config.Replace(ctx, g.From, card))
+	return writePayload(conn, t.config.Replace(ctx, g.From, payload))
 }

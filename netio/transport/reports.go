@@ -10,60 +10,60 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// reports are what was logged last about a peer that can't be reached. So each reason is logged
+// logState are what was logged last about a peer that can't be reached. So each reason is logged
 // once, and not at every attempt.
-type reports struct {
+type logState struct {
 	failures map[string]string // by URL; looked up, never ranged
 	// url and err are the last failure, nil for none since there was a connection.
 	url string
 	err error
-	// borrows: the log says that messages go over the peer's own connection.
-	borrows bool
+	// borrowing: the log says that messages go over the peer's own connection.
+	borrowing bool
 }
 
-// report is a line for the log, and whether the peer's process has ended.
-type report struct {
+// peerEvent is a line for the log, and whether the peer's process has ended.
+type peerEvent struct {
 	level port.Level
 	text  string // "": no line
-	more  []any
+	attrs []any
 	gone  bool
 }
 
-// tell logs a report, and tells the member that the peer's process has ended. p.mu is not held.
-func (p *peer) tell(r report) {
-	if p.wanted.Err() != nil {
+// emit logs a report, and tells the member that the peer's process has ended. p.mu is not held.
+func (p *peer) emit(r peerEvent) {
+	if p.ctx.Err() != nil {
 		return
 	}
 	if r.text != "" {
-		p.t.log(r.level, r.text, append([]any{"remote-peer-id", p.id}, r.more...)...)
+		p.t.log(r.level, r.text, append([]any{"remote-peer-id", p.id}, r.attrs...)...)
 	}
 	if r.gone && p.t.config.Gone != nil {
 		p.t.config.Gone(p.id)
 	}
 }
 
-// joined reports a new connection. p.mu is held.
-func (p *peer) joined(c *connection) report {
-	if c.url != "" && !c.superfluous {
-		p.reports = reports{}
-		return report{text: "connected to a peer", more: []any{"url", c.url}}
+// connectedEvent reports a new connection. p.mu is held.
+func (p *peer) connectedEvent(c *connection) peerEvent {
+	if c.url != "" && !c.redundant {
+		p.logged = logState{}
+		return peerEvent{text: "connected to a peer", attrs: []any{"url", c.url}}
 	}
-	return p.detour()
+	return p.borrowEvent()
 }
 
-// failed reports an attempt to dial. p.mu is held.
-func (p *peer) failed(url string, err error) report {
-	lost := p.link.Calls() && p.out == nil // the peer's build takes no messages on the connection that it has dialled, or a line is cut
-	text := fmt.Sprint(withoutSource(err), lost)
-	news := p.reports.failures[url] != text
-	if p.reports.failures == nil || len(p.reports.failures) > 100 {
-		p.reports.failures = map[string]string{}
+// dialFailedEvent reports an attempt to dial. p.mu is held.
+func (p *peer) dialFailedEvent(url string, err error) peerEvent {
+	dropping := p.link.Calls() && p.out == nil // the peer's build takes no messages on the connection that it has dialled, or a line is cut
+	text := fmt.Sprint(withoutSource(err), dropping)
+	changed := p.logged.failures[url] != text
+	if p.logged.failures == nil || len(p.logged.failures) > 100 {
+		p.logged.failures = map[string]string{}
 	}
-	p.reports.failures[url], p.reports.url, p.reports.err = text, url, err
-	r := p.detour()
-	if r.text == "" && news && !p.reports.borrows {
-		r = report{level: port.Warn, text: "peer is unreachable", more: p.reason()}
-		if lost {
+	p.logged.failures[url], p.logged.url, p.logged.err = text, url, err
+	r := p.borrowEvent()
+	if r.text == "" && changed && !p.logged.borrowing {
+		r = peerEvent{level: port.Warn, text: "peer is unreachable", attrs: p.failureAttrs()}
+		if dropping {
 			r.text = "peer is unreachable, although it can connect to this member; messages to " +
 				"it are dropped"
 		}
@@ -72,31 +72,31 @@ func (p *peer) failed(url string, err error) report {
 	return r
 }
 
-// detour reports that messages begin to go over the peer's own connection. p.mu is held.
-func (p *peer) detour() (r report) {
-	if borrows := p.link.Borrows(); borrows != p.reports.borrows {
-		if p.reports.borrows = borrows; borrows && p.reports.err != nil {
-			return report{level: port.Warn, text: "cannot dial peer; sending messages over its " +
-				"inbound connection", more: p.reason()}
+// borrowEvent reports that messages begin to go over the peer's own connection. p.mu is held.
+func (p *peer) borrowEvent() (r peerEvent) {
+	if borrowing := p.link.Borrows(); borrowing != p.logged.borrowing {
+		if p.logged.borrowing = borrowing; borrowing && p.logged.err != nil {
+			return peerEvent{level: port.Warn, text: "cannot dial peer; sending messages over its " +
+				"inbound connection", attrs: p.failureAttrs()}
 		}
 	}
 	return r
 }
 
-func (p *peer) reason() []any {
-	return append(append([]any{"url", p.reports.url}, tls.Refused(p.reports.err)...), "error", p.reports.err)
+func (p *peer) failureAttrs() []any {
+	return append(append([]any{"url", p.logged.url}, tls.Refused(p.logged.err)...), "error", p.logged.err)
 }
 
-// lost reports that a connection has ended. p.mu is held.
-func (p *peer) lost(c *connection, why error) (r report) {
+// disconnectedEvent reports that a connection has ended. p.mu is held.
+func (p *peer) disconnectedEvent(c *connection, cause error) (r peerEvent) {
 	switch {
-	case c.superfluous:
+	case c.redundant:
 	case c.url != "":
-		r = report{level: port.Warn, text: "lost the connection to a peer", more: []any{"error", why}}
+		r = peerEvent{level: port.Warn, text: "lost the connection to a peer", attrs: []any{"error", cause}}
 	case !p.link.Calls():
-		r = report{text: "inbound peer connection closed", more: []any{"reason", why}}
+		r = peerEvent{text: "inbound peer connection closed", attrs: []any{"reason", cause}}
 	}
-	p.reports.borrows = p.link.Borrows()
+	p.logged.borrowing = p.link.Borrows()
 	r.gone = p.link.Gone()
 	return r
 }

@@ -17,15 +17,15 @@ type stats struct {
 	smoothedRTT atomic.Int64
 }
 
-// roundTrip smooths the round-trip time as TCP does (RFC 6298): each new value counts an eighth.
+// observeRTT smooths the round-trip time as TCP does (RFC 6298): each new value counts an eighth.
 // Where answers come on two connections at the same moment, one may be left out.
-func (s *stats) roundTrip(took time.Duration) {
+func (s *stats) observeRTT(rtt time.Duration) {
 	old := s.smoothedRTT.Load()
 	if old == 0 {
-		s.smoothedRTT.Store(max(int64(took), 1))
+		s.smoothedRTT.Store(max(int64(rtt), 1))
 		return
 	}
-	s.smoothedRTT.Store(max(old+(int64(took)-old)/8, 1))
+	s.smoothedRTT.Store(max(old+(int64(rtt)-old)/8, 1))
 }
 
 // PeerStatus is what a transport knows of a peer. Counters begin at 0 when the peer is first named to the transport.
@@ -92,10 +92,10 @@ func (p *peer) status() PeerStatus {
 	defer p.mu.Unlock()
 	s.URLs, s.Borrows = p.link.URLs(), p.link.Borrows()
 	if since, ok := p.link.SendsSince(); ok {
-		s.ConnectedSince = p.t.origin.Add(time.Duration(since))
+		s.ConnectedSince = p.t.startedAt.Add(time.Duration(since))
 	}
 	if since, ok := p.link.HeardSince(p.t.instant()); ok {
-		s.HeardSince = p.t.origin.Add(time.Duration(since))
+		s.HeardSince = p.t.startedAt.Add(time.Duration(since))
 	}
 	for i := range p.queues {
 		s.QueuedMessages += p.queues[i].len()

@@ -10,47 +10,47 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// strangerError says who greeted and was refused.
-type strangerError struct {
+// rejectedPeerError says who greeted and was refused.
+type rejectedPeerError struct {
 	from    port.MemberID
 	cluster uint64
 	verdict links.Verdict
 }
 
 // Error says who was refused, and why.
-func (e *strangerError) Error() string {
+func (e *rejectedPeerError) Error() string {
 	return fmt.Sprintf("member %x of cluster %x: %v", uint64(e.from), e.cluster, e.verdict)
 }
 
-// maxStrangers bounds how many strangers are remembered. When there are more, all are forgotten, and may be logged anew.
-const maxStrangers = 1024
+// maxLoggedRejections bounds how many strangers are remembered. When there are more, all are forgotten, and may be logged anew.
+const maxLoggedRejections = 1024
 
-// strangers remembers who was refused already, so that each is logged once and not at every attempt.
-type strangers struct {
+// rejectionSet remembers who was refused already, so that each is logged once and not at every attempt.
+type rejectionSet struct {
 	mu   sync.Mutex
 	seen map[string]bool
 }
 
-func (s *strangers) init() { s.seen = map[string]bool{} }
+func (s *rejectionSet) init() { s.seen = map[string]bool{} }
 
-// first says whether key is new.
-func (s *strangers) first(key string) bool {
+// add says whether key is new.
+func (s *rejectionSet) add(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.seen[key] {
 		return false
 	}
-	if len(s.seen) >= maxStrangers {
+	if len(s.seen) >= maxLoggedRejections {
 		clear(s.seen)
 	}
 	s.seen[key] = true
 	return true
 }
 
-// strangerKey names a stranger by its host and by what was wrong. The port is left out: each attempt comes from another one.
-func strangerKey(conn net.Conn, err error) string {
+// rejectionKey names a stranger by its host and by what was wrong. The port is left out: each attempt comes from another one.
+func rejectionKey(conn net.Conn, err error) string {
 	host := logging.HostOf(conn.RemoteAddr())
-	if e, ok := err.(*strangerError); ok {
+	if e, ok := err.(*rejectedPeerError); ok {
 		return host + " " + e.Error()
 	}
 	return host

@@ -56,10 +56,10 @@ func TestTransport_RefusesOtherVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 		g := links.Greeting{Version: c.newest, Oldest: c.oldest, Cluster: testCluster, From: 2, To: 1}
-		if _, err := conn.Write(encodeGreeting(g)); err != nil {
+		if _, err := conn.Write(encodeHandshake(g)); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := readGreeting(conn)
+		answer, err := readHandshake(conn)
 		if err != nil || answer.Verdict != c.want || answer.From != 1 || answer.Cluster != testCluster {
 			t.Errorf("versions %d to %d: answer %+v, error %v; want %v", c.oldest, c.newest, answer, err, c.want)
 		}
@@ -75,7 +75,7 @@ func TestTransport_APeerOutdatedSinceItsGreetingIsNotHeard(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()
 	defer there.Close()
-	host.peer(2).attend(here, links.Greeting{Formats: saying(1, 1)})
+	host.peer(2).serveInbound(here, links.Greeting{Formats: saying(1, 1)})
 	if p, _ := host.Peer(2); !p.HeardSince.IsZero() {
 		t.Errorf("heard since %v, though nothing that it says is", p.HeardSince)
 	}

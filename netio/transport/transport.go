@@ -31,7 +31,7 @@ type Config struct {
 	// Pages answers whoever speaks HTTP to a listener. Nil: such a connection is closed.
 	Pages http.Handler
 	// Replace has a new member take the place of one that asks for it with a card (see AskToBeReplaced), and returns the answer. Nil: nobody is replaced.
-	Replace func(ctx context.Context, old port.MemberID, card []byte) []byte
+	Replace func(ctx context.Context, old port.MemberID, payload []byte) []byte
 	// LocalAddr is the address of this machine that other members are dialled from. Nil: the system chooses.
 	LocalAddr net.IP
 	// TLS is for dialling https and unixs URLs. Nil: such URLs can't be dialled.
@@ -47,9 +47,9 @@ type Config struct {
 	// Logger takes log lines; required.
 	Logger port.Logger
 	// Refused is told when another member refuses this one, each time that happens. Nil: nobody is.
-	Refused func(by port.MemberID, why links.Verdict)
+	Refused func(by port.MemberID, cause links.Verdict)
 	// ObserveRoundTrip is told of each ping's round trip. Nil: nobody is.
-	ObserveRoundTrip func(peer port.MemberID, took time.Duration)
+	ObserveRoundTrip func(peer port.MemberID, rtt time.Duration)
 
 	// Newcomers is how many connections may be in their TLS handshake at a time. As many others may be open that have not said who they are [128].
 	// When more come, those who have been silent for the longest make way.
@@ -70,8 +70,8 @@ type Config struct {
 	BackoffMin, BackoffMax time.Duration
 }
 
-// defaultNewcomers is the default of Config.Newcomers.
-const defaultNewcomers = 128
+// defaultMaxPendingConns is the default of Config.Newcomers.
+const defaultMaxPendingConns = 128
 
 // DialTimeoutFor is how long a member waits for a connection and the greeting: an election timeout
 // and a second, as etcd does, and at least 2 s. With TLS that takes four round trips.
@@ -82,7 +82,7 @@ func DialTimeoutFor(electionTimeout time.Duration) time.Duration {
 func (c Config) withDefaults() Config {
 	dial := DialTimeoutFor(c.ElectionTimeout)
 	if c.Newcomers == 0 {
-		c.Newcomers = defaultNewcomers
+		c.Newcomers = defaultMaxPendingConns
 	}
 	for _, d := range []struct {
 		value *time.Duration
@@ -105,24 +105,24 @@ func (c Config) withDefaults() Config {
 
 // Transport is a member's network.
 type Transport struct {
-	config  Config
-	self    links.Self
-	origin  time.Time
-	strange strangers
+	config    Config
+	self      links.Self
+	startedAt time.Time
+	rejected  rejectionSet
 	// closing ends when Close begins. Whoever dials, or waits for something to do, then stops.
 	closing    context.Context
 	beginClose context.CancelFunc
 	workers    sync.WaitGroup // goroutines of peers and connections
-	// handshakes holds the connections that are in their TLS handshake, greeters those that have not said yet who they are.
-	handshakes, greeters lobby
-	rare                 *logging.Rarely
-	rejections           *tls.Rejections
+	// tlsHandshakes holds the connections that are in their TLS handshake, greeters those that have not said yet who they are.
+	tlsHandshakes, peerHandshakes pendingConns
+	logLimiter                    *logging.Rarely
+	tlsRejections                 *tls.Rejections
 
 	// dial connects to a peer URL. direct returns how to write to a connection without waiting, or nil. Tests have connections of their own.
-	dial   func(ctx context.Context, url string) (net.Conn, error)
-	direct func(net.Conn) func([]byte) (int, error)
-	// draw returns a number from 0 to n-1 by chance.
-	draw func(n int64) int64
+	dial            func(ctx context.Context, url string) (net.Conn, error)
+	newDirectWriter func(net.Conn) func([]byte) (int, error)
+	// randN returns a number from 0 to n-1 by chance.
+	randN func(n int64) int64
 
 	formats atomic.Pointer[port.Formats]
 
@@ -134,27 +134,27 @@ type Transport struct {
 
 var _ port.Network = (*Transport)(nil)
 
-// rareInterval is the least time between two log lines that anybody who can dial this member can cause.
-const rareInterval = 5 * time.Second
+// logInterval is the least time between two log lines that anybody who can dial this member can cause.
+const logInterval = 5 * time.Second
 
 // New returns a transport that listens, and knows no peer yet: until SetPeers it refuses all.
 func New(c Config) *Transport {
 	t := &Transport{
-		config:     c.withDefaults(),
-		origin:     time.Now(),
-		rare:       logging.NewRarely(rareInterval),
-		rejections: tls.NewRejections(c.Logger, "peer"),
-		peers:      map[port.MemberID]*peer{},
-		dial:       func(ctx context.Context, url string) (net.Conn, error) { return dialFrom(ctx, c.LocalAddr, url, c.TLS) },
-		direct:     directWriter,
-		draw:       rand.Int64N,
+		config:          c.withDefaults(),
+		startedAt:       time.Now(),
+		logLimiter:      logging.NewRarely(logInterval),
+		tlsRejections:   tls.NewRejections(c.Logger, "peer"),
+		peers:           map[port.MemberID]*peer{},
+		dial:            func(ctx context.Context, url string) (net.Conn, error) { return dialFrom(ctx, c.LocalAddr, url, c.TLS) },
+		newDirectWriter: directWriter,
+		randN:           rand.Int64N,
 	}
 	t.self = links.Self{ID: c.Self, Cluster: c.Cluster, Tells: c.AboutUs != nil, Replaces: c.Replace != nil}
 	t.known = links.NewPeers(t.self)
-	for _, l := range []*lobby{&t.handshakes, &t.greeters} {
-		l.places.Size, l.now, l.thrown = t.config.Newcomers, t.instant, t.noteThrown
+	for _, l := range []*pendingConns{&t.tlsHandshakes, &t.peerHandshakes} {
+		l.lobby.Size, l.now, l.onEvict = t.config.Newcomers, t.instant, t.logEviction
 	}
-	t.strange.init()
+	t.rejected.init()
 	t.formats.Store(&port.Formats{})
 	t.closing, t.beginClose = context.WithCancel(context.Background())
 	for _, l := range t.config.Listeners {
@@ -197,26 +197,26 @@ func (t *Transport) SetPeers(peers []port.Peer) {
 	if t.closed {
 		return
 	}
-	left, stay := t.known.Set(peers)
-	for _, id := range left {
-		t.peers[id].remove()
+	dropped, current := t.known.Set(peers)
+	for _, id := range dropped {
+		t.peers[id].stop()
 		delete(t.peers, id)
 	}
-	for _, q := range stay {
+	for _, q := range current {
 		if p := t.peers[q.ID]; p != nil {
-			p.redirect(q.URLs)
+			p.setURLs(q.URLs)
 			continue
 		}
-		t.add(newPeer(t, q))
+		t.addPeer(newPeer(t, q))
 	}
 }
 
-// add begins to keep up with a peer. The caller has locked t.mu. It starts the peer's goroutines,
+// addPeer begins to keep up with a peer. The caller has locked t.mu. It starts the peer's goroutines,
 // so from here on p.link needs p.mu.
-func (t *Transport) add(p *peer) {
+func (t *Transport) addPeer(p *peer) {
 	t.peers[p.id] = p
-	t.workers.Go(p.run)
-	t.workers.Go(p.keep)
+	t.workers.Go(p.writeLoop)
+	t.workers.Go(p.dialLoop)
 }
 
 // ConnectedFor implements port.Network.
@@ -236,15 +236,17 @@ func (t *Transport) SetFormats(f port.Formats) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, p := range t.peers {
-		p.outdate()
+		p.closeOutdatedConns()
 	}
 }
 
-// readable says whether who reads these format versions can read all that this member may send; an error says what is missing.
-func (t *Transport) readable(by format.Range) error { return links.Readable(*t.formats.Load(), by) }
+// checkReadable says whether who reads these format versions can read all that this member may send; an error says what is missing.
+func (t *Transport) checkReadable(reads format.Range) error {
+	return links.Readable(*t.formats.Load(), reads)
+}
 
-// greeted hands on what a peer says of format versions.
-func (t *Transport) greeted(g links.Greeting) {
+// notifyFormats hands on what a peer says of format versions.
+func (t *Transport) notifyFormats(g links.Greeting) {
 	if t.config.Greeted != nil {
 		t.config.Greeted(g.From, g.Formats)
 	}
@@ -256,9 +258,9 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// judge returns the verdict on a greeting, its sender or nil, and whether the member
+// checkHandshake returns the verdict on a greeting, its sender or nil, and whether the member
 // is told of it.
-func (t *Transport) judge(g links.Greeting) (v links.Verdict, from *peer, report bool) {
+func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, report bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	v = t.known.Judge(g, *t.formats.Load())
@@ -290,24 +292,24 @@ func (t *Transport) Close(ctx context.Context) error {
 	defer cancel()
 	for _, p := range peers {
 		select {
-		case <-p.ended:
+		case <-p.writerDone:
 		case <-ctx.Done():
 		}
 	}
 	for _, p := range peers {
-		p.remove()
+		p.stop()
 	}
 	t.workers.Wait()
 	return errors.Join(errs...)
 }
 
-// greet is what this member says to another.
-func (t *Transport) greet(to port.MemberID, v links.Verdict) []byte {
-	return encodeGreeting(t.self.Greet(to, v, *t.formats.Load()))
+// handshakeFor is what this member says to another.
+func (t *Transport) handshakeFor(to port.MemberID, v links.Verdict) []byte {
+	return encodeHandshake(t.self.Greet(to, v, *t.formats.Load()))
 }
 
 // now is the time since the transport began, in nanoseconds, as pings carry it.
-func (t *Transport) now() int64 { return int64(time.Since(t.origin)) }
+func (t *Transport) now() int64 { return int64(time.Since(t.startedAt)) }
 
 // instant is the same for links.
 func (t *Transport) instant() port.Instant { return port.Instant(t.now()) }

@@ -28,7 +28,7 @@ func TestTransport_CarriesMessagesBetweenAll(t *testing.T) {
 		}
 	}
 	for to, s := range all {
-		want := 2 * classes * len(sizes) // nobody sends to itself
+		want := 2 * numClasses * len(sizes) // nobody sends to itself
 		s.inbox.wait(t, "all messages", func(a []arrival) bool { return len(a) >= want })
 		next := map[string]byte{}
 		for _, a := range s.inbox.all() {
@@ -45,8 +45,8 @@ func TestTransport_CarriesMessagesBetweenAll(t *testing.T) {
 		}
 	}
 	for _, status := range all[0].Peers() {
-		if status.SentMessages != uint64(classes*len(sizes)) || status.ReceivedMessages != status.SentMessages {
-			t.Errorf("%d messages sent, %d received, want %d", status.SentMessages, status.ReceivedMessages, classes*len(sizes))
+		if status.SentMessages != uint64(numClasses*len(sizes)) || status.ReceivedMessages != status.SentMessages {
+			t.Errorf("%d messages sent, %d received, want %d", status.SentMessages, status.ReceivedMessages, numClasses*len(sizes))
 		}
 		if status.SentBytes < 6<<20 || status.ReceivedBytes < 6<<20 || status.DroppedMessages != 0 {
 			t.Errorf("%+v", status)

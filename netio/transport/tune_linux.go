@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unsentBytes is how much the kernel may hold that it has not sent yet. The kernel's own bound grows to megabytes, and on a slow line an urgent
+// maxUnsentBytes is how much the kernel may hold that it has not sent yet. The kernel's own bound grows to megabytes, and on a slow line an urgent
 // message would wait for all of them.
-const unsentBytes = 128 << 10
+const maxUnsentBytes = 128 << 10
 
 // tune bounds what the kernel holds, so that urgent messages can overtake others here. If that can't be done, urgent messages are slower, and nothing else.
 func tune(conn net.Conn) {
@@ -21,6 +21,6 @@ func tune(conn net.Conn) {
 		return
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes)
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
 	})
 }

@@ -19,8 +19,8 @@ type Catalog struct {
 func List(b port.Bucket) ([]*Catalog, error) {
 	var all []*Catalog
 	err := b.List("", "", func(name string, stored int64) bool {
-		o, ours := Parse(name)
-		if !ours {
+		o, ok := Parse(name)
+		if !ok {
 			return true
 		}
 		if len(all) == 0 || all[len(all)-1].History != o.History {
@@ -41,18 +41,18 @@ func List(b port.Bucket) ([]*Catalog, error) {
 
 // Add adds an object of the catalog's history.
 func (c *Catalog) Add(o Object) {
-	of := c.of(o.Kind)
-	behind := sort.Search(len(*of), func(i int) bool { return byEnd((*of)[i], o) > 0 })
-	*of = slices.Insert(*of, behind, o)
+	objects := c.objectsOf(o.Kind)
+	pos := sort.Search(len(*objects), func(i int) bool { return compareByEnd((*objects)[i], o) > 0 })
+	*objects = slices.Insert(*objects, pos, o)
 }
 
-// byEnd orders objects as their names do. An upload that is tried again may end with the same
+// compareByEnd orders objects as their names do. An upload that is tried again may end with the same
 // entry, and arrive first.
-func byEnd(a, b Object) int {
+func compareByEnd(a, b Object) int {
 	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
 }
 
-func (c *Catalog) of(kind Kind) *[]Object {
+func (c *Catalog) objectsOf(kind Kind) *[]Object {
 	switch kind {
 	case Base:
 		return &c.Bases
@@ -73,9 +73,11 @@ func (c *Catalog) End() (end Point) {
 }
 
 // Stored is how many bytes all objects take.
-func (c *Catalog) Stored() int64 { return stored(c.Bases) + stored(c.Logs) + stored(c.Etcds) }
+func (c *Catalog) Stored() int64 {
+	return totalBytes(c.Bases) + totalBytes(c.Logs) + totalBytes(c.Etcds)
+}
 
-func stored(list []Object) (bytes int64) {
+func totalBytes(list []Object) (bytes int64) {
 	for _, o := range list {
 		bytes += o.Stored
 	}
@@ -85,9 +87,9 @@ func stored(list []Object) (bytes int64) {
 // Without returns the catalog without one object.
 func (c *Catalog) Without(o Object) *Catalog {
 	rest := *c
-	of := rest.of(o.Kind)
+	objects := rest.objectsOf(o.Kind)
 	same := func(p Object) bool { return p.Point == o.Point && p.First == o.First }
-	*of = slices.DeleteFunc(slices.Clone(*of), same)
+	*objects = slices.DeleteFunc(slices.Clone(*objects), same)
 	return &rest
 }
 
@@ -155,18 +157,18 @@ func (c *Catalog) Spans() (spans []Span) {
 // value. setBack says that it has also gone back over that value by more than slack: then a leader
 // was wrong, and the value tells no moment.
 func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (after []Point,
-	setBack bool) {
+	regressed bool) {
 	all := slices.Concat(c.Bases, c.Logs)
-	slices.SortFunc(all, byEnd)
+	slices.SortFunc(all, compareByEnd)
 	for i := 1; i < len(all); i++ {
-		switch was, is := measure(all[i-1].Point), measure(all[i].Point); {
-		case was < value && is >= value:
+		switch prev, cur := measure(all[i-1].Point), measure(all[i].Point); {
+		case prev < value && cur >= value:
 			after = append(after, all[i-1].Point)
-		case was >= value && is < value && was-is > slack:
-			setBack = true
+		case prev >= value && cur < value && prev-cur > slack:
+			regressed = true
 		}
 	}
-	return after, setBack
+	return after, regressed
 }
 
 // Survey is what a leader has to know of a history in order to go on with it.
@@ -183,26 +185,26 @@ type Survey struct {
 // TakeSurvey looks at a history. It lists no log from before the newest base, which is most of it.
 func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	c := Catalog{History: history}
-	if c.Bases, err = list(b, history, Base, 0, every); err != nil {
+	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
 		return s, err
 	}
-	if c.Etcds, err = list(b, history, Etcd, 0, every); err != nil {
+	if c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll); err != nil {
 		return s, err
 	}
 	s.Base, s.Etcd = last(c.Bases), last(c.Etcds)
-	if c.Logs, err = list(b, history, Log, s.Base.Index+1, every); err != nil {
+	if c.Logs, err = listObjects(b, history, Log, s.Base.Index+1, matchAll); err != nil {
 		return s, err
 	}
 	s.Highest = max(c.End().Index, s.Etcd.Index)
 	if s.Tip = s.Base.Point; s.Base.Index > 0 {
 		if chain := c.Chain(s.Base.Index); len(chain) > 0 {
-			s.Tip, s.LogStored = last(chain).Point, stored(chain)
+			s.Tip, s.LogStored = last(chain).Point, totalBytes(chain)
 		}
 	}
 	return s, nil
 }
 
-func every(Object) bool { return true }
+func matchAll(Object) bool { return true }
 
 func last(list []Object) (o Object) {
 	if len(list) > 0 {
@@ -211,11 +213,11 @@ func last(list []Object) (o Object) {
 	return o
 }
 
-// list returns the objects of a kind that end with an entry or later, until one is not wanted.
-func list(b port.Bucket, history string, kind Kind, from uint64,
-	wanted func(Object) bool) (found []Object, err error) {
-	err = each(b, history, kind, from, func(o Object) bool {
-		if !wanted(o) {
+// listObjects returns the objects of a kind that end with an entry or later, until one is not wanted.
+func listObjects(b port.Bucket, history string, kind Kind, from uint64,
+	accept func(Object) bool) (found []Object, err error) {
+	err = forEachObject(b, history, kind, from, func(o Object) bool {
+		if !accept(o) {
 			return false
 		}
 		found = append(found, o)
@@ -224,11 +226,11 @@ func list(b port.Bucket, history string, kind Kind, from uint64,
 	return found, err
 }
 
-// each visits the objects of a kind that end with an entry or later, until visit returns false.
-func each(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
-	return b.List(folder(history, kind), place(history, kind, from), func(name string, n int64) bool {
-		o, ours := Parse(name)
+// forEachObject visits the objects of a kind that end with an entry or later, until visit returns false.
+func forEachObject(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
+	return b.List(kindPrefix(history, kind), namePrefix(history, kind, from), func(name string, n int64) bool {
+		o, ok := Parse(name)
 		o.Stored = n
-		return !ours || visit(o)
+		return !ok || visit(o)
 	})
 }

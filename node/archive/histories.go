@@ -11,7 +11,7 @@ func Histories(b port.Bucket) (names []string, err error) {
 	for after := ""; ; {
 		found := ""
 		err := b.List("", after, func(name string, _ int64) bool {
-			if o, ours := Parse(name); ours {
+			if o, ok := Parse(name); ok {
 				found = o.History
 			}
 			return found == ""
@@ -30,10 +30,10 @@ func Histories(b port.Bucket) (names []string, err error) {
 // Skipping the older log also skips the delete markers that pruning leaves in a versioned bucket.
 func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err error) {
 	c = &Catalog{History: history}
-	if c.Bases, err = list(b, history, Base, 0, every); err != nil {
+	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
 		return nil, err
 	}
-	if c.Etcds, err = list(b, history, Etcd, 0, every); err != nil {
+	if c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll); err != nil {
 		return nil, err
 	}
 	for len(c.Bases) > 1 && c.Bases[1].Index <= entry {
@@ -43,11 +43,11 @@ func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err erro
 	if entry > 0 && len(c.Bases) > 0 {
 		from = c.Bases[0].Index + 1
 	}
-	if c.Logs, err = list(b, history, Log, from, every); err != nil {
+	if c.Logs, err = listObjects(b, history, Log, from, matchAll); err != nil {
 		return nil, err
 	}
 	for _, objects := range [][]Object{c.Bases, c.Logs, c.Etcds} {
-		slices.SortStableFunc(objects, byEnd)
+		slices.SortStableFunc(objects, compareByEnd)
 	}
 	return c, nil
 }

@@ -31,25 +31,25 @@ type LogWriter struct {
 	crc    uint32
 	object Object
 	next   uint64
-	head   []byte
+	header []byte
 }
 
 // NewLogWriter begins an object.
 func NewLogWriter(to io.Writer, o Object) *LogWriter {
 	w := &LogWriter{out: bufio.NewWriter(to), object: o, next: o.First}
-	_ = w.record(append([]byte(logMagic), format.Archive), []byte(o.Name())) // told again later
+	_ = w.writeRecord(append([]byte(logMagic), format.Archive), []byte(o.Name())) // told again later
 	return w
 }
 
-func (w *LogWriter) record(head, body []byte) error {
-	w.crc = crc32.Update(crc32.Update(w.crc, castagnoli, head), castagnoli, body)
-	_ = w.word(uint32(len(head) + len(body)))
-	_, _ = w.out.Write(head)
+func (w *LogWriter) writeRecord(header, body []byte) error {
+	w.crc = crc32.Update(crc32.Update(w.crc, castagnoli, header), castagnoli, body)
+	_ = w.writeUint32(uint32(len(header) + len(body)))
+	_, _ = w.out.Write(header)
 	_, _ = w.out.Write(body)
-	return w.word(w.crc)
+	return w.writeUint32(w.crc)
 }
 
-func (w *LogWriter) word(n uint32) error {
+func (w *LogWriter) writeUint32(n uint32) error {
 	_, err := w.out.Write(binary.LittleEndian.AppendUint32(w.out.AvailableBuffer(), n))
 	return err
 }
@@ -66,8 +66,8 @@ func (w *LogWriter) Add(e *raftpb.Entry) error {
 		return fmt.Errorf("%w: found entry %d, expected %d", ErrOutOfOrder, e.GetIndex(), w.next)
 	}
 	w.next++
-	w.head = binary.AppendUvarint(append(w.head[:0], byte(e.GetType())), e.GetTerm())
-	return w.record(w.head, e.GetData())
+	w.header = binary.AppendUvarint(append(w.header[:0], byte(e.GetType())), e.GetTerm())
+	return w.writeRecord(w.header, e.GetData())
 }
 
 // End ends the object with the hash of the state after its last entry.
@@ -75,15 +75,15 @@ func (w *LogWriter) End(stateHash uint64) error {
 	if w.next != w.object.Index+1 {
 		return fmt.Errorf("%w: they end before %d", ErrOutOfOrder, w.next)
 	}
-	_ = w.record(binary.LittleEndian.AppendUint64(nil, stateHash), nil) // Flush tells
+	_ = w.writeRecord(binary.LittleEndian.AppendUint64(nil, stateHash), nil) // Flush tells
 	return w.out.Flush()
 }
 
 // ReadLog tells visit the entries of an object, each once its checksum is found right, and returns
 // the hash of the state after the last. An error of visit ends it. Damage is a port.ErrGarbled.
 func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64, error) {
-	r := records{in: bufio.NewReader(from)}
-	if err := r.header(o); err != nil {
+	r := recordReader{in: bufio.NewReader(from)}
+	if err := r.readHeader(o); err != nil {
 		return 0, err
 	}
 	for index := o.First; index <= o.Index; index++ {
@@ -93,7 +93,7 @@ func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64,
 		}
 		term, n := binary.Uvarint(b[1:])
 		if n <= 0 {
-			return 0, garbled("entry %d has no term", index)
+			return 0, corruptf("entry %d has no term", index)
 		}
 		e := &raftpb.Entry{Index: new(index), Term: &term, Type: raftpb.EntryType(b[0]).Enum(),
 			Data: b[1+n:]}
@@ -107,24 +107,24 @@ func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64,
 	}
 	// To read to the end also lets the bucket check what it has added.
 	if _, err := r.in.ReadByte(); err == nil || len(b) != 8 {
-		return 0, garbled("it does not end with entry %d", o.Index)
+		return 0, corruptf("it does not end with entry %d", o.Index)
 	} else if err != io.EOF {
 		return 0, err
 	}
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-func garbled(text string, args ...any) error {
+func corruptf(text string, args ...any) error {
 	return fmt.Errorf("%w: %s", port.ErrGarbled, fmt.Sprintf(text, args...))
 }
 
-// records reads what LogWriter.record has written.
-type records struct {
+// recordReader reads what LogWriter.record has written.
+type recordReader struct {
 	in  *bufio.Reader
 	crc uint32
 }
 
-func (r *records) header(o Object) error {
+func (r *recordReader) readHeader(o Object) error {
 	b, err := r.next()
 	if err != nil {
 		return err
@@ -132,46 +132,46 @@ func (r *records) header(o Object) error {
 	rest, ok := bytes.CutPrefix(b, []byte(logMagic))
 	switch {
 	case !ok || len(rest) == 0:
-		return garbled("not a detcd log object")
+		return corruptf("not a detcd log object")
 	case rest[0] != format.Archive:
 		return fmt.Errorf("the backup has format %d, but this build reads format %d: use a newer "+
 			"detcdutl", rest[0], format.Archive)
 	case string(rest[1:]) != o.Name():
-		return garbled("it was written as %s", rest[1:])
+		return corruptf("it was written as %s", rest[1:])
 	}
 	return nil
 }
 
 // next returns the content of the next record, which has a byte at least.
-func (r *records) next() ([]byte, error) {
-	b, err := r.take(4)
+func (r *recordReader) next() ([]byte, error) {
+	b, err := r.readFull(4)
 	if err != nil {
 		return nil, err
 	}
 	n := int64(binary.LittleEndian.Uint32(b))
 	if n == 0 || n > port.MaxMessageBytes {
-		return nil, garbled("invalid record length %d", n)
+		return nil, corruptf("invalid record length %d", n)
 	}
-	if b, err = r.take(n + 4); err != nil {
+	if b, err = r.readFull(n + 4); err != nil {
 		return nil, err
 	}
 	if r.crc = crc32.Update(r.crc, castagnoli, b[:n]); r.crc != binary.LittleEndian.Uint32(b[n:]) {
-		return nil, garbled("checksum mismatch")
+		return nil, corruptf("checksum mismatch")
 	}
 	return b[:n:n], nil
 }
 
-// take reads n bytes. Memory grows as they come, for a damaged length may be large.
-func (r *records) take(n int64) ([]byte, error) {
-	const piece = 4 << 20
-	b := make([]byte, 0, min(n, piece))
+// readFull reads n bytes. Memory grows as they come, for a damaged length may be large.
+func (r *recordReader) readFull(n int64) ([]byte, error) {
+	const chunkBytes = 4 << 20
+	b := make([]byte, 0, min(n, chunkBytes))
 	for int64(len(b)) < n {
 		if len(b) == cap(b) {
 			b = append(make([]byte, 0, min(n, 2*int64(len(b)))), b...)
 		}
 		got, err := r.in.Read(b[len(b):cap(b)])
 		if b = b[:len(b)+got]; err == io.EOF && int64(len(b)) < n {
-			return nil, garbled("it is truncated")
+			return nil, corruptf("it is truncated")
 		} else if err != nil && err != io.EOF {
 			return nil, err
 		}

@@ -63,7 +63,7 @@ const timeLayout = "20060102T150405.000Z"
 
 // Name is what the object is called in the bucket.
 func (o Object) Name() string {
-	name := fmt.Sprintf("%s-r%d-%s", place(o.History, o.Kind, o.Index), o.Revision,
+	name := fmt.Sprintf("%s-r%d-%s", namePrefix(o.History, o.Kind, o.Index), o.Revision,
 		o.Time().Format(timeLayout))
 	switch o.Kind {
 	case Log:
@@ -74,15 +74,15 @@ func (o Object) Name() string {
 	return name
 }
 
-func folder(history string, kind Kind) string { return history + "/" + string(kind) + "/" }
+func kindPrefix(history string, kind Kind) string { return history + "/" + string(kind) + "/" }
 
-// place is how the names of objects begin that end with an entry. Names sort as their entries do.
-func place(history string, kind Kind, index uint64) string {
-	return fmt.Sprintf("%s%020d", folder(history, kind), index)
+// namePrefix is how the names of objects begin that end with an entry. Names sort as their entries do.
+func namePrefix(history string, kind Kind, index uint64) string {
+	return fmt.Sprintf("%s%020d", kindPrefix(history, kind), index)
 }
 
 // Parse reads a name. It is false for what others have put into the bucket.
-func Parse(name string) (o Object, ours bool) {
+func Parse(name string) (o Object, ok bool) {
 	path := strings.Split(name, "/")
 	if len(path) != 3 {
 		return o, false

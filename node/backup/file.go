@@ -16,74 +16,74 @@ var ErrDamaged = errors.New("the database file is damaged")
 
 // File reads a database file of etcd's: a backup, or the one in a data directory while etcd does not run.
 type File struct {
-	in    io.ReaderAt
-	page  int64  // bytes
-	root  uint64 // page of the root
-	count uint64 // of all pages
+	in        io.ReaderAt
+	pageSize  int64  // bytes
+	root      uint64 // page of the root
+	pageCount uint64 // of all pages
 }
 
 // HasHash says whether a file of n bytes ends with a hash, as what a server has sent does.
 func HasHash(n int64) bool { return n%512 == sha256.Size }
 
 // The sizes that pages may have, in bytes. They are those of memory pages where the file was made.
-const pageLeast, pageMost = 1 << 10, 1 << 16
+const minPageBytes, maxPageBytes = 1 << 10, 1 << 16
 
 // Open reads where everything in a file begins. size is the file's, without a hash at its end.
 func Open(in io.ReaderAt, size int64) (*File, error) {
 	f := &File{in: in}
-	latest := uint64(0)
-	why := ErrDamaged
+	latestTxID := uint64(0)
+	openErr := ErrDamaged
 	// The second meta page lies one page behind the first, whose size only the first tells. Where the first is damaged, all sizes are tried.
-	for _, at := range []int64{0, 1 << 10, 1 << 11, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16} {
-		m, err := readMeta(in, at)
+	for _, offset := range []int64{0, 1 << 10, 1 << 11, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16} {
+		m, err := readMeta(in, offset)
 		switch {
-		case err != nil && at == 0:
-			why = err
-		case err != nil, at != 0 && at != m.page, f.page != 0 && (m.page != f.page || m.transaction <= latest):
+		case err != nil && offset == 0:
+			openErr = err
+		case err != nil, offset != 0 && offset != m.pageSize, f.pageSize != 0 && (m.pageSize != f.pageSize || m.txID <= latestTxID):
 		default:
-			f.page, f.root, f.count, latest = m.page, m.root, m.count, m.transaction
+			f.pageSize, f.root, f.pageCount, latestTxID = m.pageSize, m.root, m.pageCount, m.txID
 		}
 	}
 	switch {
-	case f.page == 0:
-		return nil, why
-	case f.count < firstID || f.count > uint64(size/f.page):
-		return nil, fmt.Errorf("%w: expected %d pages of %d bytes, found %d bytes", ErrDamaged, f.count, f.page, size)
+	case f.pageSize == 0:
+		return nil, openErr
+	case f.pageCount < firstDataPageID || f.pageCount > uint64(size/f.pageSize):
+		return nil, fmt.Errorf("%w: expected %d pages of %d bytes, found %d bytes", ErrDamaged, f.pageCount, f.pageSize, size)
 	}
 	return f, nil
 }
 
 // meta is what a meta page says.
 type meta struct {
-	page                     int64
-	root, count, transaction uint64
+	pageSize              int64
+	root, pageCount, txID uint64
 }
 
-func readMeta(in io.ReaderAt, at int64) (m meta, err error) {
-	b := make([]byte, headBytes+metaBytes+8)
-	if _, err := in.ReadAt(b, at); err != nil && err != io.EOF {
+func readMeta(in io.ReaderAt, offset int64) (m meta, err error) {
+	b := make([]byte, pageHeaderBytes+metaBytes+8)
+	if _, err := in.ReadAt(b, offset); err != nil && err != io.EOF {
 		return m, fmt.Errorf("read the database file: %w", err)
 	}
-	b = b[headBytes:]
+	b = b[pageHeaderBytes:]
 	h := fnv.New64a()
 	_, _ = h.Write(b[:metaBytes]) // never fails
 	m = meta{
-		page: int64(binary.LittleEndian.Uint32(b[8:])), root: binary.LittleEndian.Uint64(b[16:]),
-		count: binary.LittleEndian.Uint64(b[40:]), transaction: binary.LittleEndian.Uint64(b[48:]),
+		pageSize: int64(binary.LittleEndian.Uint32(b[8:])), root: binary.LittleEndian.Uint64(b[16:]),
+		pageCount: binary.LittleEndian.Uint64(b[40:]), txID: binary.LittleEndian.Uint64(b[48:]),
 	}
 	switch {
 	case binary.LittleEndian.Uint32(b) != fileMagic || binary.LittleEndian.Uint32(b[4:]) != fileVersion:
-		return m, fmt.Errorf("%w: no etcd database at byte %d", ErrDamaged, at)
+		return m, fmt.Errorf("%w: no etcd database at byte %d", ErrDamaged, offset)
 	case binary.LittleEndian.Uint64(b[metaBytes:]) != h.Sum64():
-		return m, fmt.Errorf("%w: checksum mismatch in the meta page at byte %d", ErrDamaged, at)
-	case m.page < pageLeast || m.page > pageMost || bits.OnesCount64(uint64(m.page)) != 1:
-		return m, fmt.Errorf("%w: the meta page at byte %d has an invalid page size of %d bytes", ErrDamaged, at, m.page)
+		return m, fmt.Errorf("%w: checksum mismatch in the meta page at byte %d", ErrDamaged, offset)
+	case m.pageSize < minPageBytes || m.pageSize > maxPageBytes || bits.OnesCount64(uint64(m.pageSize)) != 1:
+		return m, fmt.Errorf("%w: the meta page at byte %d has an invalid page size of %d bytes", ErrDamaged, offset, m.pageSize)
 	}
 	return m, nil
 }
 
 // Size is how many bytes the pages have that count.
-func (f *File) Size() int64 { return int64(f.count) * f.page }
+func (f *File) Size() int64 { return int64(f.pageCount) * f.pageSize }
 
 // Walk visits the buckets in the order of their names. bucket returns what is called with each row, in the order of keys, or nil for a bucket whose rows are not wanted. Keys and values are valid until that
 // returns. Each page that is read is checked. An error of either ends the walk.
@@ -93,11 +93,11 @@ func (f *File) Walk(bucket func(name string) func(key, value []byte) error) erro
 
 // walkFrom is Walk, but leaves out the pages of a bucket whose rows all come before a key.
 func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []byte) error) error {
-	w := f.walker()
-	return w.visit(f.root, 0, new(order), func(at place, flags uint32, key, value []byte) error {
+	w := f.newWalker()
+	return w.visit(f.root, 0, new(keyOrder), func(at location, flags uint32, key, value []byte) error {
 		name := string(key)
 		if flags&bucketElement == 0 || len(value) < 16 {
-			return at.damaged("%q is not a bucket", name)
+			return at.errorf("%q is not a bucket", name)
 		}
 		row := bucket(name)
 		if row == nil {
@@ -105,9 +105,9 @@ func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []
 		}
 		w.from = from
 		defer func() { w.from = nil }()
-		return w.bucket(at, value, func(at place, flags uint32, key, value []byte) error {
+		return w.visitBucket(at, value, func(at location, flags uint32, key, value []byte) error {
 			if flags != 0 {
-				return at.damaged("unexpected bucket %q in bucket %s", key, name)
+				return at.errorf("unexpected bucket %q in bucket %s", key, name)
 			}
 			return row(key, value)
 		})
@@ -131,14 +131,14 @@ func (f *File) rowsFrom(bucket string, from []byte, row func(key, value []byte) 
 
 // Last returns the last key of a bucket; nil where there is none.
 func (f *File) Last(bucket string) (last []byte, err error) {
-	w := f.walker()
-	err = w.visit(f.root, 0, new(order), func(at place, _ uint32, name, value []byte) error {
+	w := f.newWalker()
+	err = w.visit(f.root, 0, new(keyOrder), func(at location, _ uint32, name, value []byte) error {
 		if string(name) != bucket || len(value) < 16 {
 			return nil
 		}
 		w.lastOnly = true
 		defer func() { w.lastOnly = false }()
-		return w.bucket(at, value, func(_ place, _ uint32, key, _ []byte) error {
+		return w.visitBucket(at, value, func(_ location, _ uint32, key, _ []byte) error {
 			last = append(last[:0], key...)
 			return nil
 		})
@@ -146,20 +146,20 @@ func (f *File) Last(bucket string) (last []byte, err error) {
 	return last, err
 }
 
-// place is where something lies in the file.
-type place struct {
-	page  uint64
-	bytes int64 // of a page
+// location is where something lies in the file.
+type location struct {
+	page     uint64
+	pageSize int64 // of a page
 }
 
-func (at place) damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: page %d, at byte %d: %s", ErrDamaged, at.page, int64(at.page)*at.bytes, fmt.Sprintf(format, args...))
+func (at location) errorf(format string, args ...any) error {
+	return fmt.Errorf("%w: page %d, at byte %d: %s", ErrDamaged, at.page, int64(at.page)*at.pageSize, fmt.Sprintf(format, args...))
 }
 
-// order is the last key that was visited of a tree.
-type order struct {
-	last  []byte
-	begun bool
+// keyOrder is the last key that was visited of a tree.
+type keyOrder struct {
+	last    []byte
+	started bool
 }
 
 // walker goes over pages once.
@@ -172,66 +172,66 @@ type walker struct {
 	from []byte
 }
 
-func (f *File) walker() *walker { return &walker{File: f, seen: make([]uint64, f.count/64+1)} }
+func (f *File) newWalker() *walker { return &walker{File: f, seen: make([]uint64, f.pageCount/64+1)} }
 
-// bucket goes over what a value of the root stands for.
-func (w *walker) bucket(at place, value []byte, f each) error {
+// visitBucket goes over what a value of the root stands for.
+func (w *walker) visitBucket(at location, value []byte, f elementFunc) error {
 	if root := binary.LittleEndian.Uint64(value); root != 0 {
-		return w.visit(root, 0, new(order), f)
+		return w.visit(root, 0, new(keyOrder), f)
 	}
-	return w.leaf(at, value[16:], new(order), f)
+	return w.visitLeaf(at, value[16:], new(keyOrder), f)
 }
 
-// each is called with the flags, the key and the value of a leaf's element.
-type each func(at place, flags uint32, key, value []byte) error
+// elementFunc is called with the flags, the key and the value of a leaf's element.
+type elementFunc func(at location, flags uint32, key, value []byte) error
 
-// deepest is more levels than a tree can have.
-const deepest = 64
+// maxDepth is more levels than a tree can have.
+const maxDepth = 64
 
-// read reads a page, with those that it goes on for.
-func (w *walker) read(id uint64) (page []byte, err error) {
-	at := place{id, w.page}
-	if id < freelistID || id >= w.count {
+// readPage reads a page, with those that it goes on for.
+func (w *walker) readPage(id uint64) (page []byte, err error) {
+	at := location{id, w.pageSize}
+	if id < freelistPageID || id >= w.pageCount {
 		return nil, fmt.Errorf("%w: there is no page %d", ErrDamaged, id)
 	}
-	head := make([]byte, headBytes)
-	if _, err := w.in.ReadAt(head, int64(id)*w.page); err != nil {
+	header := make([]byte, pageHeaderBytes)
+	if _, err := w.in.ReadAt(header, int64(id)*w.pageSize); err != nil {
 		return nil, fmt.Errorf("read page %d of the database file: %w", id, err)
 	}
-	more := uint64(binary.LittleEndian.Uint32(head[12:]))
-	if got := binary.LittleEndian.Uint64(head); got != id || more >= w.count-id {
-		return nil, at.damaged("invalid page header: ID %d, overflow %d", got, more)
+	overflow := uint64(binary.LittleEndian.Uint32(header[12:]))
+	if got := binary.LittleEndian.Uint64(header); got != id || overflow >= w.pageCount-id {
+		return nil, at.errorf("invalid page header: ID %d, overflow %d", got, overflow)
 	}
-	for i := id; i <= id+more; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if w.seen[i/64]&(1<<(i%64)) != 0 {
-			return nil, at.damaged("page %d is referenced more than once", i)
+			return nil, at.errorf("page %d is referenced more than once", i)
 		}
 		w.seen[i/64] |= 1 << (i % 64)
 	}
-	page = make([]byte, int64(more+1)*w.page)
-	if _, err := w.in.ReadAt(page, int64(id)*w.page); err != nil {
+	page = make([]byte, int64(overflow+1)*w.pageSize)
+	if _, err := w.in.ReadAt(page, int64(id)*w.pageSize); err != nil {
 		return nil, fmt.Errorf("read page %d of the database file: %w", id, err)
 	}
 	return page, nil
 }
 
 // visit goes over all elements below a page.
-func (w *walker) visit(id uint64, depth int, o *order, f each) error {
-	page, err := w.read(id)
+func (w *walker) visit(id uint64, depth int, o *keyOrder, f elementFunc) error {
+	page, err := w.readPage(id)
 	if err != nil {
 		return err
 	}
-	at := place{id, w.page}
+	at := location{id, w.pageSize}
 	kind, count := binary.LittleEndian.Uint16(page[8:]), int(binary.LittleEndian.Uint16(page[10:]))
 	switch {
 	case kind == leafPage:
-		return w.leaf(at, page, o, f)
-	case kind != branchPage || count == 0 || headBytes+count*elementBytes > len(page) || depth == deepest:
-		return at.damaged("unexpected page of type %#x with %d elements", kind, count)
+		return w.visitLeaf(at, page, o, f)
+	case kind != branchPage || count == 0 || pageHeaderBytes+count*elementBytes > len(page) || depth == maxDepth:
+		return at.errorf("unexpected page of type %#x with %d elements", kind, count)
 	}
 	for i := range count {
-		e := page[headBytes+i*elementBytes:]
-		if i < count-1 && (w.lastOnly || w.reaches(e[elementBytes:])) {
+		e := page[pageHeaderBytes+i*elementBytes:]
+		if i < count-1 && (w.lastOnly || w.startsAtOrBeforeFrom(e[elementBytes:])) {
 			continue
 		}
 		if err := w.visit(binary.LittleEndian.Uint64(e[8:]), depth+1, o, f); err != nil {
@@ -241,33 +241,33 @@ func (w *walker) visit(id uint64, depth int, o *order, f each) error {
 	return nil
 }
 
-// reaches says whether the page to which a branch's element leads begins at from, or before.
-func (w *walker) reaches(e []byte) bool {
-	at, size := uint64(binary.LittleEndian.Uint32(e)), uint64(binary.LittleEndian.Uint32(e[4:]))
-	return w.from != nil && at+size <= uint64(len(e)) && bytes.Compare(e[at:at+size], w.from) <= 0
+// startsAtOrBeforeFrom says whether the page to which a branch's element leads begins at from, or before.
+func (w *walker) startsAtOrBeforeFrom(e []byte) bool {
+	offset, size := uint64(binary.LittleEndian.Uint32(e)), uint64(binary.LittleEndian.Uint32(e[4:]))
+	return w.from != nil && offset+size <= uint64(len(e)) && bytes.Compare(e[offset:offset+size], w.from) <= 0
 }
 
-// leaf goes over the elements of a leaf.
-func (w *walker) leaf(at place, page []byte, o *order, f each) error {
-	if len(page) < headBytes || binary.LittleEndian.Uint16(page[8:]) != leafPage {
-		return at.damaged("expected a leaf page")
+// visitLeaf goes over the elements of a leaf.
+func (w *walker) visitLeaf(at location, page []byte, o *keyOrder, f elementFunc) error {
+	if len(page) < pageHeaderBytes || binary.LittleEndian.Uint16(page[8:]) != leafPage {
+		return at.errorf("expected a leaf page")
 	}
 	count := int(binary.LittleEndian.Uint16(page[10:]))
-	if headBytes+count*elementBytes > len(page) {
-		return at.damaged("%d elements do not fit in the page", count)
+	if pageHeaderBytes+count*elementBytes > len(page) {
+		return at.errorf("%d elements do not fit in the page", count)
 	}
 	for i := range count {
-		e := page[headBytes+i*elementBytes:]
-		from, key, value := uint64(binary.LittleEndian.Uint32(e[4:])), uint64(binary.LittleEndian.Uint32(e[8:])), uint64(binary.LittleEndian.Uint32(e[12:]))
-		if from+key+value > uint64(len(e)) {
-			return at.damaged("element %d extends past the end of the page", i)
+		e := page[pageHeaderBytes+i*elementBytes:]
+		offset, keyLen, valueLen := uint64(binary.LittleEndian.Uint32(e[4:])), uint64(binary.LittleEndian.Uint32(e[8:])), uint64(binary.LittleEndian.Uint32(e[12:]))
+		if offset+keyLen+valueLen > uint64(len(e)) {
+			return at.errorf("element %d extends past the end of the page", i)
 		}
-		k := e[from : from+key : from+key]
-		if o.begun && bytes.Compare(k, o.last) <= 0 {
-			return at.damaged("the key of element %d is out of order", i)
+		k := e[offset : offset+keyLen : offset+keyLen]
+		if o.started && bytes.Compare(k, o.last) <= 0 {
+			return at.errorf("the key of element %d is out of order", i)
 		}
-		o.last, o.begun = append(o.last[:0], k...), true
-		if err := f(at, binary.LittleEndian.Uint32(e), k, e[from+key:from+key+value:from+key+value]); err != nil {
+		o.last, o.started = append(o.last[:0], k...), true
+		if err := f(at, binary.LittleEndian.Uint32(e), k, e[offset+keyLen:offset+keyLen+valueLen:offset+keyLen+valueLen]); err != nil {
 			return err
 		}
 	}
@@ -276,16 +276,16 @@ func (w *walker) leaf(at place, page []byte, o *order, f each) error {
 
 // Verify compares the hash at the end of a file of size bytes with what comes before it.
 func Verify(in io.ReaderAt, size int64) error {
-	said := make([]byte, sha256.Size)
-	if _, err := in.ReadAt(said, size-sha256.Size); err != nil && err != io.EOF {
+	want := make([]byte, sha256.Size)
+	if _, err := in.ReadAt(want, size-sha256.Size); err != nil && err != io.EOF {
 		return fmt.Errorf("read the database file: %w", err)
 	}
 	h := sha256.New()
 	if _, err := io.Copy(h, io.NewSectionReader(in, 0, size-sha256.Size)); err != nil {
 		return fmt.Errorf("read the database file: %w", err)
 	}
-	if got := h.Sum(nil); !bytes.Equal(got, said) {
-		return fmt.Errorf("expected sha256 %v, got %v", said, got)
+	if got := h.Sum(nil); !bytes.Equal(got, want) {
+		return fmt.Errorf("expected sha256 %v, got %v", want, got)
 	}
 	return nil
 }

@@ -19,16 +19,16 @@ import (
 // Import makes a state of what a file holds, of any version of etcd from 3.4 on. change, unless nil, is shown all but the keys before the state is made, and may change it: its members,
 // or its revision and how far it is compacted. A state with authentication on needs a TokenKey.
 func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
-	with, err := f.Aside()
+	metadata, err := f.Aside()
 	if err != nil {
 		return nil, err
 	}
 	if change != nil {
-		if err := change(with); err != nil {
+		if err := change(metadata); err != nil {
 			return nil, err
 		}
 	}
-	im, err := statemachine.NewImporter(*with)
+	im, err := statemachine.NewImporter(*metadata)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -50,10 +50,10 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 // Stored visits the versions and deletions from a revision on, in order. Their bytes are valid
 // until visit returns. An error of visit ends that.
 func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored) error) error {
-	first := append(binary.BigEndian.AppendUint64(nil, uint64(from.Main)), revisionSplit)
+	first := append(binary.BigEndian.AppendUint64(nil, uint64(from.Main)), revisionSeparator)
 	first = binary.BigEndian.AppendUint64(first, uint64(from.Sub))
 	return f.rowsFrom(keyBucket, first, func(key, value []byte) error {
-		s, err := stored(key, value)
+		s, err := decodeKeyRow(key, value)
 		// `etcdutl snapshot restore --bump-revision` leaves an empty row, for its revision alone.
 		if err != nil || len(value) == 0 || s.Main >= 0 && s.Compare(from) < 0 {
 			return err
@@ -65,7 +65,7 @@ func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored
 // Bumped returns the revision of the last empty row, which Stored leaves out; 0: there is none.
 func (f *File) Bumped() (revision int64, err error) {
 	err = f.Rows(keyBucket, func(key, value []byte) error {
-		r, _, err := readRevision(key)
+		r, _, err := decodeRevision(key)
 		if len(value) == 0 {
 			revision = r.Main
 		}
@@ -74,23 +74,23 @@ func (f *File) Bumped() (revision int64, err error) {
 	return revision, err
 }
 
-// readRevision reads a key of the bucket "key".
-func readRevision(key []byte) (r statemachine.Revision, deletion bool, err error) {
-	deletion = len(key) == revisionBytes+1 && key[revisionBytes] == deletionMark
-	if len(key) != revisionBytes && !deletion || key[8] != revisionSplit {
+// decodeRevision reads a key of the bucket "key".
+func decodeRevision(key []byte) (r statemachine.Revision, tombstone bool, err error) {
+	tombstone = len(key) == revisionBytes+1 && key[revisionBytes] == tombstoneMark
+	if len(key) != revisionBytes && !tombstone || key[8] != revisionSeparator {
 		return r, false, fmt.Errorf("%w: bucket %s: invalid revision %x",
 			ErrDamaged, keyBucket, key)
 	}
-	return statemachine.Revision{Main: int64(binary.BigEndian.Uint64(key)), Sub: int64(binary.BigEndian.Uint64(key[9:]))}, deletion, nil
+	return statemachine.Revision{Main: int64(binary.BigEndian.Uint64(key)), Sub: int64(binary.BigEndian.Uint64(key[9:]))}, tombstone, nil
 }
 
-// stored reads a row of the bucket "key".
-func stored(key, value []byte) (s statemachine.Stored, err error) {
-	var deletion bool
-	if s.Revision, deletion, err = readRevision(key); err != nil || len(value) == 0 {
+// decodeKeyRow reads a row of the bucket "key".
+func decodeKeyRow(key, value []byte) (s statemachine.Stored, err error) {
+	var tombstone bool
+	if s.Revision, tombstone, err = decodeRevision(key); err != nil || len(value) == 0 {
 		return s, err
 	}
-	if !deletion {
+	if !tombstone {
 		s.KeyValue = value
 	}
 	r := pbfield.Read(value)
@@ -107,13 +107,13 @@ func stored(key, value []byte) (s statemachine.Stored, err error) {
 
 // Aside reads all but the keys.
 func (f *File) Aside() (*statemachine.Imported, error) {
-	a := &aside{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
+	a := &metadataReader{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
 	last, err := f.Last(keyBucket)
 	if err != nil {
 		return nil, err
 	}
 	if last != nil {
-		r, _, err := readRevision(last)
+		r, _, err := decodeRevision(last)
 		if err != nil {
 			return nil, err
 		}
@@ -123,8 +123,8 @@ func (f *File) Aside() (*statemachine.Imported, error) {
 		name string
 		row  func(key, value []byte) error
 	}{
-		{metaBucket, a.meta}, {clusterBucket, a.cluster}, {membersBucket, a.member}, {removedBucket, a.removed}, {alarmBucket, a.alarm},
-		{leaseBucket, a.lease}, {authBucket, a.auth}, {usersBucket, a.user}, {rolesBucket, a.role},
+		{metaBucket, a.readMeta}, {clusterBucket, a.readCluster}, {membersBucket, a.readMember}, {removedBucket, a.readRemoved}, {alarmBucket, a.readAlarm},
+		{leaseBucket, a.readLease}, {authBucket, a.readAuth}, {usersBucket, a.readUser}, {rolesBucket, a.readRole},
 	} {
 		if err := f.Rows(b.name, func(key, value []byte) error {
 			if err := b.row(key, value); err != nil {
@@ -140,26 +140,26 @@ func (f *File) Aside() (*statemachine.Imported, error) {
 	return &a.Imported, nil
 }
 
-// aside takes rows of the small buckets. Those that it does not know belong to versions of etcd to come, or mean nothing here.
-type aside struct{ statemachine.Imported }
+// metadataReader takes rows of the small buckets. Those that it does not know belong to versions of etcd to come, or mean nothing here.
+type metadataReader struct{ statemachine.Imported }
 
-func number(b []byte) (uint64, error) {
+func decodeUint64(b []byte) (uint64, error) {
 	if len(b) != 8 {
 		return 0, fmt.Errorf("expected 8 bytes, found %d", len(b))
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
-func (a *aside) meta(key, value []byte) (err error) {
+func (a *metadataReader) readMeta(key, value []byte) (err error) {
 	switch string(key) {
 	case indexRow:
-		a.Index, err = number(value)
+		a.Index, err = decodeUint64(value)
 	case termRow:
-		a.Term, err = number(value)
+		a.Term, err = decodeUint64(value)
 	case scheduledRow, finishedRow:
 		// What is scheduled counts for whoever reads, whether it is finished or not.
 		var r statemachine.Revision
-		r, _, err = readRevision(value)
+		r, _, err = decodeRevision(value)
 		a.Compacted = max(a.Compacted, r.Main)
 	case confStateRow:
 		confState := new(raftpb.ConfState)
@@ -171,7 +171,7 @@ func (a *aside) meta(key, value []byte) (err error) {
 	return err
 }
 
-func (a *aside) cluster(key, value []byte) error {
+func (a *metadataReader) readCluster(key, value []byte) error {
 	switch string(key) {
 	case versionRow:
 		a.ClusterVersion = string(value)
@@ -187,27 +187,27 @@ func (a *aside) cluster(key, value []byte) error {
 	return nil
 }
 
-func (a *aside) member(_, value []byte) error {
+func (a *metadataReader) readMember(_, value []byte) error {
 	var m member
 	err := json.Unmarshal(value, &m)
 	a.Members = append(a.Members, statemachine.MemberInfo{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.Learner})
 	return err
 }
 
-func (a *aside) removed(key, _ []byte) error {
+func (a *metadataReader) readRemoved(key, _ []byte) error {
 	id, err := strconv.ParseUint(string(key), 16, 64)
 	a.Removed = append(a.Removed, id)
 	return err
 }
 
-func (a *aside) alarm(key, _ []byte) error {
-	one := new(pb.AlarmMember)
-	a.Alarms = append(a.Alarms, one)
-	return proto.Unmarshal(key, one)
+func (a *metadataReader) readAlarm(key, _ []byte) error {
+	alarm := new(pb.AlarmMember)
+	a.Alarms = append(a.Alarms, alarm)
+	return proto.Unmarshal(key, alarm)
 }
 
-func (a *aside) lease(key, value []byte) error {
-	id, err := number(key)
+func (a *metadataReader) readLease(key, value []byte) error {
+	id, err := decodeUint64(key)
 	if err != nil {
 		return err
 	}
@@ -231,30 +231,30 @@ func (a *aside) lease(key, value []byte) error {
 	return nil
 }
 
-func (a *aside) auth(key, value []byte) (err error) {
+func (a *metadataReader) readAuth(key, value []byte) (err error) {
 	switch string(key) {
 	case authEnabledRow:
 		a.Auth.Enabled = len(value) == 1 && value[0] == 1
 	case authRevisionRow:
-		a.Auth.Revision, err = number(value)
+		a.Auth.Revision, err = decodeUint64(value)
 	}
 	return err
 }
 
-func (a *aside) user(_, value []byte) error {
-	one := new(authpb.User)
-	a.Auth.Users = append(a.Auth.Users, one)
-	if err := proto.Unmarshal(value, one); err != nil {
+func (a *metadataReader) readUser(_, value []byte) error {
+	user := new(authpb.User)
+	a.Auth.Users = append(a.Auth.Users, user)
+	if err := proto.Unmarshal(value, user); err != nil {
 		return err
 	}
-	if len(one.GetPassword()) == 0 && !one.GetOptions().GetNoPassword() {
-		one.Password = []byte(auth.LockedHash) // etcd's password was changed to ""
+	if len(user.GetPassword()) == 0 && !user.GetOptions().GetNoPassword() {
+		user.Password = []byte(auth.LockedHash) // etcd's password was changed to ""
 	}
 	return nil
 }
 
-func (a *aside) role(_, value []byte) error {
-	one := new(authpb.Role)
-	a.Auth.Roles = append(a.Auth.Roles, one)
-	return proto.Unmarshal(value, one)
+func (a *metadataReader) readRole(_, value []byte) error {
+	role := new(authpb.Role)
+	a.Auth.Roles = append(a.Auth.Roles, role)
+	return proto.Unmarshal(value, role)
 }

@@ -11,9 +11,9 @@ import (
 // A user that etcd has locked out must not become a --no-password user, which is permanent.
 func TestImport_LockedUserCanGetAPasswordAgain(t *testing.T) {
 	for noPassword, want := range map[bool]string{false: auth.LockedHash, true: ""} {
-		var a aside
+		var a metadataReader
 		row := &authpb.User{Name: []byte("u"), Options: &authpb.UserAddOptions{NoPassword: noPassword}}
-		if err := a.user(nil, encode(row)); err != nil {
+		if err := a.readUser(nil, encode(row)); err != nil {
 			t.Fatal(err)
 		}
 		if got := string(a.Auth.Users[0].GetPassword()); got != want {

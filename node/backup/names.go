@@ -10,20 +10,20 @@ import (
 // which is etcd's database. etcd ends when it is to change one that is longer.
 const NameMax = 32768
 
-// shownBytes is how much of a name that is too long an error shows.
-const shownBytes = 40
+// maxShownNameBytes is how much of a name that is too long an error shows.
+const maxShownNameBytes = 40
 
 // checkNames refuses a state with names that don't fit. They were made before there was a limit.
 func checkNames(v *statemachine.View) error {
-	for _, of := range []struct {
+	for _, group := range []struct {
 		kind  string
 		names []string
 	}{{"user", v.Users()}, {"role", v.Roles()}} {
-		for _, name := range of.names {
+		for _, name := range group.names {
 			if len(name) > NameMax {
 				return fmt.Errorf("the name of %s %q... has %d bytes, but etcd's database allows "+
 					"at most %d: delete that %s first",
-					of.kind, name[:shownBytes], len(name), NameMax, of.kind)
+					group.kind, name[:maxShownNameBytes], len(name), NameMax, group.kind)
 			}
 		}
 	}

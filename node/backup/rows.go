@@ -30,28 +30,28 @@ const (
 	removedBucket = "members_removed" // id in hexadecimal: "removed"
 	metaBucket    = "meta"            // see metaRows
 
-	authEnabledRow   = "authEnabled"
-	authRevisionRow  = "authRevision"
-	versionRow       = "clusterVersion"
-	downgradeRow     = "downgrade"
-	indexRow         = "consistent_index"
-	termRow          = "term"
-	confStateRow     = "confState"
-	scheduledRow     = "scheduledCompactRev"
-	finishedRow      = "finishedCompactRev"
-	storageRow       = "storageVersion"
-	removedMember    = "removed"
-	revisionBytes    = 17 // main, '_', sub
-	revisionSplit    = '_'
-	deletionMark     = 't'
-	oldestWithSchema = "3.6.0" // the oldest version of etcd that writes storageVersion
+	authEnabledRow    = "authEnabled"
+	authRevisionRow   = "authRevision"
+	versionRow        = "clusterVersion"
+	downgradeRow      = "downgrade"
+	indexRow          = "consistent_index"
+	termRow           = "term"
+	confStateRow      = "confState"
+	scheduledRow      = "scheduledCompactRev"
+	finishedRow       = "finishedCompactRev"
+	storageRow        = "storageVersion"
+	removedMember     = "removed"
+	revisionBytes     = 17 // main, '_', sub
+	revisionSeparator = '_'
+	tombstoneMark     = 't'
+	oldestWithSchema  = "3.6.0" // the oldest version of etcd that writes storageVersion
 )
 
 // row is a key of a bucket with its value.
 type row struct{ key, value []byte }
 
-// rows are those of a bucket in the order of keys. What next returns is valid until the following call.
-type rows interface {
+// rowIterator are those of a bucket in the order of keys. What next returns is valid until the following call.
+type rowIterator interface {
 	next() (row, bool)
 	rewind()
 }
@@ -59,7 +59,7 @@ type rows interface {
 // bucket is a bucket of a view.
 type bucket struct {
 	name string
-	rows rows
+	rows rowIterator
 }
 
 // bucketsOf lists the buckets of a view by name.
@@ -71,7 +71,7 @@ func bucketsOf(v *statemachine.View) []bucket {
 		{usersBucket, userRows(v)},
 		// No cluster version and no downgrade target: etcd refuses to start if they do not fit its
 		// own version. A restored cluster decides its version anew.
-		{clusterBucket, new(list)},
+		{clusterBucket, new(rowList)},
 		{keyBucket, newKeyRows(v)},
 		{leaseBucket, &leaseRows{view: v}},
 		{membersBucket, memberRows(v)},
@@ -80,26 +80,26 @@ func bucketsOf(v *statemachine.View) []bucket {
 	}
 }
 
-// list are rows that are few.
-type list struct {
-	all []row
-	at  int
+// rowList are rows that are few.
+type rowList struct {
+	rows []row
+	pos  int
 }
 
-func (l *list) next() (row, bool) {
-	if l.at == len(l.all) {
+func (l *rowList) next() (row, bool) {
+	if l.pos == len(l.rows) {
 		return row{}, false
 	}
-	l.at++
-	return l.all[l.at-1], true
+	l.pos++
+	return l.rows[l.pos-1], true
 }
 
-func (l *list) rewind() { l.at = 0 }
+func (l *rowList) rewind() { l.pos = 0 }
 
-func (l *list) add(key string, value []byte) { l.all = append(l.all, row{[]byte(key), value}) }
+func (l *rowList) add(key string, value []byte) { l.rows = append(l.rows, row{[]byte(key), value}) }
 
-func (l *list) sorted() *list {
-	slices.SortFunc(l.all, func(a, b row) int { return bytes.Compare(a.key, b.key) })
+func (l *rowList) sorted() *rowList {
+	slices.SortFunc(l.rows, func(a, b row) int { return bytes.Compare(a.key, b.key) })
 	return l
 }
 
@@ -121,16 +121,16 @@ func encodeJSON(v any) []byte {
 	return b
 }
 
-func alarmRows(v *statemachine.View) rows {
-	l := new(list)
+func alarmRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, a := range v.Alarms() {
 		l.add(string(encode(a)), nil)
 	}
 	return l.sorted()
 }
 
-func authRows(v *statemachine.View) rows {
-	l := new(list)
+func authRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	on, revision := v.Auth()
 	enabled := []byte{0}
 	if on {
@@ -141,8 +141,8 @@ func authRows(v *statemachine.View) rows {
 	return l
 }
 
-func roleRows(v *statemachine.View) rows {
-	l := new(list)
+func roleRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, name := range v.Roles() {
 		permissions, _ := v.RolePermissions(name)
 		l.add(name, encode(&authpb.Role{Name: []byte(name), KeyPermission: permissions}))
@@ -150,8 +150,8 @@ func roleRows(v *statemachine.View) rows {
 	return l
 }
 
-func userRows(v *statemachine.View) rows {
-	l := new(list)
+func userRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, name := range v.Users() {
 		hash, _ := v.PasswordHash(name)
 		roles, _ := v.UserRoles(name)
@@ -177,16 +177,16 @@ type member struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-func memberRows(v *statemachine.View) rows {
-	l := new(list)
+func memberRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, m := range v.Members() {
 		l.add(fmt.Sprintf("%x", m.ID), encodeJSON(member{m.ID, m.PeerURLs, m.Learner, m.Name, m.ClientURLs}))
 	}
 	return l.sorted()
 }
 
-func removedRows(v *statemachine.View) rows {
-	l := new(list)
+func removedRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, id := range v.RemovedMembers() {
 		l.add(fmt.Sprintf("%x", id), []byte(removedMember))
 	}
@@ -194,8 +194,8 @@ func removedRows(v *statemachine.View) rows {
 }
 
 // metaRows are about the state as a whole: the entry that it is as of, raft's members, up to which revision it was compacted, and the version of etcd that has these buckets.
-func metaRows(v *statemachine.View) rows {
-	l := new(list)
+func metaRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	index, term := v.Applied()
 	l.add(indexRow, binary.BigEndian.AppendUint64(nil, index))
 	l.add(termRow, binary.BigEndian.AppendUint64(nil, term))
@@ -205,9 +205,9 @@ func metaRows(v *statemachine.View) rows {
 	}
 	l.add(confStateRow, encodeJSON(confState))
 	if compacted := v.CompactRevision(); compacted >= 0 {
-		at := appendRevision(nil, statemachine.Revision{Main: compacted})
-		l.add(scheduledRow, at)
-		l.add(finishedRow, at)
+		revision := appendRevision(nil, statemachine.Revision{Main: compacted})
+		l.add(scheduledRow, revision)
+		l.add(finishedRow, revision)
 	}
 	// etcd 3.7 has the schema of 3.6, which refuses a higher number. 3.4 and 3.5 ignore the row.
 	l.add(storageRow, []byte(oldestWithSchema))
@@ -226,7 +226,7 @@ func StorageVersion(v *statemachine.View) string {
 
 // appendRevision appends a revision as a key of the bucket "key".
 func appendRevision(b []byte, r statemachine.Revision) []byte {
-	b = append(binary.BigEndian.AppendUint64(b, uint64(r.Main)), revisionSplit)
+	b = append(binary.BigEndian.AppendUint64(b, uint64(r.Main)), revisionSeparator)
 	return binary.BigEndian.AppendUint64(b, uint64(r.Sub))
 }
 
@@ -259,7 +259,7 @@ func (k *keyRows) next() (row, bool) {
 	if s.KeyValue != nil {
 		return row{k.key, s.KeyValue}, true
 	}
-	k.key = append(k.key, deletionMark)
+	k.key = append(k.key, tombstoneMark)
 	k.value = pbfield.AppendBytes(k.value[:0], 1, s.Key)
 	return row{k.key, k.value}, true
 }
@@ -267,59 +267,59 @@ func (k *keyRows) next() (row, bool) {
 // leaseRows are the leases. Their ids count as numbers without a sign here.
 type leaseRows struct {
 	view       *statemachine.View
-	known      []statemachine.Lease
-	at         int
-	last       uint64
-	begun      bool
+	batch      []statemachine.Lease
+	pos        int
+	lastID     uint64
+	started    bool
 	key, value []byte
 }
 
-// leasesAtOnce is how many leases are looked up at a time.
-const leasesAtOnce = 1024
+// leaseBatchSize is how many leases are looked up at a time.
+const leaseBatchSize = 1024
 
-func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, known: l.known[:0]} }
+func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, batch: l.batch[:0]} }
 
 func (l *leaseRows) next() (row, bool) {
-	if l.at == len(l.known) && !l.look() {
+	if l.pos == len(l.batch) && !l.loadBatch() {
 		return row{}, false
 	}
-	one := l.known[l.at]
-	l.at++
-	if one.TTL == 0 && l.view.Following().Phase.Follows() { // a restore would end it at once
-		one.TTL = statemachine.UnknownTTL
+	lease := l.batch[l.pos]
+	l.pos++
+	if lease.TTL == 0 && l.view.Following().Phase.Follows() { // a restore would end it at once
+		lease.TTL = statemachine.UnknownTTL
 	}
-	l.last, l.begun = uint64(one.ID), true
-	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(one.ID))
+	l.lastID, l.started = uint64(lease.ID), true
+	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(lease.ID))
 	l.value = l.value[:0]
-	for i, n := range []int64{one.ID, one.TTL, one.Remaining} {
+	for i, n := range []int64{lease.ID, lease.TTL, lease.Remaining} {
 		l.value = pbfield.AppendInt(l.value, byte(i+1), n)
 	}
 	return row{l.key, l.value}, true
 }
 
-// look finds the next leases.
-func (l *leaseRows) look() bool {
-	l.known, l.at = l.known[:0], 0
+// loadBatch finds the next leases.
+func (l *leaseRows) loadBatch() bool {
+	l.batch, l.pos = l.batch[:0], 0
 	from, to := int64(0), int64(math.MaxInt64) // those with a sign come last
-	if l.begun {
-		if l.last == math.MaxUint64 {
+	if l.started {
+		if l.lastID == math.MaxUint64 {
 			return false
 		}
-		from = int64(l.last + 1)
+		from = int64(l.lastID + 1)
 	}
 	for {
 		if from < 0 {
 			to = -1
 		}
-		l.view.LeasesFrom(from, func(one statemachine.Lease) bool {
-			if one.ID > to {
+		l.view.LeasesFrom(from, func(lease statemachine.Lease) bool {
+			if lease.ID > to {
 				return false
 			}
-			l.known = append(l.known, one)
-			return len(l.known) < leasesAtOnce
+			l.batch = append(l.batch, lease)
+			return len(l.batch) < leaseBatchSize
 		})
-		if len(l.known) > 0 || from < 0 {
-			return len(l.known) > 0
+		if len(l.batch) > 0 || from < 0 {
+			return len(l.batch) > 0
 		}
 		from = math.MinInt64
 	}

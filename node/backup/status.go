@@ -17,7 +17,7 @@ type Status struct {
 func (f *File) Status() (Status, error) {
 	st := Status{TotalSize: f.Size()}
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
-	exist := map[string]struct{}{}
+	live := map[string]struct{}{}
 	err := f.Walk(func(name string) func(key, value []byte) error {
 		st.Hash = crc32.Update(st.Hash, castagnoli, []byte(name))
 		return func(key, value []byte) error {
@@ -26,20 +26,20 @@ func (f *File) Status() (Status, error) {
 			case name == metaBucket && string(key) == storageRow:
 				st.Version = string(value)
 			case name == keyBucket:
-				s, err := stored(key, value)
+				s, err := decodeKeyRow(key, value)
 				if err != nil {
 					return err
 				}
 				st.Revision = s.Main
-				if _, deletion, _ := readRevision(key); deletion {
-					delete(exist, string(s.Key))
+				if _, tombstone, _ := decodeRevision(key); tombstone {
+					delete(live, string(s.Key))
 				} else {
-					exist[string(s.Key)] = struct{}{}
+					live[string(s.Key)] = struct{}{}
 				}
 			}
 			return nil
 		}
 	})
-	st.TotalKey = len(exist)
+	st.TotalKey = len(live)
 	return st, err
 }

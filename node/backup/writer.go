@@ -14,25 +14,25 @@ const (
 	fileVersion = 2
 	metaBytes   = 56 // without its hash
 
-	freelistID  = 2
-	rootID      = 3
-	firstID     = 4 // of the buckets' pages
-	transaction = 2 // the second meta page's
+	freelistPageID  = 2
+	rootPageID      = 3
+	firstDataPageID = 4 // of the buckets' pages
+	lastTxID        = 2 // the second meta page's
 )
 
 // Writer makes a backup of a view, as a stream.
 type Writer struct {
-	buckets []bucket
-	roots   []uint64 // of the buckets; 0: it is empty
-	count   uint64   // of all pages
-	pages   pages
-	at      int // the bucket that is being written
-	tree    *tree
-	sum     hash.Hash
-	sent    int64
-	ended   bool
-	err     error
-	given   int // how much of pages.out was returned by Next
+	buckets     []bucket
+	roots       []uint64 // of the buckets; 0: it is empty
+	pageCount   uint64   // of all pages
+	pages       pageWriter
+	bucketIndex int // the bucket that is being written
+	tree        *treeBuilder
+	sum         hash.Hash
+	sent        int64
+	done        bool
+	err         error
+	consumed    int // how much of pages.out was returned by Next
 }
 
 // NewWriter finds out where everything in the file has its place. It visits all that is stored: call it outside of the member's turns. The view stays pinned while the writer is in use.
@@ -45,9 +45,9 @@ func NewWriter(v *statemachine.View) (*Writer, error) {
 		return nil, err
 	}
 	w := &Writer{buckets: bucketsOf(v), sum: sha256.New()}
-	count := pages{next: firstID, counting: true}
+	counter := pageWriter{nextID: firstDataPageID, countOnly: true}
 	for _, b := range w.buckets {
-		t := &tree{pages: &count}
+		t := &treeBuilder{pages: &counter}
 		empty := true
 		for r, ok := b.rows.next(); ok; r, ok = b.rows.next() {
 			empty = false
@@ -60,12 +60,12 @@ func NewWriter(v *statemachine.View) (*Writer, error) {
 		w.roots = append(w.roots, root)
 		b.rows.rewind()
 	}
-	w.count = count.next
+	w.pageCount = counter.nextID
 	return w, nil
 }
 
 // Size is how many bytes the file has, without the hash that follows it.
-func (w *Writer) Size() int64 { return int64(w.count) * pageBytes }
+func (w *Writer) Size() int64 { return int64(w.pageCount) * pageBytes }
 
 // Remaining is how many of them are still to come.
 func (w *Writer) Remaining() int64 { return w.Size() - w.sent }
@@ -75,54 +75,54 @@ func (w *Writer) Err() error { return w.err }
 
 // Resume has Next try again where Err has ended the file.
 func (w *Writer) Resume() {
-	w.buckets[w.at].rows.(*keyRows).cursor.Again()
-	w.ended, w.err = false, nil
+	w.buckets[w.bucketIndex].rows.(*keyRows).cursor.Again()
+	w.done, w.err = false, nil
 }
 
 // Next returns the next part of the file, at most n bytes, which are valid until the following call;
 // nil after the last, and where Err is set. The last part is the SHA-256 of all others.
 func (w *Writer) Next(n int) []byte {
-	if w.ended {
+	if w.done {
 		return nil
 	}
-	if w.pages.next == 0 {
-		w.begin()
+	if w.pages.nextID == 0 {
+		w.writeHeaderPages()
 	}
-	if p := &w.pages; len(p.out)-w.given < n { // what is left is moved to the front, so that the memory serves again
-		p.out, w.given = append(p.out[:0], p.out[w.given:]...), 0
+	if p := &w.pages; len(p.out)-w.consumed < n { // what is left is moved to the front, so that the memory serves again
+		p.out, w.consumed = append(p.out[:0], p.out[w.consumed:]...), 0
 	}
-	for len(w.pages.out)-w.given < n && w.at < len(w.buckets) {
-		if w.advance(); w.err != nil {
-			w.ended = true
+	for len(w.pages.out)-w.consumed < n && w.bucketIndex < len(w.buckets) {
+		if w.writeNextRow(); w.err != nil {
+			w.done = true
 			return nil
 		}
 	}
-	part := w.pages.out[w.given:]
+	part := w.pages.out[w.consumed:]
 	if len(part) == 0 {
-		w.ended = true
+		w.done = true
 		return w.sum.Sum(nil)
 	}
 	part = part[:min(n, len(part))]
-	w.given += len(part)
+	w.consumed += len(part)
 	_, _ = w.sum.Write(part) // never fails
 	w.sent += int64(len(part))
 	return part
 }
 
-// begin writes the first pages.
-func (w *Writer) begin() {
+// writeHeaderPages writes the first pages.
+func (w *Writer) writeHeaderPages() {
 	p := &w.pages
 	for id := range uint64(2) {
-		p.meta(id, w.count)
+		p.writeMeta(id, w.pageCount)
 	}
-	p.next = freelistID
-	p.write(new(run), freelistPage, 0)
-	root := new(run)
+	p.nextID = freelistPageID
+	p.write(new(pageBuilder), freelistPage, 0)
+	root := new(pageBuilder)
 	for i, b := range w.buckets {
 		root.add([]byte(b.name), bucketValue(w.roots[i]), 0, false)
 	}
 	p.write(root, leafPage, bucketElement)
-	if p.next != firstID {
+	if p.nextID != firstDataPageID {
 		panic("backup: the names of the buckets need more than a page")
 	}
 }
@@ -134,49 +134,49 @@ func bucketValue(root uint64) []byte {
 	if root != 0 {
 		return b
 	}
-	empty := pages{out: b}
-	empty.head(0, leafPage, 0, 0)
+	empty := pageWriter{out: b}
+	empty.writeHeader(0, leafPage, 0, 0)
 	return empty.out
 }
 
-// meta writes the page that says where all begins.
-func (p *pages) meta(id, count uint64) {
+// writeMeta writes the page that says where all begins.
+func (p *pageWriter) writeMeta(id, count uint64) {
 	end := len(p.out) + pageBytes
-	p.head(id, metaPage, 0, 0)
-	at := len(p.out)
+	p.writeHeader(id, metaPage, 0, 0)
+	start := len(p.out)
 	for _, n := range []uint32{fileMagic, fileVersion, pageBytes, 0} {
 		p.out = binary.LittleEndian.AppendUint32(p.out, n)
 	}
-	for _, n := range []uint64{rootID, 0, freelistID, count, transaction - 1 + id} {
+	for _, n := range []uint64{rootPageID, 0, freelistPageID, count, lastTxID - 1 + id} {
 		p.out = binary.LittleEndian.AppendUint64(p.out, n)
 	}
 	h := fnv.New64a()
-	_, _ = h.Write(p.out[at:]) // never fails
+	_, _ = h.Write(p.out[start:]) // never fails
 	p.out = binary.LittleEndian.AppendUint64(p.out, h.Sum64())
-	p.fill(end)
+	p.padTo(end)
 }
 
-// advance writes the next row.
-func (w *Writer) advance() {
-	if w.roots[w.at] == 0 {
-		w.at++
+// writeNextRow writes the next row.
+func (w *Writer) writeNextRow() {
+	if w.roots[w.bucketIndex] == 0 {
+		w.bucketIndex++
 		return
 	}
 	if w.tree == nil {
-		w.tree = &tree{pages: &w.pages}
+		w.tree = &treeBuilder{pages: &w.pages}
 	}
-	r, ok := w.buckets[w.at].rows.next()
+	r, ok := w.buckets[w.bucketIndex].rows.next()
 	if ok {
 		w.tree.put(r.key, r.value)
 		return
 	}
-	if keys, is := w.buckets[w.at].rows.(*keyRows); is && keys.err != nil {
+	if keys, ok := w.buckets[w.bucketIndex].rows.(*keyRows); ok && keys.err != nil {
 		w.err = keys.err
 		return
 	}
-	if root := w.tree.finish(); root != w.roots[w.at] {
+	if root := w.tree.finish(); root != w.roots[w.bucketIndex] {
 		panic("backup: the second pass over a view has found another state than the first")
 	}
 	w.tree = nil
-	w.at++
+	w.bucketIndex++
 }

@@ -46,7 +46,7 @@ func TestBacklog_ARestoredSourceDoesNotReplaceTheUsers(t *testing.T) {
 		r.Backlog = 1
 		r.head = source.head
 		r.snapshot = source.database()
-		r.closeFeed()
+		r.closeWatch()
 		r.pass(3 * time.Second)
 		if f := r.state(); strings.Contains(f.Stopped, "restored") != restored ||
 			f.Users.Enabled != restored || (r.View().Keys() == 1) != restored {

@@ -15,20 +15,20 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// hashing is the comparison of HashKV, for which the source reads all that it stores.
-type hashing struct {
-	// tried says that this leader has begun a comparison, last at triedAt. failure is what came of it.
-	tried   bool
-	triedAt port.Instant
-	failure error
+// compareState is the comparison of HashKV, for which the source reads all that it stores.
+type compareState struct {
+	// compareStarted says that this leader has begun a comparison, last at compareStartedAt. failure is what came of it.
+	compareStarted   bool
+	compareStartedAt port.Instant
+	compareErr       error
 	// disagreement describes the last comparison if members differed and no majority agreed.
 	// outvoted says that a majority differed.
 	disagreement string
 	outvoted     bool
-	// bumped is the revision to which a restore has once bumped the source; 0: none has. etcd's
+	// bumpRevision is the revision to which a restore has once bumped the source; 0: none has. etcd's
 	// hash depends on it, and only a snapshot tells. bumpKnown says that this leader has read one.
-	bumped    int64
-	bumpKnown bool
+	bumpRevision int64
+	bumpKnown    bool
 }
 
 // compareIfDue goes by the state's time, so that changes of leader do not burden the source.
@@ -36,24 +36,24 @@ func (l *Leader) compareIfDue(done func(error)) {
 	f := l.state()
 	age := time.Duration(l.UnixMs()-f.EqualUnixMs) * time.Millisecond
 	if l.disagreement == "" && f.Equal > 0 && age >= 0 && age < l.Compare ||
-		l.tried && l.Now().Sub(l.triedAt) < l.Compare/retriesMost {
-		done(l.failure)
+		l.compareStarted && l.Now().Sub(l.compareStartedAt) < l.Compare/maxComparesPerInterval {
+		done(l.compareErr)
 		return
 	}
-	l.tried, l.triedAt = true, l.Now()
+	l.compareStarted, l.compareStartedAt = true, l.Now()
 	l.compare(f.Step, done)
 }
 
-// retriesMost is how often in Options.Compare a comparison is tried that comes to nothing.
-const retriesMost = 20
+// maxComparesPerInterval is how often in Options.Compare a comparison is tried that comes to nothing.
+const maxComparesPerInterval = 20
 
-// hashers returns the voters, the leader last: a member applies no writes while it hashes.
-func (l *Leader) hashers() []string {
+// hashEndpoints returns the voters, the leader last: a member applies no writes while it hashes.
+func (l *Leader) hashEndpoints() []string {
 	var followers, leader []string
 	for _, m := range l.state().Source.Members {
 		switch {
 		case m.Endpoint == "" || !l.isVoter(m.Endpoint):
-		case m.ID == l.leads:
+		case m.ID == l.sourceLeader:
 			leader = append(leader, m.Endpoint)
 		default:
 			followers = append(followers, m.Endpoint)
@@ -63,92 +63,92 @@ func (l *Leader) hashers() []string {
 }
 
 var (
-	markEqual   = mark.Rare("a shadow finds the source's hash equal")
-	markDiffers = mark.Rare("a shadow finds another hash at the source")
+	markHashMatch    = mark.Rare("a shadow finds the source's hash equal")
+	markHashMismatch = mark.Rare("a shadow finds another hash at the source")
 )
 
-// errDiffers is one member's vote against the shadow's data.
-type errDiffers string
+// errHashMismatch is one member's vote against the shadow's data.
+type errHashMismatch string
 
-func (e errDiffers) Error() string { return string(e) }
+func (e errHashMismatch) Error() string { return string(e) }
 
 // compare compares the hashes at the shadow's revision.
 func (l *Leader) compare(step uint64, end func(error)) {
 	v := l.Acquire()
 	f := v.Following()
 	revision := v.Revision()
-	b := &ballot{Leader: l, step: step, revision: revision, voters: l.hashers(),
+	b := &hashVote{Leader: l, step: step, revision: revision, voters: l.hashEndpoints(),
 		promoting: f.Phase.Promoting(),
-		askAll:    f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
+		pollAll:   f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
 	b.done = func(err error) {
 		if !errors.As(err, new(errCancel)) {
-			l.failure = err
+			l.compareErr = err
 		}
 		end(err)
 	}
 	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
 		v.Release()
-		b.poll(0, func(endpoint string, vote func(error)) { l.askEmpty(endpoint, revision, vote) })
+		b.poll(0, func(endpoint string, vote func(error)) { l.checkEmpty(endpoint, revision, vote) })
 		return
 	}
-	var own uint32
+	var shadowHash uint32
 	var compacted int64
 	var err error
-	bumped := l.bumped
-	certain := l.bumpKnown || v.CompactRevision() <= 0 // a bump also compacts
+	bumped := l.bumpRevision
+	bumpKnown := l.bumpKnown || v.CompactRevision() <= 0 // a bump also compacts
 	check := func(endpoint string, vote func(error)) {
-		l.askHash(endpoint, revision, compacted, vote, func(theirs uint32) {
+		l.fetchHash(endpoint, revision, compacted, vote, func(sourceHash uint32) {
 			switch {
-			case theirs == own:
+			case sourceHash == shadowHash:
 				vote(nil)
-			case certain:
-				vote(errDiffers(fmt.Sprintf("at revision %d, %s has the hash %d, and the shadow has %d",
-					revision, endpoint, theirs, own)))
+			case bumpKnown:
+				vote(errHashMismatch(fmt.Sprintf("at revision %d, %s has the hash %d, and the shadow has %d",
+					revision, endpoint, sourceHash, shadowHash)))
 			default:
 				l.findBump(endpoint, vote)
 			}
 		})
 	}
-	l.Lane.Run(func() { own, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
+	l.Lane.Run(func() { shadowHash, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
 		v.Release()
-		if !l.ended {
+		if !l.closed {
 			then(b.done, func() { b.poll(0, check) })(err)
 		}
 	})
 }
 
-// ballot is one comparison. A single equal hash proves nothing: it may be that of the damaged
+// hashVote is one comparison. A single equal hash proves nothing: it may be that of the damaged
 // member from which the shadow copied.
-type ballot struct {
+type hashVote struct {
 	*Leader
 	step      uint64
 	revision  int64
 	voters    []string
-	askAll    bool
+	pollAll   bool
 	promoting bool
 	done      func(error)
 
-	equal   int
-	differs []string
-	failed  error
+	matches    int
+	mismatches []string
+	lastErr    error
 }
 
-func (b *ballot) isMajority(votes int) bool { return votes > len(b.voters)/2 }
+func (b *hashVote) isMajority(votes int) bool { return votes > len(b.voters)/2 }
 
 // poll asks the voters from index i on, one at a time, so that the source keeps a working quorum.
-func (b *ballot) poll(i int, check func(endpoint string, vote func(error))) {
-	if i == len(b.voters) || !b.askAll && len(b.differs) == 0 && b.isMajority(b.equal) {
-		b.count()
+func (b *hashVote) poll(i int, check func(endpoint string, vote func(error))) {
+	if i == len(b.voters) || !b.pollAll && len(b.mismatches) == 0 && b.isMajority(b.matches) {
+		b.tally()
 		return
 	}
 	check(b.voters[i], func(err error) {
 		switch {
 		case err == nil:
-			b.equal++
-		case errors.As(err, new(errDiffers)):
-			b.differs = append(b.differs, err.Error())
-		case isTrouble(err):
-			b.failed = err
+			b.matches++
+		case errors.As(err, new(errHashMismatch)):
+			b.mismatches = append(b.mismatches, err.Error())
+		case isTransient(err):
+			b.lastErr = err
 		default:
 			b.done(err)
 			return
@@ -157,36 +157,36 @@ func (b *ballot) poll(i int, check func(endpoint string, vote func(error))) {
 	})
 }
 
-// count stops the shadow when a majority differs for the second time in a row.
-func (b *ballot) count() {
-	how := strings.Join(b.differs, "; ")
-	if how != "" {
-		markDiffers.Hit()
-		b.Logger.Log(port.Warn, "hash mismatch between a source member and the shadow", "how", how)
+// tally stops the shadow when a majority differs for the second time in a row.
+func (b *hashVote) tally() {
+	details := strings.Join(b.mismatches, "; ")
+	if details != "" {
+		markHashMismatch.Hit()
+		b.Logger.Log(port.Warn, "hash mismatch between a source member and the shadow", "how", details)
 	}
-	switch outvoted := b.isMajority(len(b.differs)); {
-	case b.isMajority(b.equal):
-		markEqual.Hit()
+	switch outvoted := b.isMajority(len(b.mismatches)); {
+	case b.isMajority(b.matches):
+		markHashMatch.Hit()
 		b.disagreement = ""
 		b.outvoted = false
-		b.recordEqual(how)
-	case how == "" && b.failed != nil && b.promoting: // retries would keep the source hashing
-		b.done(errCancel("no majority of the source returned a hash: " + b.failed.Error()))
-	case how == "":
-		b.done(cmp.Or(b.failed, errNotYet))
+		b.recordEqual(details)
+	case details == "" && b.lastErr != nil && b.promoting: // retries would keep the source hashing
+		b.done(errCancel("no majority of the source returned a hash: " + b.lastErr.Error()))
+	case details == "":
+		b.done(cmp.Or(b.lastErr, errRetry))
 	case outvoted && b.outvoted:
-		b.done(errApart(how))
+		b.done(errDiverged(details))
 	default:
-		b.disagreement = how
+		b.disagreement = details
 		b.outvoted = outvoted
-		b.tried = b.tried && !outvoted // repeat at once
-		b.done(errors.New(how))
+		b.compareStarted = b.compareStarted && !outvoted // repeat at once
+		b.done(errors.New(details))
 	}
 }
 
 // recordEqual repeats a promotion's preflight first. Hashing can take minutes, and from this entry
 // on a CORRUPT alarm counts as the promotion's own.
-func (b *ballot) recordEqual(dissent string) {
+func (b *hashVote) recordEqual(dissent string) {
 	record := func() {
 		b.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: b.step,
 			Revision: b.revision, Text: dissent}, b.done)
@@ -200,52 +200,52 @@ func (b *ballot) recordEqual(dissent string) {
 
 // findBump fetches a snapshot for hashing.bumped, and makes the next comparison due.
 func (l *Leader) findBump(endpoint string, done func(error)) {
-	again := func() {
-		l.tried = false
-		done(errNotYet)
+	retry := func() {
+		l.compareStarted = false
+		done(errRetry)
 	}
-	l.fetch(endpoint, then(done, again), func(s *fetched, done func(error)) {
+	l.fetchSnapshot(endpoint, then(done, retry), func(s *sourceSnapshot, done func(error)) {
 		s.close()
 		done(nil)
 	})
 }
 
-// askEmpty fails unless the source has no key at a revision.
-func (l *Leader) askEmpty(endpoint string, revision int64, done func(error)) {
-	all := HeadRequest()
-	all.RangeEnd, all.Revision = []byte{0}, revision
-	ask(l.client, endpoint, all, func(r *pb.RangeResponse, err error) {
-		if is(err, rpctypes.ErrGRPCCompacted) {
-			err = errNotYet
+// checkEmpty fails unless the source has no key at a revision.
+func (l *Leader) checkEmpty(endpoint string, revision int64, done func(error)) {
+	request := HeadRequest()
+	request.RangeEnd, request.Revision = []byte{0}, revision
+	call(l.client, endpoint, request, func(r *pb.RangeResponse, err error) {
+		if isEtcdError(err, rpctypes.ErrGRPCCompacted) {
+			err = errRetry
 		} else if err == nil && r.GetCount() > 0 {
-			err = errDiffers(fmt.Sprintf("at revision %d, %s has %d keys, and the shadow "+
+			err = errHashMismatch(fmt.Sprintf("at revision %d, %s has %d keys, and the shadow "+
 				"has none", revision, endpoint, r.GetCount()))
 		}
 		done(err)
 	})
 }
 
-// askHash asks for the hash of a revision, which is of use only as of the same compaction.
-func (l *Leader) askHash(endpoint string, revision, compacted int64, done func(error),
+// fetchHash asks for the hash of a revision, which is of use only as of the same compaction.
+func (l *Leader) fetchHash(endpoint string, revision, compacted int64, done func(error),
 	next func(uint32)) {
 	request := &pb.HashKVRequest{Revision: revision}
 	if revision <= compacted {
 		request.Revision = 0 // some etcds refuse the compacted revision, unless it is their newest
 	}
-	l.askHead(endpoint, done, func(int64) {
-		ask(l.client, endpoint, request, func(r *pb.HashKVResponse, err error) {
+	l.fetchHead(endpoint, done, func(int64) {
+		call(l.client, endpoint, request, func(r *pb.HashKVResponse, err error) {
 			switch {
-			case is(err, rpctypes.ErrGRPCCompacted):
-				done(errNotYet)
+			case isEtcdError(err, rpctypes.ErrGRPCCompacted):
+				done(errRetry)
 			case err != nil:
 				done(err)
 			case max(0, r.GetCompactRevision()) < compacted:
-				done(errDiffers(fmt.Sprintf("the source had compacted to revision %d, "+
+				done(errHashMismatch(fmt.Sprintf("the source had compacted to revision %d, "+
 					"and %s has not: it was restored, or has lost data", compacted, endpoint)))
 			case r.GetCompactRevision() > max(0, compacted),
 				request.Revision == 0 && r.GetHeader().GetRevision() != revision:
 				l.compacted = max(l.compacted, r.GetCompactRevision())
-				done(errNotYet)
+				done(errRetry)
 			default:
 				next(r.GetHash())
 			}

@@ -12,37 +12,37 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// fetched is a snapshot of the source.
-type fetched struct {
+// sourceSnapshot is a snapshot of the source.
+type sourceSnapshot struct {
 	*backup.File
 	*statemachine.Imported
 	close func()
 }
 
-// wasted are the snapshots in a row that have come to nothing. Each has cost the source a read of
+// fetchBackoff are the snapshots in a row that have come to nothing. Each has cost the source a read of
 // all that it stores, so the pause after them doubles. The next is not fetched before again.
-type wasted struct {
-	count int
-	why   error
-	again port.Instant
+type fetchBackoff struct {
+	failures int
+	err      error
+	retryAt  port.Instant
 }
 
-// fetch fetches a snapshot, and reads all but its keys. next closes it, and says what came of it.
-func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, func(error))) {
-	if w := l.wasted; w.count > 0 && l.Now() < w.again {
-		end(w.why)
+// fetchSnapshot fetches a snapshot, and reads all but its keys. next closes it, and says what came of it.
+func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sourceSnapshot, func(error))) {
+	if b := l.backoff; b.failures > 0 && l.Now() < b.retryAt {
+		end(b.err)
 		return
 	}
 	done := func(err error) {
-		n := l.wasted.count
-		if l.wasted = (wasted{}); err != nil {
-			l.wasted = wasted{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
+		n := l.backoff.failures
+		if l.backoff = (fetchBackoff{}); err != nil {
+			l.backoff = fetchBackoff{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
 		}
 		end(err)
 	}
 	fail := func(err error) {
-		if !l.ended {
-			l.leave(endpoint)
+		if !l.closed {
+			l.failOver(endpoint)
 			done(fmt.Errorf("the snapshot at %s: %w", endpoint, err))
 		}
 	}
@@ -51,7 +51,7 @@ func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, fun
 			fail(err)
 			return
 		}
-		s := &fetched{close: file.Close}
+		s := &sourceSnapshot{close: file.Close}
 		// The look for a bump reads all rows, for which a frozen source is not to wait.
 		frozen := l.state().Phase.Promoting() && l.state().Compared
 		var bumped int64
@@ -63,13 +63,13 @@ func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, fun
 				bumped, err = s.Bumped()
 			}
 		}, func() {
-			if err != nil || l.ended {
+			if err != nil || l.closed {
 				file.Close()
 				fail(err)
 				return
 			}
 			if !frozen {
-				l.bumped, l.bumpKnown = bumped, true
+				l.bumpRevision, l.bumpKnown = bumped, true
 			}
 			next(s, done)
 		})
@@ -79,15 +79,15 @@ func (l *Leader) fetch(endpoint string, end func(error), next func(*fetched, fun
 // copier proposes the rows of a snapshot that come after the shadow's revision.
 type copier struct {
 	*Leader
-	*fetched
-	pieces
+	*sourceSnapshot
+	batcher
 	done func(error)
 	// from is the next row to be read.
 	from statemachine.Revision
 	// stale are keys of an unfinished copy that the source has deleted and compacted away since.
 	stale []string
-	// events says that the rows continue a complete copy.
-	events bool
+	// asEvents says that the rows continue a complete copy.
+	asEvents bool
 }
 
 var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
@@ -95,10 +95,10 @@ var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
 // copySnapshot copies the keys, then the leases, and last the users: that they are noted says that
 // the copy is whole.
 func (l *Leader) copySnapshot(endpoint string, done func(error)) {
-	l.fetch(endpoint, done, func(s *fetched, done func(error)) {
+	l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
 		v := l.Acquire()
 		step := v.Following().Step
-		c := &copier{Leader: l, fetched: s, pieces: pieces{after: v.Revision(), open: true},
+		c := &copier{Leader: l, sourceSnapshot: s, batcher: batcher{after: v.Revision(), incomplete: true},
 			from: statemachine.Revision{Main: v.Revision() + 1}}
 		l.copying, c.done = s, func(err error) {
 			s.close()
@@ -107,36 +107,36 @@ func (l *Leader) copySnapshot(endpoint string, done func(error)) {
 				done(err)
 				return
 			}
-			l.recopy = false
-			inOrder(done,
+			l.needsRecopy = false
+			runInOrder(done,
 				func(done func(error)) { l.proposeLeases(step, s.Leases, done) },
 				func(done func(error)) { l.proposeUsers(step, s.Auth, done) })
 		}
 		markCopyResumed.HitIf(v.Revision() > 1)
 		l.Logger.Log(port.Info, "copying the source's snapshot", "endpoint", endpoint,
 			"revision", s.Revision, "bytes", s.Size(), "after-revision", v.Revision())
-		c.inLane(func() error { return c.findStale(v) }, v.Release)
+		c.runOnLane(func() error { return c.findStale(v) }, v.Release)
 	})
 }
 
-// inLane has the lane read the file, and goes on.
-func (c *copier) inLane(work func() error, after func()) { c.inLaneThen(work, after, c.next) }
+// runOnLane has the lane read the file, and goes on.
+func (c *copier) runOnLane(work func() error, after func()) { c.runOnLaneThen(work, after, c.next) }
 
-// inLaneThen calls after in any case, and next if the work has succeeded.
-func (c *copier) inLaneThen(work func() error, after, next func()) {
+// runOnLaneThen calls after in any case, and next if the work has succeeded.
+func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 	var err error
 	c.copying = nil // the lane has it
 	c.Lane.Run(func() { err = work() }, func() {
-		if after(); c.ended {
+		if after(); c.closed {
 			c.close()
 			return
 		}
-		c.copying = c.fetched
+		c.copying = c.sourceSnapshot
 		then(c.done, next)(err)
 	})
 }
 
-var markStale = mark.Rare("an unfinished copy has keys that the next snapshot knows nothing of")
+var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot knows nothing of")
 
 // findStale blocks. Where the snapshot is compacted past the shadow, deletions in between are lost:
 // those keys have no row before its compacted revision.
@@ -148,16 +148,16 @@ func (c *copier) findStale(v *statemachine.View) error {
 	v.EachKey(func(key []byte) { keys[string(key)] = true })
 	err := c.Stored(statemachine.Revision{}, func(s statemachine.Stored) error {
 		if s.Main >= c.Compacted {
-			return errNotYet
+			return errRetry
 		}
 		delete(keys, string(s.Key))
 		return nil
 	})
-	if err != nil && !errors.Is(err, errNotYet) {
+	if err != nil && !errors.Is(err, errRetry) {
 		return err
 	}
 	c.stale = slices.Sorted(maps.Keys(keys))
-	markStale.HitIf(len(c.stale) > 0)
+	markStaleKeys.HitIf(len(c.stale) > 0)
 	return nil
 }
 
@@ -166,21 +166,21 @@ func (c *copier) read() error {
 	size := 0
 	err := c.Stored(c.from, func(s statemachine.Stored) error {
 		if size >= c.PieceBytes {
-			return errNotYet
+			return errRetry
 		}
 		if s.Main >= c.Compacted {
 			c.deleteStale()
 		}
-		one, err := s.Followed()
-		c.queue, size = append(c.queue, one), size+sizeOf(&one)
+		change, err := s.Followed()
+		c.queue, size = append(c.queue, change), size+sizeOf(&change)
 		c.from = statemachine.Revision{Main: s.Main, Sub: s.Sub + 1}
 		return err
 	})
-	if errors.Is(err, errNotYet) {
+	if errors.Is(err, errRetry) {
 		return nil
 	}
 	c.deleteStale()
-	c.open = false
+	c.incomplete = false
 	return err
 }
 
@@ -200,21 +200,21 @@ func (c *copier) deleteStale() {
 // next proposes a piece, reads more, or ends the copy.
 func (c *copier) next() {
 	if v := c.View(); v.Following().Stopped != "" || v.Revision() != c.after {
-		c.done(errNotYet)
+		c.done(errRetry)
 		return
 	}
-	changes, ok := c.cut(c.PieceBytes)
+	changes, ok := c.nextBatch(c.PieceBytes)
 	next := c.next
-	if !ok && c.open {
-		c.inLane(c.read, func() {})
+	if !ok && c.incomplete {
+		c.runOnLane(c.read, func() {})
 		return
-	} else if !ok && c.events {
+	} else if !ok && c.asEvents {
 		c.done(nil)
 		return
 	} else if !ok {
 		changes.Head, next = c.Revision, func() { c.done(nil) }
 	}
-	changes.Copied, changes.Compacted = !c.events, c.Compacted
+	changes.Copied, changes.Compacted = !c.asEvents, c.Compacted
 	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes},
 		then(c.done, next))
 }

@@ -11,8 +11,8 @@ import (
 const (
 	// fixedDeadline applies to clients that do not renew.
 	fixedDeadline = 5 * time.Minute
-	// freezeWithin is how long a renewal permits raising the alarm.
-	freezeWithin = 3 * time.Second
+	// freezeWindow is how long a renewal permits raising the alarm.
+	freezeWindow = 3 * time.Second
 )
 
 // deadline times the operator's renewals on this leader's clock.
@@ -21,12 +21,12 @@ type deadline struct {
 	phase      statemachine.Phase
 	renewals   uint64
 	observedAt port.Instant
-	// freezesBy is until when the alarm may be raised.
-	expiresAt, freezesBy port.Instant
+	// freezeBy is until when the alarm may be raised.
+	expiresAt, freezeBy port.Instant
 }
 
 func newDeadline(f *statemachine.Following, now port.Instant) deadline {
-	return deadline{phase: f.Phase, renewals: f.Promotion.Renewals, freezesBy: now, observedAt: now,
+	return deadline{phase: f.Phase, renewals: f.Promotion.Renewals, freezeBy: now, observedAt: now,
 		expiresAt: now.Add(deadlineOf(f))}
 }
 
@@ -39,22 +39,22 @@ func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 	began := f.Phase.Promoting() && !d.phase.Promoting()
 	if began || f.Promotion.Renewals != d.renewals && now < d.expiresAt {
 		d.expiresAt = now.Add(deadlineOf(f))
-		d.freezesBy = d.expiresAt
+		d.freezeBy = d.expiresAt
 		if f.Promotion.DeadlineMs > 0 {
-			d.freezesBy = min(d.expiresAt, d.observedAt.Add(freezeWithin))
+			d.freezeBy = min(d.expiresAt, d.observedAt.Add(freezeWindow))
 		}
 	}
 	if f.Phase == statemachine.Freezing && d.phase > statemachine.Freezing {
 		d.expiresAt = now // format 12 returns to Freezing when the frozen source changes
-		d.freezesBy = now
+		d.freezeBy = now
 	}
 	d.observedAt = now
 	d.phase = f.Phase
 	d.renewals = f.Promotion.Renewals
 }
 
-// expire runs beside the promotion's rounds, which may wait minutes for a hash.
-func (l *Leader) expire(done func(error)) {
+// cancelIfExpired runs beside the promotion's rounds, which may wait minutes for a hash.
+func (l *Leader) cancelIfExpired(done func(error)) {
 	f := l.state()
 	if !f.Phase.Promoting() || f.Phase == statemachine.Confirmed || l.Now() < l.deadline.expiresAt {
 		done(nil)

@@ -16,9 +16,9 @@ import (
 const maxGap = 15 * time.Second
 
 const (
-	errLifted  = errCancel("the source's alarm was lifted, or no longer blocks writes")
-	errUsers   = errCancel("the source's users or roles changed during the freeze; review them")
-	errMembers = errCancel("the source's membership changed during the freeze")
+	errUnfrozen       = errCancel("the source's alarm was lifted, or no longer blocks writes")
+	errUsersChanged   = errCancel("the source's users or roles changed during the freeze; review them")
+	errMembersChanged = errCancel("the source's membership changed during the freeze")
 )
 
 // Fence verifies during a promotion that the source cannot have accepted a write. Every member runs
@@ -27,8 +27,8 @@ type Fence struct {
 	options Options
 	host    Host
 	proof   *proof // nil outside a promotion
-	// freezing is the last step that was seen in the phase Freezing.
-	freezing uint64
+	// freezingStep is the last step that was seen in the phase Freezing.
+	freezingStep uint64
 }
 
 // NewFence returns an idle fence.
@@ -37,18 +37,18 @@ func NewFence(o Options, h Host) *Fence { return &Fence{options: o, host: h} }
 // Tick starts the checks that are due.
 func (f *Fence) Tick() {
 	state := f.host.View().Following()
-	if f.proof != nil && (!state.Phase.Promoting() || state.Promotion.Began != f.proof.began) {
+	if f.proof != nil && (!state.Phase.Promoting() || state.Promotion.Began != f.proof.promotionID) {
 		f.End()
 	}
 	if !state.Phase.Promoting() {
 		return
 	}
 	if state.Phase == statemachine.Freezing {
-		f.freezing = state.Step
+		f.freezingStep = state.Step
 	}
 	if f.proof == nil {
 		f.proof = &proof{client: newClient(f.options, f.host), now: f.host.Now,
-			pause: f.options.Look / 10, began: state.Promotion.Began, due: f.host.Now()}
+			interval: f.options.Look / 10, promotionID: state.Promotion.Began, due: f.host.Now()}
 	}
 	f.proof.tick(state)
 }
@@ -56,7 +56,7 @@ func (f *Fence) Tick() {
 // neverRaised reports whether the present step has ended a promotion before it could raise the
 // alarm. The state alone can't distinguish that from an abort that is to clear a leftover alarm.
 func (f *Fence) neverRaised(state *statemachine.Following) bool {
-	return !state.Compared && state.Step == f.freezing+1
+	return !state.Compared && state.Step == f.freezingStep+1
 }
 
 // End closes the fence's streams and discards its evidence.
@@ -64,7 +64,7 @@ func (f *Fence) End() {
 	if f.proof == nil {
 		return
 	}
-	f.proof.ended = true
+	f.proof.closed = true
 	for _, m := range f.proof.members {
 		if m.stream != nil {
 			m.stream.Close()
@@ -76,23 +76,23 @@ func (f *Fence) End() {
 // proof is one member's evidence about one promotion.
 type proof struct {
 	*client
-	now     func() port.Instant
-	pause   time.Duration
-	began   uint64
-	members []*observed
+	now         func() port.Instant
+	interval    time.Duration
+	promotionID uint64
+	members     []*memberProbe
 
 	busy bool
 	due  port.Instant
 	// voters are as of the last verification; nil: there was none.
 	voters []uint64
-	// heldAt is when the source was last known to be unable to write.
-	heldAt port.Instant
-	// broken is why the promotion must not complete. It is final.
-	broken error
+	// verifiedAt is when the source was last known to be unable to write.
+	verifiedAt port.Instant
+	// err is why the promotion must not complete. It is final.
+	err error
 }
 
 func (p *proof) tick(f *statemachine.Following) {
-	if p.broken != nil {
+	if p.err != nil {
 		return
 	}
 	for _, m := range f.Source.Members {
@@ -108,33 +108,33 @@ func (p *proof) tick(f *statemachine.Following) {
 	p.busy = true
 	p.verify(p.client, f.Final, func(err error) {
 		p.busy = false
-		p.due = p.now().Add(2 * p.pause)
+		p.due = p.now().Add(2 * p.interval)
 		if isDenied(err) { // the shadow had access when it froze the source
-			err = errUsers
+			err = errUsersChanged
 		}
-		if errors.As(err, new(errCancel)) || errors.As(err, new(errApart)) {
-			p.broken = err
+		if errors.As(err, new(errCancel)) || errors.As(err, new(errDiverged)) {
+			p.err = err
 		}
 	})
 }
 
-// holds reports whether the evidence reaches up to now.
-func (p *proof) holds() bool { return p.voters != nil && p.now().Sub(p.heldAt) <= maxGap }
+// isValid reports whether the evidence reaches up to now.
+func (p *proof) isValid() bool { return p.voters != nil && p.now().Sub(p.verifiedAt) <= maxGap }
 
 // extend carries the evidence forward while too many voters are down for a quorum.
 func (p *proof) extend() {
-	if !p.holds() {
+	if !p.isValid() {
 		return
 	}
 	var seen []port.Instant
 	for _, m := range p.state().Source.Members {
-		if at, down := p.down(p.member(m)); down && slices.Contains(p.voters, m.ID) {
+		if at, down := p.isDown(p.member(m)); down && slices.Contains(p.voters, m.ID) {
 			seen = append(seen, at)
 		}
 	}
 	if needed := (len(p.voters) + 1) / 2; len(seen) >= needed {
 		slices.Sort(seen)
-		p.heldAt = max(p.heldAt, seen[len(seen)-needed])
+		p.verifiedAt = max(p.verifiedAt, seen[len(seen)-needed])
 	}
 }
 
@@ -143,24 +143,24 @@ func (p *proof) extend() {
 func (p *proof) verify(c *client, final int64, done func(error)) {
 	start := p.now()
 	endpoint := c.endpoint()
-	c.askFrozen(endpoint, done, func(frozen bool, head int64) {
+	c.checkFrozen(endpoint, done, func(frozen bool, head int64) {
 		if !frozen || head != final {
-			done(errLifted)
+			done(errUnfrozen)
 			return
 		}
-		need(c, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
+		callOrFail(c, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
 			voters, same := votersOf(list, p.state().Source.Members)
 			if !same {
-				done(errMembers)
+				done(errMembersChanged)
 				return
 			}
-			c.askUsers(endpoint, done, func(changed, _ bool) {
+			c.checkUsers(endpoint, done, func(changed, _ bool) {
 				if changed {
-					done(errUsers)
+					done(errUsersChanged)
 					return
 				}
 				p.voters = voters
-				p.heldAt = start
+				p.verifiedAt = start
 				done(nil)
 			})
 		})
@@ -183,29 +183,29 @@ func votersOf(list *pb.MemberListResponse, known []statemachine.SourceMember) ([
 	return voters, len(list.GetMembers()) == len(known)
 }
 
-// askAlarms returns a status that reflects every committed alarm, without Alarm GET's Raft entry.
-func (c *client) askAlarms(endpoint string, done func(error), next func(*pb.StatusResponse)) {
-	need(c, endpoint, HeadRequest(), done, func(*pb.RangeResponse) {
-		need(c, endpoint, &pb.StatusRequest{}, done, next)
+// fetchAlarms returns a status that reflects every committed alarm, without Alarm GET's Raft entry.
+func (c *client) fetchAlarms(endpoint string, done func(error), next func(*pb.StatusResponse)) {
+	callOrFail(c, endpoint, HeadRequest(), done, func(*pb.RangeResponse) {
+		callOrFail(c, endpoint, &pb.StatusRequest{}, done, next)
 	})
 }
 
-// askFrozen reports whether the source refuses writes, and if so its revision. A listed alarm is no
+// checkFrozen reports whether the source refuses writes, and if so its revision. A listed alarm is no
 // proof in etcd 3.4 and 3.5, so it tries a write that can change nothing: no lease has the ID 0.
-func (c *client) askFrozen(endpoint string, done func(error), next func(frozen bool, head int64)) {
-	c.askAlarms(endpoint, done, func(r *pb.StatusResponse) {
+func (c *client) checkFrozen(endpoint string, done func(error), next func(frozen bool, head int64)) {
+	c.fetchAlarms(endpoint, done, func(r *pb.StatusResponse) {
 		if listed, _ := alarmsOf(r); !listed {
 			next(false, 0)
 			return
 		}
-		ask(c, endpoint, &pb.LeaseRevokeRequest{}, func(_ *pb.LeaseRevokeResponse, err error) {
+		call(c, endpoint, &pb.LeaseRevokeRequest{}, func(_ *pb.LeaseRevokeResponse, err error) {
 			switch {
-			case is(err, rpctypes.ErrGRPCCorrupt):
-				c.askHead(endpoint, done, func(head int64) { next(true, head) })
-			case err == nil, is(err, rpctypes.ErrGRPCLeaseNotFound):
+			case isEtcdError(err, rpctypes.ErrGRPCCorrupt):
+				c.fetchHead(endpoint, done, func(head int64) { next(true, head) })
+			case err == nil, isEtcdError(err, rpctypes.ErrGRPCLeaseNotFound):
 				next(false, 0)
 			default:
-				c.leave(endpoint)
+				c.failOver(endpoint)
 				done(err)
 			}
 		})

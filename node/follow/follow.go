@@ -65,67 +65,67 @@ type Leader struct {
 
 	// compacted is the highest compaction that the source has told.
 	compacted int64
-	// leads is the source's leader as of the last survey.
-	leads    uint64
-	deadline deadline
-	fence    *Fence
+	// sourceLeader is the source's leader as of the last survey.
+	sourceLeader uint64
+	deadline     deadline
+	fence        *Fence
 
-	chores [choreCount]chore
-	told   []string // see tell
-	// usersAt is when a snapshot was last read for users, and usersLogins the login count then.
-	usersAt     port.Instant
-	usersLogins uint64
+	tasks    [taskCount]task
+	reported []string // see tell
+	// usersSyncedAt is when a snapshot was last read for users, and loginsAtUserSync the login count then.
+	usersSyncedAt    port.Instant
+	loginsAtUserSync uint64
 	// copying is the snapshot that is being copied, unless the lane reads it just now.
-	copying *fetched
-	wasted  wasted
-	intake
-	hashing
-	promotion
+	copying *sourceSnapshot
+	backoff fetchBackoff
+	watchState
+	compareState
+	promotionState
 }
 
 // A chore is work that comes again and again, one round at a time.
-type chore struct {
-	busy    bool
-	due     port.Instant
-	problem string // of the last round
+type task struct {
+	busy      bool
+	due       port.Instant
+	lastError string // of the last round
 }
 
 const (
-	choreLook = iota
-	choreIntake
-	choreLevel
-	choreCompare
-	chorePromote
-	choreExpire
-	chorePreflight
-	choreTell
-	choreCount
+	taskPoll = iota
+	taskReplicate
+	taskSync
+	taskCompare
+	taskPromote
+	taskExpire
+	taskPreflight
+	taskReport
+	taskCount
 )
 
 // New begins a term. The member must have applied an entry of it.
 func New(o Options, h Host) *Leader {
-	l := &Leader{Options: o, Host: h, usersAt: h.Now(), client: newClient(o, h),
+	l := &Leader{Options: o, Host: h, usersSyncedAt: h.Now(), client: newClient(o, h),
 		fence: cmp.Or(h.Fence, NewFence(o, h))}
 	f := l.state()
 	l.deadline = newDeadline(f, h.Now())
 	if f.Equal > 0 { // leader changes must not postpone the users for ever
-		l.usersAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
+		l.usersSyncedAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
 	}
-	l.quietAt = h.Now().Add(2 * port.SourcePatience)
-	for i := range l.chores {
-		l.chores[i].due = h.Now()
+	l.alarmSettlesAt = h.Now().Add(2 * port.SourcePatience)
+	for i := range l.tasks {
+		l.tasks[i].due = h.Now()
 	}
 	return l
 }
 
 // End gives back what is held. What is under way comes to nothing.
 func (l *Leader) End() {
-	l.ended = true
+	l.closed = true
 	if l.Fence == nil {
 		l.fence.End()
 	}
-	l.closeFeed()
-	l.checkFeeds()
+	l.closeWatch()
+	l.closeStalledWatches()
 	if l.copying != nil {
 		l.copying.close()
 		l.copying = nil
@@ -139,41 +139,41 @@ func (l *Leader) Tick() {
 		l.End()
 		return
 	}
-	l.checkFeeds()
+	l.closeStalledWatches()
 	l.fence.Tick()
 	l.deadline.observe(f, l.Now())
-	l.begin(choreExpire, l.Look/10, l.expire)
-	l.begin(choreTell, l.Look, l.tell)
+	l.runIfDue(taskExpire, l.Look/10, l.cancelIfExpired)
+	l.runIfDue(taskReport, l.Look, l.reportErrors)
 	if f.Phase.Promoting() || f.Phase == statemachine.Thawing {
-		l.begin(chorePromote, l.Look/10, l.promote)
+		l.runIfDue(taskPromote, l.Look/10, l.promote)
 	} else {
-		l.chores[chorePromote].problem = ""
+		l.tasks[taskPromote].lastError = ""
 	}
 	if f.Stopped != "" {
-		l.closeFeed()
+		l.closeWatch()
 		return
 	}
-	l.begin(choreLook, l.Look, l.look)
-	l.begin(choreIntake, l.Look/5, l.takeIn)
+	l.runIfDue(taskPoll, l.Look, l.pollSource)
+	l.runIfDue(taskReplicate, l.Look/5, l.replicate)
 	if !f.Phase.Promoting() {
-		l.begin(chorePreflight, l.Look, l.publishPreflight)
+		l.runIfDue(taskPreflight, l.Look, l.publishPreflight)
 	}
 	if f.Phase == statemachine.Shadowing {
-		l.begin(choreLevel, 5*l.Look, l.level)
-		l.begin(choreCompare, l.Look, l.compareIfDue)
+		l.runIfDue(taskSync, 5*l.Look, l.syncLeasesAndUsers)
+		l.runIfDue(taskCompare, l.Look, l.compareIfDue)
 	}
 }
 
 // A step is work that takes more than a turn. It calls done once, unless the Leader has ended.
-type step = func(done func(error))
+type asyncFunc = func(done func(error))
 
-// inOrder does steps one after the other, up to the first that fails.
-func inOrder(done func(error), steps ...step) {
+// runInOrder does steps one after the other, up to the first that fails.
+func runInOrder(done func(error), steps ...asyncFunc) {
 	if len(steps) == 0 {
 		done(nil)
 		return
 	}
-	steps[0](then(done, func() { inOrder(done, steps[1:]...) }))
+	steps[0](then(done, func() { runInOrder(done, steps[1:]...) }))
 }
 
 // then returns a done that goes on with next, or passes an error on.
@@ -187,30 +187,30 @@ func then(done func(error), next func()) func(error) {
 	}
 }
 
-// errNotYet ends a round in which nothing has gone wrong.
-var errNotYet = errors.New("not yet")
+// errRetry ends a round in which nothing has gone wrong.
+var errRetry = errors.New("not yet")
 
-// errApart is why the source's history does not go on from the shadow's. It stops the shadow.
-type errApart string
+// errDiverged is why the source's history does not go on from the shadow's. It stops the shadow.
+type errDiverged string
 
-func (e errApart) Error() string { return string(e) }
+func (e errDiverged) Error() string { return string(e) }
 
-// begin begins a round of a chore, if one is due. The next comes a pause after its end.
-func (l *Leader) begin(which int, pause time.Duration, round step) {
-	c := &l.chores[which]
-	if c.busy || l.Now() < c.due {
+// runIfDue begins a round of a chore, if one is due. The next comes a pause after its end.
+func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
+	t := &l.tasks[id]
+	if t.busy || l.Now() < t.due {
 		return
 	}
-	c.busy = true
-	end := func(error) { c.busy, c.due = false, l.Now().Add(pause) }
+	t.busy = true
+	end := func(error) { t.busy, t.due = false, l.Now().Add(interval) }
 	round(func(err error) {
-		var apart errApart
-		switch c.problem = ""; {
-		case errors.As(err, &apart):
-			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(apart)}, end)
+		var diverged errDiverged
+		switch t.lastError = ""; {
+		case errors.As(err, &diverged):
+			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(diverged)}, end)
 			return
-		case err != nil && !errors.Is(err, errNotYet):
-			c.problem = err.Error()
+		case err != nil && !errors.Is(err, errRetry):
+			t.lastError = err.Error()
 		}
 		end(nil)
 	})
@@ -222,49 +222,49 @@ func (l *Leader) begin(which int, pause time.Duration, round step) {
 func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	l.Propose(r, func(err error) {
 		switch {
-		case l.ended:
+		case l.closed:
 		case status.Code(err) == codes.FailedPrecondition &&
 			!errors.Is(err, statemachine.ErrOvertaken):
 			done(errors.New(status.Convert(err).Message()))
 		case err != nil:
-			done(errNotYet)
+			done(errRetry)
 		default:
 			done(nil)
 		}
 	})
 }
 
-// tell notes in the state what goes wrong, so that each member can say it.
-func (l *Leader) tell(done func(error)) {
+// reportErrors notes in the state what goes wrong, so that each member can say it.
+func (l *Leader) reportErrors(done func(error)) {
 	f := l.state()
-	chores := []int{chorePromote, choreLook, choreIntake, choreLevel, choreCompare,
-		chorePreflight}
+	tasks := []int{taskPromote, taskPoll, taskReplicate, taskSync, taskCompare,
+		taskPreflight}
 	switch {
 	case f.Stopped != "", f.Phase == statemachine.Thawing, f.Phase >= statemachine.Frozen:
-		chores = chores[:1] // the source may well be away
+		tasks = tasks[:1] // the source may well be away
 	case f.Phase != statemachine.Shadowing:
-		chores = chores[:3]
+		tasks = tasks[:3]
 	}
-	trouble := ""
-	for _, which := range chores {
-		trouble = cmp.Or(trouble, l.chores[which].problem)
+	lastError := ""
+	for _, id := range tasks {
+		lastError = cmp.Or(lastError, l.tasks[id].lastError)
 	}
 	// A source that is away is asked at one endpoint after the other, and each has another error.
 	awaiting := f.Phase >= statemachine.Frozen
-	repeated := trouble != "" && f.Trouble != "" && slices.Contains(l.told, trouble)
-	if trouble == f.Trouble || repeated && !awaiting {
+	repeated := lastError != "" && f.Trouble != "" && slices.Contains(l.reported, lastError)
+	if lastError == f.Trouble || repeated && !awaiting {
 		done(nil)
 		return
 	}
-	if trouble == "" || awaiting {
-		l.told = nil
+	if lastError == "" || awaiting {
+		l.reported = nil
 	} else {
-		l.told = append(l.told[max(0, len(l.told)-toldMost):], trouble)
+		l.reported = append(l.reported[max(0, len(l.reported)-maxReportedErrors):], lastError)
 		l.Logger.Log(port.Warn, "failed to replicate from the source; will retry",
-			"error", trouble)
+			"error", lastError)
 	}
-	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: trouble}, done)
+	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: lastError}, done)
 }
 
-// toldMost is how many texts of one spell of trouble are remembered.
-const toldMost = 16
+// maxReportedErrors is how many texts of one spell of trouble are remembered.
+const maxReportedErrors = 16

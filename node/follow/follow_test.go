@@ -345,7 +345,7 @@ func TestLeader_TakesNoCompactedRevisionOfAnOldEtcd(t *testing.T) {
 	} {
 		r := newRig(t, "a").following()
 		r.version, r.head, r.compacted = version, 2, 2
-		r.closeFeed()
+		r.closeWatch()
 		if r.pass(time.Second); (r.state().Stopped != "") != stops {
 			t.Errorf("with etcd %s the shadow is at %+v", version, r.state())
 		}

@@ -11,83 +11,83 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// intake is the way of the source's events into the log. One round of it is one watch.
-type intake struct {
+// watchState is the way of the source's events into the log. One round of it is one watch.
+type watchState struct {
 	feed         port.Feed // nil: none is open
 	feedEndpoint string
-	// waits says that the feed has nothing, since waitsSince, when the source had the revision owed.
-	waits      bool
-	waitsSince port.Instant
-	owed       int64
-	// hung counts the watches in a row that have brought nothing.
-	hung int
-	// asking are the watches that find out how far the source is compacted.
-	asking []asked
-	// recopy says that the source has compacted past an unfinished copy.
-	recopy bool
-	// doubted says that the last watch did not begin with the shadow's newest revision.
-	doubted bool
+	// waiting says that the feed has nothing, since waitingSince, when the source had the revision owed.
+	waiting          bool
+	waitingSince     port.Instant
+	expectedRevision int64
+	// stalls counts the watches in a row that have brought nothing.
+	stalls int
+	// compactionProbes are the watches that find out how far the source is compacted.
+	compactionProbes []compactionProbe
+	// needsRecopy says that the source has compacted past an unfinished copy.
+	needsRecopy bool
+	// overlapMismatched says that the last watch did not begin with the shadow's newest revision.
+	overlapMismatched bool
 }
 
-type asked struct {
-	feed  port.Feed
-	since port.Instant
+type compactionProbe struct {
+	feed      port.Feed
+	startedAt port.Instant
 }
 
-func (l *Leader) closeFeed() {
+func (l *Leader) closeWatch() {
 	if l.feed != nil {
 		l.feed.Close()
-		l.feed, l.waits = nil, false
+		l.feed, l.waiting = nil, false
 	}
 }
 
-var markFeedHangs = mark.Rare("a shadow's watch brings nothing, though the source goes on")
+var markWatchStalled = mark.Rare("a shadow's watch brings nothing, though the source goes on")
 
-// checkFeeds ends the watches that hang, as at a member that is cut off.
-func (l *Leader) checkFeeds() {
-	for _, a := range l.asking {
-		if l.ended || l.Now().Sub(a.since) > port.SourcePatience {
+// closeStalledWatches ends the watches that hang, as at a member that is cut off.
+func (l *Leader) closeStalledWatches() {
+	for _, a := range l.compactionProbes {
+		if l.closed || l.Now().Sub(a.startedAt) > port.SourcePatience {
 			a.feed.Close()
 		}
 	}
 	switch {
-	case !l.waits:
-	case l.owed <= l.View().Revision():
-		l.owed, l.waitsSince = l.head, l.Now()
+	case !l.waiting:
+	case l.expectedRevision <= l.View().Revision():
+		l.expectedRevision, l.waitingSince = l.head, l.Now()
 	// The backlog of an open watch, as after a pause, burdens the source just as much.
-	case l.farBehind() && l.Now().Sub(l.waitsSince) > l.Look/10:
-		l.closeFeed()
+	case l.farBehind() && l.Now().Sub(l.waitingSince) > l.Look/10:
+		l.closeWatch()
 	// Where all endpoints hang, the revision may be so large that the source needs longer to send it.
-	case l.Now().Sub(l.waitsSince) > port.SourcePatience<<min(l.hung/len(l.Endpoints), 6):
-		markFeedHangs.Hit()
-		l.hung++
-		l.leave(l.feedEndpoint)
-		l.closeFeed()
+	case l.Now().Sub(l.waitingSince) > port.SourcePatience<<min(l.stalls/len(l.Endpoints), 6):
+		markWatchStalled.Hit()
+		l.stalls++
+		l.failOver(l.feedEndpoint)
+		l.closeWatch()
 	}
 }
 
-// takeIn opens a watch, copies a snapshot if one is needed, and then proposes events until
+// replicate opens a watch, copies a snapshot if one is needed, and then proposes events until
 // something fails. The watch comes first, so that it does not lag by the time that the copy takes.
-func (l *Leader) takeIn(done func(error)) {
+func (l *Leader) replicate(done func(error)) {
 	end := func(err error) {
-		l.closeFeed()
+		l.closeWatch()
 		done(err)
 	}
 	l.survey(then(end, func() {
 		endpoint := l.endpoint()
-		l.askHead(endpoint, end, func(head int64) {
-			l.askCompacted(endpoint, then(end, func() { l.watch(endpoint, head, end) }))
+		l.fetchHead(endpoint, end, func(head int64) {
+			l.fetchCompactRevision(endpoint, then(end, func() { l.startWatch(endpoint, head, end) }))
 		})
 	}))
 }
 
-func (l *Leader) watch(endpoint string, head int64, done func(error)) {
+func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	v := l.View()
 	f := v.Following()
-	copies := f.Phase == statemachine.Copying && (l.recopy || f.Users == statemachine.UsersMark{})
+	needsCopy := f.Phase == statemachine.Copying && (l.needsRecopy || f.Users == statemachine.UsersMark{})
 	from := v.Revision()
-	backlog := !copies && l.farBehind()
-	if copies || backlog {
+	backlog := !needsCopy && l.farBehind()
+	if needsCopy || backlog {
 		from = head
 	}
 	// A copy is compared as soon as it is whole.
@@ -98,7 +98,7 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 		return
 	}
 	if atCompacted && dropsDeletions(version) {
-		done(errApart(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
+		done(errDiverged(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
 			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
 		return
 	}
@@ -107,22 +107,22 @@ func (l *Leader) watch(endpoint string, head int64, done func(error)) {
 		from++
 	}
 	l.feed, l.feedEndpoint = l.Source.Watch(endpoint, from), endpoint
-	l.chores[choreIntake].problem = ""
+	l.tasks[taskReplicate].lastError = ""
 	feed := l.feed
-	pass := func() {
+	consume := func() {
 		v := l.View()
-		p := &passage{Leader: l, feed: feed, done: done, last: v.Revision(), caughtUp: l.head,
-			repeats: from <= v.Revision() && v.Revision() > v.CompactRevision(),
-			hash:    v.Following().LastHash, pieces: pieces{after: v.Revision()}}
+		p := &watchReplicator{Leader: l, feed: feed, done: done, startRevision: v.Revision(), catchUpRevision: l.head,
+			overlaps: from <= v.Revision() && v.Revision() > v.CompactRevision(),
+			wantHash: v.Following().LastHash, batcher: batcher{after: v.Revision()}}
 		p.next()
 	}
 	switch {
-	case copies:
-		l.copySnapshot(endpoint, then(done, pass))
+	case needsCopy:
+		l.copySnapshot(endpoint, then(done, consume))
 	case backlog:
-		l.readBacklog(endpoint, then(done, pass))
+		l.readBacklog(endpoint, then(done, consume))
 	default:
-		pass()
+		consume()
 	}
 }
 
@@ -134,90 +134,90 @@ func dropsDeletions(version string) bool {
 	return minor == 4 && patch <= 33 || minor == 5 && patch <= 15
 }
 
-// passage passes the events of one feed on.
-type passage struct {
+// watchReplicator passes the events of one feed on.
+type watchReplicator struct {
 	*Leader
 	feed port.Feed
 	done func(error)
-	pieces
-	// last is the revision that the shadow had at the beginning. Where the feed repeats it, its
+	batcher
+	// startRevision is the revision that the shadow had at the beginning. Where the feed repeats it, its
 	// changes must have this hash; repeated is that of those that have come.
-	last           int64
-	repeats        bool
-	hash, repeated uint64
-	beyond         bool // a later revision has come
-	// caughtUp is the revision with which a copy is over.
-	caughtUp int64
-	// cancel is the response that has ended the watch. What has come before it is still proposed.
-	cancel *pb.WatchResponse
+	startRevision         int64
+	overlaps              bool
+	wantHash, overlapHash uint64
+	pastOverlap           bool // a later revision has come
+	// catchUpRevision is the revision with which a copy is over.
+	catchUpRevision int64
+	// cancelResponse is the response that has ended the watch. What has come before it is still proposed.
+	cancelResponse *pb.WatchResponse
 }
 
 // next proposes a piece, or waits for more events.
-func (p *passage) next() {
+func (p *watchReplicator) next() {
 	v := p.View()
 	f := v.Following()
 	if p.Leader.feed != p.feed || f.Stopped != "" || v.Revision() != p.after {
 		p.done(nil)
 		return
 	}
-	if f.Phase == statemachine.Copying && p.after >= p.caughtUp {
-		p.turn(f.Step, statemachine.Shadowing, then(p.done, p.next))
+	if f.Phase == statemachine.Copying && p.after >= p.catchUpRevision {
+		p.proposePhase(f.Step, statemachine.Shadowing, then(p.done, p.next))
 		return
 	}
-	if c, ok := p.cut(p.PieceBytes); ok {
+	if c, ok := p.nextBatch(p.PieceBytes); ok {
 		p.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c},
 			then(p.done, p.next))
 		return
 	}
-	if p.cancel != nil {
-		p.done(p.canceled(p.cancel))
+	if p.cancelResponse != nil {
+		p.done(p.handleCancel(p.cancelResponse))
 		return
 	}
-	p.waits, p.waitsSince, p.owed = true, p.Now(), p.head
-	p.feed.Next(func(all []*pb.WatchResponse, err error) {
-		if p.waits = false; p.ended {
+	p.waiting, p.waitingSince, p.expectedRevision = true, p.Now(), p.head
+	p.feed.Next(func(responses []*pb.WatchResponse, err error) {
+		if p.waiting = false; p.closed {
 			return
 		}
 		if err != nil {
-			p.leave(p.feedEndpoint)
+			p.failOver(p.feedEndpoint)
 			err = fmt.Errorf("the watch at %s: %w", p.feedEndpoint, err)
 		}
-		for i := 0; i < len(all) && err == nil; i++ {
-			err = p.take(all[i])
+		for i := 0; i < len(responses) && err == nil; i++ {
+			err = p.handleResponse(responses[i])
 		}
 		then(p.done, p.next)(err)
 	})
 }
 
-// take queues the events of a response.
-func (p *passage) take(r *pb.WatchResponse) error {
+// handleResponse queues the events of a response.
+func (p *watchReplicator) handleResponse(r *pb.WatchResponse) error {
 	if r.GetCanceled() || r.GetCompactRevision() > 0 {
-		p.cancel = r
+		p.cancelResponse = r
 		return nil
 	}
 	if err := checkCluster(r.GetHeader(), p.state()); err != nil {
 		return err
 	}
 	for _, e := range r.GetEvents() {
-		c := followed(e)
+		c := changeFromEvent(e)
 		switch {
-		case c.Mod < p.last && !p.beyond: // the snapshot has it
-		case c.Mod == p.last && !p.beyond:
-			p.repeated = statemachine.ChangesHash(p.repeated, []statemachine.Followed{c})
+		case c.Mod < p.startRevision && !p.pastOverlap: // the snapshot has it
+		case c.Mod == p.startRevision && !p.pastOverlap:
+			p.overlapHash = statemachine.ChangesHash(p.overlapHash, []statemachine.Followed{c})
 		default:
-			if err := p.checkRepeated(); err != nil {
+			if err := p.checkOverlap(); err != nil {
 				return err
 			}
-			p.queue, p.beyond, p.hung = append(p.queue, c), true, 0
+			p.queue, p.pastOverlap, p.stalls = append(p.queue, c), true, 0
 		}
 	}
-	if p.open = r.GetFragment(); !p.open && p.repeated != 0 {
-		return p.checkRepeated()
+	if p.incomplete = r.GetFragment(); !p.incomplete && p.overlapHash != 0 {
+		return p.checkOverlap()
 	}
 	return nil
 }
 
-func followed(e *mvccpb.Event) statemachine.Followed {
+func changeFromEvent(e *mvccpb.Event) statemachine.Followed {
 	kv := e.GetKv()
 	f := statemachine.KeyValue{Key: kv.GetKey(), Mod: kv.GetModRevision()}
 	if e.GetType() == mvccpb.Event_PUT {
@@ -226,45 +226,45 @@ func followed(e *mvccpb.Event) statemachine.Followed {
 	return statemachine.Followed{KeyValue: f}
 }
 
-// checkRepeated holds the source to the revision with which the shadow ends. A compaction to that
+// checkOverlap holds the source to the revision with which the shadow ends. A compaction to that
 // very revision may have changed it, so only the second watch that finds another one is believed.
-func (p *passage) checkRepeated() error {
-	if !p.repeats {
+func (p *watchReplicator) checkOverlap() error {
+	if !p.overlaps {
 		return nil
 	}
-	again := p.doubted
-	switch p.repeats, p.doubted = false, p.repeated != p.hash; {
-	case !p.doubted:
+	mismatchedBefore := p.overlapMismatched
+	switch p.overlaps, p.overlapMismatched = false, p.overlapHash != p.wantHash; {
+	case !p.overlapMismatched:
 		return nil
-	case !again:
-		return errNotYet
+	case !mismatchedBefore:
+		return errRetry
 	}
-	return errRestored(p.last)
+	return errRestored(p.startRevision)
 }
 
 func errRestored(revision int64) error {
-	return errApart(fmt.Sprintf("the source no longer matches the shadow at revision %d: "+
+	return errDiverged(fmt.Sprintf("the source no longer matches the shadow at revision %d: "+
 		"it was restored", revision))
 }
 
 var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")
 
-// canceled says why the source has ended the watch.
-func (p *passage) canceled(r *pb.WatchResponse) error {
-	to := r.GetCompactRevision()
-	if to == 0 {
-		p.leave(p.feedEndpoint)
+// handleCancel says why the source has ended the watch.
+func (p *watchReplicator) handleCancel(r *pb.WatchResponse) error {
+	compacted := r.GetCompactRevision()
+	if compacted == 0 {
+		p.failOver(p.feedEndpoint)
 		return fmt.Errorf("%s has ended the watch: %s", p.feedEndpoint, r.GetCancelReason())
 	}
-	p.compacted = max(p.compacted, to)
+	p.compacted = max(p.compacted, compacted)
 	switch {
-	case to <= p.after+1: // it was the repeated revision; the next watch does without
-		return errNotYet
+	case compacted <= p.after+1: // it was the repeated revision; the next watch does without
+		return errRetry
 	case p.state().Phase == statemachine.Copying:
 		markRecopy.Hit()
-		p.recopy = true
-		return errNotYet
+		p.needsRecopy = true
+		return errRetry
 	}
-	return errApart(fmt.Sprintf("the source has compacted to revision %d, but the shadow is only "+
-		"at %d", to, p.after))
+	return errDiverged(fmt.Sprintf("the source has compacted to revision %d, but the shadow is only "+
+		"at %d", compacted, p.after))
 }

@@ -13,101 +13,101 @@ import (
 
 // This file is what no watch tells: leases, users and roles.
 
-// level is a round while the shadow follows.
-func (l *Leader) level(done func(error)) {
+// syncLeasesAndUsers is a round while the shadow follows.
+func (l *Leader) syncLeasesAndUsers(done func(error)) {
 	step := l.state().Step
-	inOrder(done,
-		func(done func(error)) { l.levelLeases(step, false, done) },
-		func(done func(error)) { l.levelUsersIfDue(step, done) })
+	runInOrder(done,
+		func(done func(error)) { l.syncLeases(step, false, done) },
+		func(done func(error)) { l.syncUsersIfDue(step, done) })
 }
 
-// leasesAtOnce is how many questions about leases are under way at a time.
-const leasesAtOnce = 32
+// maxTTLRequests is how many questions about leases are under way at a time.
+const maxTTLRequests = 32
 
-// levelLeases has the shadow hold the source's leases. Only with all are the TTLs asked for that it
+// syncLeases has the shadow hold the source's leases. Only with all are the TTLs asked for that it
 // knows: an id may have been granted again.
-func (l *Leader) levelLeases(step uint64, all bool, done func(error)) {
+func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 	endpoint := l.endpoint()
-	l.askHead(endpoint, done, func(int64) { // etcd lists what the member happens to know
-		need(l.client, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
+	l.fetchHead(endpoint, done, func(int64) { // etcd lists what the member happens to know
+		callOrFail(l.client, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
 			v := l.View()
 			var leases []statemachine.Lease
-			for _, one := range r.GetLeases() {
-				known, _ := v.Lease(one.GetID())
-				if known.ID = one.GetID(); all {
+			for _, granted := range r.GetLeases() {
+				known, _ := v.Lease(granted.GetID())
+				if known.ID = granted.GetID(); refreshTTLs {
 					known.TTL = 0
 				}
 				leases = append(leases, known)
 			}
-			l.askTTLs(endpoint, leases, then(done, func() { l.proposeLeases(step, leases, done) }))
+			l.fetchTTLs(endpoint, leases, then(done, func() { l.proposeLeases(step, leases, done) }))
 		})
 	})
 }
 
-// askTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile. A source
+// fetchTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile. A source
 // that has too many requests is asked by fewer at a time.
-func (l *Leader) askTTLs(endpoint string, leases []statemachine.Lease, done func(error)) {
-	var open []*statemachine.Lease
+func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done func(error)) {
+	var pending []*statemachine.Lease
 	for i := range leases {
 		if leases[i].TTL == 0 {
-			open = append(open, &leases[i])
+			pending = append(pending, &leases[i])
 		}
 	}
-	var failed error
-	askers := leasesAtOnce
-	var askNext func()
-	askNext = func() {
-		if len(open) == 0 || failed != nil {
-			if askers--; askers == 0 {
-				done(failed)
+	var firstErr error
+	workers := maxTTLRequests
+	var fetchNext func()
+	fetchNext = func() {
+		if len(pending) == 0 || firstErr != nil {
+			if workers--; workers == 0 {
+				done(firstErr)
 			}
 			return
 		}
-		lease := open[0]
-		open = open[1:]
+		lease := pending[0]
+		pending = pending[1:]
 		request := &pb.LeaseTimeToLiveRequest{ID: lease.ID}
-		ask(l.client, endpoint, request, func(r *pb.LeaseTimeToLiveResponse, err error) {
-			if is(err, rpctypes.ErrGRPCRequestTooManyRequests) && askers > 1 {
-				open, askers = append(open, lease), askers-1
+		call(l.client, endpoint, request, func(r *pb.LeaseTimeToLiveResponse, err error) {
+			if isEtcdError(err, rpctypes.ErrGRPCRequestTooManyRequests) && workers > 1 {
+				pending, workers = append(pending, lease), workers-1
 				return
 			}
-			if lease.TTL = r.GetGrantedTTL(); !is(err, rpctypes.ErrGRPCLeaseNotFound) {
-				failed = cmp.Or(failed, err)
+			if lease.TTL = r.GetGrantedTTL(); !isEtcdError(err, rpctypes.ErrGRPCLeaseNotFound) {
+				firstErr = cmp.Or(firstErr, err)
 			}
-			askNext()
+			fetchNext()
 		})
 	}
-	for range leasesAtOnce {
-		askNext()
+	for range maxTTLRequests {
+		fetchNext()
 	}
 }
 
 // proposeLeases proposes in what the shadow's leases differ from these.
 func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done func(error)) {
 	v := l.View()
-	var differ []statemachine.Lease
+	var changed []statemachine.Lease
 	granted := make(map[int64]bool, len(leases)) // looked up, never ranged
-	for _, one := range leases {
-		granted[one.ID] = one.TTL > 0
-		if known, _ := v.Lease(one.ID); one.TTL > 0 && known.TTL != one.TTL {
-			differ = append(differ, one)
+	for _, lease := range leases {
+		granted[lease.ID] = lease.TTL > 0
+		if known, _ := v.Lease(lease.ID); lease.TTL > 0 && known.TTL != lease.TTL {
+			changed = append(changed, lease)
 		}
 	}
 	v.Leases(func(known statemachine.Lease) bool {
 		if !granted[known.ID] {
-			differ = append(differ, statemachine.Lease{ID: known.ID})
+			changed = append(changed, statemachine.Lease{ID: known.ID})
 		}
 		return true
 	})
 	var next func()
 	next = func() {
-		n := min(len(differ), 1+l.PieceBytes/changeOverhead)
+		n := min(len(changed), 1+l.PieceBytes/changeOverhead)
 		if n == 0 {
 			done(nil)
 			return
 		}
-		r := &statemachine.Follow{Kind: statemachine.FollowLeases, Step: step, Leases: differ[:n]}
-		differ = differ[n:]
+		r := &statemachine.Follow{Kind: statemachine.FollowLeases, Step: step, Leases: changed[:n]}
+		changed = changed[n:]
 		l.propose(r, then(done, next))
 	}
 	next()
@@ -115,80 +115,80 @@ func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done fu
 
 var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
 
-// levelUsersIfDue goes by time, since every call that reports on users adds to etcd's Raft log.
+// syncUsersIfDue goes by time, since every call that reports on users adds to etcd's Raft log.
 // A successful login shows sooner that authentication was enabled.
-func (l *Leader) levelUsersIfDue(step uint64, done func(error)) {
+func (l *Leader) syncUsersIfDue(step uint64, done func(error)) {
 	var logins uint64
 	if counter, ok := l.Source.(interface{ Logins() uint64 }); ok {
 		logins = counter.Logins()
 	}
-	enabled := logins != l.usersLogins && !l.state().Users.Enabled
+	enabled := logins != l.loginsAtUserSync && !l.state().Users.Enabled
 	backlogNext := l.feed == nil && l.farBehind()
-	if backlogNext || !enabled && l.Now().Sub(l.usersAt) < l.Compare {
+	if backlogNext || !enabled && l.Now().Sub(l.usersSyncedAt) < l.Compare {
 		done(nil)
 		return
 	}
-	l.levelUsers(step, then(done, func() {
-		l.usersLogins = logins
+	l.syncUsers(step, then(done, func() {
+		l.loginsAtUserSync = logins
 		done(nil)
 	}))
 }
 
-// levelUsers copies the source's users and roles. Only a snapshot has their password hashes.
-func (l *Leader) levelUsers(step uint64, done func(error)) {
+// syncUsers copies the source's users and roles. Only a snapshot has their password hashes.
+func (l *Leader) syncUsers(step uint64, done func(error)) {
 	markUsersFetched.Hit()
 	endpoint := l.endpoint()
-	l.askHead(endpoint, done, func(int64) {
-		l.fetch(endpoint, done, func(s *fetched, done func(error)) {
+	l.fetchHead(endpoint, done, func(int64) {
+		l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
 			s.close()
 			l.proposeUsers(step, s.Auth, done)
 		})
 	})
 }
 
-// askUsers reports whether the source's users have changed. If blind, it has only checked whether
+// checkUsers reports whether the source's users have changed. If blind, it has only checked whether
 // authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions only.
-func (c *client) askUsers(endpoint string, done func(error), next func(changed, blind bool)) {
+func (c *client) checkUsers(endpoint string, done func(error), next func(changed, enabledOnly bool)) {
 	if !c.allAtLeast(5) {
-		c.askVersions(then(done, func() {
+		c.fetchVersions(then(done, func() {
 			if c.allAtLeast(5) {
-				c.askUsers(endpoint, done, next)
+				c.checkUsers(endpoint, done, next)
 				return
 			}
 			compare := func(enabled bool) { next(enabled != c.state().Users.Enabled, true) }
-			c.askAuthEnabled(endpoint, done, compare)
+			c.fetchAuthEnabled(endpoint, done, compare)
 		}))
 		return
 	}
-	need(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
-		next(markOf(r.GetEnabled(), r.GetAuthRevision()) != c.state().Users, false)
+	callOrFail(c, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
+		next(usersMarkOf(r.GetEnabled(), r.GetAuthRevision()) != c.state().Users, false)
 	})
 }
 
-// askAuthEnabled tries a login without a name. It always fails, and so adds no Raft entry.
-func (c *client) askAuthEnabled(endpoint string, done func(error), next func(enabled bool)) {
-	ask(c, endpoint, &pb.AuthenticateRequest{}, func(_ *pb.AuthenticateResponse, err error) {
+// fetchAuthEnabled tries a login without a name. It always fails, and so adds no Raft entry.
+func (c *client) fetchAuthEnabled(endpoint string, done func(error), next func(enabled bool)) {
+	call(c, endpoint, &pb.AuthenticateRequest{}, func(_ *pb.AuthenticateResponse, err error) {
 		switch {
-		case is(err, rpctypes.ErrGRPCAuthNotEnabled):
+		case isEtcdError(err, rpctypes.ErrGRPCAuthNotEnabled):
 			next(false)
 		case err == nil, isDenied(err):
 			next(true)
 		default:
-			c.leave(endpoint)
+			c.failOver(endpoint)
 			done(err)
 		}
 	})
 }
 
-// markOf counts from 1, as etcd does once it has stored anything about users.
-func markOf(enabled bool, revision uint64) statemachine.UsersMark {
+// usersMarkOf counts from 1, as etcd does once it has stored anything about users.
+func usersMarkOf(enabled bool, revision uint64) statemachine.UsersMark {
 	return statemachine.UsersMark{Enabled: enabled, Revision: max(1, revision)}
 }
 
 func (l *Leader) proposeUsers(step uint64, a statemachine.ImportedAuth, done func(error)) {
-	l.usersAt = l.Now()
+	l.usersSyncedAt = l.Now()
 	a.Revision, a.TokenKey = max(1, a.Revision), []byte(l.TokenKey())
-	if markOf(a.Enabled, a.Revision) == l.state().Users {
+	if usersMarkOf(a.Enabled, a.Revision) == l.state().Users {
 		done(nil)
 		return
 	}

@@ -16,25 +16,25 @@ import (
 
 // This file is the questions to the source.
 
-// answer is any of the source's.
-type answer interface{ GetHeader() *pb.ResponseHeader }
+// response is any of the source's.
+type response interface{ GetHeader() *pb.ResponseHeader }
 
 // HeadRequest returns the cheapest linearizable read. Its answer has the source's revision.
 func HeadRequest() *pb.RangeRequest { return &pb.RangeRequest{Key: []byte{0}, CountOnly: true} }
 
 // CheckHead refuses the answer to a HeadRequest that was made when the shadow had a revision, if it
 // is not of the history that the shadow has.
-func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, had int64) error {
-	if err := checkCluster(h, f); err != nil || h.GetRevision() >= had {
+func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, shadowRevision int64) error {
+	if err := checkCluster(h, f); err != nil || h.GetRevision() >= shadowRevision {
 		return err
 	}
-	return errApart(fmt.Sprintf("the source's revision fell to %d from %d: it was restored, "+
-		"or has lost data", h.GetRevision(), had))
+	return errDiverged(fmt.Sprintf("the source's revision fell to %d from %d: it was restored, "+
+		"or has lost data", h.GetRevision(), shadowRevision))
 }
 
 func checkCluster(h *pb.ResponseHeader, f *statemachine.Following) error {
 	if known := f.Source.ClusterID; known != 0 && h.GetClusterId() != known {
-		return errApart(fmt.Sprintf("the source is the cluster %x, and %x has answered: it was "+
+		return errDiverged(fmt.Sprintf("the source is the cluster %x, and %x has answered: it was "+
 			"restored, or an endpoint points to another cluster", known, h.GetClusterId()))
 	}
 	return nil
@@ -45,9 +45,9 @@ type client struct {
 	source    port.Source
 	endpoints []string
 	view      func() *statemachine.View
-	ended     bool
-	// at is the index of the endpoint in use. It advances when that one fails.
-	at int
+	closed    bool
+	// current is the index of the endpoint in use. It advances when that one fails.
+	current int
 	// head and term are the highest revision and Raft term seen.
 	head int64
 	term uint64
@@ -69,35 +69,35 @@ func (c *client) isVoter(endpoint string) bool {
 
 // endpoint skips learners and former members, unless there is nothing else.
 func (c *client) endpoint() string {
-	for i := 0; i < len(c.endpoints) && !c.isVoter(c.endpoints[c.at]); i++ {
-		c.at = (c.at + 1) % len(c.endpoints)
+	for i := 0; i < len(c.endpoints) && !c.isVoter(c.endpoints[c.current]); i++ {
+		c.current = (c.current + 1) % len(c.endpoints)
 	}
-	return c.endpoints[c.at]
+	return c.endpoints[c.current]
 }
 
-// leave goes on to the next endpoint, unless that was done since this one was chosen.
-func (c *client) leave(endpoint string) {
-	if c.endpoints[c.at] == endpoint {
-		c.at = (c.at + 1) % len(c.endpoints)
+// failOver goes on to the next endpoint, unless that was done since this one was chosen.
+func (c *client) failOver(endpoint string) {
+	if c.endpoints[c.current] == endpoint {
+		c.current = (c.current + 1) % len(c.endpoints)
 	}
 }
 
-// is says whether an error is one of etcd's.
-func is(err, target error) bool {
+// isEtcdError says whether an error is one of etcd's.
+func isEtcdError(err, target error) bool {
 	got, _ := status.FromError(err)
 	return err != nil && strings.HasSuffix(got.Message(), status.Convert(target).Message())
 }
 
 // isDenied reports whether the source has rejected the shadow's credentials, or their absence.
 func isDenied(err error) bool {
-	return is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCAuthFailed) ||
-		is(err, rpctypes.ErrGRPCPermissionDenied)
+	return isEtcdError(err, rpctypes.ErrGRPCUserEmpty) || isEtcdError(err, rpctypes.ErrGRPCAuthFailed) ||
+		isEtcdError(err, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// ask asks one endpoint. An answer of another cluster is an error.
-func ask[R answer](c *client, endpoint string, request proto.Message, done func(R, error)) {
+// call asks one endpoint. An answer of another cluster is an error.
+func call[R response](c *client, endpoint string, request proto.Message, done func(R, error)) {
 	c.source.Ask(endpoint, request, func(m proto.Message, err error) {
-		if c.ended {
+		if c.closed {
 			return
 		}
 		r, _ := m.(R)
@@ -119,12 +119,12 @@ func ask[R answer](c *client, endpoint string, request proto.Message, done func(
 	})
 }
 
-// need is ask for a step that can't go on without the answer. The next round asks elsewhere.
-func need[R answer](c *client, endpoint string, request proto.Message, done func(error),
+// callOrFail is ask for a step that can't go on without the answer. The next round asks elsewhere.
+func callOrFail[R response](c *client, endpoint string, request proto.Message, done func(error),
 	next func(R)) {
-	ask(c, endpoint, request, func(r R, err error) {
+	call(c, endpoint, request, func(r R, err error) {
 		if err != nil {
-			c.leave(endpoint)
+			c.failOver(endpoint)
 			done(err)
 			return
 		}
@@ -132,12 +132,12 @@ func need[R answer](c *client, endpoint string, request proto.Message, done func
 	})
 }
 
-// askHead finds the source's revision. What that endpoint answers by itself from then on holds all
+// fetchHead finds the source's revision. What that endpoint answers by itself from then on holds all
 // that the source had acknowledged before.
-func (c *client) askHead(endpoint string, done func(error), next func(head int64)) {
-	had := c.view().Revision()
-	need(c, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
-		if err := CheckHead(r.GetHeader(), c.state(), had); err != nil {
+func (c *client) fetchHead(endpoint string, done func(error), next func(head int64)) {
+	shadowRevision := c.view().Revision()
+	callOrFail(c, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
+		if err := CheckHead(r.GetHeader(), c.state(), shadowRevision); err != nil {
 			done(err)
 			return
 		}
@@ -146,42 +146,42 @@ func (c *client) askHead(endpoint string, done func(error), next func(head int64
 	})
 }
 
-// look finds the source's revision, and follows its compactions.
-func (l *Leader) look(done func(error)) {
+// pollSource finds the source's revision, and follows its compactions.
+func (l *Leader) pollSource(done func(error)) {
 	endpoint := l.endpoint()
-	failed := func(err error) {
+	onError := func(err error) {
 		// An open watch outlasts a login. But the users that protect its keys could not be copied.
 		if isDenied(err) {
-			l.closeFeed()
+			l.closeWatch()
 		}
 		done(err)
 	}
-	l.askHead(endpoint, failed, func(int64) {
-		l.askCompacted(endpoint, then(done, func() { l.compact(done) }))
+	l.fetchHead(endpoint, onError, func(int64) {
+		l.fetchCompactRevision(endpoint, then(done, func() { l.compact(done) }))
 	})
 }
 
-// askCompacted finds how far the source is compacted. No call tells that, but for a watch that
+// fetchCompactRevision finds how far the source is compacted. No call tells that, but for a watch that
 // begins too early; and one that does not would have the source read all of its history.
-func (l *Leader) askCompacted(endpoint string, done func(error)) {
+func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 	oldest := HeadRequest()
 	oldest.Revision, oldest.Serializable = max(1, l.compacted), true
-	ask(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
-		if !is(err, rpctypes.ErrGRPCCompacted) {
+	call(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
+		if !isEtcdError(err, rpctypes.ErrGRPCCompacted) {
 			done(err)
 			return
 		}
 		feed := l.Source.Watch(endpoint, 1)
-		l.asking = append(l.asking, asked{feed, l.Now()})
-		feed.Next(func(all []*pb.WatchResponse, err error) {
+		l.compactionProbes = append(l.compactionProbes, compactionProbe{feed, l.Now()})
+		feed.Next(func(responses []*pb.WatchResponse, err error) {
 			feed.Close()
-			l.asking = slices.DeleteFunc(l.asking, func(a asked) bool { return a.feed == feed })
+			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(a compactionProbe) bool { return a.feed == feed })
 			switch {
-			case l.ended:
+			case l.closed:
 			case err != nil:
 				done(fmt.Errorf("the watch at %s: %w", endpoint, err))
 			default:
-				l.compacted = max(l.compacted, all[0].GetCompactRevision())
+				l.compacted = max(l.compacted, responses[0].GetCompactRevision())
 				done(nil)
 			}
 		})

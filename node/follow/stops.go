@@ -18,16 +18,16 @@ const (
 	neverRevision = 1 << 62
 )
 
-// observed is what a fence knows about whether one source member has stopped.
-type observed struct {
+// memberProbe is what a fence knows about whether one source member has stopped.
+type memberProbe struct {
 	statemachine.SourceMember
 	busy bool
 	due  port.Instant
-	// unanswered says that no request has been answered since askedAt.
-	unanswered bool
-	askedAt    port.Instant
-	// refuses is the result of the probe that started at probedAt.
-	refuses  bool
+	// unanswered says that no request has been answered since unansweredSince.
+	unanswered      bool
+	unansweredSince port.Instant
+	// refused is the result of the probe that started at probedAt.
+	refused  bool
 	probedAt port.Instant
 	// attested says that the operator's attestation was seen, first at attestedAt.
 	attested   bool
@@ -37,19 +37,19 @@ type observed struct {
 	stream port.Feed
 }
 
-func (p *proof) member(m statemachine.SourceMember) *observed {
+func (p *proof) member(m statemachine.SourceMember) *memberProbe {
 	for _, known := range p.members {
 		if known.SourceMember == m {
 			return known
 		}
 	}
-	fresh := &observed{SourceMember: m, due: p.now()}
-	p.members = append(p.members, fresh)
-	return fresh
+	probe := &memberProbe{SourceMember: m, due: p.now()}
+	p.members = append(p.members, probe)
+	return probe
 }
 
 // observe polls one member, so that a member that hangs delays no other.
-func (p *proof) observe(m *observed) {
+func (p *proof) observe(m *memberProbe) {
 	start := p.now()
 	if !m.attested && slices.Contains(p.state().Promotion.Attested, m.ID) {
 		m.attested = true
@@ -61,17 +61,17 @@ func (p *proof) observe(m *observed) {
 	m.busy = true
 	if !m.unanswered {
 		m.unanswered = true
-		m.askedAt = start
+		m.unansweredSince = start
 	}
-	finish := func(refuses bool) {
+	finish := func(refused bool) {
 		m.busy = false
-		m.due = p.now().Add(p.pause)
-		m.refuses = refuses
+		m.due = p.now().Add(p.interval)
+		m.refused = refused
 		m.probedAt = start
 	}
-	ask(p.client, m.Endpoint, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
-		if errors.As(err, new(errApart)) {
-			p.broken = err
+	call(p.client, m.Endpoint, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
+		if errors.As(err, new(errDiverged)) {
+			p.err = err
 		}
 		if err != nil {
 			p.source.Probe(m.Endpoint, finish)
@@ -80,10 +80,10 @@ func (p *proof) observe(m *observed) {
 		m.unanswered = false
 		// Without a quorum, only the status still reveals a write.
 		if f := p.state(); f.Phase >= statemachine.Frozen && r.GetHeader().GetRevision() > f.Final {
-			p.broken = errLifted
+			p.err = errUnfrozen
 		}
 		if m.attested && start.Sub(m.attestedAt) > port.SourcePatience {
-			p.broken = errCancel(describe(m.SourceMember) + " was declared stopped, but is running")
+			p.err = errCancel(describeMember(m.SourceMember) + " was declared stopped, but is running")
 		}
 		if m.stream == nil && !r.GetIsLearner() {
 			p.openStream(m)
@@ -92,7 +92,7 @@ func (p *proof) observe(m *observed) {
 	})
 }
 
-func (p *proof) openStream(m *observed) {
+func (p *proof) openStream(m *memberProbe) {
 	m.stream = p.source.Watch(m.Endpoint, neverRevision)
 	m.stream.Next(func([]*pb.WatchResponse, error) {
 		m.stream.Close()
@@ -100,34 +100,34 @@ func (p *proof) openStream(m *observed) {
 	})
 }
 
-func (p *proof) silent(m *observed) bool {
-	return m.unanswered && p.now().Sub(m.askedAt) >= silentAfter
+func (p *proof) isSilent(m *memberProbe) bool {
+	return m.unanswered && p.now().Sub(m.unansweredSince) >= silentAfter
 }
 
-// down reports whether a member accepts no new requests, and as of when.
-func (p *proof) down(m *observed) (port.Instant, bool) {
-	if m.attested && p.silent(m) {
+// isDown reports whether a member accepts no new requests, and as of when.
+func (p *proof) isDown(m *memberProbe) (port.Instant, bool) {
+	if m.attested && p.isSilent(m) {
 		return p.now(), true
 	}
-	return m.probedAt, m.refuses
+	return m.probedAt, m.refused
 }
 
-// awaited describes the members that have not stopped. asOf is the oldest observation of the rest.
-func (p *proof) awaited() (why []string, asOf port.Instant) {
+// pendingStops describes the members that have not stopped. asOf is the oldest observation of the rest.
+func (p *proof) pendingStops() (reasons []string, asOf port.Instant) {
 	asOf = p.now()
 	for _, member := range p.state().Source.Members {
 		m := p.member(member)
-		switch at, down := p.down(m); {
+		switch at, down := p.isDown(m); {
 		case down && (m.stream == nil || m.attested):
 			asOf = min(asOf, at)
 		case down:
-			why = append(why, describe(member)+" is shutting down")
-		case p.silent(m):
-			why = append(why, describe(member)+" neither answers nor refuses connections (if it is "+
+			reasons = append(reasons, describeMember(member)+" is shutting down")
+		case p.isSilent(m):
+			reasons = append(reasons, describeMember(member)+" neither answers nor refuses connections (if it is "+
 				"stopped, repeat the command now with --stopped="+m.Name+")")
 		default:
-			why = append(why, describe(member)+" is running")
+			reasons = append(reasons, describeMember(member)+" is running")
 		}
 	}
-	return why, asOf
+	return reasons, asOf
 }

@@ -15,59 +15,59 @@ func (l *Leader) survey(done func(error)) {
 	l.surveyObstacles(func(_ []string, err error) { done(err) })
 }
 
-// askStatuses asks all endpoints. Once every member has answered it waits no longer: the address of
+// fetchStatuses asks all endpoints. Once every member has answered it waits no longer: the address of
 // a removed member may hang.
-func (l *Leader) askStatuses(done func(map[string]*pb.StatusResponse, error)) {
-	answers := map[string]*pb.StatusResponse{} // looked up, never ranged
+func (l *Leader) fetchStatuses(done func(map[string]*pb.StatusResponse, error)) {
+	statuses := map[string]*pb.StatusResponse{} // looked up, never ranged
 	missing := func(m statemachine.SourceMember) bool {
-		return answers[m.Endpoint].GetHeader().GetMemberId() != m.ID
+		return statuses[m.Endpoint].GetHeader().GetMemberId() != m.ID
 	}
-	left := len(l.Endpoints)
+	pending := len(l.Endpoints)
 	for _, endpoint := range l.Endpoints {
-		ask(l.client, endpoint, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
-			if left == 0 {
+		call(l.client, endpoint, &pb.StatusRequest{}, func(r *pb.StatusResponse, err error) {
+			if pending == 0 {
 				return
 			}
-			left--
+			pending--
 			if err == nil {
-				answers[endpoint] = r
+				statuses[endpoint] = r
 			}
 			switch members := l.state().Source.Members; {
-			case errors.As(err, new(errApart)):
-				left = 0
+			case errors.As(err, new(errDiverged)):
+				pending = 0
 				done(nil, err)
-			case left == 0, len(members) > 0 && !slices.ContainsFunc(members, missing):
-				left = 0
-				done(answers, nil)
+			case pending == 0, len(members) > 0 && !slices.ContainsFunc(members, missing):
+				pending = 0
+				done(statuses, nil)
 			}
 		})
 	}
 }
 
-// askMembers gets the member list, preferably from a voter that has just answered.
-func (l *Leader) askMembers(answers map[string]*pb.StatusResponse, done func(error)) {
+// fetchMembers gets the member list, preferably from a voter that has just answered.
+func (l *Leader) fetchMembers(statuses map[string]*pb.StatusResponse, done func(error)) {
 	endpoint := l.endpoint()
 	for _, other := range l.Endpoints {
-		if r := answers[endpoint]; r.GetLeader() == 0 || r.GetIsLearner() {
+		if r := statuses[endpoint]; r.GetLeader() == 0 || r.GetIsLearner() {
 			endpoint = other
 		}
 	}
-	l.askHead(endpoint, done, func(int64) {
-		need(l.client, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
-			l.noteSurvey(list, answers, done)
+	l.fetchHead(endpoint, done, func(int64) {
+		callOrFail(l.client, endpoint, &pb.MemberListRequest{}, done, func(list *pb.MemberListResponse) {
+			l.proposeSurvey(list, statuses, done)
 		})
 	})
 }
 
-// noteSurvey proposes what is new. said is by endpoint, and nil where one has not answered.
-func (l *Leader) noteSurvey(list *pb.MemberListResponse, said map[string]*pb.StatusResponse,
+// proposeSurvey proposes what is new. said is by endpoint, and nil where one has not answered.
+func (l *Leader) proposeSurvey(list *pb.MemberListResponse, statuses map[string]*pb.StatusResponse,
 	done func(error)) {
 	known := &l.state().Source
 	s := statemachine.Source{Endpoints: l.Endpoints, ClusterID: list.GetHeader().GetClusterId(),
 		Term: max(known.Term, l.term)}
 	for _, endpoint := range l.Endpoints {
-		l.leads = cmp.Or(said[endpoint].GetLeader(), l.leads)
-		frozen, _ := alarmsOf(said[endpoint])
+		l.sourceLeader = cmp.Or(statuses[endpoint].GetLeader(), l.sourceLeader)
+		frozen, _ := alarmsOf(statuses[endpoint])
 		s.Alarmed = s.Alarmed || frozen
 	}
 	for _, m := range list.GetMembers() {
@@ -78,10 +78,10 @@ func (l *Leader) noteSurvey(list *pb.MemberListResponse, said map[string]*pb.Sta
 		return cmp.Compare(a.ID, b.ID)
 	})
 	for _, endpoint := range l.Endpoints {
-		id := cmp.Or(said[endpoint].GetHeader().GetMemberId(), memberAt(known, endpoint),
-			advertiser(list, endpoint))
+		id := cmp.Or(statuses[endpoint].GetHeader().GetMemberId(), memberAt(known, endpoint),
+			memberAdvertising(list, endpoint))
 		for j := range s.Members {
-			if m := &s.Members[j]; m.ID == id && (m.Endpoint == "" || said[endpoint] != nil) {
+			if m := &s.Members[j]; m.ID == id && (m.Endpoint == "" || statuses[endpoint] != nil) {
 				m.Endpoint = endpoint
 			}
 		}
@@ -104,8 +104,8 @@ func memberAt(s *statemachine.Source, endpoint string) uint64 {
 	return 0
 }
 
-// advertiser is the only member that names an endpoint as its own; 0: none does, or several do.
-func advertiser(list *pb.MemberListResponse, endpoint string) (id uint64) {
+// memberAdvertising is the only member that names an endpoint as its own; 0: none does, or several do.
+func memberAdvertising(list *pb.MemberListResponse, endpoint string) (id uint64) {
 	for _, m := range list.GetMembers() {
 		if !slices.Contains(m.GetClientURLs(), endpoint) {
 			continue

@@ -13,8 +13,8 @@ import (
 const (
 	Protocol       = format.Wire
 	ProtocolOldest = format.WireOldest
-	// cardVersion brought WhereAreYou and AboutUs: more is said than fits in a greeting.
-	cardVersion = 2
+	// payloadVersion brought WhereAreYou and AboutUs: more is said than fits in a greeting.
+	payloadVersion = 2
 	// DuplexVersion brought messages in both directions on a connection.
 	DuplexVersion = 3
 )
@@ -62,7 +62,7 @@ func (v Verdict) String() string {
 	case WrongVersion:
 		return "no common peer protocol version"
 	case WrongFormat:
-		return "its build does not support the cluster's format version; " + newerBuild
+		return "its build does not support the cluster's format version; " + upgradeHint
 	case WhereAreYou:
 		return "not known yet"
 	case AboutUs:
@@ -73,7 +73,7 @@ func (v Verdict) String() string {
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
 
-const newerBuild = "a newer build of detcd is needed there"
+const upgradeHint = "a newer build of detcd is needed there"
 
 // Refuses says that the dialler is not let in as a member.
 func (v Verdict) Refuses() bool { return v != Welcome && v != WhereAreYou }
@@ -93,8 +93,8 @@ type Greeting struct {
 	From, To        port.MemberID
 }
 
-// commonVersion says whether there is a version of the protocol that both speak.
-func (g Greeting) commonVersion() bool {
+// hasCommonVersion says whether there is a version of the protocol that both speak.
+func (g Greeting) hasCommonVersion() bool {
 	return g.Oldest <= Protocol && g.Version >= ProtocolOldest
 }
 
@@ -102,9 +102,9 @@ func (g Greeting) commonVersion() bool {
 // only from the one who has dialled.
 func (g Greeting) Duplex() bool { return min(g.Version, Protocol) >= DuplexVersion }
 
-// asks says that the greeting is that of somebody who wants to know who the members are.
-func (g Greeting) asks() bool {
-	return g.Cluster == 0 && g.From == 0 && g.To == 0 && g.Version >= cardVersion
+// isMemberListRequest says that the greeting is that of somebody who wants to know who the members are.
+func (g Greeting) isMemberListRequest() bool {
+	return g.Cluster == 0 && g.From == 0 && g.To == 0 && g.Version >= payloadVersion
 }
 
 // Self is what a member says of itself, and what it does for others than members.
@@ -131,8 +131,8 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Text }
 
-func refuse(why Failure, format string, args ...any) error {
-	return &Refusal{fmt.Sprintf(format, args...), why}
+func newRefusal(reason Failure, format string, args ...any) error {
+	return &Refusal{fmt.Sprintf(format, args...), reason}
 }
 
 var failureNames = [...]string{"no failure", "connection refused", "unreachable",
@@ -141,41 +141,41 @@ var failureNames = [...]string{"no failure", "connection refused", "unreachable"
 // String says it in words.
 func (f Failure) String() string { return failureNames[f] }
 
-var markSomebodyElse = mark.Rare("another member answers at the address of the one that is dialled")
+var markWrongPeer = mark.Rare("another member answers at the address of the one that is dialled")
 
 // Answered judges what comes back when the member has greeted a peer. known says that the peer
 // itself has answered. Without an error, messages may go over the connection. f is what this member
 // says of format versions.
 func (s Self) Answered(peer port.MemberID, g Greeting, f port.Formats) (known bool, err error) {
 	known = g.Cluster == s.Cluster && g.From == peer
-	markSomebodyElse.HitIf(!known)
+	markWrongPeer.HitIf(!known)
 	switch {
 	case g.Verdict.Refuses():
-		why := TurnedAway
+		reason := TurnedAway
 		if !known {
-			why = SomebodyElse
+			reason = SomebodyElse
 		}
-		return known, refuse(why, "refused by %x of cluster %x: %v", uint64(g.From), g.Cluster, g.Verdict)
+		return known, newRefusal(reason, "refused by %x of cluster %x: %v", uint64(g.From), g.Cluster, g.Verdict)
 	case !known || g.To != s.ID:
-		return known, refuse(SomebodyElse, "member %x of cluster %x responded instead of the "+
+		return known, newRefusal(SomebodyElse, "member %x of cluster %x responded instead of the "+
 			"expected peer",
 			uint64(g.From), g.Cluster)
-	case !g.commonVersion():
-		return known, refuse(TurnedAway, "the peer speaks versions %d to %d of the peer protocol",
+	case !g.hasCommonVersion():
+		return known, newRefusal(TurnedAway, "the peer speaks versions %d to %d of the peer protocol",
 			g.Oldest, g.Version)
 	}
 	if err := Readable(f, g.Formats.Reads.Known()); err != nil {
-		return known, refuse(TurnedAway, "%v", err)
+		return known, newRefusal(TurnedAway, "%v", err)
 	}
 	return known, nil
 }
 
 // Readable says whether who reads these format versions can read all that a member may send which
 // says f of itself. An error says what is missing.
-func Readable(f port.Formats, by format.Range) error {
-	if f.Needs > by.Newest {
+func Readable(f port.Formats, reads format.Range) error {
+	if f.Needs > reads.Newest {
 		return fmt.Errorf("the peer's build supports %v, but the cluster is at version %d: %s",
-			by, f.Needs, newerBuild)
+			reads, f.Needs, upgradeHint)
 	}
 	return nil
 }

@@ -25,8 +25,8 @@ const (
 	TurnedAway                       // the peer has answered that it does not want this member
 )
 
-// borrows says that after this failure messages may go over the peer's own connection.
-func (f Failure) borrows() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
+// allowsBorrowing says that after this failure messages may go over the peer's own connection.
+func (f Failure) allowsBorrowing() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
 
 // RedialPeriod is the usual Config.BackoffMax: the longest pause between two attempts to dial.
 const RedialPeriod = 500 * time.Millisecond
@@ -43,54 +43,54 @@ type Config struct {
 	Draw func(n int64) int64
 }
 
-// theirsMost bounds the connections that a peer has dialled. One is the rule; there are two for the
+// maxInboundConns bounds the connections that a peer has dialled. One is the rule; there are two for the
 // moment in which the peer moves from one to the other.
-const theirsMost = 3
+const maxInboundConns = 3
 
 // Link is how a member reaches one peer.
 type Link struct {
-	config Config
-	peer   port.MemberID
-	places []place
-	own    own
-	theirs []theirs // the newest last
+	config    Config
+	peer      port.MemberID
+	addresses []address
+	outbound  outboundConn
+	inbound   []inboundConn // the newest last
 
 	// dialling says that an attempt is under way, at the address attempt.
 	dialling bool
-	attempt  string
+	dialURL  string
 	attempts int
-	next     port.Instant // no attempt before
+	nextDial port.Instant // no attempt before
 	backoff  time.Duration
 
-	sends      Conn
-	sendsSince port.Instant
-	heardSince port.Instant
-	lent       port.Instant // when the peer last sent something over own; 0: never
-	presence   presence
+	sendConn       Conn
+	sendingSince   port.Instant
+	receivingSince port.Instant
+	lastBorrowedAt port.Instant // when the peer last sent something over own; 0: never
+	liveness       liveness
 }
 
-// place is an address at which the peer is said to be.
-type place struct {
-	url    string
-	failed Failure // how the last attempt ended; 0: it did not fail, or there was none
+// address is an address at which the peer is said to be.
+type address struct {
+	url         string
+	lastFailure Failure // how the last attempt ended; 0: it did not fail, or there was none
 }
 
-// own is the connection that the member has dialled.
-type own struct {
+// outboundConn is the connection that the member has dialled.
+type outboundConn struct {
 	conn  Conn
 	url   string
 	since port.Instant
 }
 
-// theirs is a connection that the peer has dialled.
-type theirs struct {
-	conn    Conn
-	carries bool // the peer takes messages on it
+// inboundConn is a connection that the peer has dialled.
+type inboundConn struct {
+	conn   Conn
+	duplex bool // the peer takes messages on it
 }
 
 // New returns the link to a peer that is said to be at these addresses. It wants to dial at once.
 func New(c Config, now port.Instant, peer port.MemberID, urls []string) *Link {
-	l := &Link{config: c, peer: peer, next: now}
+	l := &Link{config: c, peer: peer, nextDial: now}
 	l.SetURLs(now, urls)
 	return l
 }
@@ -100,25 +100,25 @@ func (l *Link) SetURLs(now port.Instant, urls []string) {
 	if len(urls) == 0 {
 		urls = []string{""} // the attempt to dial it fails, and says so
 	}
-	places := make([]place, len(urls))
+	addresses := make([]address, len(urls))
 	for i, url := range urls {
-		places[i] = place{url: url}
-		if old := l.place(url); old != nil {
-			places[i] = *old
+		addresses[i] = address{url: url}
+		if old := l.findAddress(url); old != nil {
+			addresses[i] = *old
 		}
 	}
-	if slices.EqualFunc(places, l.places, func(a, b place) bool { return a.url == b.url }) {
+	if slices.EqualFunc(addresses, l.addresses, func(a, b address) bool { return a.url == b.url }) {
 		return
 	}
-	l.places, l.attempts = places, 0
-	l.presence.refusals = 0 // they were of other addresses
-	l.hurry(now)
-	l.choose(now)
+	l.addresses, l.attempts = addresses, 0
+	l.liveness.refusals = 0 // they were of other addresses
+	l.dialNow(now)
+	l.selectSendConn(now)
 }
 
 // URLs returns where the peer is said to be.
 func (l *Link) URLs() (urls []string) {
-	for _, p := range l.places {
+	for _, p := range l.addresses {
 		if p.url != "" {
 			urls = append(urls, p.url)
 		}
@@ -126,10 +126,10 @@ func (l *Link) URLs() (urls []string) {
 	return urls
 }
 
-func (l *Link) place(url string) *place {
-	for i := range l.places {
-		if l.places[i].url == url {
-			return &l.places[i]
+func (l *Link) findAddress(url string) *address {
+	for i := range l.addresses {
+		if l.addresses[i].url == url {
+			return &l.addresses[i]
 		}
 	}
 	return nil
@@ -140,166 +140,166 @@ func (l *Link) place(url string) *place {
 // call. A wait of 0 is for ever.
 func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) {
 	switch {
-	case l.dialling, l.own.conn != 0 && l.place(l.own.url) != nil:
+	case l.dialling, l.outbound.conn != 0 && l.findAddress(l.outbound.url) != nil:
 		return "", 0, false
-	case now < l.next:
-		return "", l.next.Sub(now), false
+	case now < l.nextDial:
+		return "", l.nextDial.Sub(now), false
 	}
-	l.dialling, l.attempt = true, l.places[l.attempts%len(l.places)].url
+	l.dialling, l.dialURL = true, l.addresses[l.attempts%len(l.addresses)].url
 	l.attempts++
-	return l.attempt, 0, true
+	return l.dialURL, 0, true
 }
 
 // Greeted says that an attempt has brought the connection c, and which member has answered there.
 // The caller closes the connection that is returned, if there is one. That may be c itself.
-func (l *Link) Greeted(now port.Instant, c Conn, by port.MemberID) (superfluous Conn) {
-	if by != l.peer {
+func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redundant Conn) {
+	if responder != l.peer {
 		l.Failed(now, SomebodyElse)
 		return c
 	}
 	l.dialling = false
-	at := l.place(l.attempt)
-	if at == nil && l.own.conn != 0 {
-		l.next = now // the address is no longer named, and there is a connection already
+	addr := l.findAddress(l.dialURL)
+	if addr == nil && l.outbound.conn != 0 {
+		l.nextDial = now // the address is no longer named, and there is a connection already
 		return c
 	}
-	if at != nil {
-		at.failed = 0
+	if addr != nil {
+		addr.lastFailure = 0
 	}
-	superfluous = l.own.conn
-	markMoved.HitIf(superfluous != 0)
-	l.own = own{conn: c, url: l.attempt, since: now}
-	l.presence = presence{met: true}
-	l.choose(now)
-	return superfluous
+	redundant = l.outbound.conn
+	markAddressChanged.HitIf(redundant != 0)
+	l.outbound = outboundConn{conn: c, url: l.dialURL, since: now}
+	l.liveness = liveness{wasConnected: true}
+	l.selectSendConn(now)
+	return redundant
 }
 
 // Failed says that an attempt has brought no connection.
-func (l *Link) Failed(now port.Instant, why Failure) {
+func (l *Link) Failed(now port.Instant, reason Failure) {
 	l.dialling = false
-	if at := l.place(l.attempt); at != nil { // a former address tells nothing of the peer
-		l.presence.attempted(now, why)
-		at.failed = why
-		l.pause(now)
+	if addr := l.findAddress(l.dialURL); addr != nil { // a former address tells nothing of the peer
+		l.liveness.recordFailure(now, reason)
+		addr.lastFailure = reason
+		l.backOff(now)
 	}
-	l.choose(now)
+	l.selectSendConn(now)
 }
 
 // Accepted says that the peer has dialled, and has said who it is. carries: the peer takes messages
 // on this connection. The caller closes the connection that is returned, if there is one.
-func (l *Link) Accepted(now port.Instant, c Conn, carries bool) (superfluous Conn) {
-	l.hear(now)
-	l.theirs = append(l.theirs, theirs{c, carries})
-	if i := len(l.theirs) - theirsMost - 1; i >= 0 {
-		superfluous = l.theirs[i].conn
+func (l *Link) Accepted(now port.Instant, c Conn, duplex bool) (redundant Conn) {
+	l.recordReceive(now)
+	l.inbound = append(l.inbound, inboundConn{c, duplex})
+	if i := len(l.inbound) - maxInboundConns - 1; i >= 0 {
+		redundant = l.inbound[i].conn
 	}
-	l.presence.met = true
-	l.hurry(now) // a peer that dials can be dialled, as a rule
-	l.choose(now)
-	return superfluous
+	l.liveness.wasConnected = true
+	l.dialNow(now) // a peer that dials can be dialled, as a rule
+	l.selectSendConn(now)
+	return redundant
 }
 
 // Borrowed says that the peer has sent something over the connection that this member has dialled.
 func (l *Link) Borrowed(now port.Instant) {
-	l.hear(now)
-	l.lent = now
+	l.recordReceive(now)
+	l.lastBorrowedAt = now
 }
 
 // Ended says that a connection is no more: one side has closed it, or it was silent for too long.
 func (l *Link) Ended(now port.Instant, c Conn) {
-	if l.own.conn == c {
-		if at := l.place(l.own.url); at != nil {
-			at.failed = Cut
+	if l.outbound.conn == c {
+		if addr := l.findAddress(l.outbound.url); addr != nil {
+			addr.lastFailure = Cut
 		}
-		if now.Sub(l.own.since) >= l.config.BackoffMax {
+		if now.Sub(l.outbound.since) >= l.config.BackoffMax {
 			l.backoff = 0
 		}
-		l.own, l.lent = own{}, 0
-		l.pause(now)
+		l.outbound, l.lastBorrowedAt = outboundConn{}, 0
+		l.backOff(now)
 	}
-	l.theirs = slices.DeleteFunc(l.theirs, func(t theirs) bool { return t.conn == c })
-	if l.sends == c {
-		l.sends = 0
+	l.inbound = slices.DeleteFunc(l.inbound, func(t inboundConn) bool { return t.conn == c })
+	if l.sendConn == c {
+		l.sendConn = 0
 	}
-	if l.own.conn == 0 && len(l.theirs) == 0 {
-		l.presence.alone(now, l.config.BackoffMax)
+	if l.outbound.conn == 0 && len(l.inbound) == 0 {
+		l.liveness.recordDisconnect(now, l.config.BackoffMax)
 	}
-	l.choose(now)
+	l.selectSendConn(now)
 }
 
 var (
-	markBorrowed = mark.New("messages to a member begin to take the connection that it has dialled")
-	markMoved    = mark.Rare("a member answers at a new address, and the connection to its former one ends")
+	markBorrowed       = mark.New("messages to a member begin to take the connection that it has dialled")
+	markAddressChanged = mark.Rare("a member answers at a new address, and the connection to its former one ends")
 )
 
-// choose decides which connection messages go over.
-func (l *Link) choose(now port.Instant) {
-	sends := l.own.conn
-	if sends == 0 && l.mayBorrow() {
-		for _, t := range l.theirs {
-			if t.carries {
-				sends = t.conn
+// selectSendConn decides which connection messages go over.
+func (l *Link) selectSendConn(now port.Instant) {
+	conn := l.outbound.conn
+	if conn == 0 && l.mayBorrow() {
+		for _, t := range l.inbound {
+			if t.duplex {
+				conn = t.conn
 			}
 		}
 	}
-	if l.sends == 0 {
-		l.sendsSince = now
+	if l.sendConn == 0 {
+		l.sendingSince = now
 	}
-	markBorrowed.HitIf(sends != 0 && sends != l.own.conn && sends != l.sends)
-	l.sends = sends
+	markBorrowed.HitIf(conn != 0 && conn != l.outbound.conn && conn != l.sendConn)
+	l.sendConn = conn
 }
 
 // mayBorrow says that no address leads to the peer. Where one of them was not tried yet, things
 // stay as they are.
 func (l *Link) mayBorrow() bool {
-	for _, p := range l.places {
-		if !p.failed.borrows() && (p.failed != 0 || !l.Borrows()) {
+	for _, p := range l.addresses {
+		if !p.lastFailure.allowsBorrowing() && (p.lastFailure != 0 || !l.Borrows()) {
 			return false
 		}
 	}
 	return true
 }
 
-// hurry has the next attempt begin at once.
-func (l *Link) hurry(now port.Instant) { l.next = now }
+// dialNow has the next attempt begin at once.
+func (l *Link) dialNow(now port.Instant) { l.nextDial = now }
 
-// pause puts the next attempt off, for longer each time.
-func (l *Link) pause(now port.Instant) {
+// backOff puts the next attempt off, for longer each time.
+func (l *Link) backOff(now port.Instant) {
 	l.backoff = min(max(2*l.backoff, l.config.BackoffMin), l.config.BackoffMax)
-	l.next = now.Add(l.backoff/2 + time.Duration(l.config.Draw(int64(l.backoff/2)+1)))
+	l.nextDial = now.Add(l.backoff/2 + time.Duration(l.config.Draw(int64(l.backoff/2)+1)))
 }
 
 // Sends returns the connection that messages go over now. 0: there is none, and messages are lost.
-func (l *Link) Sends() Conn { return l.sends }
+func (l *Link) Sends() Conn { return l.sendConn }
 
 // Borrows says that messages go over a connection that the peer has dialled.
-func (l *Link) Borrows() bool { return l.sends != 0 && l.sends != l.own.conn }
+func (l *Link) Borrows() bool { return l.sendConn != 0 && l.sendConn != l.outbound.conn }
 
 // Calls says that there is a connection that the peer has dialled.
-func (l *Link) Calls() bool { return len(l.theirs) > 0 }
+func (l *Link) Calls() bool { return len(l.inbound) > 0 }
 
 // SendsSince returns since when messages can go to the peer without a break. ok is false if they
 // can't now.
-func (l *Link) SendsSince() (since port.Instant, ok bool) { return l.sendsSince, l.sends != 0 }
+func (l *Link) SendsSince() (since port.Instant, ok bool) { return l.sendingSince, l.sendConn != 0 }
 
 // HeardSince returns the same for messages that come from the peer.
 func (l *Link) HeardSince(now port.Instant) (since port.Instant, ok bool) {
-	return l.heardSince, len(l.theirs) > 0 || l.lent != 0 && now.Sub(l.lent) <= l.config.Silence
+	return l.receivingSince, len(l.inbound) > 0 || l.lastBorrowedAt != 0 && now.Sub(l.lastBorrowedAt) <= l.config.Silence
 }
 
 // ConnectedFor returns for how long messages could have gone both ways without a break; 0: they
 // can't now.
 func (l *Link) ConnectedFor(now port.Instant) time.Duration {
-	in, hears := l.HeardSince(now)
-	if l.sends == 0 || !hears {
+	receivingSince, receiving := l.HeardSince(now)
+	if l.sendConn == 0 || !receiving {
 		return 0
 	}
-	return max(now.Sub(max(l.sendsSince, in)), 1)
+	return max(now.Sub(max(l.sendingSince, receivingSince)), 1)
 }
 
-// hear notes that the peer can be heard.
-func (l *Link) hear(now port.Instant) {
+// recordReceive notes that the peer can be heard.
+func (l *Link) recordReceive(now port.Instant) {
 	if _, ok := l.HeardSince(now); !ok {
-		l.heardSince = now
+		l.receivingSince = now
 	}
 }

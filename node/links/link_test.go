@@ -103,18 +103,18 @@ func TestLink_BorrowsUntilItKnowsBetter(t *testing.T) {
 		want Conn
 	}{{0, 0}, {NoWay, 7}, {TurnedAway, 0}, {SomebodyElse, 7}, {Cut, 0}, {NobodyListens, 7}} {
 		if c.why != 0 {
-			now := l.next
+			now := l.nextDial
 			dialled(t, l, now, 0, c.why)
 		}
 		if l.Sends() != c.want {
 			t.Errorf("after failure %d messages go over %d, want %d", c.why, l.Sends(), c.want)
 		}
 	}
-	l.SetURLs(l.next, []string{"b"})
+	l.SetURLs(l.nextDial, []string{"b"})
 	if l.Sends() != 7 {
 		t.Error("a new address alone ends what is borrowed")
 	}
-	dialled(t, l, l.next, 0, Cut)
+	dialled(t, l, l.nextDial, 0, Cut)
 	if l.Sends() != 0 {
 		t.Error("messages go round a line that is cut")
 	}

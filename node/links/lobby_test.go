@@ -24,10 +24,10 @@ func TestLobby_TheOldestOfTheAddressWithTheMostMakesWay(t *testing.T) {
 		now = now.Add(time.Millisecond)
 	}
 	// None has been there for long enough.
-	if thrown, wait := enter("10.0.0.3", "e"); thrown != "" || wait != lobbyGrace-3*time.Millisecond {
+	if thrown, wait := enter("10.0.0.3", "e"); thrown != "" || wait != silentGrace-3*time.Millisecond {
 		t.Errorf("in a lobby of those who have just come: %q was thrown out, wait %v", thrown, wait)
 	}
-	now = now.Add(lobbyGrace)
+	now = now.Add(silentGrace)
 	for _, c := range []struct{ host, conn, thrown string }{
 		{"10.0.0.3", "f", "b"}, // of the address that has two
 		{"10.0.0.3", "g", "a"}, // all have one: the oldest
@@ -37,10 +37,10 @@ func TestLobby_TheOldestOfTheAddressWithTheMostMakesWay(t *testing.T) {
 		if thrown, wait := enter(c.host, c.conn); thrown != c.thrown || wait != 0 {
 			t.Errorf("%s takes the place of %q, wait %v, want %s", c.conn, thrown, wait, c.thrown)
 		}
-		now = now.Add(lobbyGrace)
+		now = now.Add(silentGrace)
 	}
 	// Who leaves makes room for all.
-	if l.Leave(l.there[0]) {
+	if l.Leave(l.pending[0]) {
 		t.Error("one who leaves was thrown out")
 	}
 	if thrown, wait := enter("10.0.0.5", "j"); thrown != "" || wait != 0 || l.Len() != l.Size {
@@ -54,10 +54,10 @@ func TestLobby_AHandshakeOutlastsSilence(t *testing.T) {
 	first, silent := &Newcomer[string]{Handshaking: true}, &Newcomer[string]{}
 	l.Enter(now, first)
 	l.Enter(now, silent)
-	if victim, _ := l.Enter(now.Add(lobbyGrace), &Newcomer[string]{Handshaking: true}); victim != silent {
+	if victim, _ := l.Enter(now.Add(silentGrace), &Newcomer[string]{Handshaking: true}); victim != silent {
 		t.Errorf("%+v makes way, and not the silent one", victim)
 	}
-	if victim, wait := l.Enter(now.Add(3*lobbyGrace), &Newcomer[string]{}); victim != nil || wait == 0 {
+	if victim, wait := l.Enter(now.Add(3*silentGrace), &Newcomer[string]{}); victim != nil || wait == 0 {
 		t.Errorf("a handshake is cut off early: %+v, wait %v", victim, wait)
 	}
 	if victim, _ := l.Enter(now.Add(handshakeGrace), &Newcomer[string]{}); victim != first {

@@ -7,9 +7,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// guestsMost bounds the guests of a member. A cluster has never that many members that one of them
+// maxUnlistedPeers bounds the guests of a member. A cluster has never that many members that one of them
 // does not know.
-const guestsMost = 64
+const maxUnlistedPeers = 64
 
 // Peers is whom a member keeps up with: the other members that its own state names, and guests. To
 // each of them it has a Link, which the network holds.
@@ -20,54 +20,54 @@ const guestsMost = 64
 // that it belongs to the same cluster is let in, and says where it can be reached, for as long as
 // its connection lasts. (Who may say so is decided by TLS, as for all members.)
 type Peers struct {
-	self    Self
-	named   bool // Set was called
-	known   []acquaintance
-	removed []port.MemberID
+	self        Self
+	initialized bool // Set was called
+	known       []knownPeer
+	removed     []port.MemberID
 }
 
-type acquaintance struct {
-	id    port.MemberID
-	guest bool
+type knownPeer struct {
+	id       port.MemberID
+	unlisted bool
 }
 
 // NewPeers returns the peers of a member that knows nobody yet: until Set it refuses all.
 func NewPeers(s Self) *Peers { return &Peers{self: s} }
 
 func (p *Peers) find(id port.MemberID) int {
-	return slices.IndexFunc(p.known, func(a acquaintance) bool { return a.id == id })
+	return slices.IndexFunc(p.known, func(a knownPeer) bool { return a.id == id })
 }
 
 // Set says who the members are from now on. The links to those who have left end, with all their
 // connections. Each one who stays or comes has a link: the one that there is goes on and is told
 // where the peer is now (Link.SetURLs), or there is a new one.
-func (p *Peers) Set(list []port.Peer) (left []port.MemberID, stay []port.Peer) {
-	p.named, p.removed = true, nil
+func (p *Peers) Set(list []port.Peer) (dropped []port.MemberID, current []port.Peer) {
+	p.initialized, p.removed = true, nil
 	for _, q := range list {
 		if q.Removed {
 			p.removed = append(p.removed, q.ID)
 		}
 	}
-	p.known = slices.DeleteFunc(p.known, func(a acquaintance) bool {
-		named := slices.ContainsFunc(list, func(q port.Peer) bool { return q.ID == a.id })
-		if (named || a.guest) && !p.wasRemoved(a.id) {
+	p.known = slices.DeleteFunc(p.known, func(a knownPeer) bool {
+		listed := slices.ContainsFunc(list, func(q port.Peer) bool { return q.ID == a.id })
+		if (listed || a.unlisted) && !p.wasRemoved(a.id) {
 			return false
 		}
-		left = append(left, a.id)
+		dropped = append(dropped, a.id)
 		return true
 	})
 	for _, q := range list {
 		if q.ID == p.self.ID || q.Removed {
 			continue
 		}
-		stay = append(stay, q)
+		current = append(current, q)
 		if i := p.find(q.ID); i >= 0 {
-			p.known[i].guest = false
+			p.known[i].unlisted = false
 		} else {
-			p.known = append(p.known, acquaintance{id: q.ID})
+			p.known = append(p.known, knownPeer{id: q.ID})
 		}
 	}
-	return left, stay
+	return dropped, current
 }
 
 func (p *Peers) wasRemoved(id port.MemberID) bool { return slices.Contains(p.removed, id) }
@@ -77,9 +77,9 @@ func (p *Peers) wasRemoved(id port.MemberID) bool { return slices.Contains(p.rem
 func (p *Peers) Judge(g Greeting, f port.Formats) Verdict {
 	known := p.find(g.From) >= 0
 	switch {
-	case !g.commonVersion():
+	case !g.hasCommonVersion():
 		return WrongVersion
-	case g.asks() && p.self.Tells:
+	case g.isMemberListRequest() && p.self.Tells:
 		return AboutUs
 	case g.Cluster != p.self.Cluster:
 		return WrongCluster
@@ -89,7 +89,7 @@ func (p *Peers) Judge(g Greeting, f port.Formats) Verdict {
 		return WrongTarget
 	case p.wasRemoved(g.From):
 		return RemovedMember
-	case !known && (!p.named || g.Version < cardVersion):
+	case !known && (!p.initialized || g.Version < payloadVersion):
 		return UnknownMember
 	case Readable(f, g.Formats.Reads.Known()) != nil:
 		return WrongFormat
@@ -106,7 +106,7 @@ func (p *Peers) Reports(v Verdict) bool {
 	return v.OfMember() || v == WrongTarget && len(p.known) == 0
 }
 
-var markGuest = mark.Rare("a member takes one in that it has not heard of yet")
+var markUnlistedPeer = mark.Rare("a member takes one in that it has not heard of yet")
 
 // Meet takes in a guest, who has been judged WhereAreYou and has said where it is. If it returns
 // false, the guest's connection ends, and it calls again.
@@ -114,24 +114,24 @@ func (p *Peers) Meet(id port.MemberID) bool {
 	if p.find(id) >= 0 {
 		return true // Set, or another connection, came first
 	}
-	guests := 0
+	unlisted := 0
 	for _, a := range p.known {
-		if a.guest {
-			guests++
+		if a.unlisted {
+			unlisted++
 		}
 	}
-	if p.wasRemoved(id) || guests >= guestsMost {
+	if p.wasRemoved(id) || unlisted >= maxUnlistedPeers {
 		return false
 	}
-	markGuest.Hit()
-	p.known = append(p.known, acquaintance{id: id, guest: true})
+	markUnlistedPeer.Hit()
+	p.known = append(p.known, knownPeer{id: id, unlisted: true})
 	return true
 }
 
 // Dismiss forgets a guest that has no connection any more. It returns false for all others.
 func (p *Peers) Dismiss(id port.MemberID) bool {
 	i := p.find(id)
-	if i < 0 || !p.known[i].guest {
+	if i < 0 || !p.known[i].unlisted {
 		return false
 	}
 	p.known = slices.Delete(p.known, i, i+1)

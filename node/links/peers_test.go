@@ -83,8 +83,8 @@ func TestPeers_Set(t *testing.T) {
 			taken++
 		}
 	}
-	if taken != guestsMost {
-		t.Errorf("%d guests are taken in, want %d", taken, guestsMost)
+	if taken != maxUnlistedPeers {
+		t.Errorf("%d guests are taken in, want %d", taken, maxUnlistedPeers)
 	}
 }
 

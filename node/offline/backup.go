@@ -55,7 +55,7 @@ func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 			return nil
 		},
 		TokenKey: c.tokenKey,
-		Refound:  c.refound,
+		Refound:  c.resetCluster,
 		Outside:  outside,
 	}
 }
@@ -69,11 +69,11 @@ func (c *NewCluster) tokenKey(v *statemachine.View) string {
 	}))
 }
 
-func (c *NewCluster) refound(machine *statemachine.Machine) {
-	var begins statemachine.Imported
-	BeginWith(&begins, c.Members)
-	machine.Refound(begins.Members, begins.ConfState)
-	machine.Rebase(begins.Index, begins.Term)
+func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
+	var initial statemachine.Imported
+	BeginWith(&initial, c.Members)
+	machine.Refound(initial.Members, initial.ConfState)
+	machine.Rebase(initial.Index, initial.Term)
 	machine.Disown([]byte(c.tokenKey(machine.Publish())))
 	machine.SkipRevisions(int64(c.RevisionBump))
 }

@@ -62,11 +62,11 @@ func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.O
 	content := config.Limits.SnapshotOf(view)
 	content.Naming = true
 	defer content.Close() // it never fails
-	return writeFirst(config, to, view, content, files, node.FirstTermOf(view), 1)
+	return writeInitialState(config, to, view, content, files, node.FirstTermOf(view), 1)
 }
 
-// writeFirst writes the snapshot of a view, and a log that goes on from it in a term and an incarnation.
-func writeFirst(config node.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
+// writeInitialState writes the snapshot of a view, and a log that goes on from it in a term and an incarnation.
+func writeInitialState(config node.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
 	term, incarnation uint64) error {
 	mark := wal.SnapshotMark{ConfState: view.ConfState()}
 	mark.Index, mark.Term = view.Applied()
@@ -81,7 +81,7 @@ func writeFirst(config node.Config, to node.Ports, view *statemachine.View, cont
 	if err != nil {
 		return fmt.Errorf("create the WAL: %w", err)
 	}
-	return finishLog(log, wal.Batch{
+	return writeAndCloseWAL(log, wal.Batch{
 		Snapshot:    &mark,
 		HardState:   &raftpb.HardState{Term: &term, Vote: new(uint64), Commit: &mark.Index},
 		Incarnation: incarnation,

@@ -11,21 +11,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// historyOn returns the history of the data on two disks, which may be the same. It is 0 for data
+// readHistoryID returns the history of the data on two disks, which may be the same. It is 0 for data
 // from before format 13. known is false if the record is unreadable, or names no history yet.
-func historyOn(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
-	found, err := lineage.Read(log, snapshots)
-	if err != nil || found.Exists && !found.Final {
+func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
+	record, err := lineage.Read(log, snapshots)
+	if err != nil || record.Exists && !record.Final {
 		return 0, false
 	}
-	return found.Genesis.History(), true
+	return record.Genesis.History(), true
 }
 
 // refuseOtherHistory refuses to compare with the WAL of another history. Its terms and indexes say
 // nothing about this one: an empty cluster may well have the later entries.
 func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
-	own, ownKnown := historyOn(d.Log, d.Snapshots)
-	other, otherKnown := historyOn(log, log)
+	own, ownKnown := readHistoryID(d.Log, d.Snapshots)
+	other, otherKnown := readHistoryID(log, log)
 	if !ownKnown || !otherKnown || own == other {
 		return nil
 	}
@@ -34,20 +34,20 @@ func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 		path, uint64(other), d.Dir, uint64(own))
 }
 
-// lineage checks both copies of the lineage. A start needs one, and rewrites the other.
-func (v *Verified) lineage(d *Data) {
-	found, errBoth := lineage.Read(d.Log, d.Snapshots)
+// checkLineage checks both copies of the lineage. A start needs one, and rewrites the other.
+func (v *Verified) checkLineage(d *Data) {
+	record, errBoth := lineage.Read(d.Log, d.Snapshots)
 	admitted := func(m statemachine.MemberInfo) bool {
 		return m.ID == v.Identity.Member && m.Disk != 0
 	}
-	if errBoth == nil && !found.Exists && v.State != nil &&
+	if errBoth == nil && !record.Exists && v.State != nil &&
 		slices.ContainsFunc(v.State.Members, admitted) {
 		errBoth = lineage.ErrMissing
 	}
 	before := len(v.Damages)
-	report := func(at string, err error) {
+	report := func(dir string, err error) {
 		v.Damages = append(v.Damages, Damage{
-			File:   filepath.Join(at, lineage.Name),
+			File:   filepath.Join(dir, lineage.Name),
 			Reason: err.Error(),
 			Spare:  errBoth == nil,
 		})
@@ -61,7 +61,7 @@ func (v *Verified) lineage(d *Data) {
 	if errBoth != nil && len(v.Damages) == before {
 		report(d.LogAt, errBoth) // both are missing, or they do not belong together
 	}
-	id, known := historyOn(d.Log, d.Snapshots)
+	id, known := readHistoryID(d.Log, d.Snapshots)
 	if known && errBoth == nil {
 		v.History = new(uint64(id))
 	}

@@ -26,65 +26,65 @@ func EndsEarly(err error) bool {
 
 // Intact is what is left of damaged data.
 type Intact struct {
-	data *Data
-	left *Salvage // nil: nothing
+	data    *Data
+	salvage *Salvage // nil: nothing
 }
 
 // ReadIntact reads what is left.
 func (d *Data) ReadIntact() *Intact {
-	left, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
+	salvage, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
 		return &Intact{data: d}
 	}
-	left.Close()
-	return &Intact{d, left}
+	salvage.Close()
+	return &Intact{d, salvage}
 }
 
 // HasKeys says whether it is worth saving.
-func (i *Intact) HasKeys() bool { return i.left != nil && i.left.Revision > 1 }
+func (i *Intact) HasKeys() bool { return i.salvage != nil && i.salvage.Revision > 1 }
 
 // Others are the members beside the one whose data it is.
 func (i *Intact) Others() []statemachine.MemberInfo {
-	if i.left == nil {
+	if i.salvage == nil {
 		return nil
 	}
-	return MembersBut(i.left.Members, uint64(i.left.Member))
+	return MembersBut(i.salvage.Members, uint64(i.salvage.Member))
 }
 
 // InitialCluster is the flag that names all members. name is that of the one whose data it is, in
 // its flags.
 func (i *Intact) InitialCluster(name string) string {
 	var all []string
-	for _, m := range i.left.Members {
-		its := cmp.Or(m.Name, fmt.Sprintf("member-%x", m.ID)) // one that has not started has no name yet; any will do
-		if m.ID == uint64(i.left.Member) {
-			its = name
+	for _, m := range i.salvage.Members {
+		memberName := cmp.Or(m.Name, fmt.Sprintf("member-%x", m.ID)) // one that has not started has no name yet; any will do
+		if m.ID == uint64(i.salvage.Member) {
+			memberName = name
 		}
 		for _, u := range m.PeerURLs {
-			all = append(all, its+"="+u)
+			all = append(all, memberName+"="+u)
 		}
 	}
-	return quoted(strings.Join(all, ","))
+	return shellQuote(strings.Join(all, ","))
 }
 
 // newDir is where the command puts what is intact.
 func (i *Intact) newDir() string { return filepath.Clean(i.data.Dir) + ".intact" }
 
-// command saves what is intact.
-func (i *Intact) command() string {
-	from := quoted(i.data.Dir)
+// restoreCommand saves what is intact.
+func (i *Intact) restoreCommand() string {
+	from := shellQuote(i.data.Dir)
 	if i.data.LogDir != "" {
-		from += " --from-wal-dir " + quoted(i.data.LogDir)
+		from += " --from-wal-dir " + shellQuote(i.data.LogDir)
 	}
 	drop := ""
-	if i.left.Loss.Any() {
+	if i.salvage.Loss.Any() {
 		drop = " --drop-lost-keys"
 	}
-	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, quoted(i.newDir()), i.left.Revision, drop)
+	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, shellQuote(i.newDir()), i.salvage.Revision, drop)
 }
 
-// quoted is a word as a shell takes it.
-func quoted(word string) string {
+// shellQuote is a word as a shell takes it.
+func shellQuote(word string) string {
 	if word != "" && !strings.ContainsFunc(word, func(r rune) bool {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r))
 	}) {
@@ -99,17 +99,17 @@ func (i *Intact) Say() string {
 		return "No keys can be salvaged. Restore a backup: `detcdutl snapshot restore FILE " +
 			"--data-dir NEW` (see docs/backup-restore.md#restore-from-a-snapshot-file)"
 	}
-	but := ""
-	if i.left.Loss.Any() {
-		but = ", but " + i.left.Loss.String()
+	exception := ""
+	if i.salvage.Loss.Any() {
+		exception = ", but " + i.salvage.Loss.String()
 	}
 	return fmt.Sprintf("All data up to revision %d is intact%s. %s creates a new cluster from "+
 		"it; then start with --data-dir=%s (see docs/disaster-recovery.md#salvage-a-damaged-member)",
-		i.left.Revision, but, i.command(), quoted(i.newDir()))
+		i.salvage.Revision, exception, i.restoreCommand(), shellQuote(i.newDir()))
 }
 
-// withDrop adds the ways on to an error that says that values are lost.
-func withDrop(err error) error {
+// withDropAdvice adds the ways on to an error that says that values are lost.
+func withDropAdvice(err error) error {
 	if !errors.As(err, new(*LostError)) {
 		return err
 	}
@@ -118,31 +118,31 @@ func withDrop(err error) error {
 		"values", err)
 }
 
-// lost says whether an error tells that files are missing.
-func lost(err error) bool {
+// isMissingFile says whether an error tells that files are missing.
+func isMissingFile(err error) bool {
 	return errors.Is(err, port.ErrNotExist) || errors.Is(err, node.ErrLogMissing)
 }
 
-// withIntact adds to the error of a command that reads a member's directory what is intact there.
-func (d *Data) withIntact(err error) error {
-	if !d.Damaged(err) && !lost(err) {
+// withSalvageAdvice adds to the error of a command that reads a member's directory what is intact there.
+func (d *Data) withSalvageAdvice(err error) error {
+	if !d.Damaged(err) && !isMissingFile(err) {
 		return err
 	}
-	left := d.ReadIntact()
-	if errors.As(err, new(*LostError)) && (left.left == nil || left.left.Loss.Any()) {
-		return withDrop(err) // the log does not have them either
+	intact := d.ReadIntact()
+	if errors.As(err, new(*LostError)) && (intact.salvage == nil || intact.salvage.Loss.Any()) {
+		return withDropAdvice(err) // the log does not have them either
 	}
-	if lost(err) && !left.HasKeys() {
+	if isMissingFile(err) && !intact.HasKeys() {
 		return err // there may never have been anything
 	}
-	return fmt.Errorf("%w. %s", err, left.Say())
+	return fmt.Errorf("%w. %s", err, intact.Say())
 }
 
-// unnoted is the disk of a member's snapshots without the note how far its log reaches.
-type unnoted struct{ port.Disk }
+// diskWithoutWatermark is the disk of a member's snapshots without the note how far its log reaches.
+type diskWithoutWatermark struct{ port.Disk }
 
 // Open implements port.Disk.
-func (d unnoted) Open(name string) (port.File, error) {
+func (d diskWithoutWatermark) Open(name string) (port.File, error) {
 	if name == wal.ReachName {
 		return nil, fmt.Errorf("%s: %w", name, port.ErrNotExist)
 	}
@@ -163,29 +163,29 @@ func (e *Early) String() string {
 		"latest writes", e.Has, e.Wrote)
 }
 
-// whatsThere reads with the note how far the log reaches, and, if all that is wrong is that the log
+// readAllowingShortWAL reads with the note how far the log reaches, and, if all that is wrong is that the log
 // ends before that, without it.
-func whatsThere(ports node.Ports, read func(node.Ports) error) (*Early, error) {
+func readAllowingShortWAL(ports node.Ports, read func(node.Ports) error) (*Early, error) {
 	err := read(ports)
 	if !EndsEarly(err) {
 		return nil, err
 	}
-	reach, e := wal.ReadReach(ports.SnapshotDisk)
-	if e != nil || reach == nil {
+	watermark, checkErr := wal.ReadReach(ports.SnapshotDisk)
+	if checkErr != nil || watermark == nil {
 		return nil, err
 	}
-	about, e := wal.Verify(ports.WALDisk)
-	if e != nil {
+	summary, checkErr := wal.Verify(ports.WALDisk)
+	if checkErr != nil {
 		return nil, err
 	}
 	// A snapshot of a later term may have replaced the log's tail. The caller offers to salvage it.
-	snapshots, e := snapshot.List(ports.SnapshotDisk)
-	if e != nil || newestOf(snapshots).Term > about.End().Term {
+	snapshots, checkErr := snapshot.List(ports.SnapshotDisk)
+	if checkErr != nil || newestSnapshotEnd(snapshots).Term > summary.End().Term {
 		return nil, err
 	}
-	ports.SnapshotDisk = unnoted{ports.SnapshotDisk}
+	ports.SnapshotDisk = diskWithoutWatermark{ports.SnapshotDisk}
 	if read(ports) != nil {
 		return nil, err
 	}
-	return &Early{about.LastIndex, reach.Last}, nil
+	return &Early{summary.LastIndex, watermark.Last}, nil
 }

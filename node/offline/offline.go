@@ -58,8 +58,8 @@ type Means struct {
 // CorruptName is the note that says that a member's state was found wrong.
 const CorruptName = "CORRUPT"
 
-// trusted refuses the data of a member whose state was found wrong.
-func (d *Data) trusted(id wal.Identity) error {
+// checkNotCorrupt refuses the data of a member whose state was found wrong.
+func (d *Data) checkNotCorrupt(id wal.Identity) error {
 	if d.Corrupt == nil {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (h *Held) Whole(drop bool) error {
 	}
 	h.Close()
 	h.Holdings = nil // there may be no memory for two states
-	return h.data.withIntact(err)
+	return h.data.withSalvageAdvice(err)
 }
 
 // Alone is that of Holdings, unless the state was found wrong.
@@ -123,36 +123,36 @@ func (h *Held) Alone(self uint64) (*statemachine.View, error) {
 
 // Read reads what there is. certain is the function Read's. Errors: ErrLaterEntries, if one of the
 // others has later entries, and ErrNoData.
-func (d *Data) Read(certain bool, others Others) (*Held, error) {
-	about, err := wal.Verify(d.Log)
+func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
+	summary, err := wal.Verify(d.Log)
 	if errors.Is(err, port.ErrNotExist) && !d.Lived {
 		return nil, fmt.Errorf("%s: %w", d.Dir, ErrNoData)
 	}
 	if err != nil {
-		return nil, d.withIntact(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
+		return nil, d.withSalvageAdvice(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
-	held := &Held{Identity: about.Identity, Corrupt: d.trusted(about.Identity), data: d}
-	if held.Compared, err = others.compare(d, about.Identity, about.End()); err != nil {
+	held := &Held{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity), data: d}
+	if held.Compared, err = others.compare(d, summary.Identity, summary.End()); err != nil {
 		return nil, err
 	}
-	held.Early, err = whatsThere(d.ports(), func(ports node.Ports) (err error) {
-		held.Holdings, err = Read(d.config(about.Identity), ports, certain)
+	held.Early, err = readAllowingShortWAL(d.ports(), func(ports node.Ports) (err error) {
+		held.Holdings, err = Read(d.config(summary.Identity), ports, committedOnly)
 		return err
 	})
 	if err != nil {
-		return nil, d.withIntact(err)
+		return nil, d.withSalvageAdvice(err)
 	}
 	return held, nil
 }
 
 // ExamineLog examines the log, as wal.Examine does.
-func (d *Data) ExamineLog(how wal.Examination) (about *wal.Summary, err error) {
-	if how.Reach, err = wal.ReadReach(d.Snapshots); err != nil {
-		how.Reach = nil // the log can be read without it
+func (d *Data) ExamineLog(opts wal.Examination) (summary *wal.Summary, err error) {
+	if opts.Reach, err = wal.ReadReach(d.Snapshots); err != nil {
+		opts.Reach = nil // the log can be read without it
 	}
-	about, err = wal.Examine(d.Log, how)
+	summary, err = wal.Examine(d.Log, opts)
 	if errors.Is(err, port.ErrNotExist) {
 		return nil, fmt.Errorf("there is no WAL in %s: %w", d.LogAt, err)
 	}
-	return about, err
+	return summary, err
 }

@@ -46,39 +46,39 @@ func (r *Recovered) InitialCluster() string {
 // Recover makes the start of a new cluster of all that the log has. how.Cluster is the new
 // cluster's id. The old data stays as it is. fresh makes the disks for the new data, once nothing
 // speaks against it.
-func (d *Data) Recover(how Refounding, others Others, fresh func() (node.Ports, error)) (done Recovered, err error) {
-	about, err := verifyLog(d.Log, d.LogAt)
+func (d *Data) Recover(opts Refounding, others Others, createDisks func() (node.Ports, error)) (result Recovered, err error) {
+	summary, err := verifyWAL(d.Log, d.LogAt)
 	if err != nil {
-		return done, d.withIntact(err)
+		return result, d.withSalvageAdvice(err)
 	}
-	if err := d.trusted(about.Identity); err != nil {
-		return done, err
+	if err := d.checkNotCorrupt(summary.Identity); err != nil {
+		return result, err
 	}
-	done.Member, done.Before, done.Cluster = port.MemberID(about.Identity.Member), about.Identity.Cluster, how.Cluster
-	if done.Compared, err = others.compare(d, about.Identity, about.End()); err != nil {
-		return done, err
+	result.Member, result.Before, result.Cluster = port.MemberID(summary.Identity.Member), summary.Identity.Cluster, opts.Cluster
+	if result.Compared, err = others.compare(d, summary.Identity, summary.End()); err != nil {
+		return result, err
 	}
-	to, err := fresh()
+	to, err := createDisks()
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	config := node.Config{ID: done.Member, ClusterID: done.Before, Limits: d.Limits,
+	config := node.Config{ID: result.Member, ClusterID: result.Before, Limits: d.Limits,
 		SegmentBytes: d.SegmentBytes}
-	done.Early, err = whatsThere(d.ports(), func(from node.Ports) (err error) {
-		done.Remains, err = Refound(config, from, how, to)
+	result.Early, err = readAllowingShortWAL(d.ports(), func(from node.Ports) (err error) {
+		result.Remains, err = Refound(config, from, opts, to)
 		return err
 	})
 	if err != nil {
-		return done, d.withIntact(err)
+		return result, d.withSalvageAdvice(err)
 	}
-	isSelf := func(m statemachine.MemberInfo) bool { return port.MemberID(m.ID) == done.Member }
-	if self := slices.IndexFunc(done.Members, isSelf); self >= 0 && len(how.PeerURLs) > 0 {
-		done.Members[self].PeerURLs = how.PeerURLs
+	isSelf := func(m statemachine.MemberInfo) bool { return port.MemberID(m.ID) == result.Member }
+	if self := slices.IndexFunc(result.Members, isSelf); self >= 0 && len(opts.PeerURLs) > 0 {
+		result.Members[self].PeerURLs = opts.PeerURLs
 	}
-	for _, name := range how.Keep {
-		if m, err := done.FindMember(name); err == nil && port.MemberID(m.ID) != done.Member {
-			done.Kept = append(done.Kept, node.Peer{ID: port.MemberID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs})
+	for _, name := range opts.Keep {
+		if m, err := result.FindMember(name); err == nil && port.MemberID(m.ID) != result.Member {
+			result.Kept = append(result.Kept, node.Peer{ID: port.MemberID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs})
 		}
 	}
-	return done, nil
+	return result, nil
 }

@@ -18,15 +18,15 @@ import (
 // replay is a state that a tool makes of a member's disks: a snapshot, and entries after it. It
 // changes nothing on these disks, and takes about as much memory as the member does.
 type replay struct {
-	*tool
+	*replayer
 	machine *statemachine.Machine
-	begin   snapshot.Info // zero: the beginning of the log
-	// sum tells that snapshot from one that is written in its place.
-	sum     snapshot.Sum
-	files   *values.Files
-	scratch scratch
-	// failed is why a value could not be read of which nobody knows that it is damaged.
-	failed error
+	start   snapshot.Info // zero: the beginning of the log
+	// snapshotSum tells that snapshot from one that is written in its place.
+	snapshotSum snapshot.Sum
+	files       *values.Files
+	scratch     scratch
+	// readErr is why a value could not be read of which nobody knows that it is damaged.
+	readErr error
 }
 
 // LostError refuses to begin anything with a state that has lost values.
@@ -37,32 +37,32 @@ func (e *LostError) Error() string { return fmt.Sprintf("%v (%v)", &e.Loss, e.Va
 // Unwrap returns why the first of them can't be read.
 func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
 
-// tool reads a member's disks.
-type tool struct {
+// replayer reads a member's disks.
+type replayer struct {
 	config node.Config
 	ports  node.Ports
 }
 
-// newTool is for disks that say themselves whose they are.
-func newTool(config node.Config, ports node.Ports) (*tool, error) {
+// newReplayer is for disks that say themselves whose they are.
+func newReplayer(config node.Config, ports node.Ports) (*replayer, error) {
 	config.ID, config.ClusterID = 1, 1 // any: it takes some to have the defaults set
 	config, err := config.WithDefaults()
-	return &tool{config: config, ports: ports}, err
+	return &replayer{config: config, ports: ports}, err
 }
 
 // replayFrom begins a replay. Values in a file that is cut or missing count as damaged.
-func (c *tool) replayFrom(begin snapshot.Info) (*replay, error) {
+func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 	disk := c.ports.SnapshotDisk
-	r := &replay{tool: c, machine: statemachine.New(), begin: begin}
+	r := &replay{replayer: c, machine: statemachine.New(), start: start}
 	r.scratch.create = c.ports.Scratch
 	var id wal.Identity
-	if begin.Index > 0 {
-		file, err := snapshot.OpenMarked(disk, begin.Index, begin.Term)
+	if start.Index > 0 {
+		file, err := snapshot.OpenMarked(disk, start.Index, start.Term)
 		if err != nil {
 			return nil, err
 		}
 		id = file.Identity()
-		r.sum, err = file.Sum()
+		r.snapshotSum, err = file.Sum()
 		if err = errors.Join(err, file.Close()); err != nil {
 			return nil, err
 		}
@@ -71,44 +71,44 @@ func (c *tool) replayFrom(begin snapshot.Info) (*replay, error) {
 	if r.files, err = values.Open(disk, id, values.Options{}); err != nil {
 		return nil, err
 	}
-	if begin.Index == 0 {
-		r.machine.KeepOutside(r.outside())
+	if start.Index == 0 {
+		r.machine.KeepOutside(r.valueStorage())
 		return r, nil
 	}
-	mark := wal.SnapshotMark{Index: begin.Index, Term: begin.Term}
-	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.outside()); err != nil {
+	mark := wal.SnapshotMark{Index: start.Index, Term: start.Term}
+	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.valueStorage()); err != nil {
 		r.close()
 		return nil, c.config.ExplainOutdated(err)
 	}
 	return r, nil
 }
 
-// outside is where the machine has its large values: in the member's files, and in the scratch.
-func (r *replay) outside() statemachine.Outside {
+// valueStorage is where the machine has its large values: in the member's files, and in the scratch.
+func (r *replay) valueStorage() statemachine.Outside {
 	o := node.OutsideOf(&r.config.Limits, r.files)
 	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
-	o.Write = func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
-		kvs := make([][]byte, len(found))
-		for i := range found {
-			kvs[i] = found[i].KeyValue
+	o.Write = func(batch []statemachine.Unwritten) ([]statemachine.Piece, error) {
+		kvs := make([][]byte, len(batch))
+		for i := range batch {
+			kvs[i] = batch[i].KeyValue
 		}
 		return r.scratch.write(kvs), nil
 	}
-	o.WriteAging = func(found *statemachine.Aging) ([]statemachine.Piece, error) {
-		return r.scratch.write(found.KeyValues()), nil
+	o.WriteAging = func(batch *statemachine.Aging) ([]statemachine.Piece, error) {
+		return r.scratch.write(batch.KeyValues()), nil
 	}
 	return o
 }
 
 // ReadPiece implements statemachine.ValueFiles.
 func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) (kv []byte, err error) {
-	if r.scratch.holds(p) {
+	if r.scratch.contains(p) {
 		kv, err = r.scratch.read(p)
 	} else {
 		kv, err = r.files.ReadPiece(p, size, base)
 	}
 	if err != nil && !errors.Is(err, wal.ErrCorrupt) {
-		r.failed = err
+		r.readErr = err
 	}
 	return kv, err
 }
@@ -121,8 +121,8 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 		err = r.machine.Shrink()
 	}
 	if errors.As(err, new(*statemachine.ValueError)) {
-		if doubt := r.doubt(); doubt != nil {
-			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), doubt)
+		if transient := r.transientError(); transient != nil {
+			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), transient)
 		}
 		return fmt.Errorf("cannot replay WAL entry %d, which compares or keeps an unreadable "+
 			"value: %w", e.GetIndex(), err)
@@ -134,12 +134,12 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 }
 
 // replayLog makes the state of a log's snapshot and of all entries after it.
-func (c *tool) replayLog(log *wal.Recovered) (*replay, error) {
-	var begin snapshot.Info
+func (c *replayer) replayLog(log *wal.Recovered) (*replay, error) {
+	var start snapshot.Info
 	if s := log.Snapshot; s != nil {
-		begin = snapshot.Info{Index: s.Index, Term: s.Term}
+		start = snapshot.Info{Index: s.Index, Term: s.Term}
 	}
-	r, err := c.replayFrom(begin)
+	r, err := c.replayFrom(start)
 	if err != nil {
 		return nil, fmt.Errorf("load the snapshot: %w", err)
 	}
@@ -154,43 +154,43 @@ func (c *tool) replayLog(log *wal.Recovered) (*replay, error) {
 	return r, nil
 }
 
-// loss reads all values, and returns those that are damaged. An error says that it can't tell.
-func (r *replay) loss() (statemachine.Loss, error) {
+// findLostValues reads all values, and returns those that are damaged. An error says that it can't tell.
+func (r *replay) findLostValues() (statemachine.Loss, error) {
 	loss := r.machine.Publish().Loss()
 	if !loss.Any() {
 		return loss, nil
 	}
-	if err := r.doubt(); err != nil {
+	if err := r.transientError(); err != nil {
 		return statemachine.Loss{}, err
 	}
 	return loss, nil
 }
 
-// doubt says why values that could not be read may be intact all the same; nil: they are damaged.
+// transientError says why values that could not be read may be intact all the same; nil: they are damaged.
 // A member that runs removes files, but none that a snapshot on its disk names. It may have written
 // another snapshot under the same name.
-func (r *replay) doubt() error {
-	if r.failed != nil || r.begin.Index == 0 {
-		return r.failed
+func (r *replay) transientError() error {
+	if r.readErr != nil || r.start.Index == 0 {
+		return r.readErr
 	}
-	file, err := snapshot.Open(r.ports.SnapshotDisk, r.begin.Index, r.begin.Term)
+	file, err := snapshot.Open(r.ports.SnapshotDisk, r.start.Index, r.start.Term)
 	if err == nil {
 		var sum snapshot.Sum
 		sum, err = file.Sum()
-		if err = errors.Join(err, file.Close()); err == nil && sum != r.sum {
+		if err = errors.Join(err, file.Close()); err == nil && sum != r.snapshotSum {
 			err = errors.New("its snapshot has changed")
 		}
 	}
 	if err != nil {
-		r.failed = fmt.Errorf("the member removed files while they were being read; retry: %w", err)
+		r.readErr = fmt.Errorf("the member removed files while they were being read; retry: %w", err)
 	}
-	return r.failed
+	return r.readErr
 }
 
-// whole refuses a state that has lost values with a LostError. With drop it has the state do without
+// checkOrDropLost refuses a state that has lost values with a LostError. With drop it has the state do without
 // them, and returns them.
-func (r *replay) whole(drop bool) (dropped statemachine.Loss, err error) {
-	if dropped, err = r.loss(); err == nil && dropped.Any() && !drop {
+func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err error) {
+	if dropped, err = r.findLostValues(); err == nil && dropped.Any() && !drop {
 		return statemachine.Loss{}, &LostError{dropped}
 	}
 	r.machine.Drop(dropped)
@@ -208,16 +208,16 @@ func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation ui
 	view := r.machine.Publish()
 	content := config.Limits.SnapshotOf(view)
 	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
-		content.Carry = func(kv, like []byte) (statemachine.Piece, bool, error) {
+		content.Carry = func(kv, base []byte) (statemachine.Piece, bool, error) {
 			small := len(kv) < config.Limits.SmallFrom // these hardly compress
-			pieces, differs, err := files.Write([]values.Value{{KeyValue: kv, Like: like}}, small)
+			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, Like: base}}, small)
 			if err != nil {
 				return statemachine.Piece{}, false, err
 			}
-			return pieces[0], differs[0], nil
+			return pieces[0], isDelta[0], nil
 		}
 	}
-	err = writeFirst(config, to, view, content, files, term, incarnation)
+	err = writeInitialState(config, to, view, content, files, term, incarnation)
 	return errors.Join(err, content.Close(), files.Close())
 }
 

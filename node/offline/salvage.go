@@ -36,7 +36,7 @@ type Salvage struct {
 // ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks and the scratch, of
 // config the format version that is known and the limits. ErrNothingLeft: there is nothing.
 func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
-	c, err := newTool(config, ports)
+	c, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err
 	}
@@ -46,13 +46,13 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	}
 	var damage error
 	var lossy *snapshot.Info   // the newest beginning that leads anywhere, if it has lost values
-	var reached uint64         // by it
+	var lossyIndex uint64      // by it
 	var loss statemachine.Loss // of the last one that was tried
-	for _, begin := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		if c.names(begin, loss) {
+	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
+		if c.likelyReferencesLoss(start, loss) {
 			continue
 		}
-		s, err := c.salvageFrom(begin, newestOf(snapshots), nil)
+		s, err := c.salvageFrom(start, newestSnapshotEnd(snapshots), nil)
 		switch {
 		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // nothing is damaged: it takes a newer build, or another log
@@ -61,11 +61,11 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 			continue
 		case err != nil:
 			continue
-		case s.Index > 0 && s.Index >= reached && !s.Loss.Any():
+		case s.Index > 0 && s.Index >= lossyIndex && !s.Loss.Any():
 			s.Damage = errors.Join(damage, s.Damage)
 			return s, nil
 		case s.Index > 0 && lossy == nil:
-			lossy, reached = &begin, s.Index // the log after an older one may have these values
+			lossy, lossyIndex = &start, s.Index // the log after an older one may have these values
 		case lossy == nil:
 			damage = errors.Join(damage, s.Damage)
 		}
@@ -75,40 +75,40 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	if lossy == nil {
 		return nil, errors.Join(ErrNothingLeft, damage)
 	}
-	s, err := c.salvageFrom(*lossy, newestOf(snapshots), nil)
+	s, err := c.salvageFrom(*lossy, newestSnapshotEnd(snapshots), nil)
 	if err == nil {
 		s.Damage = errors.Join(damage, s.Damage)
 	}
 	return s, err
 }
 
-// undecidedEntry is an entry whose effect depends on a lost value.
-type undecidedEntry struct {
+// unreplayableEntry is an entry whose effect depends on a lost value.
+type unreplayableEntry struct {
 	index uint64
-	why   error
+	err   error
 }
 
-var markSalvageUndecided = mark.Staged("what is intact ends before an entry that depends on a lost value")
+var markSalvageStopsEarly = mark.Staged("what is intact ends before an entry that depends on a lost value")
 
 // salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
 // that is nil.
-func (c *tool) salvageFrom(
-	begin snapshot.Info, newest wal.LogEnd, end *undecidedEntry,
+func (c *replayer) salvageFrom(
+	start snapshot.Info, newest wal.LogEnd, end *unreplayableEntry,
 ) (_ *Salvage, err error) {
 	s := &Salvage{}
-	if begin.Index > 0 {
-		id, err := c.ownerOf(begin)
+	if start.Index > 0 {
+		id, err := c.snapshotIdentity(start)
 		if err != nil {
 			return nil, err
 		}
 		s.Member, s.Cluster = port.MemberID(id.Member), id.Cluster
 	}
-	if s.state, err = c.replayFrom(begin); err != nil {
+	if s.state, err = c.replayFrom(start); err != nil {
 		return nil, err
 	}
 	machine := s.state.machine
-	var tried uint64 // the last entry that was
-	log, err := wal.SalvageAfter(c.ports.WALDisk, begin.Index, newest, func(e *raftpb.Entry) error {
+	var lastAttempted uint64 // the last entry that was
+	log, err := wal.SalvageAfter(c.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
 		if end != nil && e.GetIndex() >= end.index {
 			return nil // the rest of the log still tells terms
 		}
@@ -118,25 +118,25 @@ func (c *tool) salvageFrom(
 		if err := c.config.CheckReadable([]*raftpb.Entry{e}); err != nil {
 			return err
 		}
-		tried = e.GetIndex()
+		lastAttempted = e.GetIndex()
 		return s.state.apply(e, math.MaxInt64)
 	})
 	s.Index, s.Term = machine.Applied()
-	if failed := s.state.failed; failed != nil {
+	if readErr := s.state.readErr; readErr != nil {
 		s.Close()
-		return nil, failed
+		return nil, readErr
 	}
 	if errors.As(err, new(*statemachine.ValueError)) {
-		markSalvageUndecided.Hit()
+		markSalvageStopsEarly.Hit()
 		s.Close()
-		return c.salvageFrom(begin, newest, &undecidedEntry{tried, err})
+		return c.salvageFrom(start, newest, &unreplayableEntry{lastAttempted, err})
 	}
 	s.Damage = errors.Join(err, log.Damage) // what was applied before an error is intact
 	if end != nil {
-		s.Damage = end.why
+		s.Damage = end.err
 	}
 	if !errors.Is(err, node.ErrOutdated) {
-		s.Loss, err = s.state.loss()
+		s.Loss, err = s.state.findLostValues()
 	}
 	if err != nil {
 		s.Close()
@@ -146,7 +146,7 @@ func (c *tool) salvageFrom(
 		s.Member, s.Cluster = port.MemberID(log.Identity.Member), log.Identity.Cluster
 	}
 	s.Revision, s.Members = machine.Revision(), machine.Members()
-	s.Committed = min(max(begin.Index, log.Commit), s.Index)
+	s.Committed = min(max(start.Index, log.Commit), s.Index)
 	s.term, s.incarnation = max(log.Term, s.Term), log.Incarnation
 	return s, nil
 }
@@ -159,14 +159,14 @@ func (s *Salvage) Close() {
 
 // Refound writes what is intact as the beginning of a new cluster, as the function Refound does
 // with all that a member has. Salvage must not be used after that.
-func (s *Salvage) Refound(how Refounding, to node.Ports) (Remains, error) {
+func (s *Salvage) Refound(opts Refounding, to node.Ports) (Remains, error) {
 	config := s.state.config
 	config.ID, config.ClusterID = s.Member, s.Cluster
 	config, err := config.WithDefaults()
 	if err != nil {
 		return s.Remains, err
 	}
-	err = s.refound(config, s.state, s.term, s.incarnation+1, how, to)
+	err = s.writeNewCluster(config, s.state, s.term, s.incarnation+1, opts, to)
 	return s.Remains, err
 }
 

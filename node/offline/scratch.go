@@ -16,19 +16,19 @@ import (
 // The values lie one after the other in one file. Where there is no such file, or no room in it,
 // they stay in memory: a full or read-only disk keeps nobody from looking at data.
 type scratch struct {
-	create func() (port.File, error) // nil: there is no file, or there was a try to make one
-	file   port.File
-	end    int64
-	full   bool
-	kept   [][]byte
+	create   func() (port.File, error) // nil: there is no file, or there was a try to make one
+	file     port.File
+	size     int64
+	full     bool
+	inMemory [][]byte
 }
 
 // Pieces in a scratch have numbers that no member's files come to. Each stands for a stretch of the
 // file, as a machine takes less memory for small offsets.
 const (
-	scratchFirst   = 1 << 31
-	scratchStretch = 1 << 30
-	scratchKept    = math.MaxUint32 // in memory; the offset is the place in kept
+	scratchFirstFile = 1 << 31
+	scratchFileBytes = 1 << 30
+	scratchInMemory  = math.MaxUint32 // in memory; the offset is the place in kept
 )
 
 var markScratch = mark.Rare("a tool has more values than it keeps in memory")
@@ -44,30 +44,30 @@ func (s *scratch) write(kvs [][]byte) []statemachine.Piece {
 	pieces := make([]statemachine.Piece, len(kvs))
 	for i, kv := range kvs {
 		if s.file != nil && !s.full {
-			_, err := s.file.WriteAt(kv, s.end)
+			_, err := s.file.WriteAt(kv, s.size)
 			s.full = err != nil
 		}
 		p := &pieces[i]
 		if p.Bytes = uint32(len(kv)); s.file == nil || s.full {
-			p.File, p.Offset = scratchKept, int64(len(s.kept))
-			s.kept = append(s.kept, bytes.Clone(kv))
+			p.File, p.Offset = scratchInMemory, int64(len(s.inMemory))
+			s.inMemory = append(s.inMemory, bytes.Clone(kv))
 			continue
 		}
 		markScratch.Hit()
-		p.File, p.Offset = uint32(scratchFirst+s.end/scratchStretch), s.end%scratchStretch
-		s.end += int64(len(kv))
+		p.File, p.Offset = uint32(scratchFirstFile+s.size/scratchFileBytes), s.size%scratchFileBytes
+		s.size += int64(len(kv))
 	}
 	return pieces
 }
 
-func (s *scratch) holds(p statemachine.Piece) bool { return p.File >= scratchFirst }
+func (s *scratch) contains(p statemachine.Piece) bool { return p.File >= scratchFirstFile }
 
 func (s *scratch) read(p statemachine.Piece) ([]byte, error) {
-	if p.File == scratchKept {
-		return bytes.Clone(s.kept[p.Offset]), nil
+	if p.File == scratchInMemory {
+		return bytes.Clone(s.inMemory[p.Offset]), nil
 	}
 	kv := make([]byte, p.Bytes)
-	if n, err := s.file.ReadAt(kv, int64(p.File-scratchFirst)*scratchStretch+p.Offset); n < len(kv) {
+	if n, err := s.file.ReadAt(kv, int64(p.File-scratchFirstFile)*scratchFileBytes+p.Offset); n < len(kv) {
 		return nil, fmt.Errorf("read the temporary file: %w", err)
 	}
 	return kv, nil

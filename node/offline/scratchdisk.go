@@ -13,7 +13,7 @@ import (
 
 // scratchValues returns value files that vanish with the process, and a function that frees them.
 // Where no temporary file can be created, as in a read-only container, values stay in memory.
-func (c *tool) scratchValues() (statemachine.Outside, func(), error) {
+func (c *replayer) scratchValues() (statemachine.Outside, func(), error) {
 	disk := &scratchDisk{create: c.ports.Scratch, files: map[string]port.File{}}
 	if !disk.writable() {
 		return statemachine.Outside{}, func() {}, nil

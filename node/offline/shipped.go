@@ -74,8 +74,8 @@ func (e *UnreachableError) Error() string {
 	return text
 }
 
-// place says whether a point is before a moment (-1), at it, or after it (1).
-func place(m Moment, p archive.Point) int {
+// compareToTarget says whether a point is before a moment (-1), at it, or after it (1).
+func compareToTarget(m Moment, p archive.Point) int {
 	switch {
 	case m.Revision != 0:
 		return cmp.Compare(p.Revision, m.Revision)
@@ -96,15 +96,15 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	if at == (Moment{}) {
 		at.Index = s.Catalog.End().Index
 	}
-	if after, setBack := s.crossings(at); setBack {
-		return nil, archive.Point{}, inDoubt(at, after)
+	if after, regressed := s.crossings(at); regressed {
+		return nil, archive.Point{}, ambiguousTargetError(at, after)
 	}
 	var bad []*ObjectError
 	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
-		base, refused := baseFor(catalog, at)
-		if refused != nil {
-			refused.Bad = bad
-			return nil, archive.Point{}, refused
+		base, unreachable := findFullBackup(catalog, at)
+		if unreachable != nil {
+			unreachable.Bad = bad
+			return nil, archive.Point{}, unreachable
 		}
 		if len(bad) > 0 && s.Passed != nil {
 			s.Passed(bad[len(bad)-1])
@@ -113,29 +113,29 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		if err == nil {
 			err = r.replay(catalog.Chain(base.Index), at)
 		}
-		if err == nil && r.differs != nil {
-			err = r.differs
+		if err == nil && r.mismatch != nil {
+			err = r.mismatch
 			// The base may be what is wrong. One other is tried: each costs a whole replay.
-			if _, refused := baseFor(catalog.Without(base), at); refused == nil && len(bad) == 0 {
+			if _, unreachable := findFullBackup(catalog.Without(base), at); unreachable == nil && len(bad) == 0 {
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
 			}
 		}
-		var one *ObjectError
+		var objectErr *ObjectError
 		if err == nil {
 			return r.machine, r.point(), r.checkServed(at)
-		} else if !errors.As(err, &one) {
+		} else if !errors.As(err, &objectErr) {
 			return nil, archive.Point{}, err
 		}
-		if err := r.space.discard(); err != nil {
+		if err := r.reclaimer.discard(); err != nil {
 			return nil, archive.Point{}, err
 		}
-		bad = append(bad, one)
+		bad = append(bad, objectErr)
 	}
 }
 
 // crossings is Catalog.Crossings for a moment. An entry's index is never in doubt.
-func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
+func (s *Shipped) crossings(at Moment) (after []archive.Point, regressed bool) {
 	switch {
 	case at.Revision != 0:
 		revision := func(p archive.Point) int64 { return p.Revision }
@@ -147,80 +147,80 @@ func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
 	return nil, false
 }
 
-// inDoubt refuses a moment about which members disagree, and names the points that it may follow.
-func inDoubt(at Moment, after []archive.Point) error {
-	wrong := "clock"
+// ambiguousTargetError refuses a moment about which members disagree, and names the points that it may follow.
+func ambiguousTargetError(at Moment, after []archive.Point) error {
+	cause := "clock"
 	if at.Revision != 0 {
-		wrong = "state"
+		cause = "state"
 	}
 	text := fmt.Sprintf("a member's %s was wrong, so %v cannot be located in the backups: use "+
-		"--to-entry", wrong, at)
+		"--to-entry", cause, at)
 	for _, p := range after {
 		text += fmt.Sprintf(". One member reached it after %v", p)
 	}
 	return errors.New(text)
 }
 
-// baseFor returns the last base that leads to a moment.
-func baseFor(c *archive.Catalog, at Moment) (base archive.Object, refused *UnreachableError) {
-	refused = &UnreachableError{Wanted: at}
+// findFullBackup returns the last base that leads to a moment.
+func findFullBackup(c *archive.Catalog, at Moment) (base archive.Object, unreachable *UnreachableError) {
+	unreachable = &UnreachableError{Wanted: at}
 	for _, span := range slices.Backward(c.Spans()) {
 		switch {
-		case place(at, span.From) > 0:
-			refused.After = span.From
-		case place(at, span.To) >= 0:
+		case compareToTarget(at, span.From) > 0:
+			unreachable.After = span.From
+		case compareToTarget(at, span.To) >= 0:
 			base = span.Bases[0]
 			for _, b := range span.Bases[1:] {
-				if place(at, b.Point) > 0 {
+				if compareToTarget(at, b.Point) > 0 {
 					break
 				}
 				base = b
 			}
 			return base, nil
 		default:
-			refused.Before, refused.Missing = span.To, c.MissingAfter(span.To.Index)
-			return base, refused
+			unreachable.Before, unreachable.Missing = span.To, c.MissingAfter(span.To.Index)
+			return base, unreachable
 		}
 	}
-	return base, refused
+	return base, unreachable
 }
 
 // read has use read an object. An error about the object itself is an ObjectError. One about the
 // bucket or the disk is not: the object may be intact.
-func (s *Shipped) read(o archive.Object, use func(io.Reader) error) error {
+func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	if s.Progress != nil {
 		s.Progress(o)
 	}
 	in, err := s.Bucket.Get(o.Name())
-	gone := errors.Is(err, port.ErrNotExist)
+	missing := errors.Is(err, port.ErrNotExist)
 	if err == nil {
-		err = use(in)
+		err = consume(in)
 		_ = in.Close() // it was only read
 	}
 	switch {
-	case err == nil, errors.Is(err, errThere):
+	case err == nil, errors.Is(err, errTargetReached):
 		return err
-	case gone, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
+	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
 	}
 	return fmt.Errorf("%s: %w", o.Name(), err)
 }
 
-// shippedReplay is a state that is made of a base and the log after it.
-type shippedReplay struct {
+// backupReplay is a state that is made of a base and the log after it.
+type backupReplay struct {
 	*Shipped
 	machine *statemachine.Machine
 	unixMs  int64 // of the base, or of the last entry that has a time
-	// differs is the first of the objects in a row, up to the last one, after which the leader had
+	// mismatch is the first of the objects in a row, up to the last one, after which the leader had
 	// another hash than the replay. A later hash that is equal shows that the leader was wrong.
-	differs *ObjectError
-	space   *reclaimer
+	mismatch  *ObjectError
+	reclaimer *reclaimer
 }
 
-func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*shippedReplay, error) {
-	r := &shippedReplay{Shipped: s, unixMs: base.UnixMs, space: newReclaimer(outside)}
+func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
+	r := &backupReplay{Shipped: s, unixMs: base.UnixMs, reclaimer: newReclaimer(outside)}
 	return r, s.read(base, func(in io.Reader) (err error) {
-		if r.machine, err = r.space.load(in, outside); err != nil {
+		if r.machine, err = r.reclaimer.load(in, outside); err != nil {
 			return err
 		}
 		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
@@ -230,13 +230,13 @@ func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*ship
 	})
 }
 
-func (r *shippedReplay) point() archive.Point {
+func (r *backupReplay) point() archive.Point {
 	index, _ := r.machine.Applied()
 	return archive.Point{Index: index, Revision: r.machine.Revision(), UnixMs: r.unixMs}
 }
 
 // checkServed refuses a moment at which a shadow had no state that clients could see.
-func (r *shippedReplay) checkServed(at Moment) error {
+func (r *backupReplay) checkServed(at Moment) error {
 	switch f := r.machine.Following(); {
 	case f.Phase == statemachine.Copying:
 		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+
@@ -249,24 +249,24 @@ func (r *shippedReplay) checkServed(at Moment) error {
 }
 
 // replay applies the entries of a chain up to a moment to which that leads.
-func (r *shippedReplay) replay(chain []archive.Object, at Moment) error {
-	if place(at, r.point()) == 0 {
+func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
+	if compareToTarget(at, r.point()) == 0 {
 		return nil
 	}
 	for _, o := range chain {
-		err := r.read(o, func(in io.Reader) error { return r.replayOne(in, o, at) })
-		if errors.Is(err, errThere) {
+		err := r.read(o, func(in io.Reader) error { return r.replayObject(in, o, at) })
+		if errors.Is(err, errTargetReached) {
 			return nil
 		}
-		if err != nil || place(at, o.Point) >= 0 {
+		if err != nil || compareToTarget(at, o.Point) >= 0 {
 			return err
 		}
 	}
 	return nil
 }
 
-// replayOne applies what is new of one object. It returns errThere for a moment within it.
-func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) error {
+// replayObject applies what is new of one object. It returns errTargetReached for a moment within it.
+func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) error {
 	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
 		index, term := r.machine.Applied()
 		switch {
@@ -275,8 +275,8 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d belongs to a different Raft log",
 				port.ErrGarbled, e.GetIndex())
-		case at.Time.IsZero() && place(at, r.point()) >= 0:
-			return errThere
+		case at.Time.IsZero() && compareToTarget(at, r.point()) >= 0:
+			return errTargetReached
 		}
 		return r.apply(e, o, at)
 	})
@@ -284,17 +284,17 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		return err
 	}
 	// A moment by revision may leave out requests of the last entry.
-	cut := at.Revision != 0 && r.machine.Revision() >= at.Revision
+	partial := at.Revision != 0 && r.machine.Revision() >= at.Revision
 	if own := r.machine.StateHash(); hash == own {
-		r.differs = nil
-	} else if !cut && r.differs == nil {
-		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
+		r.mismatch = nil
+	} else if !partial && r.mismatch == nil {
+		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
 			"but replay yields %016x", port.ErrGarbled, hash, own)}
 	}
 	return nil
 }
 
-func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) error {
+func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) error {
 	envelope, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
@@ -302,18 +302,18 @@ func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) err
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
 		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
 			// Proposed after it was shipped: nobody can tell which of the two clocks was right.
-			if envelope.UnixMs-in.UnixMs > archive.SkewMostMs {
+			if envelope.UnixMs-object.UnixMs > archive.SkewMostMs {
 				after, _ := r.crossings(at)
-				return inDoubt(at, append([]archive.Point{r.point()}, after...))
+				return ambiguousTargetError(at, append([]archive.Point{r.point()}, after...))
 			}
-			return errThere
+			return errTargetReached
 		}
 		r.unixMs = envelope.UnixMs
 	}
 	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
-	return r.space.shrink(r.machine)
+	return r.reclaimer.shrink(r.machine)
 }
 
 // Begin makes the state of a moment that of a new cluster, and says where the old one is left.

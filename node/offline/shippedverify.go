@@ -30,14 +30,14 @@ type Replayed struct {
 // Verify reads each object. It replays the log from each base to the next, and compares the state
 // with that after each object and with that base. An error says that it can't tell.
 func (s *Shipped) Verify(means Means) (Replayed, error) {
-	v := verification{Shipped: s, left: s.Catalog, read: map[archive.Object]bool{},
-		equal: map[archive.Object]bool{}}
-	tool, err := newTool(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
+	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
+		matched: map[archive.Object]bool{}}
+	tool, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
 		err = v.replayFrom(tool, s.Catalog.Bases[i:])
 	}
 	// The log after a bad base is replayed from the base before it, as a restore would.
-	for good := v.left.Bases; err == nil && len(good) > 0; good = good[1:] {
+	for good := v.valid.Bases; err == nil && len(good) > 0; good = good[1:] {
 		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
 		if len(later) > 0 && !slices.Contains(good, later[0]) {
 			v.reached = node.StateMark{}
@@ -45,69 +45,69 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 		}
 	}
 	for _, o := range slices.Concat(s.Catalog.Logs, s.Catalog.Etcds) {
-		if err == nil && !v.read[o] {
-			err = v.judge(s.read(o, func(in io.Reader) error { return checkAlone(in, o) }))
+		if err == nil && !v.visited[o] {
+			err = v.recordIfBad(s.read(o, func(in io.Reader) error { return verifyChecksums(in, o) }))
 		}
 	}
 	if err == nil && len(v.Bad) > 0 {
-		err = v.forgetPruned()
+		err = v.ignorePruned()
 	}
-	v.Spans = v.left.Spans()
+	v.Spans = v.valid.Spans()
 	return v.Replayed, err
 }
 
-// forgetPruned takes what a leader has pruned meanwhile for what it is: objects that are gone, and
+// ignorePruned takes what a leader has pruned meanwhile for what it is: objects that are gone, and
 // that come before all which the bucket still begins with.
-func (v *verification) forgetPruned() error {
-	now, err := archive.ListFrom(v.Bucket, v.left.History, 1)
-	if err != nil || len(now.Bases) == 0 {
+func (v *verifier) ignorePruned() error {
+	current, err := archive.ListFrom(v.Bucket, v.valid.History, 1)
+	if err != nil || len(current.Bases) == 0 {
 		return err
 	}
 	pruned := func(o archive.Object) bool {
 		switch o.Kind {
 		case archive.Base:
-			return o.Index < now.Bases[0].Index
+			return o.Index < current.Bases[0].Index
 		case archive.Log:
-			return o.Index <= now.Bases[0].Index
+			return o.Index <= current.Bases[0].Index
 		}
-		return len(now.Etcds) > 0 && o.Index < now.Etcds[0].Index
+		return len(current.Etcds) > 0 && o.Index < current.Etcds[0].Index
 	}
 	v.Bad = slices.DeleteFunc(v.Bad, func(bad *ObjectError) bool {
 		return errors.Is(bad, port.ErrNotExist) && pruned(bad.Object)
 	})
-	for _, base := range v.left.Bases {
+	for _, base := range v.valid.Bases {
 		if pruned(base) {
-			v.left = v.left.Without(base)
+			v.valid = v.valid.Without(base)
 		}
 	}
 	return nil
 }
 
-// verification is a Verify under way.
-type verification struct {
+// verifier is a Verify under way.
+type verifier struct {
 	*Shipped
 	Replayed
-	left *archive.Catalog        // without what is bad
-	read map[archive.Object]bool // looked up, never ranged over
-	// equal are the logs whose hash a replay has had. Some are replayed twice.
-	equal map[archive.Object]bool
+	valid   *archive.Catalog        // without what is bad
+	visited map[archive.Object]bool // looked up, never ranged over
+	// matched are the logs whose hash a replay has had. Some are replayed twice.
+	matched map[archive.Object]bool
 	// reached is where the last replay has ended.
 	reached node.StateMark
 }
 
-// judge notes a bad object, and returns other errors.
-func (v *verification) judge(err error) error {
+// recordIfBad notes a bad object, and returns other errors.
+func (v *verifier) recordIfBad(err error) error {
 	var bad *ObjectError
 	if !errors.As(err, &bad) {
 		return err
 	}
-	v.Bad, v.left, v.read[bad.Object] = append(v.Bad, bad), v.left.Without(bad.Object), true
+	v.Bad, v.valid, v.visited[bad.Object] = append(v.Bad, bad), v.valid.Without(bad.Object), true
 	return nil
 }
 
 // replayFrom replays from the first of some bases to the second. Only one state is in memory.
-func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
-	outside, free, err := c.scratchValues()
+func (v *verifier) replayFrom(tool *replayer, bases []archive.Object) error {
+	outside, free, err := tool.scratchValues()
 	if err != nil {
 		return err
 	}
@@ -115,61 +115,61 @@ func (v *verification) replayFrom(c *tool, bases []archive.Object) error {
 	base := bases[0]
 	r, err := v.load(base, outside)
 	if err != nil {
-		return v.judge(err)
+		return v.recordIfBad(err)
 	}
 	if v.reached.Index == base.Index {
 		if hash := r.machine.StateHash(); hash != v.reached.Hash {
-			return v.judge(&ObjectError{base, fmt.Errorf("%w: its state hash is %016x, but the "+
+			return v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: its state hash is %016x, but the "+
 				"preceding log yields %016x", port.ErrGarbled, hash, v.reached.Hash)})
 		}
 		v.Hashes++
 	}
 	err = v.replayTo(r, bases[1:], false)
 	reached := node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
-	if err == nil && r.differs != nil && len(bases) > 1 {
+	if err == nil && r.mismatch != nil && len(bases) > 1 {
 		// The next base may be of the same wrong leader. What fails here is read again after it.
 		_ = v.replayTo(r, bases[2:], true)
 	}
-	if r.differs != nil {
-		_ = v.judge(r.differs) // it is about an object
+	if r.mismatch != nil {
+		_ = v.recordIfBad(r.mismatch) // it is about an object
 	} else if err == nil {
 		v.reached = reached
 	}
-	return v.judge(err)
+	return v.recordIfBad(err)
 }
 
 // replayTo replays up to the first of some bases, or to the end. With settle it goes on only while
 // the hashes differ.
-func (v *verification) replayTo(r *shippedReplay, bases []archive.Object, settle bool) error {
+func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch bool) error {
 	until := Moment{Index: math.MaxUint64}
 	if len(bases) > 0 {
 		until.Index = bases[0].Index
 	}
-	for _, o := range v.left.Chain(r.point().Index) {
-		differed := r.differs
-		if r.point().Index == until.Index || settle && differed == nil {
+	for _, o := range v.valid.Chain(r.point().Index) {
+		prevMismatch := r.mismatch
+		if r.point().Index == until.Index || untilMatch && prevMismatch == nil {
 			break
 		}
-		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayOne(in, o, until) })
-		if errors.Is(err, errThere) {
+		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayObject(in, o, until) })
+		if errors.Is(err, errTargetReached) {
 			break
 		} else if err != nil {
 			return err
 		}
-		if v.read[o] = true; v.equal[o] || r.differs != nil {
+		if v.visited[o] = true; v.matched[o] || r.mismatch != nil {
 			continue
 		}
-		v.equal[o] = true
-		if v.Hashes++; differed != nil { // a restore gets past it, so it stays in the spans
-			v.Bad = append(v.Bad, &ObjectError{differed.Object, fmt.Errorf("%w. That leader was "+
-				"wrong: restore points from %v on are usable", differed.Err, o.Point)})
+		v.matched[o] = true
+		if v.Hashes++; prevMismatch != nil { // a restore gets past it, so it stays in the spans
+			v.Bad = append(v.Bad, &ObjectError{prevMismatch.Object, fmt.Errorf("%w. That leader was "+
+				"wrong: restore points from %v on are usable", prevMismatch.Err, o.Point)})
 		}
 	}
 	return nil
 }
 
-// checkAlone compares the checksums of an object that no replay has read.
-func checkAlone(in io.Reader, o archive.Object) error {
+// verifyChecksums compares the checksums of an object that no replay has read.
+func verifyChecksums(in io.Reader, o archive.Object) error {
 	if o.Kind == archive.Log {
 		_, err := archive.ReadLog(in, o, func(*raftpb.Entry) error { return nil })
 		return err

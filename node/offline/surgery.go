@@ -42,14 +42,14 @@ type Remains struct {
 	Dropped statemachine.Loss
 }
 
-// remains are what was read for it.
-type remains struct {
-	found     *wal.Found // its Begin or Close must follow
-	recovered *wal.Recovered
+// replayedMember are what was read for it.
+type replayedMember struct {
+	pendingWAL *wal.Found // its Begin or Close must follow
+	recovered  *wal.Recovered
 	*replay
 }
 
-func (r *remains) tell() Remains {
+func (r *replayedMember) summary() Remains {
 	t := Remains{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
 	t.Index, t.Term = r.machine.Applied()
 	if s := r.recovered.Snapshot; s != nil {
@@ -58,26 +58,26 @@ func (r *remains) tell() Remains {
 	return t
 }
 
-// termsApart is by how many terms the cluster goes on after the last one that the member has heard of. The lost members may have elected leaders since, and what these did must not be taken
+// termGap is by how many terms the cluster goes on after the last one that the member has heard of. The lost members may have elected leaders since, and what these did must not be taken
 // for what is done now.
-const termsApart = 1000
+const termGap = 1000
 
-// readRemains reads a member's disks and applies all that its log holds. It changes nothing on them.
-func readRemains(config node.Config, ports node.Ports) (*remains, error) {
-	found, err := node.ReadLog(config, ports)
+// replayMember reads a member's disks and applies all that its log holds. It changes nothing on them.
+func replayMember(config node.Config, ports node.Ports) (*replayedMember, error) {
+	pendingWAL, err := node.ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
-	r := &remains{found: found, recovered: found.Recovered()}
-	c := &tool{config: config, ports: ports}
+	r := &replayedMember{pendingWAL: pendingWAL, recovered: pendingWAL.Recovered()}
+	c := &replayer{config: config, ports: ports}
 	if r.replay, err = c.replayLog(r.recovered); err != nil {
-		return nil, errors.Join(err, found.Close())
+		return nil, errors.Join(err, pendingWAL.Close())
 	}
 	return r, nil
 }
 
 // applyTo applies an entry to a machine that is not this member's own, up to a revision. It does to the state what Member.apply does.
-func (c *tool) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
+func (c *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
 	envelope, err := decodeEntry(e, c.config.KnownFormat)
 	if err != nil {
 		return err
@@ -103,57 +103,57 @@ func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *stat
 }
 
 var (
-	markStandsAlone = mark.Rare("a member is made the only one of its cluster")
-	markTailCounts  = mark.Rare("a cluster goes on from a log whose last entries were not known to be committed")
+	markForcedNewCluster    = mark.Rare("a member is made the only one of its cluster")
+	markUncommittedTailKept = mark.Rare("a cluster goes on from a log whose last entries were not known to be committed")
 )
 
 // StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
 // removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
 // member is the only one already and has no backups in a bucket, or its disks are empty, its log
 // stays as it is, and changed is false. From format 13 on, a member with data begins a new history.
-func StandAlone(config node.Config, ports node.Ports) (left Remains, changed bool, err error) {
+func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
-		return left, false, err
+		return remains, false, err
 	}
-	r, err := readRemains(config, ports)
+	r, err := replayMember(config, ports)
 	if err != nil {
-		return left, false, err
+		return remains, false, err
 	}
 	defer r.close()
-	left = r.tell()
-	changes := r.othersLeave(uint64(config.ID), membership.NewDiskID(&config))
+	remains = r.summary()
+	changes := r.singleMemberChanges(uint64(config.ID), membership.NewDiskID(&config))
 	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
-		return left, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
-			"entry %d, member %x is not in cluster %x", ErrNotAlone, left.Index,
-			uint64(config.ID), config.ClusterID), r.found.Close())
+		return remains, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
+			"entry %d, member %x is not in cluster %x", ErrNotAlone, remains.Index,
+			uint64(config.ID), config.ClusterID), r.pendingWAL.Close())
 	}
-	shipped := r.machine.Shipping().History != ""
+	hasBackups := r.machine.Shipping().History != ""
 	if r.recovered.Empty {
-		return left, false, r.found.Close()
+		return remains, false, r.pendingWAL.Close()
 	}
-	if len(changes) == 0 && !r.changeIsOpen(left.Committed) && !shipped {
+	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups {
 		// An earlier attempt may have ended before the new history was recorded.
 		err := beginHistory(&config, ports, r.machine.Format())
-		return left, false, errors.Join(err, r.found.Close())
+		return remains, false, errors.Join(err, r.pendingWAL.Close())
 	}
 	if _, restored := membership.BaseOf(r.recovered, config.KnownFormat); restored {
 		// A restored state is in the oldest format, but no older build has to join its cluster. Once
 		// the log has grown, a repeated attempt could not tell that.
 		if err := beginHistory(&config, ports, format.Admission); err != nil {
-			return left, false, errors.Join(err, r.found.Close())
+			return remains, false, errors.Join(err, r.pendingWAL.Close())
 		}
 	}
-	log, err := r.found.Begin()
+	log, err := r.pendingWAL.Begin()
 	if err != nil {
-		return left, false, fmt.Errorf("open the WAL: %w", err)
+		return remains, false, fmt.Errorf("open the WAL: %w", err)
 	}
-	batch := r.changeMembers(uint64(config.ID), changes)
-	markStandsAlone.Hit()
-	markTailCounts.HitIf(left.Index > left.Committed)
-	if err := finishLog(log, batch, ports.SnapshotDisk); err != nil {
-		return left, true, err
+	batch := r.applyMemberChanges(uint64(config.ID), changes)
+	markForcedNewCluster.Hit()
+	markUncommittedTailKept.HitIf(remains.Index > remains.Committed)
+	if err := writeAndCloseWAL(log, batch, ports.SnapshotDisk); err != nil {
+		return remains, true, err
 	}
-	return left, true, beginHistory(&config, ports, r.machine.Format())
+	return remains, true, beginHistory(&config, ports, r.machine.Format())
 }
 
 // beginHistory gives a forced member a history of its own: the others may go on with the old one.
@@ -163,28 +163,28 @@ func beginHistory(config *node.Config, ports node.Ports, version format.Version)
 	}
 	// The removed members obey their dismissal only if it has their origin, or an unknown one.
 	var origin identity.Origin
-	found, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
-	if err == nil && found.Final {
-		origin = found.Genesis.Origin()
+	record, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
+	if err == nil && record.Final {
+		origin = record.Genesis.Origin()
 	}
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
-		Disk:    found.Disk, // the copies must agree on it after a crash between them
+		Disk:    record.Disk, // the copies must agree on it after a crash between them
 		Genesis: identity.Forced(config.ID, membership.NewDiskID(config), origin),
 		Final:   true,
 	})
 }
 
-// changeIsOpen says whether the log has a change of the members that is not known to be committed.
+// hasUncommittedConfChange says whether the log has a change of the members that is not known to be committed.
 // A start would not apply it, and so would wait for a member that it removes.
-func (r *remains) changeIsOpen(committed uint64) bool {
+func (r *replayedMember) hasUncommittedConfChange(committed uint64) bool {
 	return slices.ContainsFunc(r.recovered.Entries, func(e *raftpb.Entry) bool {
 		return e.GetIndex() > committed && e.GetType() != raftpb.EntryNormal
 	})
 }
 
-// othersLeave are the changes after which a member is the only one, and votes. If its log ends
+// singleMemberChanges are the changes after which a member is the only one, and votes. If its log ends
 // before its admission, disk is recorded for it.
-func (r *remains) othersLeave(
+func (r *replayedMember) singleMemberChanges(
 	self uint64, disk identity.DiskID,
 ) (changes []statemachine.MemberChange) {
 	for _, m := range r.machine.Members() {
@@ -206,13 +206,13 @@ func (r *remains) othersLeave(
 	return changes
 }
 
-// changeMembers makes entries of changes, and applies them. They are proposals of the member's in
+// applyMemberChanges makes entries of changes, and applies them. They are proposals of the member's in
 // the incarnation that has just begun, in a term of its own. All that is in the log is committed by
 // them. Farewells come last, so the removed members are never heard: they may still be a majority
 // that goes on by itself.
-func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange) wal.Batch {
+func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
-	term = max(term, r.recovered.HardState.GetTerm()) + termsApart
+	term = max(term, r.recovered.HardState.GetTerm()) + termGap
 	version := r.machine.Format()
 	var batch wal.Batch
 	next := func() statemachine.Origin {
@@ -223,7 +223,7 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 		last++
 		entry.Index, entry.Term = new(last), new(term)
 		batch.Entries = append(batch.Entries, entry)
-		if err := (&tool{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
+		if err := (&replayer{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
 		}
 	}
@@ -253,14 +253,14 @@ func (r *remains) changeMembers(self uint64, changes []statemachine.MemberChange
 	return batch
 }
 
-// finishLog writes a last batch into a log, notes how far it reaches, and closes it.
-func finishLog(log *wal.Log, batch wal.Batch, beside port.Disk) error {
+// writeAndCloseWAL writes a last batch into a log, notes how far it reaches, and closes it.
+func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) error {
 	if err := log.Write(batch); err != nil {
 		return errors.Join(err, log.Close())
 	}
-	reach, _, err := wal.OpenReach(beside, log.Reach())
+	watermark, _, err := wal.OpenReach(snapshotDisk, log.Reach())
 	if err == nil {
-		err = reach.Close()
+		err = watermark.Close()
 	}
 	return errors.Join(err, log.Close())
 }
@@ -285,13 +285,13 @@ type Refounding struct {
 
 // FindMember finds a member by its name, its ID, or NAME=PEER-URL. The last form also names a
 // member that has not started yet, such as one that an earlier recovery kept.
-func (r *Remains) FindMember(name string) (one statemachine.MemberInfo, err error) {
+func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err error) {
 	var known []string
 	var advice string
-	given, url, _ := strings.Cut(name, "=")
+	namePart, url, _ := strings.Cut(name, "=")
 	for _, m := range r.Members {
-		if slices.Contains(m.PeerURLs, url) && (m.Name == "" || m.Name == given) {
-			m.Name = given
+		if slices.Contains(m.PeerURLs, url) && (m.Name == "" || m.Name == namePart) {
+			m.Name = namePart
 			return m, nil
 		}
 		if m.Name == "" {
@@ -302,43 +302,43 @@ func (r *Remains) FindMember(name string) (one statemachine.MemberInfo, err erro
 		}
 		known = append(known, fmt.Sprintf("%s (%x) at %s", m.Name, m.ID, strings.Join(m.PeerURLs, " ")))
 	}
-	return one, fmt.Errorf("the old cluster had no member %q; its members were %s%s",
+	return member, fmt.Errorf("the old cluster had no member %q; its members were %s%s",
 		name, strings.Join(known, ", "), advice)
 }
 
 // Refound writes what a member's disks hold as the beginning of a new cluster, of which that member is the only voter, to the disks of to. The member keeps its id. Of ports and to, the
 // disks and the logger are used. The member's own disks stay as they are. The observer, if any, is told of the entries that count as committed from now on.
-func Refound(config node.Config, ports node.Ports, how Refounding, to node.Ports) (left Remains, err error) {
+func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Ports) (remains Remains, err error) {
 	if config, err = config.WithDefaults(); err != nil {
-		return left, err
+		return remains, err
 	}
-	r, err := readRemains(config, ports)
+	r, err := replayMember(config, ports)
 	if err != nil {
-		return left, err
+		return remains, err
 	}
 	defer r.close()
-	left = r.tell()
-	if err := r.found.Close(); err != nil {
-		return left, err
+	remains = r.summary()
+	if err := r.pendingWAL.Close(); err != nil {
+		return remains, err
 	}
-	if left.Index == 0 {
-		return left, ErrNothingLeft
+	if remains.Index == 0 {
+		return remains, ErrNothingLeft
 	}
 	// Ids of members that are added follow from the incarnation, among other things: see changes.newID.
-	if err := left.refound(config, r.replay, max(left.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, how, to); err != nil {
-		return left, err
+	if err := remains.writeNewCluster(config, r.replay, max(remains.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, opts, to); err != nil {
+		return remains, err
 	}
 	if ports.Observer != nil {
 		for _, e := range r.recovered.Entries {
 			ports.Observer.Committed(node.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
 		}
 	}
-	return left, nil
+	return remains, nil
 }
 
-// refound writes a state as the beginning of a new cluster. term is the highest that the member has heard of, incarnation the one in which it goes on.
-func (r *Remains) refound(config node.Config, state *replay, term, incarnation uint64, how Refounding, to node.Ports) error {
-	members, confState, err := r.chosen(uint64(config.ID), how)
+// writeNewCluster writes a state as the beginning of a new cluster. term is the highest that the member has heard of, incarnation the one in which it goes on.
+func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incarnation uint64, opts Refounding, to node.Ports) error {
+	members, confState, err := r.newMembership(uint64(config.ID), opts)
 	if err != nil {
 		return err
 	}
@@ -347,43 +347,43 @@ func (r *Remains) refound(config node.Config, state *replay, term, incarnation u
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
 	machine.Refound(members, node.EncodeConfState(confState))
-	machine.SkipRevisions(how.RevisionBump) // first: nobody misses the history that it compacts
-	if r.Dropped, err = state.whole(how.DropLost); err != nil {
+	machine.SkipRevisions(opts.RevisionBump) // first: nobody misses the history that it compacts
+	if r.Dropped, err = state.checkOrDropLost(opts.DropLost); err != nil {
 		return err
 	}
-	r.Revision = machine.Revision() - how.RevisionBump
-	config.ClusterID = how.Cluster
-	config.Life = how.Cluster + term // tools draw no other random number than the cluster id
-	if err := state.writeTo(config, to, term+termsApart, incarnation); err != nil {
+	r.Revision = machine.Revision() - opts.RevisionBump
+	config.ClusterID = opts.Cluster
+	config.Life = opts.Cluster + term // tools draw no other random number than the cluster id
+	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {
 		return err
 	}
 	return beginHistory(&config, to, machine.Format())
 }
 
-// chosen are the members of the new cluster.
-func (r *Remains) chosen(self uint64, how Refounding) (members []statemachine.MemberInfo, cs *raftpb.ConfState, err error) {
-	one, err := r.FindMember(fmt.Sprintf("%x", self))
-	if len(how.PeerURLs) > 0 {
-		one.PeerURLs = how.PeerURLs
+// newMembership are the members of the new cluster.
+func (r *Remains) newMembership(self uint64, opts Refounding) (members []statemachine.MemberInfo, cs *raftpb.ConfState, err error) {
+	voter, err := r.FindMember(fmt.Sprintf("%x", self))
+	if len(opts.PeerURLs) > 0 {
+		voter.PeerURLs = opts.PeerURLs
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
 			"unknown: specify its peer URLs", ErrNotAlone)
 	}
-	one.ID = self
-	one.Learner = false
-	one.Pending = false
-	one.Vacant = false
-	members, cs = append(members, one), &raftpb.ConfState{Voters: []uint64{self}}
-	for _, name := range how.Keep {
-		o, err := r.FindMember(name)
+	voter.ID = self
+	voter.Learner = false
+	voter.Pending = false
+	voter.Vacant = false
+	members, cs = append(members, voter), &raftpb.ConfState{Voters: []uint64{self}}
+	for _, name := range opts.Keep {
+		learner, err := r.FindMember(name)
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case slices.ContainsFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == o.ID }):
+		case slices.ContainsFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == learner.ID }):
 			continue // this one, or named twice
 		}
-		members = append(members, statemachine.MemberInfo{ID: o.ID, PeerURLs: o.PeerURLs, Learner: true})
-		cs.Learners = append(cs.Learners, o.ID)
+		members = append(members, statemachine.MemberInfo{ID: learner.ID, PeerURLs: learner.PeerURLs, Learner: true})
+		cs.Learners = append(cs.Learners, learner.ID)
 	}
 	return members, cs, nil
 }

@@ -53,42 +53,42 @@ type Note struct {
 // the state. The error says that it could not look; damage is none.
 func (d *Data) Verify(note Note) (*Verified, error) {
 	v := &Verified{}
-	reach, err := wal.ReadReach(d.Snapshots)
+	watermark, err := wal.ReadReach(d.Snapshots)
 	if err != nil {
-		v.found(d, d.SnapshotsAt, wal.ReachName, err, false)
+		v.addDamage(d, d.SnapshotsAt, wal.ReachName, err, false)
 	}
 	if note.Err != nil {
-		v.found(d, d.NotesAt, note.Name, note.Err, false)
+		v.addDamage(d, d.NotesAt, note.Name, note.Err, false)
 	}
-	v.log(d, reach)
-	if v.Identity == (wal.Identity{}) && reach != nil {
-		v.Identity = reach.Identity
+	v.checkWAL(d, watermark)
+	if v.Identity == (wal.Identity{}) && watermark != nil {
+		v.Identity = watermark.Identity
 	}
 	if id := note.Identity; note.Known && v.Identity == (wal.Identity{}) {
 		v.Identity = id
 	} else if note.Known && id != v.Identity {
-		v.found(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, but the "+
+		v.addDamage(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, but the "+
 			"data belongs to member %x of cluster %x", id.Member, id.Cluster,
 			v.Identity.Member, v.Identity.Cluster), false)
 	}
 	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.Lived {
 		return v, nil // no member has written anything yet
 	}
-	if err := v.snapshots(d); err != nil {
+	if err := v.checkSnapshots(d); err != nil {
 		return nil, err
 	}
-	if len(v.Damages) == v.spare() {
-		v.state(d)
+	if len(v.Damages) == v.countNonFatal() {
+		v.checkState(d)
 	}
-	v.lineage(d)
-	if err := d.trusted(v.Identity); err != nil {
-		v.found(d, d.NotesAt, CorruptName, err, false)
+	v.checkLineage(d)
+	if err := d.checkNotCorrupt(v.Identity); err != nil {
+		v.addDamage(d, d.NotesAt, CorruptName, err, false)
 	}
 	return v, nil
 }
 
-// spare counts the damages that keep no member from starting.
-func (v *Verified) spare() (n int) {
+// countNonFatal counts the damages that keep no member from starting.
+func (v *Verified) countNonFatal() (n int) {
 	for _, d := range v.Damages {
 		if d.Spare {
 			n++
@@ -97,59 +97,59 @@ func (v *Verified) spare() (n int) {
 	return n
 }
 
-// found notes damage to a file in the directory at. The error may know better which file of the log
+// addDamage notes damage to a file in the directory at. The error may know better which file of the log
 // or of the snapshots it is.
-func (v *Verified) found(d *Data, at, file string, err error, spare bool) {
-	one := Damage{Reason: err.Error(), Spare: spare}
+func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool) {
+	damage := Damage{Reason: err.Error(), Spare: nonFatal}
 	if c := (*wal.CorruptError)(nil); errors.As(err, &c) {
-		file, one.Offset, one.Reason = c.File, c.Offset, c.Reason
-		if at = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
-			at = d.SnapshotsAt
+		file, damage.Offset, damage.Reason = c.File, c.Offset, c.Reason
+		if dir = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
+			dir = d.SnapshotsAt
 		}
 	}
-	one.File = filepath.Join(at, file)
-	v.Damages = append(v.Damages, one)
+	damage.File = filepath.Join(dir, file)
+	v.Damages = append(v.Damages, damage)
 }
 
-func (v *Verified) log(d *Data, reach *wal.Reach) {
-	about, err := wal.Examine(d.Log, wal.Examination{
-		Reach:   reach,
-		Damaged: func(c *wal.CorruptError, history bool) { v.found(d, d.LogAt, "", c, history) },
+func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
+	summary, err := wal.Examine(d.Log, wal.Examination{
+		Reach:   watermark,
+		Damaged: func(c *wal.CorruptError, history bool) { v.addDamage(d, d.LogAt, "", c, history) },
 	})
 	switch {
 	case errors.Is(err, port.ErrNotExist): // Read says whether there should be one
 	case err != nil:
-		v.found(d, d.LogAt, "", err, false)
-	case about != nil:
-		v.Log, v.Identity = about, about.Identity
+		v.addDamage(d, d.LogAt, "", err, false)
+	case summary != nil:
+		v.Log, v.Identity = summary, summary.Identity
 	}
 }
 
-// snapshots checks each snapshot. The log goes on from one of them. Others are older, or were
+// checkSnapshots checks each snapshot. The log goes on from one of them. Others are older, or were
 // finished when the member ended, and the next start removes them.
-func (v *Verified) snapshots(d *Data) error {
+func (v *Verified) checkSnapshots(d *Data) error {
 	var err error
 	if v.Snapshots, err = snapshot.List(d.Snapshots); err != nil {
 		return err
 	}
-	for _, one := range v.Snapshots {
-		spare := v.Log != nil && v.Log.Snapshot.Index != one.Index
-		if err := checkSnapshot(d.config(v.Identity), d.ports(), one); errors.Is(err, node.ErrOutdated) {
+	for _, info := range v.Snapshots {
+		nonFatal := v.Log != nil && v.Log.Snapshot.Index != info.Index
+		if err := checkSnapshot(d.config(v.Identity), d.ports(), info); errors.Is(err, node.ErrOutdated) {
 			return err
 		} else if err != nil {
-			v.found(d, d.SnapshotsAt, one.Name, err, spare)
+			v.addDamage(d, d.SnapshotsAt, info.Name, err, nonFatal)
 		}
 	}
 	return nil
 }
 
-// state applies the log to the snapshot that it goes on from.
-func (v *Verified) state(d *Data) {
+// checkState applies the log to the snapshot that it goes on from.
+func (v *Verified) checkState(d *Data) {
 	state, err := Read(d.config(v.Identity), d.ports(), false)
 	if errors.As(err, new(*statemachine.ValueError)) {
-		v.found(d, d.LogAt, "", err, false)
-		if left := d.ReadIntact(); left.left != nil {
-			v.Loss, v.Advice = left.left.Loss, fmt.Sprintf("%v. %s", err, left.Say())
+		v.addDamage(d, d.LogAt, "", err, false)
+		if intact := d.ReadIntact(); intact.salvage != nil {
+			v.Loss, v.Advice = intact.salvage.Loss, fmt.Sprintf("%v. %s", err, intact.Say())
 		}
 		return
 	}
@@ -161,11 +161,11 @@ func (v *Verified) state(d *Data) {
 		err = state.Check()
 	}
 	if err != nil {
-		v.found(d, d.LogAt, "", err, false)
+		v.addDamage(d, d.LogAt, "", err, false)
 		return
 	}
 	for _, lost := range v.Loss.Values {
-		v.found(d, d.SnapshotsAt, "", lost, false)
+		v.addDamage(d, d.SnapshotsAt, "", lost, false)
 	}
 	// A stretch of lost values is one damage.
 	v.Damages = slices.CompactFunc(v.Damages, func(a, b Damage) bool {

@@ -40,20 +40,20 @@ type Others struct {
 }
 
 // compare looks where their logs end. own is the end of d's log, whose is whose that is.
-func (o Others) compare(d *Data, whose wal.Identity, own wal.LogEnd) (all []Versus, err error) {
+func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compared []Versus, err error) {
 	dataDir := d.Dir
 	for _, path := range o.Paths {
-		log, at, err := o.Find(path)
+		log, dir, err := o.Find(path)
 		if err != nil {
 			return nil, err
 		}
-		its, err := verifyLog(log, at)
+		other, err := verifyWAL(log, dir)
 		if err != nil {
 			return nil, fmt.Errorf("%w. To continue without comparing with %s, omit that directory", err, path)
 		}
-		end := its.End()
-		if its.Identity.Cluster != whose.Cluster {
-			return nil, fmt.Errorf("%s belongs to cluster %x, and %s to cluster %x: they can't be compared", path, its.Identity.Cluster, dataDir, whose.Cluster)
+		end := other.End()
+		if other.Identity.Cluster != identity.Cluster {
+			return nil, fmt.Errorf("%s belongs to cluster %x, and %s to cluster %x: they can't be compared", path, other.Identity.Cluster, dataDir, identity.Cluster)
 		}
 		if err := d.refuseOtherHistory(path, log); err != nil {
 			return nil, err
@@ -61,9 +61,9 @@ func (o Others) compare(d *Data, whose wal.Identity, own wal.LogEnd) (all []Vers
 		if err := RefuseEarlier(dataDir, own, path, end); err != nil {
 			return nil, err
 		}
-		all = append(all, Versus{path, end, its.Identity.Member})
+		compared = append(compared, Versus{path, end, other.Identity.Member})
 	}
-	return all, nil
+	return compared, nil
 }
 
 // RefuseEarlier returns ErrLaterEntries if the log at path ends later than that in dataDir.
@@ -76,26 +76,26 @@ func RefuseEarlier(dataDir string, own wal.LogEnd, path string, end wal.LogEnd) 
 		ErrLaterEntries, path, end.Index, end.Term, dataDir, own.Index, own.Term, path)
 }
 
-func verifyLog(log port.Disk, at string) (*wal.Summary, error) {
-	about, err := wal.Verify(log)
+func verifyWAL(log port.Disk, dir string) (*wal.Summary, error) {
+	summary, err := wal.Verify(log)
 	if err != nil {
-		return nil, fmt.Errorf("read the WAL in %s: %w", at, err)
+		return nil, fmt.Errorf("read the WAL in %s: %w", dir, err)
 	}
-	return about, nil
+	return summary, nil
 }
 
 // Uncompared says that what only other members have is lost, and names them: all but the one that a
 // cluster begins with, and those whose logs were compared. Empty: there are none.
 func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versus) string {
-	left := MembersBut(members, self)
+	uncompared := MembersBut(members, self)
 	for _, v := range compared {
-		left = MembersBut(left, v.Member)
+		uncompared = MembersBut(uncompared, v.Member)
 	}
-	if len(left) == 0 {
+	if len(uncompared) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("Warning: this member's log was not compared with %s (no --compare-with). "+
-		"Writes that only they have are lost", strings.Join(Named(left), ", "))
+		"Writes that only they have are lost", strings.Join(Named(uncompared), ", "))
 }
 
 // Named are members by name and id.

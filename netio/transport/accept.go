@@ -15,10 +15,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// acceptRetryDelay is how long accepting rests after an error, such as too many open files.
+// acceptRetryDelay is the delay after an Accept error, such as too many open files.
 const acceptRetryDelay = 50 * time.Millisecond
 
-// accept takes connections from l until that is closed.
+// accept accepts connections until l is closed.
 func (t *Transport) accept(l net.Listener) {
 	for {
 		conn, err := l.Accept()
@@ -36,7 +36,8 @@ func (t *Transport) accept(l net.Listener) {
 			}
 			continue
 		}
-		// It takes its place before it gets a goroutine. So the number of goroutines is bounded, too, but for those that are about to end.
+		// Take a slot before starting a goroutine. This bounds the goroutines too, except those
+		// about to exit.
 		stage := &t.peerHandshakes
 		tlsConn, _ := conn.(*tls.Conn)
 		if tlsConn != nil {
@@ -51,7 +52,7 @@ func (t *Transport) accept(l net.Listener) {
 	}
 }
 
-// handleConn hears a greeting, and then messages, from a connection that someone dialled.
+// handleConn runs the handshakes on an inbound connection, and then reads its messages.
 func (t *Transport) handleConn(n *pendingConn, tlsConn *tls.Conn) {
 	conn := n.Conn
 	defer func() { _ = conn.Close() }()
@@ -70,7 +71,8 @@ func (t *Transport) handleConn(n *pendingConn, tlsConn *tls.Conn) {
 	}
 }
 
-// acceptTLS makes the TLS connection of a newcomer, who then has a place among those who greet. Nil: it failed.
+// acceptTLS runs the TLS handshake, and moves the connection to peerHandshakes. It returns nil on
+// failure.
 func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
 	if err := t.handshakeTLS(n, tlsConn); err != nil {
 		if !t.tlsHandshakes.leave(n) && t.closing.Err() == nil {
@@ -78,8 +80,7 @@ func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
 		}
 		return nil
 	}
-	// It keeps its place among the handshakes until it has one among the greetings. So the number
-	// of all is bounded.
+	// Keep the TLS slot until the next one is acquired, so that the total stays bounded.
 	next := t.peerHandshakes.enter(t.closing, n.Conn)
 	if t.tlsHandshakes.leave(n) && next != nil {
 		t.peerHandshakes.leave(next)
@@ -88,17 +89,18 @@ func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
 	return next
 }
 
-// identify hears who a newcomer is, and what it says in its greeting. Nil: no peer.
+// identify runs the peer handshake, and logs a rejection. It returns nil if the dialer is not an
+// accepted peer.
 func (t *Transport) identify(n *pendingConn) (*peer, links.Greeting) {
 	p, hello, err := t.acceptHandshake(n.Conn)
-	// Whoever comes and goes without a word only wanted to see whether the port is open. That is not worth a line.
+	// A connection that closes without data is a port check, which is not logged.
 	if evicted := t.peerHandshakes.leave(n); err != nil && !evicted && !errors.Is(err, io.EOF) && t.rejected.add(rejectionKey(n.Conn, err)) {
 		t.log(port.Warn, "rejected a peer connection", "remote-addr", n.Conn.RemoteAddr(), "error", err)
 	}
 	return p, hello
 }
 
-// handshakeTLS makes the TLS connection, or fails in time.
+// handshakeTLS runs the TLS handshake within DialTimeout.
 func (t *Transport) handshakeTLS(n *pendingConn, tlsConn *tls.Conn) error {
 	if err := tlsConn.SetDeadline(time.Now().Add(t.config.DialTimeout)); err != nil {
 		return err
@@ -106,7 +108,7 @@ func (t *Transport) handshakeTLS(n *pendingConn, tlsConn *tls.Conn) error {
 	return tlsConn.HandshakeContext(tls.OnHello(t.closing, func() { t.tlsHandshakes.markTLSStarted(n) }))
 }
 
-// logEviction logs that somebody who said nothing had to make way.
+// logEviction logs that a pending connection was evicted.
 func (t *Transport) logEviction(n *pendingConn) {
 	if suppressed, ok := t.logLimiter.Allow("thrown " + n.Host); ok {
 		t.log(port.Warn, "closed a peer connection: its handshake was too slow, and other "+
@@ -115,8 +117,8 @@ func (t *Transport) logEviction(n *pendingConn) {
 	}
 }
 
-// acceptHandshake reads a greeting and answers it. It returns the peer whose connection this is. Nil: it is
-// to be closed.
+// acceptHandshake reads a handshake request, and responds. It returns the peer, or nil if the
+// connection must be closed.
 func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, err error) {
 	if err := conn.SetDeadline(time.Now().Add(t.config.DialTimeout)); err != nil {
 		return nil, g, err
@@ -137,7 +139,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 	}
 	response := verdict
 	if verdict == links.WrongFormat && g.Formats.Reads.Newest == 0 {
-		response = links.WrongVersion // detcd 0.1.0 has no word for the other
+		response = links.WrongVersion // detcd 0.1.0 does not know WrongFormat
 	}
 	if _, err := conn.Write(t.handshakeFor(g.From, response)); err != nil {
 		return nil, g, fmt.Errorf("send handshake response: %w", err)
@@ -162,7 +164,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 	return p, g, nil
 }
 
-// serveInbound takes messages from a connection that the peer has dialled, until the connection ends.
+// serveInbound registers an inbound connection, and reads from it until it closes.
 func (p *peer) serveInbound(conn net.Conn, g links.Greeting) {
 	c := newConnection(conn, g)
 	if p.addConn(c, func() links.Conn { return p.link.Accepted(p.t.instant(), c.id, c.duplex) }) == nil {
@@ -170,7 +172,7 @@ func (p *peer) serveInbound(conn net.Conn, g links.Greeting) {
 	}
 }
 
-// countingReader counts what is read.
+// countingReader counts the bytes read.
 type countingReader struct {
 	timeoutReader
 	bytes *atomic.Uint64

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/netio/unixsocket"
 )
 
-// address is a peer URL taken apart.
+// address is a parsed peer URL.
 type address struct {
 	network string // tcp or unix
 	address string // host:port, or a path
@@ -20,7 +20,8 @@ type address struct {
 	useTLS  bool
 }
 
-// parseURL reads a peer URL: http, https, unix or unixs. As with etcd, the file name of a socket is all that follows unix://, host part and path.
+// parseURL parses an http, https, unix or unixs peer URL. As in etcd, a socket's file name is
+// everything after unix://, both host and path.
 func parseURL(raw string) (address, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -45,7 +46,7 @@ func dialURL(ctx context.Context, raw string, credentials *tls.Credentials) (net
 	return dialFrom(ctx, nil, raw, credentials)
 }
 
-// dialFrom is dialURL from one of this machine's addresses; nil: the system chooses.
+// dialFrom is dialURL from a local address. If local is nil, the system chooses one.
 func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Credentials) (net.Conn, error) {
 	a, err := parseURL(raw)
 	if err != nil {
@@ -74,7 +75,8 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 	return tlsConn, nil
 }
 
-// Listen opens a listener for each peer URL, https and unixs ones with TLS. On an error none stays open.
+// Listen opens a listener for each peer URL, with TLS for https and unixs. On an error, it closes
+// them all.
 func Listen(urls []string, credentials *tls.Credentials, options listen.Options) (listeners []net.Listener, err error) {
 	defer func() {
 		if err != nil {

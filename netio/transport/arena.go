@@ -7,10 +7,12 @@ const (
 	maxArenaBytes = 512 << 10
 )
 
-// arena holds the messages for one peer that EncodeAndSend has built, so that they leave no garbage.
+// arena holds the messages for one peer that EncodeAndSend has built, so that they leave no
+// garbage.
 //
 // The peer owns it, and peer.mu guards it. A message is in use until the writer has copied its last
-// frame. So the arena is reset only if nothing is queued, and the writer sleeps or asks for more.
+// frame. So the arena is reset only if nothing is queued, and the writer sleeps or requests more
+// frames.
 type arena struct {
 	// buffer's length is the part that is in use.
 	buffer []byte
@@ -30,7 +32,7 @@ func (a *arena) alloc(size int) []byte {
 	return a.buffer[start : start : start+size]
 }
 
-// reset releases all buffers that take has returned.
+// reset releases all buffers that alloc has returned.
 func (a *arena) reset() {
 	if poisonArena {
 		for i := range a.buffer {

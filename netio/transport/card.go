@@ -6,10 +6,10 @@ import (
 	"io"
 )
 
-// maxPayloadBytes bounds a card. The list of a hundred members takes a tenth of it.
+// maxPayloadBytes limits a handshake payload. A list of 100 members needs a tenth of it.
 const maxPayloadBytes = 256 << 10
 
-// writePayload writes what is to be said beside a greeting.
+// writePayload writes a length-prefixed handshake payload.
 func writePayload(w io.Writer, payload []byte) error {
 	if len(payload) > maxPayloadBytes {
 		return fmt.Errorf("handshake payload of %d bytes exceeds the limit of %d",
@@ -19,7 +19,7 @@ func writePayload(w io.Writer, payload []byte) error {
 	return err
 }
 
-// readPayload reads it.
+// readPayload reads a length-prefixed handshake payload.
 func readPayload(r io.Reader) ([]byte, error) {
 	var header [4]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {

@@ -14,24 +14,25 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// batchBytes is about how much is written at a time; it may be a frame more. An urgent message waits for one such write at most.
+// batchBytes is the size limit of one write, which may be exceeded by one frame. An urgent message
+// waits for at most one such write.
 const batchBytes = 128 << 10
 
-// connection is one with a peer that has said who it is.
+// connection is a peer connection that has completed its handshake.
 type connection struct {
 	net.Conn
 	id      links.Conn
-	url     string       // where it leads to; "" if the peer has dialled it
-	formats format.Range // what the peer reads
-	// duplex: messages go both ways on it. In older versions of the protocol they go only from the
-	// one who has dialled.
+	url     string       // empty for an inbound connection
+	formats format.Range // format versions that the peer reads
+	// duplex is set if messages flow both ways. In older protocol versions, only the dialer sends
+	// them.
 	duplex     bool
-	readerDone chan struct{} // closed when its reader is over
+	readerDone chan struct{} // closed when readLoop returns
 
-	// writeMu is held while written changes, and while the reader answers a ping.
+	// writeMu is held while hasWriter is being set, and while the reader handles a ping.
 	writeMu sync.Mutex
-	// Guarded by peer.mu. written: run writes to it, and nobody else does. pongs are the answers to
-	// pings that run is to write. superfluous: another one has taken its place. over: it has ended.
+	// Guarded by peer.mu. hasWriter is set while writeLoop has exclusive write access, and must
+	// write pendingPong. redundant is set once another connection has replaced this one.
 	hasWriter, redundant, closed bool
 	pendingPong                  []byte
 }
@@ -40,7 +41,7 @@ func newConnection(conn net.Conn, g links.Greeting) *connection {
 	return &connection{Conn: conn, formats: g.Formats.Reads.Known(), duplex: g.Duplex(), readerDone: make(chan struct{})}
 }
 
-// writeLoop writes to the peer, over the connection that the link has chosen, until the peer is removed.
+// writeLoop writes to the connection that the link has selected, until the peer is stopped.
 func (p *peer) writeLoop() {
 	defer close(p.writerDone)
 	for {
@@ -65,7 +66,7 @@ func (p *peer) writeLoop() {
 	}
 }
 
-// acquireConn makes run the one who writes to the connection that messages go over. Nil: there is none.
+// acquireConn gives writeLoop exclusive write access to p.out. It returns nil if there is none.
 func (p *peer) acquireConn() *connection {
 	p.mu.Lock()
 	c := p.out
@@ -73,7 +74,7 @@ func (p *peer) acquireConn() *connection {
 	if c == nil {
 		return nil
 	}
-	c.writeMu.Lock() // an answer to a ping may be under way
+	c.writeMu.Lock() // the reader may be writing a pong
 	defer c.writeMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +88,7 @@ func (p *peer) acquireConn() *connection {
 	return c
 }
 
-// releaseConn gives a connection up that run has written to.
+// releaseConn ends writeLoop's access to c, and shuts c down if it is redundant.
 func (p *peer) releaseConn(c *connection) {
 	p.mu.Lock()
 	c.hasWriter, c.pendingPong = false, nil
@@ -98,9 +99,10 @@ func (p *peer) releaseConn(c *connection) {
 	}
 }
 
-// closeGracefully lets the peer read what was written, when the transport closes. To close a connection on which answers to pings have come that nobody has read resets it, and
-// the other side's system then throws away what it has not read yet (RFC 1122, section 4.2.2.13). So this side says that it has ended, and reads until the other
-// side has ended too. Close bounds how long that takes: it closes the connection.
+// closeGracefully lets the peer read all written data when the transport closes. Closing a socket
+// with unread pongs resets it, and the peer's kernel then discards its unread data (RFC 1122,
+// section 4.2.2.13). So this side half-closes, and reads until the peer closes too. Transport.Close
+// bounds the wait by closing the connection.
 func (p *peer) closeGracefully(c *connection, cause error) {
 	halfCloser, ok := c.Conn.(interface{ CloseWrite() error })
 	if !ok || p.t.closing.Err() == nil || !errors.Is(cause, p.ctx.Err()) || halfCloser.CloseWrite() != nil {
@@ -110,8 +112,8 @@ func (p *peer) closeGracefully(c *connection, cause error) {
 	<-c.readerDone
 }
 
-// write writes what is queued until the connection fails, the peer is not wanted any more, or the
-// link has chosen another connection. Then it returns nil.
+// write sends queued messages until the connection fails or the peer is stopped. It returns nil if
+// the link selects another connection.
 func (p *peer) write(c *connection) error {
 	pings := time.NewTicker(p.t.config.PingInterval)
 	defer pings.Stop()
@@ -131,7 +133,7 @@ func (p *peer) write(c *connection) error {
 		}
 		buffer = p.appendPending(c, buffer)
 		select {
-		case <-pings.C: // a ping is due, also when there is always something else to send
+		case <-pings.C: // send pings even if the queues are never empty
 			buffer = p.appendPing(buffer)
 		default:
 		}
@@ -162,7 +164,7 @@ func (p *peer) write(c *connection) error {
 			return p.ctx.Err()
 		}
 		p.clearSleeping()
-		// The rest of a message that a direct write has begun comes before anything else.
+		// The rest of a partial direct write must come first.
 		if buffer = p.appendPending(c, buffer); ping {
 			buffer = p.appendPing(buffer)
 		}
@@ -178,7 +180,7 @@ func appendPing(b []byte, now int64) []byte {
 	return f.Append(b)
 }
 
-// readLoop takes what comes on a connection, until that ends.
+// readLoop reads from a connection until it fails, and then closes it.
 func (p *peer) readLoop(c *connection) {
 	err := p.read(c)
 	p.closeConn(c, connectionError(err, p.t.config.IdleTimeout))
@@ -214,7 +216,7 @@ func (p *peer) read(c *connection) error {
 	}
 }
 
-// handlePing answers a ping. borrowed: it came on a connection that this member has dialled.
+// handlePing responds to a ping. borrowed is set if it arrived on an outbound connection.
 func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error {
 	ping.Kind = frame.Pong
 	pong := ping.Append(make([]byte, 0, frame.HeaderBytes+frame.PingBytes))
@@ -226,7 +228,7 @@ func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error 
 	}
 	hasWriter, wake := c.hasWriter, false
 	if hasWriter {
-		c.pendingPong = pong // if there is one already, the newer is worth more
+		c.pendingPong = pong // replaces any older pong
 		wake, p.sleeping = p.sleeping, false
 	}
 	p.mu.Unlock()
@@ -243,7 +245,7 @@ func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error 
 	return err
 }
 
-// timeoutReader reads from a connection. It fails when nothing has come for limit.
+// timeoutReader fails if a connection is idle for timeout.
 type timeoutReader struct {
 	conn    net.Conn
 	timeout time.Duration
@@ -256,7 +258,7 @@ func (r *timeoutReader) Read(b []byte) (int, error) {
 	return r.conn.Read(b)
 }
 
-// connectionError says in plain words why a connection ended.
+// connectionError rewords EOF and timeout errors for the server log.
 func connectionError(err error, idle time.Duration) error {
 	var timeout net.Error
 	switch {

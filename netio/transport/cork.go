@@ -21,7 +21,7 @@ type corkedConn struct {
 	held []byte
 }
 
-// writeBatch writes b to conn with one system call, if the socket's buffer has room. Only one
+// writeBatch writes b to conn with one system call, if the socket's buffer has space. Only one
 // goroutine may call it at a time.
 func writeBatch(conn net.Conn, b []byte) (int, error) {
 	tlsConn, ok := conn.(*tls.Conn)

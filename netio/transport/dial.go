@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/links"
 )
 
-// dial connects to the peer and greets it. g is what the peer answers.
+// dial connects to the peer, and returns its handshake response.
 func (p *peer) dial(url string) (conn net.Conn, g links.Greeting, err error) {
 	ctx, cancel := context.WithTimeout(p.ctx, p.t.config.DialTimeout)
 	defer cancel()
@@ -29,12 +29,12 @@ func (p *peer) dial(url string) (conn net.Conn, g links.Greeting, err error) {
 	return conn, g, nil
 }
 
-// postConnectError is about a connection that was made, and then failed before the peer had greeted.
+// postConnectError is a failure after the connection was established, during a handshake.
 type postConnectError struct{ error }
 
 func (e *postConnectError) Unwrap() error { return e.error }
 
-// classifyDialError says in the link's terms why an attempt to dial has failed.
+// classifyDialError maps a dial error to a links.Failure.
 func classifyDialError(err error) links.Failure {
 	var refusal *links.Refusal
 	var postConnect *postConnectError
@@ -45,15 +45,15 @@ func classifyDialError(err error) links.Failure {
 		if isConnLost(postConnect.error) {
 			return links.Cut
 		}
-		return links.NoWay // one side does not take the other's certificate, or speaks no TLS
+		return links.NoWay // a certificate was rejected, or one side does not use TLS
 	case isConnRefused(err):
 		return links.NobodyListens
 	}
 	return links.NoWay
 }
 
-// isConnLost says that a connection was silent, or ended without a word. What TLS has against the other
-// side is something else: it says "remote error" or "local error" then.
+// isConnLost reports whether a connection timed out or closed. TLS alerts do not count: their Op is
+// "remote error" or "local error".
 func isConnLost(err error) bool {
 	var op *net.OpError
 	if errors.As(err, &op) {
@@ -63,7 +63,7 @@ func isConnLost(err error) bool {
 	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
 }
 
-// handshake greets the other side, and checks that the peer answers, and nobody else.
+// handshake runs the dialer's side of the handshake, and checks that the expected peer responds.
 func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Greeting, err error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := conn.SetDeadline(deadline); err != nil {

@@ -5,17 +5,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// maxDirectBytes bounds a message that the sender itself writes to the connection.
+// maxDirectBytes is the size limit of a message for sendDirectly.
 const maxDirectBytes = 16 << 10
 
-// sendDirectly writes a message from the goroutine that sends it, and so wakes no other goroutine. On the way of a lone request through a cluster,
-// such wake-ups cost more than anything but the disks. It writes only while the writer sleeps, when nothing is queued. It never waits: what the
-// kernel does not take at once is left to the writer. It reports whether the message is on its way. p.mu is held.
+// sendDirectly writes a message on the calling goroutine, and reports whether it did. This saves a
+// wakeup; for a lone request, only disk I/O costs more than wakeups. It writes only while the
+// writer sleeps, when nothing is queued. It never blocks: the writer sends any bytes that the
+// kernel does not accept. p.mu must be held.
 func (p *peer) sendDirectly(class port.Class, payload []byte) bool {
 	if !p.sleeping || p.writeDirect == nil || len(payload) > maxDirectBytes {
 		return false
 	}
-	f, _ := frame.Cut(class, payload, 0) // one is enough: maxDirectBytes is less than a frame holds
+	f, _ := frame.Cut(class, payload, 0) // maxDirectBytes fits in one frame
 	p.scratch = f.Append(p.scratch[:0])
 	n, err := p.writeDirect(p.scratch)
 	if err != nil {
@@ -34,8 +35,7 @@ func (p *peer) sendDirectly(class port.Class, payload []byte) bool {
 	return true
 }
 
-// appendPending appends what a direct write has left over, and then the answers to pings that are due on
-// the connection.
+// appendPending appends the rest of a partial direct write, and then the pending pong.
 func (p *peer) appendPending(c *connection, b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()

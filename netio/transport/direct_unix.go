@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// directWriter returns a function that writes what the kernel takes at once, and never waits. It returns nil if conn is no plain socket, as with TLS.
+// directWriter returns a non-blocking write function, which may write partially. It returns nil
+// unless conn is a plain TCP socket.
 func directWriter(conn net.Conn) func([]byte) (int, error) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -19,7 +20,7 @@ func directWriter(conn net.Conn) func([]byte) (int, error) {
 	if err != nil {
 		return nil
 	}
-	// These are made once, as every message uses them.
+	// Allocate these once, not for each message.
 	var data []byte
 	var n int
 	var writeErr error

@@ -1,48 +1,54 @@
-// Package transport carries messages between members over TCP: the network port of the real world.
+// Package transport carries messages between members over TCP. It is the production implementation
+// of port.Network.
 //
-// A member's messages travel on a connection that it has dialled. So each pair of members has two
-// connections, and a member hears nothing when the connections to it are cut. Where a member can't
-// dial another one, its messages go over the connection that the other one has dialled. Package
-// links decides that, and when to dial whom; this package has the sockets, and does as it is told.
-// What is queued for a peer that can't be reached is dropped: by the port's contract, a message may
-// be lost.
+// A member sends over a connection that it has dialed. So each pair of members has two connections,
+// and a member receives nothing if its inbound connections are cut. If a member cannot dial a peer,
+// it sends over that peer's inbound connection. Package links makes these decisions, and schedules
+// the dials; this package owns the sockets. Messages queued for an unreachable peer are dropped,
+// which port.Network permits.
 //
-// What messages mean, how lost ones are repeated and who the members are is node's business. What to do with a message that arrives
-// (Config.Deliver), and where keys and certificates come from, is the caller's.
+// Package node is responsible for message contents, retransmission and membership. The caller
+// handles incoming messages (Config.Deliver), and provides the TLS credentials.
 //
-// # Greeting
+// # Handshake
 //
-// Both sides say who they are before anything else, the dialler first; numbers are little-endian:
+// Both sides first send a links.Greeting, starting with the dialer. Numbers are little-endian:
 //
-//	0        8         10       12        13      14      15      16        24     32   40       44
-//	| magic  | version | oldest | verdict | reads | up to | needs | cluster | from | to | origin | crc |
+//	0       8         10       12        13      14      15      16        24     32   40       44
+//	| magic | version | oldest | verdict | reads | up to | needs | cluster | from | to | origin | crc |
 //
-// version and oldest are the newest and the oldest version of this protocol that the sender speaks. Both sides then use the newest version that
-// both speak. From version 3 on, messages and pings may go both ways on a connection. Before that, the one who was dialled sends nothing but answers to pings. The verdict in the
-// answer says whether the dialler is let in, or why not. The crc is a CRC-32C of all bytes before it.
+// version and oldest are the sender's newest and oldest protocol versions. Both sides use the
+// newest common one. From version 3 on, messages and pings may flow both ways on a connection;
+// before that, the listener sends only pongs. The response's verdict accepts the dialer, or gives
+// the reason for rejecting it. crc is the CRC-32C of all preceding bytes.
 //
-// reads and up to are the oldest and the newest of the cluster's format versions (package format) that the sender reads, and needs is the newest that
-// what it sends may have. All three are zero in detcd 0.1.0, which reads version 1, and which does not look there in what it is sent. Where one side
-// does not read what the other needs there is no connection, in either direction: so nobody is sent what it can't read.
+// reads and up to are the oldest and newest format versions (package format) that the sender can
+// read. needs is the newest one that it may send. detcd 0.1.0 reads version 1, sends zeros in all
+// three, and ignores them on receipt. If either side cannot read the version that the other needs,
+// neither direction connects, so no member receives data that it cannot read.
 //
 // origin is port.Formats.Origin. Earlier builds send zero, and ignore it.
 //
-// # Cards
+// # Handshake payloads
 //
-// Where a greeting is not enough, a card follows: uint32 length | text. A member that does not know the dialler answers WhereAreYou, and the dialler's card says where it
-// can be reached. So a member that was away while others were added hears the new leader. Who asks about the cluster greets with zeros for itself and the
-// cluster. The answer is AboutUs, and a card that lists the members; then the connection ends. A member whose data is lost greets with the verdict ReplaceMe. It is answered with the
-// same, sends a card with its wish, and gets one that says what came of it.
+// Three verdicts are followed by payloads, encoded as uint32 length | data:
+//
+//   - WhereAreYou: the listener does not know the dialer, which then sends its peer URLs. So a
+//     member that was down while others were added can hear from the new leader.
+//   - AboutUs: the dialer sent zero member and cluster ids. The listener sends the member list, and
+//     closes the connection.
+//   - ReplaceMe: a dialer that has lost its data sends this verdict, and the listener echoes it.
+//     The dialer then sends its request, and the listener sends the result.
 //
 // # Frames
 //
-// After the greetings, messages travel in frames: see package frame. A frame that is wrong in any way, such as one that was damaged on its way, ends the
-// connection.
+// After the handshake, messages are sent in frames; see package frame. Any invalid or corrupt frame
+// closes the connection.
 //
 // # Concurrency
 //
-// All methods of a Transport may be called by any goroutine, and none but Close blocks. Each peer
-// has a goroutine that dials, and one that writes. Each connection has one that reads and calls
-// Deliver. While Deliver blocks, TCP slows the sender down. A ping is answered by who reads, or,
-// where messages go over the same connection, by who writes.
+// All methods of a Transport are safe for concurrent use, and only Close blocks. Each peer has a
+// dialing goroutine and a writing goroutine. Each connection has a reading goroutine, which calls
+// Deliver. While Deliver blocks, TCP applies backpressure to the sender. The reader responds to
+// pings, unless the writer is using the same connection and does so instead.
 package transport

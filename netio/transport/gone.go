@@ -6,10 +6,11 @@ import (
 	"syscall"
 )
 
-// errWSAConnRefused is WSAECONNREFUSED, which the standard library has no name for.
+// errWSAConnRefused is WSAECONNREFUSED, which the standard library does not define.
 const errWSAConnRefused = syscall.Errno(10061)
 
-// isConnRefused says whether a machine has answered that nobody listens there. Of a Unix socket, that may be a file that is no longer there.
+// isConnRefused reports whether the host refused the connection. For a Unix socket, a missing file
+// counts too.
 func isConnRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errWSAConnRefused) || errors.Is(err, fs.ErrNotExist)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// doc.go draws a greeting.
+// See doc.go for the layout of a handshake message.
 const (
 	handshakeBytes = 48
 	handshakeMagic = "detcd\x00mp" // member to peer
@@ -32,7 +32,8 @@ func encodeHandshake(g links.Greeting) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// errNotPeerProtocol is about a connection whose first bytes are no greeting: a browser, a port scan, another protocol.
+// errNotPeerProtocol means that a connection does not start with handshakeMagic: a browser, a port
+// scan or another protocol.
 var errNotPeerProtocol = errors.New("the remote end does not speak detcd's peer protocol")
 
 func decodeHandshake(b []byte) (links.Greeting, error) {
@@ -57,7 +58,8 @@ func decodeHandshake(b []byte) (links.Greeting, error) {
 	}, nil
 }
 
-// readHandshake reads the magic first. So it does not wait for more bytes when the other side speaks another protocol, with a shorter hello.
+// readHandshake reads the magic first, so that it does not wait for more bytes from a protocol with
+// a shorter first message.
 func readHandshake(r io.Reader) (links.Greeting, error) {
 	b := make([]byte, handshakeBytes)
 	if _, err := io.ReadFull(r, b[:len(handshakeMagic)]); err != nil {

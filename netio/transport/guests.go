@@ -11,7 +11,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// addUnlistedPeer takes in a guest (see links.Peers), who has greeted and been asked where it can be reached.
+// addUnlistedPeer reads the URLs that follow a WhereAreYou verdict, and adds the peer. See
+// links.Peers.
 func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, error) {
 	payload, err := readPayload(conn)
 	if err != nil {
@@ -20,7 +21,7 @@ func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, err
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed || !t.known.Meet(g.From) {
-		return nil, io.EOF // it calls again
+		return nil, io.EOF // the peer will redial
 	}
 	if p := t.peers[g.From]; p != nil {
 		return p, nil // SetPeers, or another connection, came first
@@ -32,7 +33,7 @@ func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, err
 	return p, nil
 }
 
-// removeUnlistedPeer forgets a guest whose connection has ended.
+// removeUnlistedPeer removes a disconnected peer, if it is not in the member list.
 func (t *Transport) removeUnlistedPeer(p *peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -42,5 +43,6 @@ func (t *Transport) removeUnlistedPeer(p *peer) {
 	}
 }
 
-// ErrNoAnswer is what Inquire fails with where a member was reached that has nothing to say yet, or is of a build that can't.
+// ErrNoAnswer is returned by Inquire if the member has no member list yet, or its build cannot send
+// one.
 var ErrNoAnswer = errors.New("the peer cannot provide the member list")

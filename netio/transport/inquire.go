@@ -9,7 +9,8 @@ import (
 	"github.com/detcd/detcd/node/links"
 )
 
-// Inquire asks the member at a peer URL about its cluster, as somebody who is no member yet. It returns the cluster's id, and what the member says (Config.AboutUs).
+// Inquire anonymously requests the member list from the member at a peer URL. It returns the
+// cluster id, and the result of that member's Config.AboutUs.
 func Inquire(ctx context.Context, url string, credentials *tls.Credentials) (cluster uint64, memberList []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {

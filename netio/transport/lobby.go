@@ -11,11 +11,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// pendingConns holds the connections of those who have dialled, and have not said yet who they are. Package
-// links decides who may stay.
+// pendingConns holds the inbound connections in one handshake stage. It wraps a links.Lobby, which
+// decides on evictions, for concurrent use.
 type pendingConns struct {
 	now     func() port.Instant
-	onEvict func(*pendingConn) // is told of each one who had to make way
+	onEvict func(*pendingConn)
 
 	mu    sync.Mutex
 	lobby links.Lobby[net.Conn]
@@ -23,8 +23,8 @@ type pendingConns struct {
 
 type pendingConn = links.Newcomer[net.Conn]
 
-// enter lets conn in. While nobody has been there for long enough to make way, it waits. Nil: ctx has
-// ended.
+// enter adds conn, waiting until a slot is free or a connection can be evicted. It returns nil if
+// ctx ends first.
 func (l *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 	n := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
 	for {
@@ -46,21 +46,22 @@ func (l *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 	}
 }
 
-// markTLSStarted notes that a newcomer has begun its handshake.
+// markTLSStarted records that n has begun its TLS handshake.
 func (l *pendingConns) markTLSStarted(n *pendingConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n.Handshaking = true
 }
 
-// leave ends a stay. thrown says that it had ended already, as the newcomer had to make way.
+// leave removes n, and reports whether it had been evicted.
 func (l *pendingConns) leave(n *pendingConn) (evicted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lobby.Leave(n)
 }
 
-// rawConn is conn without its TLS. Closing a TLS connection first says goodbye, and may wait for a side that is silent.
+// rawConn returns the socket under a TLS connection. Closing the TLS connection itself sends an
+// alert, and may block on a silent peer.
 func rawConn(conn net.Conn) net.Conn {
 	if tlsConn, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		return tlsConn.NetConn()

@@ -12,20 +12,19 @@ import (
 	"time"
 )
 
-// People, monitors and scripts ask a peer URL for etcd's pages, to see whether the port is open.
-// Such a connection gets one answer, and ends. Until then it has its place among those who have not
-// said who they are, and no longer than these.
+// Operators and monitors request etcd's HTTP endpoints on a peer URL, to check that the port is
+// open. Such a connection gets one response, and is closed. Until then it counts as a pending
+// handshake, with the same limits.
 
-// maxHTTPRequestBytes bounds a request.
 const maxHTTPRequestBytes = 16 << 10
 
-// isHTTPRequest says that a connection begins as an HTTP request does, and not as a greeting.
+// isHTTPRequest reports whether a connection's first bytes start an HTTP request.
 func isHTTPRequest(prefix []byte) bool {
 	method, _, found := strings.Cut(string(prefix), " ")
 	return found && slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodDelete, http.MethodPatch, http.MethodOptions}, method)
 }
 
-// serveHTTP answers the request that begins with first.
+// serveHTTP serves one request, whose first bytes are prefix.
 func (t *Transport) serveHTTP(conn net.Conn, prefix []byte) error {
 	limited := io.LimitReader(io.MultiReader(bytes.NewReader(prefix), conn), maxHTTPRequestBytes)
 	r, err := http.ReadRequest(bufio.NewReader(limited))
@@ -38,26 +37,26 @@ func (t *Transport) serveHTTP(conn net.Conn, prefix []byte) error {
 	w.header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	response := http.Response{StatusCode: max(w.code, http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Request: r, Header: w.header, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body), Close: true}
 	if err := response.Write(conn); err != nil {
-		return io.EOF // whoever asked has gone
+		return io.EOF // the client has disconnected
 	}
-	// To close a connection with something unread resets it, and the answer may be lost.
+	// Closing a socket with unread data resets it, and the response may be lost.
 	if halfCloser, ok := conn.(interface{ CloseWrite() error }); ok && halfCloser.CloseWrite() == nil {
 		_, _ = io.Copy(io.Discard, io.LimitReader(conn, maxHTTPRequestBytes))
 	}
 	return nil
 }
 
-// AskForPage sends a request to the member at a peer URL, whatever host the request names. It dials
-// as it does for messages.
+// AskForPage sends an HTTP request to the member at a peer URL, ignoring the request's host. It
+// dials like any peer connection.
 func (t *Transport) AskForPage(url string, r *http.Request) (*http.Response, error) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return t.dial(r.Context(), url) }
 	return (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 }
 
-// responseBuffer is an http.ResponseWriter that keeps the answer.
+// responseBuffer is an in-memory http.ResponseWriter.
 type responseBuffer struct {
 	header http.Header
-	code   int // 0: 200
+	code   int // 0 means 200
 	body   bytes.Buffer
 }
 

@@ -11,36 +11,36 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// peer is another member: what waits for it, the connections with it, and the link that decides
-// which of them is used, and when to dial.
+// peer holds another member's send queues and connections, and the link that decides which
+// connection to use and when to dial.
 type peer struct {
 	t          *Transport
 	id         port.MemberID
-	writerDone chan struct{} // closed when run is over
-	// ctx ends when the peer is removed or the transport's Close begins.
+	writerDone chan struct{} // closed when writeLoop returns
+	// ctx is cancelled when the peer is removed, or the transport begins to close.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// linkChanged has keep ask the link again, and turned has run look at out again.
+	// linkChanged wakes dialLoop, and outChanged wakes writeLoop.
 	linkChanged, outChanged chan struct{} // capacity 1
 	stats                   stats
 
 	mu   sync.Mutex
 	link *links.Link
-	// conns are the connections that the link knows of, and those that it has given up and that
-	// are about to end. numbered is how many there ever were.
+	// conns are the open connections, including redundant ones that are about to close.
 	conns      []*connection
 	lastConnID links.Conn
-	// out is the one that messages go over, nil for none.
+	// out is the connection for outgoing messages, or nil.
 	out    *connection
 	queues [numClasses]queue
-	// sleeping says that the writer waits on wake, or will do so in a moment.
+	// sleeping is set while the writer waits on wake, or is about to.
 	sleeping bool
 	wake     chan struct{} // capacity 1
-	// writeDirect writes to out without waiting. It is nil if there is no connection, or none that can do that. It is used only while the
-	// writer sleeps, so there is one writer at a time. rest is what a direct write has left for the writer.
+	// writeDirect writes to out without blocking, and is nil if that is impossible. It is used only
+	// while the writer sleeps, so there is one writer at a time. unwritten is the rest of a partial
+	// direct write.
 	writeDirect func([]byte) (int, error)
 	unwritten   []byte
-	// scratch is where direct writes put their frame together.
+	// scratch is the frame buffer for direct writes.
 	scratch []byte
 	arena   arena
 	logged  logState
@@ -84,9 +84,9 @@ func (p *peer) sendAndUnlock(class port.Class, payload []byte) {
 	}
 }
 
-// nextFrames takes frames of about size bytes off the queues for the connection c, urgent ones first. If
-// there are none and the writer may sleep, the next send wakes it or writes in its place. stay is
-// false if c has been given up. Then there are frames only of messages that have begun on it.
+// nextFrames dequeues about size bytes of frames for c, urgent ones first. If there are none and
+// maySleep is set, the next send wakes the writer or writes directly. current is false if c is no
+// longer p.out. Then only partly sent messages yield frames.
 func (p *peer) nextFrames(c *connection, frames []frame.Frame, size int, maySleep bool) (_ []frame.Frame, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +95,7 @@ func (p *peer) nextFrames(c *connection, frames []frame.Frame, size int, maySlee
 	}
 	current = p.out == c
 	if !current && c.closed {
-		return frames, false // they begin anew on another connection
+		return frames, false // partly sent messages restart on another connection
 	}
 	for class := range p.queues {
 		q := &p.queues[class]
@@ -112,7 +112,8 @@ func (p *peer) nextFrames(c *connection, frames []frame.Frame, size int, maySlee
 	return frames, current
 }
 
-// clearSleeping says that the writer sleeps no more. If somebody has just woken it, awake takes that wake-up from the channel.
+// clearSleeping marks the writer as awake. If a sender has already done so, it consumes that
+// sender's wakeup.
 func (p *peer) clearSleeping() {
 	p.mu.Lock()
 	wasSleeping := p.sleeping
@@ -123,7 +124,7 @@ func (p *peer) clearSleeping() {
 	}
 }
 
-// setURLs changes where the peer is said to be.
+// setURLs updates the peer's URLs.
 func (p *peer) setURLs(urls []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,7 +132,7 @@ func (p *peer) setURLs(urls []string) {
 	p.syncWithLink(0)
 }
 
-// closeOutdatedConns ends the connections whose other ends do not read what this member needs.
+// closeOutdatedConns closes the connections on which the peer cannot read the required format.
 func (p *peer) closeOutdatedConns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,13 +140,13 @@ func (p *peer) closeOutdatedConns() {
 		if p.t.checkReadable(c.formats) != nil {
 			_ = c.Close()
 			if p.out == c {
-				p.writeDirect = nil // nothing that is sent from now on goes there
+				p.writeDirect = nil // later messages must not be written to it
 			}
 		}
 	}
 }
 
-// stop ends the peer and its connections.
+// stop stops the peer's goroutines, and closes its connections.
 func (p *peer) stop() {
 	p.cancel()
 	p.mu.Lock()
@@ -155,7 +156,7 @@ func (p *peer) stop() {
 	}
 }
 
-// syncWithLink does what the link has decided, after anything that it was told. p.mu is held.
+// syncWithLink applies the link's decisions after any update to it. p.mu must be held.
 func (p *peer) syncWithLink(redundant links.Conn) {
 	var out links.Conn
 	if p.out != nil {
@@ -176,7 +177,7 @@ func (p *peer) syncWithLink(redundant links.Conn) {
 	notify(p.linkChanged)
 }
 
-// findConn returns the one with this number, nil if there is none. p.mu is held.
+// findConn returns the connection with this id, or nil. p.mu must be held.
 func (p *peer) findConn(id links.Conn) *connection {
 	for _, c := range p.conns {
 		if c.id == id {
@@ -186,7 +187,7 @@ func (p *peer) findConn(id links.Conn) *connection {
 	return nil
 }
 
-// notify tells whoever waits on a channel of capacity 1 to look again.
+// notify signals a channel of capacity 1 without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -194,7 +195,7 @@ func notify(c chan struct{}) {
 	}
 }
 
-// dialLoop dials whenever the link wants that, until the peer is removed.
+// dialLoop dials whenever the link requests it, until the peer is stopped.
 func (p *peer) dialLoop() {
 	for p.ctx.Err() == nil {
 		p.mu.Lock()
@@ -216,7 +217,7 @@ func (p *peer) dialLoop() {
 	}
 }
 
-// dialOnce dials once, and tells the link how that ended.
+// dialOnce dials, and reports the outcome to the link.
 func (p *peer) dialOnce(url string) {
 	conn, g, err := p.dial(url)
 	if err == nil {
@@ -231,7 +232,7 @@ func (p *peer) dialOnce(url string) {
 	p.mu.Lock()
 	p.link.Failed(p.t.instant(), classifyDialError(err))
 	p.syncWithLink(0)
-	if p.out == nil { // a peer that can't be reached now is not sent old news later
+	if p.out == nil { // do not deliver stale messages after a reconnect
 		for i := range p.queues {
 			p.stats.dropped.Add(uint64(p.queues[i].dropAll()))
 		}
@@ -242,14 +243,15 @@ func (p *peer) dialOnce(url string) {
 	p.emit(event)
 }
 
-// addConn makes c one of the peer's connections; tell tells the link of it.
+// addConn adds c to the peer's connections. register reports it to the link.
 func (p *peer) addConn(c *connection, register func() (redundant links.Conn)) error {
 	p.mu.Lock()
-	if err := p.ctx.Err(); err != nil { // remove would not see c
+	if err := p.ctx.Err(); err != nil { // stop would not see c
 		p.mu.Unlock()
 		return err
 	}
-	if err := p.t.checkReadable(c.formats); err != nil { // SetFormats came meanwhile, and outdate did not see c
+	// SetFormats ran meanwhile, and closeOutdatedConns missed c
+	if err := p.t.checkReadable(c.formats); err != nil {
 		p.mu.Unlock()
 		return err
 	}
@@ -263,7 +265,7 @@ func (p *peer) addConn(c *connection, register func() (redundant links.Conn)) er
 	return nil
 }
 
-// closeConn tells the link that a connection is over. Whoever notices first says why.
+// closeConn closes c, and reports that to the link. Only the first call's cause is logged.
 func (p *peer) closeConn(c *connection, cause error) {
 	_ = c.Close()
 	p.mu.Lock()

@@ -7,11 +7,12 @@ import (
 
 const numClasses = int(port.Bulk) + 1
 
-// queueLimits bound what waits for one peer, by class. A message that is larger than its bound is taken if nothing else waits.
+// queueLimits bound one peer's queues, by class. An oversized message is accepted if the queue is
+// empty.
 var queueLimits = [numClasses]struct {
 	bytes, messages int
-	// keepNewest says which messages are kept if there are too many. Of urgent ones it is the newest: an old heartbeat is worth nothing. Of
-	// log entries it is the oldest: a gap among them would have raft go back.
+	// keepNewest drops the oldest messages on overflow, as an old heartbeat is useless. Otherwise
+	// the new message is dropped, as a gap in the entries would make Raft resend them.
 	keepNewest bool
 }{
 	port.Urgent: {bytes: 4 << 20, messages: 4096, keepNewest: true},
@@ -19,17 +20,18 @@ var queueLimits = [numClasses]struct {
 	port.Bulk:   {bytes: 16 << 20, messages: 256},
 }
 
-// queue is the messages of one class that wait for a peer.
+// queue holds one class of messages for a peer.
 type queue struct {
 	messages [][]byte
 	head     int // index of the oldest
 	bytes    int
-	offset   int // bytes of the oldest that have been cut off already
+	offset   int // bytes of the oldest that are already framed
 }
 
 func (q *queue) len() int { return len(q.messages) - q.head }
 
-// push adds a message. It returns how many messages were dropped, as there was no room; the new one may be among them.
+// push adds a message. It returns how many messages were dropped on overflow, which may include the
+// new one.
 func (q *queue) push(class port.Class, payload []byte) (dropped int) {
 	l := &queueLimits[class]
 	for q.len() > 0 && (q.len() >= l.messages || q.bytes+len(payload) > l.bytes) {
@@ -48,14 +50,14 @@ func (q *queue) push(class port.Class, payload []byte) (dropped int) {
 	return dropped
 }
 
-// dropOldest drops the oldest message of which nothing was sent yet.
+// dropOldest drops the oldest message that is not partly sent.
 func (q *queue) dropOldest() bool {
 	i := q.head
 	if q.offset > 0 {
 		if i++; i == len(q.messages) {
 			return false
 		}
-		// The message that has begun to be sent stays the first.
+		// The partly sent message stays first.
 		q.messages[i-1], q.messages[i] = q.messages[i], q.messages[i-1]
 		q.bytes -= len(q.messages[i-1])
 		q.messages[i-1] = nil
@@ -76,7 +78,7 @@ func (q *queue) pop() {
 	}
 }
 
-// nextFrame takes the next frame off the queue.
+// nextFrame dequeues the next frame.
 func (q *queue) nextFrame(class port.Class) (frame.Frame, bool) {
 	if q.len() == 0 {
 		return frame.Frame{}, false
@@ -89,10 +91,10 @@ func (q *queue) nextFrame(class port.Class) (frame.Frame, bool) {
 	return f, true
 }
 
-// rewind has the message that has begun to be sent start anew, on another connection.
+// rewind restarts a partly sent message, for another connection.
 func (q *queue) rewind() { q.offset = 0 }
 
-// dropAll drops all, and returns how many messages those were.
+// dropAll empties the queue, and returns the number of dropped messages.
 func (q *queue) dropAll() int {
 	n := q.len()
 	*q = queue{}

@@ -12,18 +12,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// ReplaceTimeoutFor bounds how long a member may take to replace another one. It is two changes of
-// the members.
+// ReplaceTimeoutFor returns the timeout for replacing a member, which takes two membership changes.
 func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
 	return max(20*time.Second, 2*DialTimeoutFor(electionTimeout))
 }
 
-// ErrCantReplace is what AskToBeReplaced fails with where a member was reached whose build knows nothing of it.
+// ErrCantReplace is returned by AskToBeReplaced if the peer's build does not support replacement.
 var ErrCantReplace = errors.New("the peer does not support member replacement; upgrade it to a " +
 	"newer build of detcd")
 
-// AskToBeReplaced asks the member at a peer URL to replace a member of its cluster whose data is lost. The member itself asks, before it has any part in the cluster again. card says how
-// (Config.Replace). An answer that is not empty says why not. It waits until ctx ends.
+// AskToBeReplaced requests that the member at a peer URL replace old, which has lost its data. That
+// member calls it itself, before it rejoins. payload is passed to Config.Replace. A nonempty
+// response is the reason for a refusal. The only timeout is that of ctx.
 func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {
@@ -52,7 +52,7 @@ func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentia
 	return readPayload(conn)
 }
 
-// handleReplace answers such a question.
+// handleReplace serves a replacement request.
 func (t *Transport) handleReplace(conn net.Conn, g links.Greeting) error {
 	payload, err := readPayload(conn)
 	if err != nil {

@@ -10,26 +10,26 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// logState are what was logged last about a peer that can't be reached. So each reason is logged
-// once, and not at every attempt.
+// logState records the last failures logged for a peer, so that each is logged once, not at every
+// dial.
 type logState struct {
-	failures map[string]string // by URL; looked up, never ranged
-	// url and err are the last failure, nil for none since there was a connection.
+	failures map[string]string // by URL; never iterated
+	// url and err describe the last failure since a dial succeeded, if any.
 	url string
 	err error
-	// borrowing: the log says that messages go over the peer's own connection.
+	// borrowing is whether messages used an inbound connection at the last event.
 	borrowing bool
 }
 
-// peerEvent is a line for the log, and whether the peer's process has ended.
+// peerEvent is a line for the server log, and whether the peer's process has exited.
 type peerEvent struct {
 	level port.Level
-	text  string // "": no line
+	text  string // empty if there is nothing to log
 	attrs []any
 	gone  bool
 }
 
-// emit logs a report, and tells the member that the peer's process has ended. p.mu is not held.
+// emit logs an event, and calls Config.Gone if the peer has exited. p.mu must not be held.
 func (p *peer) emit(r peerEvent) {
 	if p.ctx.Err() != nil {
 		return
@@ -42,7 +42,7 @@ func (p *peer) emit(r peerEvent) {
 	}
 }
 
-// connectedEvent reports a new connection. p.mu is held.
+// connectedEvent returns the event for a new connection. p.mu must be held.
 func (p *peer) connectedEvent(c *connection) peerEvent {
 	if c.url != "" && !c.redundant {
 		p.logged = logState{}
@@ -51,9 +51,10 @@ func (p *peer) connectedEvent(c *connection) peerEvent {
 	return p.borrowEvent()
 }
 
-// dialFailedEvent reports an attempt to dial. p.mu is held.
+// dialFailedEvent returns the event for a failed dial. p.mu must be held.
 func (p *peer) dialFailedEvent(url string, err error) peerEvent {
-	dropping := p.link.Calls() && p.out == nil // the peer's build takes no messages on the connection that it has dialled, or a line is cut
+	// the peer's build is not duplex, or the outbound connection was cut
+	dropping := p.link.Calls() && p.out == nil
 	text := fmt.Sprint(withoutSource(err), dropping)
 	changed := p.logged.failures[url] != text
 	if p.logged.failures == nil || len(p.logged.failures) > 100 {
@@ -72,7 +73,8 @@ func (p *peer) dialFailedEvent(url string, err error) peerEvent {
 	return r
 }
 
-// borrowEvent reports that messages begin to go over the peer's own connection. p.mu is held.
+// borrowEvent returns an event if messages have just switched to an inbound connection. p.mu must
+// be held.
 func (p *peer) borrowEvent() (r peerEvent) {
 	if borrowing := p.link.Borrows(); borrowing != p.logged.borrowing {
 		if p.logged.borrowing = borrowing; borrowing && p.logged.err != nil {
@@ -87,7 +89,7 @@ func (p *peer) failureAttrs() []any {
 	return append(append([]any{"url", p.logged.url}, tls.Refused(p.logged.err)...), "error", p.logged.err)
 }
 
-// disconnectedEvent reports that a connection has ended. p.mu is held.
+// disconnectedEvent returns the event for a closed connection. p.mu must be held.
 func (p *peer) disconnectedEvent(c *connection, cause error) (r peerEvent) {
 	switch {
 	case c.redundant:
@@ -101,8 +103,8 @@ func (p *peer) disconnectedEvent(c *connection, cause error) (r peerEvent) {
 	return r
 }
 
-// withoutSource is an error's text without the port that the attempt came from. That is another one
-// each time.
+// withoutSource returns an error's text without the local address, whose port changes with each
+// dial.
 func withoutSource(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Source != nil {

@@ -9,16 +9,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stats is what is counted about a peer.
+// stats holds a peer's counters.
 type stats struct {
 	sentBytes, sentMessages, receivedBytes, receivedMessages, dropped, dialFailures atomic.Uint64
 	disconnects                                                                     atomic.Uint64
-	// smoothedRTT is in nanoseconds; 0: unknown.
+	// smoothedRTT is in nanoseconds, or 0 if unknown.
 	smoothedRTT atomic.Int64
 }
 
-// observeRTT smooths the round-trip time as TCP does (RFC 6298): each new value counts an eighth.
-// Where answers come on two connections at the same moment, one may be left out.
+// observeRTT smooths the round-trip time as TCP does (RFC 6298), with a weight of 1/8. Concurrent
+// pongs on two connections may lose a sample.
 func (s *stats) observeRTT(rtt time.Duration) {
 	old := s.smoothedRTT.Load()
 	if old == 0 {
@@ -28,22 +28,23 @@ func (s *stats) observeRTT(rtt time.Duration) {
 	s.smoothedRTT.Store(max(old+(int64(rtt)-old)/8, 1))
 }
 
-// PeerStatus is what a transport knows of a peer. Counters begin at 0 when the peer is first named to the transport.
+// PeerStatus is a peer's connection state. Its counters start at 0 when the peer is added.
 type PeerStatus struct {
 	ID   port.MemberID
 	URLs []string
-	// ConnectedSince is since when messages can go to the peer without a break, zero if they can't
-	// now. HeardSince is the same for messages from the peer.
+	// ConnectedSince is since when sending has been possible without interruption, or zero if it is
+	// not. HeardSince is the same for receiving.
 	ConnectedSince, HeardSince time.Time
-	// Borrows says that messages to the peer go over a connection that the peer has dialled, as
-	// this member can't dial it.
+	// Borrows is set if messages use an inbound connection, because this member cannot dial the
+	// peer.
 	Borrows bool
 	// RTT is the smoothed round-trip time, zero if none was measured yet.
 	RTT time.Duration
 	// SentBytes and ReceivedBytes include the framing.
 	SentBytes, ReceivedBytes       uint64
 	SentMessages, ReceivedMessages uint64
-	// DroppedMessages counts messages that could not be sent: the peer was out of reach, or too much waited for it.
+	// DroppedMessages counts the messages dropped because the peer was unreachable, or its queue
+	// was full.
 	DroppedMessages uint64
 	DialFailures    uint64
 	// Disconnects counts how often the last connection for messages to the peer was lost.
@@ -52,7 +53,7 @@ type PeerStatus struct {
 	QueuedMessages, QueuedBytes int
 }
 
-// Active says whether messages can go both ways, as far as this side knows.
+// Active reports whether both directions appear to be connected.
 func (s PeerStatus) Active() bool { return !s.ConnectedSince.IsZero() && !s.HeardSince.IsZero() }
 
 // Peers returns the status of all peers, in the order of their ids.
@@ -67,7 +68,7 @@ func (t *Transport) Peers() []PeerStatus {
 	return all
 }
 
-// Peer returns the status of one peer, if it is one.
+// Peer returns the status of one peer, and whether it is known.
 func (t *Transport) Peer(id port.MemberID) (PeerStatus, bool) {
 	p := t.peer(id)
 	if p == nil {

@@ -10,22 +10,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// rejectedPeerError says who greeted and was refused.
+// rejectedPeerError describes a rejected handshake.
 type rejectedPeerError struct {
 	from    port.MemberID
 	cluster uint64
 	verdict links.Verdict
 }
 
-// Error says who was refused, and why.
+// Error names the dialer and the verdict.
 func (e *rejectedPeerError) Error() string {
 	return fmt.Sprintf("member %x of cluster %x: %v", uint64(e.from), e.cluster, e.verdict)
 }
 
-// maxLoggedRejections bounds how many strangers are remembered. When there are more, all are forgotten, and may be logged anew.
+// maxLoggedRejections limits a rejectionSet. A full set is cleared, so rejections may be logged
+// again.
 const maxLoggedRejections = 1024
 
-// rejectionSet remembers who was refused already, so that each is logged once and not at every attempt.
+// rejectionSet remembers logged rejections, so that each is logged once, not at every attempt.
 type rejectionSet struct {
 	mu   sync.Mutex
 	seen map[string]bool
@@ -33,7 +34,7 @@ type rejectionSet struct {
 
 func (s *rejectionSet) init() { s.seen = map[string]bool{} }
 
-// add says whether key is new.
+// add inserts key, and reports whether it is new.
 func (s *rejectionSet) add(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +48,8 @@ func (s *rejectionSet) add(key string) bool {
 	return true
 }
 
-// rejectionKey names a stranger by its host and by what was wrong. The port is left out: each attempt comes from another one.
+// rejectionKey identifies a rejection by host and reason. It omits the port, which changes with
+// each attempt.
 func rejectionKey(conn net.Conn, err error) string {
 	host := logging.HostOf(conn.RemoteAddr())
 	if e, ok := err.(*rejectedPeerError); ok {

@@ -17,64 +17,65 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Config of a transport. Fields with a default in brackets may be zero.
+// Config configures a Transport. Fields with a default in brackets may be zero.
 type Config struct {
-	// Self and Cluster are what this member says in greetings.
+	// Self and Cluster identify this member in handshakes.
 	Self    port.MemberID
 	Cluster uint64
-	// Listeners are where other members reach this one (see Listen). The transport closes them.
+	// Listeners accept peer connections (see Listen). The transport closes them.
 	Listeners []net.Listener
-	// URLs are where this member can be reached, for those who do not know it yet.
+	// URLs are this member's advertised peer URLs, for peers that do not know it yet.
 	URLs []string
-	// AboutUs returns what somebody is told who asks who the members are (see Inquire). Nil, or no text: nothing.
+	// AboutUs returns the member list for Inquire. It may be nil, or return nothing.
 	AboutUs func() []byte
-	// Pages answers whoever speaks HTTP to a listener. Nil: such a connection is closed.
+	// Pages serves HTTP requests on the listeners. If it is nil, such connections are closed.
 	Pages http.Handler
-	// Replace has a new member take the place of one that asks for it with a card (see AskToBeReplaced), and returns the answer. Nil: nobody is replaced.
+	// Replace handles a request from AskToBeReplaced, and returns the response. If it is nil,
+	// replacement is unsupported.
 	Replace func(ctx context.Context, old port.MemberID, payload []byte) []byte
-	// LocalAddr is the address of this machine that other members are dialled from. Nil: the system chooses.
+	// LocalAddr is the source address for dials. If it is nil, the system chooses one.
 	LocalAddr net.IP
-	// TLS is for dialling https and unixs URLs. Nil: such URLs can't be dialled.
+	// TLS is required for dialing https and unixs URLs.
 	TLS *tls.Credentials
-	// Deliver takes the messages that arrive; the payload is the receiver's. It may block to slow the sender down, but must
-	// return once the member has ended.
+	// Deliver receives incoming messages, and owns the payload. It may block to apply backpressure,
+	// but must return once the member has stopped.
 	Deliver func(from port.MemberID, payload []byte)
-	// Greeted is told what a peer says of format versions, each time that it greets: before anything of that connection is delivered. Nil: nobody is. It
-	// must not call the transport.
+	// Greeted, unless nil, receives a peer's format versions at each handshake, before any message
+	// of that connection. It must not call the transport.
 	Greeted func(from port.MemberID, f port.Formats)
-	// Gone is told that a peer's process has ended (see presence). Nil: nobody is. It must not call the transport.
+	// Gone, unless nil, is called when a peer's process has exited (see links.Link.Gone). It must
+	// not call the transport.
 	Gone func(peer port.MemberID)
-	// Logger takes log lines; required.
+	// Logger is required.
 	Logger port.Logger
-	// Refused is told when another member refuses this one, each time that happens. Nil: nobody is.
+	// Refused, unless nil, is called each time that a peer rejects this member.
 	Refused func(by port.MemberID, cause links.Verdict)
-	// ObserveRoundTrip is told of each ping's round trip. Nil: nobody is.
+	// ObserveRoundTrip, unless nil, receives each ping's round-trip time.
 	ObserveRoundTrip func(peer port.MemberID, rtt time.Duration)
 
-	// Newcomers is how many connections may be in their TLS handshake at a time. As many others may be open that have not said who they are [128].
-	// When more come, those who have been silent for the longest make way.
+	// Newcomers limits the pending TLS handshakes and, separately, the pending peer handshakes
+	// [128]. Further connections evict the longest silent ones.
 	Newcomers int
 
-	// ElectionTimeout is the member's. Operators raise it where members are far apart, so the
-	// defaults of all waits for a peer grow with it (see DialTimeoutFor).
+	// ElectionTimeout is the member's. Operators raise it on high-latency networks, so the default
+	// timeouts grow with it (see DialTimeoutFor).
 	ElectionTimeout time.Duration
-	// PingInterval is the time between two pings on a connection [500 ms]. A connection ends after
-	// IdleTimeout without an answer, or, if the peer has dialled it, without any frame. WriteTimeout
-	// bounds one write. [Both: DialTimeoutFor, at least 5 s.] DialTimeout bounds dialling and greeting
+	// PingInterval is the time between pings on a connection [500 ms]. A connection is closed after
+	// IdleTimeout without a pong or, if it is inbound, without any frame. WriteTimeout bounds one
+	// write. [Both: DialTimeoutFor, at least 5 s.] DialTimeout bounds a dial and its handshake
 	// together [DialTimeoutFor].
 	PingInterval, IdleTimeout, WriteTimeout, DialTimeout time.Duration
-	// FlushTimeout bounds how long Close waits for peers that do not take what is queued for them [250 ms].
+	// FlushTimeout bounds how long Close waits to send queued messages [250 ms].
 	FlushTimeout time.Duration
-	// BackoffMin and BackoffMax bound the pause between two attempts to dial [10 ms,
-	// links.RedialPeriod].
+	// BackoffMin and BackoffMax bound the delay between dials [10 ms, links.RedialPeriod].
 	BackoffMin, BackoffMax time.Duration
 }
 
 // defaultMaxPendingConns is the default of Config.Newcomers.
 const defaultMaxPendingConns = 128
 
-// DialTimeoutFor is how long a member waits for a connection and the greeting: an election timeout
-// and a second, as etcd does, and at least 2 s. With TLS that takes four round trips.
+// DialTimeoutFor returns the timeout for a dial and its handshake, which take four round trips with
+// TLS. It is the election timeout plus a second, as in etcd, and at least 2 s.
 func DialTimeoutFor(electionTimeout time.Duration) time.Duration {
 	return time.Second + max(electionTimeout, time.Second)
 }
@@ -103,41 +104,42 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Transport is a member's network.
+// Transport is a member's peer network.
 type Transport struct {
 	config    Config
 	self      links.Self
 	startedAt time.Time
 	rejected  rejectionSet
-	// closing ends when Close begins. Whoever dials, or waits for something to do, then stops.
+	// closing is cancelled when Close begins, which stops dials and idle goroutines.
 	closing    context.Context
 	beginClose context.CancelFunc
 	workers    sync.WaitGroup // goroutines of peers and connections
-	// tlsHandshakes holds the connections that are in their TLS handshake, greeters those that have not said yet who they are.
+	// These hold the inbound connections in each handshake stage.
 	tlsHandshakes, peerHandshakes pendingConns
 	logLimiter                    *logging.Rarely
 	tlsRejections                 *tls.Rejections
 
-	// dial connects to a peer URL. direct returns how to write to a connection without waiting, or nil. Tests have connections of their own.
+	// dial connects to a peer URL. newDirectWriter returns a non-blocking write function, or nil.
+	// Tests replace both.
 	dial            func(ctx context.Context, url string) (net.Conn, error)
 	newDirectWriter func(net.Conn) func([]byte) (int, error)
-	// randN returns a number from 0 to n-1 by chance.
+	// randN returns a random number in [0, n).
 	randN func(n int64) int64
 
 	formats atomic.Pointer[port.Formats]
 
 	mu     sync.RWMutex
 	known  *links.Peers
-	peers  map[port.MemberID]*peer // those that are known
+	peers  map[port.MemberID]*peer // one for each peer in known
 	closed bool
 }
 
 var _ port.Network = (*Transport)(nil)
 
-// logInterval is the least time between two log lines that anybody who can dial this member can cause.
+// logInterval rate-limits the log lines that any dialer can trigger.
 const logInterval = 5 * time.Second
 
-// New returns a transport that listens, and knows no peer yet: until SetPeers it refuses all.
+// New returns a listening transport, which rejects all members until SetPeers is called.
 func New(c Config) *Transport {
 	t := &Transport{
 		config:          c.withDefaults(),
@@ -170,8 +172,8 @@ func (t *Transport) Send(to port.MemberID, class port.Class, payload []byte) {
 	}
 }
 
-// EncodeAndSend is port.EncodingNetwork.SendEncoded. It has another name, so that a type that embeds
-// the transport and overrides Send still sees all messages.
+// EncodeAndSend is port.EncodingNetwork.SendEncoded. It has another name, so that a type that
+// embeds the transport and overrides Send still sees all messages.
 func (t *Transport) EncodeAndSend(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
@@ -211,8 +213,8 @@ func (t *Transport) SetPeers(peers []port.Peer) {
 	}
 }
 
-// addPeer begins to keep up with a peer. The caller has locked t.mu. It starts the peer's goroutines,
-// so from here on p.link needs p.mu.
+// addPeer registers a peer, and starts its goroutines, after which p.link needs p.mu. t.mu must be
+// held.
 func (t *Transport) addPeer(p *peer) {
 	t.peers[p.id] = p
 	t.workers.Go(p.writeLoop)
@@ -232,7 +234,7 @@ func (t *Transport) ConnectedFor(member port.MemberID) time.Duration {
 
 // SetFormats implements port.Network.
 func (t *Transport) SetFormats(f port.Formats) {
-	t.formats.Store(&f) // first: whoever connects from now on looks at it
+	t.formats.Store(&f) // first, so that new connections see it
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, p := range t.peers {
@@ -240,12 +242,13 @@ func (t *Transport) SetFormats(f port.Formats) {
 	}
 }
 
-// checkReadable says whether who reads these format versions can read all that this member may send; an error says what is missing.
+// checkReadable returns an error unless a peer that supports reads can read all that this member
+// may send.
 func (t *Transport) checkReadable(reads format.Range) error {
 	return links.Readable(*t.formats.Load(), reads)
 }
 
-// notifyFormats hands on what a peer says of format versions.
+// notifyFormats passes a peer's format versions to Config.Greeted.
 func (t *Transport) notifyFormats(g links.Greeting) {
 	if t.config.Greeted != nil {
 		t.config.Greeted(g.From, g.Formats)
@@ -258,8 +261,8 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// checkHandshake returns the verdict on a greeting, its sender or nil, and whether the member
-// is told of it.
+// checkHandshake returns the verdict on a handshake, its sender or nil, and whether to notify the
+// member.
 func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, report bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -267,8 +270,9 @@ func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *pee
 	return v, t.peers[g.From], t.known.Reports(v)
 }
 
-// Close ends all connections. Before that it sends what is queued for connected peers, unless FlushTimeout passes or ctx ends first. When it
-// returns, all goroutines have ended, and Deliver is not called any more.
+// Close sends the queued messages of connected peers, until FlushTimeout passes or ctx ends, and
+// then closes all connections. When it returns, all goroutines have exited, and Deliver is no
+// longer called.
 func (t *Transport) Close(ctx context.Context) error {
 	t.mu.Lock()
 	if t.closed {
@@ -303,15 +307,15 @@ func (t *Transport) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// handshakeFor is what this member says to another.
+// handshakeFor encodes this member's handshake message for a peer.
 func (t *Transport) handshakeFor(to port.MemberID, v links.Verdict) []byte {
 	return encodeHandshake(t.self.Greet(to, v, *t.formats.Load()))
 }
 
-// now is the time since the transport began, in nanoseconds, as pings carry it.
+// now returns the nanoseconds since the transport started, as pings carry them.
 func (t *Transport) now() int64 { return int64(time.Since(t.startedAt)) }
 
-// instant is the same for links.
+// instant returns now as a port.Instant.
 func (t *Transport) instant() port.Instant { return port.Instant(t.now()) }
 
 func (t *Transport) log(level port.Level, msg string, kv ...any) {

@@ -6,11 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxUnsentBytes is how much the kernel may hold that it has not sent yet. The kernel's own bound grows to megabytes, and on a slow line an urgent
-// message would wait for all of them.
+// maxUnsentBytes limits the unsent data in the kernel. The default grows to megabytes, which would
+// delay urgent messages on a slow link.
 const maxUnsentBytes = 128 << 10
 
-// tune bounds what the kernel holds, so that urgent messages can overtake others here. If that can't be done, urgent messages are slower, and nothing else.
+// tune limits the kernel's unsent data, so that urgent messages can overtake others in the queues.
+// A failure only delays urgent messages.
 func tune(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

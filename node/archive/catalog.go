@@ -9,13 +9,13 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Catalog is what a bucket holds of one history. Each list is in the order of its last entries.
+// Catalog lists the objects of one backup series. Each list is sorted by last entry.
 type Catalog struct {
 	History            string
 	Bases, Logs, Etcds []Object
 }
 
-// List returns the catalog of each history in a bucket. The one that was written last comes last.
+// List returns the catalog of each backup series in a bucket, the most recently written last.
 func List(b port.Bucket) ([]*Catalog, error) {
 	var all []*Catalog
 	err := b.List("", "", func(name string, stored int64) bool {
@@ -39,15 +39,15 @@ func List(b port.Bucket) ([]*Catalog, error) {
 	return all, nil
 }
 
-// Add adds an object of the catalog's history.
+// Add inserts an object of the catalog's series.
 func (c *Catalog) Add(o Object) {
 	objects := c.objectsOf(o.Kind)
 	pos := sort.Search(len(*objects), func(i int) bool { return compareByEnd((*objects)[i], o) > 0 })
 	*objects = slices.Insert(*objects, pos, o)
 }
 
-// compareByEnd orders objects as their names do. An upload that is tried again may end with the same
-// entry, and arrive first.
+// compareByEnd orders objects as their names do. A retried upload may end with the same entry, and
+// arrive first.
 func compareByEnd(a, b Object) int {
 	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
 }
@@ -62,7 +62,7 @@ func (c *Catalog) objectsOf(kind Kind) *[]Object {
 	return &c.Etcds
 }
 
-// End is the last point that a base or a log ends with, whether or not it can be restored.
+// End returns the last point of any full backup or log segment, even if it is not restorable.
 func (c *Catalog) End() (end Point) {
 	for _, list := range [][]Object{c.Bases, c.Logs} {
 		if n := len(list); n > 0 && list[n-1].Index > end.Index {
@@ -72,7 +72,7 @@ func (c *Catalog) End() (end Point) {
 	return end
 }
 
-// Stored is how many bytes all objects take.
+// Stored returns the total size of all objects, in bytes.
 func (c *Catalog) Stored() int64 {
 	return totalBytes(c.Bases) + totalBytes(c.Logs) + totalBytes(c.Etcds)
 }
@@ -84,7 +84,7 @@ func totalBytes(list []Object) (bytes int64) {
 	return bytes
 }
 
-// Without returns the catalog without one object.
+// Without returns a copy of the catalog without o.
 func (c *Catalog) Without(o Object) *Catalog {
 	rest := *c
 	objects := rest.objectsOf(o.Kind)
@@ -93,12 +93,12 @@ func (c *Catalog) Without(o Object) *Catalog {
 	return &rest
 }
 
-// Chain returns the objects of the log that lead on from an entry, as far as they do. Each has the
-// entry after the last of the one before it, and may have earlier ones.
+// Chain returns the log segments that continue from an entry without a gap. Consecutive segments
+// may overlap.
 func (c *Catalog) Chain(after uint64) (chain []Object) {
 	from := sort.Search(len(c.Logs), func(i int) bool { return c.Logs[i].Index > after })
 	for _, o := range c.Logs[from:] {
-		// One that is passed over ends before the next that fits, so it is never needed.
+		// A skipped segment ends before the next one that fits, so it is never needed.
 		if o.First <= after+1 && o.Index > after {
 			chain, after = append(chain, o), o.Index
 		}
@@ -106,7 +106,7 @@ func (c *Catalog) Chain(after uint64) (chain []Object) {
 	return chain
 }
 
-// MissingAfter returns the last of the entries after one that no object has; 0: nothing follows.
+// MissingAfter returns the last entry of the gap after index, or 0 if no object follows.
 func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 	for _, o := range slices.Concat(c.Bases, c.Logs) {
 		if before := cmp.Or(o.First, o.Index+1) - 1; before > index {
@@ -116,17 +116,17 @@ func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 	return missing
 }
 
-// Span is a stretch of a history of which each moment can be restored. Between two lies a gap.
+// Span is a restorable interval of a backup series. Spans are separated by gaps.
 type Span struct {
 	From, To Point
-	// Bases are those within it. The first is of the entry of From.
+	// Bases are its full backups. The first is at From.
 	Bases []Object
 }
 
-// SkewMostMs is how far the clocks of two members may differ before one of them counts as wrong.
+// SkewMostMs is the maximum tolerated clock skew between members, in milliseconds.
 const SkewMostMs = 60_000
 
-// Spans returns what can be restored, oldest first.
+// Spans returns the restorable intervals, oldest first.
 func (c *Catalog) Spans() (spans []Span) {
 	for _, base := range c.Bases {
 		if n := len(spans); n > 0 && base.Index <= spans[n-1].To.Index {
@@ -139,8 +139,8 @@ func (c *Catalog) Spans() (spans []Span) {
 		}
 		spans = append(spans, s)
 	}
-	// A leader that does not know that it is deposed dates its objects too late. Beyond SkewMostMs
-	// it is rather a clock that is wrong, and nobody knows which.
+	// A leader that is unaware of being deposed dates its objects too late. A difference above
+	// SkewMostMs suggests a wrong clock instead, and either one may be wrong.
 	latest := int64(math.MaxInt64)
 	for i := range slices.Backward(spans) {
 		for _, p := range []*Point{&spans[i].To, &spans[i].From} {
@@ -153,9 +153,9 @@ func (c *Catalog) Spans() (spans []Span) {
 	return spans
 }
 
-// Crossings returns each point after which a measure, the time or the revision, has come to a
-// value. setBack says that it has also gone back over that value by more than slack: then a leader
-// was wrong, and the value tells no moment.
+// Crossings returns each point after which measure, the time or the revision, reaches value.
+// regressed reports that it also fell back below value, by more than slack: then a leader was
+// wrong, and value is ambiguous.
 func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (after []Point,
 	regressed bool) {
 	all := slices.Concat(c.Bases, c.Logs)
@@ -171,18 +171,19 @@ func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (afte
 	return after, regressed
 }
 
-// Survey is what a leader has to know of a history in order to go on with it.
+// Survey is the summary that a leader needs to continue a backup series.
 type Survey struct {
-	// Base and Etcd are the newest of their kinds; zero: there is none.
+	// Base and Etcd are the newest objects of their kinds, or zero.
 	Base, Etcd Object
-	// Tip is the last point that the base leads to, and LogStored the bytes of the log up to there.
+	// Tip is the last point restorable from Base. LogStored is the size of the segments up to it.
 	Tip       Point
 	LogStored int64
-	// Highest is the last entry that any object has.
+	// Highest is the last entry in any object.
 	Highest uint64
 }
 
-// TakeSurvey looks at a history. It lists no log from before the newest base, which is most of it.
+// TakeSurvey summarizes a backup series. It skips the segments before the newest full backup, which
+// are the majority.
 func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	c := Catalog{History: history}
 	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
@@ -213,7 +214,8 @@ func last(list []Object) (o Object) {
 	return o
 }
 
-// listObjects returns the objects of a kind that end with an entry or later, until one is not wanted.
+// listObjects returns the objects of a kind that end at entry from or later, until accept returns
+// false.
 func listObjects(b port.Bucket, history string, kind Kind, from uint64,
 	accept func(Object) bool) (found []Object, err error) {
 	err = forEachObject(b, history, kind, from, func(o Object) bool {
@@ -226,7 +228,8 @@ func listObjects(b port.Bucket, history string, kind Kind, from uint64,
 	return found, err
 }
 
-// forEachObject visits the objects of a kind that end with an entry or later, until visit returns false.
+// forEachObject visits the objects of a kind that end at entry from or later, until visit returns
+// false.
 func forEachObject(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
 	return b.List(kindPrefix(history, kind), namePrefix(history, kind, from), func(name string, n int64) bool {
 		o, ok := Parse(name)

@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Histories returns the names of the histories in a bucket. It skips over their objects.
+// Histories returns the names of the backup series in a bucket, without listing all objects.
 func Histories(b port.Bucket) (names []string, err error) {
 	for after := ""; ; {
 		found := ""
@@ -24,8 +24,8 @@ func Histories(b port.Bucket) (names []string, err error) {
 	}
 }
 
-// ListFrom returns the catalog of one history, starting with the last full backup at or before an
-// entry, or else with the oldest one. Entry 0 lists everything.
+// ListFrom returns the catalog of one backup series, starting with the last full backup at or
+// before an entry, or else with the oldest one. Entry 0 lists everything.
 //
 // Skipping the older log also skips the delete markers that pruning leaves in a versioned bucket.
 func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err error) {

@@ -15,29 +15,30 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// An object of the log is a row of records. Each is its length in 4 bytes, its content, and the
-// CRC-32C of all contents so far in 4 bytes, little-endian. So no damaged entry is ever applied.
+// A log segment is a sequence of records. Each has a 4-byte length, its content, and a 4-byte
+// CRC-32C of all contents so far, little-endian. So no damaged entry is ever applied.
 //
 //	first    "detcdlog", byte format.Archive, the object's name
-//	entries  byte raft's type, varint term, data; one for each index from First on
-//	last     the hash of the state after the last entry, 8 bytes
+//	entries  byte entry type, varint term, data; one for each index from First on
+//	last     the state hash after the last entry, 8 bytes
 const logMagic = "detcdlog"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// LogWriter writes an object of the log.
+// LogWriter writes a log segment.
 type LogWriter struct {
-	out    *bufio.Writer // keeps its first error
+	out    *bufio.Writer // errors are sticky
 	crc    uint32
 	object Object
 	next   uint64
 	header []byte
 }
 
-// NewLogWriter begins an object.
+// NewLogWriter starts a segment, and writes its header.
 func NewLogWriter(to io.Writer, o Object) *LogWriter {
 	w := &LogWriter{out: bufio.NewWriter(to), object: o, next: o.First}
-	_ = w.writeRecord(append([]byte(logMagic), format.Archive), []byte(o.Name())) // told again later
+	// later writes return the error
+	_ = w.writeRecord(append([]byte(logMagic), format.Archive), []byte(o.Name()))
 	return w
 }
 
@@ -54,10 +55,10 @@ func (w *LogWriter) writeUint32(n uint32) error {
 	return err
 }
 
-// ErrOutOfOrder says that an object would lack an entry.
+// ErrOutOfOrder means that a segment would lack an entry.
 var ErrOutOfOrder = errors.New("archive: entries are missing")
 
-// Next is the index of the entry that Add wants next.
+// Next returns the index that Add expects next.
 func (w *LogWriter) Next() uint64 { return w.next }
 
 // Add writes the next entry.
@@ -70,17 +71,18 @@ func (w *LogWriter) Add(e *raftpb.Entry) error {
 	return w.writeRecord(w.header, e.GetData())
 }
 
-// End ends the object with the hash of the state after its last entry.
+// End completes the segment with the state hash after its last entry.
 func (w *LogWriter) End(stateHash uint64) error {
 	if w.next != w.object.Index+1 {
 		return fmt.Errorf("%w: they end before %d", ErrOutOfOrder, w.next)
 	}
-	_ = w.writeRecord(binary.LittleEndian.AppendUint64(nil, stateHash), nil) // Flush tells
+	// Flush returns the error
+	_ = w.writeRecord(binary.LittleEndian.AppendUint64(nil, stateHash), nil)
 	return w.out.Flush()
 }
 
-// ReadLog tells visit the entries of an object, each once its checksum is found right, and returns
-// the hash of the state after the last. An error of visit ends it. Damage is a port.ErrGarbled.
+// ReadLog calls visit for each entry of a segment, after verifying its checksum, and returns the
+// final state hash. It stops if visit fails. Corruption is reported as port.ErrGarbled.
 func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64, error) {
 	r := recordReader{in: bufio.NewReader(from)}
 	if err := r.readHeader(o); err != nil {
@@ -105,7 +107,7 @@ func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64,
 	if err != nil {
 		return 0, err
 	}
-	// To read to the end also lets the bucket check what it has added.
+	// Reading to EOF also lets the bucket run its own integrity checks.
 	if _, err := r.in.ReadByte(); err == nil || len(b) != 8 {
 		return 0, corruptf("it does not end with entry %d", o.Index)
 	} else if err != io.EOF {
@@ -118,7 +120,7 @@ func corruptf(text string, args ...any) error {
 	return fmt.Errorf("%w: %s", port.ErrGarbled, fmt.Sprintf(text, args...))
 }
 
-// recordReader reads what LogWriter.record has written.
+// recordReader reads the output of LogWriter.writeRecord.
 type recordReader struct {
 	in  *bufio.Reader
 	crc uint32
@@ -142,7 +144,7 @@ func (r *recordReader) readHeader(o Object) error {
 	return nil
 }
 
-// next returns the content of the next record, which has a byte at least.
+// next returns the content of the next record, which is never empty.
 func (r *recordReader) next() ([]byte, error) {
 	b, err := r.readFull(4)
 	if err != nil {
@@ -161,7 +163,7 @@ func (r *recordReader) next() ([]byte, error) {
 	return b[:n:n], nil
 }
 
-// readFull reads n bytes. Memory grows as they come, for a damaged length may be large.
+// readFull reads n bytes. It grows the buffer gradually, because a corrupt length may be huge.
 func (r *recordReader) readFull(n int64) ([]byte, error) {
 	const chunkBytes = 4 << 20
 	b := make([]byte, 0, min(n, chunkBytes))

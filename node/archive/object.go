@@ -1,17 +1,16 @@
-// Package archive is the format of backups in a bucket: what the objects are called, what they
-// hold, which moments they lead to, and which of them may go. Members write it (node/internal/shipper/shipper.go),
-// and tools read it (node/offline). It is a released format: what is written stays readable.
+// Package archive defines the continuous backup format: object names and contents, restorable
+// intervals and pruning. Members write it (node/internal/shipper), and tools read it
+// (node/offline). The format is released, so existing backups must stay readable.
 //
-//	HISTORY/base/INDEX-rREVISION-TIME         a state: statemachine's snapshot, with all values
-//	HISTORY/log/INDEX-rREVISION-TIME-fFIRST   the entries from FIRST to INDEX: see log.go
-//	HISTORY/etcd/INDEX-rREVISION-TIME.db      a state as etcd's file, for etcdutl
+//	HISTORY/base/INDEX-rREVISION-TIME         full backup: a snapshot with all values
+//	HISTORY/log/INDEX-rREVISION-TIME-fFIRST   log segment: entries FIRST to INDEX; see log.go
+//	HISTORY/etcd/INDEX-rREVISION-TIME.db      etcd snapshot file, for etcdutl
 //
-// A name tells the Point at which its object ends. So a listing says what can be restored, without
-// a key, and no index has to be kept in step with the objects. An object is never changed. Two
-// leaders may ship the same entries in objects that overlap: committed entries are the same
-// everywhere.
+// A name contains the Point at which its object ends. So a listing shows the restorable intervals
+// without an encryption key, and there is no index to maintain. Objects are immutable. Two leaders
+// may upload overlapping segments, as committed entries are identical everywhere.
 //
-// Concurrency: functions that take a bucket block. Nothing here is shared.
+// Concurrency: functions that take a bucket block. The package has no shared state.
 package archive
 
 import (
@@ -21,15 +20,15 @@ import (
 	"time"
 )
 
-// Point is a state of a cluster: that after one entry of its log.
+// Point identifies a cluster's state after one Raft log entry.
 type Point struct {
 	Index    uint64
 	Revision int64
-	// UnixMs is a time at which the leader had applied this entry and no later one, by its clock.
+	// UnixMs is a time, by the leader's clock, at which this was its last applied entry.
 	UnixMs int64
 }
 
-// Time is UnixMs, in UTC.
+// Time returns UnixMs in UTC.
 func (p Point) Time() time.Time { return time.UnixMilli(p.UnixMs).UTC() }
 
 func (p Point) String() string {
@@ -37,31 +36,31 @@ func (p Point) String() string {
 		p.Time().Format(time.RFC3339))
 }
 
-// Kind is what an object holds, and the name of its folder.
+// Kind is an object's type, and the name of its folder.
 type Kind string
 
-// The kinds of objects.
+// The kinds of objects: full backup, log segment and etcd snapshot file.
 const (
 	Base Kind = "base"
 	Log  Kind = "log"
 	Etcd Kind = "etcd"
 )
 
-// Object is one object of a history.
+// Object is one object of a backup series.
 type Object struct {
 	History string
 	Kind    Kind
 	// First is the first entry of a Log.
 	First uint64
-	// Point is where it ends.
+	// Point is where the object ends.
 	Point
-	// Stored is how many bytes it takes in the bucket.
+	// Stored is its size in the bucket, in bytes.
 	Stored int64
 }
 
 const timeLayout = "20060102T150405.000Z"
 
-// Name is what the object is called in the bucket.
+// Name returns the object's name in the bucket.
 func (o Object) Name() string {
 	name := fmt.Sprintf("%s-r%d-%s", namePrefix(o.History, o.Kind, o.Index), o.Revision,
 		o.Time().Format(timeLayout))
@@ -76,12 +75,12 @@ func (o Object) Name() string {
 
 func kindPrefix(history string, kind Kind) string { return history + "/" + string(kind) + "/" }
 
-// namePrefix is how the names of objects begin that end with an entry. Names sort as their entries do.
+// namePrefix returns the common prefix of objects that end at index. Names sort by index.
 func namePrefix(history string, kind Kind, index uint64) string {
 	return fmt.Sprintf("%s%020d", kindPrefix(history, kind), index)
 }
 
-// Parse reads a name. It is false for what others have put into the bucket.
+// Parse parses an object name. It returns false for unrelated objects in the bucket.
 func Parse(name string) (o Object, ok bool) {
 	path := strings.Split(name, "/")
 	if len(path) != 3 {
@@ -92,7 +91,7 @@ func Parse(name string) (o Object, ok bool) {
 	if len(parts) < 3 || o.Kind != Base && o.Kind != Log && o.Kind != Etcd {
 		return o, false
 	}
-	// What does not parse makes another name.
+	// Parse errors are caught by the final comparison with Name.
 	o.Index, _ = strconv.ParseUint(parts[0], 10, 64)
 	o.Revision, _ = strconv.ParseInt(strings.TrimPrefix(parts[1], "r"), 10, 64)
 	at, _ := time.Parse(timeLayout, parts[2])

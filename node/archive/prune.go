@@ -8,15 +8,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Prune removes objects of a history that no kept moment needs: all that comes before the last base
-// that is older than keep. It removes at most so many, and returns how many it has.
+// Prune removes the objects of a backup series that precede the last full backup older than
+// retention. It removes at most limit objects, and returns their number.
 //
-// It goes by its own listing, never by what a member remembers. So any number of members may prune
-// at once, also one that leads no more: each leaves a base, and all that follows it.
+// It relies only on its own listing. So several members, even deposed leaders, may prune at once:
+// each leaves a full backup and everything after it.
 func Prune(b port.Bucket, history string, now time.Time, retention time.Duration,
 	limit int) (removed int, err error) {
-	// Clocks of leaders differ. So the first object that is young ends the old ones. One that is
-	// dated far ahead is neither: it goes when an old one follows it.
+	// Leaders' clocks differ, so the first recent object ends the expired range. An object dated
+	// far in the future is removed only if an expired one follows it.
 	isRecent := func(o Object) bool { return now.Sub(o.Time()).Abs() <= retention }
 	notRecent := func(o Object) bool { return !isRecent(o) }
 	trimFuture := func(list []Object) []Object {
@@ -27,7 +27,7 @@ func Prune(b port.Bucket, history string, now time.Time, retention time.Duration
 	}
 	bases, err := listObjects(b, history, Base, 0, notRecent)
 	if err == nil && len(bases) > 1 {
-		// Also a log ends them: the base that follows it only seems old.
+		// A recent segment also ends the range: later full backups only appear old.
 		end := last(bases).Index
 		err = forEachObject(b, history, Log, bases[0].Index+1, func(o Object) bool {
 			if isRecent(o) {
@@ -52,7 +52,7 @@ func Prune(b port.Bucket, history string, now time.Time, retention time.Duration
 	if etcds = trimFuture(etcds); err != nil {
 		return 0, err
 	}
-	// Bases go first, so that none is ever left without the log that follows it.
+	// Remove full backups first, so that none is left without its log.
 	for _, o := range slices.Concat(bases[:len(bases)-1], etcds[:max(0, len(etcds)-1)], logs) {
 		if removed == limit {
 			break

@@ -2,5 +2,5 @@ package backup
 
 import "github.com/detcd/detcd/statemachine"
 
-// About reads all but the keys.
+// About reads everything except the keys.
 func (f *File) About() (*statemachine.Imported, error) { return f.Aside() }

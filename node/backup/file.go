@@ -11,29 +11,30 @@ import (
 	"math/bits"
 )
 
-// ErrDamaged is what errors.Is finds where a file is not what it should be. The message says where.
+// ErrDamaged is wrapped by errors about a corrupt file. Their messages give the location.
 var ErrDamaged = errors.New("the database file is damaged")
 
-// File reads a database file of etcd's: a backup, or the one in a data directory while etcd does not run.
+// File reads an etcd database file: a backup, or the database of a stopped etcd.
 type File struct {
 	in        io.ReaderAt
 	pageSize  int64  // bytes
-	root      uint64 // page of the root
-	pageCount uint64 // of all pages
+	root      uint64 // id of the root page
+	pageCount uint64
 }
 
-// HasHash says whether a file of n bytes ends with a hash, as what a server has sent does.
+// HasHash reports whether a file of n bytes ends with a hash, as a downloaded snapshot does.
 func HasHash(n int64) bool { return n%512 == sha256.Size }
 
-// The sizes that pages may have, in bytes. They are those of memory pages where the file was made.
+// Bounds of the page size, which is the OS page size of the machine that wrote the file.
 const minPageBytes, maxPageBytes = 1 << 10, 1 << 16
 
-// Open reads where everything in a file begins. size is the file's, without a hash at its end.
+// Open reads the meta pages of a file. size excludes any trailing hash.
 func Open(in io.ReaderAt, size int64) (*File, error) {
 	f := &File{in: in}
 	latestTxID := uint64(0)
 	openErr := ErrDamaged
-	// The second meta page lies one page behind the first, whose size only the first tells. Where the first is damaged, all sizes are tried.
+	// The offset of the second meta page is the page size, which the first one records. The first
+	// may be damaged, so try all sizes.
 	for _, offset := range []int64{0, 1 << 10, 1 << 11, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16} {
 		m, err := readMeta(in, offset)
 		switch {
@@ -53,7 +54,7 @@ func Open(in io.ReaderAt, size int64) (*File, error) {
 	return f, nil
 }
 
-// meta is what a meta page says.
+// meta is a decoded meta page.
 type meta struct {
 	pageSize              int64
 	root, pageCount, txID uint64
@@ -82,16 +83,17 @@ func readMeta(in io.ReaderAt, offset int64) (m meta, err error) {
 	return m, nil
 }
 
-// Size is how many bytes the pages have that count.
+// Size returns the size of the allocated pages, in bytes.
 func (f *File) Size() int64 { return int64(f.pageCount) * f.pageSize }
 
-// Walk visits the buckets in the order of their names. bucket returns what is called with each row, in the order of keys, or nil for a bucket whose rows are not wanted. Keys and values are valid until that
-// returns. Each page that is read is checked. An error of either ends the walk.
+// Walk visits the buckets in name order. bucket returns a callback for the rows, in key order, or
+// nil to skip the bucket. Keys and values are valid until the callback returns. Every page read is
+// validated. Any error ends the walk.
 func (f *File) Walk(bucket func(name string) func(key, value []byte) error) error {
 	return f.walkFrom(nil, bucket)
 }
 
-// walkFrom is Walk, but leaves out the pages of a bucket whose rows all come before a key.
+// walkFrom is Walk, but skips a bucket's pages whose keys all precede from.
 func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []byte) error) error {
 	w := f.newWalker()
 	return w.visit(f.root, 0, new(keyOrder), func(at location, flags uint32, key, value []byte) error {
@@ -114,12 +116,12 @@ func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []
 	})
 }
 
-// Rows visits the rows of one bucket. A bucket that is not there has none.
+// Rows visits the rows of one bucket. A missing bucket has none.
 func (f *File) Rows(bucket string, row func(key, value []byte) error) error {
 	return f.rowsFrom(bucket, nil, row)
 }
 
-// rowsFrom is Rows, but may begin as late as at a key.
+// rowsFrom is Rows, but may skip keys before from.
 func (f *File) rowsFrom(bucket string, from []byte, row func(key, value []byte) error) error {
 	return f.walkFrom(from, func(name string) func(key, value []byte) error {
 		if name != bucket {
@@ -129,7 +131,7 @@ func (f *File) rowsFrom(bucket string, from []byte, row func(key, value []byte) 
 	})
 }
 
-// Last returns the last key of a bucket; nil where there is none.
+// Last returns the last key of a bucket, or nil if it has none.
 func (f *File) Last(bucket string) (last []byte, err error) {
 	w := f.newWalker()
 	err = w.visit(f.root, 0, new(keyOrder), func(at location, _ uint32, name, value []byte) error {
@@ -146,35 +148,35 @@ func (f *File) Last(bucket string) (last []byte, err error) {
 	return last, err
 }
 
-// location is where something lies in the file.
+// location identifies a page in error messages.
 type location struct {
 	page     uint64
-	pageSize int64 // of a page
+	pageSize int64
 }
 
 func (at location) errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: page %d, at byte %d: %s", ErrDamaged, at.page, int64(at.page)*at.pageSize, fmt.Sprintf(format, args...))
 }
 
-// keyOrder is the last key that was visited of a tree.
+// keyOrder tracks the last visited key of a tree, to check the order.
 type keyOrder struct {
 	last    []byte
 	started bool
 }
 
-// walker goes over pages once.
+// walker visits each page at most once.
 type walker struct {
 	*File
 	seen []uint64 // a bit for each page
-	// lastOnly has only the last page below each branch visited.
+	// lastOnly restricts the walk to the last child of each branch.
 	lastOnly bool
-	// from has the pages left out that end before it.
+	// from skips the pages that end before this key.
 	from []byte
 }
 
 func (f *File) newWalker() *walker { return &walker{File: f, seen: make([]uint64, f.pageCount/64+1)} }
 
-// visitBucket goes over what a value of the root stands for.
+// visitBucket visits the elements of a bucket, given its value in the root.
 func (w *walker) visitBucket(at location, value []byte, f elementFunc) error {
 	if root := binary.LittleEndian.Uint64(value); root != 0 {
 		return w.visit(root, 0, new(keyOrder), f)
@@ -182,13 +184,13 @@ func (w *walker) visitBucket(at location, value []byte, f elementFunc) error {
 	return w.visitLeaf(at, value[16:], new(keyOrder), f)
 }
 
-// elementFunc is called with the flags, the key and the value of a leaf's element.
+// elementFunc is called with the flags, key and value of a leaf element.
 type elementFunc func(at location, flags uint32, key, value []byte) error
 
-// maxDepth is more levels than a tree can have.
+// maxDepth exceeds the depth of any valid tree.
 const maxDepth = 64
 
-// readPage reads a page, with those that it goes on for.
+// readPage reads a page and its overflow pages.
 func (w *walker) readPage(id uint64) (page []byte, err error) {
 	at := location{id, w.pageSize}
 	if id < freelistPageID || id >= w.pageCount {
@@ -215,7 +217,7 @@ func (w *walker) readPage(id uint64) (page []byte, err error) {
 	return page, nil
 }
 
-// visit goes over all elements below a page.
+// visit visits all elements below a page.
 func (w *walker) visit(id uint64, depth int, o *keyOrder, f elementFunc) error {
 	page, err := w.readPage(id)
 	if err != nil {
@@ -241,13 +243,13 @@ func (w *walker) visit(id uint64, depth int, o *keyOrder, f elementFunc) error {
 	return nil
 }
 
-// startsAtOrBeforeFrom says whether the page to which a branch's element leads begins at from, or before.
+// startsAtOrBeforeFrom reports whether the key of branch element e is at most w.from.
 func (w *walker) startsAtOrBeforeFrom(e []byte) bool {
 	offset, size := uint64(binary.LittleEndian.Uint32(e)), uint64(binary.LittleEndian.Uint32(e[4:]))
 	return w.from != nil && offset+size <= uint64(len(e)) && bytes.Compare(e[offset:offset+size], w.from) <= 0
 }
 
-// visitLeaf goes over the elements of a leaf.
+// visitLeaf visits the elements of a leaf.
 func (w *walker) visitLeaf(at location, page []byte, o *keyOrder, f elementFunc) error {
 	if len(page) < pageHeaderBytes || binary.LittleEndian.Uint16(page[8:]) != leafPage {
 		return at.errorf("expected a leaf page")
@@ -274,7 +276,7 @@ func (w *walker) visitLeaf(at location, page []byte, o *keyOrder, f elementFunc)
 	return nil
 }
 
-// Verify compares the hash at the end of a file of size bytes with what comes before it.
+// Verify checks a file of size bytes against its trailing hash.
 func Verify(in io.ReaderAt, size int64) error {
 	want := make([]byte, sha256.Size)
 	if _, err := in.ReadAt(want, size-sha256.Size); err != nil && err != io.EOF {

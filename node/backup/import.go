@@ -16,8 +16,9 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Import makes a state of what a file holds, of any version of etcd from 3.4 on. change, unless nil, is shown all but the keys before the state is made, and may change it: its members,
-// or its revision and how far it is compacted. A state with authentication on needs a TokenKey.
+// Import builds a state from a file of etcd 3.4 or later. change, unless nil, first receives
+// everything except the keys, and may modify it: for example the members, revision or compacted
+// revision. If authentication is enabled, it must set a TokenKey.
 func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	metadata, err := f.Aside()
 	if err != nil {
@@ -47,14 +48,15 @@ func (f *File) Import(change func(*statemachine.Imported) error) (*statemachine.
 	return m, nil
 }
 
-// Stored visits the versions and deletions from a revision on, in order. Their bytes are valid
-// until visit returns. An error of visit ends that.
+// Stored visits the key versions and tombstones from a revision on, in order. Their bytes are valid
+// until visit returns. It stops if visit fails.
 func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored) error) error {
 	first := append(binary.BigEndian.AppendUint64(nil, uint64(from.Main)), revisionSeparator)
 	first = binary.BigEndian.AppendUint64(first, uint64(from.Sub))
 	return f.rowsFrom(keyBucket, first, func(key, value []byte) error {
 		s, err := decodeKeyRow(key, value)
-		// `etcdutl snapshot restore --bump-revision` leaves an empty row, for its revision alone.
+		// `etcdutl snapshot restore --bump-revision` writes an empty row that only carries its
+		// revision.
 		if err != nil || len(value) == 0 || s.Main >= 0 && s.Compare(from) < 0 {
 			return err
 		}
@@ -62,7 +64,7 @@ func (f *File) Stored(from statemachine.Revision, visit func(statemachine.Stored
 	})
 }
 
-// Bumped returns the revision of the last empty row, which Stored leaves out; 0: there is none.
+// Bumped returns the revision of the last empty row, which Stored skips, or 0 if there is none.
 func (f *File) Bumped() (revision int64, err error) {
 	err = f.Rows(keyBucket, func(key, value []byte) error {
 		r, _, err := decodeRevision(key)
@@ -74,7 +76,7 @@ func (f *File) Bumped() (revision int64, err error) {
 	return revision, err
 }
 
-// decodeRevision reads a key of the bucket "key".
+// decodeRevision decodes a key of the bucket "key".
 func decodeRevision(key []byte) (r statemachine.Revision, tombstone bool, err error) {
 	tombstone = len(key) == revisionBytes+1 && key[revisionBytes] == tombstoneMark
 	if len(key) != revisionBytes && !tombstone || key[8] != revisionSeparator {
@@ -84,7 +86,7 @@ func decodeRevision(key []byte) (r statemachine.Revision, tombstone bool, err er
 	return statemachine.Revision{Main: int64(binary.BigEndian.Uint64(key)), Sub: int64(binary.BigEndian.Uint64(key[9:]))}, tombstone, nil
 }
 
-// decodeKeyRow reads a row of the bucket "key".
+// decodeKeyRow decodes a row of the bucket "key".
 func decodeKeyRow(key, value []byte) (s statemachine.Stored, err error) {
 	var tombstone bool
 	if s.Revision, tombstone, err = decodeRevision(key); err != nil || len(value) == 0 {
@@ -105,7 +107,7 @@ func decodeKeyRow(key, value []byte) (s statemachine.Stored, err error) {
 	return s, nil
 }
 
-// Aside reads all but the keys.
+// Aside reads the metadata: everything except the keys.
 func (f *File) Aside() (*statemachine.Imported, error) {
 	a := &metadataReader{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
 	last, err := f.Last(keyBucket)
@@ -135,12 +137,13 @@ func (f *File) Aside() (*statemachine.Imported, error) {
 			return nil, err
 		}
 	}
-	// Where the last changes were deletions and are compacted, no row has the revision any more.
+	// If the last changes were deletions and are compacted, no row has the current revision.
 	a.Revision = max(a.Revision, a.Compacted)
 	return &a.Imported, nil
 }
 
-// metadataReader takes rows of the small buckets. Those that it does not know belong to versions of etcd to come, or mean nothing here.
+// metadataReader decodes the rows of the small buckets. It ignores unknown rows, which are
+// irrelevant or come from future etcd versions.
 type metadataReader struct{ statemachine.Imported }
 
 func decodeUint64(b []byte) (uint64, error) {
@@ -157,7 +160,7 @@ func (a *metadataReader) readMeta(key, value []byte) (err error) {
 	case termRow:
 		a.Term, err = decodeUint64(value)
 	case scheduledRow, finishedRow:
-		// What is scheduled counts for whoever reads, whether it is finished or not.
+		// A scheduled compaction applies to readers even before it has finished.
 		var r statemachine.Revision
 		r, _, err = decodeRevision(value)
 		a.Compacted = max(a.Compacted, r.Main)

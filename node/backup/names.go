@@ -6,14 +6,14 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// NameMax is how many bytes the name of a user or a role may have: as many as a key of bbolt's,
-// which is etcd's database. etcd ends when it is to change one that is longer.
+// NameMax is the maximum size of a user or role name: bbolt's key size limit. etcd crashes when it
+// modifies a longer one.
 const NameMax = 32768
 
-// maxShownNameBytes is how much of a name that is too long an error shows.
+// maxShownNameBytes is how much of an overlong name an error shows.
 const maxShownNameBytes = 40
 
-// checkNames refuses a state with names that don't fit. They were made before there was a limit.
+// checkNames rejects a state with overlong names, which predate the limit.
 func checkNames(v *statemachine.View) error {
 	for _, group := range []struct {
 		kind  string

@@ -17,14 +17,15 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// The buckets, and the names of single rows in them, are etcd's: those of 3.7. Earlier versions have fewer. They pass over what they don't know.
+// The bucket and row names are those of etcd 3.7. Earlier versions have fewer, and ignore unknown
+// ones.
 const (
-	alarmBucket   = "alarm"           // the encoded AlarmMember: nothing
+	alarmBucket   = "alarm"           // encoded AlarmMember: empty
 	authBucket    = "auth"            // authEnabled: 0 or 1; authRevision: 8 bytes, big-endian
 	rolesBucket   = "authRoles"       // name: authpb.Role
 	usersBucket   = "authUsers"       // name: authpb.User
 	clusterBucket = "cluster"         // clusterVersion: text; downgrade: JSON
-	keyBucket     = "key"             // revision: mvccpb.KeyValue, of a deletion with the key only
+	keyBucket     = "key"             // revision: mvccpb.KeyValue; a tombstone has only the key
 	leaseBucket   = "lease"           // id, 8 bytes, big-endian: leasepb.Lease
 	membersBucket = "members"         // id in hexadecimal: JSON
 	removedBucket = "members_removed" // id in hexadecimal: "removed"
@@ -44,33 +45,33 @@ const (
 	revisionBytes     = 17 // main, '_', sub
 	revisionSeparator = '_'
 	tombstoneMark     = 't'
-	oldestWithSchema  = "3.6.0" // the oldest version of etcd that writes storageVersion
+	oldestWithSchema  = "3.6.0" // the oldest etcd version that writes storageVersion
 )
 
-// row is a key of a bucket with its value.
+// row is a key-value pair in a bucket.
 type row struct{ key, value []byte }
 
-// rowIterator are those of a bucket in the order of keys. What next returns is valid until the following call.
+// rowIterator yields a bucket's rows in key order. A row is valid until the next call.
 type rowIterator interface {
 	next() (row, bool)
 	rewind()
 }
 
-// bucket is a bucket of a view.
+// bucket is a named bbolt bucket, generated from a view.
 type bucket struct {
 	name string
 	rows rowIterator
 }
 
-// bucketsOf lists the buckets of a view by name.
+// bucketsOf returns the buckets of a view, sorted by name.
 func bucketsOf(v *statemachine.View) []bucket {
 	return []bucket{
 		{alarmBucket, alarmRows(v)},
 		{authBucket, authRows(v)},
 		{rolesBucket, roleRows(v)},
 		{usersBucket, userRows(v)},
-		// No cluster version and no downgrade target: etcd refuses to start if they do not fit its
-		// own version. A restored cluster decides its version anew.
+		// Omit the cluster version and downgrade target: etcd refuses to start if they conflict
+		// with its own version. A restored cluster decides its version again.
 		{clusterBucket, new(rowList)},
 		{keyBucket, newKeyRows(v)},
 		{leaseBucket, &leaseRows{view: v}},
@@ -80,7 +81,7 @@ func bucketsOf(v *statemachine.View) []bucket {
 	}
 }
 
-// rowList are rows that are few.
+// rowList is an in-memory rowIterator for small buckets.
 type rowList struct {
 	rows []row
 	pos  int
@@ -103,7 +104,7 @@ func (l *rowList) sorted() *rowList {
 	return l
 }
 
-// encode encodes a message that was made here, which can't fail.
+// encode marshals a locally built message, which cannot fail.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -112,7 +113,7 @@ func encode(m proto.Message) []byte {
 	return b
 }
 
-// encodeJSON encodes a value that was made here, which can't fail.
+// encodeJSON marshals a locally built value, which cannot fail.
 func encodeJSON(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -162,13 +163,13 @@ func userRows(v *statemachine.View) rowIterator {
 	return l
 }
 
-// downgrade is a downgrade as etcd keeps it.
+// downgrade is etcd's stored form of a downgrade.
 type downgrade struct {
 	Target  string `json:"target-version"`
 	Enabled bool   `json:"enabled"`
 }
 
-// member is a member as etcd keeps it.
+// member is etcd's stored form of a member.
 type member struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
@@ -193,7 +194,8 @@ func removedRows(v *statemachine.View) rowIterator {
 	return l.sorted()
 }
 
-// metaRows are about the state as a whole: the entry that it is as of, raft's members, up to which revision it was compacted, and the version of etcd that has these buckets.
+// metaRows returns the applied index and term, the Raft configuration, the compacted revision and
+// the storage version.
 func metaRows(v *statemachine.View) rowIterator {
 	l := new(rowList)
 	index, term := v.Applied()
@@ -214,8 +216,8 @@ func metaRows(v *statemachine.View) rowIterator {
 	return l.sorted()
 }
 
-// StorageVersion is the version that a Snapshot response reports. It is the cluster's, and empty
-// before 3.6, as with etcd. The file itself always says 3.6.0.
+// StorageVersion returns the version that a Snapshot response reports. As in etcd, it is the
+// cluster version, and empty before 3.6. The file itself always records 3.6.0.
 func StorageVersion(v *statemachine.View) string {
 	version, err := semver.NewVersion(v.ClusterVersion())
 	if err != nil || version.LessThan(*semver.New(oldestWithSchema)) {
@@ -230,11 +232,11 @@ func appendRevision(b []byte, r statemachine.Revision) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(r.Sub))
 }
 
-// keyRows are the versions of all keys, by revision.
+// keyRows iterates over the versions of all keys, by revision.
 type keyRows struct {
 	cursor     *statemachine.StoredCursor
 	key, value []byte
-	err        error // of a value that can't be read: there are no more rows then
+	err        error // set if an unreadable value ended the iteration
 }
 
 func newKeyRows(v *statemachine.View) *keyRows {
@@ -243,7 +245,7 @@ func newKeyRows(v *statemachine.View) *keyRows {
 	return k
 }
 
-// rewind ends the first visit, which needed only sizes.
+// rewind ends the first pass, which needs only sizes.
 func (k *keyRows) rewind() {
 	k.cursor.Rewind()
 	k.cursor.OnlySizes = false
@@ -264,7 +266,7 @@ func (k *keyRows) next() (row, bool) {
 	return row{k.key, k.value}, true
 }
 
-// leaseRows are the leases. Their ids count as numbers without a sign here.
+// leaseRows iterates over the leases, ordered by id as an unsigned number.
 type leaseRows struct {
 	view       *statemachine.View
 	batch      []statemachine.Lease
@@ -274,7 +276,7 @@ type leaseRows struct {
 	key, value []byte
 }
 
-// leaseBatchSize is how many leases are looked up at a time.
+// leaseBatchSize is how many leases are loaded at a time.
 const leaseBatchSize = 1024
 
 func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, batch: l.batch[:0]} }
@@ -285,7 +287,8 @@ func (l *leaseRows) next() (row, bool) {
 	}
 	lease := l.batch[l.pos]
 	l.pos++
-	if lease.TTL == 0 && l.view.Following().Phase.Follows() { // a restore would end it at once
+	// it would expire right after a restore
+	if lease.TTL == 0 && l.view.Following().Phase.Follows() {
 		lease.TTL = statemachine.UnknownTTL
 	}
 	l.lastID, l.started = uint64(lease.ID), true
@@ -297,10 +300,10 @@ func (l *leaseRows) next() (row, bool) {
 	return row{l.key, l.value}, true
 }
 
-// loadBatch finds the next leases.
+// loadBatch loads the next leases, and reports whether there are any.
 func (l *leaseRows) loadBatch() bool {
 	l.batch, l.pos = l.batch[:0], 0
-	from, to := int64(0), int64(math.MaxInt64) // those with a sign come last
+	from, to := int64(0), int64(math.MaxInt64) // negative ids come last
 	if l.started {
 		if l.lastID == math.MaxUint64 {
 			return false

@@ -4,13 +4,13 @@ import (
 	"hash/crc32"
 )
 
-// Status is what `etcdutl snapshot status` tells of a file.
+// Status is the output of `etcdutl snapshot status`.
 type Status struct {
-	Hash      uint32 `json:"hash"` // CRC-32C of the names of all buckets, their keys and values
+	Hash      uint32 `json:"hash"` // CRC-32C of all bucket names, keys and values
 	Revision  int64  `json:"revision"`
 	TotalKey  int    `json:"totalKey"`  // keys that exist at the newest revision
 	TotalSize int64  `json:"totalSize"` // bytes
-	Version   string `json:"version"`   // that of etcd whose buckets it has; empty before 3.6
+	Version   string `json:"version"`   // etcd's storage version; empty before 3.6
 }
 
 // Status reads the whole file.

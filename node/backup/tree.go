@@ -4,40 +4,40 @@ import "encoding/binary"
 
 const (
 	pageBytes       = 4096
-	pageHeaderBytes = 16 // of a page
-	elementBytes    = 16 // of a leaf's element, and of a branch's
+	pageHeaderBytes = 16
+	elementBytes    = 16 // in both leaves and branches
 
 	branchPage   = 0x01
 	leafPage     = 0x02
 	metaPage     = 0x04
 	freelistPage = 0x10
 
-	bucketElement = 0x01 // flag of a leaf's element whose value is a bucket
+	bucketElement = 0x01 // flags a leaf element whose value is a bucket
 )
 
-// pageWriter are the pages of a file, as they are made.
+// pageWriter assigns page ids, and encodes pages into out.
 type pageWriter struct {
-	nextID uint64 // id of the next one
+	nextID uint64
 	out    []byte
-	// countOnly: nothing is written, only counted.
+	// countOnly is set in the first pass, which writes nothing.
 	countOnly bool
 }
 
-// pageBuilder is a page that is being filled, with those that it goes on for.
+// pageBuilder collects the elements of a page, including its overflow pages.
 type pageBuilder struct {
 	elements []element
-	firstKey []byte // key
+	firstKey []byte
 	data     []byte
-	bytes    int // all that it takes
+	bytes    int // encoded size, without the header
 }
 
-// element is one key of a page, with its value or the page below it.
+// element describes one key of a page, with its value or child page.
 type element struct {
-	keyLen, valueLen int // bytes
+	keyLen, valueLen int
 	child            uint64
 }
 
-// fits says whether an element of n bytes can be added without a further page.
+// fits reports whether an element of n bytes fits without another overflow page.
 func (r *pageBuilder) fits(n int) bool {
 	capacity := (r.size() + pageBytes - 1) / pageBytes * pageBytes
 	return r.size()+elementBytes+n <= capacity
@@ -58,7 +58,7 @@ func (r *pageBuilder) add(key, value []byte, child uint64, countOnly bool) {
 
 func (r *pageBuilder) clear() { r.elements, r.data, r.bytes = r.elements[:0], r.data[:0], 0 }
 
-// write ends a run, and returns the id of its first page.
+// write encodes a page, and returns its id.
 func (p *pageWriter) write(r *pageBuilder, kind uint16, flags uint32) uint64 {
 	id, n := p.nextID, (r.size()+pageBytes-1)/pageBytes
 	p.nextID += uint64(n)
@@ -67,7 +67,7 @@ func (p *pageWriter) write(r *pageBuilder, kind uint16, flags uint32) uint64 {
 	}
 	end := len(p.out) + n*pageBytes
 	p.writeHeader(id, kind, len(r.elements), n-1)
-	offset := elementBytes * len(r.elements) // of the key, from its element
+	offset := elementBytes * len(r.elements) // of the key, relative to its element
 	for _, e := range r.elements {
 		if kind == leafPage {
 			p.out = binary.LittleEndian.AppendUint32(p.out, flags)
@@ -93,26 +93,29 @@ func (p *pageWriter) writeHeader(id uint64, kind uint16, count, overflow int) {
 	p.out = binary.LittleEndian.AppendUint32(p.out, uint32(overflow))
 }
 
-// padTo appends zeros up to a length.
+// padTo appends zeros up to length end.
 func (p *pageWriter) padTo(end int) { p.out = append(p.out, make([]byte, end-len(p.out))...) }
 
-// treeBuilder writes a bucket: its leaves in the order of keys, and each branch as soon as it is full. So it knows one page of each level.
+// treeBuilder writes a bucket's B+tree bottom-up: leaves in key order, and each branch once it is
+// full. It buffers one page for each level.
 type treeBuilder struct {
 	pages    *pageWriter
 	leaf     pageBuilder
 	branches []*branch
 }
 
-// branch is a page of a level above the leaves. bbolt insists that it has two elements at least, so an element that comes after a full page waits for a second one.
+// branch is one level above the leaves. bbolt requires at least two elements in a branch page, so a
+// full page is written only once next has two.
 type branch struct {
 	current, next pageBuilder
-	flushed       bool // a page before this one
+	flushed       bool // an earlier page of this level was written
 }
 
-// minBranchElements is how many elements a branch has before it is full, however long their keys are. It can spare one to the page after it.
+// minBranchElements is the minimum size of a full branch page, however long its keys. It can then
+// give one element to the next page.
 const minBranchElements = 4
 
-// put adds a key that comes after all others.
+// put adds a row. Keys must be ascending.
 func (t *treeBuilder) put(key, value []byte) {
 	if len(t.leaf.elements) > 0 && !t.leaf.fits(len(key)+len(value)) {
 		t.flushLeaf()
@@ -125,7 +128,7 @@ func (t *treeBuilder) flushLeaf() {
 	t.leaf.clear()
 }
 
-// addChild adds a page that is written to the branch above it.
+// addChild adds a written page to the branch at level.
 func (t *treeBuilder) addChild(level int, first []byte, page uint64) {
 	if level == len(t.branches) {
 		t.branches = append(t.branches, new(branch))
@@ -141,7 +144,7 @@ func (t *treeBuilder) addChild(level int, first []byte, page uint64) {
 	}
 }
 
-// flushBranch writes the full page of a branch. The next one takes its place.
+// flushBranch writes the current page of a level, and makes the next one current.
 func (t *treeBuilder) flushBranch(level int) {
 	b := t.branches[level]
 	b.flushed = true
@@ -150,7 +153,7 @@ func (t *treeBuilder) flushBranch(level int) {
 	b.current, b.next = b.next, b.current
 }
 
-// finish writes what is left, and returns the page of the root. There must be a key.
+// finish writes the remaining pages, and returns the root's id. The tree must not be empty.
 func (t *treeBuilder) finish() (root uint64) {
 	t.flushLeaf()
 	for level := 0; ; level++ {
@@ -166,7 +169,7 @@ func (t *treeBuilder) finish() (root uint64) {
 	}
 }
 
-// rebalance moves the last element of the full page to the front of the next one, which has one.
+// rebalance moves the current page's last element to the front of next, which has one element.
 func (b *branch) rebalance() {
 	last := b.current.elements[len(b.current.elements)-1]
 	offset := len(b.current.data) - last.keyLen

@@ -12,31 +12,32 @@ import (
 const (
 	fileMagic   = 0xED0CDAED
 	fileVersion = 2
-	metaBytes   = 56 // without its hash
+	metaBytes   = 56 // without the checksum
 
 	freelistPageID  = 2
 	rootPageID      = 3
-	firstDataPageID = 4 // of the buckets' pages
-	lastTxID        = 2 // the second meta page's
+	firstDataPageID = 4
+	lastTxID        = 2 // txid of the second meta page
 )
 
-// Writer makes a backup of a view, as a stream.
+// Writer streams a view as an etcd database file.
 type Writer struct {
 	buckets     []bucket
-	roots       []uint64 // of the buckets; 0: it is empty
-	pageCount   uint64   // of all pages
+	roots       []uint64 // root page of each bucket, or 0 if it is empty
+	pageCount   uint64
 	pages       pageWriter
-	bucketIndex int // the bucket that is being written
+	bucketIndex int // the bucket being written
 	tree        *treeBuilder
 	sum         hash.Hash
 	sent        int64
 	done        bool
 	err         error
-	consumed    int // how much of pages.out was returned by Next
+	consumed    int // bytes of pages.out that Next has returned
 }
 
-// NewWriter finds out where everything in the file has its place. It visits all that is stored: call it outside of the member's turns. The view stays pinned while the writer is in use.
-// An error says what has no place in such a file.
+// NewWriter computes the file's layout. It visits all stored data, so call it outside the event
+// loop. The view must stay pinned while the writer is in use. It fails if etcd's format cannot
+// represent the state.
 func NewWriter(v *statemachine.View) (*Writer, error) {
 	if v.Following().Phase == statemachine.Copying {
 		return nil, statemachine.ErrCopying
@@ -64,23 +65,23 @@ func NewWriter(v *statemachine.View) (*Writer, error) {
 	return w, nil
 }
 
-// Size is how many bytes the file has, without the hash that follows it.
+// Size returns the file's size, without the trailing hash.
 func (w *Writer) Size() int64 { return int64(w.pageCount) * pageBytes }
 
-// Remaining is how many of them are still to come.
+// Remaining returns how many of those bytes Next has yet to return.
 func (w *Writer) Remaining() int64 { return w.Size() - w.sent }
 
-// Err says why the file ends too early: a value can't be read.
+// Err returns the value read error that ended the file early, if any.
 func (w *Writer) Err() error { return w.err }
 
-// Resume has Next try again where Err has ended the file.
+// Resume clears Err, so that Next retries the failed read.
 func (w *Writer) Resume() {
 	w.buckets[w.bucketIndex].rows.(*keyRows).cursor.Again()
 	w.done, w.err = false, nil
 }
 
-// Next returns the next part of the file, at most n bytes, which are valid until the following call;
-// nil after the last, and where Err is set. The last part is the SHA-256 of all others.
+// Next returns the next chunk of at most n bytes, which is valid until the next call. The last
+// chunk is the SHA-256 of all others. Next returns nil after that, or if Err is set.
 func (w *Writer) Next(n int) []byte {
 	if w.done {
 		return nil
@@ -88,7 +89,7 @@ func (w *Writer) Next(n int) []byte {
 	if w.pages.nextID == 0 {
 		w.writeHeaderPages()
 	}
-	if p := &w.pages; len(p.out)-w.consumed < n { // what is left is moved to the front, so that the memory serves again
+	if p := &w.pages; len(p.out)-w.consumed < n { // move the rest to the front, to reuse the buffer
 		p.out, w.consumed = append(p.out[:0], p.out[w.consumed:]...), 0
 	}
 	for len(w.pages.out)-w.consumed < n && w.bucketIndex < len(w.buckets) {
@@ -109,7 +110,7 @@ func (w *Writer) Next(n int) []byte {
 	return part
 }
 
-// writeHeaderPages writes the first pages.
+// writeHeaderPages writes the meta, freelist and root pages.
 func (w *Writer) writeHeaderPages() {
 	p := &w.pages
 	for id := range uint64(2) {
@@ -127,7 +128,7 @@ func (w *Writer) writeHeaderPages() {
 	}
 }
 
-// bucketValue is what the root has of a bucket.
+// bucketValue encodes a bucket's value in the root page.
 func bucketValue(root uint64) []byte {
 	b := binary.LittleEndian.AppendUint64(nil, root)
 	b = binary.LittleEndian.AppendUint64(b, 0)
@@ -139,7 +140,7 @@ func bucketValue(root uint64) []byte {
 	return empty.out
 }
 
-// writeMeta writes the page that says where all begins.
+// writeMeta writes a meta page.
 func (p *pageWriter) writeMeta(id, count uint64) {
 	end := len(p.out) + pageBytes
 	p.writeHeader(id, metaPage, 0, 0)
@@ -156,7 +157,7 @@ func (p *pageWriter) writeMeta(id, count uint64) {
 	p.padTo(end)
 }
 
-// writeNextRow writes the next row.
+// writeNextRow writes one row, or finishes the current bucket.
 func (w *Writer) writeNextRow() {
 	if w.roots[w.bucketIndex] == 0 {
 		w.bucketIndex++

@@ -15,23 +15,24 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// compareState is the comparison of HashKV, for which the source reads all that it stores.
+// compareState tracks HashKV comparisons. Each makes the source read all its data.
 type compareState struct {
-	// compareStarted says that this leader has begun a comparison, last at compareStartedAt. failure is what came of it.
+	// compareStarted is set once this leader has started a comparison. compareErr is the last
+	// result.
 	compareStarted   bool
 	compareStartedAt port.Instant
 	compareErr       error
 	// disagreement describes the last comparison if members differed and no majority agreed.
-	// outvoted says that a majority differed.
+	// outvoted is set if a majority differed.
 	disagreement string
 	outvoted     bool
-	// bumpRevision is the revision to which a restore has once bumped the source; 0: none has. etcd's
-	// hash depends on it, and only a snapshot tells. bumpKnown says that this leader has read one.
+	// bumpRevision is the revision to which a restore bumped the source, or 0. etcd's hash depends
+	// on it, and only a snapshot reveals it. bumpKnown is set once this leader has read one.
 	bumpRevision int64
 	bumpKnown    bool
 }
 
-// compareIfDue goes by the state's time, so that changes of leader do not burden the source.
+// compareIfDue uses the replicated time of the last match, so leader changes cause no extra load.
 func (l *Leader) compareIfDue(done func(error)) {
 	f := l.state()
 	age := time.Duration(l.UnixMs()-f.EqualUnixMs) * time.Millisecond
@@ -44,7 +45,7 @@ func (l *Leader) compareIfDue(done func(error)) {
 	l.compare(f.Step, done)
 }
 
-// maxComparesPerInterval is how often in Options.Compare a comparison is tried that comes to nothing.
+// maxComparesPerInterval limits the attempts in each Options.Compare interval.
 const maxComparesPerInterval = 20
 
 // hashEndpoints returns the voters, the leader last: a member applies no writes while it hashes.
@@ -86,7 +87,7 @@ func (l *Leader) compare(step uint64, end func(error)) {
 		}
 		end(err)
 	}
-	if v.Keys() == 0 { // etcd then hashes whatever its compaction has not removed yet
+	if v.Keys() == 0 { // etcd's hash would cover rows that its compaction has not removed yet
 		v.Release()
 		b.poll(0, func(endpoint string, vote func(error)) { l.checkEmpty(endpoint, revision, vote) })
 		return
@@ -135,7 +136,8 @@ type hashVote struct {
 
 func (b *hashVote) isMajority(votes int) bool { return votes > len(b.voters)/2 }
 
-// poll asks the voters from index i on, one at a time, so that the source keeps a working quorum.
+// poll queries the voters from index i on, one at a time, so that the source keeps a working
+// quorum.
 func (b *hashVote) poll(i int, check func(endpoint string, vote func(error))) {
 	if i == len(b.voters) || !b.pollAll && len(b.mismatches) == 0 && b.isMajority(b.matches) {
 		b.tally()
@@ -157,7 +159,7 @@ func (b *hashVote) poll(i int, check func(endpoint string, vote func(error))) {
 	})
 }
 
-// tally stops the shadow when a majority differs for the second time in a row.
+// tally acts on the votes. It stops the shadow if a majority differs twice in a row.
 func (b *hashVote) tally() {
 	details := strings.Join(b.mismatches, "; ")
 	if details != "" {
@@ -198,7 +200,7 @@ func (b *hashVote) recordEqual(dissent string) {
 	b.requirePreflight(then(b.done, record))
 }
 
-// findBump fetches a snapshot for hashing.bumped, and makes the next comparison due.
+// findBump fetches a snapshot to learn bumpRevision, and makes the next comparison due.
 func (l *Leader) findBump(endpoint string, done func(error)) {
 	retry := func() {
 		l.compareStarted = false
@@ -225,12 +227,13 @@ func (l *Leader) checkEmpty(endpoint string, revision int64, done func(error)) {
 	})
 }
 
-// fetchHash asks for the hash of a revision, which is of use only as of the same compaction.
+// fetchHash fetches a revision's hash, which is comparable only at the same compacted revision.
 func (l *Leader) fetchHash(endpoint string, revision, compacted int64, done func(error),
 	next func(uint32)) {
 	request := &pb.HashKVRequest{Revision: revision}
 	if revision <= compacted {
-		request.Revision = 0 // some etcds refuse the compacted revision, unless it is their newest
+		// some etcd versions reject the compacted revision, unless it is current
+		request.Revision = 0
 	}
 	l.fetchHead(endpoint, done, func(int64) {
 		call(l.client, endpoint, request, func(r *pb.HashKVResponse, err error) {

@@ -12,22 +12,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// sourceSnapshot is a snapshot of the source.
+// sourceSnapshot is an open snapshot of the source.
 type sourceSnapshot struct {
 	*backup.File
 	*statemachine.Imported
 	close func()
 }
 
-// fetchBackoff are the snapshots in a row that have come to nothing. Each has cost the source a read of
-// all that it stores, so the pause after them doubles. The next is not fetched before again.
+// fetchBackoff delays snapshots exponentially after consecutive failures, because each makes the
+// source read all its data.
 type fetchBackoff struct {
 	failures int
 	err      error
 	retryAt  port.Instant
 }
 
-// fetchSnapshot fetches a snapshot, and reads all but its keys. next closes it, and says what came of it.
+// fetchSnapshot downloads a snapshot, and reads its metadata. next must close it, and report the
+// outcome.
 func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sourceSnapshot, func(error))) {
 	if b := l.backoff; b.failures > 0 && l.Now() < b.retryAt {
 		end(b.err)
@@ -52,7 +53,7 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 			return
 		}
 		s := &sourceSnapshot{close: file.Close}
-		// The look for a bump reads all rows, for which a frozen source is not to wait.
+		// Finding a bump scans all rows, which would prolong a freeze.
 		frozen := l.state().Phase.Promoting() && l.state().Compared
 		var bumped int64
 		l.Lane.Run(func() {
@@ -82,18 +83,18 @@ type copier struct {
 	*sourceSnapshot
 	batcher
 	done func(error)
-	// from is the next row to be read.
+	// from is the next row to read.
 	from statemachine.Revision
-	// stale are keys of an unfinished copy that the source has deleted and compacted away since.
+	// stale are keys of an unfinished copy that the source has since deleted and compacted.
 	stale []string
-	// asEvents says that the rows continue a complete copy.
+	// asEvents is set if the rows continue a complete copy.
 	asEvents bool
 }
 
 var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
 
-// copySnapshot copies the keys, then the leases, and last the users: that they are noted says that
-// the copy is whole.
+// copySnapshot copies the keys, then the leases, and last the users. Recording the users marks the
+// copy as complete.
 func (l *Leader) copySnapshot(endpoint string, done func(error)) {
 	l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
 		v := l.Acquire()
@@ -119,13 +120,13 @@ func (l *Leader) copySnapshot(endpoint string, done func(error)) {
 	})
 }
 
-// runOnLane has the lane read the file, and goes on.
+// runOnLane runs work on the lane, and continues the copy.
 func (c *copier) runOnLane(work func() error, after func()) { c.runOnLaneThen(work, after, c.next) }
 
-// runOnLaneThen calls after in any case, and next if the work has succeeded.
+// runOnLaneThen always calls after, and then calls next if work succeeded.
 func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 	var err error
-	c.copying = nil // the lane has it
+	c.copying = nil // the lane owns the snapshot
 	c.Lane.Run(func() { err = work() }, func() {
 		if after(); c.closed {
 			c.close()
@@ -138,8 +139,8 @@ func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 
 var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot knows nothing of")
 
-// findStale blocks. Where the snapshot is compacted past the shadow, deletions in between are lost:
-// those keys have no row before its compacted revision.
+// findStale blocks. If the snapshot is compacted past the shadow, the deletions in between are
+// lost. The deleted keys are those without a row before the compacted revision.
 func (c *copier) findStale(v *statemachine.View) error {
 	if v.Revision() >= c.Compacted-1 || v.Keys() == 0 {
 		return nil
@@ -161,7 +162,7 @@ func (c *copier) findStale(v *statemachine.View) error {
 	return nil
 }
 
-// read queues about a piece of rows. It blocks.
+// read queues about PieceBytes of rows. It blocks.
 func (c *copier) read() error {
 	size := 0
 	err := c.Stored(c.from, func(s statemachine.Stored) error {
@@ -184,7 +185,7 @@ func (c *copier) read() error {
 	return err
 }
 
-// deleteStale deletes the stale keys in the last revision that nobody will be able to read.
+// deleteStale deletes the stale keys just before the compacted revision, which no client can read.
 func (c *copier) deleteStale() {
 	main, sub := c.Compacted-1, int64(0)
 	if c.from.Main == main {
@@ -197,7 +198,7 @@ func (c *copier) deleteStale() {
 	c.stale = nil
 }
 
-// next proposes a piece, reads more, or ends the copy.
+// next proposes a batch, reads more rows, or ends the copy.
 func (c *copier) next() {
 	if v := c.View(); v.Following().Stopped != "" || v.Revision() != c.after {
 		c.done(errRetry)

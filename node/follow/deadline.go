@@ -21,7 +21,7 @@ type deadline struct {
 	phase      statemachine.Phase
 	renewals   uint64
 	observedAt port.Instant
-	// freezeBy is until when the alarm may be raised.
+	// The alarm may be raised only before freezeBy.
 	expiresAt, freezeBy port.Instant
 }
 
@@ -53,7 +53,7 @@ func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 	d.renewals = f.Promotion.Renewals
 }
 
-// cancelIfExpired runs beside the promotion's rounds, which may wait minutes for a hash.
+// cancelIfExpired is a separate task, as the promotion task may wait minutes for a hash.
 func (l *Leader) cancelIfExpired(done func(error)) {
 	f := l.state()
 	if !f.Phase.Promoting() || f.Phase == statemachine.Confirmed || l.Now() < l.deadline.expiresAt {

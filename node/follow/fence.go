@@ -27,7 +27,7 @@ type Fence struct {
 	options Options
 	host    Host
 	proof   *proof // nil outside a promotion
-	// freezingStep is the last step that was seen in the phase Freezing.
+	// freezingStep is the last step seen in the phase Freezing.
 	freezingStep uint64
 }
 
@@ -83,7 +83,7 @@ type proof struct {
 
 	busy bool
 	due  port.Instant
-	// voters are as of the last verification; nil: there was none.
+	// voters are as of the last verification, or nil if there was none.
 	voters []uint64
 	// verifiedAt is when the source was last known to be unable to write.
 	verifiedAt port.Instant
@@ -118,7 +118,7 @@ func (p *proof) tick(f *statemachine.Following) {
 	})
 }
 
-// isValid reports whether the evidence reaches up to now.
+// isValid reports whether the evidence is at most maxGap old.
 func (p *proof) isValid() bool { return p.voters != nil && p.now().Sub(p.verifiedAt) <= maxGap }
 
 // extend carries the evidence forward while too many voters are down for a quorum.
@@ -138,8 +138,8 @@ func (p *proof) extend() {
 	}
 }
 
-// verify checks that the source is frozen at a revision, with the known members and users. It
-// uses the caller's client, so done is called unless the caller has ended.
+// verify checks that the source is frozen at a revision, with the known members and users. It uses
+// the caller's client, so done is called unless that client is closed.
 func (p *proof) verify(c *client, final int64, done func(error)) {
 	start := p.now()
 	endpoint := c.endpoint()
@@ -183,15 +183,15 @@ func votersOf(list *pb.MemberListResponse, known []statemachine.SourceMember) ([
 	return voters, len(list.GetMembers()) == len(known)
 }
 
-// fetchAlarms returns a status that reflects every committed alarm, without Alarm GET's Raft entry.
+// fetchAlarms fetches a status that reflects every committed alarm, without Alarm GET's Raft entry.
 func (c *client) fetchAlarms(endpoint string, done func(error), next func(*pb.StatusResponse)) {
 	callOrFail(c, endpoint, HeadRequest(), done, func(*pb.RangeResponse) {
 		callOrFail(c, endpoint, &pb.StatusRequest{}, done, next)
 	})
 }
 
-// checkFrozen reports whether the source refuses writes, and if so its revision. A listed alarm is no
-// proof in etcd 3.4 and 3.5, so it tries a write that can change nothing: no lease has the ID 0.
+// checkFrozen reports whether the source refuses writes, and if so its revision. A listed alarm is
+// no proof in etcd 3.4 and 3.5, so it tries a harmless write: no lease has the ID 0.
 func (c *client) checkFrozen(endpoint string, done func(error), next func(frozen bool, head int64)) {
 	c.fetchAlarms(endpoint, done, func(r *pb.StatusResponse) {
 		if listed, _ := alarmsOf(r); !listed {

@@ -1,11 +1,11 @@
-// Package follow is what the leader of a shadow does: it copies the source's snapshot, proposes the
-// source's events, levels leases and users, compares hashes, and carries a promotion through.
-// DESIGN.md has the design; statemachine/follow.go, what the requests do.
+// Package follow implements the leader of a shadow cluster. It copies the source's snapshot,
+// replicates its events, syncs leases and users, compares hashes, and runs promotions. See
+// DESIGN.md for the design, and statemachine/follow.go for the effect of each request.
 //
-// A Leader lives for one term, and goes by the replicated state alone. So after any failure, and
-// after a change of leader, it begins again from what the state says.
+// A Leader lives for one term, and relies only on the replicated state. After any failure or leader
+// change, it restarts from that state.
 //
-// Concurrency: all of it belongs to the member's turns, but for what is handed to the lane.
+// Concurrency: everything runs in the member's event loop, except work passed to the lane.
 package follow
 
 import (
@@ -21,39 +21,39 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Options are how often and how much. All but Backlog are required.
+// Options configure a shadow. All fields except Backlog are required.
 type Options struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// Look is the time between two questions for the source's revision and compaction. Leases
-	// are levelled a fifth as often, and a promotion looks ten times as often.
+	// Look is the poll interval for the source's revision and compaction. Leases are synced a fifth
+	// as often, and a promotion polls ten times as often.
 	Look time.Duration
-	// Compare is the time between two comparisons of hashes, and two copies of the users.
+	// Compare is the interval between hash comparisons, and between syncs of the users.
 	Compare time.Duration
-	// PieceBytes is about how large a request is at most.
+	// PieceBytes is the approximate size limit of a proposal.
 	PieceBytes int
-	// Backlog is how many missed revisions a watch may replay; 0: any number.
+	// Backlog is how many missed revisions a watch may replay; 0 means unlimited.
 	Backlog int
 }
 
-// Host is the member.
+// Host is the interface to the local member.
 type Host struct {
 	Source port.Source
-	// Lane reads snapshots, and hashes.
+	// Lane reads snapshots and computes hashes.
 	Lane   port.Lane
 	Logger port.Logger
 	Now    func() port.Instant
-	UnixMs func() int64 // the time of day
-	// View returns the published view, unpinned: it is good for this turn.
+	UnixMs func() int64 // wall clock
+	// View returns the published view, unpinned. It is valid for this turn.
 	View func() *statemachine.View
-	// Acquire returns it pinned.
+	// Acquire returns the published view, pinned.
 	Acquire func() *statemachine.View
-	// Propose puts a request into the log of this term, or never. When done is called without an
-	// error, View has its effect.
+	// Propose appends a request in this term, or not at all. When done is called without an error,
+	// View reflects the request.
 	Propose func(r *statemachine.Follow, done func(error))
-	// TokenKey makes a key for tokens that nobody can guess.
+	// TokenKey generates a secret token signing key.
 	TokenKey func() string
-	// Fence is the member's own, which outlives terms. If it is nil, the Leader makes one.
+	// Fence is the member's fence, which outlives terms. If it is nil, the Leader creates one.
 	Fence *Fence
 }
 
@@ -63,19 +63,20 @@ type Leader struct {
 	Host
 	*client
 
-	// compacted is the highest compaction that the source has told.
+	// compacted is the highest compacted revision that the source has reported.
 	compacted int64
-	// sourceLeader is the source's leader as of the last survey.
+	// sourceLeader is as of the last survey.
 	sourceLeader uint64
 	deadline     deadline
 	fence        *Fence
 
 	tasks    [taskCount]task
-	reported []string // see tell
-	// usersSyncedAt is when a snapshot was last read for users, and loginsAtUserSync the login count then.
+	reported []string // recent errors; see reportErrors
+	// usersSyncedAt is when a snapshot was last read for users, and loginsAtUserSync the login
+	// count then.
 	usersSyncedAt    port.Instant
 	loginsAtUserSync uint64
-	// copying is the snapshot that is being copied, unless the lane reads it just now.
+	// copying is the snapshot being copied. It is nil while the lane reads it.
 	copying *sourceSnapshot
 	backoff fetchBackoff
 	watchState
@@ -83,7 +84,7 @@ type Leader struct {
 	promotionState
 }
 
-// A chore is work that comes again and again, one round at a time.
+// A task is periodic work. At most one round runs at a time.
 type task struct {
 	busy      bool
 	due       port.Instant
@@ -102,13 +103,13 @@ const (
 	taskCount
 )
 
-// New begins a term. The member must have applied an entry of it.
+// New returns the Leader for a term. The member must have applied an entry of that term.
 func New(o Options, h Host) *Leader {
 	l := &Leader{Options: o, Host: h, usersSyncedAt: h.Now(), client: newClient(o, h),
 		fence: cmp.Or(h.Fence, NewFence(o, h))}
 	f := l.state()
 	l.deadline = newDeadline(f, h.Now())
-	if f.Equal > 0 { // leader changes must not postpone the users for ever
+	if f.Equal > 0 { // leader changes must not postpone the user sync forever
 		l.usersSyncedAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
 	}
 	l.alarmSettlesAt = h.Now().Add(2 * port.SourcePatience)
@@ -118,7 +119,7 @@ func New(o Options, h Host) *Leader {
 	return l
 }
 
-// End gives back what is held. What is under way comes to nothing.
+// End releases all resources, and abandons the work in progress.
 func (l *Leader) End() {
 	l.closed = true
 	if l.Fence == nil {
@@ -132,7 +133,7 @@ func (l *Leader) End() {
 	}
 }
 
-// Tick begins what is due.
+// Tick starts the tasks that are due.
 func (l *Leader) Tick() {
 	f := l.state()
 	if !f.Phase.Follows() {
@@ -164,10 +165,10 @@ func (l *Leader) Tick() {
 	}
 }
 
-// A step is work that takes more than a turn. It calls done once, unless the Leader has ended.
+// An asyncFunc is work that spans turns. It calls done once, unless the Leader has ended.
 type asyncFunc = func(done func(error))
 
-// runInOrder does steps one after the other, up to the first that fails.
+// runInOrder runs steps sequentially, and stops at the first error.
 func runInOrder(done func(error), steps ...asyncFunc) {
 	if len(steps) == 0 {
 		done(nil)
@@ -176,7 +177,7 @@ func runInOrder(done func(error), steps ...asyncFunc) {
 	steps[0](then(done, func() { runInOrder(done, steps[1:]...) }))
 }
 
-// then returns a done that goes on with next, or passes an error on.
+// then returns a callback that calls next on success, and passes an error to done.
 func then(done func(error), next func()) func(error) {
 	return func(err error) {
 		if err != nil {
@@ -187,15 +188,15 @@ func then(done func(error), next func()) func(error) {
 	}
 }
 
-// errRetry ends a round in which nothing has gone wrong.
+// errRetry ends a round early, without reporting a failure.
 var errRetry = errors.New("not yet")
 
-// errDiverged is why the source's history does not go on from the shadow's. It stops the shadow.
+// errDiverged is why the source's history does not continue the shadow's. It stops the shadow.
 type errDiverged string
 
 func (e errDiverged) Error() string { return string(e) }
 
-// runIfDue begins a round of a chore, if one is due. The next comes a pause after its end.
+// runIfDue starts a round of a task, if one is due. The next is due an interval after it ends.
 func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
 	t := &l.tasks[id]
 	if t.busy || l.Now() < t.due {
@@ -216,9 +217,8 @@ func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
 	})
 }
 
-// propose proposes a request. That one fails says nothing of the source: the next round tries
-// again.
-// Only what the state refuses for its content is trouble, as that does not pass by itself.
+// propose proposes a request. A failure is unrelated to the source, and the next round retries.
+// Only a rejection of the request's content is reported, as that is permanent.
 func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	l.Propose(r, func(err error) {
 		switch {
@@ -234,14 +234,14 @@ func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	})
 }
 
-// reportErrors notes in the state what goes wrong, so that each member can say it.
+// reportErrors replicates the current task error, so that every member can report it.
 func (l *Leader) reportErrors(done func(error)) {
 	f := l.state()
 	tasks := []int{taskPromote, taskPoll, taskReplicate, taskSync, taskCompare,
 		taskPreflight}
 	switch {
 	case f.Stopped != "", f.Phase == statemachine.Thawing, f.Phase >= statemachine.Frozen:
-		tasks = tasks[:1] // the source may well be away
+		tasks = tasks[:1] // the source is expected to be down
 	case f.Phase != statemachine.Shadowing:
 		tasks = tasks[:3]
 	}
@@ -249,7 +249,7 @@ func (l *Leader) reportErrors(done func(error)) {
 	for _, id := range tasks {
 		lastError = cmp.Or(lastError, l.tasks[id].lastError)
 	}
-	// A source that is away is asked at one endpoint after the other, and each has another error.
+	// While the source is down, the endpoints are tried in turn, and each yields a different error.
 	awaiting := f.Phase >= statemachine.Frozen
 	repeated := lastError != "" && f.Trouble != "" && slices.Contains(l.reported, lastError)
 	if lastError == f.Trouble || repeated && !awaiting {
@@ -266,5 +266,5 @@ func (l *Leader) reportErrors(done func(error)) {
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: lastError}, done)
 }
 
-// maxReportedErrors is how many texts of one spell of trouble are remembered.
+// maxReportedErrors is how many errors of one outage are remembered.
 const maxReportedErrors = 16

@@ -11,21 +11,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// watchState is the way of the source's events into the log. One round of it is one watch.
+// watchState tracks the watch that replicates the source's events. Each round opens one watch.
 type watchState struct {
-	feed         port.Feed // nil: none is open
+	feed         port.Feed // nil if no watch is open
 	feedEndpoint string
-	// waiting says that the feed has nothing, since waitingSince, when the source had the revision owed.
+	// waiting is set while the watch has no response ready. At waitingSince, the source was at
+	// expectedRevision.
 	waiting          bool
 	waitingSince     port.Instant
 	expectedRevision int64
-	// stalls counts the watches in a row that have brought nothing.
+	// stalls counts the consecutive watches that delivered nothing.
 	stalls int
-	// compactionProbes are the watches that find out how far the source is compacted.
+	// compactionProbes are the open watches of fetchCompactRevision.
 	compactionProbes []compactionProbe
-	// needsRecopy says that the source has compacted past an unfinished copy.
+	// needsRecopy is set if the source has compacted past an unfinished copy.
 	needsRecopy bool
-	// overlapMismatched says that the last watch did not begin with the shadow's newest revision.
+	// overlapMismatched is set if the last watch did not repeat the shadow's newest revision
+	// exactly.
 	overlapMismatched bool
 }
 
@@ -43,7 +45,7 @@ func (l *Leader) closeWatch() {
 
 var markWatchStalled = mark.Rare("a shadow's watch brings nothing, though the source goes on")
 
-// closeStalledWatches ends the watches that hang, as at a member that is cut off.
+// closeStalledWatches closes watches that hang, as on a partitioned member.
 func (l *Leader) closeStalledWatches() {
 	for _, a := range l.compactionProbes {
 		if l.closed || l.Now().Sub(a.startedAt) > port.SourcePatience {
@@ -54,10 +56,10 @@ func (l *Leader) closeStalledWatches() {
 	case !l.waiting:
 	case l.expectedRevision <= l.View().Revision():
 		l.expectedRevision, l.waitingSince = l.head, l.Now()
-	// The backlog of an open watch, as after a pause, burdens the source just as much.
+	// The backlog of an open watch, as after a pause, loads the source just as much.
 	case l.farBehind() && l.Now().Sub(l.waitingSince) > l.Look/10:
 		l.closeWatch()
-	// Where all endpoints hang, the revision may be so large that the source needs longer to send it.
+	// If all endpoints stall, the revision may be very large, so the timeout doubles.
 	case l.Now().Sub(l.waitingSince) > port.SourcePatience<<min(l.stalls/len(l.Endpoints), 6):
 		markWatchStalled.Hit()
 		l.stalls++
@@ -66,8 +68,8 @@ func (l *Leader) closeStalledWatches() {
 	}
 }
 
-// replicate opens a watch, copies a snapshot if one is needed, and then proposes events until
-// something fails. The watch comes first, so that it does not lag by the time that the copy takes.
+// replicate opens a watch, copies a snapshot if needed, and then proposes events until an error
+// occurs. The watch is opened first, so that it does not fall behind during the copy.
 func (l *Leader) replicate(done func(error)) {
 	end := func(err error) {
 		l.closeWatch()
@@ -90,7 +92,7 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	if needsCopy || backlog {
 		from = head
 	}
-	// A copy is compared as soon as it is whole.
+	// A copy is exempt from these checks, as it is compared once it is complete.
 	version := l.statuses[endpoint].GetVersion()
 	atCompacted := l.compacted == from+1 && f.Phase != statemachine.Copying
 	if atCompacted && version == "" {
@@ -102,7 +104,8 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
 		return
 	}
-	// The watch repeats a revision if it can. Some etcds lack deletions at the compacted one.
+	// The watch repeats a revision if it can. Some etcd versions omit deletions at the compacted
+	// revision.
 	if from <= max(1, l.compacted) {
 		from++
 	}
@@ -126,33 +129,33 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	}
 }
 
-// dropsDeletions says whether a version of etcd compacts the deletions of the very revision that it
-// compacts to. A watch from there gets half a revision.
+// dropsDeletions reports whether an etcd version discards the tombstones of the compacted revision
+// itself. A watch from there gets an incomplete revision.
 func dropsDeletions(version string) bool {
 	var minor, patch int
-	_, _ = fmt.Sscanf(version, "3.%d.%d", &minor, &patch) // any other is a later one
+	_, _ = fmt.Sscanf(version, "3.%d.%d", &minor, &patch) // an unparsable version counts as newer
 	return minor == 4 && patch <= 33 || minor == 5 && patch <= 15
 }
 
-// watchReplicator passes the events of one feed on.
+// watchReplicator proposes the events of one watch.
 type watchReplicator struct {
 	*Leader
 	feed port.Feed
 	done func(error)
 	batcher
-	// startRevision is the revision that the shadow had at the beginning. Where the feed repeats it, its
-	// changes must have this hash; repeated is that of those that have come.
+	// startRevision is the shadow's revision when the watch began. If the watch overlaps it, its
+	// changes must hash to wantHash. overlapHash covers those received so far.
 	startRevision         int64
 	overlaps              bool
 	wantHash, overlapHash uint64
-	pastOverlap           bool // a later revision has come
-	// catchUpRevision is the revision with which a copy is over.
+	pastOverlap           bool // a later revision has arrived
+	// catchUpRevision is the revision at which the Copying phase ends.
 	catchUpRevision int64
-	// cancelResponse is the response that has ended the watch. What has come before it is still proposed.
+	// cancelResponse is the response that ended the watch. Earlier events are still proposed.
 	cancelResponse *pb.WatchResponse
 }
 
-// next proposes a piece, or waits for more events.
+// next proposes a batch, or waits for more events.
 func (p *watchReplicator) next() {
 	v := p.View()
 	f := v.Following()
@@ -201,7 +204,7 @@ func (p *watchReplicator) handleResponse(r *pb.WatchResponse) error {
 	for _, e := range r.GetEvents() {
 		c := changeFromEvent(e)
 		switch {
-		case c.Mod < p.startRevision && !p.pastOverlap: // the snapshot has it
+		case c.Mod < p.startRevision && !p.pastOverlap: // already in the snapshot
 		case c.Mod == p.startRevision && !p.pastOverlap:
 			p.overlapHash = statemachine.ChangesHash(p.overlapHash, []statemachine.Followed{c})
 		default:
@@ -226,8 +229,8 @@ func changeFromEvent(e *mvccpb.Event) statemachine.Followed {
 	return statemachine.Followed{KeyValue: f}
 }
 
-// checkOverlap holds the source to the revision with which the shadow ends. A compaction to that
-// very revision may have changed it, so only the second watch that finds another one is believed.
+// checkOverlap checks that the source still has the shadow's last revision. A compaction at that
+// revision may have altered it, so only a second consecutive mismatch counts.
 func (p *watchReplicator) checkOverlap() error {
 	if !p.overlaps {
 		return nil
@@ -249,7 +252,7 @@ func errRestored(revision int64) error {
 
 var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")
 
-// handleCancel says why the source has ended the watch.
+// handleCancel returns the error for a watch that the source has cancelled.
 func (p *watchReplicator) handleCancel(r *pb.WatchResponse) error {
 	compacted := r.GetCompactRevision()
 	if compacted == 0 {
@@ -258,7 +261,7 @@ func (p *watchReplicator) handleCancel(r *pb.WatchResponse) error {
 	}
 	p.compacted = max(p.compacted, compacted)
 	switch {
-	case compacted <= p.after+1: // it was the repeated revision; the next watch does without
+	case compacted <= p.after+1: // only the repeated revision is gone; the next watch skips it
 		return errRetry
 	case p.state().Phase == statemachine.Copying:
 		markRecopy.Hit()

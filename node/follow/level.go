@@ -11,9 +11,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is what no watch tells: leases, users and roles.
+// This file syncs the state that watches do not report: leases, users and roles.
 
-// syncLeasesAndUsers is a round while the shadow follows.
+// syncLeasesAndUsers runs one round of taskSync.
 func (l *Leader) syncLeasesAndUsers(done func(error)) {
 	step := l.state().Step
 	runInOrder(done,
@@ -21,14 +21,14 @@ func (l *Leader) syncLeasesAndUsers(done func(error)) {
 		func(done func(error)) { l.syncUsersIfDue(step, done) })
 }
 
-// maxTTLRequests is how many questions about leases are under way at a time.
+// maxTTLRequests limits the concurrent LeaseTimeToLive requests.
 const maxTTLRequests = 32
 
-// syncLeases has the shadow hold the source's leases. Only with all are the TTLs asked for that it
-// knows: an id may have been granted again.
+// syncLeases copies the source's leases. With refreshTTLs, it also fetches the TTLs of known
+// leases, as an id may have been granted again.
 func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 	endpoint := l.endpoint()
-	l.fetchHead(endpoint, done, func(int64) { // etcd lists what the member happens to know
+	l.fetchHead(endpoint, done, func(int64) { // LeaseLeases is a local read, which may be stale
 		callOrFail(l.client, endpoint, &pb.LeaseLeasesRequest{}, done, func(r *pb.LeaseLeasesResponse) {
 			v := l.View()
 			var leases []statemachine.Lease
@@ -44,8 +44,8 @@ func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 	})
 }
 
-// fetchTTLs fills in the TTLs that are 0. Those stay 0 of leases that have ended meanwhile. A source
-// that has too many requests is asked by fewer at a time.
+// fetchTTLs fills in the TTLs that are 0. Leases that no longer exist keep 0. It lowers its
+// concurrency if the source reports too many requests.
 func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done func(error)) {
 	var pending []*statemachine.Lease
 	for i := range leases {
@@ -82,11 +82,11 @@ func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done fu
 	}
 }
 
-// proposeLeases proposes in what the shadow's leases differ from these.
+// proposeLeases proposes the difference between leases and the shadow's leases.
 func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done func(error)) {
 	v := l.View()
 	var changed []statemachine.Lease
-	granted := make(map[int64]bool, len(leases)) // looked up, never ranged
+	granted := make(map[int64]bool, len(leases)) // never iterated
 	for _, lease := range leases {
 		granted[lease.ID] = lease.TTL > 0
 		if known, _ := v.Lease(lease.ID); lease.TTL > 0 && known.TTL != lease.TTL {
@@ -115,8 +115,8 @@ func (l *Leader) proposeLeases(step uint64, leases []statemachine.Lease, done fu
 
 var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
 
-// syncUsersIfDue goes by time, since every call that reports on users adds to etcd's Raft log.
-// A successful login shows sooner that authentication was enabled.
+// syncUsersIfDue is time-based, because every call that reports on users adds to etcd's Raft log. A
+// successful login shows sooner that authentication was enabled.
 func (l *Leader) syncUsersIfDue(step uint64, done func(error)) {
 	var logins uint64
 	if counter, ok := l.Source.(interface{ Logins() uint64 }); ok {
@@ -146,8 +146,9 @@ func (l *Leader) syncUsers(step uint64, done func(error)) {
 	})
 }
 
-// checkUsers reports whether the source's users have changed. If blind, it has only checked whether
-// authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions only.
+// checkUsers reports whether the source's users have changed. With enabledOnly, it has only checked
+// whether authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions
+// only.
 func (c *client) checkUsers(endpoint string, done func(error), next func(changed, enabledOnly bool)) {
 	if !c.allAtLeast(5) {
 		c.fetchVersions(then(done, func() {
@@ -180,7 +181,7 @@ func (c *client) fetchAuthEnabled(endpoint string, done func(error), next func(e
 	})
 }
 
-// usersMarkOf counts from 1, as etcd does once it has stored anything about users.
+// usersMarkOf treats auth revision 0 as 1, where etcd starts once it stores any auth state.
 func usersMarkOf(enabled bool, revision uint64) statemachine.UsersMark {
 	return statemachine.UsersMark{Enabled: enabled, Revision: max(1, revision)}
 }

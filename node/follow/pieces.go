@@ -2,22 +2,22 @@ package follow
 
 import "github.com/detcd/detcd/statemachine"
 
-// batcher cuts changes into requests of a bounded size: whole revisions, or a part of one.
+// batcher splits changes into proposals of bounded size: whole revisions, or part of one.
 type batcher struct {
 	queue []statemachine.Followed
-	// incomplete says that the last revision of the queue may have more changes.
+	// incomplete is set if the last queued revision may have more changes.
 	incomplete bool
-	// after is the revision that the state has when all requests so far are applied, and staged how
-	// many pieces wait there.
+	// after is the state's revision once all batches so far are applied. staged counts the partial
+	// batches of the next revision.
 	after, staged int64
 }
 
-// changeOverhead is about what a change takes in a request beside its key and value.
+// changeOverhead is the approximate encoded size of a change, without its key and value.
 const changeOverhead = 16
 
 func sizeOf(c *statemachine.Followed) int { return len(c.Key) + len(c.Value) + changeOverhead }
 
-// nextBatch takes the next request from the queue; false: more changes have to come first.
+// nextBatch takes the next batch from the queue. It returns false if it needs more changes.
 func (p *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
 	n, complete, size := 0, 0, 0
 	for n < len(p.queue) && size < maxBytes {
@@ -34,7 +34,7 @@ func (p *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
 		c.More = true
 		p.staged++
 	case n > 1 && size >= maxBytes:
-		// One change stays: only a request that has one can end the revision.
+		// Keep one change back: only a nonempty batch can end the revision.
 		n, c.More = n-1, true
 		p.staged++
 	default:

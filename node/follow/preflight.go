@@ -35,7 +35,8 @@ func (c *client) fetchVersions(done func(error)) {
 	c.fetchVersionsOf(c.state().Source.Members, nil, done)
 }
 
-// fetchVersionsOf goes on after a failure, as a later member's version may make the rest irrelevant.
+// fetchVersionsOf continues after a failure, as a later member's version may make the rest
+// irrelevant.
 func (c *client) fetchVersionsOf(
 	members []statemachine.SourceMember, firstErr error, done func(error),
 ) {
@@ -168,7 +169,7 @@ func (l *Leader) surveyObstacles(done func(obstacles []string, err error)) {
 	})
 }
 
-// isTransient reports whether an error is the source's, and may pass.
+// isTransient reports whether err is a failure of the source that may clear by itself.
 func isTransient(err error) bool {
 	return err != nil && !errors.Is(err, errRetry) && !errors.As(err, new(errDiverged))
 }
@@ -189,8 +190,8 @@ func (l *Leader) publishPreflight(done func(error)) {
 	})
 }
 
-// requirePreflight cancels the promotion on any obstacle. Waiting it out would freeze the source at
-// a moment that nobody chose.
+// requirePreflight cancels the promotion on any obstacle. Waiting instead would freeze the source
+// at an unpredictable time.
 func (l *Leader) requirePreflight(done func(error)) {
 	l.preflight(func(reasons []string, err error) {
 		f := l.state()

@@ -14,14 +14,14 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// promotionState is what a leader knows of one beside the state.
+// promotionState is the leader's volatile state of a promotion.
 type promotionState struct {
-	// alarmSettlesAt is when no request for the alarm can be on its way any more, be it a former leader's.
+	// alarmSettlesAt is when no alarm request can still be in flight, even a former leader's.
 	alarmSettlesAt port.Instant
 	stepProgress
-	// thawIndex is the index of the endpoint for thawing, which tries them all.
+	// thawIndex is the endpoint that thaw tries next.
 	thawIndex int
-	// foreignEndpoints are the endpoints at which another cluster has answered, since the source has last.
+	// foreignEndpoints have responded as another cluster since the source last responded.
 	foreignEndpoints []string
 }
 
@@ -29,8 +29,9 @@ type promotionState struct {
 type stepProgress struct {
 	step          uint64
 	startedAt     port.Instant
-	catchUpTarget int64 // see caughtUp
-	// usersCopied says that a snapshot was read for users, and raised that the alarm was up.
+	catchUpTarget int64 // see requireCaughtUp
+	// usersCopied is set once a snapshot was read for users, and alarmRaised once the alarm was
+	// active.
 	usersCopied, alarmRaised bool
 }
 
@@ -39,7 +40,7 @@ type errCancel string
 
 func (e errCancel) Error() string { return string(e) }
 
-// promote is one round of a promotion, or of calling one off.
+// promote runs one round of a promotion, or of its cancellation.
 func (l *Leader) promote(end func(error)) {
 	f := l.state()
 	step := f.Step
@@ -85,7 +86,8 @@ func (l *Leader) cancel(step uint64, reason string, done func(error)) {
 	l.propose(r, done)
 }
 
-// freezeWindowError is why the alarm may not be raised now. Waiting helps only if the command can renew.
+// freezeWindowError explains why the alarm may not be raised now. Waiting helps only if the command
+// can renew.
 func (l *Leader) freezeWindowError() error {
 	if l.state().Promotion.DeadlineMs == 0 {
 		return errCancel("the request to freeze the source is too old: repeat the command")
@@ -93,9 +95,9 @@ func (l *Leader) freezeWindowError() error {
 	return errors.New("the source is frozen only while the promote command runs")
 }
 
-// setAlarm changes the source's alarm, at an endpoint that has just been found to lead to it, once the
-// log has shown that this member leads and that the step is the present one. It names no member: so
-// it freezes all of detcd's, too.
+// setAlarm raises or clears the source's alarm, at an endpoint that was just verified. It first
+// commits an entry, to confirm that this member leads and that the step is current. The alarm names
+// no member, so it also freezes all members of a detcd source.
 func (l *Leader) setAlarm(endpoint string, step uint64, action pb.AlarmRequest_AlarmAction,
 	done func(error)) {
 	l.proposePhase(step, l.state().Phase, then(done, func() {
@@ -109,7 +111,7 @@ func (l *Leader) setAlarm(endpoint string, step uint64, action pb.AlarmRequest_A
 	}))
 }
 
-// freeze does all that takes long before it raises the alarm, and only the rest under it.
+// freeze does all slow work before it raises the alarm, to keep the freeze short.
 func (l *Leader) freeze(step uint64, done func(error)) {
 	if !l.state().Compared {
 		runInOrder(done, l.requirePreflight, func(done func(error)) { l.compare(step, done) })
@@ -155,8 +157,8 @@ func (l *Leader) syncUsersIfChanged(step uint64, done func(error)) {
 	})
 }
 
-// requireCaughtUp keeps the source from being frozen while the shadow lags far: it must have all that the
-// source had at the end of the round before.
+// requireCaughtUp prevents a freeze while the shadow lags. The shadow must have reached the
+// source's revision as of the previous round.
 func (l *Leader) requireCaughtUp(done func(error)) {
 	revision, target := l.View().Revision(), l.catchUpTarget
 	switch l.catchUpTarget = l.head; {
@@ -171,7 +173,7 @@ func (l *Leader) requireCaughtUp(done func(error)) {
 
 var markFrozenWhileBehind = mark.Rare("a source is frozen, and the shadow lacks some of its revisions")
 
-// finishFreeze brings the shadow level with a source that is frozen at a revision.
+// finishFreeze completes the sync with a source that is frozen at revision final.
 func (l *Leader) finishFreeze(step uint64, final int64, done func(error)) {
 	if l.View().Revision() < final {
 		markFrozenWhileBehind.Hit()
@@ -230,8 +232,8 @@ func (l *Leader) awaitSourceStop(f *statemachine.Following, done func(error)) {
 	}
 }
 
-// thaw lifts the alarm, again and again until nobody can raise it any more. It does so whatever has
-// become of the source's history. Another cluster's alarm is not this shadow's.
+// thaw clears the alarm repeatedly, until no request to raise it can be in flight. It does so even
+// if the source has diverged, but never clears another cluster's alarm.
 func (l *Leader) thaw(step uint64, done func(error)) {
 	endpoint := l.Endpoints[l.thawIndex]
 	settled := l.Now() >= l.alarmSettlesAt
@@ -251,7 +253,7 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 			finish()
 			return
 		}
-		done(errors.New(err.Error())) // trouble, and no reason for a stop
+		done(errors.New(err.Error())) // unwrapped, so that it does not stop the shadow
 	}
 	l.fetchAlarms(endpoint, onError, func(r *pb.StatusResponse) {
 		l.foreignEndpoints = nil

@@ -14,16 +14,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is the questions to the source.
+// This file has the client of the source.
 
-// response is any of the source's.
+// response is any response of the source.
 type response interface{ GetHeader() *pb.ResponseHeader }
 
-// HeadRequest returns the cheapest linearizable read. Its answer has the source's revision.
+// HeadRequest returns the cheapest linearizable read. Its response has the source's revision.
 func HeadRequest() *pb.RangeRequest { return &pb.RangeRequest{Key: []byte{0}, CountOnly: true} }
 
-// CheckHead refuses the answer to a HeadRequest that was made when the shadow had a revision, if it
-// is not of the history that the shadow has.
+// CheckHead returns an error if the response to a HeadRequest comes from another cluster, or is
+// behind shadowRevision, the shadow's revision when the request was sent.
 func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, shadowRevision int64) error {
 	if err := checkCluster(h, f); err != nil || h.GetRevision() >= shadowRevision {
 		return err
@@ -40,18 +40,18 @@ func checkCluster(h *pb.ResponseHeader, f *statemachine.Following) error {
 	return nil
 }
 
-// client sends requests to the source, and remembers what the responses reveal.
+// client sends requests to the source, and caches data from the responses.
 type client struct {
 	source    port.Source
 	endpoints []string
 	view      func() *statemachine.View
 	closed    bool
-	// current is the index of the endpoint in use. It advances when that one fails.
+	// current is the index of the endpoint in use. It advances on failure.
 	current int
 	// head and term are the highest revision and Raft term seen.
 	head int64
 	term uint64
-	// statuses has each endpoint's last status. Looked up, never ranged.
+	// statuses has each endpoint's last status. It is never iterated.
 	statuses map[string]*pb.StatusResponse
 }
 
@@ -75,14 +75,14 @@ func (c *client) endpoint() string {
 	return c.endpoints[c.current]
 }
 
-// failOver goes on to the next endpoint, unless that was done since this one was chosen.
+// failOver advances to the next endpoint, if the failed one is still current.
 func (c *client) failOver(endpoint string) {
 	if c.endpoints[c.current] == endpoint {
 		c.current = (c.current + 1) % len(c.endpoints)
 	}
 }
 
-// isEtcdError says whether an error is one of etcd's.
+// isEtcdError reports whether err has the message of the etcd error target.
 func isEtcdError(err, target error) bool {
 	got, _ := status.FromError(err)
 	return err != nil && strings.HasSuffix(got.Message(), status.Convert(target).Message())
@@ -94,7 +94,7 @@ func isDenied(err error) bool {
 		isEtcdError(err, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// call asks one endpoint. An answer of another cluster is an error.
+// call sends a request to one endpoint. A response from another cluster is an error.
 func call[R response](c *client, endpoint string, request proto.Message, done func(R, error)) {
 	c.source.Ask(endpoint, request, func(m proto.Message, err error) {
 		if c.closed {
@@ -106,7 +106,7 @@ func call[R response](c *client, endpoint string, request proto.Message, done fu
 			done(r, fmt.Errorf("%s at %s: %w", name, endpoint, err))
 			return
 		}
-		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 answers Alarm without one
+		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 omits it in Alarm responses
 			err = checkCluster(r.GetHeader(), c.state())
 		}
 		if err == nil {
@@ -119,7 +119,7 @@ func call[R response](c *client, endpoint string, request proto.Message, done fu
 	})
 }
 
-// callOrFail is ask for a step that can't go on without the answer. The next round asks elsewhere.
+// callOrFail is like call, but on an error it fails over and calls done instead of next.
 func callOrFail[R response](c *client, endpoint string, request proto.Message, done func(error),
 	next func(R)) {
 	call(c, endpoint, request, func(r R, err error) {
@@ -132,7 +132,7 @@ func callOrFail[R response](c *client, endpoint string, request proto.Message, d
 	})
 }
 
-// fetchHead finds the source's revision. What that endpoint answers by itself from then on holds all
+// fetchHead fetches the source's revision. Later local reads at that endpoint reflect all writes
 // that the source had acknowledged before.
 func (c *client) fetchHead(endpoint string, done func(error), next func(head int64)) {
 	shadowRevision := c.view().Revision()
@@ -146,11 +146,12 @@ func (c *client) fetchHead(endpoint string, done func(error), next func(head int
 	})
 }
 
-// pollSource finds the source's revision, and follows its compactions.
+// pollSource fetches the source's revision, and replicates its compactions.
 func (l *Leader) pollSource(done func(error)) {
 	endpoint := l.endpoint()
 	onError := func(err error) {
-		// An open watch outlasts a login. But the users that protect its keys could not be copied.
+		// An open watch outlives its credentials, but the users that protect its keys could not be
+		// copied.
 		if isDenied(err) {
 			l.closeWatch()
 		}
@@ -161,8 +162,9 @@ func (l *Leader) pollSource(done func(error)) {
 	})
 }
 
-// fetchCompactRevision finds how far the source is compacted. No call tells that, but for a watch that
-// begins too early; and one that does not would have the source read all of its history.
+// fetchCompactRevision finds the source's compacted revision. Only a watch from a compacted
+// revision reports it. A Range checks for a compaction first, as the watch would otherwise read the
+// whole history.
 func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 	oldest := HeadRequest()
 	oldest.Revision, oldest.Serializable = max(1, l.compacted), true
@@ -188,7 +190,7 @@ func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 	})
 }
 
-// compact compacts as the source has, once the shadow has that revision.
+// compact repeats the source's compaction, once the shadow has that revision.
 func (l *Leader) compact(done func(error)) {
 	v := l.View()
 	if l.compacted <= max(0, v.CompactRevision()) || l.compacted > v.Revision() ||

@@ -18,18 +18,18 @@ const (
 	neverRevision = 1 << 62
 )
 
-// memberProbe is what a fence knows about whether one source member has stopped.
+// memberProbe tracks whether one source member has stopped.
 type memberProbe struct {
 	statemachine.SourceMember
 	busy bool
 	due  port.Instant
-	// unanswered says that no request has been answered since unansweredSince.
+	// unanswered is set if no request has succeeded since unansweredSince.
 	unanswered      bool
 	unansweredSince port.Instant
 	// refused is the result of the probe that started at probedAt.
 	refused  bool
 	probedAt port.Instant
-	// attested says that the operator's attestation was seen, first at attestedAt.
+	// attested is set once the operator's attestation was seen, first at attestedAt.
 	attested   bool
 	attestedAt port.Instant
 	// stream is an idle watch. An etcd in graceful shutdown refuses connections at once, but renews
@@ -112,7 +112,8 @@ func (p *proof) isDown(m *memberProbe) (port.Instant, bool) {
 	return m.probedAt, m.refused
 }
 
-// pendingStops describes the members that have not stopped. asOf is the oldest observation of the rest.
+// pendingStops describes the members that have not stopped. asOf is the oldest observation of the
+// rest.
 func (p *proof) pendingStops() (reasons []string, asOf port.Instant) {
 	asOf = p.now()
 	for _, member := range p.state().Source.Members {

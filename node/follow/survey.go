@@ -10,15 +10,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// survey finds the source's members, and which endpoint leads to which.
+// survey discovers the source's members, and maps the endpoints to them.
 func (l *Leader) survey(done func(error)) {
 	l.surveyObstacles(func(_ []string, err error) { done(err) })
 }
 
-// fetchStatuses asks all endpoints. Once every member has answered it waits no longer: the address of
-// a removed member may hang.
+// fetchStatuses queries all endpoints. It stops waiting once every member has responded, as a
+// removed member's address may hang.
 func (l *Leader) fetchStatuses(done func(map[string]*pb.StatusResponse, error)) {
-	statuses := map[string]*pb.StatusResponse{} // looked up, never ranged
+	statuses := map[string]*pb.StatusResponse{} // never iterated
 	missing := func(m statemachine.SourceMember) bool {
 		return statuses[m.Endpoint].GetHeader().GetMemberId() != m.ID
 	}
@@ -44,7 +44,7 @@ func (l *Leader) fetchStatuses(done func(map[string]*pb.StatusResponse, error)) 
 	}
 }
 
-// fetchMembers gets the member list, preferably from a voter that has just answered.
+// fetchMembers fetches the member list, preferably from a voter that has just responded.
 func (l *Leader) fetchMembers(statuses map[string]*pb.StatusResponse, done func(error)) {
 	endpoint := l.endpoint()
 	for _, other := range l.Endpoints {
@@ -59,7 +59,8 @@ func (l *Leader) fetchMembers(statuses map[string]*pb.StatusResponse, done func(
 	})
 }
 
-// proposeSurvey proposes what is new. said is by endpoint, and nil where one has not answered.
+// proposeSurvey proposes the survey's result, if it has changed. statuses omits the endpoints that
+// did not respond.
 func (l *Leader) proposeSurvey(list *pb.MemberListResponse, statuses map[string]*pb.StatusResponse,
 	done func(error)) {
 	known := &l.state().Source
@@ -94,7 +95,7 @@ func (l *Leader) proposeSurvey(list *pb.MemberListResponse, statuses map[string]
 	l.propose(&statemachine.Follow{Kind: statemachine.FollowSurvey, Source: s}, done)
 }
 
-// memberAt is the member to which an endpoint has led; 0: none is known.
+// memberAt returns the member last seen at an endpoint, or 0.
 func memberAt(s *statemachine.Source, endpoint string) uint64 {
 	for _, m := range s.Members {
 		if m.Endpoint == endpoint {
@@ -104,7 +105,8 @@ func memberAt(s *statemachine.Source, endpoint string) uint64 {
 	return 0
 }
 
-// memberAdvertising is the only member that names an endpoint as its own; 0: none does, or several do.
+// memberAdvertising returns the only member that advertises an endpoint, or 0 if none or several
+// do.
 func memberAdvertising(list *pb.MemberListResponse, endpoint string) (id uint64) {
 	for _, m := range list.GetMembers() {
 		if !slices.Contains(m.GetClientURLs(), endpoint) {

@@ -1,28 +1,27 @@
-// Package links decides who talks to whom. It holds no connection, and reads no clock. The networks
-// that do (netio/transport, and sim/world in the simulator) tell it what has happened, and do what
-// it says.
+// Package links is the connection policy between members. It has no sockets and no clock. The
+// networks (netio/transport, and sim/world in the simulator) report events to it, and carry out its
+// decisions.
 //
-//	Link        how a member reaches one other member: which address it dials and when, which
-//	            connection its messages go over, and which ones it closes
-//	Peers       whom a member keeps up with, and how it answers whoever dials it
-//	Greeting    what both sides of a connection say first, and what the dialler makes of the answer
-//	Lobby       who has a place of those who have dialled, and have not said yet who they are
+//	Link        one peer: which address to dial and when, which connection
+//	            carries messages, and which connections to close
+//	Peers       the set of peers, and the verdict on an inbound handshake
+//	Greeting    the handshake message, and the dialer's check of the response
+//	Lobby       the limit on inbound connections that have not identified themselves
 //
 // # Rules
 //
-// A member's messages go over the connection that it has dialled itself. So a pair of members has
-// two connections, and each direction can be cut by itself.
+// A member sends over the connection that it dialed. So a pair of members has two connections, and
+// each direction can fail independently.
 //
-// Where it can't make a connection, its messages go over the one that the peer has dialled: it
-// borrows that. Firewalls, names, ports and certificates often work one way only. But a connection
-// that was made, and then is silent or ends, is a line that was cut. Nothing is borrowed then.
-// Whoever cuts a member off by a proxy before its address must find it cut off.
+// If a member cannot connect, it borrows the peer's inbound connection. Firewalls, names, ports and
+// certificates often work in one direction only. But an established connection that times out or
+// closes counts as a partition, and nothing is borrowed. So a proxy in front of a member's address
+// can still isolate it.
 //
-// New addresses may be announced before anybody listens there, and may be wrong. So a connection
-// that stands goes on until the peer has answered at a new address.
+// New addresses may be announced before the peer listens there, and may be wrong. So an existing
+// connection stays in use until the peer responds at a new address.
 //
 // # Concurrency
 //
-// Each of them is for one caller at a time. Their answers depend on their calls alone, and on what
-// Config.Draw returns.
+// No type is safe for concurrent use. Results depend only on the calls made, and on Config.Draw.
 package links

@@ -8,45 +8,44 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Protocol is the version of the protocol between members that this build speaks, and
-// ProtocolOldest the oldest that it still can.
+// Protocol and ProtocolOldest are the newest and oldest peer protocol versions that this build
+// supports.
 const (
 	Protocol       = format.Wire
 	ProtocolOldest = format.WireOldest
-	// payloadVersion brought WhereAreYou and AboutUs: more is said than fits in a greeting.
+	// payloadVersion added WhereAreYou and AboutUs, which need a payload after the handshake.
 	payloadVersion = 2
-	// DuplexVersion brought messages in both directions on a connection.
+	// DuplexVersion added messages in both directions on one connection.
 	DuplexVersion = 3
 )
 
-// Verdict is the answer to a greeting.
+// Verdict is the status code of a handshake.
 type Verdict uint8
 
-// Verdicts. All but Welcome and WhereAreYou refuse.
+// Verdicts. All except Welcome and WhereAreYou are rejections.
 const (
 	Welcome Verdict = iota
-	// WrongCluster: the dialler belongs to another cluster.
+	// WrongCluster: the dialer belongs to another cluster.
 	WrongCluster
-	// WrongTarget: the dialler looks for another member than the one it has reached.
+	// WrongTarget: the dialer expected a different member.
 	WrongTarget
-	// UnknownMember: the dialler is no member, as far as the other one knows.
+	// UnknownMember: the dialer is not a known member.
 	UnknownMember
-	// RemovedMember: the dialler was a member, and has been removed.
+	// RemovedMember: the dialer was removed from the cluster.
 	RemovedMember
-	// WrongVersion: there is no version of the protocol that both speak.
+	// WrongVersion: there is no common protocol version.
 	WrongVersion
-	// WrongFormat: the dialler does not read the format version that the other one may send.
+	// WrongFormat: the dialer cannot read the format version that the listener may send.
 	WrongFormat
-	// WhereAreYou: the dialler is not known yet. It is let in once it has said where it can be
-	// reached.
+	// WhereAreYou: the dialer is not known yet. It is accepted once it has sent its peer URLs.
 	WhereAreYou
-	// AboutUs: the dialler has asked who the members are, and is told.
+	// AboutUs: the dialer requested the member list, which follows.
 	AboutUs
-	// ReplaceMe: the dialler says that its data is lost, and asks for a new member in its place.
+	// ReplaceMe: the dialer has lost its data, and requests a replacement member.
 	ReplaceMe
 )
 
-// String says the reason in words, to follow "refused: ".
+// String describes the verdict, worded to follow "refused: ".
 func (v Verdict) String() string {
 	switch v {
 	case Welcome:
@@ -75,17 +74,16 @@ func (v Verdict) String() string {
 
 const upgradeHint = "a newer build of detcd is needed there"
 
-// Refuses says that the dialler is not let in as a member.
+// Refuses reports whether the dialer is rejected as a member.
 func (v Verdict) Refuses() bool { return v != Welcome && v != WhereAreYou }
 
-// OfMember says that the dialler belongs to the cluster, as far as one can know. What it says of
-// format versions is worth knowing, also where its build is too old to be let in.
+// OfMember reports whether the dialer appears to belong to the cluster. Its format versions then
+// matter, even if its build is too old to be accepted.
 func (v Verdict) OfMember() bool { return !v.Refuses() || v == WrongFormat }
 
-// Greeting is what both sides of a connection say first, the dialler before the other.
+// Greeting is the handshake message. Both sides send one, the dialer first.
 type Greeting struct {
-	// Version and Oldest are the newest and the oldest version of the protocol that the sender
-	// speaks.
+	// Version and Oldest are the newest and oldest protocol versions that the sender supports.
 	Version, Oldest uint16
 	Verdict         Verdict
 	Formats         port.Formats
@@ -93,37 +91,36 @@ type Greeting struct {
 	From, To        port.MemberID
 }
 
-// hasCommonVersion says whether there is a version of the protocol that both speak.
+// hasCommonVersion reports whether the sender and this build share a protocol version.
 func (g Greeting) hasCommonVersion() bool {
 	return g.Oldest <= Protocol && g.Version >= ProtocolOldest
 }
 
-// Duplex says whether messages may go both ways on the connection. Before DuplexVersion they go
-// only from the one who has dialled.
+// Duplex reports whether messages may flow both ways on the connection. Before DuplexVersion, only
+// the dialer sends them.
 func (g Greeting) Duplex() bool { return min(g.Version, Protocol) >= DuplexVersion }
 
-// isMemberListRequest says that the greeting is that of somebody who wants to know who the members are.
+// isMemberListRequest reports whether the handshake is an anonymous request for the member list.
 func (g Greeting) isMemberListRequest() bool {
 	return g.Cluster == 0 && g.From == 0 && g.To == 0 && g.Version >= payloadVersion
 }
 
-// Self is what a member says of itself, and what it does for others than members.
+// Self is a member's identity in handshakes, and the services that it offers to non-members.
 type Self struct {
 	ID      port.MemberID
 	Cluster uint64
-	// Tells: it tells whoever asks who the members are. Replaces: it has a new member take the
-	// place of one that has lost its data.
+	// Tells is set if it serves the member list. Replaces is set if it replaces members that have
+	// lost their data.
 	Tells, Replaces bool
 }
 
-// Greet is what the member says to another one: first, or as the answer v.
+// Greet returns this member's handshake message: a request, or a response with verdict v.
 func (s Self) Greet(to port.MemberID, v Verdict, f port.Formats) Greeting {
 	return Greeting{Version: Protocol, Oldest: ProtocolOldest, Verdict: v, Formats: f,
 		Cluster: s.Cluster, From: s.ID, To: to}
 }
 
-// Refusal says why whoever answers at a peer's address is of no use: it is not the peer, or it does
-// not want this member.
+// Refusal is a failed handshake: the responder is not the expected peer, or it rejects this member.
 type Refusal struct {
 	Text string
 	Why  Failure
@@ -138,14 +135,13 @@ func newRefusal(reason Failure, format string, args ...any) error {
 var failureNames = [...]string{"no failure", "connection refused", "unreachable",
 	"unexpected peer", "connection lost", "rejected by peer"}
 
-// String says it in words.
+// String describes the failure.
 func (f Failure) String() string { return failureNames[f] }
 
 var markWrongPeer = mark.Rare("another member answers at the address of the one that is dialled")
 
-// Answered judges what comes back when the member has greeted a peer. known says that the peer
-// itself has answered. Without an error, messages may go over the connection. f is what this member
-// says of format versions.
+// Answered validates a handshake response. known reports whether the expected peer sent it. If err
+// is nil, the connection may carry messages. f is this member's format versions.
 func (s Self) Answered(peer port.MemberID, g Greeting, f port.Formats) (known bool, err error) {
 	known = g.Cluster == s.Cluster && g.From == peer
 	markWrongPeer.HitIf(!known)
@@ -170,8 +166,8 @@ func (s Self) Answered(peer port.MemberID, g Greeting, f port.Formats) (known bo
 	return known, nil
 }
 
-// Readable says whether who reads these format versions can read all that a member may send which
-// says f of itself. An error says what is missing.
+// Readable returns an error unless a peer that supports reads can read everything that a member
+// with formats f may send.
 func Readable(f port.Formats, reads format.Range) error {
 	if f.Needs > reads.Newest {
 		return fmt.Errorf("the peer's build supports %v, but the cluster is at version %d: %s",

@@ -8,97 +8,95 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Conn names a connection between the member and its peer. The network gives each one a number of
-// its own. 0 is none.
+// Conn identifies a connection to the peer. The network assigns unique numbers; 0 means none.
 type Conn uint64
 
-// Failure says why an attempt to dial has brought no connection.
+// Failure is the reason why a dial failed.
 type Failure uint8
 
-// Failures. After one of the first three, the member may borrow the connection that the peer has
-// dialled.
+// Failures. After one of the first three, the member may borrow the peer's inbound connection.
 const (
-	NobodyListens Failure = iota + 1 // a machine has answered that nobody listens at the address
-	NoWay                            // there is no way there: an unknown name, no route, no answer, a certificate that one side does not take
-	SomebodyElse                     // whoever answers there is not the peer
-	Cut                              // a connection was made, and then it was silent, or it ended
-	TurnedAway                       // the peer has answered that it does not want this member
+	NobodyListens Failure = iota + 1 // connection refused
+	// unreachable: unknown name, no route, timeout or rejected certificate
+	NoWay
+	SomebodyElse // the responder is not the peer
+	Cut          // the connection was established, and then timed out or closed
+	TurnedAway   // the peer rejected this member
 )
 
-// allowsBorrowing says that after this failure messages may go over the peer's own connection.
+// allowsBorrowing reports whether messages may use an inbound connection after this failure.
 func (f Failure) allowsBorrowing() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
 
-// RedialPeriod is the usual Config.BackoffMax: the longest pause between two attempts to dial.
+// RedialPeriod is the usual Config.BackoffMax: the longest delay between dials.
 const RedialPeriod = 500 * time.Millisecond
 
-// Config is what all links of a member share.
+// Config is shared by all links of a member.
 type Config struct {
-	// BackoffMin and BackoffMax bound the pause between two attempts to dial.
+	// BackoffMin and BackoffMax bound the delay between dials.
 	BackoffMin, BackoffMax time.Duration
-	// Silence is how long a connection may be silent. The network ends one that is silent for
-	// longer.
+	// Silence is the idle timeout, after which the network closes a connection.
 	Silence time.Duration
-	// Draw returns a number from 0 to n-1 by chance. Without it two members that lost each other
-	// would dial at the same moments for ever.
+	// Draw returns a random number in [0, n), for jitter. Without it, two disconnected members
+	// could dial in lockstep forever.
 	Draw func(n int64) int64
 }
 
-// maxInboundConns bounds the connections that a peer has dialled. One is the rule; there are two for the
-// moment in which the peer moves from one to the other.
+// maxInboundConns limits a peer's inbound connections. There is normally one, or two while the peer
+// switches over.
 const maxInboundConns = 3
 
-// Link is how a member reaches one peer.
+// Link is the connection state of one peer.
 type Link struct {
 	config    Config
 	peer      port.MemberID
 	addresses []address
 	outbound  outboundConn
-	inbound   []inboundConn // the newest last
+	inbound   []inboundConn // newest last
 
-	// dialling says that an attempt is under way, at the address attempt.
+	// dialling is set while a dial to dialURL is in progress.
 	dialling bool
 	dialURL  string
 	attempts int
-	nextDial port.Instant // no attempt before
+	nextDial port.Instant // earliest time of the next dial
 	backoff  time.Duration
 
 	sendConn       Conn
 	sendingSince   port.Instant
 	receivingSince port.Instant
-	lastBorrowedAt port.Instant // when the peer last sent something over own; 0: never
+	lastBorrowedAt port.Instant // when the peer last sent on outbound, or 0
 	liveness       liveness
 }
 
-// address is an address at which the peer is said to be.
+// address is an advertised URL of the peer.
 type address struct {
 	url         string
-	lastFailure Failure // how the last attempt ended; 0: it did not fail, or there was none
+	lastFailure Failure // 0 if the last dial succeeded, or there was none
 }
 
-// outboundConn is the connection that the member has dialled.
+// outboundConn is the connection that this member dialed.
 type outboundConn struct {
 	conn  Conn
 	url   string
 	since port.Instant
 }
 
-// inboundConn is a connection that the peer has dialled.
+// inboundConn is a connection that the peer dialed.
 type inboundConn struct {
 	conn   Conn
-	duplex bool // the peer takes messages on it
+	duplex bool // the peer accepts messages on it
 }
 
-// New returns the link to a peer that is said to be at these addresses. It wants to dial at once.
+// New returns a link to the peer at urls. The first dial is due immediately.
 func New(c Config, now port.Instant, peer port.MemberID, urls []string) *Link {
 	l := &Link{config: c, peer: peer, nextDial: now}
 	l.SetURLs(now, urls)
 	return l
 }
 
-// SetURLs says where the peer is from now on. Whatever stands goes on.
+// SetURLs replaces the peer's URLs. Existing connections stay open.
 func (l *Link) SetURLs(now port.Instant, urls []string) {
 	if len(urls) == 0 {
-		urls = []string{""} // the attempt to dial it fails, and says so
+		urls = []string{""} // dialing it fails, and reports the missing URL
 	}
 	addresses := make([]address, len(urls))
 	for i, url := range urls {
@@ -111,12 +109,12 @@ func (l *Link) SetURLs(now port.Instant, urls []string) {
 		return
 	}
 	l.addresses, l.attempts = addresses, 0
-	l.liveness.refusals = 0 // they were of other addresses
+	l.liveness.refusals = 0 // they concern the old addresses
 	l.dialNow(now)
 	l.selectSendConn(now)
 }
 
-// URLs returns where the peer is said to be.
+// URLs returns the peer's advertised URLs.
 func (l *Link) URLs() (urls []string) {
 	for _, p := range l.addresses {
 		if p.url != "" {
@@ -135,9 +133,9 @@ func (l *Link) findAddress(url string) *address {
 	return nil
 }
 
-// Dial returns the address to dial now. The caller then reports how that ended, by Greeted or
-// Failed. If ok is false there is nothing to dial now: ask again after wait, and after each other
-// call. A wait of 0 is for ever.
+// Dial returns the address to dial now. The caller reports the outcome with Greeted or Failed. If
+// ok is false, call Dial again after wait, and after any other call. A wait of 0 means
+// indefinitely.
 func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) {
 	switch {
 	case l.dialling, l.outbound.conn != 0 && l.findAddress(l.outbound.url) != nil:
@@ -150,8 +148,8 @@ func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) 
 	return l.dialURL, 0, true
 }
 
-// Greeted says that an attempt has brought the connection c, and which member has answered there.
-// The caller closes the connection that is returned, if there is one. That may be c itself.
+// Greeted records that a dial completed its handshake with responder on c. The caller closes the
+// returned connection, if any, which may be c itself.
 func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redundant Conn) {
 	if responder != l.peer {
 		l.Failed(now, SomebodyElse)
@@ -160,7 +158,7 @@ func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redun
 	l.dialling = false
 	addr := l.findAddress(l.dialURL)
 	if addr == nil && l.outbound.conn != 0 {
-		l.nextDial = now // the address is no longer named, and there is a connection already
+		l.nextDial = now // the address is no longer advertised, and a connection exists
 		return c
 	}
 	if addr != nil {
@@ -174,10 +172,10 @@ func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redun
 	return redundant
 }
 
-// Failed says that an attempt has brought no connection.
+// Failed records a failed dial.
 func (l *Link) Failed(now port.Instant, reason Failure) {
 	l.dialling = false
-	if addr := l.findAddress(l.dialURL); addr != nil { // a former address tells nothing of the peer
+	if addr := l.findAddress(l.dialURL); addr != nil { // ignore failures at former addresses
 		l.liveness.recordFailure(now, reason)
 		addr.lastFailure = reason
 		l.backOff(now)
@@ -185,8 +183,8 @@ func (l *Link) Failed(now port.Instant, reason Failure) {
 	l.selectSendConn(now)
 }
 
-// Accepted says that the peer has dialled, and has said who it is. carries: the peer takes messages
-// on this connection. The caller closes the connection that is returned, if there is one.
+// Accepted records an inbound connection that has completed its handshake. duplex is set if the
+// peer accepts messages on it. The caller closes the returned connection, if any.
 func (l *Link) Accepted(now port.Instant, c Conn, duplex bool) (redundant Conn) {
 	l.recordReceive(now)
 	l.inbound = append(l.inbound, inboundConn{c, duplex})
@@ -194,18 +192,18 @@ func (l *Link) Accepted(now port.Instant, c Conn, duplex bool) (redundant Conn) 
 		redundant = l.inbound[i].conn
 	}
 	l.liveness.wasConnected = true
-	l.dialNow(now) // a peer that dials can be dialled, as a rule
+	l.dialNow(now) // a peer that dials is usually reachable
 	l.selectSendConn(now)
 	return redundant
 }
 
-// Borrowed says that the peer has sent something over the connection that this member has dialled.
+// Borrowed records that the peer sent data over this member's outbound connection.
 func (l *Link) Borrowed(now port.Instant) {
 	l.recordReceive(now)
 	l.lastBorrowedAt = now
 }
 
-// Ended says that a connection is no more: one side has closed it, or it was silent for too long.
+// Ended records that a connection was closed or timed out.
 func (l *Link) Ended(now port.Instant, c Conn) {
 	if l.outbound.conn == c {
 		if addr := l.findAddress(l.outbound.url); addr != nil {
@@ -232,7 +230,7 @@ var (
 	markAddressChanged = mark.Rare("a member answers at a new address, and the connection to its former one ends")
 )
 
-// selectSendConn decides which connection messages go over.
+// selectSendConn selects the connection that carries outgoing messages.
 func (l *Link) selectSendConn(now port.Instant) {
 	conn := l.outbound.conn
 	if conn == 0 && l.mayBorrow() {
@@ -249,8 +247,8 @@ func (l *Link) selectSendConn(now port.Instant) {
 	l.sendConn = conn
 }
 
-// mayBorrow says that no address leads to the peer. Where one of them was not tried yet, things
-// stay as they are.
+// mayBorrow reports whether the peer is unreachable at all its addresses. An untried address keeps
+// the current decision.
 func (l *Link) mayBorrow() bool {
 	for _, p := range l.addresses {
 		if !p.lastFailure.allowsBorrowing() && (p.lastFailure != 0 || !l.Borrows()) {
@@ -260,35 +258,35 @@ func (l *Link) mayBorrow() bool {
 	return true
 }
 
-// dialNow has the next attempt begin at once.
+// dialNow makes the next dial due immediately.
 func (l *Link) dialNow(now port.Instant) { l.nextDial = now }
 
-// backOff puts the next attempt off, for longer each time.
+// backOff delays the next dial, exponentially and with jitter.
 func (l *Link) backOff(now port.Instant) {
 	l.backoff = min(max(2*l.backoff, l.config.BackoffMin), l.config.BackoffMax)
 	l.nextDial = now.Add(l.backoff/2 + time.Duration(l.config.Draw(int64(l.backoff/2)+1)))
 }
 
-// Sends returns the connection that messages go over now. 0: there is none, and messages are lost.
+// Sends returns the connection that carries outgoing messages. If it is 0, messages are lost.
 func (l *Link) Sends() Conn { return l.sendConn }
 
-// Borrows says that messages go over a connection that the peer has dialled.
+// Borrows reports whether outgoing messages use an inbound connection.
 func (l *Link) Borrows() bool { return l.sendConn != 0 && l.sendConn != l.outbound.conn }
 
-// Calls says that there is a connection that the peer has dialled.
+// Calls reports whether there is an inbound connection.
 func (l *Link) Calls() bool { return len(l.inbound) > 0 }
 
-// SendsSince returns since when messages can go to the peer without a break. ok is false if they
-// can't now.
+// SendsSince returns since when sending has been possible without interruption. ok is false if it
+// is not possible now.
 func (l *Link) SendsSince() (since port.Instant, ok bool) { return l.sendingSince, l.sendConn != 0 }
 
-// HeardSince returns the same for messages that come from the peer.
+// HeardSince is like SendsSince, for receiving from the peer.
 func (l *Link) HeardSince(now port.Instant) (since port.Instant, ok bool) {
 	return l.receivingSince, len(l.inbound) > 0 || l.lastBorrowedAt != 0 && now.Sub(l.lastBorrowedAt) <= l.config.Silence
 }
 
-// ConnectedFor returns for how long messages could have gone both ways without a break; 0: they
-// can't now.
+// ConnectedFor returns how long both directions have been connected without interruption, or 0 if
+// they are not.
 func (l *Link) ConnectedFor(now port.Instant) time.Duration {
 	receivingSince, receiving := l.HeardSince(now)
 	if l.sendConn == 0 || !receiving {
@@ -297,7 +295,7 @@ func (l *Link) ConnectedFor(now port.Instant) time.Duration {
 	return max(now.Sub(max(l.sendingSince, receivingSince)), 1)
 }
 
-// recordReceive notes that the peer can be heard.
+// recordReceive sets receivingSince, unless the link is already receiving.
 func (l *Link) recordReceive(now port.Instant) {
 	if _, ok := l.HeardSince(now); !ok {
 		l.receivingSince = now

@@ -9,38 +9,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Lobby decides who of those has a place who have dialled, and have not said yet who they are.
-// Anybody can come in, so it has a bound. Anybody can also stay and say nothing. So a newcomer who
-// finds the lobby full takes the place of another one: of the address with the most newcomers, the
-// one whose grace ends first. Members are safe from that, as they say at once who they are.
+// Lobby limits the inbound connections that have not completed a handshake. Any client can connect
+// and stay silent, so a new connection evicts another if the lobby is full. The victim comes from
+// the host with the most connections, and is the one whose grace period ends first. Members are not
+// affected, as they send their handshake immediately.
 //
-// C is what the network knows a newcomer by.
+// C is the network's connection type.
 type Lobby[C any] struct {
 	Size    int
-	pending []*Newcomer[C] // in the order they came
+	pending []*Newcomer[C] // in arrival order
 }
 
-// Newcomer is one connection in a lobby.
+// Newcomer is a pending connection in a Lobby.
 type Newcomer[C any] struct {
 	Conn  C
-	Host  string // the address that it comes from, without the port
+	Host  string // remote address, without the port
 	Since port.Instant
-	// Handshaking says that it has begun a TLS handshake.
+	// Handshaking is set once a TLS handshake has begun.
 	Handshaking bool
 	evicted     bool
 }
 
-// silentGrace is how long a newcomer may stay in any case. It is longer than a member needs to greet,
-// also on a busy machine. When many come at once, the others wait in the kernel meanwhile, with
-// their greetings.
+// silentGrace is how long a connection is safe from eviction. It exceeds the time that a member
+// needs for its handshake, even on a busy machine. In a burst, further connections wait in the
+// kernel's accept queue.
 const silentGrace = 25 * time.Millisecond
 
-// handshakeGrace takes its place once a TLS handshake has begun. That needs a round trip and much
-// processor time. If handshakes were cut off as soon as silence is, many at once would all fail,
-// and begin again for ever.
+// handshakeGrace replaces silentGrace once a TLS handshake has begun, which needs a round trip and
+// much CPU time. With the shorter period, a burst of handshakes would all fail, and retry forever.
 const handshakeGrace = 500 * time.Millisecond
 
-// graceEnd is when the newcomer's grace ends.
+// graceEnd returns when the connection's grace period ends.
 func (n *Newcomer[C]) graceEnd() port.Instant {
 	if n.Handshaking {
 		return n.Since.Add(handshakeGrace)
@@ -50,13 +49,13 @@ func (n *Newcomer[C]) graceEnd() port.Instant {
 
 var markEvicted = mark.Rare("who dials finds the lobby full, and one who has said nothing makes way")
 
-// Enter lets n in; victim is the one who had to make way for it, nil if nobody had to. If wait is
-// not 0, n was not let in: ask again after that time.
+// Enter adds n, and returns the evicted connection, if any. If wait is not 0, n was not added, and
+// the caller retries after that time.
 func (l *Lobby[C]) Enter(now port.Instant, n *Newcomer[C]) (victim *Newcomer[C], wait time.Duration) {
 	if len(l.pending) >= l.Size {
 		victim = l.pickVictim()
 		if remaining := victim.graceEnd().Sub(now); remaining > 0 {
-			return nil, min(remaining, silentGrace) // somebody may leave meanwhile
+			return nil, min(remaining, silentGrace) // a slot may free up earlier
 		}
 		markEvicted.Hit()
 		victim.evicted = true
@@ -67,9 +66,9 @@ func (l *Lobby[C]) Enter(now port.Instant, n *Newcomer[C]) (victim *Newcomer[C],
 	return victim, 0
 }
 
-// pickVictim returns the one who has to make way. The lobby must not be empty.
+// pickVictim returns the connection to evict. The lobby must not be empty.
 func (l *Lobby[C]) pickVictim() *Newcomer[C] {
-	count := map[string]int{} // looked up, never ranged
+	count := map[string]int{} // never iterated
 	for _, n := range l.pending {
 		count[n.Host]++
 	}
@@ -78,7 +77,7 @@ func (l *Lobby[C]) pickVictim() *Newcomer[C] {
 	})
 }
 
-// Leave ends a stay. thrown says that it had ended already, as the newcomer had to make way.
+// Leave removes n, and reports whether it had been evicted.
 func (l *Lobby[C]) Leave(n *Newcomer[C]) (evicted bool) {
 	l.remove(n)
 	return n.evicted
@@ -90,5 +89,5 @@ func (l *Lobby[C]) remove(n *Newcomer[C]) {
 	}
 }
 
-// Len returns how many there are.
+// Len returns the number of pending connections.
 func (l *Lobby[C]) Len() int { return len(l.pending) }

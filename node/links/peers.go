@@ -7,18 +7,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// maxUnlistedPeers bounds the guests of a member. A cluster has never that many members that one of them
-// does not know.
+// maxUnlistedPeers limits a member's unlisted peers. No real cluster has that many unknown members.
 const maxUnlistedPeers = 64
 
-// Peers is whom a member keeps up with: the other members that its own state names, and guests. To
-// each of them it has a Link, which the network holds.
+// Peers is the set of a member's peers: those in its member list, and unlisted ones. The network
+// holds a Link for each.
 //
-// A guest is a member that the state does not name yet. A member that lags, or has just been added
-// itself, may not know who else was added since. If one of these leads, it must be heard, and
-// answered: there may be nobody else from whom the lagging one could learn more. So whoever says
-// that it belongs to the same cluster is let in, and says where it can be reached, for as long as
-// its connection lasts. (Who may say so is decided by TLS, as for all members.)
+// An unlisted peer is a member that the local state does not include yet, because this member lags
+// or has just joined. That peer may be the leader, and the only source of the missing entries. So
+// any dialer with the same cluster id is accepted, and sends its peer URLs. It remains a peer while
+// its connection lasts. TLS authenticates it, like any member.
 type Peers struct {
 	self        Self
 	initialized bool // Set was called
@@ -31,16 +29,15 @@ type knownPeer struct {
 	unlisted bool
 }
 
-// NewPeers returns the peers of a member that knows nobody yet: until Set it refuses all.
+// NewPeers returns an empty set, which rejects all members until Set is called.
 func NewPeers(s Self) *Peers { return &Peers{self: s} }
 
 func (p *Peers) find(id port.MemberID) int {
 	return slices.IndexFunc(p.known, func(a knownPeer) bool { return a.id == id })
 }
 
-// Set says who the members are from now on. The links to those who have left end, with all their
-// connections. Each one who stays or comes has a link: the one that there is goes on and is told
-// where the peer is now (Link.SetURLs), or there is a new one.
+// Set replaces the member list. The caller closes the links and connections of the dropped peers.
+// For each current peer, it updates the existing link (Link.SetURLs) or creates one.
 func (p *Peers) Set(list []port.Peer) (dropped []port.MemberID, current []port.Peer) {
 	p.initialized, p.removed = true, nil
 	for _, q := range list {
@@ -72,8 +69,7 @@ func (p *Peers) Set(list []port.Peer) (dropped []port.MemberID, current []port.P
 
 func (p *Peers) wasRemoved(id port.MemberID) bool { return slices.Contains(p.removed, id) }
 
-// Judge returns what to answer to the greeting of somebody who has dialled. f is what this member
-// says of format versions.
+// Judge returns the verdict on an inbound handshake. f is this member's format versions.
 func (p *Peers) Judge(g Greeting, f port.Formats) Verdict {
 	known := p.find(g.From) >= 0
 	switch {
@@ -99,17 +95,17 @@ func (p *Peers) Judge(g Greeting, f port.Formats) Verdict {
 	return Welcome
 }
 
-// Reports says whether the member is told of a handshake with this verdict. A member without peers
-// is also told of one that is meant for another member of its cluster: it may be about to bootstrap
-// that cluster again, at the address of its own replacement.
+// Reports reports whether the member is notified of a handshake with this verdict. A member without
+// peers is also notified of one addressed to another member of its cluster: it may be about to
+// bootstrap that cluster again, at the address of its own replacement.
 func (p *Peers) Reports(v Verdict) bool {
 	return v.OfMember() || v == WrongTarget && len(p.known) == 0
 }
 
 var markUnlistedPeer = mark.Rare("a member takes one in that it has not heard of yet")
 
-// Meet takes in a guest, who has been judged WhereAreYou and has said where it is. If it returns
-// false, the guest's connection ends, and it calls again.
+// Meet adds an unlisted peer that has sent its URLs after WhereAreYou. If it returns false, the
+// caller closes the connection, and the peer redials.
 func (p *Peers) Meet(id port.MemberID) bool {
 	if p.find(id) >= 0 {
 		return true // Set, or another connection, came first
@@ -128,7 +124,7 @@ func (p *Peers) Meet(id port.MemberID) bool {
 	return true
 }
 
-// Dismiss forgets a guest that has no connection any more. It returns false for all others.
+// Dismiss removes a disconnected peer if it is unlisted, and reports whether it did.
 func (p *Peers) Dismiss(id port.MemberID) bool {
 	i := p.find(id)
 	if i < 0 || !p.known[i].unlisted {

@@ -6,13 +6,13 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// liveness is what connections tell of the peer's process. When a process ends, however it does,
-// the kernel closes its connections, and then refuses at once whoever dials. A machine that is
-// down, or out of reach, refuses nobody: it is silent.
+// liveness infers from connections whether the peer's process has exited. After any exit, the
+// kernel closes the process's connections, and refuses new ones immediately. A machine that is down
+// or unreachable times out instead.
 type liveness struct {
-	wasConnected   bool         // there was a connection since the process was last found gone
-	refusals       int          // attempts in a row to which a machine has answered that nobody listens
-	firstRefusalAt port.Instant // when the first of them ended
+	wasConnected   bool // there was a connection since Gone last returned true
+	refusals       int  // consecutive dials that were refused
+	firstRefusalAt port.Instant
 }
 
 func (p *liveness) recordFailure(now port.Instant, reason Failure) {
@@ -26,17 +26,17 @@ func (p *liveness) recordFailure(now port.Instant, reason Failure) {
 	p.refusals++
 }
 
-// recordDisconnect notes that the last connection has ended. Where the machine had refused for long while
-// there was one, its refusals tell nothing.
+// recordDisconnect records that the last connection has closed. Refusals that began over maxAge
+// ago, while the peer was connected, are no evidence of an exit.
 func (p *liveness) recordDisconnect(now port.Instant, maxAge time.Duration) {
 	if p.refusals > 0 && now.Sub(p.firstRefusalAt) > maxAge {
 		p.wasConnected = false
 	}
 }
 
-// Gone says that the peer's process has ended, as far as one can know: no connection is left, in
-// either direction, and nobody listens at any of its addresses. It says so once for each time that
-// there was a connection. Ask after Failed and Ended.
+// Gone reports whether the peer's process appears to have exited: no connection is left in either
+// direction, and all its addresses refuse connections. It returns true once for each connected
+// period. Call it after Failed and Ended.
 func (l *Link) Gone() bool {
 	gone := l.liveness.wasConnected && l.outbound.conn == 0 && len(l.inbound) == 0 && l.liveness.refusals >= len(l.addresses)
 	if gone {

@@ -14,28 +14,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// NewCluster is a cluster that begins with the state of another one.
+// NewCluster describes a cluster that is restored from another cluster's state.
 type NewCluster struct {
 	ID      uint64
 	Members []node.Peer
-	// RevisionBump, unless 0, has it begin that many revisions later, with all before compacted. So
-	// clients that have seen revisions of after the backup start over.
+	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
+	// Clients that saw revisions newer than the backup then resynchronize.
 	RevisionBump uint64
 }
 
-// Beginning is what a state goes through to become that of a new cluster.
+// Beginning holds the hooks that turn a restored state into a new cluster's initial state.
 type Beginning struct {
-	// Change is for backup.File.Import.
+	// Change is passed to backup.File.Import.
 	Change func(*statemachine.Imported) error
-	// TokenKey is what tokens are signed with at first, where authentication is switched on after
-	// that.
+	// TokenKey returns the initial token signing key, for a state in which authentication is
+	// enabled later.
 	TokenKey func(*statemachine.View) string
-	// Refound is Change for a state that is made already, with its large values where Outside says.
+	// Refound is Change for a state that is already built, with its large values in Outside.
 	Refound func(*statemachine.Machine)
 	Outside statemachine.Outside
 }
 
-// Beginning is that of the cluster, for a machine that keeps its large values so.
+// Beginning returns the cluster's restore hooks. Large values are stored in outside.
 func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 	return Beginning{
 		Change: func(state *statemachine.Imported) error {
@@ -78,18 +78,18 @@ func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
 	machine.SkipRevisions(int64(c.RevisionBump))
 }
 
-// Backup is a backup, or the database of an etcd that does not run.
+// Backup is a snapshot file, or the database file of a stopped etcd.
 type Backup struct {
 	In   io.ReaderAt
 	Size int64
-	Path string // what people call it
+	Path string // for error messages
 }
 
-// ErrNoHash is returned for a file without a hash at its end, such as one that was copied from a
-// data directory.
+// ErrNoHash is returned for a file without a trailing hash, such as one copied from a data
+// directory.
 var ErrNoHash = errors.New("snapshot missing hash but --skip-hash-check=false")
 
-// Verify compares the file with the hash at its end.
+// Verify checks the file against its trailing hash.
 func (b *Backup) Verify() error {
 	if !backup.HasHash(b.Size) {
 		return ErrNoHash
@@ -97,7 +97,7 @@ func (b *Backup) Verify() error {
 	return backup.Verify(b.In, b.Size)
 }
 
-// Read has read look at what is in the file.
+// Read opens the file and passes it to read.
 func (b *Backup) Read(read func(*backup.File) error) error {
 	size := b.Size
 	if backup.HasHash(size) {
@@ -113,7 +113,7 @@ func (b *Backup) Read(read func(*backup.File) error) error {
 	return nil
 }
 
-// State returns the state in the file, changed by change.
+// State imports the file's state, as modified by change.
 func (b *Backup) State(change func(*statemachine.Imported) error) (machine *statemachine.Machine, err error) {
 	err = b.Read(func(f *backup.File) (err error) {
 		machine, err = f.Import(change)
@@ -122,9 +122,9 @@ func (b *Backup) State(change func(*statemachine.Imported) error) (machine *stat
 	return machine, err
 }
 
-// restoredTokenKey is the key with which the members of a restored cluster sign tokens at first.
-// All of them must have the same one, and they have nothing in common but the backup. So who has
-// the backup could make the key, too. That is why a member replaces it before it serves clients.
+// restoredTokenKey derives the initial token signing key of a restored cluster. All members need
+// the same key, and share only the backup. Anyone with the backup can derive it too, so a member
+// replaces it before it serves clients.
 func restoredTokenKey(cluster uint64, users iter.Seq2[[]byte, []byte]) []byte {
 	h := hmac.New(sha256.New, fmt.Appendf(nil, "detcd cluster %x", cluster))
 	for name, hash := range users {

@@ -15,10 +15,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is for clusters that begin with a state, such as a backup's. Each member is given the same state, on a machine of its own, and none knows of the others yet.
+// This file creates clusters from an existing state, such as a backup. Each member is restored
+// independently from the same state.
 
-// BeginWith makes a state the beginning of a cluster with these members. Whoever belonged to the old cluster is forgotten, and so is what that one had agreed on as a cluster: its version. The
-// leader finds a new one.
+// BeginWith makes state the initial state of a cluster with the given members. It clears the old
+// membership and the cluster version, which the new leader decides again.
 func BeginWith(state *statemachine.Imported, members []node.Peer) {
 	state.Index, state.Term = uint64(len(members))+1, node.RestoredEntryTerm
 	state.ClusterVersion, state.Downgrade = "", statemachine.Downgrade{}
@@ -32,9 +33,9 @@ func BeginWith(state *statemachine.Imported, members []node.Peer) {
 	state.ConfState = node.EncodeConfState(voters)
 }
 
-// WriteBeginning writes a state as all that a member has, to disks that are empty. build makes it, with
-// its large values where it is told: so they go to the member's files as they come. The machine can't
-// read them any more afterwards. Of to, the disks are used.
+// WriteBeginning writes a member's initial state to the empty disks of to. build creates the state,
+// and streams its large values to the member's value files. The machine cannot read those values
+// after WriteBeginning returns.
 func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.Outside) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err
@@ -52,7 +53,8 @@ func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.O
 	}
 	err = node.WriteRest(machine, files)
 	if err == nil && len(files.List()) == 0 {
-		// A file tells the member that it may have files. It may have less memory than this process.
+		// An existing file permits the member to use value files. It may have less memory than this
+		// process.
 		_, _, err = files.Write([]values.Value{{}}, true)
 	}
 	if err != nil {
@@ -61,11 +63,12 @@ func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.O
 	view := machine.Publish()
 	content := config.Limits.SnapshotOf(view)
 	content.Naming = true
-	defer content.Close() // it never fails
+	defer content.Close() // never fails
 	return writeInitialState(config, to, view, content, files, node.FirstTermOf(view), 1)
 }
 
-// writeInitialState writes the snapshot of a view, and a log that goes on from it in a term and an incarnation.
+// writeInitialState writes a snapshot of view, and a WAL that continues from it with the given term
+// and incarnation.
 func writeInitialState(config node.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
 	term, incarnation uint64) error {
 	mark := wal.SnapshotMark{ConfState: view.ConfState()}
@@ -73,7 +76,8 @@ func writeInitialState(config node.Config, to node.Ports, view *statemachine.Vie
 	if _, err := node.WriteSnapshot(&config, to.SnapshotDisk, mark, content, files); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
-	// This tells a later repair that the data is of no history yet, and replaces any older record.
+	// An empty record shows a later repair that the data has no cluster history yet. It replaces
+	// any older record.
 	if err := lineage.Write(to.WALDisk, to.SnapshotDisk, lineage.Record{}); err != nil {
 		return fmt.Errorf("write the lineage: %w", err)
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// readHistoryID returns the history of the data on two disks, which may be the same. It is 0 for data
-// from before format 13. known is false if the record is unreadable, or names no history yet.
+// readHistoryID returns the cluster history of the data on two disks, which may be the same. It is
+// 0 for data from before format 13. known is false if the record is unreadable, or names no history
+// yet.
 func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
 	record, err := lineage.Read(log, snapshots)
 	if err != nil || record.Exists && !record.Final {
@@ -21,8 +22,8 @@ func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool)
 	return record.Genesis.History(), true
 }
 
-// refuseOtherHistory refuses to compare with the WAL of another history. Its terms and indexes say
-// nothing about this one: an empty cluster may well have the later entries.
+// refuseOtherHistory returns an error if the WAL belongs to another cluster history. Its terms and
+// indexes are not comparable: even an empty cluster may have later entries.
 func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 	own, ownKnown := readHistoryID(d.Log, d.Snapshots)
 	other, otherKnown := readHistoryID(log, log)
@@ -34,7 +35,7 @@ func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 		path, uint64(other), d.Dir, uint64(own))
 }
 
-// checkLineage checks both copies of the lineage. A start needs one, and rewrites the other.
+// checkLineage checks both copies of the lineage file. Startup needs one, and rewrites the other.
 func (v *Verified) checkLineage(d *Data) {
 	record, errBoth := lineage.Read(d.Log, d.Snapshots)
 	admitted := func(m statemachine.MemberInfo) bool {
@@ -59,7 +60,7 @@ func (v *Verified) checkLineage(d *Data) {
 		report(d.SnapshotsAt, err)
 	}
 	if errBoth != nil && len(v.Damages) == before {
-		report(d.LogAt, errBoth) // both are missing, or they do not belong together
+		report(d.LogAt, errBoth) // both are missing, or they do not match
 	}
 	id, known := readHistoryID(d.Log, d.Snapshots)
 	if known && errBoth == nil {

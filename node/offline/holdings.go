@@ -14,16 +14,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Holdings are what a member that does not run has on its disks.
+// Holdings is the replayed state of a stopped member.
 type Holdings struct {
 	Remains
-	// State is the state as of the last entry of Remains.
+	// State is the view as of Remains.Index.
 	State *statemachine.View
 	state *replay
 }
 
-// Read reads what a member's disks hold, and changes nothing there. With certain, only those entries count that are certain to be committed: the member knew them to be, or it needs nobody else for that. Of ports it
-// uses the disks. Its errors are those of Open.
+// Read replays a member's snapshot and WAL without modifying them. With committedOnly, it applies
+// only entries that are known to be committed: those up to the commit index, or all if there is a
+// single voter. It returns the errors of node.Open.
 func Read(config node.Config, ports node.Ports, committedOnly bool) (*Holdings, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
@@ -59,14 +60,14 @@ func Read(config node.Config, ports node.Ports, committedOnly bool) (*Holdings, 
 	return &Holdings{Remains: r.summary(), state: r.replay, State: r.machine.Publish()}, nil
 }
 
-// Close closes the files in which the state has values.
+// Close closes the state's value files.
 func (h *Holdings) Close() { h.state.close() }
 
-// Loss reads all values, and returns those that are damaged. An error says that it can't tell.
+// Loss reads all values, and returns the damaged ones. An error means that the result is unknown.
 func (h *Holdings) Loss() (statemachine.Loss, error) { return h.state.findLostValues() }
 
-// Whole refuses a state that has lost values with a LostError. With drop, State does without them
-// from now on, and Dropped names them.
+// Whole checks that no value is lost, and otherwise returns a LostError. With drop, it instead
+// removes the lost values from State, and lists them in Dropped.
 func (h *Holdings) Whole(drop bool) (err error) {
 	h.Dropped, err = h.state.checkOrDropLost(drop)
 	h.State = h.state.machine.Publish()
@@ -84,7 +85,8 @@ func hasSingleVoter(members []statemachine.MemberInfo) bool {
 	return voters == 1
 }
 
-// Alone is the whole state as that of a cluster with one member, after the first entry of a log. That entry adds the member. State must not be used any more.
+// Alone converts the state to that of a single-member cluster at index 1, whose entry adds the
+// member. State must not be used afterwards.
 func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
 	members, confState, err := h.newMembership(self, Refounding{})
 	if err != nil {
@@ -95,7 +97,8 @@ func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
 	return h.state.machine.Publish(), nil
 }
 
-// Check adds up anew what the state keeps a running account of. No value may be lost. An error means that the memory of this machine, or the software, is at fault.
+// Check recomputes the state's running hash and size. It requires that no value is lost. An error
+// indicates faulty memory or a bug.
 func (h *Holdings) Check() error {
 	if recorded, scanned := h.State.StateHash(), h.State.ScanStateHash(); recorded != scanned {
 		return fmt.Errorf("%w: the recorded state hash is %016x, but the recomputed hash is %016x", wal.ErrCorrupt, recorded, scanned)
@@ -106,7 +109,8 @@ func (h *Holdings) Check() error {
 	return nil
 }
 
-// checkSnapshot reads a snapshot to its end, and makes a state of it: all checksums, the order of what is in it, and its hashes must be right. It must be of this member. It changes nothing.
+// checkSnapshot loads a whole snapshot, and verifies its checksums, record order, hashes and member
+// identity. It modifies nothing.
 func checkSnapshot(config node.Config, ports node.Ports, info snapshot.Info) error {
 	config, err := config.WithDefaults()
 	if err != nil {

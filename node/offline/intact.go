@@ -14,23 +14,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What is left in a data directory that a start refuses, and the command that saves it. The command
-// is detcdutl's `restore`: it makes another directory, and the damaged one stays as it is.
+// This file describes the salvageable data of a directory that startup rejects, and the `detcdutl
+// restore` command that copies it to a new directory.
 
-// EndsEarly says that all of a log is in order, but that it ends before the place up to which its
-// member had written it.
+// EndsEarly reports whether err means that the WAL is valid, but ends before its watermark.
 func EndsEarly(err error) bool {
 	var c *wal.CorruptError
 	return errors.As(err, &c) && c.Short
 }
 
-// Intact is what is left of damaged data.
+// Intact is the salvageable part of a damaged data directory.
 type Intact struct {
 	data    *Data
-	salvage *Salvage // nil: nothing
+	salvage *Salvage // nil if nothing can be salvaged
 }
 
-// ReadIntact reads what is left.
+// ReadIntact reads the salvageable data.
 func (d *Data) ReadIntact() *Intact {
 	salvage, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
@@ -40,10 +39,10 @@ func (d *Data) ReadIntact() *Intact {
 	return &Intact{d, salvage}
 }
 
-// HasKeys says whether it is worth saving.
+// HasKeys reports whether any write can be salvaged.
 func (i *Intact) HasKeys() bool { return i.salvage != nil && i.salvage.Revision > 1 }
 
-// Others are the members beside the one whose data it is.
+// Others returns all members except the data's owner.
 func (i *Intact) Others() []statemachine.MemberInfo {
 	if i.salvage == nil {
 		return nil
@@ -51,12 +50,12 @@ func (i *Intact) Others() []statemachine.MemberInfo {
 	return MembersBut(i.salvage.Members, uint64(i.salvage.Member))
 }
 
-// InitialCluster is the flag that names all members. name is that of the one whose data it is, in
-// its flags.
+// InitialCluster returns the --initial-cluster value for all members. name is the owner's --name.
 func (i *Intact) InitialCluster(name string) string {
 	var all []string
 	for _, m := range i.salvage.Members {
-		memberName := cmp.Or(m.Name, fmt.Sprintf("member-%x", m.ID)) // one that has not started has no name yet; any will do
+		// an unstarted member has no name; any will do
+		memberName := cmp.Or(m.Name, fmt.Sprintf("member-%x", m.ID))
 		if m.ID == uint64(i.salvage.Member) {
 			memberName = name
 		}
@@ -67,10 +66,10 @@ func (i *Intact) InitialCluster(name string) string {
 	return shellQuote(strings.Join(all, ","))
 }
 
-// newDir is where the command puts what is intact.
+// newDir returns the target directory of restoreCommand.
 func (i *Intact) newDir() string { return filepath.Clean(i.data.Dir) + ".intact" }
 
-// restoreCommand saves what is intact.
+// restoreCommand returns the command that salvages the data.
 func (i *Intact) restoreCommand() string {
 	from := shellQuote(i.data.Dir)
 	if i.data.LogDir != "" {
@@ -83,7 +82,7 @@ func (i *Intact) restoreCommand() string {
 	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, shellQuote(i.newDir()), i.salvage.Revision, drop)
 }
 
-// shellQuote is a word as a shell takes it.
+// shellQuote quotes word for a shell, if necessary.
 func shellQuote(word string) string {
 	if word != "" && !strings.ContainsFunc(word, func(r rune) bool {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r))
@@ -93,7 +92,7 @@ func shellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// Say says what is intact, as the end of an error.
+// Say returns recovery advice, to be appended to an error message.
 func (i *Intact) Say() string {
 	if !i.HasKeys() {
 		return "No keys can be salvaged. Restore a backup: `detcdutl snapshot restore FILE " +
@@ -108,7 +107,7 @@ func (i *Intact) Say() string {
 		i.salvage.Revision, exception, i.restoreCommand(), shellQuote(i.newDir()))
 }
 
-// withDropAdvice adds the ways on to an error that says that values are lost.
+// withDropAdvice adds recovery advice to a LostError.
 func withDropAdvice(err error) error {
 	if !errors.As(err, new(*LostError)) {
 		return err
@@ -118,27 +117,27 @@ func withDropAdvice(err error) error {
 		"values", err)
 }
 
-// isMissingFile says whether an error tells that files are missing.
+// isMissingFile reports whether err is caused by a missing file.
 func isMissingFile(err error) bool {
 	return errors.Is(err, port.ErrNotExist) || errors.Is(err, node.ErrLogMissing)
 }
 
-// withSalvageAdvice adds to the error of a command that reads a member's directory what is intact there.
+// withSalvageAdvice adds recovery advice to an error about damaged or missing data.
 func (d *Data) withSalvageAdvice(err error) error {
 	if !d.Damaged(err) && !isMissingFile(err) {
 		return err
 	}
 	intact := d.ReadIntact()
 	if errors.As(err, new(*LostError)) && (intact.salvage == nil || intact.salvage.Loss.Any()) {
-		return withDropAdvice(err) // the log does not have them either
+		return withDropAdvice(err) // the WAL does not have the values either
 	}
 	if isMissingFile(err) && !intact.HasKeys() {
-		return err // there may never have been anything
+		return err // the directory may never have had data
 	}
 	return fmt.Errorf("%w. %s", err, intact.Say())
 }
 
-// diskWithoutWatermark is the disk of a member's snapshots without the note how far its log reaches.
+// diskWithoutWatermark is a snapshot disk that hides the WAL's watermark file.
 type diskWithoutWatermark struct{ port.Disk }
 
 // Open implements port.Disk.
@@ -149,12 +148,11 @@ func (d diskWithoutWatermark) Open(name string) (port.File, error) {
 	return d.Disk.Open(name)
 }
 
-// Early says that a log ends before the place up to which its member had written it. So do copies
-// that were made while the member ran: their files are of different moments. A member does not
-// start with it, as it has promised more than it knows. Who begins a new cluster with it, or only
-// reads it, can do so.
+// Early describes a WAL that ends before its watermark, as in a copy made while the member was
+// running. A member refuses to start with it, because acknowledged entries may be missing. It can
+// still be read, or used for a new cluster.
 type Early struct {
-	Has, Wrote uint64 // entries
+	Has, Wrote uint64 // last index of the WAL, and of the watermark
 }
 
 func (e *Early) String() string {
@@ -163,8 +161,8 @@ func (e *Early) String() string {
 		"latest writes", e.Has, e.Wrote)
 }
 
-// readAllowingShortWAL reads with the note how far the log reaches, and, if all that is wrong is that the log
-// ends before that, without it.
+// readAllowingShortWAL calls read. If the only problem is that the WAL ends before its watermark,
+// it retries with the watermark hidden.
 func readAllowingShortWAL(ports node.Ports, read func(node.Ports) error) (*Early, error) {
 	err := read(ports)
 	if !EndsEarly(err) {

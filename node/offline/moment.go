@@ -19,20 +19,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file winds a state back: it makes what a cluster held at an earlier point in time, from the disks of one member. It loads a snapshot from before that point, and
-// applies the log after it. node.Config.RetainLog says how far back that goes.
+// This file rebuilds an earlier state from one member's disks: it loads an older snapshot, and
+// replays the WAL up to the target. node.Config.RetainLog limits how far back that works.
 
-// Moment is a point in time: a Revision, a Time or a log Index.
+// Moment is a recovery target: a Revision, a Time or a Raft log Index.
 type Moment = recovery.Moment
 
-// ErrNoMoment is returned where a member's disks do not lead back, or not on, to the point in time.
+// ErrNoMoment is returned if a member's data does not cover the recovery target.
 var ErrNoMoment = recovery.ErrNoMoment
 
-// errTargetReached ends a replay that has come to the point in time.
+// errTargetReached stops a replay at the recovery target.
 var errTargetReached = errors.New("there")
 
-// StateAt makes the state of an earlier point in time. It changes nothing on the disks, and they may be in use: then it can fail, as files go, and succeed when it is tried again.
-// Of ports it uses the disks and the scratch, and of config the format version that is known and the limits.
+// StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
+// member is running, StateAt may fail because files are removed, and succeed on a retry. It uses
+// the disks and Scratch of ports, and KnownFormat and Limits of config.
 func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Machine, error) {
 	c, err := newReplayer(config, ports)
 	if err != nil {
@@ -45,7 +46,8 @@ func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Mac
 	return r.machine, nil
 }
 
-// replayTo is StateAt. The state has lost values only if no snapshot leads to one that has all.
+// replayTo implements StateAt. The result has lost values only if no snapshot yields a complete
+// state.
 func (c *replayer) replayTo(at Moment) (*replay, error) {
 	snapshots, err := snapshot.List(c.ports.SnapshotDisk)
 	if err != nil {
@@ -56,10 +58,11 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 			return nil, c.withTimelineHint(err, at.Index)
 		}
 	}
-	// The newest snapshot that is not of a later time is the nearest. If that one is damaged, or the log after it, an older one may do.
+	// Try the newest snapshot before the target first. If it or the WAL after it is damaged, an
+	// older one may work.
 	var errs []error
-	var lossy *snapshot.Info   // the newest that leads there, with lost values
-	var loss statemachine.Loss // of the last one that did
+	var lossy *snapshot.Info   // newest snapshot that reaches the target with lost values
+	var loss statemachine.Loss // of the last replay that reached the target
 	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
 		if c.likelyReferencesLoss(start, loss) {
 			continue
@@ -69,7 +72,7 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 			if loss, err = r.findLostValues(); err == nil && !loss.Any() {
 				return r, nil
 			}
-			if r.close(); err == nil && lossy == nil { // there may be no memory for two states
+			if r.close(); err == nil && lossy == nil { // two states may not fit in memory
 				lossy = &start
 			}
 		}
@@ -77,13 +80,14 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 			errs = append(errs, err)
 		}
 		if errors.Is(err, errPastEndOfWAL) || errors.Is(err, wal.ErrIdentity) {
-			break // so it is with any older snapshot, too
+			break // older snapshots would fail too
 		}
 	}
 	if lossy != nil {
 		return replayFromSnapshotTo(c, *lossy, newestSnapshotEnd(snapshots), at)
 	}
-	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) { // the log's beginning, which comes last
+	// from the start of the WAL, which is tried last
+	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) {
 		if errs = errs[:last]; last == 0 {
 			errs = []error{errors.New("the retained history begins later")}
 		}
@@ -91,14 +95,14 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
 }
 
-// Why a log does not tell whether entries are of a time.
+// Reasons why the WAL cannot show whether entries precede a time.
 var (
 	errReplacedBySnapshot = errors.New("a snapshot from another member replaced them")
 	errNoTimestamps       = errors.New("some use a format version without timestamps")
 )
 
-// withTimelineHint adds to errNoTimestamps which revision the member itself had. Other members' data may say no
-// more than that, and an operator may know that this one was up to date.
+// withTimelineHint adds to errNoTimestamps the revision that this member had at the time. Other
+// members' data may be no more precise, and the operator may know that this member was up to date.
 func (c *replayer) withTimelineHint(err error, index uint64) error {
 	if !errors.Is(err, errNoTimestamps) {
 		return err
@@ -112,10 +116,10 @@ func (c *replayer) withTimelineHint(err error, index uint64) error {
 		"it had revision %d then", err, r.machine.Revision())
 }
 
-// indexAtTime returns the last entry of a time: the last one that this member had applied by then, or a
-// later one that was proposed before. The notes alone do not tell: the member may have lagged, or
-// been stopped, or run without notes. So the next write must say that it is of a later time.
-// snapshots are those that are on the disk. With errNoTimestamps it returns the last entry that is certain.
+// indexAtTime returns the last entry as of t: the last one that this member had applied by then, or
+// a later one that was proposed before t. The timeline alone is not enough, as the member may have
+// lagged, been stopped, or recorded none. So the next write must have a later timestamp. With
+// errNoTimestamps, it returns the last index that is certain.
 func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, error) {
 	marks, err := timeline.Read(c.ports.SnapshotDisk)
 	if err != nil {
@@ -131,7 +135,7 @@ func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, 
 	}
 	index, last := checkpoint.Index, checkpoint.Index
 	newest := newestSnapshotEnd(snapshots)
-	var uncertainty error // why entries after index may be of that time, too
+	var uncertainty error // why entries after index may also precede t
 	err = wal.ReplayAfter(c.ports.WALDisk, checkpoint.Index, newest, func(e *raftpb.Entry) error {
 		if e.GetIndex() != last+1 {
 			uncertainty = cmp.Or(uncertainty, errReplacedBySnapshot)
@@ -142,7 +146,7 @@ func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, 
 		case err != nil:
 			return err
 		case batch == nil || len(batch.Requests) == 0:
-		case batch.UnixMs == 0: // also in a newer cluster, from a member that lags
+		case batch.UnixMs == 0: // also in a newer cluster, if the proposer lags
 			uncertainty = cmp.Or(uncertainty, errNoTimestamps)
 		case batch.UnixMs < t.UnixMilli():
 			index, uncertainty = last, nil
@@ -168,8 +172,8 @@ func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, 
 	return index, err
 }
 
-// newestSnapshotEnd returns the last entry of the newest snapshot, or zero. Even the name of a damaged one
-// shows whether the WAL's tail was superseded, wherever a replay begins.
+// newestSnapshotEnd returns the last entry of the newest snapshot, or zero. Even the name of a
+// damaged one shows whether the WAL's tail was superseded, wherever a replay begins.
 func newestSnapshotEnd(snapshots []snapshot.Info) wal.LogEnd {
 	if len(snapshots) == 0 {
 		return wal.LogEnd{}
@@ -178,10 +182,11 @@ func newestSnapshotEnd(snapshots []snapshot.Info) wal.LogEnd {
 	return wal.LogEnd{Index: last.Index, Term: last.Term}
 }
 
-// errPastEndOfWAL says that a point in time lies behind all that there is.
+// errPastEndOfWAL means that the recovery target is after the last entry.
 var errPastEndOfWAL = errors.New("the WAL ends")
 
-// replayFromSnapshotTo begins with a snapshot, or with the beginning of the log. It returns nil where that is of a later time.
+// replayFromSnapshotTo replays up to the target from a snapshot, or from the start of the WAL if
+// start is zero. It returns nil if the snapshot is after the target.
 func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, at Moment) (r *replay, err error) {
 	until := int64(math.MaxInt64)
 	if at.Revision != 0 {
@@ -202,7 +207,7 @@ func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, a
 	machine := r.machine
 	reached := func() bool {
 		index, term := machine.Applied()
-		bootstrapped := term > 1 // the entries that found a cluster, in the first term, say who its members are
+		bootstrapped := term > 1 // the bootstrap entries, in term 1, define the membership
 		return at.Revision != 0 && machine.Revision() == at.Revision && bootstrapped || at.Index != 0 && index == at.Index
 	}
 	if reached() {
@@ -231,7 +236,8 @@ func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, a
 	return nil, err
 }
 
-// snapshotIdentity says whose a snapshot is. wal.ErrIdentity: the log is another's.
+// snapshotIdentity returns the owner of a snapshot. It returns wal.ErrIdentity if the WAL has
+// another owner.
 func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 	r, err := snapshot.Open(c.ports.SnapshotDisk, info.Index, info.Term)
 	if err != nil {
@@ -241,7 +247,7 @@ func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 	if err := r.Close(); err != nil {
 		return id, err
 	}
-	// What else is wrong with the log is found as it is read.
+	// Other WAL errors surface during the replay.
 	if log, _, _, err := wal.Whose(c.ports.WALDisk); err == nil && log != id {
 		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
 			"member %x: specify the directories of the same member",
@@ -250,8 +256,8 @@ func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 	return id, nil
 }
 
-// likelyReferencesLoss says whether a snapshot is likely to name a value that is lost: it is of a later time than the
-// oldest of them. Then it is not worth a try. Of hundreds of snapshots each would take long.
+// likelyReferencesLoss reports whether a snapshot is at or after the oldest lost value's revision.
+// Such snapshots are skipped, because trying hundreds would be slow.
 func (c *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Loss) bool {
 	if !loss.Any() || info.Index == 0 {
 		return false
@@ -260,7 +266,7 @@ func (c *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Lo
 	return later
 }
 
-// isAfterTarget says whether a snapshot is of a time after a point in time.
+// isAfterTarget reports whether a snapshot is later than the recovery target.
 func isAfterTarget(c *replayer, start snapshot.Info, at Moment) (bool, error) {
 	if at.Revision == 0 {
 		return start.Index > at.Index, nil
@@ -273,7 +279,8 @@ func isAfterTarget(c *replayer, start snapshot.Info, at Moment) (bool, error) {
 	return revision > at.Revision, errors.Join(err, r.Close())
 }
 
-// RefoundAt is Refound with the state of an earlier point in time: see StateAt. Here, too, the disks may be in use. config needs no ids: they are those of the disks.
+// RefoundAt is Refound for an earlier state; see StateAt. The member may be running. The member and
+// cluster ids are read from the WAL, not from config.
 func RefoundAt(config node.Config, ports node.Ports, at Moment, opts Refounding, to node.Ports) (remains Remains, err error) {
 	id, incarnation, term, err := wal.Whose(ports.WALDisk)
 	if err != nil {

@@ -1,13 +1,12 @@
-// Package offline works on the data of members that do not run. It reads, verifies and compares it,
-// finds what is intact in damaged data, and begins new clusters with it: after a loss of the
-// majority, from an earlier point in time, or from a backup. Its functions take a member's disks.
-// The methods of Data call them, and add what an operator is to be told.
+// Package offline reads, verifies, compares and salvages the data of stopped members. It also
+// creates new clusters from that data: after quorum loss, from an earlier point in time, or from a
+// backup. Its functions take a member's disks. The methods of Data wrap them, and add advice for
+// the operator.
 //
-// It judges data with the code of a start (package node), and touches disks through port.Disk
-// alone. Which directories there are, and that no member runs there meanwhile, is its callers'
-// matter.
+// It validates data with the startup code of package node, and does all I/O through port.Disk. The
+// caller locates the directories, and ensures that no member is using them.
 //
-// Concurrency: each function is for one caller at a time, and blocks for as long as reading takes.
+// Concurrency: functions block on I/O, and are not safe for concurrent use.
 package offline
 
 import (
@@ -21,44 +20,46 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Data is what one member has on its disks, and how people and commands call the places.
+// Data is one member's disks, with their paths for use in messages.
 type Data struct {
 	Log, Snapshots port.Disk
-	// Dir is the data directory. LogDir is where its log is, if that is apart, as a command has to
-	// name it; else it is empty.
+	// Dir is the data directory. LogDir is the separate WAL directory, as a command must specify
+	// it, or empty.
 	Dir, LogDir string
-	// LogAt, SnapshotsAt and NotesAt are the directories in which these files really are.
+	// LogAt, SnapshotsAt and NotesAt are the actual directories of the WAL, snapshots and marker
+	// files.
 	LogAt, SnapshotsAt, NotesAt string
-	// LogGuessed says that nobody has named LogAt: it is where the member had its log. If the data
-	// directory is a copy, another member may write there by now.
+	// LogGuessed is set if LogAt is the member's recorded WAL directory, not one that the user
+	// specified. If the data directory is a copy, another member may be writing there.
 	LogGuessed bool
-	// Lived is node.Config's.
+	// Lived is set if the member has run before; see node.Config.
 	Lived bool
-	// Damaged says whether an error tells that data on a disk is not what was written
-	// (wal.ErrCorrupt), or can't be read any more. The latter only the disk's maker knows.
+	// Damaged reports whether an error means corrupt data (wal.ErrCorrupt) or unreadable data. Only
+	// the disk's implementation can recognize the latter.
 	Damaged func(error) bool
-	// Corrupt says whether the others have found the state of a member wrong (node.ErrDiffers), which
-	// no checksum shows. Nil: nobody knows.
+	// Corrupt returns node.ErrDiffers if the member's state was found to diverge from its peers',
+	// which no checksum detects. It may be nil.
 	Corrupt func(port.MemberID) error
 	Logger  port.Logger
 	Means
 }
 
-// Means are what a tool has to work with.
+// Means are the resources and limits of an offline operation.
 type Means struct {
-	// Limits are node.Config's, and say how much stays in memory. Scratch is node.Ports'.
+	// Limits bound memory use, as in node.Config. Scratch creates temporary files, as in
+	// node.Ports.
 	Limits  node.Limits
 	Scratch func() (port.File, error)
-	// Observer, unless nil, is told of the entries that a new cluster counts as committed.
+	// Observer, unless nil, receives the entries that a new cluster treats as committed.
 	Observer node.Observer
 	// SegmentBytes is the size of the WAL segments that Recover writes, or 0 for the default.
 	SegmentBytes int64
 }
 
-// CorruptName is the note that says that a member's state was found wrong.
+// CorruptName is the name of the file that marks a member's state as diverged.
 const CorruptName = "CORRUPT"
 
-// checkNotCorrupt refuses the data of a member whose state was found wrong.
+// checkNotCorrupt returns an error if the member's state is marked as diverged.
 func (d *Data) checkNotCorrupt(id wal.Identity) error {
 	if d.Corrupt == nil {
 		return nil
@@ -76,44 +77,44 @@ func (d *Data) ports() node.Ports {
 		Observer: d.Observer}
 }
 
-// config is that of the member whose data it is.
+// config returns the configuration of the member that owns the data.
 func (d *Data) config(id wal.Identity) node.Config {
 	return node.Config{ID: port.MemberID(id.Member), ClusterID: id.Cluster, Lived: d.Lived, Limits: d.Limits}
 }
 
-// ErrNoData is returned for a data directory in which no member has written anything yet.
+// ErrNoData is returned for a data directory that no member has written to yet.
 var ErrNoData = errors.New("the directory contains no member data yet")
 
-// Held is what a member's data holds.
+// Held is the result of Data.Read.
 type Held struct {
 	*Holdings
 	Identity wal.Identity
-	Compared []Versus // the other directories that it was compared with
-	Early    *Early   // nil: the log goes as far as its member had written it
-	// Corrupt says that the state was found wrong. One may look at it, but begin nothing with it.
+	Compared []Versus // other members' directories
+	Early    *Early   // nil if the WAL reaches its watermark
+	// Corrupt is set if the state is marked as diverged. It may be inspected, but not restored.
 	Corrupt error
 	data    *Data
 }
 
-// Close is that of Holdings.
+// Close closes Holdings, if any.
 func (h *Held) Close() {
 	if h.Holdings != nil {
 		h.Holdings.Close()
 	}
 }
 
-// Whole is that of Holdings. After an error there are no Holdings any more.
+// Whole calls Holdings.Whole. After an error, Holdings is nil.
 func (h *Held) Whole(drop bool) error {
 	err := h.Holdings.Whole(drop)
 	if err == nil {
 		return nil
 	}
 	h.Close()
-	h.Holdings = nil // there may be no memory for two states
+	h.Holdings = nil // two states may not fit in memory
 	return h.data.withSalvageAdvice(err)
 }
 
-// Alone is that of Holdings, unless the state was found wrong.
+// Alone calls Holdings.Alone, unless the state is marked as diverged.
 func (h *Held) Alone(self uint64) (*statemachine.View, error) {
 	if h.Corrupt != nil {
 		return nil, h.Corrupt
@@ -121,8 +122,8 @@ func (h *Held) Alone(self uint64) (*statemachine.View, error) {
 	return h.Holdings.Alone(self)
 }
 
-// Read reads what there is. certain is the function Read's. Errors: ErrLaterEntries, if one of the
-// others has later entries, and ErrNoData.
+// Read replays the member's data, like the function Read. It returns ErrLaterEntries if one of
+// others has later entries, and ErrNoData if there is no data.
 func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
 	summary, err := wal.Verify(d.Log)
 	if errors.Is(err, port.ErrNotExist) && !d.Lived {
@@ -145,10 +146,10 @@ func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
 	return held, nil
 }
 
-// ExamineLog examines the log, as wal.Examine does.
+// ExamineLog calls wal.Examine on the member's WAL.
 func (d *Data) ExamineLog(opts wal.Examination) (summary *wal.Summary, err error) {
 	if opts.Reach, err = wal.ReadReach(d.Snapshots); err != nil {
-		opts.Reach = nil // the log can be read without it
+		opts.Reach = nil // the WAL is readable without its watermark
 	}
 	summary, err = wal.Examine(d.Log, opts)
 	if errors.Is(err, port.ErrNotExist) {

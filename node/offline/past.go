@@ -10,19 +10,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Past is what a cluster held at an earlier point in time, as one of its members has kept it. That
-// member may run meanwhile.
+// Past is a restore point in one member's retained data. The member may be running.
 type Past struct {
 	data   *Data
 	id     wal.Identity
-	walEnd wal.LogEnd // of the log, as far as it can be read
-	// writeCluster is RefoundAt, for this point in time.
+	walEnd wal.LogEnd // end of the readable WAL
+	// writeCluster is RefoundAt, bound to this restore point.
 	writeCluster func(Refounding, node.Ports) (Remains, error)
 }
 
-// At finds out how a state of the past is made. Mostly it ends with the first entry that has the
-// revision. But where the data is damaged, the last revision that is intact stands for all that
-// is intact, also for what makes no revision: leases, users and roles. Refusals name that revision.
+// At returns the restore point for target. A revision normally ends with the first entry that
+// reaches it. In damaged data, however, the last intact revision includes all intact entries, even
+// those that create no revision: leases, users and roles. Error messages recommend that revision.
 func (d *Data) At(target Moment) (*Past, error) {
 	p := &Past{data: d, writeCluster: func(opts Refounding, to node.Ports) (Remains, error) {
 		return RefoundAt(node.Config{Limits: d.Limits}, d.ports(), target, opts, to)
@@ -33,7 +32,7 @@ func (d *Data) At(target Moment) (*Past, error) {
 	}
 	var corrupt *wal.CorruptError
 	switch {
-	case err == nil, errors.Is(err, node.ErrOutdated): // this build may read an earlier time
+	case err == nil, errors.Is(err, node.ErrOutdated): // this build may support an earlier state
 		p.id, p.walEnd = summary.Identity, summary.End()
 		return p, d.checkNotCorrupt(p.id)
 	case d.LogGuessed && errors.As(err, &corrupt) && (corrupt.Short || corrupt.Other):
@@ -56,8 +55,8 @@ func (d *Data) At(target Moment) (*Past, error) {
 	return p, d.checkNotCorrupt(p.id)
 }
 
-// checkLatestState returns what keeps the newest state from being made. Lost values count where it has the
-// revision that is wanted.
+// checkLatestState returns the error from rebuilding the latest state. Lost values are an error
+// only if that state has the target revision.
 func (d *Data) checkLatestState(id wal.Identity, target Moment) error {
 	held, err := Read(d.config(id), d.ports(), false)
 	if err != nil {
@@ -75,12 +74,12 @@ func (p *Past) Compare(others Others) ([]Versus, error) {
 	return others.compare(p.data, p.id, p.walEnd)
 }
 
-// Refound writes the start of a new cluster. The member whose data it comes from is its only voter.
+// Refound writes the initial state of a new cluster, whose only voter is the data's owner.
 func (p *Past) Refound(opts Refounding, to node.Ports) (result Recovered, err error) {
 	result.Member, result.Before, result.Cluster = port.MemberID(p.id.Member), p.id.Cluster, opts.Cluster
 	result.Remains, err = p.writeCluster(opts, to)
 	if errors.Is(err, ErrNoMoment) && errors.As(err, new(*statemachine.ValueError)) {
-		return result, p.data.withSalvageAdvice(err) // an entry on the way depends on a lost value
+		return result, p.data.withSalvageAdvice(err) // a replayed entry depends on a lost value
 	}
 	return result, withDropAdvice(err)
 }

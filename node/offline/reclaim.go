@@ -12,7 +12,7 @@ import (
 // reclaimer keeps the value files of a replay as small as a member's. A log can hold far more
 // bytes than the state ever did, and no background task runs during a replay.
 type reclaimer struct {
-	files *values.Files // nil: the values are not in files
+	files *values.Files // nil if the values are not in files
 	// existing is how many files predate the replay. They are left alone.
 	existing int
 	// slack is how much garbage is tolerated on top of half the live bytes.
@@ -53,7 +53,7 @@ func (r *reclaimer) shrink(m *statemachine.Machine) error {
 	return r.reclaim(m)
 }
 
-// load reads a full backup. That has every version in full, where the member stored deltas.
+// load reads a full backup, which has every version in full, and rebuilds the deltas.
 func (r *reclaimer) load(in io.Reader, outside statemachine.Outside) (*statemachine.Machine, error) {
 	outside.BuildDeltas = r.files != nil
 	restorer := statemachine.NewRestorer(format.Newest, outside)

@@ -9,18 +9,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Recovered is the start of a new cluster that was made of a member's data.
+// Recovered describes a new cluster that was created from a member's data.
 type Recovered struct {
 	Remains
 	Member          port.MemberID
-	Cluster, Before uint64      // the new cluster's id, and the old one's
+	Cluster, Before uint64      // new and old cluster ids
 	Kept            []node.Peer // the other members of the new cluster
-	Aside           []string    // where the old data is, if it was there
-	Compared        []Versus    // the other directories that the data was compared with
-	Early           *Early      // nil: the log goes as far as its member had written it
+	Aside           []string    // where the old data was moved, if anywhere
+	Compared        []Versus    // other members' directories
+	Early           *Early      // nil if the WAL reaches its watermark
 }
 
-// Uncompared is that of the members of the old cluster.
+// Uncompared returns the warning about old members whose WALs were not compared.
 func (r *Recovered) Uncompared() string {
 	return Uncompared(r.Members, uint64(r.Member), r.Compared)
 }
@@ -43,9 +43,8 @@ func (r *Recovered) InitialCluster() string {
 	return strings.Join(list, ",")
 }
 
-// Recover makes the start of a new cluster of all that the log has. how.Cluster is the new
-// cluster's id. The old data stays as it is. fresh makes the disks for the new data, once nothing
-// speaks against it.
+// Recover creates a new cluster, with the id opts.Cluster, from the whole WAL. It does not modify
+// the old data. It calls createDisks for the new data once the initial checks have passed.
 func (d *Data) Recover(opts Refounding, others Others, createDisks func() (node.Ports, error)) (result Recovered, err error) {
 	summary, err := verifyWAL(d.Log, d.LogAt)
 	if err != nil {

@@ -15,42 +15,42 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// replay is a state that a tool makes of a member's disks: a snapshot, and entries after it. It
-// changes nothing on these disks, and takes about as much memory as the member does.
+// replay is a state rebuilt from a snapshot and the entries after it. It does not modify the
+// member's disks, and needs about as much memory as the member.
 type replay struct {
 	*replayer
 	machine *statemachine.Machine
-	start   snapshot.Info // zero: the beginning of the log
-	// snapshotSum tells that snapshot from one that is written in its place.
+	start   snapshot.Info // zero for the start of the WAL
+	// snapshotSum detects whether the snapshot was replaced.
 	snapshotSum snapshot.Sum
 	files       *values.Files
 	scratch     scratch
-	// readErr is why a value could not be read of which nobody knows that it is damaged.
+	// readErr is a value read error that does not prove corruption.
 	readErr error
 }
 
-// LostError refuses to begin anything with a state that has lost values.
+// LostError is returned for an attempt to restore a state with lost values.
 type LostError struct{ statemachine.Loss }
 
 func (e *LostError) Error() string { return fmt.Sprintf("%v (%v)", &e.Loss, e.Values[0].Err) }
 
-// Unwrap returns why the first of them can't be read.
+// Unwrap returns the read error of the first lost value.
 func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
 
-// replayer reads a member's disks.
+// replayer rebuilds states from a member's disks.
 type replayer struct {
 	config node.Config
 	ports  node.Ports
 }
 
-// newReplayer is for disks that say themselves whose they are.
+// newReplayer returns a replayer that takes the member's identity from the disks.
 func newReplayer(config node.Config, ports node.Ports) (*replayer, error) {
-	config.ID, config.ClusterID = 1, 1 // any: it takes some to have the defaults set
+	config.ID, config.ClusterID = 1, 1 // placeholders, which WithDefaults requires
 	config, err := config.WithDefaults()
 	return &replayer{config: config, ports: ports}, err
 }
 
-// replayFrom begins a replay. Values in a file that is cut or missing count as damaged.
+// replayFrom starts a replay at a snapshot. Values in a truncated or missing file count as damaged.
 func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 	disk := c.ports.SnapshotDisk
 	r := &replay{replayer: c, machine: statemachine.New(), start: start}
@@ -83,7 +83,7 @@ func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 	return r, nil
 }
 
-// valueStorage is where the machine has its large values: in the member's files, and in the scratch.
+// valueStorage reads large values from the member's files, and writes new ones to scratch.
 func (r *replay) valueStorage() statemachine.Outside {
 	o := node.OutsideOf(&r.config.Limits, r.files)
 	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
@@ -113,8 +113,8 @@ func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, 
 	return kv, err
 }
 
-// apply applies an entry, up to a revision. After a statemachine.ValueError the entry has done what
-// it may not have done on the member, and the state is of no use.
+// apply applies an entry, stopping at revision until. After a statemachine.ValueError, the state
+// may differ from the member's, and must be discarded.
 func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	err := r.applyTo(r.machine, e, until)
 	if err == nil {
@@ -133,7 +133,7 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	return nil
 }
 
-// replayLog makes the state of a log's snapshot and of all entries after it.
+// replayLog loads the WAL's snapshot, and applies all entries after it.
 func (c *replayer) replayLog(log *wal.Recovered) (*replay, error) {
 	var start snapshot.Info
 	if s := log.Snapshot; s != nil {
@@ -154,7 +154,8 @@ func (c *replayer) replayLog(log *wal.Recovered) (*replay, error) {
 	return r, nil
 }
 
-// findLostValues reads all values, and returns those that are damaged. An error says that it can't tell.
+// findLostValues reads all values, and returns the damaged ones. An error means that the result is
+// unknown.
 func (r *replay) findLostValues() (statemachine.Loss, error) {
 	loss := r.machine.Publish().Loss()
 	if !loss.Any() {
@@ -166,9 +167,9 @@ func (r *replay) findLostValues() (statemachine.Loss, error) {
 	return loss, nil
 }
 
-// transientError says why values that could not be read may be intact all the same; nil: they are damaged.
-// A member that runs removes files, but none that a snapshot on its disk names. It may have written
-// another snapshot under the same name.
+// transientError returns why unreadable values may still be intact, or nil if they are damaged. A
+// running member removes value files, but none that one of its snapshots references. It may,
+// however, have replaced the snapshot under the same name.
 func (r *replay) transientError() error {
 	if r.readErr != nil || r.start.Index == 0 {
 		return r.readErr
@@ -187,8 +188,8 @@ func (r *replay) transientError() error {
 	return r.readErr
 }
 
-// checkOrDropLost refuses a state that has lost values with a LostError. With drop it has the state do without
-// them, and returns them.
+// checkOrDropLost returns a LostError if values are lost. With drop, it instead removes them from
+// the state, and returns them.
 func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err error) {
 	if dropped, err = r.findLostValues(); err == nil && dropped.Any() && !drop {
 		return statemachine.Loss{}, &LostError{dropped}
@@ -197,9 +198,9 @@ func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err erro
 	return dropped, err
 }
 
-// writeTo writes the state as all that a member has, to disks that are empty, with its values in new
-// files there. Where the old member could not have files, the new one has none: an older build may
-// be started on them.
+// writeTo writes the state to the empty disks of a new member, copying its values to new files. If
+// the old member could not use value files, it writes none, so that an older build can read the
+// data.
 func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation uint64) (err error) {
 	files, err := node.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
@@ -209,7 +210,7 @@ func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation ui
 	content := config.Limits.SnapshotOf(view)
 	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
 		content.Carry = func(kv, base []byte) (statemachine.Piece, bool, error) {
-			small := len(kv) < config.Limits.SmallFrom // these hardly compress
+			small := len(kv) < config.Limits.SmallFrom // small values compress poorly
 			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, Like: base}}, small)
 			if err != nil {
 				return statemachine.Piece{}, false, err
@@ -222,6 +223,6 @@ func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation ui
 }
 
 func (r *replay) close() {
-	_ = r.files.Close() // they were only read
+	_ = r.files.Close() // read-only
 	r.scratch.close()
 }

@@ -16,25 +16,25 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Salvage is what is intact on a member's disks, where a start refuses them as damaged: the newest
-// snapshot that can be read, and the log after it up to the first damage. As in all of surgery.go,
-// the entries of which the member did not know that they are committed count.
+// Salvage is the intact part of damaged member data: the newest readable snapshot, and the WAL
+// after it up to the first damage. As in quorumloss.go, it includes entries that the member did not
+// know to be committed.
 type Salvage struct {
 	Remains
 	Member  port.MemberID
 	Cluster uint64
-	// Damage is why there is no more. Nil: the log was read to its end.
+	// Damage is why the replay stopped, or nil if it read the whole WAL.
 	Damage error
-	// Loss are the values of that state that can't be read.
+	// Loss lists the state's unreadable values.
 	Loss statemachine.Loss
 
 	state       *replay
-	term        uint64 // the highest that the member is known to have heard of
+	term        uint64 // highest term that the member is known to have seen
 	incarnation uint64
 }
 
-// ReadIntact reads what is intact, and changes nothing. Of ports it uses the disks and the scratch, of
-// config the format version that is known and the limits. ErrNothingLeft: there is nothing.
+// ReadIntact reads the salvageable data without modifying it, or returns ErrNothingLeft. It uses
+// the disks and Scratch of ports, and KnownFormat and Limits of config.
 func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	c, err := newReplayer(config, ports)
 	if err != nil {
@@ -45,9 +45,9 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 		return nil, err
 	}
 	var damage error
-	var lossy *snapshot.Info   // the newest beginning that leads anywhere, if it has lost values
-	var lossyIndex uint64      // by it
-	var loss statemachine.Loss // of the last one that was tried
+	var lossy *snapshot.Info   // newest usable start, if it has lost values
+	var lossyIndex uint64      // index that it reached
+	var loss statemachine.Loss // of the last attempt
 	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
 		if c.likelyReferencesLoss(start, loss) {
 			continue
@@ -55,7 +55,7 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 		s, err := c.salvageFrom(start, newestSnapshotEnd(snapshots), nil)
 		switch {
 		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
-			return nil, err // nothing is damaged: it takes a newer build, or another log
+			return nil, err // not damage: this needs a newer build, or another WAL
 		case err != nil && lossy == nil:
 			damage = errors.Join(damage, err)
 			continue
@@ -65,12 +65,13 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 			s.Damage = errors.Join(damage, s.Damage)
 			return s, nil
 		case s.Index > 0 && lossy == nil:
-			lossy, lossyIndex = &start, s.Index // the log after an older one may have these values
+			// the WAL after an older snapshot may have these values
+			lossy, lossyIndex = &start, s.Index
 		case lossy == nil:
 			damage = errors.Join(damage, s.Damage)
 		}
 		loss = s.Loss
-		s.Close() // there may be no memory for two states
+		s.Close() // two states may not fit in memory
 	}
 	if lossy == nil {
 		return nil, errors.Join(ErrNothingLeft, damage)
@@ -90,8 +91,8 @@ type unreplayableEntry struct {
 
 var markSalvageStopsEarly = mark.Staged("what is intact ends before an entry that depends on a lost value")
 
-// salvageFrom begins with a snapshot, or with the beginning of the log. It ends before end, unless
-// that is nil.
+// salvageFrom replays from a snapshot, or from the start of the WAL if start is zero. It stops
+// before end, unless that is nil.
 func (c *replayer) salvageFrom(
 	start snapshot.Info, newest wal.LogEnd, end *unreplayableEntry,
 ) (_ *Salvage, err error) {
@@ -107,10 +108,10 @@ func (c *replayer) salvageFrom(
 		return nil, err
 	}
 	machine := s.state.machine
-	var lastAttempted uint64 // the last entry that was
+	var lastAttempted uint64
 	log, err := wal.SalvageAfter(c.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
 		if end != nil && e.GetIndex() >= end.index {
-			return nil // the rest of the log still tells terms
+			return nil // keep reading, to find the highest term
 		}
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("%w: entries %d to %d are missing", wal.ErrCorrupt, last+1, e.GetIndex()-1)
@@ -131,7 +132,7 @@ func (c *replayer) salvageFrom(
 		s.Close()
 		return c.salvageFrom(start, newest, &unreplayableEntry{lastAttempted, err})
 	}
-	s.Damage = errors.Join(err, log.Damage) // what was applied before an error is intact
+	s.Damage = errors.Join(err, log.Damage) // entries applied before an error are intact
 	if end != nil {
 		s.Damage = end.err
 	}
@@ -151,14 +152,14 @@ func (c *replayer) salvageFrom(
 	return s, nil
 }
 
-// Close closes the files in which the state has values, and lets go of it.
+// Close closes the value files, and releases the state.
 func (s *Salvage) Close() {
 	s.state.close()
 	s.state.machine = nil
 }
 
-// Refound writes what is intact as the beginning of a new cluster, as the function Refound does
-// with all that a member has. Salvage must not be used after that.
+// Refound writes the salvaged state as a new cluster, like the function Refound. The Salvage must
+// not be used afterwards.
 func (s *Salvage) Refound(opts Refounding, to node.Ports) (Remains, error) {
 	config := s.state.config
 	config.ID, config.ClusterID = s.Member, s.Cluster
@@ -170,5 +171,5 @@ func (s *Salvage) Refound(opts Refounding, to node.Ports) (Remains, error) {
 	return s.Remains, err
 }
 
-// StateHash is the hash of the state that is intact.
+// StateHash returns the hash of the salvaged state.
 func (s *Salvage) StateHash() uint64 { return s.state.machine.StateHash() }

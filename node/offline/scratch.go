@@ -10,25 +10,25 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// scratch holds the values that a replay finds in the log, or whole in a snapshot, and for which
-// there is no memory. A replay can't write to the member's files. Nothing here outlives it.
+// scratch is temporary storage for replayed values that do not fit in memory, because a replay must
+// not write to the member's files.
 //
-// The values lie one after the other in one file. Where there is no such file, or no room in it,
-// they stay in memory: a full or read-only disk keeps nobody from looking at data.
+// Values are appended to one file. If that cannot be created or is full, they stay in memory, so
+// data can be inspected even on a full or read-only disk.
 type scratch struct {
-	create   func() (port.File, error) // nil: there is no file, or there was a try to make one
+	create   func() (port.File, error) // nil if unavailable, or already called
 	file     port.File
 	size     int64
 	full     bool
 	inMemory [][]byte
 }
 
-// Pieces in a scratch have numbers that no member's files come to. Each stands for a stretch of the
-// file, as a machine takes less memory for small offsets.
+// Scratch pieces have file numbers that a member never reaches. Each number covers a range of the
+// scratch file, because small offsets take less memory in the state machine.
 const (
 	scratchFirstFile = 1 << 31
 	scratchFileBytes = 1 << 30
-	scratchInMemory  = math.MaxUint32 // in memory; the offset is the place in kept
+	scratchInMemory  = math.MaxUint32 // the offset is an index into inMemory
 )
 
 var markScratch = mark.Rare("a tool has more values than it keeps in memory")
@@ -75,6 +75,6 @@ func (s *scratch) read(p statemachine.Piece) ([]byte, error) {
 
 func (s *scratch) close() {
 	if s.file != nil {
-		_ = s.file.Close() // nobody wants its content any more
+		_ = s.file.Close() // the content is discarded
 	}
 }

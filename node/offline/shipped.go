@@ -17,17 +17,17 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Shipped is one history of backups in a bucket. It is only read, and members may go on shipping.
+// Shipped reads one backup series in a bucket. Members may continue to upload meanwhile.
 type Shipped struct {
 	Bucket  port.Bucket
 	Catalog *archive.Catalog
-	// Progress, unless nil, is told of each object that is about to be read.
+	// Progress, unless nil, is called before each object is read.
 	Progress func(archive.Object)
-	// Passed, unless nil, is told of each bad object for which others are tried.
+	// Passed, unless nil, is called for each bad object that is skipped in favor of others.
 	Passed func(*ObjectError)
 }
 
-// ObjectError is about an object that is damaged, or gone since it was listed.
+// ObjectError reports an object that is damaged, or was deleted after it was listed.
 type ObjectError struct {
 	Object archive.Object
 	Err    error
@@ -35,16 +35,16 @@ type ObjectError struct {
 
 func (e *ObjectError) Error() string { return e.Object.Name() + ": " + e.Err.Error() }
 
-// Unwrap returns what is wrong with the object.
+// Unwrap returns the underlying error.
 func (e *ObjectError) Unwrap() error { return e.Err }
 
-// UnreachableError refuses a moment to which the backups do not lead.
+// UnreachableError reports a recovery target that the backups do not cover.
 type UnreachableError struct {
 	Wanted Moment
-	// Bad are the objects that would have led there.
+	// Bad are the unusable objects that would have covered it.
 	Bad []*ObjectError
-	// Before is the last point before it that they lead to, and After the first after it. Index 0:
-	// there is none. Missing is the last entry that no object has, if objects lie beyond Before.
+	// Before and After are the closest restore points on either side, or have Index 0. Missing is
+	// the last entry of the gap after Before, if there are later objects.
 	Before, After archive.Point
 	Missing       uint64
 }
@@ -74,7 +74,7 @@ func (e *UnreachableError) Error() string {
 	return text
 }
 
-// compareToTarget says whether a point is before a moment (-1), at it, or after it (1).
+// compareToTarget returns -1, 0 or 1 if p is before, at or after the target m.
 func compareToTarget(m Moment, p archive.Point) int {
 	switch {
 	case m.Revision != 0:
@@ -85,12 +85,12 @@ func compareToTarget(m Moment, p archive.Point) int {
 	return cmp.Compare(p.Index, m.Index)
 }
 
-// StateAt makes the state of a moment, with its large values where outside says, and returns it
-// with the point at which it ends. The zero Moment is the end of all that was shipped. A time means
-// all entries before the first that was proposed then or later.
+// StateAt rebuilds the state at a recovery target, with large values in outside, and returns the
+// point reached. The zero Moment means the last uploaded entry. A time selects all entries before
+// the first one proposed at or after that time.
 //
-// It begins with the last base before the moment. Where an object is bad it tries others that have
-// the same entries, but it never settles for an earlier moment: that is an UnreachableError.
+// It starts from the last full backup before the target. If an object is bad, it tries others with
+// the same entries. It never falls back to an earlier target, but returns an UnreachableError.
 func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {
 	if at == (Moment{}) {
@@ -115,7 +115,7 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		}
 		if err == nil && r.mismatch != nil {
 			err = r.mismatch
-			// The base may be what is wrong. One other is tried: each costs a whole replay.
+			// The full backup may be wrong. Try only one other, as each costs a whole replay.
 			if _, unreachable := findFullBackup(catalog.Without(base), at); unreachable == nil && len(bad) == 0 {
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
@@ -134,7 +134,7 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 	}
 }
 
-// crossings is Catalog.Crossings for a moment. An entry's index is never in doubt.
+// crossings calls Catalog.Crossings for a target. An entry index is never ambiguous.
 func (s *Shipped) crossings(at Moment) (after []archive.Point, regressed bool) {
 	switch {
 	case at.Revision != 0:
@@ -147,7 +147,7 @@ func (s *Shipped) crossings(at Moment) (after []archive.Point, regressed bool) {
 	return nil, false
 }
 
-// ambiguousTargetError refuses a moment about which members disagree, and names the points that it may follow.
+// ambiguousTargetError reports a target on which members disagree, and lists the candidate points.
 func ambiguousTargetError(at Moment, after []archive.Point) error {
 	cause := "clock"
 	if at.Revision != 0 {
@@ -161,7 +161,7 @@ func ambiguousTargetError(at Moment, after []archive.Point) error {
 	return errors.New(text)
 }
 
-// findFullBackup returns the last base that leads to a moment.
+// findFullBackup returns the last full backup from which the target can be reached.
 func findFullBackup(c *archive.Catalog, at Moment) (base archive.Object, unreachable *UnreachableError) {
 	unreachable = &UnreachableError{Wanted: at}
 	for _, span := range slices.Backward(c.Spans()) {
@@ -185,8 +185,8 @@ func findFullBackup(c *archive.Catalog, at Moment) (base archive.Object, unreach
 	return base, unreachable
 }
 
-// read has use read an object. An error about the object itself is an ObjectError. One about the
-// bucket or the disk is not: the object may be intact.
+// read passes an object's content to consume. It returns an ObjectError only if the object itself
+// is bad, not for bucket or disk errors.
 func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	if s.Progress != nil {
 		s.Progress(o)
@@ -195,7 +195,7 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	missing := errors.Is(err, port.ErrNotExist)
 	if err == nil {
 		err = consume(in)
-		_ = in.Close() // it was only read
+		_ = in.Close() // read-only
 	}
 	switch {
 	case err == nil, errors.Is(err, errTargetReached):
@@ -206,13 +206,13 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	return fmt.Errorf("%s: %w", o.Name(), err)
 }
 
-// backupReplay is a state that is made of a base and the log after it.
+// backupReplay is a state rebuilt from a full backup and the log segments after it.
 type backupReplay struct {
 	*Shipped
 	machine *statemachine.Machine
-	unixMs  int64 // of the base, or of the last entry that has a time
-	// mismatch is the first of the objects in a row, up to the last one, after which the leader had
-	// another hash than the replay. A later hash that is equal shows that the leader was wrong.
+	unixMs  int64 // of the full backup, or the last entry with a timestamp
+	// mismatch is the first object of the current run of segments whose state hash differs from the
+	// replay's. A later matching hash shows that the leader was wrong, and clears it.
 	mismatch  *ObjectError
 	reclaimer *reclaimer
 }
@@ -235,7 +235,7 @@ func (r *backupReplay) point() archive.Point {
 	return archive.Point{Index: index, Revision: r.machine.Revision(), UnixMs: r.unixMs}
 }
 
-// checkServed refuses a moment at which a shadow had no state that clients could see.
+// checkServed rejects a target at which a shadow had no client-visible state.
 func (r *backupReplay) checkServed(at Moment) error {
 	switch f := r.machine.Following(); {
 	case f.Phase == statemachine.Copying:
@@ -248,7 +248,7 @@ func (r *backupReplay) checkServed(at Moment) error {
 	return nil
 }
 
-// replay applies the entries of a chain up to a moment to which that leads.
+// replay applies the chain's entries up to the target, which the chain must cover.
 func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
 	if compareToTarget(at, r.point()) == 0 {
 		return nil
@@ -265,7 +265,8 @@ func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
 	return nil
 }
 
-// replayObject applies what is new of one object. It returns errTargetReached for a moment within it.
+// replayObject applies the new entries of one segment. It returns errTargetReached if the target is
+// within it.
 func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) error {
 	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
 		index, term := r.machine.Applied()
@@ -283,7 +284,7 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) e
 	if err != nil {
 		return err
 	}
-	// A moment by revision may leave out requests of the last entry.
+	// A target revision may exclude some requests of the last entry.
 	partial := at.Revision != 0 && r.machine.Revision() >= at.Revision
 	if own := r.machine.StateHash(); hash == own {
 		r.mismatch = nil
@@ -301,7 +302,7 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) 
 	}
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
 		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
-			// Proposed after it was shipped: nobody can tell which of the two clocks was right.
+			// The entry is dated after its upload, and either clock may be wrong.
 			if envelope.UnixMs-object.UnixMs > archive.SkewMostMs {
 				after, _ := r.crossings(at)
 				return ambiguousTargetError(at, append([]archive.Point{r.point()}, after...))
@@ -316,7 +317,8 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) 
 	return r.reclaimer.shrink(r.machine)
 }
 
-// Begin makes the state of a moment that of a new cluster, and says where the old one is left.
+// Begin restores the state at a target as a new cluster's initial state. It also returns the point
+// reached in the old cluster.
 func (s *Shipped) Begin(at Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
 	machine, point, err := s.StateAt(at, b.Outside)
 	if err == nil {

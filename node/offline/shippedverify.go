@@ -17,18 +17,19 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Replayed is what came of reading all objects of a history.
+// Replayed is the result of verifying a backup series.
 type Replayed struct {
-	// Hashes is how often a replayed state had the hash that the leader's had.
+	// Hashes counts the replayed state hashes that matched the leader's.
 	Hashes int
-	// Bad are the objects that are damaged or gone, or that lead to another state than they say.
+	// Bad are the objects that are damaged or missing, or yield the wrong state.
 	Bad []*ObjectError
-	// Spans are what can be restored without them.
+	// Spans are the intervals that can be restored without them.
 	Spans []archive.Span
 }
 
-// Verify reads each object. It replays the log from each base to the next, and compares the state
-// with that after each object and with that base. An error says that it can't tell.
+// Verify reads every object. It replays the log from each full backup to the next, and compares
+// state hashes after each segment and at that backup. An error means that the verification is
+// incomplete.
 func (s *Shipped) Verify(means Means) (Replayed, error) {
 	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
 		matched: map[archive.Object]bool{}}
@@ -36,7 +37,7 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
 		err = v.replayFrom(tool, s.Catalog.Bases[i:])
 	}
-	// The log after a bad base is replayed from the base before it, as a restore would.
+	// The log after a bad full backup is replayed from the previous one, as a restore would.
 	for good := v.valid.Bases; err == nil && len(good) > 0; good = good[1:] {
 		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
 		if len(later) > 0 && !slices.Contains(good, later[0]) {
@@ -56,8 +57,8 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 	return v.Replayed, err
 }
 
-// ignorePruned takes what a leader has pruned meanwhile for what it is: objects that are gone, and
-// that come before all which the bucket still begins with.
+// ignorePruned forgets the objects that a leader pruned during the verification: missing ones that
+// precede the bucket's oldest remaining backup.
 func (v *verifier) ignorePruned() error {
 	current, err := archive.ListFrom(v.Bucket, v.valid.History, 1)
 	if err != nil || len(current.Bases) == 0 {
@@ -83,19 +84,19 @@ func (v *verifier) ignorePruned() error {
 	return nil
 }
 
-// verifier is a Verify under way.
+// verifier is the state of one Verify call.
 type verifier struct {
 	*Shipped
 	Replayed
-	valid   *archive.Catalog        // without what is bad
-	visited map[archive.Object]bool // looked up, never ranged over
-	// matched are the logs whose hash a replay has had. Some are replayed twice.
+	valid   *archive.Catalog        // the catalog without bad objects
+	visited map[archive.Object]bool // never iterated
+	// matched are the segments whose hash matched a replay. Some are replayed twice.
 	matched map[archive.Object]bool
-	// reached is where the last replay has ended.
+	// reached is where the last replay ended.
 	reached node.StateMark
 }
 
-// recordIfBad notes a bad object, and returns other errors.
+// recordIfBad records an ObjectError, and returns any other error.
 func (v *verifier) recordIfBad(err error) error {
 	var bad *ObjectError
 	if !errors.As(err, &bad) {
@@ -105,7 +106,7 @@ func (v *verifier) recordIfBad(err error) error {
 	return nil
 }
 
-// replayFrom replays from the first of some bases to the second. Only one state is in memory.
+// replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
 func (v *verifier) replayFrom(tool *replayer, bases []archive.Object) error {
 	outside, free, err := tool.scratchValues()
 	if err != nil {
@@ -127,19 +128,20 @@ func (v *verifier) replayFrom(tool *replayer, bases []archive.Object) error {
 	err = v.replayTo(r, bases[1:], false)
 	reached := node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
 	if err == nil && r.mismatch != nil && len(bases) > 1 {
-		// The next base may be of the same wrong leader. What fails here is read again after it.
+		// The next full backup may come from the same faulty leader. Objects that fail here are
+		// read again after it.
 		_ = v.replayTo(r, bases[2:], true)
 	}
 	if r.mismatch != nil {
-		_ = v.recordIfBad(r.mismatch) // it is about an object
+		_ = v.recordIfBad(r.mismatch) // always an ObjectError
 	} else if err == nil {
 		v.reached = reached
 	}
 	return v.recordIfBad(err)
 }
 
-// replayTo replays up to the first of some bases, or to the end. With settle it goes on only while
-// the hashes differ.
+// replayTo replays up to bases[0], or to the end if bases is empty. With untilMatch, it stops once
+// the hashes match.
 func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch bool) error {
 	until := Moment{Index: math.MaxUint64}
 	if len(bases) > 0 {
@@ -168,13 +170,13 @@ func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch 
 	return nil
 }
 
-// verifyChecksums compares the checksums of an object that no replay has read.
+// verifyChecksums checks an object that no replay has read.
 func verifyChecksums(in io.Reader, o archive.Object) error {
 	if o.Kind == archive.Log {
 		_, err := archive.ReadLog(in, o, func(*raftpb.Entry) error { return nil })
 		return err
 	}
-	// etcd's file ends with the hash of all before it.
+	// An etcd snapshot file ends with the hash of its content.
 	sum, buffered := sha256.New(), bufio.NewReader(in)
 	for {
 		b, err := buffered.Peek(buffered.Size())
@@ -187,6 +189,6 @@ func verifyChecksums(in io.Reader, o archive.Object) error {
 		} else if err != nil {
 			return err
 		}
-		_, _ = buffered.Discard(n) // they are in the buffer
+		_, _ = buffered.Discard(n) // already buffered
 	}
 }

@@ -23,28 +23,29 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// This file is for clusters that have lost their quorum for good. Such a cluster goes on from what one member has on its disks. It works on the disks of a
-// member that does not run.
+// This file recovers from permanent quorum loss, using the disks of one stopped member.
 //
-// All entries of that member's log count, also those of which it did not know yet that they are committed. A write is acknowledged when a majority has it, and a
-// member learns of that a moment later. So the last entries may be acknowledged ones. Those that are not belong to requests whose clients don't know the outcome.
+// Recovery keeps all entries of that member's WAL, even those above its commit index. A write is
+// acknowledged once a quorum has it, and a member learns that slightly later, so the last entries
+// may have been acknowledged. The clients of the other entries do not know the outcome.
 
-// ErrNotAlone is returned where a member can't be made the only one: its cluster has removed it, or it never was a part of one.
+// ErrNotAlone is returned if a member cannot become the sole member, because it was removed or
+// never joined a cluster.
 var ErrNotAlone = recovery.ErrNotAlone
 
-// Remains is what a member's disks hold of its cluster, once all of its log is applied.
+// Remains summarizes a member's data after its whole WAL is applied.
 type Remains struct {
-	// Index and Term are the last entry's; Committed is the last entry that the member knew to be committed.
+	// Index and Term identify the last entry. Committed is the member's commit index.
 	Index, Term, Committed uint64
 	Revision               int64
 	Members                []statemachine.MemberInfo
-	// Dropped is what a new cluster does without: see Refounding.DropLost.
+	// Dropped lists the lost values that the new cluster omits; see Refounding.DropLost.
 	Dropped statemachine.Loss
 }
 
-// replayedMember are what was read for it.
+// replayedMember is a member's WAL, and the state replayed from it.
 type replayedMember struct {
-	pendingWAL *wal.Found // its Begin or Close must follow
+	pendingWAL *wal.Found // the caller must call Begin or Close
 	recovered  *wal.Recovered
 	*replay
 }
@@ -58,11 +59,11 @@ func (r *replayedMember) summary() Remains {
 	return t
 }
 
-// termGap is by how many terms the cluster goes on after the last one that the member has heard of. The lost members may have elected leaders since, and what these did must not be taken
-// for what is done now.
+// termGap is added to the member's highest term on recovery. The lost members may have elected
+// leaders since, and their terms must not be reused.
 const termGap = 1000
 
-// replayMember reads a member's disks and applies all that its log holds. It changes nothing on them.
+// replayMember reads a member's disks and applies its whole WAL. It modifies nothing.
 func replayMember(config node.Config, ports node.Ports) (*replayedMember, error) {
 	pendingWAL, err := node.ReadLog(config, ports)
 	if err != nil {
@@ -76,7 +77,8 @@ func replayMember(config node.Config, ports node.Ports) (*replayedMember, error)
 	return r, nil
 }
 
-// applyTo applies an entry to a machine that is not this member's own, up to a revision. It does to the state what Member.apply does.
+// applyTo applies an entry to an offline state machine, as a running member would, stopping at
+// revision until.
 func (c *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
 	envelope, err := decodeEntry(e, c.config.KnownFormat)
 	if err != nil {
@@ -85,7 +87,7 @@ func (c *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until
 	return applyDecoded(machine, e, envelope, until)
 }
 
-// decodeEntry returns what an entry asks for; nil: nothing.
+// decodeEntry returns an entry's payload, or nil if it has none.
 func decodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
 	p, err := core.Decode(e, known, nil)
 	return p.Envelope, err
@@ -107,10 +109,13 @@ var (
 	markUncommittedTailKept = mark.Rare("a cluster goes on from a log whose last entries were not known to be committed")
 )
 
-// StandAlone makes a member that does not run the only one of its cluster. The ids of the member and of the cluster stay, and so does everything in the log. The other members are
-// removed by entries at its end, as if the cluster had done so: a member that comes back is told that it was removed. Of ports it uses the disks and the logger. Where the
-// member is the only one already and has no backups in a bucket, or its disks are empty, its log
-// stays as it is, and changed is false. From format 13 on, a member with data begins a new history.
+// StandAlone forces a new cluster in place: it makes a stopped member the sole member. The member
+// id, cluster id and Raft log are kept. Appended entries remove the other members, so one that
+// returns learns that it was removed. StandAlone uses the disks and logger of ports.
+//
+// The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
+// alone and has no continuous backup. From format 13 on, a member with data begins a new cluster
+// history.
 func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, false, err
@@ -132,13 +137,13 @@ func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed 
 		return remains, false, r.pendingWAL.Close()
 	}
 	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups {
-		// An earlier attempt may have ended before the new history was recorded.
+		// An earlier attempt may have crashed before it recorded the new history.
 		err := beginHistory(&config, ports, r.machine.Format())
 		return remains, false, errors.Join(err, r.pendingWAL.Close())
 	}
 	if _, restored := membership.BaseOf(r.recovered, config.KnownFormat); restored {
-		// A restored state is in the oldest format, but no older build has to join its cluster. Once
-		// the log has grown, a repeated attempt could not tell that.
+		// A restored state is in the oldest format, but no older build has to join its cluster. Do
+		// this first: once the WAL has grown, a retry cannot detect the restore.
 		if err := beginHistory(&config, ports, format.Admission); err != nil {
 			return remains, false, errors.Join(err, r.pendingWAL.Close())
 		}
@@ -156,34 +161,34 @@ func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed 
 	return remains, true, beginHistory(&config, ports, r.machine.Format())
 }
 
-// beginHistory gives a forced member a history of its own: the others may go on with the old one.
+// beginHistory starts a new cluster history, because the other members may continue the old one.
 func beginHistory(config *node.Config, ports node.Ports, version format.Version) error {
 	if version < format.Admission {
 		return nil // members of an older build must be able to join
 	}
-	// The removed members obey their dismissal only if it has their origin, or an unknown one.
+	// Removed members accept their removal only if it has their origin, or an unknown one.
 	var origin identity.Origin
 	record, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
 	if err == nil && record.Final {
 		origin = record.Genesis.Origin()
 	}
 	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
-		Disk:    record.Disk, // the copies must agree on it after a crash between them
+		Disk:    record.Disk, // both copies must agree on it after a crash between the writes
 		Genesis: identity.Forced(config.ID, membership.NewDiskID(config), origin),
 		Final:   true,
 	})
 }
 
-// hasUncommittedConfChange says whether the log has a change of the members that is not known to be committed.
-// A start would not apply it, and so would wait for a member that it removes.
+// hasUncommittedConfChange reports whether the WAL has a membership change above the commit index.
+// Startup would not apply it, and so would wait for a member that it removes.
 func (r *replayedMember) hasUncommittedConfChange(committed uint64) bool {
 	return slices.ContainsFunc(r.recovered.Entries, func(e *raftpb.Entry) bool {
 		return e.GetIndex() > committed && e.GetType() != raftpb.EntryNormal
 	})
 }
 
-// singleMemberChanges are the changes after which a member is the only one, and votes. If its log ends
-// before its admission, disk is recorded for it.
+// singleMemberChanges returns the changes that make self the sole member, and a voter. If its WAL
+// ends before its admission, they also admit disk.
 func (r *replayedMember) singleMemberChanges(
 	self uint64, disk identity.DiskID,
 ) (changes []statemachine.MemberChange) {
@@ -194,7 +199,7 @@ func (r *replayedMember) singleMemberChanges(
 		case m.Pending:
 			activate := statemachine.MemberChange{Kind: statemachine.Activate, Member: statemachine.MemberInfo{ID: m.ID}}
 			changes = slices.Insert(changes, 0, activate)
-		case m.Learner: // first, as somebody must vote at any time
+		case m.Learner: // first, as there must always be a voter
 			changes = append([]statemachine.MemberChange{{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: m.ID}}}, changes...)
 		}
 	}
@@ -206,10 +211,9 @@ func (r *replayedMember) singleMemberChanges(
 	return changes
 }
 
-// applyMemberChanges makes entries of changes, and applies them. They are proposals of the member's in
-// the incarnation that has just begun, in a term of its own. All that is in the log is committed by
-// them. Farewells come last, so the removed members are never heard: they may still be a majority
-// that goes on by itself.
+// applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
+// its new incarnation and a new term, and they commit the whole WAL. Farewells come last, so that
+// messages from the removed members are never accepted: those may still form a quorum.
 func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termGap
@@ -227,7 +231,8 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
 		}
 	}
-	// First: the bucket may have other entries from here on, and so may the lost members.
+	// End the backup series first: from here on, the bucket and the lost members may have other
+	// entries.
 	if history := r.machine.Shipping().History; history != "" {
 		end := statemachine.Envelope{Origin: next(),
 			Note: &statemachine.ShipNote{History: history, Ends: true}}
@@ -236,7 +241,7 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 	for i := range changes {
 		changes[i].By = statemachine.Itself
 		var origin statemachine.Origin
-		if version > format.Batches { // there no change has an origin
+		if version > format.Batches { // in older formats, a change has no origin
 			origin = next()
 		}
 		e := statemachine.NewChange(origin, &changes[i], version)
@@ -253,7 +258,7 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 	return batch
 }
 
-// writeAndCloseWAL writes a last batch into a log, notes how far it reaches, and closes it.
+// writeAndCloseWAL writes a last batch, records the watermark, and closes the WAL.
 func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) error {
 	if err := log.Write(batch); err != nil {
 		return errors.Join(err, log.Close())
@@ -265,21 +270,22 @@ func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) err
 	return errors.Join(err, log.Close())
 }
 
-// ErrNothingLeft is returned where a member's disks hold nothing of its cluster.
+// ErrNothingLeft is returned if a member's disks have no cluster data.
 var ErrNothingLeft = recovery.ErrNothingLeft
 
-// Refounding says how a new cluster begins.
+// Refounding holds the options for recovering a new cluster.
 type Refounding struct {
-	// Cluster is the new cluster's id. Members of the old one, should any come back, and the new one's have nothing to do with each other.
+	// Cluster is the new cluster's id. It isolates the new cluster from old members that return.
 	Cluster uint64
-	// PeerURLs, if any, are where the member will be reached. Else that stays as it was.
+	// PeerURLs, if any, replace the member's peer URLs.
 	PeerURLs []string
-	// Keep are other members that the new cluster has from the beginning, as learners that have no data yet: by name, or by id in hexadecimal.
+	// Keep lists other members, by name or hexadecimal id, that stay in the new cluster as learners
+	// without data.
 	Keep []string
-	// RevisionBump, unless 0, is how many revisions later the new cluster begins, with all before compacted.
+	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
 	RevisionBump int64
-	// DropLost has it begin without the values that are lost, as statemachine.Machine.Drop says. Else
-	// they are a LostError.
+	// DropLost discards lost values, as statemachine.Machine.Drop describes. Otherwise they cause a
+	// LostError.
 	DropLost bool
 }
 
@@ -306,8 +312,10 @@ func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err e
 		name, strings.Join(known, ", "), advice)
 }
 
-// Refound writes what a member's disks hold as the beginning of a new cluster, of which that member is the only voter, to the disks of to. The member keeps its id. Of ports and to, the
-// disks and the logger are used. The member's own disks stay as they are. The observer, if any, is told of the entries that count as committed from now on.
+// Refound recovers a new cluster from a member's data, and writes it to the disks of to. The member
+// keeps its id, and becomes the only voter. Its own disks are not modified. Refound uses the disks
+// and loggers of ports and to. The observer, if any, receives the entries that now count as
+// committed.
 func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Ports) (remains Remains, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, err
@@ -324,7 +332,7 @@ func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Port
 	if remains.Index == 0 {
 		return remains, ErrNothingLeft
 	}
-	// Ids of members that are added follow from the incarnation, among other things: see changes.newID.
+	// The ids of added members are derived partly from the incarnation, so it must advance.
 	if err := remains.writeNewCluster(config, r.replay, max(remains.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, opts, to); err != nil {
 		return remains, err
 	}
@@ -336,31 +344,33 @@ func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Port
 	return remains, nil
 }
 
-// writeNewCluster writes a state as the beginning of a new cluster. term is the highest that the member has heard of, incarnation the one in which it goes on.
+// writeNewCluster writes state as a new cluster's initial state. term is the highest that the
+// member has seen, and incarnation is its next one.
 func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incarnation uint64, opts Refounding, to node.Ports) error {
 	members, confState, err := r.newMembership(uint64(config.ID), opts)
 	if err != nil {
 		return err
 	}
 	machine := state.machine
-	for i := range members[1:] { // they start again with empty disks
+	for i := range members[1:] { // they restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
 	machine.Refound(members, node.EncodeConfState(confState))
-	machine.SkipRevisions(opts.RevisionBump) // first: nobody misses the history that it compacts
+	// first, so that lost values in the compacted history do not count
+	machine.SkipRevisions(opts.RevisionBump)
 	if r.Dropped, err = state.checkOrDropLost(opts.DropLost); err != nil {
 		return err
 	}
 	r.Revision = machine.Revision() - opts.RevisionBump
 	config.ClusterID = opts.Cluster
-	config.Life = opts.Cluster + term // tools draw no other random number than the cluster id
+	config.Life = opts.Cluster + term // the cluster id is the only random input offline
 	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {
 		return err
 	}
 	return beginHistory(&config, to, machine.Format())
 }
 
-// newMembership are the members of the new cluster.
+// newMembership returns the members of the new cluster.
 func (r *Remains) newMembership(self uint64, opts Refounding) (members []statemachine.MemberInfo, cs *raftpb.ConfState, err error) {
 	voter, err := r.FindMember(fmt.Sprintf("%x", self))
 	if len(opts.PeerURLs) > 0 {
@@ -380,7 +390,7 @@ func (r *Remains) newMembership(self uint64, opts Refounding) (members []statema
 		case err != nil:
 			return nil, nil, err
 		case slices.ContainsFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == learner.ID }):
-			continue // this one, or named twice
+			continue // self, or a duplicate
 		}
 		members = append(members, statemachine.MemberInfo{ID: learner.ID, PeerURLs: learner.PeerURLs, Learner: true})
 		cs.Learners = append(cs.Learners, learner.ID)

@@ -15,42 +15,42 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Damage is one place in a data directory where something is not what was written.
+// Damage describes one corruption in a data directory.
 type Damage struct {
-	File   string `json:"file"` // its path
+	File   string `json:"file"` // path
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
-	// Spare says that the member starts all the same: what is there is kept for others that lag, or
-	// not at all.
+	// Spare is set if the damage is not fatal at startup: the data is unused, or only retained for
+	// lagging followers.
 	Spare bool `json:"spare"`
 }
 
-// Verified is what Verify has found.
+// Verified is the result of Verify.
 type Verified struct {
 	Identity  wal.Identity
-	Log       *wal.Summary    // nil: there is none, or it is damaged where a start reads it
-	Snapshots []snapshot.Info // all of them
-	State     *Holdings       // nil: it can't be read
+	Log       *wal.Summary // nil if missing, or damaged in a part that startup reads
+	Snapshots []snapshot.Info
+	State     *Holdings // nil if unreadable
 	Damages   []Damage
-	// Loss are the values that can't be read: of State, or else of what is intact.
+	// Loss lists the unreadable values of State, or else of the salvaged state.
 	Loss statemachine.Loss
-	// Advice says how to go on where the log can't be applied for want of a value.
+	// Advice explains how to recover if a lost value prevents the replay.
 	Advice string
 	// History is node.Status.HistoryID. It is nil if the data has none yet, or it is unreadable.
 	History *uint64
 }
 
-// Note is what a note beside the data says of whose it is.
+// Note is the member identity that a marker file in the data directory records.
 type Note struct {
 	Name     string
 	Identity wal.Identity
-	Known    bool  // there is such a note
-	Err      error // it is damaged
+	Known    bool  // the file exists
+	Err      error // the file is damaged
 }
 
-// Verify reads all of the data: the log with its history, and each snapshot. It compares every
-// checksum, applies the log, and holds what comes of it to the rules of the formats, of raft and of
-// the state. The error says that it could not look; damage is none.
+// Verify reads the whole WAL, including retained segments, and every snapshot. It verifies all
+// checksums, replays the WAL, and checks the invariants of the formats, Raft and the state. Damage
+// is reported in the result. An error means that the verification could not run.
 func (d *Data) Verify(note Note) (*Verified, error) {
 	v := &Verified{}
 	watermark, err := wal.ReadReach(d.Snapshots)
@@ -72,7 +72,7 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 			v.Identity.Member, v.Identity.Cluster), false)
 	}
 	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.Lived {
-		return v, nil // no member has written anything yet
+		return v, nil // no member data yet
 	}
 	if err := v.checkSnapshots(d); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 	return v, nil
 }
 
-// countNonFatal counts the damages that keep no member from starting.
+// countNonFatal counts the damages that do not prevent startup.
 func (v *Verified) countNonFatal() (n int) {
 	for _, d := range v.Damages {
 		if d.Spare {
@@ -97,8 +97,7 @@ func (v *Verified) countNonFatal() (n int) {
 	return n
 }
 
-// addDamage notes damage to a file in the directory at. The error may know better which file of the log
-// or of the snapshots it is.
+// addDamage records damage to a file in dir. A wal.CorruptError overrides the file and directory.
 func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool) {
 	damage := Damage{Reason: err.Error(), Spare: nonFatal}
 	if c := (*wal.CorruptError)(nil); errors.As(err, &c) {
@@ -117,7 +116,7 @@ func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
 		Damaged: func(c *wal.CorruptError, history bool) { v.addDamage(d, d.LogAt, "", c, history) },
 	})
 	switch {
-	case errors.Is(err, port.ErrNotExist): // Read says whether there should be one
+	case errors.Is(err, port.ErrNotExist): // Read checks whether a WAL must exist
 	case err != nil:
 		v.addDamage(d, d.LogAt, "", err, false)
 	case summary != nil:
@@ -125,8 +124,8 @@ func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
 	}
 }
 
-// checkSnapshots checks each snapshot. The log goes on from one of them. Others are older, or were
-// finished when the member ended, and the next start removes them.
+// checkSnapshots checks every snapshot. The WAL continues from one of them. The others are older,
+// or were completed as the member exited, and the next start removes them.
 func (v *Verified) checkSnapshots(d *Data) error {
 	var err error
 	if v.Snapshots, err = snapshot.List(d.Snapshots); err != nil {
@@ -143,7 +142,7 @@ func (v *Verified) checkSnapshots(d *Data) error {
 	return nil
 }
 
-// checkState applies the log to the snapshot that it goes on from.
+// checkState replays the WAL on its snapshot, and checks the result.
 func (v *Verified) checkState(d *Data) {
 	state, err := Read(d.config(v.Identity), d.ports(), false)
 	if errors.As(err, new(*statemachine.ValueError)) {
@@ -167,7 +166,7 @@ func (v *Verified) checkState(d *Data) {
 	for _, lost := range v.Loss.Values {
 		v.addDamage(d, d.SnapshotsAt, "", lost, false)
 	}
-	// A stretch of lost values is one damage.
+	// Report adjacent lost values as one damage.
 	v.Damages = slices.CompactFunc(v.Damages, func(a, b Damage) bool {
 		return a.File == b.File && a.Reason == b.Reason && values.IsFile(filepath.Base(a.File))
 	})

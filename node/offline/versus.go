@@ -13,15 +13,14 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Whoever begins a cluster with the data of one member loses what only the others have. So each
-// command that does so compares that member's log with those of the others that it is given, and
-// names the members whose logs it was not given.
+// Recovering from one member loses the entries that only others have. So each recovery command
+// compares that member's WAL with the others that it is given, and warns about the rest.
 
-// ErrLaterEntries refuses to begin with a directory, as another one that was named has later
-// entries.
+// ErrLaterEntries is returned if a compared directory has later entries than the one to recover
+// from.
 var ErrLaterEntries = errors.New("another data directory has later entries")
 
-// Versus is another member's directory that was compared.
+// Versus is the result of a comparison with another member's directory.
 type Versus struct {
 	Path   string
 	End    wal.LogEnd
@@ -32,14 +31,14 @@ func (v Versus) String() string {
 	return fmt.Sprintf("%s ends with entry %d of term %d, which is not later", v.Path, v.End.Index, v.End.Term)
 }
 
-// Others are the directories of other members, or of their logs, or copies of them.
+// Others are the data or WAL directories of other members, or copies of them.
 type Others struct {
 	Paths []string
-	// Find opens the log that belongs to one of them, and says where it is.
+	// Find opens the WAL of one path, and returns its directory.
 	Find func(path string) (log port.Disk, at string, err error)
 }
 
-// compare looks where their logs end. own is the end of d's log, whose is whose that is.
+// compare checks that no other WAL ends after own, the end of d's WAL. identity is d's owner.
 func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compared []Versus, err error) {
 	dataDir := d.Dir
 	for _, path := range o.Paths {
@@ -66,7 +65,7 @@ func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compare
 	return compared, nil
 }
 
-// RefuseEarlier returns ErrLaterEntries if the log at path ends later than that in dataDir.
+// RefuseEarlier returns ErrLaterEntries if the WAL at path ends after the one in dataDir.
 func RefuseEarlier(dataDir string, own wal.LogEnd, path string, end wal.LogEnd) error {
 	if !end.Later(own) {
 		return nil
@@ -84,8 +83,8 @@ func verifyWAL(log port.Disk, dir string) (*wal.Summary, error) {
 	return summary, nil
 }
 
-// Uncompared says that what only other members have is lost, and names them: all but the one that a
-// cluster begins with, and those whose logs were compared. Empty: there are none.
+// Uncompared returns a data loss warning that names the members, other than self, whose WALs were
+// not compared. It is empty if there are none.
 func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versus) string {
 	uncompared := MembersBut(members, self)
 	for _, v := range compared {
@@ -98,21 +97,21 @@ func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versu
 		"Writes that only they have are lost", strings.Join(Named(uncompared), ", "))
 }
 
-// Named are members by name and id.
+// Named formats each member as its name and id.
 func Named(members []statemachine.MemberInfo) (all []string) {
 	for _, m := range members {
 		name := m.Name
 		if name == "" {
 			name = "(no name)"
 		} else if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) }) {
-			name = strconv.Quote(name) // else it could forge what is printed
+			name = strconv.Quote(name) // control characters could forge output
 		}
 		all = append(all, fmt.Sprintf("%s (%x)", name, m.ID))
 	}
 	return all
 }
 
-// MembersBut are all members but one.
+// MembersBut returns all members except id.
 func MembersBut(members []statemachine.MemberInfo, id uint64) []statemachine.MemberInfo {
 	return slices.DeleteFunc(slices.Clone(members), func(m statemachine.MemberInfo) bool { return m.ID == id })
 }

@@ -80,7 +80,7 @@ var composed = map[string]string{
 	"progress.go: what":      "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed)`: "a number",
 	"server.go: w": "the path of the data directory", "server.go: how": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
-	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
+	"rejections.go: r.message": "a fixed text, and the port's kind", "events.go: r.text": "fixed texts",
 	"raftlogger.go: line":  "raft's words: ids of members, terms and indexes",
 	"receiver.go: why":     "fixed texts",
 	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "as quorumwarning.go",

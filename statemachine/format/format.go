@@ -110,7 +110,7 @@ const (
 	Archive  = 1 // node/archive: the objects of the log in a bucket
 
 	// Wire and WireOldest are the newest and the oldest protocol between members that this build speaks: frames, kinds of messages. Two members
-	// use the newest that both speak. 2 brought cards, by which those who don't know each other yet get acquainted (netio/transport/card.go). 3 has
+	// use the newest that both speak. 2 brought cards, by which those who don't know each other yet get acquainted (netio/transport/payload.go). 3 has
 	// messages go both ways on a connection, where one of two members can't dial the other.
 	Wire       = 3
 	WireOldest = 1

@@ -148,7 +148,7 @@ func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
 
 // An entry without findings needs a value that is lost. Nothing from it on is saved.
 func TestReadIntact_EndsBeforeWhatIsUndecided(t *testing.T) {
-	mark.Named("what is intact ends before an entry that depends on a lost value").Expect(t)
+	mark.Named("a salvage stops before an entry that depends on a lost value").Expect(t)
 	_, l := node.WithColdValue(t, 1, format.Authors)
 	l.Apply(node.Put(strings.Repeat("k", 300<<10), 0)) // it begins a segment
 	l.Apply(node.PutIf(pb.Compare_EQUAL))

@@ -203,7 +203,7 @@ func metaRows(v *statemachine.View) rowIterator {
 	l.add(termRow, binary.BigEndian.AppendUint64(nil, term))
 	confState := new(raftpb.ConfState)
 	if err := proto.Unmarshal(v.ConfState(), confState); err != nil {
-		panic(fmt.Sprintf("backup: the state's own configuration can't be read: %v", err))
+		panic(fmt.Sprintf("backup: decode the view's ConfState: %v", err))
 	}
 	l.add(confStateRow, encodeJSON(confState))
 	if compacted := v.CompactRevision(); compacted >= 0 {

@@ -124,7 +124,7 @@ func (w *Writer) writeHeaderPages() {
 	}
 	p.write(root, leafPage, bucketElement)
 	if p.nextID != firstDataPageID {
-		panic("backup: the names of the buckets need more than a page")
+		panic("backup: the bucket names do not fit in the root page")
 	}
 }
 
@@ -176,7 +176,7 @@ func (w *Writer) writeNextRow() {
 		return
 	}
 	if root := w.tree.finish(); root != w.roots[w.bucketIndex] {
-		panic("backup: the second pass over a view has found another state than the first")
+		panic("backup: the two passes over a view produced different layouts")
 	}
 	w.tree = nil
 	w.bucketIndex++

@@ -64,8 +64,8 @@ func (l *Leader) hashEndpoints() []string {
 }
 
 var (
-	markHashMatch    = mark.Rare("a shadow finds the source's hash equal")
-	markHashMismatch = mark.Rare("a shadow finds another hash at the source")
+	markHashMatch    = mark.Rare("a shadow's hash matches the source's")
+	markHashMismatch = mark.Rare("a shadow's hash differs from a source member's")
 )
 
 // errHashMismatch is one member's vote against the shadow's data.

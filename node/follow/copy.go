@@ -91,7 +91,7 @@ type copier struct {
 	asEvents bool
 }
 
-var markCopyResumed = mark.Rare("a copy goes on with another snapshot")
+var markCopyResumed = mark.Rare("a shadow resumes its copy from another snapshot")
 
 // copySnapshot copies the keys, then the leases, and last the users. Recording the users marks the
 // copy as complete.
@@ -137,7 +137,7 @@ func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 	})
 }
 
-var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot knows nothing of")
+var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot lacks")
 
 // findStale blocks. If the snapshot is compacted past the shadow, the deletions in between are
 // lost. The deleted keys are those without a row before the compacted revision.

@@ -171,7 +171,7 @@ func (l *Leader) requireCaughtUp(done func(error)) {
 	}
 }
 
-var markFrozenWhileBehind = mark.Rare("a source is frozen, and the shadow lacks some of its revisions")
+var markFrozenWhileBehind = mark.Rare("a source is frozen while the shadow is behind")
 
 // finishFreeze completes the sync with a source that is frozen at revision final.
 func (l *Leader) finishFreeze(step uint64, final int64, done func(error)) {

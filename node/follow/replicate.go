@@ -43,7 +43,7 @@ func (l *Leader) closeWatch() {
 	}
 }
 
-var markWatchStalled = mark.Rare("a shadow's watch brings nothing, though the source goes on")
+var markWatchStalled = mark.Rare("a shadow's watch stalls while the source advances")
 
 // closeStalledWatches closes watches that hang, as on a partitioned member.
 func (l *Leader) closeStalledWatches() {

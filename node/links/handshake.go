@@ -138,7 +138,7 @@ var failureNames = [...]string{"no failure", "connection refused", "unreachable"
 // String describes the failure.
 func (f Failure) String() string { return failureNames[f] }
 
-var markWrongPeer = mark.Rare("another member answers at the address of the one that is dialled")
+var markWrongPeer = mark.Rare("an unexpected member responds at a peer's address")
 
 // Answered validates a handshake response. known reports whether the expected peer sent it. If err
 // is nil, the connection may carry messages. f is this member's format versions.

@@ -226,8 +226,8 @@ func (l *Link) Ended(now port.Instant, c Conn) {
 }
 
 var (
-	markBorrowed       = mark.New("messages to a member begin to take the connection that it has dialled")
-	markAddressChanged = mark.Rare("a member answers at a new address, and the connection to its former one ends")
+	markBorrowed       = mark.New("messages to a peer switch to its inbound connection")
+	markAddressChanged = mark.Rare("a connection to a peer's new address replaces the old one")
 )
 
 // selectSendConn selects the connection that carries outgoing messages.

@@ -47,7 +47,7 @@ func (n *Newcomer[C]) graceEnd() port.Instant {
 	return n.Since.Add(silentGrace)
 }
 
-var markEvicted = mark.Rare("who dials finds the lobby full, and one who has said nothing makes way")
+var markEvicted = mark.Rare("a new peer connection evicts a pending one")
 
 // Enter adds n, and returns the evicted connection, if any. If wait is not 0, n was not added, and
 // the caller retries after that time.

@@ -102,7 +102,7 @@ func (p *Peers) Reports(v Verdict) bool {
 	return v.OfMember() || v == WrongTarget && len(p.known) == 0
 }
 
-var markUnlistedPeer = mark.Rare("a member takes one in that it has not heard of yet")
+var markUnlistedPeer = mark.Rare("a member accepts a peer that is not in its member list")
 
 // Meet adds an unlisted peer that has sent its URLs after WhereAreYou. If it returns false, the
 // caller closes the connection, and the peer redials.

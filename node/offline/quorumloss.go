@@ -105,8 +105,8 @@ func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *stat
 }
 
 var (
-	markForcedNewCluster    = mark.Rare("a member is made the only one of its cluster")
-	markUncommittedTailKept = mark.Rare("a cluster goes on from a log whose last entries were not known to be committed")
+	markForcedNewCluster    = mark.Rare("a forced start makes a member the sole member")
+	markUncommittedTailKept = mark.Rare("a forced start keeps entries above the commit index")
 )
 
 // StandAlone forces a new cluster in place: it makes a stopped member the sole member. The member
@@ -228,7 +228,7 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 		entry.Index, entry.Term = new(last), new(term)
 		batch.Entries = append(batch.Entries, entry)
 		if err := (&replayer{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
-			panic(fmt.Sprintf("node: a change of the members can't be read back: %v", err))
+			panic(fmt.Sprintf("node: apply a forced membership change: %v", err))
 		}
 	}
 	// End the backup series first: from here on, the bucket and the lost members may have other
@@ -252,7 +252,7 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
 	}
 	if members := r.machine.Members(); len(members) != 1 || !members[0].Votes() {
-		panic(fmt.Sprintf("node: member %x should be the only one after %d changes, but the members are %v", self, len(changes), members))
+		panic(fmt.Sprintf("node: member %x should be the sole voter after %d changes, but the members are %v", self, len(changes), members))
 	}
 	batch.HardState = &raftpb.HardState{Term: &term, Vote: new(self), Commit: &last}
 	return batch

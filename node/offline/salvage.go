@@ -89,7 +89,7 @@ type unreplayableEntry struct {
 	err   error
 }
 
-var markSalvageStopsEarly = mark.Staged("what is intact ends before an entry that depends on a lost value")
+var markSalvageStopsEarly = mark.Staged("a salvage stops before an entry that depends on a lost value")
 
 // salvageFrom replays from a snapshot, or from the start of the WAL if start is zero. It stops
 // before end, unless that is nil.

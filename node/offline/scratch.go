@@ -31,7 +31,7 @@ const (
 	scratchInMemory  = math.MaxUint32 // the offset is an index into inMemory
 )
 
-var markScratch = mark.Rare("a tool has more values than it keeps in memory")
+var markScratch = mark.Rare("an offline replay spills values to a temporary file")
 
 // write stores key-values. It never fails.
 func (s *scratch) write(kvs [][]byte) []statemachine.Piece {

@@ -93,8 +93,13 @@ func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
 // accepted peer.
 func (t *Transport) identify(n *pendingConn) (*peer, links.Greeting) {
 	p, hello, err := t.acceptHandshake(n.Conn)
+	evicted := t.peerHandshakes.leave(n)
 	// A connection that closes without data is a port check, which is not logged.
-	if evicted := t.peerHandshakes.leave(n); err != nil && !evicted && !errors.Is(err, io.EOF) && t.rejected.add(rejectionKey(n.Conn, err)) {
+	if err == nil || evicted || errors.Is(err, io.EOF) {
+		return p, hello
+	}
+	isNew := t.rejected.add(rejectionKey(n.Conn, err))
+	if isNew {
 		t.log(port.Warn, "rejected a peer connection", "remote-addr", n.Conn.RemoteAddr(), "error", err)
 	}
 	return p, hello
@@ -167,7 +172,9 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 // serveInbound registers an inbound connection, and reads from it until it closes.
 func (p *peer) serveInbound(conn net.Conn, g links.Greeting) {
 	c := newConnection(conn, g)
-	if p.addConn(c, func() links.Conn { return p.link.Accepted(p.t.instant(), c.id, c.duplex) }) == nil {
+	register := func() links.Conn { return p.link.Accepted(p.t.instant(), c.id, c.duplex) }
+	err := p.addConn(c, register)
+	if err == nil {
 		p.readLoop(c)
 	}
 }

@@ -223,7 +223,9 @@ func (p *peer) dialOnce(url string) {
 	if err == nil {
 		c := newConnection(conn, g)
 		c.url = url
-		if err = p.addConn(c, func() links.Conn { return p.link.Greeted(p.t.instant(), c.id, g.From) }); err == nil {
+		register := func() links.Conn { return p.link.Greeted(p.t.instant(), c.id, g.From) }
+		err = p.addConn(c, register)
+		if err == nil {
 			p.t.workers.Go(func() { p.readLoop(c) })
 			return
 		}
@@ -258,7 +260,8 @@ func (p *peer) addConn(c *connection, register func() (redundant links.Conn)) er
 	p.lastConnID++
 	c.id = p.lastConnID
 	p.conns = append(p.conns, c)
-	p.syncWithLink(register())
+	redundant := register()
+	p.syncWithLink(redundant)
 	event := p.connectedEvent(c)
 	p.mu.Unlock()
 	p.emit(event)

@@ -54,7 +54,8 @@ func (q *queue) push(class port.Class, payload []byte) (dropped int) {
 func (q *queue) dropOldest() bool {
 	i := q.head
 	if q.offset > 0 {
-		if i++; i == len(q.messages) {
+		i++
+		if i == len(q.messages) {
 			return false
 		}
 		// The partly sent message stays first.

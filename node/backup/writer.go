@@ -93,7 +93,8 @@ func (w *Writer) Next(n int) []byte {
 		p.out, w.consumed = append(p.out[:0], p.out[w.consumed:]...), 0
 	}
 	for len(w.pages.out)-w.consumed < n && w.bucketIndex < len(w.buckets) {
-		if w.writeNextRow(); w.err != nil {
+		w.writeNextRow()
+		if w.err != nil {
 			w.done = true
 			return nil
 		}

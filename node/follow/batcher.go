@@ -22,7 +22,8 @@ func (p *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
 	n, complete, size := 0, 0, 0
 	for n < len(p.queue) && size < maxBytes {
 		size += sizeOf(&p.queue[n])
-		if n++; n == len(p.queue) && !p.incomplete || n < len(p.queue) && p.queue[n].Mod != p.queue[n-1].Mod {
+		n++
+		if n == len(p.queue) && !p.incomplete || n < len(p.queue) && p.queue[n].Mod != p.queue[n-1].Mod {
 			complete = n
 		}
 	}

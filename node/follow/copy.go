@@ -101,7 +101,8 @@ func (l *Leader) copySnapshot(endpoint string, done func(error)) {
 		step := v.Following().Step
 		c := &copier{Leader: l, sourceSnapshot: s, batcher: batcher{after: v.Revision(), incomplete: true},
 			from: statemachine.Revision{Main: v.Revision() + 1}}
-		l.copying, c.done = s, func(err error) {
+		l.copying = s
+		c.done = func(err error) {
 			s.close()
 			l.copying = nil
 			if err != nil {
@@ -128,7 +129,8 @@ func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 	var err error
 	c.copying = nil // the lane owns the snapshot
 	c.Lane.Run(func() { err = work() }, func() {
-		if after(); c.closed {
+		after()
+		if c.closed {
 			c.close()
 			return
 		}

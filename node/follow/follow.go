@@ -206,7 +206,8 @@ func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
 	end := func(error) { t.busy, t.due = false, l.Now().Add(interval) }
 	round(func(err error) {
 		var diverged errDiverged
-		switch t.lastError = ""; {
+		t.lastError = ""
+		switch {
 		case errors.As(err, &diverged):
 			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(diverged)}, end)
 			return

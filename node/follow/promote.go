@@ -161,7 +161,8 @@ func (l *Leader) syncUsersIfChanged(step uint64, done func(error)) {
 // source's revision as of the previous round.
 func (l *Leader) requireCaughtUp(done func(error)) {
 	revision, target := l.View().Revision(), l.catchUpTarget
-	switch l.catchUpTarget = l.head; {
+	l.catchUpTarget = l.head
+	switch {
 	case revision >= cmp.Or(target, l.head):
 		done(nil)
 	case target == 0:

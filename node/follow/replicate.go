@@ -236,7 +236,9 @@ func (p *watchReplicator) checkOverlap() error {
 		return nil
 	}
 	mismatchedBefore := p.overlapMismatched
-	switch p.overlaps, p.overlapMismatched = false, p.overlapHash != p.wantHash; {
+	p.overlaps = false
+	p.overlapMismatched = p.overlapHash != p.wantHash
+	switch {
 	case !p.overlapMismatched:
 		return nil
 	case !mismatchedBefore:

@@ -58,7 +58,8 @@ func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done fu
 	var fetchNext func()
 	fetchNext = func() {
 		if len(pending) == 0 || firstErr != nil {
-			if workers--; workers == 0 {
+			workers--
+			if workers == 0 {
 				done(firstErr)
 			}
 			return

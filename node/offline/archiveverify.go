@@ -158,11 +158,13 @@ func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch 
 		} else if err != nil {
 			return err
 		}
-		if v.visited[o] = true; v.matched[o] || r.mismatch != nil {
+		v.visited[o] = true
+		if v.matched[o] || r.mismatch != nil {
 			continue
 		}
 		v.matched[o] = true
-		if v.Hashes++; prevMismatch != nil { // a restore gets past it, so it stays in the spans
+		v.Hashes++
+		if prevMismatch != nil { // a restore gets past it, so it stays in the spans
 			v.Bad = append(v.Bad, &ObjectError{prevMismatch.Object, fmt.Errorf("%w. That leader was "+
 				"wrong: restore points from %v on are usable", prevMismatch.Err, o.Point)})
 		}

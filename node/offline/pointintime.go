@@ -72,7 +72,8 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 			if loss, err = r.findLostValues(); err == nil && !loss.Any() {
 				return r, nil
 			}
-			if r.close(); err == nil && lossy == nil { // two states may not fit in memory
+			r.close() // two states may not fit in memory
+			if err == nil && lossy == nil {
 				lossy = &start
 			}
 		}
@@ -229,7 +230,8 @@ func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, a
 	if errors.Is(err, errTargetReached) {
 		return r, nil
 	}
-	if r.close(); err == nil {
+	r.close()
+	if err == nil {
 		index, _ := machine.Applied()
 		err = fmt.Errorf("%w with revision %d, entry %d", errPastEndOfWAL, machine.Revision(), index)
 	}

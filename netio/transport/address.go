@@ -12,15 +12,16 @@ import (
 	"github.com/detcd/detcd/netio/unixsocket"
 )
 
-// address is a peer URL taken apart.
+// address is a parsed peer URL.
 type address struct {
 	network string // tcp or unix
 	address string // host:port, or a path
 	host    string // the name that the certificate must have
-	secure  bool
+	useTLS  bool
 }
 
-// parseURL reads a peer URL: http, https, unix or unixs. As with etcd, the file name of a socket is all that follows unix://, host part and path.
+// parseURL parses an http, https, unix or unixs peer URL. As in etcd, a socket's file name is
+// everything after unix://, both host and path.
 func parseURL(raw string) (address, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -31,9 +32,9 @@ func parseURL(raw string) (address, error) {
 		if u.Port() == "" {
 			return address{}, fmt.Errorf("peer URL %q has no port", raw)
 		}
-		return address{network: "tcp", address: u.Host, host: u.Hostname(), secure: u.Scheme == "https"}, nil
+		return address{network: "tcp", address: u.Host, host: u.Hostname(), useTLS: u.Scheme == "https"}, nil
 	case "unix", "unixs":
-		return address{network: "unix", address: u.Host + u.Path, host: u.Hostname(), secure: u.Scheme == "unixs"}, nil
+		return address{network: "unix", address: u.Host + u.Path, host: u.Hostname(), useTLS: u.Scheme == "unixs"}, nil
 	}
 	return address{}, fmt.Errorf("peer URL %q: scheme must be http, https, unix or unixs", raw)
 }
@@ -45,13 +46,13 @@ func dialURL(ctx context.Context, raw string, credentials *tls.Credentials) (net
 	return dialFrom(ctx, nil, raw, credentials)
 }
 
-// dialFrom is dialURL from one of this machine's addresses; nil: the system chooses.
+// dialFrom is dialURL from a local address. If local is nil, the system chooses one.
 func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Credentials) (net.Conn, error) {
 	a, err := parseURL(raw)
 	if err != nil {
 		return nil, err
 	}
-	if a.secure && credentials == nil {
+	if a.useTLS && credentials == nil {
 		return nil, fmt.Errorf("dial %s: %w", raw, errNoTLS)
 	}
 	var d net.Dialer
@@ -63,18 +64,19 @@ func dialFrom(ctx context.Context, local net.IP, raw string, credentials *tls.Cr
 		return nil, err
 	}
 	tune(conn)
-	if !a.secure {
+	if !a.useTLS {
 		return conn, nil
 	}
-	secure, err := credentials.Client(ctx, &corkedConn{Conn: conn}, a.host)
+	tlsConn, err := credentials.Client(ctx, &corkedConn{Conn: conn}, a.host)
 	if err != nil {
 		_ = conn.Close()
-		return nil, &stoodError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
+		return nil, &postConnectError{fmt.Errorf("TLS handshake with %s: %w", raw, err)}
 	}
-	return secure, nil
+	return tlsConn, nil
 }
 
-// Listen opens a listener for each peer URL, https and unixs ones with TLS. On an error none stays open.
+// Listen opens a listener for each peer URL, with TLS for https and unixs. On an error, it closes
+// them all.
 func Listen(urls []string, credentials *tls.Credentials, options listen.Options) (listeners []net.Listener, err error) {
 	defer func() {
 		if err != nil {
@@ -89,7 +91,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 		if err != nil {
 			return listeners, err
 		}
-		if a.secure && credentials == nil {
+		if a.useTLS && credentials == nil {
 			return listeners, fmt.Errorf("listen on %s: %w", raw, errNoTLS)
 		}
 		l, err := a.listen(options)
@@ -97,7 +99,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 			return listeners, fmt.Errorf("listen on %s: %w", raw, err)
 		}
 		l = tuningListener{l}
-		if a.secure {
+		if a.useTLS {
 			l = credentials.Listener(corkingListener{l})
 		}
 		listeners = append(listeners, l)

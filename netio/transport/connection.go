@@ -14,104 +14,106 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// batchBytes is about how much is written at a time; it may be a frame more. An urgent message waits for one such write at most.
+// batchBytes is the size limit of one write, which may be exceeded by one frame. An urgent message
+// waits for at most one such write.
 const batchBytes = 128 << 10
 
-// connection is one with a peer that has said who it is.
+// connection is a peer connection that has completed its handshake.
 type connection struct {
 	net.Conn
-	number links.Conn
-	url    string       // where it leads to; "" if the peer has dialled it
-	reads  format.Range // what the peer reads
-	// duplex: messages go both ways on it. In older versions of the protocol they go only from the
-	// one who has dialled.
-	duplex bool
-	heard  chan struct{} // closed when its reader is over
+	id      links.Conn
+	url     string       // empty for an inbound connection
+	formats format.Range // format versions that the peer reads
+	// duplex is set if messages flow both ways. In older protocol versions, only the dialer sends
+	// them.
+	duplex     bool
+	readerDone chan struct{} // closed when readLoop returns
 
-	// turn is held while written changes, and while the reader answers a ping.
-	turn sync.Mutex
-	// Guarded by peer.mu. written: run writes to it, and nobody else does. pongs are the answers to
-	// pings that run is to write. superfluous: another one has taken its place. over: it has ended.
-	written, superfluous, over bool
-	pongs                      []byte
+	// writeMu is held while hasWriter is being set, and while the reader handles a ping.
+	writeMu sync.Mutex
+	// Guarded by peer.mu. hasWriter is set while writeLoop has exclusive write access, and must
+	// write pendingPong. redundant is set once another connection has replaced this one.
+	hasWriter, redundant, closed bool
+	pendingPong                  []byte
 }
 
 func newConnection(conn net.Conn, g links.Greeting) *connection {
-	return &connection{Conn: conn, reads: g.Formats.Reads.Known(), duplex: g.Duplex(), heard: make(chan struct{})}
+	return &connection{Conn: conn, formats: g.Formats.Reads.Known(), duplex: g.Duplex(), readerDone: make(chan struct{})}
 }
 
-// run writes to the peer, over the connection that the link has chosen, until the peer is removed.
-func (p *peer) run() {
-	defer close(p.ended)
+// writeLoop writes to the connection that the link has selected, until the peer is stopped.
+func (p *peer) writeLoop() {
+	defer close(p.writerDone)
 	for {
-		c := p.take()
+		c := p.acquireConn()
 		if c == nil {
 			select {
-			case <-p.turned:
+			case <-p.outChanged:
 				continue
-			case <-p.wanted.Done():
+			case <-p.ctx.Done():
 				return
 			}
 		}
 		err := p.write(c)
-		p.leave(c)
+		p.releaseConn(c)
 		switch {
-		case err != nil && p.wanted.Err() != nil:
-			p.finish(c, err)
+		case err != nil && p.ctx.Err() != nil:
+			p.closeGracefully(c, err)
 			return
 		case err != nil:
-			p.end(c, connectionError(err, p.t.config.IdleTimeout))
+			p.closeConn(c, connectionError(err, p.t.config.IdleTimeout))
 		}
 	}
 }
 
-// take makes run the one who writes to the connection that messages go over. Nil: there is none.
-func (p *peer) take() *connection {
+// acquireConn gives writeLoop exclusive write access to p.out. It returns nil if there is none.
+func (p *peer) acquireConn() *connection {
 	p.mu.Lock()
 	c := p.out
 	p.mu.Unlock()
 	if c == nil {
 		return nil
 	}
-	c.turn.Lock() // an answer to a ping may be under way
-	defer c.turn.Unlock()
+	c.writeMu.Lock() // the reader may be writing a pong
+	defer c.writeMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.written = true
+	c.hasWriter = true
 	for i := range p.queues {
 		p.queues[i].rewind()
 	}
-	if p.rest = nil; p.out == c {
-		p.direct = p.t.direct(c.Conn)
+	if p.unwritten = nil; p.out == c {
+		p.writeDirect = p.t.newDirectWriter(c.Conn)
 	}
 	return c
 }
 
-// leave gives a connection up that run has written to.
-func (p *peer) leave(c *connection) {
+// releaseConn ends writeLoop's access to c, and shuts c down if it is redundant.
+func (p *peer) releaseConn(c *connection) {
 	p.mu.Lock()
-	c.written, c.pongs = false, nil
-	superfluous := c.superfluous
+	c.hasWriter, c.pendingPong = false, nil
+	redundant := c.redundant
 	p.mu.Unlock()
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); superfluous && (!ok || half.CloseWrite() != nil) {
+	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); redundant && (!ok || halfCloser.CloseWrite() != nil) {
 		_ = c.Close()
 	}
 }
 
-// finish lets the peer read what was written, when the transport closes. To close a connection on which answers to pings have come that nobody has read resets it, and
-// the other side's system then throws away what it has not read yet (RFC 1122, section 4.2.2.13). So this side says that it has ended, and reads until the other
-// side has ended too. Close bounds how long that takes: it closes the connection.
-func (p *peer) finish(c *connection, why error) {
-	half, ok := c.Conn.(interface{ CloseWrite() error })
-	if !ok || p.t.closing.Err() == nil || !errors.Is(why, p.wanted.Err()) || half.CloseWrite() != nil {
+// closeGracefully lets the peer read all written data when the transport closes. Closing a socket
+// with unread pongs resets it, and the peer's kernel then discards its unread data (RFC 1122,
+// section 4.2.2.13). So this side half-closes, and reads until the peer closes too. Transport.Close
+// bounds the wait by closing the connection.
+func (p *peer) closeGracefully(c *connection, cause error) {
+	halfCloser, ok := c.Conn.(interface{ CloseWrite() error })
+	if !ok || p.t.closing.Err() == nil || !errors.Is(cause, p.ctx.Err()) || halfCloser.CloseWrite() != nil {
 		_ = c.Close()
 		return
 	}
-	<-c.heard
+	<-c.readerDone
 }
 
-// write writes what is queued until the connection fails, the peer is not wanted any more, or the
-// link has chosen another connection. Then it returns nil.
+// write sends queued messages until the connection fails or the peer is stopped. It returns nil if
+// the link selects another connection.
 func (p *peer) write(c *connection) error {
 	pings := time.NewTicker(p.t.config.PingInterval)
 	defer pings.Stop()
@@ -129,14 +131,14 @@ func (p *peer) write(c *connection) error {
 			}
 			buffer = buffer[:0]
 		}
-		buffer = p.takeRest(c, buffer)
+		buffer = p.appendPending(c, buffer)
 		select {
-		case <-pings.C: // a ping is due, also when there is always something else to send
+		case <-pings.C: // send pings even if the queues are never empty
 			buffer = p.appendPing(buffer)
 		default:
 		}
-		var stay bool
-		frames, stay = p.cut(c, frames[:0], batchBytes, len(buffer) == 0)
+		var current bool
+		frames, current = p.nextFrames(c, frames[:0], batchBytes, len(buffer) == 0)
 		for i := range frames {
 			buffer = frames[i].Append(buffer)
 			if frames[i].Flags&frame.Last != 0 {
@@ -147,23 +149,23 @@ func (p *peer) write(c *connection) error {
 		if len(buffer) > 0 {
 			continue
 		}
-		if !stay {
+		if !current {
 			return nil
 		}
 		ping := false
 		select {
 		case <-p.wake:
 			continue
-		case <-p.turned:
+		case <-p.outChanged:
 		case <-pings.C:
 			ping = true
-		case <-p.wanted.Done():
-			p.awake()
-			return p.wanted.Err()
+		case <-p.ctx.Done():
+			p.clearSleeping()
+			return p.ctx.Err()
 		}
-		p.awake()
-		// The rest of a message that a direct write has begun comes before anything else.
-		if buffer = p.takeRest(c, buffer); ping {
+		p.clearSleeping()
+		// The rest of a partial direct write must come first.
+		if buffer = p.appendPending(c, buffer); ping {
 			buffer = p.appendPing(buffer)
 		}
 	}
@@ -178,15 +180,15 @@ func appendPing(b []byte, now int64) []byte {
 	return f.Append(b)
 }
 
-// hear takes what comes on a connection, until that ends.
-func (p *peer) hear(c *connection) {
+// readLoop reads from a connection until it fails, and then closes it.
+func (p *peer) readLoop(c *connection) {
 	err := p.read(c)
-	p.end(c, connectionError(err, p.t.config.IdleTimeout))
-	close(c.heard)
+	p.closeConn(c, connectionError(err, p.t.config.IdleTimeout))
+	close(c.readerDone)
 }
 
 func (p *peer) read(c *connection) error {
-	r := frame.NewReader(&countingReader{patientReader{c, p.t.config.IdleTimeout}, &p.stats.receivedBytes})
+	r := frame.NewReader(&countingReader{timeoutReader{c, p.t.config.IdleTimeout}, &p.stats.receivedBytes})
 	dialled := c.url != ""
 	for {
 		f, err := r.Next()
@@ -201,39 +203,39 @@ func (p *peer) read(c *connection) error {
 			p.stats.receivedMessages.Add(1)
 			p.t.config.Deliver(p.id, f.Payload)
 		case frame.Ping:
-			if err := p.answer(c, f, dialled); err != nil {
+			if err := p.handlePing(c, f, dialled); err != nil {
 				return err
 			}
 		case frame.Pong:
-			took := time.Duration(p.t.now() - int64(binary.LittleEndian.Uint64(f.Payload)))
-			p.stats.roundTrip(took)
+			rtt := time.Duration(p.t.now() - int64(binary.LittleEndian.Uint64(f.Payload)))
+			p.stats.observeRTT(rtt)
 			if p.t.config.ObserveRoundTrip != nil {
-				p.t.config.ObserveRoundTrip(p.id, took)
+				p.t.config.ObserveRoundTrip(p.id, rtt)
 			}
 		}
 	}
 }
 
-// answer answers a ping. borrowed: it came on a connection that this member has dialled.
-func (p *peer) answer(c *connection, ping frame.Frame, borrowed bool) error {
+// handlePing responds to a ping. borrowed is set if it arrived on an outbound connection.
+func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error {
 	ping.Kind = frame.Pong
 	pong := ping.Append(make([]byte, 0, frame.HeaderBytes+frame.PingBytes))
-	c.turn.Lock()
-	defer c.turn.Unlock()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	p.mu.Lock()
 	if borrowed {
 		p.link.Borrowed(p.t.instant())
 	}
-	written, wake := c.written, false
-	if written {
-		c.pongs = pong // if there is one already, the newer is worth more
+	hasWriter, wake := c.hasWriter, false
+	if hasWriter {
+		c.pendingPong = pong // replaces any older pong
 		wake, p.sleeping = p.sleeping, false
 	}
 	p.mu.Unlock()
 	if wake {
 		p.wake <- struct{}{}
 	}
-	if written {
+	if hasWriter {
 		return nil
 	}
 	if err := c.SetWriteDeadline(time.Now().Add(p.t.config.WriteTimeout)); err != nil {
@@ -243,20 +245,20 @@ func (p *peer) answer(c *connection, ping frame.Frame, borrowed bool) error {
 	return err
 }
 
-// patientReader reads from a connection. It fails when nothing has come for limit.
-type patientReader struct {
-	conn  net.Conn
-	limit time.Duration
+// timeoutReader fails if a connection is idle for timeout.
+type timeoutReader struct {
+	conn    net.Conn
+	timeout time.Duration
 }
 
-func (r *patientReader) Read(b []byte) (int, error) {
-	if err := r.conn.SetReadDeadline(time.Now().Add(r.limit)); err != nil {
+func (r *timeoutReader) Read(b []byte) (int, error) {
+	if err := r.conn.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
 		return 0, err
 	}
 	return r.conn.Read(b)
 }
 
-// connectionError says in plain words why a connection ended.
+// connectionError rewords EOF and timeout errors for the server log.
 func connectionError(err error, idle time.Duration) error {
 	var timeout net.Error
 	switch {

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// directWriter returns a function that writes what the kernel takes at once, and never waits. It returns nil if conn is no plain socket, as with TLS.
+// directWriter returns a non-blocking write function, which may write partially. It returns nil
+// unless conn is a plain TCP socket.
 func directWriter(conn net.Conn) func([]byte) (int, error) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -19,20 +20,20 @@ func directWriter(conn net.Conn) func([]byte) (int, error) {
 	if err != nil {
 		return nil
 	}
-	// These are made once, as every message uses them.
+	// Allocate these once, not for each message.
 	var data []byte
 	var n int
-	var failed error
-	write := func(fd uintptr) { n, failed = unix.Write(int(fd), data) }
+	var writeErr error
+	write := func(fd uintptr) { n, writeErr = unix.Write(int(fd), data) }
 	return func(b []byte) (int, error) {
-		data, n, failed = b, 0, nil
+		data, n, writeErr = b, 0, nil
 		if err := raw.Control(write); err != nil {
 			return 0, err
 		}
 		data = nil
-		if errors.Is(failed, unix.EAGAIN) || errors.Is(failed, unix.EINTR) {
+		if errors.Is(writeErr, unix.EAGAIN) || errors.Is(writeErr, unix.EINTR) {
 			return 0, nil
 		}
-		return max(n, 0), failed
+		return max(n, 0), writeErr
 	}
 }

@@ -5,35 +5,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-const classes = int(port.Bulk) + 1
+const numClasses = int(port.Bulk) + 1
 
-// limits bound what waits for one peer, by class. A message that is larger than its bound is taken if nothing else waits.
-var limits = [classes]struct {
+// queueLimits bound one peer's queues, by class. An oversized message is accepted if the queue is
+// empty.
+var queueLimits = [numClasses]struct {
 	bytes, messages int
-	// newest says which messages are kept if there are too many. Of urgent ones it is the newest: an old heartbeat is worth nothing. Of
-	// log entries it is the oldest: a gap among them would have raft go back.
-	newest bool
+	// keepNewest drops the oldest messages on overflow, as an old heartbeat is useless. Otherwise
+	// the new message is dropped, as a gap in the entries would make Raft resend them.
+	keepNewest bool
 }{
-	port.Urgent: {bytes: 4 << 20, messages: 4096, newest: true},
+	port.Urgent: {bytes: 4 << 20, messages: 4096, keepNewest: true},
 	port.Normal: {bytes: 64 << 20, messages: 16384},
 	port.Bulk:   {bytes: 16 << 20, messages: 256},
 }
 
-// queue is the messages of one class that wait for a peer.
+// queue holds one class of messages for a peer.
 type queue struct {
 	messages [][]byte
 	head     int // index of the oldest
 	bytes    int
-	offset   int // bytes of the oldest that have been cut off already
+	offset   int // bytes of the oldest that are already framed
 }
 
 func (q *queue) len() int { return len(q.messages) - q.head }
 
-// push adds a message. It returns how many messages were dropped, as there was no room; the new one may be among them.
+// push adds a message. It returns how many messages were dropped on overflow, which may include the
+// new one.
 func (q *queue) push(class port.Class, payload []byte) (dropped int) {
-	l := &limits[class]
+	l := &queueLimits[class]
 	for q.len() > 0 && (q.len() >= l.messages || q.bytes+len(payload) > l.bytes) {
-		if !l.newest || !q.dropOldest() {
+		if !l.keepNewest || !q.dropOldest() {
 			return dropped + 1
 		}
 		dropped++
@@ -48,14 +50,15 @@ func (q *queue) push(class port.Class, payload []byte) (dropped int) {
 	return dropped
 }
 
-// dropOldest drops the oldest message of which nothing was sent yet.
+// dropOldest drops the oldest message that is not partly sent.
 func (q *queue) dropOldest() bool {
 	i := q.head
 	if q.offset > 0 {
-		if i++; i == len(q.messages) {
+		i++
+		if i == len(q.messages) {
 			return false
 		}
-		// The message that has begun to be sent stays the first.
+		// The partly sent message stays first.
 		q.messages[i-1], q.messages[i] = q.messages[i], q.messages[i-1]
 		q.bytes -= len(q.messages[i-1])
 		q.messages[i-1] = nil
@@ -76,8 +79,8 @@ func (q *queue) pop() {
 	}
 }
 
-// cut takes the next frame off the queue.
-func (q *queue) cut(class port.Class) (frame.Frame, bool) {
+// nextFrame dequeues the next frame.
+func (q *queue) nextFrame(class port.Class) (frame.Frame, bool) {
 	if q.len() == 0 {
 		return frame.Frame{}, false
 	}
@@ -89,11 +92,11 @@ func (q *queue) cut(class port.Class) (frame.Frame, bool) {
 	return f, true
 }
 
-// rewind has the message that has begun to be sent start anew, on another connection.
+// rewind restarts a partly sent message, for another connection.
 func (q *queue) rewind() { q.offset = 0 }
 
-// drop drops all, and returns how many messages those were.
-func (q *queue) drop() int {
+// dropAll empties the queue, and returns the number of dropped messages.
+func (q *queue) dropAll() int {
 	n := q.len()
 	*q = queue{}
 	return n

@@ -9,18 +9,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Catalog is what a bucket holds of one history. Each list is in the order of its last entries.
+// Catalog lists the objects of one backup series. Each list is sorted by last entry.
 type Catalog struct {
 	History            string
 	Bases, Logs, Etcds []Object
 }
 
-// List returns the catalog of each history in a bucket. The one that was written last comes last.
+// List returns the catalog of each backup series in a bucket, the most recently written last.
 func List(b port.Bucket) ([]*Catalog, error) {
 	var all []*Catalog
 	err := b.List("", "", func(name string, stored int64) bool {
-		o, ours := Parse(name)
-		if !ours {
+		o, ok := Parse(name)
+		if !ok {
 			return true
 		}
 		if len(all) == 0 || all[len(all)-1].History != o.History {
@@ -39,20 +39,20 @@ func List(b port.Bucket) ([]*Catalog, error) {
 	return all, nil
 }
 
-// Add adds an object of the catalog's history.
+// Add inserts an object of the catalog's series.
 func (c *Catalog) Add(o Object) {
-	of := c.of(o.Kind)
-	behind := sort.Search(len(*of), func(i int) bool { return byEnd((*of)[i], o) > 0 })
-	*of = slices.Insert(*of, behind, o)
+	objects := c.objectsOf(o.Kind)
+	pos := sort.Search(len(*objects), func(i int) bool { return compareByEnd((*objects)[i], o) > 0 })
+	*objects = slices.Insert(*objects, pos, o)
 }
 
-// byEnd orders objects as their names do. An upload that is tried again may end with the same
-// entry, and arrive first.
-func byEnd(a, b Object) int {
+// compareByEnd orders objects as their names do. A retried upload may end with the same entry, and
+// arrive first.
+func compareByEnd(a, b Object) int {
 	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.UnixMs, b.UnixMs))
 }
 
-func (c *Catalog) of(kind Kind) *[]Object {
+func (c *Catalog) objectsOf(kind Kind) *[]Object {
 	switch kind {
 	case Base:
 		return &c.Bases
@@ -62,7 +62,7 @@ func (c *Catalog) of(kind Kind) *[]Object {
 	return &c.Etcds
 }
 
-// End is the last point that a base or a log ends with, whether or not it can be restored.
+// End returns the last point of any full backup or log segment, even if it is not restorable.
 func (c *Catalog) End() (end Point) {
 	for _, list := range [][]Object{c.Bases, c.Logs} {
 		if n := len(list); n > 0 && list[n-1].Index > end.Index {
@@ -72,31 +72,33 @@ func (c *Catalog) End() (end Point) {
 	return end
 }
 
-// Stored is how many bytes all objects take.
-func (c *Catalog) Stored() int64 { return stored(c.Bases) + stored(c.Logs) + stored(c.Etcds) }
+// Stored returns the total size of all objects, in bytes.
+func (c *Catalog) Stored() int64 {
+	return totalBytes(c.Bases) + totalBytes(c.Logs) + totalBytes(c.Etcds)
+}
 
-func stored(list []Object) (bytes int64) {
+func totalBytes(list []Object) (bytes int64) {
 	for _, o := range list {
 		bytes += o.Stored
 	}
 	return bytes
 }
 
-// Without returns the catalog without one object.
+// Without returns a copy of the catalog without o.
 func (c *Catalog) Without(o Object) *Catalog {
 	rest := *c
-	of := rest.of(o.Kind)
+	objects := rest.objectsOf(o.Kind)
 	same := func(p Object) bool { return p.Point == o.Point && p.First == o.First }
-	*of = slices.DeleteFunc(slices.Clone(*of), same)
+	*objects = slices.DeleteFunc(slices.Clone(*objects), same)
 	return &rest
 }
 
-// Chain returns the objects of the log that lead on from an entry, as far as they do. Each has the
-// entry after the last of the one before it, and may have earlier ones.
+// Chain returns the log segments that continue from an entry without a gap. Consecutive segments
+// may overlap.
 func (c *Catalog) Chain(after uint64) (chain []Object) {
 	from := sort.Search(len(c.Logs), func(i int) bool { return c.Logs[i].Index > after })
 	for _, o := range c.Logs[from:] {
-		// One that is passed over ends before the next that fits, so it is never needed.
+		// A skipped segment ends before the next one that fits, so it is never needed.
 		if o.First <= after+1 && o.Index > after {
 			chain, after = append(chain, o), o.Index
 		}
@@ -104,7 +106,7 @@ func (c *Catalog) Chain(after uint64) (chain []Object) {
 	return chain
 }
 
-// MissingAfter returns the last of the entries after one that no object has; 0: nothing follows.
+// MissingAfter returns the last entry of the gap after index, or 0 if no object follows.
 func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 	for _, o := range slices.Concat(c.Bases, c.Logs) {
 		if before := cmp.Or(o.First, o.Index+1) - 1; before > index {
@@ -114,17 +116,17 @@ func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 	return missing
 }
 
-// Span is a stretch of a history of which each moment can be restored. Between two lies a gap.
+// Span is a restorable interval of a backup series. Spans are separated by gaps.
 type Span struct {
 	From, To Point
-	// Bases are those within it. The first is of the entry of From.
+	// Bases are its full backups. The first is at From.
 	Bases []Object
 }
 
-// SkewMostMs is how far the clocks of two members may differ before one of them counts as wrong.
+// SkewMostMs is the maximum tolerated clock skew between members, in milliseconds.
 const SkewMostMs = 60_000
 
-// Spans returns what can be restored, oldest first.
+// Spans returns the restorable intervals, oldest first.
 func (c *Catalog) Spans() (spans []Span) {
 	for _, base := range c.Bases {
 		if n := len(spans); n > 0 && base.Index <= spans[n-1].To.Index {
@@ -137,8 +139,8 @@ func (c *Catalog) Spans() (spans []Span) {
 		}
 		spans = append(spans, s)
 	}
-	// A leader that does not know that it is deposed dates its objects too late. Beyond SkewMostMs
-	// it is rather a clock that is wrong, and nobody knows which.
+	// A leader that is unaware of being deposed dates its objects too late. A difference above
+	// SkewMostMs suggests a wrong clock instead, and either one may be wrong.
 	latest := int64(math.MaxInt64)
 	for i := range slices.Backward(spans) {
 		for _, p := range []*Point{&spans[i].To, &spans[i].From} {
@@ -151,58 +153,59 @@ func (c *Catalog) Spans() (spans []Span) {
 	return spans
 }
 
-// Crossings returns each point after which a measure, the time or the revision, has come to a
-// value. setBack says that it has also gone back over that value by more than slack: then a leader
-// was wrong, and the value tells no moment.
+// Crossings returns each point after which measure, the time or the revision, reaches value.
+// regressed reports that it also fell back below value, by more than slack: then a leader was
+// wrong, and value is ambiguous.
 func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (after []Point,
-	setBack bool) {
+	regressed bool) {
 	all := slices.Concat(c.Bases, c.Logs)
-	slices.SortFunc(all, byEnd)
+	slices.SortFunc(all, compareByEnd)
 	for i := 1; i < len(all); i++ {
-		switch was, is := measure(all[i-1].Point), measure(all[i].Point); {
-		case was < value && is >= value:
+		switch prev, cur := measure(all[i-1].Point), measure(all[i].Point); {
+		case prev < value && cur >= value:
 			after = append(after, all[i-1].Point)
-		case was >= value && is < value && was-is > slack:
-			setBack = true
+		case prev >= value && cur < value && prev-cur > slack:
+			regressed = true
 		}
 	}
-	return after, setBack
+	return after, regressed
 }
 
-// Survey is what a leader has to know of a history in order to go on with it.
+// Survey is the summary that a leader needs to continue a backup series.
 type Survey struct {
-	// Base and Etcd are the newest of their kinds; zero: there is none.
+	// Base and Etcd are the newest objects of their kinds, or zero.
 	Base, Etcd Object
-	// Tip is the last point that the base leads to, and LogStored the bytes of the log up to there.
+	// Tip is the last point restorable from Base. LogStored is the size of the segments up to it.
 	Tip       Point
 	LogStored int64
-	// Highest is the last entry that any object has.
+	// Highest is the last entry in any object.
 	Highest uint64
 }
 
-// TakeSurvey looks at a history. It lists no log from before the newest base, which is most of it.
+// TakeSurvey summarizes a backup series. It skips the segments before the newest full backup, which
+// are the majority.
 func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	c := Catalog{History: history}
-	if c.Bases, err = list(b, history, Base, 0, every); err != nil {
+	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
 		return s, err
 	}
-	if c.Etcds, err = list(b, history, Etcd, 0, every); err != nil {
+	if c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll); err != nil {
 		return s, err
 	}
 	s.Base, s.Etcd = last(c.Bases), last(c.Etcds)
-	if c.Logs, err = list(b, history, Log, s.Base.Index+1, every); err != nil {
+	if c.Logs, err = listObjects(b, history, Log, s.Base.Index+1, matchAll); err != nil {
 		return s, err
 	}
 	s.Highest = max(c.End().Index, s.Etcd.Index)
 	if s.Tip = s.Base.Point; s.Base.Index > 0 {
 		if chain := c.Chain(s.Base.Index); len(chain) > 0 {
-			s.Tip, s.LogStored = last(chain).Point, stored(chain)
+			s.Tip, s.LogStored = last(chain).Point, totalBytes(chain)
 		}
 	}
 	return s, nil
 }
 
-func every(Object) bool { return true }
+func matchAll(Object) bool { return true }
 
 func last(list []Object) (o Object) {
 	if len(list) > 0 {
@@ -211,11 +214,12 @@ func last(list []Object) (o Object) {
 	return o
 }
 
-// list returns the objects of a kind that end with an entry or later, until one is not wanted.
-func list(b port.Bucket, history string, kind Kind, from uint64,
-	wanted func(Object) bool) (found []Object, err error) {
-	err = each(b, history, kind, from, func(o Object) bool {
-		if !wanted(o) {
+// listObjects returns the objects of a kind that end at entry from or later, until accept returns
+// false.
+func listObjects(b port.Bucket, history string, kind Kind, from uint64,
+	accept func(Object) bool) (found []Object, err error) {
+	err = forEachObject(b, history, kind, from, func(o Object) bool {
+		if !accept(o) {
 			return false
 		}
 		found = append(found, o)
@@ -224,11 +228,12 @@ func list(b port.Bucket, history string, kind Kind, from uint64,
 	return found, err
 }
 
-// each visits the objects of a kind that end with an entry or later, until visit returns false.
-func each(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
-	return b.List(folder(history, kind), place(history, kind, from), func(name string, n int64) bool {
-		o, ours := Parse(name)
+// forEachObject visits the objects of a kind that end at entry from or later, until visit returns
+// false.
+func forEachObject(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
+	return b.List(kindPrefix(history, kind), namePrefix(history, kind, from), func(name string, n int64) bool {
+		o, ok := Parse(name)
 		o.Stored = n
-		return !ours || visit(o)
+		return !ok || visit(o)
 	})
 }

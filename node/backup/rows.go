@@ -17,61 +17,62 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// The buckets, and the names of single rows in them, are etcd's: those of 3.7. Earlier versions have fewer. They pass over what they don't know.
+// The bucket and row names are those of etcd 3.7. Earlier versions have fewer, and ignore unknown
+// ones.
 const (
-	alarmBucket   = "alarm"           // the encoded AlarmMember: nothing
+	alarmBucket   = "alarm"           // encoded AlarmMember: empty
 	authBucket    = "auth"            // authEnabled: 0 or 1; authRevision: 8 bytes, big-endian
 	rolesBucket   = "authRoles"       // name: authpb.Role
 	usersBucket   = "authUsers"       // name: authpb.User
 	clusterBucket = "cluster"         // clusterVersion: text; downgrade: JSON
-	keyBucket     = "key"             // revision: mvccpb.KeyValue, of a deletion with the key only
+	keyBucket     = "key"             // revision: mvccpb.KeyValue; a tombstone has only the key
 	leaseBucket   = "lease"           // id, 8 bytes, big-endian: leasepb.Lease
 	membersBucket = "members"         // id in hexadecimal: JSON
 	removedBucket = "members_removed" // id in hexadecimal: "removed"
 	metaBucket    = "meta"            // see metaRows
 
-	authEnabledRow   = "authEnabled"
-	authRevisionRow  = "authRevision"
-	versionRow       = "clusterVersion"
-	downgradeRow     = "downgrade"
-	indexRow         = "consistent_index"
-	termRow          = "term"
-	confStateRow     = "confState"
-	scheduledRow     = "scheduledCompactRev"
-	finishedRow      = "finishedCompactRev"
-	storageRow       = "storageVersion"
-	removedMember    = "removed"
-	revisionBytes    = 17 // main, '_', sub
-	revisionSplit    = '_'
-	deletionMark     = 't'
-	oldestWithSchema = "3.6.0" // the oldest version of etcd that writes storageVersion
+	authEnabledRow    = "authEnabled"
+	authRevisionRow   = "authRevision"
+	versionRow        = "clusterVersion"
+	downgradeRow      = "downgrade"
+	indexRow          = "consistent_index"
+	termRow           = "term"
+	confStateRow      = "confState"
+	scheduledRow      = "scheduledCompactRev"
+	finishedRow       = "finishedCompactRev"
+	storageRow        = "storageVersion"
+	removedMember     = "removed"
+	revisionBytes     = 17 // main, '_', sub
+	revisionSeparator = '_'
+	tombstoneMark     = 't'
+	oldestWithSchema  = "3.6.0" // the oldest etcd version that writes storageVersion
 )
 
-// row is a key of a bucket with its value.
+// row is a key-value pair in a bucket.
 type row struct{ key, value []byte }
 
-// rows are those of a bucket in the order of keys. What next returns is valid until the following call.
-type rows interface {
+// rowIterator yields a bucket's rows in key order. A row is valid until the next call.
+type rowIterator interface {
 	next() (row, bool)
 	rewind()
 }
 
-// bucket is a bucket of a view.
+// bucket is a named bbolt bucket, generated from a view.
 type bucket struct {
 	name string
-	rows rows
+	rows rowIterator
 }
 
-// bucketsOf lists the buckets of a view by name.
+// bucketsOf returns the buckets of a view, sorted by name.
 func bucketsOf(v *statemachine.View) []bucket {
 	return []bucket{
 		{alarmBucket, alarmRows(v)},
 		{authBucket, authRows(v)},
 		{rolesBucket, roleRows(v)},
 		{usersBucket, userRows(v)},
-		// No cluster version and no downgrade target: etcd refuses to start if they do not fit its
-		// own version. A restored cluster decides its version anew.
-		{clusterBucket, new(list)},
+		// Omit the cluster version and downgrade target: etcd refuses to start if they conflict
+		// with its own version. A restored cluster decides its version again.
+		{clusterBucket, new(rowList)},
 		{keyBucket, newKeyRows(v)},
 		{leaseBucket, &leaseRows{view: v}},
 		{membersBucket, memberRows(v)},
@@ -80,30 +81,30 @@ func bucketsOf(v *statemachine.View) []bucket {
 	}
 }
 
-// list are rows that are few.
-type list struct {
-	all []row
-	at  int
+// rowList is an in-memory rowIterator for small buckets.
+type rowList struct {
+	rows []row
+	pos  int
 }
 
-func (l *list) next() (row, bool) {
-	if l.at == len(l.all) {
+func (l *rowList) next() (row, bool) {
+	if l.pos == len(l.rows) {
 		return row{}, false
 	}
-	l.at++
-	return l.all[l.at-1], true
+	l.pos++
+	return l.rows[l.pos-1], true
 }
 
-func (l *list) rewind() { l.at = 0 }
+func (l *rowList) rewind() { l.pos = 0 }
 
-func (l *list) add(key string, value []byte) { l.all = append(l.all, row{[]byte(key), value}) }
+func (l *rowList) add(key string, value []byte) { l.rows = append(l.rows, row{[]byte(key), value}) }
 
-func (l *list) sorted() *list {
-	slices.SortFunc(l.all, func(a, b row) int { return bytes.Compare(a.key, b.key) })
+func (l *rowList) sorted() *rowList {
+	slices.SortFunc(l.rows, func(a, b row) int { return bytes.Compare(a.key, b.key) })
 	return l
 }
 
-// encode encodes a message that was made here, which can't fail.
+// encode marshals a locally built message, which cannot fail.
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -112,7 +113,7 @@ func encode(m proto.Message) []byte {
 	return b
 }
 
-// encodeJSON encodes a value that was made here, which can't fail.
+// encodeJSON marshals a locally built value, which cannot fail.
 func encodeJSON(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -121,16 +122,16 @@ func encodeJSON(v any) []byte {
 	return b
 }
 
-func alarmRows(v *statemachine.View) rows {
-	l := new(list)
+func alarmRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, a := range v.Alarms() {
 		l.add(string(encode(a)), nil)
 	}
 	return l.sorted()
 }
 
-func authRows(v *statemachine.View) rows {
-	l := new(list)
+func authRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	on, revision := v.Auth()
 	enabled := []byte{0}
 	if on {
@@ -141,8 +142,8 @@ func authRows(v *statemachine.View) rows {
 	return l
 }
 
-func roleRows(v *statemachine.View) rows {
-	l := new(list)
+func roleRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, name := range v.Roles() {
 		permissions, _ := v.RolePermissions(name)
 		l.add(name, encode(&authpb.Role{Name: []byte(name), KeyPermission: permissions}))
@@ -150,8 +151,8 @@ func roleRows(v *statemachine.View) rows {
 	return l
 }
 
-func userRows(v *statemachine.View) rows {
-	l := new(list)
+func userRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, name := range v.Users() {
 		hash, _ := v.PasswordHash(name)
 		roles, _ := v.UserRoles(name)
@@ -162,13 +163,13 @@ func userRows(v *statemachine.View) rows {
 	return l
 }
 
-// downgrade is a downgrade as etcd keeps it.
+// downgrade is etcd's stored form of a downgrade.
 type downgrade struct {
 	Target  string `json:"target-version"`
 	Enabled bool   `json:"enabled"`
 }
 
-// member is a member as etcd keeps it.
+// member is etcd's stored form of a member.
 type member struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
@@ -177,45 +178,46 @@ type member struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-func memberRows(v *statemachine.View) rows {
-	l := new(list)
+func memberRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, m := range v.Members() {
 		l.add(fmt.Sprintf("%x", m.ID), encodeJSON(member{m.ID, m.PeerURLs, m.Learner, m.Name, m.ClientURLs}))
 	}
 	return l.sorted()
 }
 
-func removedRows(v *statemachine.View) rows {
-	l := new(list)
+func removedRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	for _, id := range v.RemovedMembers() {
 		l.add(fmt.Sprintf("%x", id), []byte(removedMember))
 	}
 	return l.sorted()
 }
 
-// metaRows are about the state as a whole: the entry that it is as of, raft's members, up to which revision it was compacted, and the version of etcd that has these buckets.
-func metaRows(v *statemachine.View) rows {
-	l := new(list)
+// metaRows returns the applied index and term, the Raft configuration, the compacted revision and
+// the storage version.
+func metaRows(v *statemachine.View) rowIterator {
+	l := new(rowList)
 	index, term := v.Applied()
 	l.add(indexRow, binary.BigEndian.AppendUint64(nil, index))
 	l.add(termRow, binary.BigEndian.AppendUint64(nil, term))
 	confState := new(raftpb.ConfState)
 	if err := proto.Unmarshal(v.ConfState(), confState); err != nil {
-		panic(fmt.Sprintf("backup: the state's own configuration can't be read: %v", err))
+		panic(fmt.Sprintf("backup: decode the view's ConfState: %v", err))
 	}
 	l.add(confStateRow, encodeJSON(confState))
 	if compacted := v.CompactRevision(); compacted >= 0 {
-		at := appendRevision(nil, statemachine.Revision{Main: compacted})
-		l.add(scheduledRow, at)
-		l.add(finishedRow, at)
+		revision := appendRevision(nil, statemachine.Revision{Main: compacted})
+		l.add(scheduledRow, revision)
+		l.add(finishedRow, revision)
 	}
 	// etcd 3.7 has the schema of 3.6, which refuses a higher number. 3.4 and 3.5 ignore the row.
 	l.add(storageRow, []byte(oldestWithSchema))
 	return l.sorted()
 }
 
-// StorageVersion is the version that a Snapshot response reports. It is the cluster's, and empty
-// before 3.6, as with etcd. The file itself always says 3.6.0.
+// StorageVersion returns the version that a Snapshot response reports. As in etcd, it is the
+// cluster version, and empty before 3.6. The file itself always records 3.6.0.
 func StorageVersion(v *statemachine.View) string {
 	version, err := semver.NewVersion(v.ClusterVersion())
 	if err != nil || version.LessThan(*semver.New(oldestWithSchema)) {
@@ -226,15 +228,15 @@ func StorageVersion(v *statemachine.View) string {
 
 // appendRevision appends a revision as a key of the bucket "key".
 func appendRevision(b []byte, r statemachine.Revision) []byte {
-	b = append(binary.BigEndian.AppendUint64(b, uint64(r.Main)), revisionSplit)
+	b = append(binary.BigEndian.AppendUint64(b, uint64(r.Main)), revisionSeparator)
 	return binary.BigEndian.AppendUint64(b, uint64(r.Sub))
 }
 
-// keyRows are the versions of all keys, by revision.
+// keyRows iterates over the versions of all keys, by revision.
 type keyRows struct {
 	cursor     *statemachine.StoredCursor
 	key, value []byte
-	err        error // of a value that can't be read: there are no more rows then
+	err        error // set if an unreadable value ended the iteration
 }
 
 func newKeyRows(v *statemachine.View) *keyRows {
@@ -243,7 +245,7 @@ func newKeyRows(v *statemachine.View) *keyRows {
 	return k
 }
 
-// rewind ends the first visit, which needed only sizes.
+// rewind ends the first pass, which needs only sizes.
 func (k *keyRows) rewind() {
 	k.cursor.Rewind()
 	k.cursor.OnlySizes = false
@@ -259,67 +261,68 @@ func (k *keyRows) next() (row, bool) {
 	if s.KeyValue != nil {
 		return row{k.key, s.KeyValue}, true
 	}
-	k.key = append(k.key, deletionMark)
+	k.key = append(k.key, tombstoneMark)
 	k.value = pbfield.AppendBytes(k.value[:0], 1, s.Key)
 	return row{k.key, k.value}, true
 }
 
-// leaseRows are the leases. Their ids count as numbers without a sign here.
+// leaseRows iterates over the leases, ordered by id as an unsigned number.
 type leaseRows struct {
 	view       *statemachine.View
-	known      []statemachine.Lease
-	at         int
-	last       uint64
-	begun      bool
+	batch      []statemachine.Lease
+	pos        int
+	lastID     uint64
+	started    bool
 	key, value []byte
 }
 
-// leasesAtOnce is how many leases are looked up at a time.
-const leasesAtOnce = 1024
+// leaseBatchSize is how many leases are loaded at a time.
+const leaseBatchSize = 1024
 
-func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, known: l.known[:0]} }
+func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, batch: l.batch[:0]} }
 
 func (l *leaseRows) next() (row, bool) {
-	if l.at == len(l.known) && !l.look() {
+	if l.pos == len(l.batch) && !l.loadBatch() {
 		return row{}, false
 	}
-	one := l.known[l.at]
-	l.at++
-	if one.TTL == 0 && l.view.Following().Phase.Follows() { // a restore would end it at once
-		one.TTL = statemachine.UnknownTTL
+	lease := l.batch[l.pos]
+	l.pos++
+	// it would expire right after a restore
+	if lease.TTL == 0 && l.view.Following().Phase.Follows() {
+		lease.TTL = statemachine.UnknownTTL
 	}
-	l.last, l.begun = uint64(one.ID), true
-	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(one.ID))
+	l.lastID, l.started = uint64(lease.ID), true
+	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(lease.ID))
 	l.value = l.value[:0]
-	for i, n := range []int64{one.ID, one.TTL, one.Remaining} {
+	for i, n := range []int64{lease.ID, lease.TTL, lease.Remaining} {
 		l.value = pbfield.AppendInt(l.value, byte(i+1), n)
 	}
 	return row{l.key, l.value}, true
 }
 
-// look finds the next leases.
-func (l *leaseRows) look() bool {
-	l.known, l.at = l.known[:0], 0
-	from, to := int64(0), int64(math.MaxInt64) // those with a sign come last
-	if l.begun {
-		if l.last == math.MaxUint64 {
+// loadBatch loads the next leases, and reports whether there are any.
+func (l *leaseRows) loadBatch() bool {
+	l.batch, l.pos = l.batch[:0], 0
+	from, to := int64(0), int64(math.MaxInt64) // negative ids come last
+	if l.started {
+		if l.lastID == math.MaxUint64 {
 			return false
 		}
-		from = int64(l.last + 1)
+		from = int64(l.lastID + 1)
 	}
 	for {
 		if from < 0 {
 			to = -1
 		}
-		l.view.LeasesFrom(from, func(one statemachine.Lease) bool {
-			if one.ID > to {
+		l.view.LeasesFrom(from, func(lease statemachine.Lease) bool {
+			if lease.ID > to {
 				return false
 			}
-			l.known = append(l.known, one)
-			return len(l.known) < leasesAtOnce
+			l.batch = append(l.batch, lease)
+			return len(l.batch) < leaseBatchSize
 		})
-		if len(l.known) > 0 || from < 0 {
-			return len(l.known) > 0
+		if len(l.batch) > 0 || from < 0 {
+			return len(l.batch) > 0
 		}
 		from = math.MinInt64
 	}

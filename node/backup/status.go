@@ -4,20 +4,20 @@ import (
 	"hash/crc32"
 )
 
-// Status is what `etcdutl snapshot status` tells of a file.
+// Status is the output of `etcdutl snapshot status`.
 type Status struct {
-	Hash      uint32 `json:"hash"` // CRC-32C of the names of all buckets, their keys and values
+	Hash      uint32 `json:"hash"` // CRC-32C of all bucket names, keys and values
 	Revision  int64  `json:"revision"`
 	TotalKey  int    `json:"totalKey"`  // keys that exist at the newest revision
 	TotalSize int64  `json:"totalSize"` // bytes
-	Version   string `json:"version"`   // that of etcd whose buckets it has; empty before 3.6
+	Version   string `json:"version"`   // etcd's storage version; empty before 3.6
 }
 
 // Status reads the whole file.
 func (f *File) Status() (Status, error) {
 	st := Status{TotalSize: f.Size()}
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
-	exist := map[string]struct{}{}
+	live := map[string]struct{}{}
 	err := f.Walk(func(name string) func(key, value []byte) error {
 		st.Hash = crc32.Update(st.Hash, castagnoli, []byte(name))
 		return func(key, value []byte) error {
@@ -26,20 +26,20 @@ func (f *File) Status() (Status, error) {
 			case name == metaBucket && string(key) == storageRow:
 				st.Version = string(value)
 			case name == keyBucket:
-				s, err := stored(key, value)
+				s, err := decodeKeyRow(key, value)
 				if err != nil {
 					return err
 				}
 				st.Revision = s.Main
-				if _, deletion, _ := readRevision(key); deletion {
-					delete(exist, string(s.Key))
+				if _, tombstone, _ := decodeRevision(key); tombstone {
+					delete(live, string(s.Key))
 				} else {
-					exist[string(s.Key)] = struct{}{}
+					live[string(s.Key)] = struct{}{}
 				}
 			}
 			return nil
 		}
 	})
-	st.TotalKey = len(exist)
+	st.TotalKey = len(live)
 	return st, err
 }

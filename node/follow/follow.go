@@ -1,11 +1,11 @@
-// Package follow is what the leader of a shadow does: it copies the source's snapshot, proposes the
-// source's events, levels leases and users, compares hashes, and carries a promotion through.
-// DESIGN.md has the design; statemachine/follow.go, what the requests do.
+// Package follow implements the leader of a shadow cluster. It copies the source's snapshot,
+// replicates its events, syncs leases and users, compares hashes, and runs promotions. See
+// DESIGN.md for the design, and statemachine/follow.go for the effect of each request.
 //
-// A Leader lives for one term, and goes by the replicated state alone. So after any failure, and
-// after a change of leader, it begins again from what the state says.
+// A Leader lives for one term, and relies only on the replicated state. After any failure or leader
+// change, it restarts from that state.
 //
-// Concurrency: all of it belongs to the member's turns, but for what is handed to the lane.
+// Concurrency: everything runs in the member's event loop, except work passed to the lane.
 package follow
 
 import (
@@ -21,39 +21,39 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Options are how often and how much. All but Backlog are required.
+// Options configure a shadow. All fields except Backlog are required.
 type Options struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// Look is the time between two questions for the source's revision and compaction. Leases
-	// are levelled a fifth as often, and a promotion looks ten times as often.
+	// Look is the poll interval for the source's revision and compaction. Leases are synced a fifth
+	// as often, and a promotion polls ten times as often.
 	Look time.Duration
-	// Compare is the time between two comparisons of hashes, and two copies of the users.
+	// Compare is the interval between hash comparisons, and between syncs of the users.
 	Compare time.Duration
-	// PieceBytes is about how large a request is at most.
+	// PieceBytes is the approximate size limit of a proposal.
 	PieceBytes int
-	// Backlog is how many missed revisions a watch may replay; 0: any number.
+	// Backlog is how many missed revisions a watch may replay; 0 means unlimited.
 	Backlog int
 }
 
-// Host is the member.
+// Host is the interface to the local member.
 type Host struct {
 	Source port.Source
-	// Lane reads snapshots, and hashes.
+	// Lane reads snapshots and computes hashes.
 	Lane   port.Lane
 	Logger port.Logger
 	Now    func() port.Instant
-	UnixMs func() int64 // the time of day
-	// View returns the published view, unpinned: it is good for this turn.
+	UnixMs func() int64 // wall clock
+	// View returns the published view, unpinned. It is valid for this turn.
 	View func() *statemachine.View
-	// Acquire returns it pinned.
+	// Acquire returns the published view, pinned.
 	Acquire func() *statemachine.View
-	// Propose puts a request into the log of this term, or never. When done is called without an
-	// error, View has its effect.
+	// Propose appends a request in this term, or not at all. When done is called without an error,
+	// View reflects the request.
 	Propose func(r *statemachine.Follow, done func(error))
-	// TokenKey makes a key for tokens that nobody can guess.
+	// TokenKey generates a secret token signing key.
 	TokenKey func() string
-	// Fence is the member's own, which outlives terms. If it is nil, the Leader makes one.
+	// Fence is the member's fence, which outlives terms. If it is nil, the Leader creates one.
 	Fence *Fence
 }
 
@@ -63,120 +63,121 @@ type Leader struct {
 	Host
 	*client
 
-	// compacted is the highest compaction that the source has told.
+	// compacted is the highest compacted revision that the source has reported.
 	compacted int64
-	// leads is the source's leader as of the last survey.
-	leads    uint64
-	deadline deadline
-	fence    *Fence
+	// sourceLeader is as of the last survey.
+	sourceLeader uint64
+	deadline     deadline
+	fence        *Fence
 
-	chores [choreCount]chore
-	told   []string // see tell
-	// usersAt is when a snapshot was last read for users, and usersLogins the login count then.
-	usersAt     port.Instant
-	usersLogins uint64
-	// copying is the snapshot that is being copied, unless the lane reads it just now.
-	copying *fetched
-	wasted  wasted
-	intake
-	hashing
-	promotion
+	tasks    [taskCount]task
+	reported []string // recent errors; see reportErrors
+	// usersSyncedAt is when a snapshot was last read for users, and loginsAtUserSync the login
+	// count then.
+	usersSyncedAt    port.Instant
+	loginsAtUserSync uint64
+	// copying is the snapshot being copied. It is nil while the lane reads it.
+	copying *sourceSnapshot
+	backoff fetchBackoff
+	watchState
+	compareState
+	promotionState
 }
 
-// A chore is work that comes again and again, one round at a time.
-type chore struct {
-	busy    bool
-	due     port.Instant
-	problem string // of the last round
+// A task is periodic work. At most one round runs at a time.
+type task struct {
+	busy      bool
+	due       port.Instant
+	lastError string // of the last round
 }
 
 const (
-	choreLook = iota
-	choreIntake
-	choreLevel
-	choreCompare
-	chorePromote
-	choreExpire
-	chorePreflight
-	choreTell
-	choreCount
+	taskPoll = iota
+	taskReplicate
+	taskSync
+	taskCompare
+	taskPromote
+	taskExpire
+	taskPreflight
+	taskReport
+	taskCount
 )
 
-// New begins a term. The member must have applied an entry of it.
+// New returns the Leader for a term. The member must have applied an entry of that term.
 func New(o Options, h Host) *Leader {
-	l := &Leader{Options: o, Host: h, usersAt: h.Now(), client: newClient(o, h),
+	l := &Leader{Options: o, Host: h, usersSyncedAt: h.Now(), client: newClient(o, h),
 		fence: cmp.Or(h.Fence, NewFence(o, h))}
 	f := l.state()
 	l.deadline = newDeadline(f, h.Now())
-	if f.Equal > 0 { // leader changes must not postpone the users for ever
-		l.usersAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
+	if f.Equal > 0 { // leader changes must not postpone the user sync forever
+		l.usersSyncedAt = h.Now().Add(-time.Duration(max(0, h.UnixMs()-f.EqualUnixMs)) * time.Millisecond)
 	}
-	l.quietAt = h.Now().Add(2 * port.SourcePatience)
-	for i := range l.chores {
-		l.chores[i].due = h.Now()
+	l.alarmSettlesAt = h.Now().Add(2 * port.SourcePatience)
+	for i := range l.tasks {
+		l.tasks[i].due = h.Now()
 	}
 	return l
 }
 
-// End gives back what is held. What is under way comes to nothing.
+// End releases all resources, and abandons the work in progress.
 func (l *Leader) End() {
-	l.ended = true
+	l.closed = true
 	if l.Fence == nil {
 		l.fence.End()
 	}
-	l.closeFeed()
-	l.checkFeeds()
+	l.closeWatch()
+	l.closeStalledWatches()
 	if l.copying != nil {
 		l.copying.close()
 		l.copying = nil
 	}
 }
 
-// Tick begins what is due.
+// Tick starts the tasks that are due.
 func (l *Leader) Tick() {
 	f := l.state()
 	if !f.Phase.Follows() {
 		l.End()
 		return
 	}
-	l.checkFeeds()
+	l.closeStalledWatches()
 	l.fence.Tick()
 	l.deadline.observe(f, l.Now())
-	l.begin(choreExpire, l.Look/10, l.expire)
-	l.begin(choreTell, l.Look, l.tell)
+	l.runIfDue(taskExpire, l.Look/10, l.cancelIfExpired)
+	l.runIfDue(taskReport, l.Look, l.reportErrors)
 	if f.Phase.Promoting() || f.Phase == statemachine.Thawing {
-		l.begin(chorePromote, l.Look/10, l.promote)
+		l.runIfDue(taskPromote, l.Look/10, l.promote)
 	} else {
-		l.chores[chorePromote].problem = ""
+		l.tasks[taskPromote].lastError = ""
 	}
 	if f.Stopped != "" {
-		l.closeFeed()
+		l.closeWatch()
 		return
 	}
-	l.begin(choreLook, l.Look, l.look)
-	l.begin(choreIntake, l.Look/5, l.takeIn)
+	l.runIfDue(taskPoll, l.Look, l.pollSource)
+	l.runIfDue(taskReplicate, l.Look/5, l.replicate)
 	if !f.Phase.Promoting() {
-		l.begin(chorePreflight, l.Look, l.publishPreflight)
+		l.runIfDue(taskPreflight, l.Look, l.publishPreflight)
 	}
 	if f.Phase == statemachine.Shadowing {
-		l.begin(choreLevel, 5*l.Look, l.level)
-		l.begin(choreCompare, l.Look, l.compareIfDue)
+		l.runIfDue(taskSync, 5*l.Look, l.syncLeasesAndUsers)
+		l.runIfDue(taskCompare, l.Look, l.compareIfDue)
 	}
 }
 
-// A step is work that takes more than a turn. It calls done once, unless the Leader has ended.
-type step = func(done func(error))
+// An asyncFunc is work that spans turns. It calls done once, unless the Leader has ended.
+type asyncFunc = func(done func(error))
 
-// inOrder does steps one after the other, up to the first that fails.
-func inOrder(done func(error), steps ...step) {
+// runInOrder runs steps sequentially, and stops at the first error.
+func runInOrder(done func(error), steps ...asyncFunc) {
 	if len(steps) == 0 {
 		done(nil)
 		return
 	}
-	steps[0](then(done, func() { inOrder(done, steps[1:]...) }))
+	steps[0](then(done, func() { runInOrder(done, steps[1:]...) }))
 }
 
-// then returns a done that goes on with next, or passes an error on.
+// then returns a callback that calls next on success, and passes an error to done.
 func then(done func(error), next func()) func(error) {
 	return func(err error) {
 		if err != nil {
@@ -187,84 +188,84 @@ func then(done func(error), next func()) func(error) {
 	}
 }
 
-// errNotYet ends a round in which nothing has gone wrong.
-var errNotYet = errors.New("not yet")
+// errRetry ends a round early, without reporting a failure.
+var errRetry = errors.New("not yet")
 
-// errApart is why the source's history does not go on from the shadow's. It stops the shadow.
-type errApart string
+// errDiverged is why the source's history does not continue the shadow's. It stops the shadow.
+type errDiverged string
 
-func (e errApart) Error() string { return string(e) }
+func (e errDiverged) Error() string { return string(e) }
 
-// begin begins a round of a chore, if one is due. The next comes a pause after its end.
-func (l *Leader) begin(which int, pause time.Duration, round step) {
-	c := &l.chores[which]
-	if c.busy || l.Now() < c.due {
+// runIfDue starts a round of a task, if one is due. The next is due an interval after it ends.
+func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
+	t := &l.tasks[id]
+	if t.busy || l.Now() < t.due {
 		return
 	}
-	c.busy = true
-	end := func(error) { c.busy, c.due = false, l.Now().Add(pause) }
+	t.busy = true
+	end := func(error) { t.busy, t.due = false, l.Now().Add(interval) }
 	round(func(err error) {
-		var apart errApart
-		switch c.problem = ""; {
-		case errors.As(err, &apart):
-			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(apart)}, end)
+		var diverged errDiverged
+		t.lastError = ""
+		switch {
+		case errors.As(err, &diverged):
+			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(diverged)}, end)
 			return
-		case err != nil && !errors.Is(err, errNotYet):
-			c.problem = err.Error()
+		case err != nil && !errors.Is(err, errRetry):
+			t.lastError = err.Error()
 		}
 		end(nil)
 	})
 }
 
-// propose proposes a request. That one fails says nothing of the source: the next round tries
-// again.
-// Only what the state refuses for its content is trouble, as that does not pass by itself.
+// propose proposes a request. A failure is unrelated to the source, and the next round retries.
+// Only a rejection of the request's content is reported, as that is permanent.
 func (l *Leader) propose(r *statemachine.Follow, done func(error)) {
 	l.Propose(r, func(err error) {
 		switch {
-		case l.ended:
+		case l.closed:
 		case status.Code(err) == codes.FailedPrecondition &&
 			!errors.Is(err, statemachine.ErrOvertaken):
 			done(errors.New(status.Convert(err).Message()))
 		case err != nil:
-			done(errNotYet)
+			done(errRetry)
 		default:
 			done(nil)
 		}
 	})
 }
 
-// tell notes in the state what goes wrong, so that each member can say it.
-func (l *Leader) tell(done func(error)) {
+// reportErrors replicates the current task error, so that every member can report it.
+func (l *Leader) reportErrors(done func(error)) {
 	f := l.state()
-	chores := []int{chorePromote, choreLook, choreIntake, choreLevel, choreCompare,
-		chorePreflight}
+	tasks := []int{taskPromote, taskPoll, taskReplicate, taskSync, taskCompare,
+		taskPreflight}
 	switch {
 	case f.Stopped != "", f.Phase == statemachine.Thawing, f.Phase >= statemachine.Frozen:
-		chores = chores[:1] // the source may well be away
+		tasks = tasks[:1] // the source is expected to be down
 	case f.Phase != statemachine.Shadowing:
-		chores = chores[:3]
+		tasks = tasks[:3]
 	}
-	trouble := ""
-	for _, which := range chores {
-		trouble = cmp.Or(trouble, l.chores[which].problem)
+	lastError := ""
+	for _, id := range tasks {
+		lastError = cmp.Or(lastError, l.tasks[id].lastError)
 	}
-	// A source that is away is asked at one endpoint after the other, and each has another error.
+	// While the source is down, the endpoints are tried in turn, and each yields a different error.
 	awaiting := f.Phase >= statemachine.Frozen
-	repeated := trouble != "" && f.Trouble != "" && slices.Contains(l.told, trouble)
-	if trouble == f.Trouble || repeated && !awaiting {
+	repeated := lastError != "" && f.Trouble != "" && slices.Contains(l.reported, lastError)
+	if lastError == f.Trouble || repeated && !awaiting {
 		done(nil)
 		return
 	}
-	if trouble == "" || awaiting {
-		l.told = nil
+	if lastError == "" || awaiting {
+		l.reported = nil
 	} else {
-		l.told = append(l.told[max(0, len(l.told)-toldMost):], trouble)
+		l.reported = append(l.reported[max(0, len(l.reported)-maxReportedErrors):], lastError)
 		l.Logger.Log(port.Warn, "failed to replicate from the source; will retry",
-			"error", trouble)
+			"error", lastError)
 	}
-	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: trouble}, done)
+	l.propose(&statemachine.Follow{Kind: statemachine.FollowTrouble, Text: lastError}, done)
 }
 
-// toldMost is how many texts of one spell of trouble are remembered.
-const toldMost = 16
+// maxReportedErrors is how many errors of one outage are remembered.
+const maxReportedErrors = 16

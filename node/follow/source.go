@@ -14,44 +14,44 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is the questions to the source.
+// This file has the client of the source.
 
-// answer is any of the source's.
-type answer interface{ GetHeader() *pb.ResponseHeader }
+// response is any response of the source.
+type response interface{ GetHeader() *pb.ResponseHeader }
 
-// HeadRequest returns the cheapest linearizable read. Its answer has the source's revision.
+// HeadRequest returns the cheapest linearizable read. Its response has the source's revision.
 func HeadRequest() *pb.RangeRequest { return &pb.RangeRequest{Key: []byte{0}, CountOnly: true} }
 
-// CheckHead refuses the answer to a HeadRequest that was made when the shadow had a revision, if it
-// is not of the history that the shadow has.
-func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, had int64) error {
-	if err := checkCluster(h, f); err != nil || h.GetRevision() >= had {
+// CheckHead returns an error if the response to a HeadRequest comes from another cluster, or is
+// behind shadowRevision, the shadow's revision when the request was sent.
+func CheckHead(h *pb.ResponseHeader, f *statemachine.Following, shadowRevision int64) error {
+	if err := checkCluster(h, f); err != nil || h.GetRevision() >= shadowRevision {
 		return err
 	}
-	return errApart(fmt.Sprintf("the source's revision fell to %d from %d: it was restored, "+
-		"or has lost data", h.GetRevision(), had))
+	return errDiverged(fmt.Sprintf("the source's revision fell to %d from %d: it was restored, "+
+		"or has lost data", h.GetRevision(), shadowRevision))
 }
 
 func checkCluster(h *pb.ResponseHeader, f *statemachine.Following) error {
 	if known := f.Source.ClusterID; known != 0 && h.GetClusterId() != known {
-		return errApart(fmt.Sprintf("the source is the cluster %x, and %x has answered: it was "+
+		return errDiverged(fmt.Sprintf("the source is the cluster %x, and %x has answered: it was "+
 			"restored, or an endpoint points to another cluster", known, h.GetClusterId()))
 	}
 	return nil
 }
 
-// client sends requests to the source, and remembers what the responses reveal.
+// client sends requests to the source, and caches data from the responses.
 type client struct {
 	source    port.Source
 	endpoints []string
 	view      func() *statemachine.View
-	ended     bool
-	// at is the index of the endpoint in use. It advances when that one fails.
-	at int
+	closed    bool
+	// current is the index of the endpoint in use. It advances on failure.
+	current int
 	// head and term are the highest revision and Raft term seen.
 	head int64
 	term uint64
-	// statuses has each endpoint's last status. Looked up, never ranged.
+	// statuses has each endpoint's last status. It is never iterated.
 	statuses map[string]*pb.StatusResponse
 }
 
@@ -69,35 +69,35 @@ func (c *client) isVoter(endpoint string) bool {
 
 // endpoint skips learners and former members, unless there is nothing else.
 func (c *client) endpoint() string {
-	for i := 0; i < len(c.endpoints) && !c.isVoter(c.endpoints[c.at]); i++ {
-		c.at = (c.at + 1) % len(c.endpoints)
+	for i := 0; i < len(c.endpoints) && !c.isVoter(c.endpoints[c.current]); i++ {
+		c.current = (c.current + 1) % len(c.endpoints)
 	}
-	return c.endpoints[c.at]
+	return c.endpoints[c.current]
 }
 
-// leave goes on to the next endpoint, unless that was done since this one was chosen.
-func (c *client) leave(endpoint string) {
-	if c.endpoints[c.at] == endpoint {
-		c.at = (c.at + 1) % len(c.endpoints)
+// failOver advances to the next endpoint, if the failed one is still current.
+func (c *client) failOver(endpoint string) {
+	if c.endpoints[c.current] == endpoint {
+		c.current = (c.current + 1) % len(c.endpoints)
 	}
 }
 
-// is says whether an error is one of etcd's.
-func is(err, target error) bool {
+// isEtcdError reports whether err has the message of the etcd error target.
+func isEtcdError(err, target error) bool {
 	got, _ := status.FromError(err)
 	return err != nil && strings.HasSuffix(got.Message(), status.Convert(target).Message())
 }
 
 // isDenied reports whether the source has rejected the shadow's credentials, or their absence.
 func isDenied(err error) bool {
-	return is(err, rpctypes.ErrGRPCUserEmpty) || is(err, rpctypes.ErrGRPCAuthFailed) ||
-		is(err, rpctypes.ErrGRPCPermissionDenied)
+	return isEtcdError(err, rpctypes.ErrGRPCUserEmpty) || isEtcdError(err, rpctypes.ErrGRPCAuthFailed) ||
+		isEtcdError(err, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// ask asks one endpoint. An answer of another cluster is an error.
-func ask[R answer](c *client, endpoint string, request proto.Message, done func(R, error)) {
+// call sends a request to one endpoint. A response from another cluster is an error.
+func call[R response](c *client, endpoint string, request proto.Message, done func(R, error)) {
 	c.source.Ask(endpoint, request, func(m proto.Message, err error) {
-		if c.ended {
+		if c.closed {
 			return
 		}
 		r, _ := m.(R)
@@ -106,7 +106,7 @@ func ask[R answer](c *client, endpoint string, request proto.Message, done func(
 			done(r, fmt.Errorf("%s at %s: %w", name, endpoint, err))
 			return
 		}
-		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 answers Alarm without one
+		if r.GetHeader().GetClusterId() != 0 { // etcd 3.4 omits it in Alarm responses
 			err = checkCluster(r.GetHeader(), c.state())
 		}
 		if err == nil {
@@ -119,12 +119,12 @@ func ask[R answer](c *client, endpoint string, request proto.Message, done func(
 	})
 }
 
-// need is ask for a step that can't go on without the answer. The next round asks elsewhere.
-func need[R answer](c *client, endpoint string, request proto.Message, done func(error),
+// callOrFail is like call, but on an error it fails over and calls done instead of next.
+func callOrFail[R response](c *client, endpoint string, request proto.Message, done func(error),
 	next func(R)) {
-	ask(c, endpoint, request, func(r R, err error) {
+	call(c, endpoint, request, func(r R, err error) {
 		if err != nil {
-			c.leave(endpoint)
+			c.failOver(endpoint)
 			done(err)
 			return
 		}
@@ -132,12 +132,12 @@ func need[R answer](c *client, endpoint string, request proto.Message, done func
 	})
 }
 
-// askHead finds the source's revision. What that endpoint answers by itself from then on holds all
+// fetchHead fetches the source's revision. Later local reads at that endpoint reflect all writes
 // that the source had acknowledged before.
-func (c *client) askHead(endpoint string, done func(error), next func(head int64)) {
-	had := c.view().Revision()
-	need(c, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
-		if err := CheckHead(r.GetHeader(), c.state(), had); err != nil {
+func (c *client) fetchHead(endpoint string, done func(error), next func(head int64)) {
+	shadowRevision := c.view().Revision()
+	callOrFail(c, endpoint, HeadRequest(), done, func(r *pb.RangeResponse) {
+		if err := CheckHead(r.GetHeader(), c.state(), shadowRevision); err != nil {
 			done(err)
 			return
 		}
@@ -146,49 +146,51 @@ func (c *client) askHead(endpoint string, done func(error), next func(head int64
 	})
 }
 
-// look finds the source's revision, and follows its compactions.
-func (l *Leader) look(done func(error)) {
+// pollSource fetches the source's revision, and replicates its compactions.
+func (l *Leader) pollSource(done func(error)) {
 	endpoint := l.endpoint()
-	failed := func(err error) {
-		// An open watch outlasts a login. But the users that protect its keys could not be copied.
+	onError := func(err error) {
+		// An open watch outlives its credentials, but the users that protect its keys could not be
+		// copied.
 		if isDenied(err) {
-			l.closeFeed()
+			l.closeWatch()
 		}
 		done(err)
 	}
-	l.askHead(endpoint, failed, func(int64) {
-		l.askCompacted(endpoint, then(done, func() { l.compact(done) }))
+	l.fetchHead(endpoint, onError, func(int64) {
+		l.fetchCompactRevision(endpoint, then(done, func() { l.compact(done) }))
 	})
 }
 
-// askCompacted finds how far the source is compacted. No call tells that, but for a watch that
-// begins too early; and one that does not would have the source read all of its history.
-func (l *Leader) askCompacted(endpoint string, done func(error)) {
+// fetchCompactRevision finds the source's compacted revision. Only a watch from a compacted
+// revision reports it. A Range checks for a compaction first, as the watch would otherwise read the
+// whole history.
+func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 	oldest := HeadRequest()
 	oldest.Revision, oldest.Serializable = max(1, l.compacted), true
-	ask(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
-		if !is(err, rpctypes.ErrGRPCCompacted) {
+	call(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
+		if !isEtcdError(err, rpctypes.ErrGRPCCompacted) {
 			done(err)
 			return
 		}
 		feed := l.Source.Watch(endpoint, 1)
-		l.asking = append(l.asking, asked{feed, l.Now()})
-		feed.Next(func(all []*pb.WatchResponse, err error) {
+		l.compactionProbes = append(l.compactionProbes, compactionProbe{feed, l.Now()})
+		feed.Next(func(responses []*pb.WatchResponse, err error) {
 			feed.Close()
-			l.asking = slices.DeleteFunc(l.asking, func(a asked) bool { return a.feed == feed })
+			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(a compactionProbe) bool { return a.feed == feed })
 			switch {
-			case l.ended:
+			case l.closed:
 			case err != nil:
 				done(fmt.Errorf("the watch at %s: %w", endpoint, err))
 			default:
-				l.compacted = max(l.compacted, all[0].GetCompactRevision())
+				l.compacted = max(l.compacted, responses[0].GetCompactRevision())
 				done(nil)
 			}
 		})
 	})
 }
 
-// compact compacts as the source has, once the shadow has that revision.
+// compact repeats the source's compaction, once the shadow has that revision.
 func (l *Leader) compact(done func(error)) {
 	v := l.View()
 	if l.compacted <= max(0, v.CompactRevision()) || l.compacted > v.Revision() ||

@@ -8,117 +8,115 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Conn names a connection between the member and its peer. The network gives each one a number of
-// its own. 0 is none.
+// Conn identifies a connection to the peer. The network assigns unique numbers; 0 means none.
 type Conn uint64
 
-// Failure says why an attempt to dial has brought no connection.
+// Failure is the reason why a dial failed.
 type Failure uint8
 
-// Failures. After one of the first three, the member may borrow the connection that the peer has
-// dialled.
+// Failures. After one of the first three, the member may borrow the peer's inbound connection.
 const (
-	NobodyListens Failure = iota + 1 // a machine has answered that nobody listens at the address
-	NoWay                            // there is no way there: an unknown name, no route, no answer, a certificate that one side does not take
-	SomebodyElse                     // whoever answers there is not the peer
-	Cut                              // a connection was made, and then it was silent, or it ended
-	TurnedAway                       // the peer has answered that it does not want this member
+	NobodyListens Failure = iota + 1 // connection refused
+	// unreachable: unknown name, no route, timeout or rejected certificate
+	NoWay
+	SomebodyElse // the responder is not the peer
+	Cut          // the connection was established, and then timed out or closed
+	TurnedAway   // the peer rejected this member
 )
 
-// borrows says that after this failure messages may go over the peer's own connection.
-func (f Failure) borrows() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
+// allowsBorrowing reports whether messages may use an inbound connection after this failure.
+func (f Failure) allowsBorrowing() bool { return f == NobodyListens || f == NoWay || f == SomebodyElse }
 
-// RedialPeriod is the usual Config.BackoffMax: the longest pause between two attempts to dial.
+// RedialPeriod is the usual Config.BackoffMax: the longest delay between dials.
 const RedialPeriod = 500 * time.Millisecond
 
-// Config is what all links of a member share.
+// Config is shared by all links of a member.
 type Config struct {
-	// BackoffMin and BackoffMax bound the pause between two attempts to dial.
+	// BackoffMin and BackoffMax bound the delay between dials.
 	BackoffMin, BackoffMax time.Duration
-	// Silence is how long a connection may be silent. The network ends one that is silent for
-	// longer.
+	// Silence is the idle timeout, after which the network closes a connection.
 	Silence time.Duration
-	// Draw returns a number from 0 to n-1 by chance. Without it two members that lost each other
-	// would dial at the same moments for ever.
+	// Draw returns a random number in [0, n), for jitter. Without it, two disconnected members
+	// could dial in lockstep forever.
 	Draw func(n int64) int64
 }
 
-// theirsMost bounds the connections that a peer has dialled. One is the rule; there are two for the
-// moment in which the peer moves from one to the other.
-const theirsMost = 3
+// maxInboundConns limits a peer's inbound connections. There is normally one, or two while the peer
+// switches over.
+const maxInboundConns = 3
 
-// Link is how a member reaches one peer.
+// Link is the connection state of one peer.
 type Link struct {
-	config Config
-	peer   port.MemberID
-	places []place
-	own    own
-	theirs []theirs // the newest last
+	config    Config
+	peer      port.MemberID
+	addresses []address
+	outbound  outboundConn
+	inbound   []inboundConn // newest last
 
-	// dialling says that an attempt is under way, at the address attempt.
+	// dialling is set while a dial to dialURL is in progress.
 	dialling bool
-	attempt  string
+	dialURL  string
 	attempts int
-	next     port.Instant // no attempt before
+	nextDial port.Instant // earliest time of the next dial
 	backoff  time.Duration
 
-	sends      Conn
-	sendsSince port.Instant
-	heardSince port.Instant
-	lent       port.Instant // when the peer last sent something over own; 0: never
-	presence   presence
+	sendConn       Conn
+	sendingSince   port.Instant
+	receivingSince port.Instant
+	lastBorrowedAt port.Instant // when the peer last sent on outbound, or 0
+	liveness       liveness
 }
 
-// place is an address at which the peer is said to be.
-type place struct {
-	url    string
-	failed Failure // how the last attempt ended; 0: it did not fail, or there was none
+// address is an advertised URL of the peer.
+type address struct {
+	url         string
+	lastFailure Failure // 0 if the last dial succeeded, or there was none
 }
 
-// own is the connection that the member has dialled.
-type own struct {
+// outboundConn is the connection that this member dialed.
+type outboundConn struct {
 	conn  Conn
 	url   string
 	since port.Instant
 }
 
-// theirs is a connection that the peer has dialled.
-type theirs struct {
-	conn    Conn
-	carries bool // the peer takes messages on it
+// inboundConn is a connection that the peer dialed.
+type inboundConn struct {
+	conn   Conn
+	duplex bool // the peer accepts messages on it
 }
 
-// New returns the link to a peer that is said to be at these addresses. It wants to dial at once.
+// New returns a link to the peer at urls. The first dial is due immediately.
 func New(c Config, now port.Instant, peer port.MemberID, urls []string) *Link {
-	l := &Link{config: c, peer: peer, next: now}
+	l := &Link{config: c, peer: peer, nextDial: now}
 	l.SetURLs(now, urls)
 	return l
 }
 
-// SetURLs says where the peer is from now on. Whatever stands goes on.
+// SetURLs replaces the peer's URLs. Existing connections stay open.
 func (l *Link) SetURLs(now port.Instant, urls []string) {
 	if len(urls) == 0 {
-		urls = []string{""} // the attempt to dial it fails, and says so
+		urls = []string{""} // dialing it fails, and reports the missing URL
 	}
-	places := make([]place, len(urls))
+	addresses := make([]address, len(urls))
 	for i, url := range urls {
-		places[i] = place{url: url}
-		if old := l.place(url); old != nil {
-			places[i] = *old
+		addresses[i] = address{url: url}
+		if old := l.findAddress(url); old != nil {
+			addresses[i] = *old
 		}
 	}
-	if slices.EqualFunc(places, l.places, func(a, b place) bool { return a.url == b.url }) {
+	if slices.EqualFunc(addresses, l.addresses, func(a, b address) bool { return a.url == b.url }) {
 		return
 	}
-	l.places, l.attempts = places, 0
-	l.presence.refusals = 0 // they were of other addresses
-	l.hurry(now)
-	l.choose(now)
+	l.addresses, l.attempts = addresses, 0
+	l.liveness.refusals = 0 // they concern the old addresses
+	l.dialNow(now)
+	l.selectSendConn(now)
 }
 
-// URLs returns where the peer is said to be.
+// URLs returns the peer's advertised URLs.
 func (l *Link) URLs() (urls []string) {
-	for _, p := range l.places {
+	for _, p := range l.addresses {
 		if p.url != "" {
 			urls = append(urls, p.url)
 		}
@@ -126,180 +124,180 @@ func (l *Link) URLs() (urls []string) {
 	return urls
 }
 
-func (l *Link) place(url string) *place {
-	for i := range l.places {
-		if l.places[i].url == url {
-			return &l.places[i]
+func (l *Link) findAddress(url string) *address {
+	for i := range l.addresses {
+		if l.addresses[i].url == url {
+			return &l.addresses[i]
 		}
 	}
 	return nil
 }
 
-// Dial returns the address to dial now. The caller then reports how that ended, by Greeted or
-// Failed. If ok is false there is nothing to dial now: ask again after wait, and after each other
-// call. A wait of 0 is for ever.
+// Dial returns the address to dial now. The caller reports the outcome with Greeted or Failed. If
+// ok is false, call Dial again after wait, and after any other call. A wait of 0 means
+// indefinitely.
 func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) {
 	switch {
-	case l.dialling, l.own.conn != 0 && l.place(l.own.url) != nil:
+	case l.dialling, l.outbound.conn != 0 && l.findAddress(l.outbound.url) != nil:
 		return "", 0, false
-	case now < l.next:
-		return "", l.next.Sub(now), false
+	case now < l.nextDial:
+		return "", l.nextDial.Sub(now), false
 	}
-	l.dialling, l.attempt = true, l.places[l.attempts%len(l.places)].url
+	l.dialling, l.dialURL = true, l.addresses[l.attempts%len(l.addresses)].url
 	l.attempts++
-	return l.attempt, 0, true
+	return l.dialURL, 0, true
 }
 
-// Greeted says that an attempt has brought the connection c, and which member has answered there.
-// The caller closes the connection that is returned, if there is one. That may be c itself.
-func (l *Link) Greeted(now port.Instant, c Conn, by port.MemberID) (superfluous Conn) {
-	if by != l.peer {
+// Greeted records that a dial completed its handshake with responder on c. The caller closes the
+// returned connection, if any, which may be c itself.
+func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redundant Conn) {
+	if responder != l.peer {
 		l.Failed(now, SomebodyElse)
 		return c
 	}
 	l.dialling = false
-	at := l.place(l.attempt)
-	if at == nil && l.own.conn != 0 {
-		l.next = now // the address is no longer named, and there is a connection already
+	addr := l.findAddress(l.dialURL)
+	if addr == nil && l.outbound.conn != 0 {
+		l.nextDial = now // the address is no longer advertised, and a connection exists
 		return c
 	}
-	if at != nil {
-		at.failed = 0
+	if addr != nil {
+		addr.lastFailure = 0
 	}
-	superfluous = l.own.conn
-	markMoved.HitIf(superfluous != 0)
-	l.own = own{conn: c, url: l.attempt, since: now}
-	l.presence = presence{met: true}
-	l.choose(now)
-	return superfluous
+	redundant = l.outbound.conn
+	markAddressChanged.HitIf(redundant != 0)
+	l.outbound = outboundConn{conn: c, url: l.dialURL, since: now}
+	l.liveness = liveness{wasConnected: true}
+	l.selectSendConn(now)
+	return redundant
 }
 
-// Failed says that an attempt has brought no connection.
-func (l *Link) Failed(now port.Instant, why Failure) {
+// Failed records a failed dial.
+func (l *Link) Failed(now port.Instant, reason Failure) {
 	l.dialling = false
-	if at := l.place(l.attempt); at != nil { // a former address tells nothing of the peer
-		l.presence.attempted(now, why)
-		at.failed = why
-		l.pause(now)
+	if addr := l.findAddress(l.dialURL); addr != nil { // ignore failures at former addresses
+		l.liveness.recordFailure(now, reason)
+		addr.lastFailure = reason
+		l.backOff(now)
 	}
-	l.choose(now)
+	l.selectSendConn(now)
 }
 
-// Accepted says that the peer has dialled, and has said who it is. carries: the peer takes messages
-// on this connection. The caller closes the connection that is returned, if there is one.
-func (l *Link) Accepted(now port.Instant, c Conn, carries bool) (superfluous Conn) {
-	l.hear(now)
-	l.theirs = append(l.theirs, theirs{c, carries})
-	if i := len(l.theirs) - theirsMost - 1; i >= 0 {
-		superfluous = l.theirs[i].conn
+// Accepted records an inbound connection that has completed its handshake. duplex is set if the
+// peer accepts messages on it. The caller closes the returned connection, if any.
+func (l *Link) Accepted(now port.Instant, c Conn, duplex bool) (redundant Conn) {
+	l.recordReceive(now)
+	l.inbound = append(l.inbound, inboundConn{c, duplex})
+	if i := len(l.inbound) - maxInboundConns - 1; i >= 0 {
+		redundant = l.inbound[i].conn
 	}
-	l.presence.met = true
-	l.hurry(now) // a peer that dials can be dialled, as a rule
-	l.choose(now)
-	return superfluous
+	l.liveness.wasConnected = true
+	l.dialNow(now) // a peer that dials is usually reachable
+	l.selectSendConn(now)
+	return redundant
 }
 
-// Borrowed says that the peer has sent something over the connection that this member has dialled.
+// Borrowed records that the peer sent data over this member's outbound connection.
 func (l *Link) Borrowed(now port.Instant) {
-	l.hear(now)
-	l.lent = now
+	l.recordReceive(now)
+	l.lastBorrowedAt = now
 }
 
-// Ended says that a connection is no more: one side has closed it, or it was silent for too long.
+// Ended records that a connection was closed or timed out.
 func (l *Link) Ended(now port.Instant, c Conn) {
-	if l.own.conn == c {
-		if at := l.place(l.own.url); at != nil {
-			at.failed = Cut
+	if l.outbound.conn == c {
+		if addr := l.findAddress(l.outbound.url); addr != nil {
+			addr.lastFailure = Cut
 		}
-		if now.Sub(l.own.since) >= l.config.BackoffMax {
+		if now.Sub(l.outbound.since) >= l.config.BackoffMax {
 			l.backoff = 0
 		}
-		l.own, l.lent = own{}, 0
-		l.pause(now)
+		l.outbound, l.lastBorrowedAt = outboundConn{}, 0
+		l.backOff(now)
 	}
-	l.theirs = slices.DeleteFunc(l.theirs, func(t theirs) bool { return t.conn == c })
-	if l.sends == c {
-		l.sends = 0
+	l.inbound = slices.DeleteFunc(l.inbound, func(t inboundConn) bool { return t.conn == c })
+	if l.sendConn == c {
+		l.sendConn = 0
 	}
-	if l.own.conn == 0 && len(l.theirs) == 0 {
-		l.presence.alone(now, l.config.BackoffMax)
+	if l.outbound.conn == 0 && len(l.inbound) == 0 {
+		l.liveness.recordDisconnect(now, l.config.BackoffMax)
 	}
-	l.choose(now)
+	l.selectSendConn(now)
 }
 
 var (
-	markBorrowed = mark.New("messages to a member begin to take the connection that it has dialled")
-	markMoved    = mark.Rare("a member answers at a new address, and the connection to its former one ends")
+	markBorrowed       = mark.New("messages to a peer switch to its inbound connection")
+	markAddressChanged = mark.Rare("a connection to a peer's new address replaces the old one")
 )
 
-// choose decides which connection messages go over.
-func (l *Link) choose(now port.Instant) {
-	sends := l.own.conn
-	if sends == 0 && l.mayBorrow() {
-		for _, t := range l.theirs {
-			if t.carries {
-				sends = t.conn
+// selectSendConn selects the connection that carries outgoing messages.
+func (l *Link) selectSendConn(now port.Instant) {
+	conn := l.outbound.conn
+	if conn == 0 && l.mayBorrow() {
+		for _, t := range l.inbound {
+			if t.duplex {
+				conn = t.conn
 			}
 		}
 	}
-	if l.sends == 0 {
-		l.sendsSince = now
+	if l.sendConn == 0 {
+		l.sendingSince = now
 	}
-	markBorrowed.HitIf(sends != 0 && sends != l.own.conn && sends != l.sends)
-	l.sends = sends
+	markBorrowed.HitIf(conn != 0 && conn != l.outbound.conn && conn != l.sendConn)
+	l.sendConn = conn
 }
 
-// mayBorrow says that no address leads to the peer. Where one of them was not tried yet, things
-// stay as they are.
+// mayBorrow reports whether the peer is unreachable at all its addresses. An untried address keeps
+// the current decision.
 func (l *Link) mayBorrow() bool {
-	for _, p := range l.places {
-		if !p.failed.borrows() && (p.failed != 0 || !l.Borrows()) {
+	for _, p := range l.addresses {
+		if !p.lastFailure.allowsBorrowing() && (p.lastFailure != 0 || !l.Borrows()) {
 			return false
 		}
 	}
 	return true
 }
 
-// hurry has the next attempt begin at once.
-func (l *Link) hurry(now port.Instant) { l.next = now }
+// dialNow makes the next dial due immediately.
+func (l *Link) dialNow(now port.Instant) { l.nextDial = now }
 
-// pause puts the next attempt off, for longer each time.
-func (l *Link) pause(now port.Instant) {
+// backOff delays the next dial, exponentially and with jitter.
+func (l *Link) backOff(now port.Instant) {
 	l.backoff = min(max(2*l.backoff, l.config.BackoffMin), l.config.BackoffMax)
-	l.next = now.Add(l.backoff/2 + time.Duration(l.config.Draw(int64(l.backoff/2)+1)))
+	l.nextDial = now.Add(l.backoff/2 + time.Duration(l.config.Draw(int64(l.backoff/2)+1)))
 }
 
-// Sends returns the connection that messages go over now. 0: there is none, and messages are lost.
-func (l *Link) Sends() Conn { return l.sends }
+// Sends returns the connection that carries outgoing messages. If it is 0, messages are lost.
+func (l *Link) Sends() Conn { return l.sendConn }
 
-// Borrows says that messages go over a connection that the peer has dialled.
-func (l *Link) Borrows() bool { return l.sends != 0 && l.sends != l.own.conn }
+// Borrows reports whether outgoing messages use an inbound connection.
+func (l *Link) Borrows() bool { return l.sendConn != 0 && l.sendConn != l.outbound.conn }
 
-// Calls says that there is a connection that the peer has dialled.
-func (l *Link) Calls() bool { return len(l.theirs) > 0 }
+// Calls reports whether there is an inbound connection.
+func (l *Link) Calls() bool { return len(l.inbound) > 0 }
 
-// SendsSince returns since when messages can go to the peer without a break. ok is false if they
-// can't now.
-func (l *Link) SendsSince() (since port.Instant, ok bool) { return l.sendsSince, l.sends != 0 }
+// SendsSince returns since when sending has been possible without interruption. ok is false if it
+// is not possible now.
+func (l *Link) SendsSince() (since port.Instant, ok bool) { return l.sendingSince, l.sendConn != 0 }
 
-// HeardSince returns the same for messages that come from the peer.
+// HeardSince is like SendsSince, for receiving from the peer.
 func (l *Link) HeardSince(now port.Instant) (since port.Instant, ok bool) {
-	return l.heardSince, len(l.theirs) > 0 || l.lent != 0 && now.Sub(l.lent) <= l.config.Silence
+	return l.receivingSince, len(l.inbound) > 0 || l.lastBorrowedAt != 0 && now.Sub(l.lastBorrowedAt) <= l.config.Silence
 }
 
-// ConnectedFor returns for how long messages could have gone both ways without a break; 0: they
-// can't now.
+// ConnectedFor returns how long both directions have been connected without interruption, or 0 if
+// they are not.
 func (l *Link) ConnectedFor(now port.Instant) time.Duration {
-	in, hears := l.HeardSince(now)
-	if l.sends == 0 || !hears {
+	receivingSince, receiving := l.HeardSince(now)
+	if l.sendConn == 0 || !receiving {
 		return 0
 	}
-	return max(now.Sub(max(l.sendsSince, in)), 1)
+	return max(now.Sub(max(l.sendingSince, receivingSince)), 1)
 }
 
-// hear notes that the peer can be heard.
-func (l *Link) hear(now port.Instant) {
+// recordReceive sets receivingSince, unless the link is already receiving.
+func (l *Link) recordReceive(now port.Instant) {
 	if _, ok := l.HeardSince(now); !ok {
-		l.heardSince = now
+		l.receivingSince = now
 	}
 }

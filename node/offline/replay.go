@@ -15,54 +15,54 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// replay is a state that a tool makes of a member's disks: a snapshot, and entries after it. It
-// changes nothing on these disks, and takes about as much memory as the member does.
+// replay is a state rebuilt from a snapshot and the entries after it. It does not modify the
+// member's disks, and needs about as much memory as the member.
 type replay struct {
-	*tool
+	*replayer
 	machine *statemachine.Machine
-	begin   snapshot.Info // zero: the beginning of the log
-	// sum tells that snapshot from one that is written in its place.
-	sum     snapshot.Sum
-	files   *values.Files
-	scratch scratch
-	// failed is why a value could not be read of which nobody knows that it is damaged.
-	failed error
+	start   snapshot.Info // zero for the start of the WAL
+	// snapshotSum detects whether the snapshot was replaced.
+	snapshotSum snapshot.Sum
+	files       *values.Files
+	scratch     scratch
+	// readErr is a value read error that does not prove corruption.
+	readErr error
 }
 
-// LostError refuses to begin anything with a state that has lost values.
+// LostError is returned for an attempt to restore a state with lost values.
 type LostError struct{ statemachine.Loss }
 
 func (e *LostError) Error() string { return fmt.Sprintf("%v (%v)", &e.Loss, e.Values[0].Err) }
 
-// Unwrap returns why the first of them can't be read.
+// Unwrap returns the read error of the first lost value.
 func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
 
-// tool reads a member's disks.
-type tool struct {
+// replayer rebuilds states from a member's disks.
+type replayer struct {
 	config node.Config
 	ports  node.Ports
 }
 
-// newTool is for disks that say themselves whose they are.
-func newTool(config node.Config, ports node.Ports) (*tool, error) {
-	config.ID, config.ClusterID = 1, 1 // any: it takes some to have the defaults set
+// newReplayer returns a replayer that takes the member's identity from the disks.
+func newReplayer(config node.Config, ports node.Ports) (*replayer, error) {
+	config.ID, config.ClusterID = 1, 1 // placeholders, which WithDefaults requires
 	config, err := config.WithDefaults()
-	return &tool{config: config, ports: ports}, err
+	return &replayer{config: config, ports: ports}, err
 }
 
-// replayFrom begins a replay. Values in a file that is cut or missing count as damaged.
-func (c *tool) replayFrom(begin snapshot.Info) (*replay, error) {
+// replayFrom starts a replay at a snapshot. Values in a truncated or missing file count as damaged.
+func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 	disk := c.ports.SnapshotDisk
-	r := &replay{tool: c, machine: statemachine.New(), begin: begin}
+	r := &replay{replayer: c, machine: statemachine.New(), start: start}
 	r.scratch.create = c.ports.Scratch
 	var id wal.Identity
-	if begin.Index > 0 {
-		file, err := snapshot.OpenMarked(disk, begin.Index, begin.Term)
+	if start.Index > 0 {
+		file, err := snapshot.OpenMarked(disk, start.Index, start.Term)
 		if err != nil {
 			return nil, err
 		}
 		id = file.Identity()
-		r.sum, err = file.Sum()
+		r.snapshotSum, err = file.Sum()
 		if err = errors.Join(err, file.Close()); err != nil {
 			return nil, err
 		}
@@ -71,58 +71,58 @@ func (c *tool) replayFrom(begin snapshot.Info) (*replay, error) {
 	if r.files, err = values.Open(disk, id, values.Options{}); err != nil {
 		return nil, err
 	}
-	if begin.Index == 0 {
-		r.machine.KeepOutside(r.outside())
+	if start.Index == 0 {
+		r.machine.KeepOutside(r.valueStorage())
 		return r, nil
 	}
-	mark := wal.SnapshotMark{Index: begin.Index, Term: begin.Term}
-	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.outside()); err != nil {
+	mark := wal.SnapshotMark{Index: start.Index, Term: start.Term}
+	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.valueStorage()); err != nil {
 		r.close()
 		return nil, c.config.ExplainOutdated(err)
 	}
 	return r, nil
 }
 
-// outside is where the machine has its large values: in the member's files, and in the scratch.
-func (r *replay) outside() statemachine.Outside {
+// valueStorage reads large values from the member's files, and writes new ones to scratch.
+func (r *replay) valueStorage() statemachine.Outside {
 	o := node.OutsideOf(&r.config.Limits, r.files)
 	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
-	o.Write = func(found []statemachine.Unwritten) ([]statemachine.Piece, error) {
-		kvs := make([][]byte, len(found))
-		for i := range found {
-			kvs[i] = found[i].KeyValue
+	o.Write = func(batch []statemachine.Unwritten) ([]statemachine.Piece, error) {
+		kvs := make([][]byte, len(batch))
+		for i := range batch {
+			kvs[i] = batch[i].KeyValue
 		}
 		return r.scratch.write(kvs), nil
 	}
-	o.WriteAging = func(found *statemachine.Aging) ([]statemachine.Piece, error) {
-		return r.scratch.write(found.KeyValues()), nil
+	o.WriteAging = func(batch *statemachine.Aging) ([]statemachine.Piece, error) {
+		return r.scratch.write(batch.KeyValues()), nil
 	}
 	return o
 }
 
 // ReadPiece implements statemachine.ValueFiles.
 func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) (kv []byte, err error) {
-	if r.scratch.holds(p) {
+	if r.scratch.contains(p) {
 		kv, err = r.scratch.read(p)
 	} else {
 		kv, err = r.files.ReadPiece(p, size, base)
 	}
 	if err != nil && !errors.Is(err, wal.ErrCorrupt) {
-		r.failed = err
+		r.readErr = err
 	}
 	return kv, err
 }
 
-// apply applies an entry, up to a revision. After a statemachine.ValueError the entry has done what
-// it may not have done on the member, and the state is of no use.
+// apply applies an entry, stopping at revision until. After a statemachine.ValueError, the state
+// may differ from the member's, and must be discarded.
 func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	err := r.applyTo(r.machine, e, until)
 	if err == nil {
 		err = r.machine.Shrink()
 	}
 	if errors.As(err, new(*statemachine.ValueError)) {
-		if doubt := r.doubt(); doubt != nil {
-			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), doubt)
+		if transient := r.transientError(); transient != nil {
+			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), transient)
 		}
 		return fmt.Errorf("cannot replay WAL entry %d, which compares or keeps an unreadable "+
 			"value: %w", e.GetIndex(), err)
@@ -133,13 +133,13 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	return nil
 }
 
-// replayLog makes the state of a log's snapshot and of all entries after it.
-func (c *tool) replayLog(log *wal.Recovered) (*replay, error) {
-	var begin snapshot.Info
+// replayLog loads the WAL's snapshot, and applies all entries after it.
+func (c *replayer) replayLog(log *wal.Recovered) (*replay, error) {
+	var start snapshot.Info
 	if s := log.Snapshot; s != nil {
-		begin = snapshot.Info{Index: s.Index, Term: s.Term}
+		start = snapshot.Info{Index: s.Index, Term: s.Term}
 	}
-	r, err := c.replayFrom(begin)
+	r, err := c.replayFrom(start)
 	if err != nil {
 		return nil, fmt.Errorf("load the snapshot: %w", err)
 	}
@@ -154,52 +154,53 @@ func (c *tool) replayLog(log *wal.Recovered) (*replay, error) {
 	return r, nil
 }
 
-// loss reads all values, and returns those that are damaged. An error says that it can't tell.
-func (r *replay) loss() (statemachine.Loss, error) {
+// findLostValues reads all values, and returns the damaged ones. An error means that the result is
+// unknown.
+func (r *replay) findLostValues() (statemachine.Loss, error) {
 	loss := r.machine.Publish().Loss()
 	if !loss.Any() {
 		return loss, nil
 	}
-	if err := r.doubt(); err != nil {
+	if err := r.transientError(); err != nil {
 		return statemachine.Loss{}, err
 	}
 	return loss, nil
 }
 
-// doubt says why values that could not be read may be intact all the same; nil: they are damaged.
-// A member that runs removes files, but none that a snapshot on its disk names. It may have written
-// another snapshot under the same name.
-func (r *replay) doubt() error {
-	if r.failed != nil || r.begin.Index == 0 {
-		return r.failed
+// transientError returns why unreadable values may still be intact, or nil if they are damaged. A
+// running member removes value files, but none that one of its snapshots references. It may,
+// however, have replaced the snapshot under the same name.
+func (r *replay) transientError() error {
+	if r.readErr != nil || r.start.Index == 0 {
+		return r.readErr
 	}
-	file, err := snapshot.Open(r.ports.SnapshotDisk, r.begin.Index, r.begin.Term)
+	file, err := snapshot.Open(r.ports.SnapshotDisk, r.start.Index, r.start.Term)
 	if err == nil {
 		var sum snapshot.Sum
 		sum, err = file.Sum()
-		if err = errors.Join(err, file.Close()); err == nil && sum != r.sum {
+		if err = errors.Join(err, file.Close()); err == nil && sum != r.snapshotSum {
 			err = errors.New("its snapshot has changed")
 		}
 	}
 	if err != nil {
-		r.failed = fmt.Errorf("the member removed files while they were being read; retry: %w", err)
+		r.readErr = fmt.Errorf("the member removed files while they were being read; retry: %w", err)
 	}
-	return r.failed
+	return r.readErr
 }
 
-// whole refuses a state that has lost values with a LostError. With drop it has the state do without
-// them, and returns them.
-func (r *replay) whole(drop bool) (dropped statemachine.Loss, err error) {
-	if dropped, err = r.loss(); err == nil && dropped.Any() && !drop {
+// checkOrDropLost returns a LostError if values are lost. With drop, it instead removes them from
+// the state, and returns them.
+func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err error) {
+	if dropped, err = r.findLostValues(); err == nil && dropped.Any() && !drop {
 		return statemachine.Loss{}, &LostError{dropped}
 	}
 	r.machine.Drop(dropped)
 	return dropped, err
 }
 
-// writeTo writes the state as all that a member has, to disks that are empty, with its values in new
-// files there. Where the old member could not have files, the new one has none: an older build may
-// be started on them.
+// writeTo writes the state to the empty disks of a new member, copying its values to new files. If
+// the old member could not use value files, it writes none, so that an older build can read the
+// data.
 func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation uint64) (err error) {
 	files, err := node.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
@@ -208,20 +209,20 @@ func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation ui
 	view := r.machine.Publish()
 	content := config.Limits.SnapshotOf(view)
 	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
-		content.Carry = func(kv, like []byte) (statemachine.Piece, bool, error) {
-			small := len(kv) < config.Limits.SmallFrom // these hardly compress
-			pieces, differs, err := files.Write([]values.Value{{KeyValue: kv, Like: like}}, small)
+		content.Carry = func(kv, base []byte) (statemachine.Piece, bool, error) {
+			small := len(kv) < config.Limits.SmallFrom // small values compress poorly
+			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, Like: base}}, small)
 			if err != nil {
 				return statemachine.Piece{}, false, err
 			}
-			return pieces[0], differs[0], nil
+			return pieces[0], isDelta[0], nil
 		}
 	}
-	err = writeFirst(config, to, view, content, files, term, incarnation)
+	err = writeInitialState(config, to, view, content, files, term, incarnation)
 	return errors.Join(err, content.Close(), files.Close())
 }
 
 func (r *replay) close() {
-	_ = r.files.Close() // they were only read
+	_ = r.files.Close() // read-only
 	r.scratch.close()
 }

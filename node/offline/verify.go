@@ -15,80 +15,80 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Damage is one place in a data directory where something is not what was written.
+// Damage describes one corruption in a data directory.
 type Damage struct {
-	File   string `json:"file"` // its path
+	File   string `json:"file"` // path
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
-	// Spare says that the member starts all the same: what is there is kept for others that lag, or
-	// not at all.
+	// Spare is set if the damage is not fatal at startup: the data is unused, or only retained for
+	// lagging followers.
 	Spare bool `json:"spare"`
 }
 
-// Verified is what Verify has found.
+// Verified is the result of Verify.
 type Verified struct {
 	Identity  wal.Identity
-	Log       *wal.Summary    // nil: there is none, or it is damaged where a start reads it
-	Snapshots []snapshot.Info // all of them
-	State     *Holdings       // nil: it can't be read
+	Log       *wal.Summary // nil if missing, or damaged in a part that startup reads
+	Snapshots []snapshot.Info
+	State     *Holdings // nil if unreadable
 	Damages   []Damage
-	// Loss are the values that can't be read: of State, or else of what is intact.
+	// Loss lists the unreadable values of State, or else of the salvaged state.
 	Loss statemachine.Loss
-	// Advice says how to go on where the log can't be applied for want of a value.
+	// Advice explains how to recover if a lost value prevents the replay.
 	Advice string
 	// History is node.Status.HistoryID. It is nil if the data has none yet, or it is unreadable.
 	History *uint64
 }
 
-// Note is what a note beside the data says of whose it is.
+// Note is the member identity that a marker file in the data directory records.
 type Note struct {
 	Name     string
 	Identity wal.Identity
-	Known    bool  // there is such a note
-	Err      error // it is damaged
+	Known    bool  // the file exists
+	Err      error // the file is damaged
 }
 
-// Verify reads all of the data: the log with its history, and each snapshot. It compares every
-// checksum, applies the log, and holds what comes of it to the rules of the formats, of raft and of
-// the state. The error says that it could not look; damage is none.
+// Verify reads the whole WAL, including retained segments, and every snapshot. It verifies all
+// checksums, replays the WAL, and checks the invariants of the formats, Raft and the state. Damage
+// is reported in the result. An error means that the verification could not run.
 func (d *Data) Verify(note Note) (*Verified, error) {
 	v := &Verified{}
-	reach, err := wal.ReadReach(d.Snapshots)
+	watermark, err := wal.ReadReach(d.Snapshots)
 	if err != nil {
-		v.found(d, d.SnapshotsAt, wal.ReachName, err, false)
+		v.addDamage(d, d.SnapshotsAt, wal.ReachName, err, false)
 	}
 	if note.Err != nil {
-		v.found(d, d.NotesAt, note.Name, note.Err, false)
+		v.addDamage(d, d.NotesAt, note.Name, note.Err, false)
 	}
-	v.log(d, reach)
-	if v.Identity == (wal.Identity{}) && reach != nil {
-		v.Identity = reach.Identity
+	v.checkWAL(d, watermark)
+	if v.Identity == (wal.Identity{}) && watermark != nil {
+		v.Identity = watermark.Identity
 	}
 	if id := note.Identity; note.Known && v.Identity == (wal.Identity{}) {
 		v.Identity = id
 	} else if note.Known && id != v.Identity {
-		v.found(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, but the "+
+		v.addDamage(d, d.NotesAt, note.Name, fmt.Errorf("it names member %x of cluster %x, but the "+
 			"data belongs to member %x of cluster %x", id.Member, id.Cluster,
 			v.Identity.Member, v.Identity.Cluster), false)
 	}
 	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.Lived {
-		return v, nil // no member has written anything yet
+		return v, nil // no member data yet
 	}
-	if err := v.snapshots(d); err != nil {
+	if err := v.checkSnapshots(d); err != nil {
 		return nil, err
 	}
-	if len(v.Damages) == v.spare() {
-		v.state(d)
+	if len(v.Damages) == v.countNonFatal() {
+		v.checkState(d)
 	}
-	v.lineage(d)
-	if err := d.trusted(v.Identity); err != nil {
-		v.found(d, d.NotesAt, CorruptName, err, false)
+	v.checkLineage(d)
+	if err := d.checkNotCorrupt(v.Identity); err != nil {
+		v.addDamage(d, d.NotesAt, CorruptName, err, false)
 	}
 	return v, nil
 }
 
-// spare counts the damages that keep no member from starting.
-func (v *Verified) spare() (n int) {
+// countNonFatal counts the damages that do not prevent startup.
+func (v *Verified) countNonFatal() (n int) {
 	for _, d := range v.Damages {
 		if d.Spare {
 			n++
@@ -97,59 +97,58 @@ func (v *Verified) spare() (n int) {
 	return n
 }
 
-// found notes damage to a file in the directory at. The error may know better which file of the log
-// or of the snapshots it is.
-func (v *Verified) found(d *Data, at, file string, err error, spare bool) {
-	one := Damage{Reason: err.Error(), Spare: spare}
+// addDamage records damage to a file in dir. A wal.CorruptError overrides the file and directory.
+func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool) {
+	damage := Damage{Reason: err.Error(), Spare: nonFatal}
 	if c := (*wal.CorruptError)(nil); errors.As(err, &c) {
-		file, one.Offset, one.Reason = c.File, c.Offset, c.Reason
-		if at = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
-			at = d.SnapshotsAt
+		file, damage.Offset, damage.Reason = c.File, c.Offset, c.Reason
+		if dir = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
+			dir = d.SnapshotsAt
 		}
 	}
-	one.File = filepath.Join(at, file)
-	v.Damages = append(v.Damages, one)
+	damage.File = filepath.Join(dir, file)
+	v.Damages = append(v.Damages, damage)
 }
 
-func (v *Verified) log(d *Data, reach *wal.Reach) {
-	about, err := wal.Examine(d.Log, wal.Examination{
-		Reach:   reach,
-		Damaged: func(c *wal.CorruptError, history bool) { v.found(d, d.LogAt, "", c, history) },
+func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
+	summary, err := wal.Examine(d.Log, wal.Examination{
+		Reach:   watermark,
+		Damaged: func(c *wal.CorruptError, history bool) { v.addDamage(d, d.LogAt, "", c, history) },
 	})
 	switch {
-	case errors.Is(err, port.ErrNotExist): // Read says whether there should be one
+	case errors.Is(err, port.ErrNotExist): // Read checks whether a WAL must exist
 	case err != nil:
-		v.found(d, d.LogAt, "", err, false)
-	case about != nil:
-		v.Log, v.Identity = about, about.Identity
+		v.addDamage(d, d.LogAt, "", err, false)
+	case summary != nil:
+		v.Log, v.Identity = summary, summary.Identity
 	}
 }
 
-// snapshots checks each snapshot. The log goes on from one of them. Others are older, or were
-// finished when the member ended, and the next start removes them.
-func (v *Verified) snapshots(d *Data) error {
+// checkSnapshots checks every snapshot. The WAL continues from one of them. The others are older,
+// or were completed as the member exited, and the next start removes them.
+func (v *Verified) checkSnapshots(d *Data) error {
 	var err error
 	if v.Snapshots, err = snapshot.List(d.Snapshots); err != nil {
 		return err
 	}
-	for _, one := range v.Snapshots {
-		spare := v.Log != nil && v.Log.Snapshot.Index != one.Index
-		if err := checkSnapshot(d.config(v.Identity), d.ports(), one); errors.Is(err, node.ErrOutdated) {
+	for _, info := range v.Snapshots {
+		nonFatal := v.Log != nil && v.Log.Snapshot.Index != info.Index
+		if err := checkSnapshot(d.config(v.Identity), d.ports(), info); errors.Is(err, node.ErrOutdated) {
 			return err
 		} else if err != nil {
-			v.found(d, d.SnapshotsAt, one.Name, err, spare)
+			v.addDamage(d, d.SnapshotsAt, info.Name, err, nonFatal)
 		}
 	}
 	return nil
 }
 
-// state applies the log to the snapshot that it goes on from.
-func (v *Verified) state(d *Data) {
+// checkState replays the WAL on its snapshot, and checks the result.
+func (v *Verified) checkState(d *Data) {
 	state, err := Read(d.config(v.Identity), d.ports(), false)
 	if errors.As(err, new(*statemachine.ValueError)) {
-		v.found(d, d.LogAt, "", err, false)
-		if left := d.ReadIntact(); left.left != nil {
-			v.Loss, v.Advice = left.left.Loss, fmt.Sprintf("%v. %s", err, left.Say())
+		v.addDamage(d, d.LogAt, "", err, false)
+		if intact := d.ReadIntact(); intact.salvage != nil {
+			v.Loss, v.Advice = intact.salvage.Loss, fmt.Sprintf("%v. %s", err, intact.Say())
 		}
 		return
 	}
@@ -161,13 +160,13 @@ func (v *Verified) state(d *Data) {
 		err = state.Check()
 	}
 	if err != nil {
-		v.found(d, d.LogAt, "", err, false)
+		v.addDamage(d, d.LogAt, "", err, false)
 		return
 	}
 	for _, lost := range v.Loss.Values {
-		v.found(d, d.SnapshotsAt, "", lost, false)
+		v.addDamage(d, d.SnapshotsAt, "", lost, false)
 	}
-	// A stretch of lost values is one damage.
+	// Report adjacent lost values as one damage.
 	v.Damages = slices.CompactFunc(v.Damages, func(a, b Damage) bool {
 		return a.File == b.File && a.Reason == b.Reason && values.IsFile(filepath.Base(a.File))
 	})

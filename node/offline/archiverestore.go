@@ -17,17 +17,17 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Shipped is one history of backups in a bucket. It is only read, and members may go on shipping.
+// Shipped reads one backup series in a bucket. Members may continue to upload meanwhile.
 type Shipped struct {
 	Bucket  port.Bucket
 	Catalog *archive.Catalog
-	// Progress, unless nil, is told of each object that is about to be read.
+	// Progress, unless nil, is called before each object is read.
 	Progress func(archive.Object)
-	// Passed, unless nil, is told of each bad object for which others are tried.
+	// Passed, unless nil, is called for each bad object that is skipped in favor of others.
 	Passed func(*ObjectError)
 }
 
-// ObjectError is about an object that is damaged, or gone since it was listed.
+// ObjectError reports an object that is damaged, or was deleted after it was listed.
 type ObjectError struct {
 	Object archive.Object
 	Err    error
@@ -35,16 +35,16 @@ type ObjectError struct {
 
 func (e *ObjectError) Error() string { return e.Object.Name() + ": " + e.Err.Error() }
 
-// Unwrap returns what is wrong with the object.
+// Unwrap returns the underlying error.
 func (e *ObjectError) Unwrap() error { return e.Err }
 
-// UnreachableError refuses a moment to which the backups do not lead.
+// UnreachableError reports a recovery target that the backups do not cover.
 type UnreachableError struct {
 	Wanted Moment
-	// Bad are the objects that would have led there.
+	// Bad are the unusable objects that would have covered it.
 	Bad []*ObjectError
-	// Before is the last point before it that they lead to, and After the first after it. Index 0:
-	// there is none. Missing is the last entry that no object has, if objects lie beyond Before.
+	// Before and After are the closest restore points on either side, or have Index 0. Missing is
+	// the last entry of the gap after Before, if there are later objects.
 	Before, After archive.Point
 	Missing       uint64
 }
@@ -74,8 +74,8 @@ func (e *UnreachableError) Error() string {
 	return text
 }
 
-// place says whether a point is before a moment (-1), at it, or after it (1).
-func place(m Moment, p archive.Point) int {
+// compareToTarget returns -1, 0 or 1 if p is before, at or after the target m.
+func compareToTarget(m Moment, p archive.Point) int {
 	switch {
 	case m.Revision != 0:
 		return cmp.Compare(p.Revision, m.Revision)
@@ -85,26 +85,26 @@ func place(m Moment, p archive.Point) int {
 	return cmp.Compare(p.Index, m.Index)
 }
 
-// StateAt makes the state of a moment, with its large values where outside says, and returns it
-// with the point at which it ends. The zero Moment is the end of all that was shipped. A time means
-// all entries before the first that was proposed then or later.
+// StateAt rebuilds the state at a recovery target, with large values in outside, and returns the
+// point reached. The zero Moment means the last uploaded entry. A time selects all entries before
+// the first one proposed at or after that time.
 //
-// It begins with the last base before the moment. Where an object is bad it tries others that have
-// the same entries, but it never settles for an earlier moment: that is an UnreachableError.
+// It starts from the last full backup before the target. If an object is bad, it tries others with
+// the same entries. It never falls back to an earlier target, but returns an UnreachableError.
 func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {
 	if at == (Moment{}) {
 		at.Index = s.Catalog.End().Index
 	}
-	if after, setBack := s.crossings(at); setBack {
-		return nil, archive.Point{}, inDoubt(at, after)
+	if after, regressed := s.crossings(at); regressed {
+		return nil, archive.Point{}, ambiguousTargetError(at, after)
 	}
 	var bad []*ObjectError
 	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
-		base, refused := baseFor(catalog, at)
-		if refused != nil {
-			refused.Bad = bad
-			return nil, archive.Point{}, refused
+		base, unreachable := findFullBackup(catalog, at)
+		if unreachable != nil {
+			unreachable.Bad = bad
+			return nil, archive.Point{}, unreachable
 		}
 		if len(bad) > 0 && s.Passed != nil {
 			s.Passed(bad[len(bad)-1])
@@ -113,29 +113,29 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		if err == nil {
 			err = r.replay(catalog.Chain(base.Index), at)
 		}
-		if err == nil && r.differs != nil {
-			err = r.differs
-			// The base may be what is wrong. One other is tried: each costs a whole replay.
-			if _, refused := baseFor(catalog.Without(base), at); refused == nil && len(bad) == 0 {
+		if err == nil && r.mismatch != nil {
+			err = r.mismatch
+			// The full backup may be wrong. Try only one other, as each costs a whole replay.
+			if _, unreachable := findFullBackup(catalog.Without(base), at); unreachable == nil && len(bad) == 0 {
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
 			}
 		}
-		var one *ObjectError
+		var objectErr *ObjectError
 		if err == nil {
 			return r.machine, r.point(), r.checkServed(at)
-		} else if !errors.As(err, &one) {
+		} else if !errors.As(err, &objectErr) {
 			return nil, archive.Point{}, err
 		}
-		if err := r.space.discard(); err != nil {
+		if err := r.reclaimer.discard(); err != nil {
 			return nil, archive.Point{}, err
 		}
-		bad = append(bad, one)
+		bad = append(bad, objectErr)
 	}
 }
 
-// crossings is Catalog.Crossings for a moment. An entry's index is never in doubt.
-func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
+// crossings calls Catalog.Crossings for a target. An entry index is never ambiguous.
+func (s *Shipped) crossings(at Moment) (after []archive.Point, regressed bool) {
 	switch {
 	case at.Revision != 0:
 		revision := func(p archive.Point) int64 { return p.Revision }
@@ -147,80 +147,80 @@ func (s *Shipped) crossings(at Moment) (after []archive.Point, setBack bool) {
 	return nil, false
 }
 
-// inDoubt refuses a moment about which members disagree, and names the points that it may follow.
-func inDoubt(at Moment, after []archive.Point) error {
-	wrong := "clock"
+// ambiguousTargetError reports a target on which members disagree, and lists the candidate points.
+func ambiguousTargetError(at Moment, after []archive.Point) error {
+	cause := "clock"
 	if at.Revision != 0 {
-		wrong = "state"
+		cause = "state"
 	}
 	text := fmt.Sprintf("a member's %s was wrong, so %v cannot be located in the backups: use "+
-		"--to-entry", wrong, at)
+		"--to-entry", cause, at)
 	for _, p := range after {
 		text += fmt.Sprintf(". One member reached it after %v", p)
 	}
 	return errors.New(text)
 }
 
-// baseFor returns the last base that leads to a moment.
-func baseFor(c *archive.Catalog, at Moment) (base archive.Object, refused *UnreachableError) {
-	refused = &UnreachableError{Wanted: at}
+// findFullBackup returns the last full backup from which the target can be reached.
+func findFullBackup(c *archive.Catalog, at Moment) (base archive.Object, unreachable *UnreachableError) {
+	unreachable = &UnreachableError{Wanted: at}
 	for _, span := range slices.Backward(c.Spans()) {
 		switch {
-		case place(at, span.From) > 0:
-			refused.After = span.From
-		case place(at, span.To) >= 0:
+		case compareToTarget(at, span.From) > 0:
+			unreachable.After = span.From
+		case compareToTarget(at, span.To) >= 0:
 			base = span.Bases[0]
 			for _, b := range span.Bases[1:] {
-				if place(at, b.Point) > 0 {
+				if compareToTarget(at, b.Point) > 0 {
 					break
 				}
 				base = b
 			}
 			return base, nil
 		default:
-			refused.Before, refused.Missing = span.To, c.MissingAfter(span.To.Index)
-			return base, refused
+			unreachable.Before, unreachable.Missing = span.To, c.MissingAfter(span.To.Index)
+			return base, unreachable
 		}
 	}
-	return base, refused
+	return base, unreachable
 }
 
-// read has use read an object. An error about the object itself is an ObjectError. One about the
-// bucket or the disk is not: the object may be intact.
-func (s *Shipped) read(o archive.Object, use func(io.Reader) error) error {
+// read passes an object's content to consume. It returns an ObjectError only if the object itself
+// is bad, not for bucket or disk errors.
+func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	if s.Progress != nil {
 		s.Progress(o)
 	}
 	in, err := s.Bucket.Get(o.Name())
-	gone := errors.Is(err, port.ErrNotExist)
+	missing := errors.Is(err, port.ErrNotExist)
 	if err == nil {
-		err = use(in)
-		_ = in.Close() // it was only read
+		err = consume(in)
+		_ = in.Close() // read-only
 	}
 	switch {
-	case err == nil, errors.Is(err, errThere):
+	case err == nil, errors.Is(err, errTargetReached):
 		return err
-	case gone, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
+	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
 	}
 	return fmt.Errorf("%s: %w", o.Name(), err)
 }
 
-// shippedReplay is a state that is made of a base and the log after it.
-type shippedReplay struct {
+// backupReplay is a state rebuilt from a full backup and the log segments after it.
+type backupReplay struct {
 	*Shipped
 	machine *statemachine.Machine
-	unixMs  int64 // of the base, or of the last entry that has a time
-	// differs is the first of the objects in a row, up to the last one, after which the leader had
-	// another hash than the replay. A later hash that is equal shows that the leader was wrong.
-	differs *ObjectError
-	space   *reclaimer
+	unixMs  int64 // of the full backup, or the last entry with a timestamp
+	// mismatch is the first object of the current run of segments whose state hash differs from the
+	// replay's. A later matching hash shows that the leader was wrong, and clears it.
+	mismatch  *ObjectError
+	reclaimer *reclaimer
 }
 
-func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*shippedReplay, error) {
-	r := &shippedReplay{Shipped: s, unixMs: base.UnixMs, space: newReclaimer(outside)}
+func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
+	r := &backupReplay{Shipped: s, unixMs: base.UnixMs, reclaimer: newReclaimer(outside)}
 	return r, s.read(base, func(in io.Reader) (err error) {
-		if r.machine, err = r.space.load(in, outside); err != nil {
+		if r.machine, err = r.reclaimer.load(in, outside); err != nil {
 			return err
 		}
 		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
@@ -230,13 +230,13 @@ func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*ship
 	})
 }
 
-func (r *shippedReplay) point() archive.Point {
+func (r *backupReplay) point() archive.Point {
 	index, _ := r.machine.Applied()
 	return archive.Point{Index: index, Revision: r.machine.Revision(), UnixMs: r.unixMs}
 }
 
-// checkServed refuses a moment at which a shadow had no state that clients could see.
-func (r *shippedReplay) checkServed(at Moment) error {
+// checkServed rejects a target at which a shadow had no client-visible state.
+func (r *backupReplay) checkServed(at Moment) error {
 	switch f := r.machine.Following(); {
 	case f.Phase == statemachine.Copying:
 		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+
@@ -248,25 +248,26 @@ func (r *shippedReplay) checkServed(at Moment) error {
 	return nil
 }
 
-// replay applies the entries of a chain up to a moment to which that leads.
-func (r *shippedReplay) replay(chain []archive.Object, at Moment) error {
-	if place(at, r.point()) == 0 {
+// replay applies the chain's entries up to the target, which the chain must cover.
+func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
+	if compareToTarget(at, r.point()) == 0 {
 		return nil
 	}
 	for _, o := range chain {
-		err := r.read(o, func(in io.Reader) error { return r.replayOne(in, o, at) })
-		if errors.Is(err, errThere) {
+		err := r.read(o, func(in io.Reader) error { return r.replayObject(in, o, at) })
+		if errors.Is(err, errTargetReached) {
 			return nil
 		}
-		if err != nil || place(at, o.Point) >= 0 {
+		if err != nil || compareToTarget(at, o.Point) >= 0 {
 			return err
 		}
 	}
 	return nil
 }
 
-// replayOne applies what is new of one object. It returns errThere for a moment within it.
-func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) error {
+// replayObject applies the new entries of one segment. It returns errTargetReached if the target is
+// within it.
+func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) error {
 	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
 		index, term := r.machine.Applied()
 		switch {
@@ -275,48 +276,49 @@ func (r *shippedReplay) replayOne(in io.Reader, o archive.Object, at Moment) err
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d belongs to a different Raft log",
 				port.ErrGarbled, e.GetIndex())
-		case at.Time.IsZero() && place(at, r.point()) >= 0:
-			return errThere
+		case at.Time.IsZero() && compareToTarget(at, r.point()) >= 0:
+			return errTargetReached
 		}
 		return r.apply(e, o, at)
 	})
 	if err != nil {
 		return err
 	}
-	// A moment by revision may leave out requests of the last entry.
-	cut := at.Revision != 0 && r.machine.Revision() >= at.Revision
+	// A target revision may exclude some requests of the last entry.
+	partial := at.Revision != 0 && r.machine.Revision() >= at.Revision
 	if own := r.machine.StateHash(); hash == own {
-		r.differs = nil
-	} else if !cut && r.differs == nil {
-		r.differs = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
+		r.mismatch = nil
+	} else if !partial && r.mismatch == nil {
+		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
 			"but replay yields %016x", port.ErrGarbled, hash, own)}
 	}
 	return nil
 }
 
-func (r *shippedReplay) apply(e *raftpb.Entry, in archive.Object, at Moment) error {
+func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) error {
 	envelope, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
 		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
-			// Proposed after it was shipped: nobody can tell which of the two clocks was right.
-			if envelope.UnixMs-in.UnixMs > archive.SkewMostMs {
+			// The entry is dated after its upload, and either clock may be wrong.
+			if envelope.UnixMs-object.UnixMs > archive.SkewMostMs {
 				after, _ := r.crossings(at)
-				return inDoubt(at, append([]archive.Point{r.point()}, after...))
+				return ambiguousTargetError(at, append([]archive.Point{r.point()}, after...))
 			}
-			return errThere
+			return errTargetReached
 		}
 		r.unixMs = envelope.UnixMs
 	}
 	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
-	return r.space.shrink(r.machine)
+	return r.reclaimer.shrink(r.machine)
 }
 
-// Begin makes the state of a moment that of a new cluster, and says where the old one is left.
+// Begin restores the state at a target as a new cluster's initial state. It also returns the point
+// reached in the old cluster.
 func (s *Shipped) Begin(at Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
 	machine, point, err := s.StateAt(at, b.Outside)
 	if err == nil {

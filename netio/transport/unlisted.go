@@ -11,36 +11,38 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// meet takes in a guest (see links.Peers), who has greeted and been asked where it can be reached.
-func (t *Transport) meet(conn net.Conn, g links.Greeting) (*peer, error) {
-	card, err := readCard(conn)
+// addUnlistedPeer reads the URLs that follow a WhereAreYou verdict, and adds the peer. See
+// links.Peers.
+func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, error) {
+	payload, err := readPayload(conn)
 	if err != nil {
 		return nil, fmt.Errorf("read the peer URLs of member %x: %w", uint64(g.From), err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed || !t.known.Meet(g.From) {
-		return nil, io.EOF // it calls again
+		return nil, io.EOF // the peer will redial
 	}
 	if p := t.peers[g.From]; p != nil {
 		return p, nil // SetPeers, or another connection, came first
 	}
-	urls := strings.Fields(string(card))
+	urls := strings.Fields(string(payload))
 	p := newPeer(t, port.Peer{ID: g.From, URLs: urls})
-	t.add(p)
+	t.addPeer(p)
 	t.log(port.Info, "contacted by a peer that is not in the local member list yet", "remote-peer-id", g.From, "urls", strings.Join(urls, ","))
 	return p, nil
 }
 
-// dismiss forgets a guest whose connection has ended.
-func (t *Transport) dismiss(p *peer) {
+// removeUnlistedPeer removes a disconnected peer, if it is not in the member list.
+func (t *Transport) removeUnlistedPeer(p *peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.peers[p.id] == p && t.known.Dismiss(p.id) {
 		delete(t.peers, p.id)
-		p.remove()
+		p.stop()
 	}
 }
 
-// ErrNoAnswer is what Inquire fails with where a member was reached that has nothing to say yet, or is of a build that can't.
+// ErrNoAnswer is returned by Inquire if the member has no member list yet, or its build cannot send
+// one.
 var ErrNoAnswer = errors.New("the peer cannot provide the member list")

@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/port"
+)
+
+// pendingConns holds the inbound connections in one handshake stage. It wraps a links.Lobby, which
+// decides on evictions, for concurrent use.
+type pendingConns struct {
+	now     func() port.Instant
+	onEvict func(*pendingConn)
+
+	mu    sync.Mutex
+	lobby links.Lobby[net.Conn]
+}
+
+type pendingConn = links.Newcomer[net.Conn]
+
+// enter adds conn, waiting until a slot is free or a connection can be evicted. It returns nil if
+// ctx ends first.
+func (l *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
+	n := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
+	for {
+		l.mu.Lock()
+		victim, wait := l.lobby.Enter(l.now(), n)
+		l.mu.Unlock()
+		if wait == 0 {
+			if victim != nil {
+				_ = rawConn(victim.Conn).Close()
+				l.onEvict(victim)
+			}
+			return n
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// markTLSStarted records that n has begun its TLS handshake.
+func (l *pendingConns) markTLSStarted(n *pendingConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n.Handshaking = true
+}
+
+// leave removes n, and reports whether it had been evicted.
+func (l *pendingConns) leave(n *pendingConn) (evicted bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lobby.Leave(n)
+}
+
+// rawConn returns the socket under a TLS connection. Closing the TLS connection itself sends an
+// alert, and may block on a silent peer.
+func rawConn(conn net.Conn) net.Conn {
+	if tlsConn, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return tlsConn.NetConn()
+	}
+	return conn
+}

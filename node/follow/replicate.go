@@ -1,0 +1,275 @@
+package follow
+
+import (
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// watchState tracks the watch that replicates the source's events. Each round opens one watch.
+type watchState struct {
+	feed         port.Feed // nil if no watch is open
+	feedEndpoint string
+	// waiting is set while the watch has no response ready. At waitingSince, the source was at
+	// expectedRevision.
+	waiting          bool
+	waitingSince     port.Instant
+	expectedRevision int64
+	// stalls counts the consecutive watches that delivered nothing.
+	stalls int
+	// compactionProbes are the open watches of fetchCompactRevision.
+	compactionProbes []compactionProbe
+	// needsRecopy is set if the source has compacted past an unfinished copy.
+	needsRecopy bool
+	// overlapMismatched is set if the last watch did not repeat the shadow's newest revision
+	// exactly.
+	overlapMismatched bool
+}
+
+type compactionProbe struct {
+	feed      port.Feed
+	startedAt port.Instant
+}
+
+func (l *Leader) closeWatch() {
+	if l.feed != nil {
+		l.feed.Close()
+		l.feed, l.waiting = nil, false
+	}
+}
+
+var markWatchStalled = mark.Rare("a shadow's watch stalls while the source advances")
+
+// closeStalledWatches closes watches that hang, as on a partitioned member.
+func (l *Leader) closeStalledWatches() {
+	for _, a := range l.compactionProbes {
+		if l.closed || l.Now().Sub(a.startedAt) > port.SourcePatience {
+			a.feed.Close()
+		}
+	}
+	switch {
+	case !l.waiting:
+	case l.expectedRevision <= l.View().Revision():
+		l.expectedRevision, l.waitingSince = l.head, l.Now()
+	// The backlog of an open watch, as after a pause, loads the source just as much.
+	case l.farBehind() && l.Now().Sub(l.waitingSince) > l.Look/10:
+		l.closeWatch()
+	// If all endpoints stall, the revision may be very large, so the timeout doubles.
+	case l.Now().Sub(l.waitingSince) > port.SourcePatience<<min(l.stalls/len(l.Endpoints), 6):
+		markWatchStalled.Hit()
+		l.stalls++
+		l.failOver(l.feedEndpoint)
+		l.closeWatch()
+	}
+}
+
+// replicate opens a watch, copies a snapshot if needed, and then proposes events until an error
+// occurs. The watch is opened first, so that it does not fall behind during the copy.
+func (l *Leader) replicate(done func(error)) {
+	end := func(err error) {
+		l.closeWatch()
+		done(err)
+	}
+	l.survey(then(end, func() {
+		endpoint := l.endpoint()
+		l.fetchHead(endpoint, end, func(head int64) {
+			l.fetchCompactRevision(endpoint, then(end, func() { l.startWatch(endpoint, head, end) }))
+		})
+	}))
+}
+
+func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
+	v := l.View()
+	f := v.Following()
+	needsCopy := f.Phase == statemachine.Copying && (l.needsRecopy || f.Users == statemachine.UsersMark{})
+	from := v.Revision()
+	backlog := !needsCopy && l.farBehind()
+	if needsCopy || backlog {
+		from = head
+	}
+	// A copy is exempt from these checks, as it is compared once it is complete.
+	version := l.statuses[endpoint].GetVersion()
+	atCompacted := l.compacted == from+1 && f.Phase != statemachine.Copying
+	if atCompacted && version == "" {
+		done(fmt.Errorf("the source at %s has not reported its version", endpoint))
+		return
+	}
+	if atCompacted && dropsDeletions(version) {
+		done(errDiverged(fmt.Sprintf("the source has compacted to revision %d, which the shadow "+
+			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
+		return
+	}
+	// The watch repeats a revision if it can. Some etcd versions omit deletions at the compacted
+	// revision.
+	if from <= max(1, l.compacted) {
+		from++
+	}
+	l.feed, l.feedEndpoint = l.Source.Watch(endpoint, from), endpoint
+	l.tasks[taskReplicate].lastError = ""
+	feed := l.feed
+	consume := func() {
+		v := l.View()
+		p := &watchReplicator{Leader: l, feed: feed, done: done, startRevision: v.Revision(), catchUpRevision: l.head,
+			overlaps: from <= v.Revision() && v.Revision() > v.CompactRevision(),
+			wantHash: v.Following().LastHash, batcher: batcher{after: v.Revision()}}
+		p.next()
+	}
+	switch {
+	case needsCopy:
+		l.copySnapshot(endpoint, then(done, consume))
+	case backlog:
+		l.readBacklog(endpoint, then(done, consume))
+	default:
+		consume()
+	}
+}
+
+// dropsDeletions reports whether an etcd version discards the tombstones of the compacted revision
+// itself. A watch from there gets an incomplete revision.
+func dropsDeletions(version string) bool {
+	var minor, patch int
+	_, _ = fmt.Sscanf(version, "3.%d.%d", &minor, &patch) // an unparsable version counts as newer
+	return minor == 4 && patch <= 33 || minor == 5 && patch <= 15
+}
+
+// watchReplicator proposes the events of one watch.
+type watchReplicator struct {
+	*Leader
+	feed port.Feed
+	done func(error)
+	batcher
+	// startRevision is the shadow's revision when the watch began. If the watch overlaps it, its
+	// changes must hash to wantHash. overlapHash covers those received so far.
+	startRevision         int64
+	overlaps              bool
+	wantHash, overlapHash uint64
+	pastOverlap           bool // a later revision has arrived
+	// catchUpRevision is the revision at which the Copying phase ends.
+	catchUpRevision int64
+	// cancelResponse is the response that ended the watch. Earlier events are still proposed.
+	cancelResponse *pb.WatchResponse
+}
+
+// next proposes a batch, or waits for more events.
+func (p *watchReplicator) next() {
+	v := p.View()
+	f := v.Following()
+	if p.Leader.feed != p.feed || f.Stopped != "" || v.Revision() != p.after {
+		p.done(nil)
+		return
+	}
+	if f.Phase == statemachine.Copying && p.after >= p.catchUpRevision {
+		p.proposePhase(f.Step, statemachine.Shadowing, then(p.done, p.next))
+		return
+	}
+	if c, ok := p.nextBatch(p.PieceBytes); ok {
+		p.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c},
+			then(p.done, p.next))
+		return
+	}
+	if p.cancelResponse != nil {
+		p.done(p.handleCancel(p.cancelResponse))
+		return
+	}
+	p.waiting, p.waitingSince, p.expectedRevision = true, p.Now(), p.head
+	p.feed.Next(func(responses []*pb.WatchResponse, err error) {
+		if p.waiting = false; p.closed {
+			return
+		}
+		if err != nil {
+			p.failOver(p.feedEndpoint)
+			err = fmt.Errorf("the watch at %s: %w", p.feedEndpoint, err)
+		}
+		for i := 0; i < len(responses) && err == nil; i++ {
+			err = p.handleResponse(responses[i])
+		}
+		then(p.done, p.next)(err)
+	})
+}
+
+// handleResponse queues the events of a response.
+func (p *watchReplicator) handleResponse(r *pb.WatchResponse) error {
+	if r.GetCanceled() || r.GetCompactRevision() > 0 {
+		p.cancelResponse = r
+		return nil
+	}
+	if err := checkCluster(r.GetHeader(), p.state()); err != nil {
+		return err
+	}
+	for _, e := range r.GetEvents() {
+		c := changeFromEvent(e)
+		switch {
+		case c.Mod < p.startRevision && !p.pastOverlap: // already in the snapshot
+		case c.Mod == p.startRevision && !p.pastOverlap:
+			p.overlapHash = statemachine.ChangesHash(p.overlapHash, []statemachine.Followed{c})
+		default:
+			if err := p.checkOverlap(); err != nil {
+				return err
+			}
+			p.queue, p.pastOverlap, p.stalls = append(p.queue, c), true, 0
+		}
+	}
+	if p.incomplete = r.GetFragment(); !p.incomplete && p.overlapHash != 0 {
+		return p.checkOverlap()
+	}
+	return nil
+}
+
+func changeFromEvent(e *mvccpb.Event) statemachine.Followed {
+	kv := e.GetKv()
+	f := statemachine.KeyValue{Key: kv.GetKey(), Mod: kv.GetModRevision()}
+	if e.GetType() == mvccpb.Event_PUT {
+		f.Create, f.Number, f.Lease, f.Value = kv.GetCreateRevision(), kv.GetVersion(), kv.GetLease(), kv.GetValue()
+	}
+	return statemachine.Followed{KeyValue: f}
+}
+
+// checkOverlap checks that the source still has the shadow's last revision. A compaction at that
+// revision may have altered it, so only a second consecutive mismatch counts.
+func (p *watchReplicator) checkOverlap() error {
+	if !p.overlaps {
+		return nil
+	}
+	mismatchedBefore := p.overlapMismatched
+	p.overlaps = false
+	p.overlapMismatched = p.overlapHash != p.wantHash
+	switch {
+	case !p.overlapMismatched:
+		return nil
+	case !mismatchedBefore:
+		return errRetry
+	}
+	return errRestored(p.startRevision)
+}
+
+func errRestored(revision int64) error {
+	return errDiverged(fmt.Sprintf("the source no longer matches the shadow at revision %d: "+
+		"it was restored", revision))
+}
+
+var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")
+
+// handleCancel returns the error for a watch that the source has cancelled.
+func (p *watchReplicator) handleCancel(r *pb.WatchResponse) error {
+	compacted := r.GetCompactRevision()
+	if compacted == 0 {
+		p.failOver(p.feedEndpoint)
+		return fmt.Errorf("%s has ended the watch: %s", p.feedEndpoint, r.GetCancelReason())
+	}
+	p.compacted = max(p.compacted, compacted)
+	switch {
+	case compacted <= p.after+1: // only the repeated revision is gone; the next watch skips it
+		return errRetry
+	case p.state().Phase == statemachine.Copying:
+		markRecopy.Hit()
+		p.needsRecopy = true
+		return errRetry
+	}
+	return errDiverged(fmt.Sprintf("the source has compacted to revision %d, but the shadow is only "+
+		"at %d", compacted, p.after))
+}

@@ -1,0 +1,305 @@
+package offline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/recovery"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/timeline"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// This file rebuilds an earlier state from one member's disks: it loads an older snapshot, and
+// replays the WAL up to the target. node.Config.RetainLog limits how far back that works.
+
+// Moment is a recovery target: a Revision, a Time or a Raft log Index.
+type Moment = recovery.Moment
+
+// ErrNoMoment is returned if a member's data does not cover the recovery target.
+var ErrNoMoment = recovery.ErrNoMoment
+
+// errTargetReached stops a replay at the recovery target.
+var errTargetReached = errors.New("there")
+
+// StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
+// member is running, StateAt may fail because files are removed, and succeed on a retry. It uses
+// the disks and Scratch of ports, and KnownFormat and Limits of config.
+func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Machine, error) {
+	c, err := newReplayer(config, ports)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.replayTo(at)
+	if err != nil {
+		return nil, err
+	}
+	return r.machine, nil
+}
+
+// replayTo implements StateAt. The result has lost values only if no snapshot yields a complete
+// state.
+func (c *replayer) replayTo(at Moment) (*replay, error) {
+	snapshots, err := snapshot.List(c.ports.SnapshotDisk)
+	if err != nil {
+		return nil, err
+	}
+	if !at.Time.IsZero() {
+		if at.Index, err = c.indexAtTime(at.Time, snapshots); err != nil {
+			return nil, c.withTimelineHint(err, at.Index)
+		}
+	}
+	// Try the newest snapshot before the target first. If it or the WAL after it is damaged, an
+	// older one may work.
+	var errs []error
+	var lossy *snapshot.Info   // newest snapshot that reaches the target with lost values
+	var loss statemachine.Loss // of the last replay that reached the target
+	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
+		if c.likelyReferencesLoss(start, loss) {
+			continue
+		}
+		r, err := replayFromSnapshotTo(c, start, newestSnapshotEnd(snapshots), at)
+		if r != nil {
+			if loss, err = r.findLostValues(); err == nil && !loss.Any() {
+				return r, nil
+			}
+			r.close() // two states may not fit in memory
+			if err == nil && lossy == nil {
+				lossy = &start
+			}
+		}
+		if err != nil && !slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
+			errs = append(errs, err)
+		}
+		if errors.Is(err, errPastEndOfWAL) || errors.Is(err, wal.ErrIdentity) {
+			break // older snapshots would fail too
+		}
+	}
+	if lossy != nil {
+		return replayFromSnapshotTo(c, *lossy, newestSnapshotEnd(snapshots), at)
+	}
+	// from the start of the WAL, which is tried last
+	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) {
+		if errs = errs[:last]; last == 0 {
+			errs = []error{errors.New("the retained history begins later")}
+		}
+	}
+	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
+}
+
+// Reasons why the WAL cannot show whether entries precede a time.
+var (
+	errReplacedBySnapshot = errors.New("a snapshot from another member replaced them")
+	errNoTimestamps       = errors.New("some use a format version without timestamps")
+)
+
+// withTimelineHint adds to errNoTimestamps the revision that this member had at the time. Other
+// members' data may be no more precise, and the operator may know that this member was up to date.
+func (c *replayer) withTimelineHint(err error, index uint64) error {
+	if !errors.Is(err, errNoTimestamps) {
+		return err
+	}
+	r, replayErr := c.replayTo(Moment{Index: index})
+	if replayErr != nil {
+		return err
+	}
+	defer r.close()
+	return fmt.Errorf("%w. If this member was up to date, and ran with --retain-log, "+
+		"it had revision %d then", err, r.machine.Revision())
+}
+
+// indexAtTime returns the last entry as of t: the last one that this member had applied by then, or
+// a later one that was proposed before t. The timeline alone is not enough, as the member may have
+// lagged, been stopped, or recorded none. So the next write must have a later timestamp. With
+// errNoTimestamps, it returns the last index that is certain.
+func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, error) {
+	marks, err := timeline.Read(c.ports.SnapshotDisk)
+	if err != nil {
+		return 0, err
+	}
+	if len(marks) == 0 {
+		return 0, fmt.Errorf("%w: it has no timestamps, because the member ran without "+
+			"--retain-log: specify a revision", ErrNoMoment)
+	}
+	checkpoint, ok := timeline.At(marks, t)
+	if !ok {
+		return 0, fmt.Errorf("%w: %s is before %s, the earliest retained time", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
+	}
+	index, last := checkpoint.Index, checkpoint.Index
+	newest := newestSnapshotEnd(snapshots)
+	var uncertainty error // why entries after index may also precede t
+	err = wal.ReplayAfter(c.ports.WALDisk, checkpoint.Index, newest, func(e *raftpb.Entry) error {
+		if e.GetIndex() != last+1 {
+			uncertainty = cmp.Or(uncertainty, errReplacedBySnapshot)
+		}
+		last = e.GetIndex()
+		batch, err := decodeEntry(e, c.config.KnownFormat)
+		switch {
+		case err != nil:
+			return err
+		case batch == nil || len(batch.Requests) == 0:
+		case batch.UnixMs == 0: // also in a newer cluster, if the proposer lags
+			uncertainty = cmp.Or(uncertainty, errNoTimestamps)
+		case batch.UnixMs < t.UnixMilli():
+			index, uncertainty = last, nil
+		default:
+			return errTargetReached
+		}
+		return nil
+	})
+	switch n := len(snapshots); {
+	case errors.Is(err, errTargetReached):
+		err = nil
+	case err != nil:
+	case n > 0 && snapshots[n-1].Index > last:
+		err = errReplacedBySnapshot
+	case marks[len(marks)-1].Index > last:
+		err = fmt.Errorf("the WAL ends with entry %d, but the member has applied later entries", last)
+	}
+	if err = cmp.Or(uncertainty, err); err != nil {
+		err = fmt.Errorf("%w: %s: cannot determine whether the entries after %d are later than "+
+			"that: %w. Use another member's data, or specify a revision",
+			ErrNoMoment, t.Format(time.RFC3339), index, err)
+	}
+	return index, err
+}
+
+// newestSnapshotEnd returns the last entry of the newest snapshot, or zero. Even the name of a
+// damaged one shows whether the WAL's tail was superseded, wherever a replay begins.
+func newestSnapshotEnd(snapshots []snapshot.Info) wal.LogEnd {
+	if len(snapshots) == 0 {
+		return wal.LogEnd{}
+	}
+	last := snapshots[len(snapshots)-1]
+	return wal.LogEnd{Index: last.Index, Term: last.Term}
+}
+
+// errPastEndOfWAL means that the recovery target is after the last entry.
+var errPastEndOfWAL = errors.New("the WAL ends")
+
+// replayFromSnapshotTo replays up to the target from a snapshot, or from the start of the WAL if
+// start is zero. It returns nil if the snapshot is after the target.
+func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, at Moment) (r *replay, err error) {
+	until := int64(math.MaxInt64)
+	if at.Revision != 0 {
+		until = at.Revision
+	}
+	if start.Index > 0 {
+		if later, err := isAfterTarget(c, start, at); later || err != nil {
+			return nil, err
+		}
+		_, err = c.snapshotIdentity(start)
+	}
+	if err == nil {
+		r, err = c.replayFrom(start)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("load the snapshot of entry %d: %w", start.Index, c.config.ExplainOutdated(err))
+	}
+	machine := r.machine
+	reached := func() bool {
+		index, term := machine.Applied()
+		bootstrapped := term > 1 // the bootstrap entries, in term 1, define the membership
+		return at.Revision != 0 && machine.Revision() == at.Revision && bootstrapped || at.Index != 0 && index == at.Index
+	}
+	if reached() {
+		return r, nil
+	}
+	err = wal.ReplayAfter(c.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
+		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
+			return fmt.Errorf("entries %d to %d are missing, because a snapshot from another "+
+				"member replaced them: another member's data may have them", last+1, e.GetIndex()-1)
+		}
+		if err := r.apply(e, until); err != nil {
+			return err
+		}
+		if reached() {
+			return errTargetReached
+		}
+		return nil
+	})
+	if errors.Is(err, errTargetReached) {
+		return r, nil
+	}
+	r.close()
+	if err == nil {
+		index, _ := machine.Applied()
+		err = fmt.Errorf("%w with revision %d, entry %d", errPastEndOfWAL, machine.Revision(), index)
+	}
+	return nil, err
+}
+
+// snapshotIdentity returns the owner of a snapshot. It returns wal.ErrIdentity if the WAL has
+// another owner.
+func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
+	r, err := snapshot.Open(c.ports.SnapshotDisk, info.Index, info.Term)
+	if err != nil {
+		return wal.Identity{}, err
+	}
+	id := r.Identity()
+	if err := r.Close(); err != nil {
+		return id, err
+	}
+	// Other WAL errors surface during the replay.
+	if log, _, _, err := wal.Whose(c.ports.WALDisk); err == nil && log != id {
+		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
+			"member %x: specify the directories of the same member",
+			wal.ErrIdentity, log.Cluster, log.Member, info.Name, id.Cluster, id.Member)
+	}
+	return id, nil
+}
+
+// likelyReferencesLoss reports whether a snapshot is at or after the oldest lost value's revision.
+// Such snapshots are skipped, because trying hundreds would be slow.
+func (c *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Loss) bool {
+	if !loss.Any() || info.Index == 0 {
+		return false
+	}
+	later, _ := isAfterTarget(c, info, Moment{Revision: loss.Values[0].Revision.Main - 1})
+	return later
+}
+
+// isAfterTarget reports whether a snapshot is later than the recovery target.
+func isAfterTarget(c *replayer, start snapshot.Info, at Moment) (bool, error) {
+	if at.Revision == 0 {
+		return start.Index > at.Index, nil
+	}
+	r, err := snapshot.Open(c.ports.SnapshotDisk, start.Index, start.Term)
+	if err != nil {
+		return false, err
+	}
+	revision, err := statemachine.SnapshotRevision(r, c.config.KnownFormat)
+	return revision > at.Revision, errors.Join(err, r.Close())
+}
+
+// RefoundAt is Refound for an earlier state; see StateAt. The member may be running. The member and
+// cluster ids are read from the WAL, not from config.
+func RefoundAt(config node.Config, ports node.Ports, at Moment, opts Refounding, to node.Ports) (remains Remains, err error) {
+	id, incarnation, term, err := wal.Whose(ports.WALDisk)
+	if err != nil {
+		return remains, err
+	}
+	config.ID, config.ClusterID = port.MemberID(id.Member), id.Cluster
+	if config, err = config.WithDefaults(); err != nil {
+		return remains, err
+	}
+	r, err := (&replayer{config: config, ports: ports}).replayTo(at)
+	if err != nil {
+		return remains, err
+	}
+	defer r.close()
+	remains = Remains{Revision: r.machine.Revision(), Members: r.machine.Members()}
+	remains.Index, remains.Term = r.machine.Applied()
+	remains.Committed = remains.Index
+	err = remains.writeNewCluster(config, r, max(term, remains.Term), incarnation+1, opts, to)
+	return remains, err
+}

@@ -1,0 +1,399 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/recovery"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// This file recovers from permanent quorum loss, using the disks of one stopped member.
+//
+// Recovery keeps all entries of that member's WAL, even those above its commit index. A write is
+// acknowledged once a quorum has it, and a member learns that slightly later, so the last entries
+// may have been acknowledged. The clients of the other entries do not know the outcome.
+
+// ErrNotAlone is returned if a member cannot become the sole member, because it was removed or
+// never joined a cluster.
+var ErrNotAlone = recovery.ErrNotAlone
+
+// Remains summarizes a member's data after its whole WAL is applied.
+type Remains struct {
+	// Index and Term identify the last entry. Committed is the member's commit index.
+	Index, Term, Committed uint64
+	Revision               int64
+	Members                []statemachine.MemberInfo
+	// Dropped lists the lost values that the new cluster omits; see Refounding.DropLost.
+	Dropped statemachine.Loss
+}
+
+// replayedMember is a member's WAL, and the state replayed from it.
+type replayedMember struct {
+	pendingWAL *wal.Found // the caller must call Begin or Close
+	recovered  *wal.Recovered
+	*replay
+}
+
+func (r *replayedMember) summary() Remains {
+	t := Remains{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
+	t.Index, t.Term = r.machine.Applied()
+	if s := r.recovered.Snapshot; s != nil {
+		t.Committed = max(t.Committed, s.Index)
+	}
+	return t
+}
+
+// termGap is added to the member's highest term on recovery. The lost members may have elected
+// leaders since, and their terms must not be reused.
+const termGap = 1000
+
+// replayMember reads a member's disks and applies its whole WAL. It modifies nothing.
+func replayMember(config node.Config, ports node.Ports) (*replayedMember, error) {
+	pendingWAL, err := node.ReadLog(config, ports)
+	if err != nil {
+		return nil, err
+	}
+	r := &replayedMember{pendingWAL: pendingWAL, recovered: pendingWAL.Recovered()}
+	c := &replayer{config: config, ports: ports}
+	if r.replay, err = c.replayLog(r.recovered); err != nil {
+		return nil, errors.Join(err, pendingWAL.Close())
+	}
+	return r, nil
+}
+
+// applyTo applies an entry to an offline state machine, as a running member would, stopping at
+// revision until.
+func (c *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
+	envelope, err := decodeEntry(e, c.config.KnownFormat)
+	if err != nil {
+		return err
+	}
+	return applyDecoded(machine, e, envelope, until)
+}
+
+// decodeEntry returns an entry's payload, or nil if it has none.
+func decodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
+	p, err := core.Decode(e, known, nil)
+	return p.Envelope, err
+}
+
+// applyDecoded is applyTo for an entry that decodeEntry has read.
+func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *statemachine.Envelope,
+	until int64) error {
+	if envelope == nil {
+		machine.ApplyNothing(e.GetIndex(), e.GetTerm())
+	} else {
+		machine.ApplyUntil(until, e.GetIndex(), e.GetTerm(), envelope)
+	}
+	return machine.Undecided()
+}
+
+var (
+	markForcedNewCluster    = mark.Rare("a forced start makes a member the sole member")
+	markUncommittedTailKept = mark.Rare("a forced start keeps entries above the commit index")
+)
+
+// StandAlone forces a new cluster in place: it makes a stopped member the sole member. The member
+// id, cluster id and Raft log are kept. Appended entries remove the other members, so one that
+// returns learns that it was removed. StandAlone uses the disks and logger of ports.
+//
+// The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
+// alone and has no continuous backup. From format 13 on, a member with data begins a new cluster
+// history.
+func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed bool, err error) {
+	if config, err = config.WithDefaults(); err != nil {
+		return remains, false, err
+	}
+	r, err := replayMember(config, ports)
+	if err != nil {
+		return remains, false, err
+	}
+	defer r.close()
+	remains = r.summary()
+	changes := r.singleMemberChanges(uint64(config.ID), membership.NewDiskID(&config))
+	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
+		return remains, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
+			"entry %d, member %x is not in cluster %x", ErrNotAlone, remains.Index,
+			uint64(config.ID), config.ClusterID), r.pendingWAL.Close())
+	}
+	hasBackups := r.machine.Shipping().History != ""
+	if r.recovered.Empty {
+		return remains, false, r.pendingWAL.Close()
+	}
+	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups {
+		// An earlier attempt may have crashed before it recorded the new history.
+		err := beginHistory(&config, ports, r.machine.Format())
+		return remains, false, errors.Join(err, r.pendingWAL.Close())
+	}
+	if _, restored := membership.BaseOf(r.recovered, config.KnownFormat); restored {
+		// A restored state is in the oldest format, but no older build has to join its cluster. Do
+		// this first: once the WAL has grown, a retry cannot detect the restore.
+		if err := beginHistory(&config, ports, format.Admission); err != nil {
+			return remains, false, errors.Join(err, r.pendingWAL.Close())
+		}
+	}
+	log, err := r.pendingWAL.Begin()
+	if err != nil {
+		return remains, false, fmt.Errorf("open the WAL: %w", err)
+	}
+	batch := r.applyMemberChanges(uint64(config.ID), changes)
+	markForcedNewCluster.Hit()
+	markUncommittedTailKept.HitIf(remains.Index > remains.Committed)
+	if err := writeAndCloseWAL(log, batch, ports.SnapshotDisk); err != nil {
+		return remains, true, err
+	}
+	return remains, true, beginHistory(&config, ports, r.machine.Format())
+}
+
+// beginHistory starts a new cluster history, because the other members may continue the old one.
+func beginHistory(config *node.Config, ports node.Ports, version format.Version) error {
+	if version < format.Admission {
+		return nil // members of an older build must be able to join
+	}
+	// Removed members accept their removal only if it has their origin, or an unknown one.
+	var origin identity.Origin
+	record, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
+	if err == nil && record.Final {
+		origin = record.Genesis.Origin()
+	}
+	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
+		Disk:    record.Disk, // both copies must agree on it after a crash between the writes
+		Genesis: identity.Forced(config.ID, membership.NewDiskID(config), origin),
+		Final:   true,
+	})
+}
+
+// hasUncommittedConfChange reports whether the WAL has a membership change above the commit index.
+// Startup would not apply it, and so would wait for a member that it removes.
+func (r *replayedMember) hasUncommittedConfChange(committed uint64) bool {
+	return slices.ContainsFunc(r.recovered.Entries, func(e *raftpb.Entry) bool {
+		return e.GetIndex() > committed && e.GetType() != raftpb.EntryNormal
+	})
+}
+
+// singleMemberChanges returns the changes that make self the sole member, and a voter. If its WAL
+// ends before its admission, they also admit disk.
+func (r *replayedMember) singleMemberChanges(
+	self uint64, disk identity.DiskID,
+) (changes []statemachine.MemberChange) {
+	for _, m := range r.machine.Members() {
+		switch {
+		case m.ID != self:
+			changes = append(changes, statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: m.ID}})
+		case m.Pending:
+			activate := statemachine.MemberChange{Kind: statemachine.Activate, Member: statemachine.MemberInfo{ID: m.ID}}
+			changes = slices.Insert(changes, 0, activate)
+		case m.Learner: // first, as there must always be a voter
+			changes = append([]statemachine.MemberChange{{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: m.ID}}}, changes...)
+		}
+	}
+	if m, _ := r.machine.Member(self); m.Vacant {
+		admitted := statemachine.MemberInfo{ID: self, Disk: uint64(disk)}
+		admit := statemachine.MemberChange{Kind: statemachine.Admit, Member: admitted}
+		changes = slices.Insert(changes, 0, admit)
+	}
+	return changes
+}
+
+// applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
+// its new incarnation and a new term, and they commit the whole WAL. Farewells come last, so that
+// messages from the removed members are never accepted: those may still form a quorum.
+func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.MemberChange) wal.Batch {
+	last, term := r.machine.Applied()
+	term = max(term, r.recovered.HardState.GetTerm()) + termGap
+	version := r.machine.Format()
+	var batch wal.Batch
+	next := func() statemachine.Origin {
+		return statemachine.Origin{Proposer: self, Incarnation: r.recovered.Incarnation,
+			Sequence: uint64(len(batch.Entries) + 1)}
+	}
+	write := func(entry *raftpb.Entry) {
+		last++
+		entry.Index, entry.Term = new(last), new(term)
+		batch.Entries = append(batch.Entries, entry)
+		if err := (&replayer{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
+			panic(fmt.Sprintf("node: apply a forced membership change: %v", err))
+		}
+	}
+	// End the backup series first: from here on, the bucket and the lost members may have other
+	// entries.
+	if history := r.machine.Shipping().History; history != "" {
+		end := statemachine.Envelope{Origin: next(),
+			Note: &statemachine.ShipNote{History: history, Ends: true}}
+		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: end.Encode(version)})
+	}
+	for i := range changes {
+		changes[i].By = statemachine.Itself
+		var origin statemachine.Origin
+		if version > format.Batches { // in older formats, a change has no origin
+			origin = next()
+		}
+		e := statemachine.NewChange(origin, &changes[i], version)
+		write(node.ChangeEntry(e.Change, e.Encode(version)))
+	}
+	for _, m := range r.machine.Departing() {
+		farewell := statemachine.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.Farewell(m.ID)})
+		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
+	}
+	if members := r.machine.Members(); len(members) != 1 || !members[0].Votes() {
+		panic(fmt.Sprintf("node: member %x should be the sole voter after %d changes, but the members are %v", self, len(changes), members))
+	}
+	batch.HardState = &raftpb.HardState{Term: &term, Vote: new(self), Commit: &last}
+	return batch
+}
+
+// writeAndCloseWAL writes a last batch, records the watermark, and closes the WAL.
+func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) error {
+	if err := log.Write(batch); err != nil {
+		return errors.Join(err, log.Close())
+	}
+	watermark, _, err := wal.OpenReach(snapshotDisk, log.Reach())
+	if err == nil {
+		err = watermark.Close()
+	}
+	return errors.Join(err, log.Close())
+}
+
+// ErrNothingLeft is returned if a member's disks have no cluster data.
+var ErrNothingLeft = recovery.ErrNothingLeft
+
+// Refounding holds the options for recovering a new cluster.
+type Refounding struct {
+	// Cluster is the new cluster's id. It isolates the new cluster from old members that return.
+	Cluster uint64
+	// PeerURLs, if any, replace the member's peer URLs.
+	PeerURLs []string
+	// Keep lists other members, by name or hexadecimal id, that stay in the new cluster as learners
+	// without data.
+	Keep []string
+	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
+	RevisionBump int64
+	// DropLost discards lost values, as statemachine.Machine.Drop describes. Otherwise they cause a
+	// LostError.
+	DropLost bool
+}
+
+// FindMember finds a member by its name, its ID, or NAME=PEER-URL. The last form also names a
+// member that has not started yet, such as one that an earlier recovery kept.
+func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err error) {
+	var known []string
+	var advice string
+	namePart, url, _ := strings.Cut(name, "=")
+	for _, m := range r.Members {
+		if slices.Contains(m.PeerURLs, url) && (m.Name == "" || m.Name == namePart) {
+			m.Name = namePart
+			return m, nil
+		}
+		if m.Name == "" {
+			advice = ". A member that has not started has no name yet: give it as NAME=PEER-URL"
+		}
+		if m.Name == name || fmt.Sprintf("%x", m.ID) == name {
+			return m, nil
+		}
+		known = append(known, fmt.Sprintf("%s (%x) at %s", m.Name, m.ID, strings.Join(m.PeerURLs, " ")))
+	}
+	return member, fmt.Errorf("the old cluster had no member %q; its members were %s%s",
+		name, strings.Join(known, ", "), advice)
+}
+
+// Refound recovers a new cluster from a member's data, and writes it to the disks of to. The member
+// keeps its id, and becomes the only voter. Its own disks are not modified. Refound uses the disks
+// and loggers of ports and to. The observer, if any, receives the entries that now count as
+// committed.
+func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Ports) (remains Remains, err error) {
+	if config, err = config.WithDefaults(); err != nil {
+		return remains, err
+	}
+	r, err := replayMember(config, ports)
+	if err != nil {
+		return remains, err
+	}
+	defer r.close()
+	remains = r.summary()
+	if err := r.pendingWAL.Close(); err != nil {
+		return remains, err
+	}
+	if remains.Index == 0 {
+		return remains, ErrNothingLeft
+	}
+	// The ids of added members are derived partly from the incarnation, so it must advance.
+	if err := remains.writeNewCluster(config, r.replay, max(remains.Term, r.recovered.HardState.GetTerm()), r.recovered.Incarnation+1, opts, to); err != nil {
+		return remains, err
+	}
+	if ports.Observer != nil {
+		for _, e := range r.recovered.Entries {
+			ports.Observer.Committed(node.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
+		}
+	}
+	return remains, nil
+}
+
+// writeNewCluster writes state as a new cluster's initial state. term is the highest that the
+// member has seen, and incarnation is its next one.
+func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incarnation uint64, opts Refounding, to node.Ports) error {
+	members, confState, err := r.newMembership(uint64(config.ID), opts)
+	if err != nil {
+		return err
+	}
+	machine := state.machine
+	for i := range members[1:] { // they restart with empty disks
+		members[1+i].Vacant = machine.Format() >= format.Admission
+	}
+	machine.Refound(members, node.EncodeConfState(confState))
+	// first, so that lost values in the compacted history do not count
+	machine.SkipRevisions(opts.RevisionBump)
+	if r.Dropped, err = state.checkOrDropLost(opts.DropLost); err != nil {
+		return err
+	}
+	r.Revision = machine.Revision() - opts.RevisionBump
+	config.ClusterID = opts.Cluster
+	config.Life = opts.Cluster + term // the cluster id is the only random input offline
+	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {
+		return err
+	}
+	return beginHistory(&config, to, machine.Format())
+}
+
+// newMembership returns the members of the new cluster.
+func (r *Remains) newMembership(self uint64, opts Refounding) (members []statemachine.MemberInfo, cs *raftpb.ConfState, err error) {
+	voter, err := r.FindMember(fmt.Sprintf("%x", self))
+	if len(opts.PeerURLs) > 0 {
+		voter.PeerURLs = opts.PeerURLs
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
+			"unknown: specify its peer URLs", ErrNotAlone)
+	}
+	voter.ID = self
+	voter.Learner = false
+	voter.Pending = false
+	voter.Vacant = false
+	members, cs = append(members, voter), &raftpb.ConfState{Voters: []uint64{self}}
+	for _, name := range opts.Keep {
+		learner, err := r.FindMember(name)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case slices.ContainsFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == learner.ID }):
+			continue // self, or a duplicate
+		}
+		members = append(members, statemachine.MemberInfo{ID: learner.ID, PeerURLs: learner.PeerURLs, Learner: true})
+		cs.Learners = append(cs.Learners, learner.ID)
+	}
+	return members, cs, nil
+}

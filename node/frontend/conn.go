@@ -62,7 +62,7 @@ type Conn struct {
 	// uploaded is the progress of all uploads, as a client spreads its bandwidth over them.
 	uploaded int64
 	blocked  map[http2.Stream]Waker // looked up, never ranged
-	// buffers is held while the output is larger than narrowOutput.
+	// buffers is held while the output is larger than smallOutput.
 	buffers serve.Reservation
 	closed  bool
 }
@@ -87,21 +87,21 @@ type Batch struct {
 }
 
 // Receive handles the client's bytes, if any, and expired deadlines.
-func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
-	in.Streams = in.Streams[:0]
+func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
+	batch.Streams = batch.Streams[:0]
 	if c.closed {
 		return
 	}
-	c.RPC.Receive(now, b, &in.events)
-	for i := range in.events.Events {
-		switch e := &in.events.Events[i]; {
+	c.RPC.Receive(now, b, &batch.events)
+	for i := range batch.events.Events {
+		switch e := &batch.events.Events[i]; {
 		case e.Kind == rpc.Gone, e.Request.ID == 0:
 		case e.Request.Method == nil:
 			c.http(e)
 		case e.Kind != rpc.Call && e.Kind != rpc.Opened:
-			e.Request.Owner.(*Stream).handle(e)
+			e.Request.Owner.(*Stream).handleEvent(e)
 		case c.accept(e):
-			in.Streams = append(in.Streams, e.Request.Owner.(*Stream))
+			batch.Streams = append(batch.Streams, e.Request.Owner.(*Stream))
 		}
 	}
 	if c.wakeBlocked(); c.RPC.Err() != nil {
@@ -125,7 +125,7 @@ func (c *Conn) accept(e *rpc.Event) bool {
 		c.RPC.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
 		return false
 	case e.Kind == rpc.Call:
-		s.only, s.hasOnly, s.closed = received{data: e.Data, compressed: e.Compressed}, true, io.EOF
+		s.single, s.hasSingle, s.recvErr = inboundMessage{data: e.Data, compressed: e.Compressed}, true, io.EOF
 		if u, ok := r.Owner.(*upload); ok {
 			s.memory = u.complete()
 		} else if s.compressor != nil {
@@ -147,7 +147,7 @@ func (c *Conn) remove(s *Stream) {
 func (c *Conn) Close() {
 	c.closed = true
 	for _, s := range c.streams {
-		if !s.gone.Swap(true) {
+		if !s.canceled.Swap(true) {
 			s.Wake()
 		}
 	}
@@ -175,8 +175,8 @@ func (c *Conn) Reserved() int64 {
 
 // Sizes of output buffers. A transport fills one while it writes another.
 const (
-	// narrowOutput is http2.Config.MaxOutput while there is no memory for more.
-	narrowOutput = 15 << 10
+	// smallOutput is http2.Config.MaxOutput while there is no memory for more.
+	smallOutput = 15 << 10
 	// WideOutput holds the default of http2.Config.MaxOutput, and a frame that passes it.
 	WideOutput = 288 << 10
 )
@@ -204,33 +204,33 @@ func (c *Conn) Trim() {
 func (c *Conn) Wide() bool { return c.budget == nil || c.buffers.Held() }
 
 // Room returns how many of a stream's remaining bytes it may send now.
-func (c *Conn) Room(name http2.Stream, left int) int {
-	room := min(left, c.RPC.Room(name), writtenAtOnce)
+func (c *Conn) Room(id http2.Stream, remaining int) int {
+	available := min(remaining, c.RPC.Room(id), maxWriteBytes)
 	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * WideOutput, Mode: serve.IfSpare}
-	if c.Wide() || c.RPC.Pending()+room <= narrowOutput ||
+	if c.Wide() || c.RPC.Pending()+available <= smallOutput ||
 		!c.closed && c.budget.Reserve(&c.buffers, claim) {
-		return room
+		return available
 	}
-	c.RPC.SetMaxOutput(min(c.maxOutput, narrowOutput))
-	return min(room, c.RPC.Room(name))
+	c.RPC.SetMaxOutput(min(c.maxOutput, smallOutput))
+	return min(available, c.RPC.Room(id))
 }
 
 // Await wakes w once the stream has room, or is over.
-func (c *Conn) Await(name http2.Stream, w Waker) {
+func (c *Conn) Await(id http2.Stream, w Waker) {
 	if c.blocked == nil {
 		c.blocked = map[http2.Stream]Waker{}
 	}
-	c.blocked[name] = w
-	c.RPC.Await(name)
+	c.blocked[id] = w
+	c.RPC.Await(id)
 }
 
 func (c *Conn) wakeBlocked() {
 	if len(c.blocked) == 0 {
 		return
 	}
-	for _, name := range c.RPC.Writable() {
-		if w := c.blocked[name]; w != nil {
-			delete(c.blocked, name)
+	for _, id := range c.RPC.Writable() {
+		if w := c.blocked[id]; w != nil {
+			delete(c.blocked, id)
 			w.Wake()
 		}
 	}

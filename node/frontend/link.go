@@ -25,7 +25,7 @@ type ByteStream interface {
 	Field(name string) string
 	Copies() int64
 	Ended() error
-	Receive() (message []byte, came bool, err error)
+	Receive() (message []byte, ok bool, err error)
 	TakeMemory() serve.Reservation
 	Progress() (sent int64, blocked bool)
 	Send(Message) error
@@ -47,27 +47,27 @@ type Link struct {
 	requestBytes int32
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
-	// resumes reports that the client reopens the stream at its next endpoint after ErrElsewhere.
+	// resumable reports that the client reopens the stream at its next endpoint after ErrElsewhere.
 	// renews reports that it is a stream of lease renewals.
-	resumes, renews, watchesHealth bool
+	resumable, isKeepAlive, isHealthWatch bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
 }
 
-// countOpsFrom is the size from which a transaction is checked before it is decoded.
-const countOpsFrom = 16 << 10
+// opsPrecheckBytes is the size from which a transaction is checked before it is decoded.
+const opsPrecheckBytes = 16 << 10
 
 // Receive implements serve.Link.
 func (l *Link) Receive(m proto.Message) (bool, error) {
 	if l.redirected {
 		return false, nil // a new watch would begin at this member's stale revision
 	}
-	b, came, err := l.stream.Receive()
-	if !came {
+	b, ok, err := l.stream.Receive()
+	if !ok {
 		return false, err
 	}
-	_, txn := m.(*pb.TxnRequest)
-	if txn && len(b) > countOpsFrom && encode.TooManyOps(b, l.server.Gate.Limits.MaxTxnOps) {
+	_, isTxn := m.(*pb.TxnRequest)
+	if isTxn && len(b) > opsPrecheckBytes && encode.TooManyOps(b, l.server.Gate.Limits.MaxTxnOps) {
 		return false, rpctypes.ErrGRPCTooManyOps
 	}
 	l.requestBytes = int32(len(b))
@@ -100,18 +100,18 @@ func (l *Link) Send(response any) error {
 
 // Tell implements serve.Link. Small responses are encoded together, as thousands of watchers may
 // get one event.
-func (l *Link) Tell(out []watch.Response) (taken int, _ error) {
+func (l *Link) Tell(responses []watch.Response) (taken int, _ error) {
 	if l.watch == nil {
 		l.watch = new(encode.WatchEncoder)
 	}
 	s := l.server.Member.Status()
 	h := encode.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
-	if !l.buffered && len(out) > 1 {
-		if data, n := l.watch.EncodeSmall(l.server.Codec, h, out); n > 0 {
+	if !l.buffered && len(responses) > 1 {
+		if data, n := l.watch.EncodeSmall(l.server.Codec, h, responses); n > 0 {
 			return n, l.stream.Send(Framed(data))
 		}
 	}
-	return 1, l.Send(l.watch.Encode(h, &out[0]))
+	return 1, l.Send(l.watch.Encode(h, &responses[0]))
 }
 
 // Push implements serve.Link.
@@ -127,7 +127,7 @@ func (l *Link) Push() (port.Progress, error) {
 func (l *Link) Finish(err error) {
 	if s := l.server; l.element != nil {
 		s.Host.Lock()
-		s.endless.Remove(l.element)
+		s.longLived.Remove(l.element)
 		l.element = nil
 		s.Host.Unlock()
 	}

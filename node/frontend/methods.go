@@ -24,9 +24,9 @@ type Method struct {
 }
 
 // Methods are etcd's API, detcd's additions, and gRPC's health service. They must not be changed.
-var Methods, byPath = describe(slices.Concat(serve.Methods, serve.Health))
+var Methods, byPath = buildMethods(slices.Concat(serve.Methods, serve.Health))
 
-func describe(handlers []*serve.Method) (all []*Method, byPath map[string]*Method) {
+func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*Method) {
 	byPath = map[string]*Method{}
 	for i, h := range handlers {
 		name := protoreflect.FullName(strings.ReplaceAll(h.Path[1:], "/", "."))
@@ -47,7 +47,7 @@ func describe(handlers []*serve.Method) (all []*Method, byPath map[string]*Metho
 func Lookup(path string) *Method { return byPath[path] }
 
 // Find is rpc.Config.Find for Methods.
-func Find(path string) (_ *rpc.Method, missing string) {
+func Find(path string) (_ *rpc.Method, notFoundMsg string) {
 	if m := byPath[path]; m != nil {
 		return &m.Method, ""
 	}
@@ -60,9 +60,9 @@ func Find(path string) (_ *rpc.Method, missing string) {
 
 // Unknown returns grpc-go's error text for a path that names no method.
 func Unknown(path string, served func(service string) bool) string {
-	name, slash := strings.CutPrefix(path, "/")
+	name, hasSlash := strings.CutPrefix(path, "/")
 	switch at := strings.LastIndexByte(name, '/'); {
-	case !slash || at < 0:
+	case !hasSlash || at < 0:
 		return fmt.Sprintf("malformed method name: %q", path)
 	case !served(name[:at]):
 		return fmt.Sprintf("unknown service %v", name[:at])

@@ -14,28 +14,28 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// sending is the response that a call is sending. It waits there, and not in the connection, for as
+// outboundMessage is the response that a call is sending. It waits there, and not in the connection, for as
 // long as the client takes: so none is ever thrown away.
-type sending struct {
-	message Message
-	prefix  [5]byte
-	before  []byte // what is left of prefix
-	// packer compresses message into packed, if it is not nil.
-	packer io.WriteCloser
-	packed *bytes.Buffer
+type outboundMessage struct {
+	message      Message
+	prefix       [5]byte
+	unsentPrefix []byte // what is left of prefix
+	// compressor compresses message into packed, if it is not nil.
+	compressor io.WriteCloser
+	compressed *bytes.Buffer
 }
 
-func (s *sending) begin(m Message, compressed bool) error {
-	*s = sending{message: m, prefix: rpc.Prefix(m.left, compressed)}
+func (s *outboundMessage) begin(m Message, compressed bool) error {
+	*s = outboundMessage{message: m, prefix: rpc.Prefix(m.remaining, compressed)}
 	if m.framed {
 		return nil
 	}
-	if uint64(m.left) > math.MaxUint32 { // the prefix has 32 bits for the length
+	if uint64(m.remaining) > math.MaxUint32 { // the prefix has 32 bits for the length
 		return status.Errorf(codes.ResourceExhausted,
 			"grpc: trying to send message larger than max (%d vs. %d); use a limit, or RangeStream",
-			m.left, uint32(math.MaxUint32))
+			m.remaining, uint32(math.MaxUint32))
 	}
-	s.before = s.prefix[:]
+	s.unsentPrefix = s.prefix[:]
 	return nil
 }
 
@@ -44,27 +44,27 @@ func (s *Stream) Send(m Message) (err error) {
 	if err := s.out.begin(m, false); err != nil {
 		return err
 	}
-	if s.compressor != nil && m.left > 0 {
-		s.out.packed = new(bytes.Buffer)
-		s.out.packer, err = s.compressor.Compress(s.out.packed)
+	if s.compressor != nil && m.remaining > 0 {
+		s.out.compressed = new(bytes.Buffer)
+		s.out.compressor, err = s.compressor.Compress(s.out.compressed)
 	}
-	return uncompressed(err)
+	return compressionError(err)
 }
 
-// pack compresses a piece of the response. Its size has to be known before its first byte leaves.
-func (s *sending) pack() error {
-	if err := s.message.WriteSome(s.packer); err != nil || s.message.left > 0 {
+// compressChunk compresses a piece of the response. Its size has to be known before its first byte leaves.
+func (s *outboundMessage) compressChunk() error {
+	if err := s.message.WriteSome(s.compressor); err != nil || s.message.remaining > 0 {
 		return err
 	}
-	err := s.packer.Close()
+	err := s.compressor.Close()
 	s.message.Free()
 	if err != nil {
-		return uncompressed(err)
+		return compressionError(err)
 	}
-	return s.begin(Whole(mem.BufferSlice{mem.SliceBuffer(s.packed.Bytes())}), true)
+	return s.begin(Whole(mem.BufferSlice{mem.SliceBuffer(s.compressed.Bytes())}), true)
 }
 
-func uncompressed(err error) error {
+func compressionError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -74,8 +74,8 @@ func uncompressed(err error) error {
 // Push moves a bounded piece of the response into the connection's output. It may wait for the disk.
 func (s *Stream) Push() (port.Progress, error) {
 	out := &s.out
-	if out.packer != nil {
-		return port.Moving, out.pack()
+	if out.compressor != nil {
+		return port.Moving, out.compressChunk()
 	}
 	if err := out.message.fill(); err != nil {
 		return port.Moving, err
@@ -83,12 +83,12 @@ func (s *Stream) Push() (port.Progress, error) {
 	c := s.conn
 	c.transport.Lock()
 	progress := s.sendPart()
-	due := c.RPC.Pending() >= min(writtenAtOnce, c.RPC.MaxOutput())
+	shouldFlush := c.RPC.Pending() >= min(maxWriteBytes, c.RPC.MaxOutput())
 	c.transport.Unlock()
 	if progress == port.Sent {
 		out.message.Free()
 	}
-	if due {
+	if shouldFlush {
 		s.Flush()
 	}
 	return progress, nil
@@ -96,46 +96,46 @@ func (s *Stream) Push() (port.Progress, error) {
 
 // sendPart sends as much of the response as there is room for. The connection is locked.
 func (s *Stream) sendPart() port.Progress {
-	c, name, out := s.conn, s.request.Stream, &s.out
-	if c.closed || !c.RPC.Answerable(name) {
-		s.gone.Store(true)
+	c, id, out := s.conn, s.request.Stream, &s.out
+	if c.closed || !c.RPC.Answerable(id) {
+		s.canceled.Store(true)
 		return port.Moving // the owner finds that out
 	}
 	s.sendHeader()
-	for room := c.Room(name, len(out.before)+out.message.left); room > 0; {
+	for available := c.Room(id, len(out.unsentPrefix)+out.message.remaining); available > 0; {
 		var parts [64][]byte
-		size := min(len(out.before), room)
-		parts[0], out.before = out.before[:size], out.before[size:]
+		size := min(len(out.unsentPrefix), available)
+		parts[0], out.unsentPrefix = out.unsentPrefix[:size], out.unsentPrefix[size:]
 		count := 1
 		for ; count < len(parts); count++ {
-			if parts[count] = out.message.take(room - size); len(parts[count]) == 0 {
+			if parts[count] = out.message.take(available - size); len(parts[count]) == 0 {
 				break
 			}
 			size += len(parts[count])
 		}
-		c.RPC.Data(name, false, parts[:count]...)
+		c.RPC.Data(id, false, parts[:count]...)
 		s.sent += int64(size)
-		if room -= size; count < len(parts) {
+		if available -= size; count < len(parts) {
 			break
 		}
 	}
 	switch {
-	case len(out.before) == 0 && out.message.left == 0:
+	case len(out.unsentPrefix) == 0 && out.message.remaining == 0:
 		return port.Sent
-	case c.RPC.Room(name) > 0:
+	case c.RPC.Room(id) > 0:
 		return port.Moving
 	}
-	c.Await(name, s)
+	c.Await(id, s)
 	return port.Stalled
 }
 
 // sendHeader sends the header, unless that was done. The connection is locked.
 func (s *Stream) sendHeader() {
-	if s.headed {
+	if s.headerSent {
 		return
 	}
 	fields := s.header
-	s.headed, s.header = true, nil
+	s.headerSent, s.header = true, nil
 	if s.compressor != nil {
 		fields = append(fields, hpack.HeaderField{Name: "grpc-encoding", Value: s.request.Encoding})
 	}

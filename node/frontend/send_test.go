@@ -15,7 +15,7 @@ func TestSend_RefusesAMessageThatOverflowsItsPrefix(t *testing.T) {
 		t.Skip("no message is that large")
 	}
 	size := int64(math.MaxUint32)
-	var s sending
+	var s outboundMessage
 	if err := s.begin(InPieces(int(size), nil), false); err != nil {
 		t.Errorf("the largest message: %v", err)
 	}

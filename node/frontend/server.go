@@ -25,8 +25,8 @@ import (
 const (
 	// requestOverhead lets a request that is a little too large get etcd's own error.
 	requestOverhead = 512 << 10
-	// leaderlessMax election timeouts without a leader end the streams that require one, as in etcd.
-	leaderlessMax = 3
+	// maxNoLeaderTicks election timeouts without a leader end the streams that require one, as in etcd.
+	maxNoLeaderTicks = 3
 )
 
 // MessageBytes bounds a client's message.
@@ -45,9 +45,9 @@ type Server struct {
 	handlers []serve.Method // by Method.Index
 
 	// The host's lock guards the rest.
-	endless    list.List // of the Links that only this side may ever end
-	leaderless int
-	stopped    bool
+	longLived     list.List // of the Links that only this side may ever end
+	noLeaderTicks int
+	stopped       bool
 }
 
 // NewServer returns a server that is not serving yet. newPool, unless nil, lets calls reuse memory.
@@ -77,17 +77,17 @@ func (s *Server) Tick() {
 	status := s.Member.Status()
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	if s.leaderless++; status.Leader != 0 || status.ExpectsLeader {
-		s.leaderless = 0
+	if s.noLeaderTicks++; status.Leader != 0 || status.ExpectsLeader {
+		s.noLeaderTicks = 0
 	}
 	for l := range s.links {
 		switch {
-		case l.requiresLeader && s.leaderless >= leaderlessMax:
+		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)
-		case l.leaves(status.Health):
+		case l.shouldRedirect(status.Health):
 			markStreamRedirected.Hit()
 			l.Call.End(node.ErrElsewhere)
-		case l.watchesHealth:
+		case l.isHealthWatch:
 			l.Call.Wake() // it may have sent a verdict that no Tick has seen
 		}
 	}
@@ -95,16 +95,16 @@ func (s *Server) Tick() {
 
 var markStreamRedirected = mark.New("an unhealthy member sends a stream elsewhere")
 
-// leaves reports whether a stream is better off at another member. Renewals need only the leader.
+// shouldRedirect reports whether a stream is better off at another member. Renewals need only the leader.
 // A watch that requires no leader stays, as it may be replaying history that this member has. Only
 // a full disk, at which etcd's member would have exited, ends the watches of all clients.
-func (l *Link) leaves(h node.Health) bool {
+func (l *Link) shouldRedirect(h node.Health) bool {
 	switch {
 	case h.Cause == node.DiskFull:
-		return !l.renews && !l.watchesHealth
-	case !l.resumes || !h.Redirects(0):
+		return !l.isKeepAlive && !l.isHealthWatch
+	case !l.resumable || !h.Redirects(0):
 		return false
-	case l.renews:
+	case l.isKeepAlive:
 		return h.Cause == node.NoQuorum
 	}
 	return l.requiresLeader && h.Cause != node.ReadStalled
@@ -122,30 +122,30 @@ func (s *Server) Stop() {
 }
 
 func (s *Server) links(yield func(*Link) bool) {
-	for e := s.endless.Front(); e != nil && yield(e.Value.(*Link)); e = e.Next() {
+	for e := s.longLived.Front(); e != nil && yield(e.Value.(*Link)); e = e.Next() {
 	}
 }
 
 // Open makes l the link of a new call, which Begin then starts. The call uses interceptor, which is
 // l itself or wraps it.
-func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, who call.Caller) {
+func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, caller call.Caller) {
 	l.server, l.stream = s, b
-	l.buffered, l.requiresLeader = who.Copies > 0, who.RequiresLeader
-	l.renews = m.handler == serve.KeepAlive
-	l.resumes = who.Retries && (l.renews || m.handler == serve.Watch)
-	l.watchesHealth = m.Path == healthpb.Health_Watch_FullMethodName
-	who.Retries = who.Retries && m.Unary || l.resumes // clientv3 repeats no other stream
-	redirect := m.Endless && l.leaves(s.Member.Status().Health) && s.expectsRecovery()
+	l.buffered, l.requiresLeader = caller.Copies > 0, caller.RequiresLeader
+	l.isKeepAlive = m.handler == serve.KeepAlive
+	l.resumable = caller.Retries && (l.isKeepAlive || m.handler == serve.Watch)
+	l.isHealthWatch = m.Path == healthpb.Health_Watch_FullMethodName
+	caller.Retries = caller.Retries && m.Unary || l.resumable // clientv3 repeats no other stream
+	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()
 	if redirect {
 		// "No leader" would end the watches of a client that this member has just sent away.
-		who.RequiresLeader = false
+		caller.RequiresLeader = false
 		l.redirected = true
 	}
-	s.Carrier.Open(&l.Call, &s.handlers[m.Index], who, interceptor)
+	s.Carrier.Open(&l.Call, &s.handlers[m.Index], caller, interceptor)
 	b.Own(&l.Call)
 	if m.Endless {
 		s.Host.Lock()
-		l.element = s.endless.PushBack(l)
+		l.element = s.longLived.PushBack(l)
 		if s.stopped {
 			l.Call.End(rpctypes.ErrGRPCStopped)
 		}
@@ -161,7 +161,7 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 func (s *Server) expectsRecovery() bool {
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	return s.leaderless < leaderlessMax
+	return s.noLeaderTicks < maxNoLeaderTicks
 }
 
 // redirect ends a stream, unless it has ended.
@@ -176,17 +176,17 @@ func (s *Server) redirect(l *Link) {
 // Caller reads the caller from a request's header. A token comes as etcd's client sends it, or as
 // in HTTP, with or without the word Bearer.
 func Caller(b ByteStream, address string) call.Caller {
-	who := call.Caller{
+	caller := call.Caller{
 		Address: address, Token: b.Field(rpctypes.TokenFieldNameGRPC), Copies: b.Copies(),
 		RequiresLeader: b.Field(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader,
 		// clientv3 adds this header in the interceptor that retries.
 		Retries: b.Field(rpctypes.MetadataClientAPIVersionKey) != "",
 	}
-	if who.Token == "" {
-		who.Token = b.Field(rpctypes.TokenFieldNameSwagger)
-		if scheme, token, ok := strings.Cut(who.Token, " "); ok && strings.EqualFold(scheme, "Bearer") {
-			who.Token = token
+	if caller.Token == "" {
+		caller.Token = b.Field(rpctypes.TokenFieldNameSwagger)
+		if scheme, token, ok := strings.Cut(caller.Token, " "); ok && strings.EqualFold(scheme, "Bearer") {
+			caller.Token = token
 		}
 	}
-	return who
+	return caller
 }

@@ -31,34 +31,34 @@ type Stream struct {
 	// compressor is for both directions; nil: the client does not compress.
 	compressor encoding.Compressor
 	owner      Waker
-	owned      atomic.Bool // owner is set
-	gone       atomic.Bool
+	hasOwner   atomic.Bool // owner is set
+	canceled   atomic.Bool
 
-	// only is the message of a method that takes one, until it is taken.
-	only    received
-	hasOnly bool
-	out     sending
+	// single is the message of a method that takes one, until it is taken.
+	single    inboundMessage
+	hasSingle bool
+	out       outboundMessage
 	// memory is reserved for that message, if it came in pieces.
 	memory serve.Reservation
 	sent   int64 // bytes of all responses
 
 	// The connection's lock guards the rest.
 	request *rpc.Request // nil: the call is over
-	inbox   []received
-	closed  error // why no more messages come; nil: some may
+	inbox   []inboundMessage
+	recvErr error // why no more messages come; nil: some may
 	// header and trailer are what a handler has to say there.
 	header, trailer []hpack.HeaderField
 	// A header that was set is sent by itself, even if nothing of it may be said.
-	headerSet, headed bool
+	headerSet, headerSent bool
 	// index is its position in Conn.streams.
 	index int
 }
 
-// received is a message of the client's.
-type received struct {
-	data       []byte
-	compressed bool
-	held       int // bytes of the client's window
+// inboundMessage is a message of the client's.
+type inboundMessage struct {
+	data        []byte
+	compressed  bool
+	windowBytes int // bytes of the client's window
 }
 
 // Method returns the method that is called.
@@ -68,17 +68,17 @@ func (s *Stream) Method() *rpc.Method { return s.method }
 func (s *Stream) Request() *rpc.Request { return s.request }
 
 // Retain copies a single message, so that it outlives the bytes given to Conn.Receive.
-func (s *Stream) Retain() { s.only.data = bytes.Clone(s.only.data) }
+func (s *Stream) Retain() { s.single.data = bytes.Clone(s.single.data) }
 
 // Own names who is woken.
 func (s *Stream) Own(w Waker) {
 	s.owner = w
-	s.owned.Store(true)
+	s.hasOwner.Store(true)
 }
 
 // Wake implements Waker: it wakes the owner. One that has not begun yet will look by itself.
 func (s *Stream) Wake() {
-	if s.owned.Load() {
+	if s.hasOwner.Load() {
 		s.owner.Wake()
 	}
 }
@@ -106,7 +106,7 @@ func (s *Stream) Ended() error {
 	switch {
 	case s.deadline != 0 && s.deadline <= s.conn.transport.Now():
 		return call.ErrClientLate
-	case s.gone.Load():
+	case s.canceled.Load():
 		return call.ErrClientGone
 	}
 	return nil
@@ -120,36 +120,36 @@ func (s *Stream) TimeLeft() time.Duration {
 	return max(s.deadline.Sub(s.conn.transport.Now()), 1)
 }
 
-func (s *Stream) handle(e *rpc.Event) {
+func (s *Stream) handleEvent(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Message:
-		s.inbox = append(s.inbox, received{bytes.Clone(e.Data), e.Compressed, e.Size})
+		s.inbox = append(s.inbox, inboundMessage{bytes.Clone(e.Data), e.Compressed, e.Size})
 		if len(s.inbox) > 1 {
 			return // the owner knows that there is more
 		}
 	case rpc.Closed:
-		s.closed = io.EOF
+		s.recvErr = io.EOF
 	case rpc.Broken:
-		s.closed = e.Err.Err()
+		s.recvErr = e.Err.Err()
 	case rpc.Aborted, rpc.Late:
-		s.gone.Store(true)
+		s.canceled.Store(true)
 	}
 	s.Wake()
 }
 
 // Receive returns the client's next message. False: none has come yet. After the last one the error
 // is io.EOF. The client can send no more than its window beyond what was taken here.
-func (s *Stream) Receive() (message []byte, came bool, err error) {
-	got := s.only
-	if s.hasOnly {
-		s.only, s.hasOnly = received{}, false
-	} else if got, came, err = s.next(); !came {
+func (s *Stream) Receive() (message []byte, ok bool, err error) {
+	msg := s.single
+	if s.hasSingle {
+		s.single, s.hasSingle = inboundMessage{}, false
+	} else if msg, ok, err = s.dequeue(); !ok {
 		return nil, false, err
 	}
-	if got.compressed {
-		got.data, err = s.decompress(got.data)
+	if msg.compressed {
+		msg.data, err = s.decompress(msg.data)
 	}
-	return got.data, err == nil, err
+	return msg.data, err == nil, err
 }
 
 // TakeMemory hands over what is reserved for the call's request. Otherwise Finish releases it.
@@ -158,32 +158,32 @@ func (s *Stream) TakeMemory() serve.Reservation { return s.memory.Take() }
 // Progress returns how many bytes of responses have entered the connection's output.
 func (s *Stream) Progress() (sent int64, blocked bool) { return s.sent, true }
 
-func (s *Stream) next() (got received, came bool, _ error) {
+func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {
 	s.conn.transport.Lock()
 	defer s.conn.transport.Unlock()
 	if len(s.inbox) == 0 {
 		s.inbox = nil
-		return got, false, s.closed
+		return msg, false, s.recvErr
 	}
-	got, s.inbox[0], s.inbox = s.inbox[0], got, s.inbox[1:]
-	s.conn.RPC.Consumed(s.request.Stream, got.held)
-	return got, true, nil
+	msg, s.inbox[0], s.inbox = s.inbox[0], msg, s.inbox[1:]
+	s.conn.RPC.Consumed(s.request.Stream, msg.windowBytes)
+	return msg, true, nil
 }
 
 func (s *Stream) decompress(b []byte) ([]byte, error) {
-	most := s.conn.maxMessage
+	limit := s.conn.maxMessage
 	r, err := s.compressor.Decompress(bytes.NewReader(b))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the message: %v", err)
 	}
-	all, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
+	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
 	}
-	if len(all) > most {
-		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", most)
+	if len(data) > limit {
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", limit)
 	}
-	return all, nil
+	return data, nil
 }
 
 // Unreadable is the status for a message that can't be decoded; nil where err is.
@@ -198,7 +198,7 @@ func Unreadable(err error) error {
 func (s *Stream) Finish(st *status.Status) {
 	refuse := s.retryable(st)
 	s.out.message.Free()
-	s.out = sending{}
+	s.out = outboundMessage{}
 	s.memory.Release()
 	c := s.conn
 	c.transport.Lock()
@@ -212,7 +212,7 @@ func (s *Stream) Finish(st *status.Status) {
 	} else {
 		c.RPC.Finish(s.request, st, s.trailer)
 	}
-	s.request, s.inbox, s.closed = nil, nil, io.EOF
+	s.request, s.inbox, s.recvErr = nil, nil, io.EOF
 	c.remove(s)
 	last := c.closed && len(c.streams) == 0
 	if c.transport.Unlock(); last {
@@ -224,7 +224,7 @@ func (s *Stream) Finish(st *status.Status) {
 // They would take a status within a message for an unexpected EOF. And clientv3 never retries a
 // RangeStream, but gRPC itself sends a refused one to the next member.
 func (s *Stream) retryable(st *status.Status) bool {
-	if s.out.message.left > 0 {
+	if s.out.message.remaining > 0 {
 		return errors.Is(st.Err(), serve.ErrStalled)
 	}
 	return s.sent == 0 && s.method.Path == serve.RangeStream.Path &&
@@ -235,7 +235,7 @@ func (s *Stream) retryable(st *status.Status) bool {
 func (s *Stream) AddHeader(fields []hpack.HeaderField, send bool) bool {
 	s.conn.transport.Lock()
 	defer s.conn.transport.Unlock()
-	if s.headed || s.request == nil {
+	if s.headerSent || s.request == nil {
 		return false
 	}
 	if s.header, s.headerSet = append(s.header, fields...), true; send {

@@ -20,13 +20,13 @@ type upload struct {
 	element *list.Element
 	// window covers what the client can send while memory is awaited.
 	memory, window serve.Reservation
-	// have is what has arrived, and seen is Conn.uploaded at the last look.
-	have, seen int64
-	evicted    atomic.Bool
+	// received is what has arrived, and seen is Conn.uploaded at the last look.
+	received, lastUploaded int64
+	evicted                atomic.Bool
 }
 
-// noMemory has the one text after which etcd's client retries a write.
-var noMemory = status.Convert(node.ErrElsewhere)
+// statusNoMemory has the one text after which etcd's client retries a write.
+var statusNoMemory = status.Convert(node.ErrElsewhere)
 
 var markUploadWaits = mark.Rare("an upload waits for memory")
 
@@ -34,19 +34,19 @@ var markUploadWaits = mark.Rare("an upload waits for memory")
 type gatherer Conn
 
 // Gather implements rpc.Gatherer.
-func (g *gatherer) Gather(r *rpc.Request, have, size int) (reserved bool, _ *status.Status) {
+func (g *gatherer) Gather(r *rpc.Request, received, size int) (reserved bool, _ *status.Status) {
 	u, known := r.Owner.(*upload)
 	if !known {
 		u = &upload{conn: (*Conn)(g), request: r}
 		r.Owner, u.element = u, g.uploads.PushBack(u)
 		if !u.reserve(int64(size)) {
 			g.budget.Refuse(g.client, int64(size))
-			return false, noMemory
+			return false, statusNoMemory
 		}
 	}
-	g.uploaded += int64(have) - u.have
-	u.have, u.seen = int64(have), g.uploaded
-	u.memory.Stall(u, g.client, u.seen)
+	g.uploaded += int64(received) - u.received
+	u.received, u.lastUploaded = int64(received), g.uploaded
+	u.memory.Stall(u, g.client, u.lastUploaded)
 	return u.memory.Held(), nil
 }
 
@@ -89,15 +89,15 @@ func (u *upload) Run() {
 	defer c.transport.Unlock()
 	switch {
 	case u.request == nil:
-	case u.evicted.Swap(false) && c.uploaded-u.seen < int64(c.RPC.InitialWindow())/4:
+	case u.evicted.Swap(false) && c.uploaded-u.lastUploaded < int64(c.RPC.InitialWindow())/4:
 		c.budget.Refuse(c.client, u.memory.Bytes())
 		c.budget.Evicted.Add(1)
-		c.RPC.Finish(u.request, noMemory, nil)
+		c.RPC.Finish(u.request, statusNoMemory, nil)
 	default:
 		u.window.Release()
-		u.seen = c.uploaded
+		u.lastUploaded = c.uploaded
 		u.memory.Resume()
-		u.memory.Stall(u, c.client, u.seen)
+		u.memory.Stall(u, c.client, u.lastUploaded)
 		c.RPC.Pause(u.request.Stream, false)
 	}
 }

@@ -27,7 +27,7 @@ func callWire(t testing.TB) (first, later []byte) {
 func setStream(wire []byte, id uint32) {
 	for len(wire) > 0 {
 		binary.BigEndian.PutUint32(wire[5:], id)
-		wire = wire[headerBytes+readHeader(wire).length:]
+		wire = wire[frameHeaderLen+readHeader(wire).length:]
 	}
 }
 
@@ -70,7 +70,7 @@ func unaryCalls(t testing.TB, together int) func() {
 			t.Fatalf("%d of %d calls came: %v", answered, together, p.c.Err())
 		}
 		out = p.c.Output(out)
-		p.c.out.window = firstWindow // in place of the client's updates
+		p.c.out.window = defaultWindow // in place of the client's updates
 	}
 }
 

@@ -67,16 +67,16 @@ func (c *Config) setDefaults() {
 	setDefault(&c.MaxWaiting, 64<<20)
 	setDefault(&c.PingAfter, 2*time.Hour)
 	setDefault(&c.PingTimeout, 20*time.Second)
-	c.StreamWindow = min(max(c.StreamWindow, firstWindow), maxWindow)
+	c.StreamWindow = min(max(c.StreamWindow, defaultWindow), maxWindow)
 	setDefault(&c.InitialWindow, c.StreamWindow)
 	c.InitialWindow = min(max(c.InitialWindow, 1), c.StreamWindow)
-	c.ConnWindow = min(max(c.ConnWindow, firstWindow), maxWindow)
+	c.ConnWindow = min(max(c.ConnWindow, defaultWindow), maxWindow)
 }
 
-func setDefault[T comparable](v *T, to T) {
+func setDefault[T comparable](v *T, value T) {
 	var zero T
 	if *v == zero {
-		*v = to
+		*v = value
 	}
 }
 
@@ -87,39 +87,39 @@ type Conn struct {
 	err    error // why the connection has ended; nil: it has not
 
 	// What comes in.
-	greeted int    // bytes of the client's preface that have come
-	settled bool   // its first SETTINGS has come
-	partial []byte // the beginning of a frame whose rest has not come; never one of DATA
-	body    body   // the DATA frame that has begun
-	skip    int    // bytes of a frame of an unknown kind that are still to come
-	block   block  // the header block that has begun
-	decoder *hpack.Decoder
-	in      *Batch // what Receive was given, while it runs
+	prefaceRead int         // bytes of the client's preface that have come
+	gotSettings bool        // its first SETTINGS has come
+	partial     []byte      // the beginning of a frame whose rest has not come; never one of DATA
+	dataFrame   dataFrame   // the DATA frame that has begun
+	skip        int         // bytes of a frame of an unknown kind that are still to come
+	block       headerBlock // the header block that has begun
+	decoder     *hpack.Decoder
+	batch       *Batch // what Receive was given, while it runs
 
-	streams streams
-	quota   int // how much body the client may send, on all streams together
-	held    int // how much has come and is not consumed
+	streams    streamTable
+	recvWindow int // how much body the client may send, on all streams together
+	unconsumed int // how much has come and is not consumed
 
 	out output
 
 	credit    int64        // how many frames the client's requests and their answers still excuse
-	cost      int          // what frames that asked for nothing have cost since costFrom
-	costFrom  port.Instant // see charge
+	cost      int          // what frames that asked for nothing have cost since costSince
+	costSince port.Instant // see charge
 	keepalive keepalive
-	goodbye   goodbye
+	shutdown  shutdownState
 }
 
 // New returns a connection on which nothing has come yet. Its settings are in Output at once: a
 // client may wait for them before it asks for anything.
 func New(now port.Instant, config Config) *Conn {
 	config.setDefaults()
-	c := &Conn{config: config, now: now, costFrom: now}
-	c.decoder = hpack.NewDecoder(tableBytes, c.addField)
+	c := &Conn{config: config, now: now, costSince: now}
+	c.decoder = hpack.NewDecoder(headerTableSize, c.addField)
 	c.decoder.SetMaxStringLength(config.MaxHeaderBytes)
-	c.quota = config.ConnWindow
-	c.out.window = firstWindow
-	c.out.firstWindow = firstWindow
-	c.keepalive.heard = now
+	c.recvWindow = config.ConnWindow
+	c.out.window = defaultWindow
+	c.out.initialWindow = defaultWindow
+	c.keepalive.lastRead = now
 	c.sendSettings()
 	return c
 }
@@ -167,17 +167,17 @@ type Batch struct {
 	fields   []hpack.HeaderField
 }
 
-// keptEvents bounds the memory that stays with a Batch.
-const keptEvents = 4096
+// maxRetainedEvents bounds the memory that stays with a Batch.
+const maxRetainedEvents = 4096
 
-func (in *Batch) reset() {
-	in.Events = reuse(in.Events)
-	in.requests = reuse(in.requests)
-	in.fields = reuse(in.fields)
+func (batch *Batch) reset() {
+	batch.Events = reuse(batch.Events)
+	batch.requests = reuse(batch.requests)
+	batch.fields = reuse(batch.fields)
 }
 
 func reuse[T any](s []T) []T {
-	if cap(s) > keptEvents {
+	if cap(s) > maxRetainedEvents {
 		return nil
 	}
 	clear(s)
@@ -186,21 +186,21 @@ func reuse[T any](s []T) []T {
 
 // Receive takes in what the client has sent, and the time, and replaces what is in the Batch by
 // what has come of it. The events point into b.
-func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
-	in.reset()
+func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
+	batch.reset()
 	if c.err != nil {
 		return
 	}
-	c.now, c.in = now, in
+	c.now, c.batch = now, batch
 	if len(b) > 0 {
-		c.keepalive.heard, c.keepalive.waiting = now, false
+		c.keepalive.lastRead, c.keepalive.pingOutstanding = now, false
 	}
 	for len(b) > 0 && c.err == nil {
 		switch {
-		case c.greeted < len(preface):
+		case c.prefaceRead < len(preface):
 			b = c.readPreface(b)
-		case c.body.left > 0:
-			b = c.readBody(b)
+		case c.dataFrame.remaining > 0:
+			b = c.readDataFrame(b)
 		case c.skip > 0:
 			n := min(c.skip, len(b))
 			c.skip -= n
@@ -209,81 +209,81 @@ func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
 			b = c.readFrame(b)
 		}
 	}
-	c.keepAlive()
-	c.sayGoodbye()
-	if c.err == nil && len(c.out.ready) > c.config.MaxOutput+c.config.MaxWaiting {
-		c.out.ready = nil
+	c.checkKeepalive()
+	c.advanceShutdown()
+	if c.err == nil && len(c.out.buf) > c.config.MaxOutput+c.config.MaxWaiting {
+		c.out.buf = nil
 		c.fail(EnhanceYourCalm, "the client does not read its responses")
 	}
 	if c.err != nil {
-		in.Events = append(in.Events, Event{Kind: Gone})
+		batch.Events = append(batch.Events, Event{Kind: Gone})
 	}
-	c.in = nil
+	c.batch = nil
 }
 
 func (c *Conn) readPreface(b []byte) []byte {
-	n := min(len(preface)-c.greeted, len(b))
-	if string(b[:n]) != preface[c.greeted:c.greeted+n] {
+	n := min(len(preface)-c.prefaceRead, len(b))
+	if string(b[:n]) != preface[c.prefaceRead:c.prefaceRead+n] {
 		// No GOAWAY: whatever is on the other side, it does not speak HTTP/2.
 		c.err = errors.New("received data is not HTTP/2")
-		c.out.ready = nil
+		c.out.buf = nil
 		return nil
 	}
-	c.greeted += n
+	c.prefaceRead += n
 	return b[n:]
 }
 
 // readFrame reads the frame at the beginning of b, or keeps its part until the rest comes. DATA is
 // not kept: its payload is read as it comes.
 func (c *Conn) readFrame(b []byte) []byte {
-	if len(c.partial) == 0 && len(b) >= headerBytes {
+	if len(c.partial) == 0 && len(b) >= frameHeaderLen {
 		h := readHeader(b)
-		if !c.expects(h) {
+		if !c.validateHeader(h) {
 			return nil
 		}
-		if b = b[headerBytes:]; c.streamed(h) {
+		if b = b[frameHeaderLen:]; c.beginUnbuffered(h) {
 			return b
 		}
 		if len(b) >= h.length {
-			c.handle(h, b[:h.length])
+			c.handleFrame(h, b[:h.length])
 			return b[h.length:]
 		}
 		c.partial = appendHeader(c.partial, h.length, h.kind, h.flags, h.stream)
 	}
-	if missing := headerBytes - len(c.partial); missing > 0 {
+	if missing := frameHeaderLen - len(c.partial); missing > 0 {
 		n := min(missing, len(b))
 		c.partial = append(c.partial, b[:n]...)
 		if b = b[n:]; n < missing {
 			return nil
 		}
 		h := readHeader(c.partial)
-		if !c.expects(h) {
+		if !c.validateHeader(h) {
 			return nil
 		}
-		if c.streamed(h) {
+		if c.beginUnbuffered(h) {
 			c.partial = c.partial[:0]
 			return b
 		}
 	}
 	h := readHeader(c.partial)
-	n := min(headerBytes+h.length-len(c.partial), len(b))
+	n := min(frameHeaderLen+h.length-len(c.partial), len(b))
 	c.partial = append(c.partial, b[:n]...)
-	if len(c.partial) == headerBytes+h.length {
-		whole := c.partial
-		if c.partial = whole[:0]; cap(whole) > 1024 {
+	if len(c.partial) == frameHeaderLen+h.length {
+		frame := c.partial
+		if c.partial = frame[:0]; cap(frame) > 1024 {
 			c.partial = nil
 		}
-		c.handle(h, whole[headerBytes:])
+		c.handleFrame(h, frame[frameHeaderLen:])
 	}
 	return b[n:]
 }
 
-// expects says whether a frame with this header can come now. If not, the connection has ended.
-func (c *Conn) expects(h header) bool {
+// validateHeader says whether a frame with this header can come now. If not, the connection has ended.
+func (c *Conn) validateHeader(h frameHeader) bool {
 	switch {
-	case h.length > maxFrame:
+	case h.length > maxFrameSize:
 		c.fail(FrameSizeError, "a frame is too large")
-	case !c.settled && (h.kind != frameSettings || h.flags&flagAck != 0):
+	case !c.gotSettings && (h.kind != frameSettings || h.flags&flagAck != 0):
 		c.fail(ProtocolError, "the first frame is not SETTINGS")
 	case c.block.open && (h.kind != frameContinuation || h.stream != c.block.stream):
 		c.fail(ProtocolError, "a header block is interrupted")
@@ -293,11 +293,11 @@ func (c *Conn) expects(h header) bool {
 	return c.err == nil
 }
 
-// streamed says whether a frame's payload needs no buffer. Then its header was dealt with.
-func (c *Conn) streamed(h header) bool {
+// beginUnbuffered says whether a frame's payload needs no buffer. Then its header was dealt with.
+func (c *Conn) beginUnbuffered(h frameHeader) bool {
 	switch {
 	case h.kind == frameData:
-		c.beginBody(h)
+		c.beginDataFrame(h)
 	case h.kind > frameContinuation:
 		c.charge(1)
 		c.skip = h.length
@@ -307,7 +307,7 @@ func (c *Conn) streamed(h header) bool {
 	return true
 }
 
-func (c *Conn) handle(h header, payload []byte) {
+func (c *Conn) handleFrame(h frameHeader, payload []byte) {
 	switch h.kind {
 	case frameHeaders:
 		c.handleHeaders(h, payload)
@@ -315,17 +315,17 @@ func (c *Conn) handle(h header, payload []byte) {
 		c.handleContinuation(h, payload)
 	case framePriority:
 		c.handlePriority(h, payload)
-	case frameReset:
-		c.handleReset(h, payload)
+	case frameRSTStream:
+		c.handleRSTStream(h, payload)
 	case frameSettings:
 		c.handleSettings(h, payload)
 	case framePing:
 		c.handlePing(h, payload)
 	case frameGoAway:
 		c.handleGoAway(h, payload)
-	case frameWindow:
-		c.handleWindow(h, payload)
-	case framePush:
+	case frameWindowUpdate:
+		c.handleWindowUpdate(h, payload)
+	case framePushPromise:
 		c.fail(ProtocolError, "PUSH_PROMISE from a client")
 	}
 }
@@ -336,13 +336,13 @@ func (c *Conn) fail(code Code, reason string) {
 		return
 	}
 	c.err = fmt.Errorf("%v: %s", code, reason)
-	last := c.streams.last
-	if c.goodbye.final {
-		last = c.goodbye.last
+	last := c.streams.lastID
+	if c.shutdown.finalSent {
+		last = c.shutdown.lastStreamID
 	}
 	c.sendGoAway(last, code, reason)
-	c.streams = streams{last: c.streams.last}
-	c.out = output{ready: c.out.ready}
+	c.streams = streamTable{lastID: c.streams.lastID}
+	c.out = output{buf: c.out.buf}
 }
 
 // Err says why the connection has ended, or nil if it has not. The owner sends what is still in
@@ -353,7 +353,7 @@ func (c *Conn) Err() error { return c.err }
 
 // Costs that a client may cause in a second by frames that ask for nothing, each about as dear as
 // reading one frame.
-const maxCost = 10_000
+const maxCostPerSecond = 10_000
 
 // charge counts what the client has made the connection do for nothing. Whoever asks and is
 // answered never gets near the limit, as each request and each frame of an answer makes up for some
@@ -363,20 +363,20 @@ func (c *Conn) charge(n int) {
 		c.credit -= int64(n)
 		return
 	}
-	if c.now.Sub(c.costFrom) >= time.Second {
-		c.cost, c.costFrom = 0, c.now
+	if c.now.Sub(c.costSince) >= time.Second {
+		c.cost, c.costSince = 0, c.now
 	}
-	if c.cost += n; c.cost > maxCost {
+	if c.cost += n; c.cost > maxCostPerSecond {
 		c.fail(EnhanceYourCalm, "too many empty or control frames")
 	}
 }
 
-// earn makes up for a few such frames. The credit does not lapse: a client may open its streams one
+// addCredit makes up for a few such frames. The credit does not lapse: a client may open its streams one
 // by one, and cancel all of them at once.
-func (c *Conn) earn() { c.credit += 4 }
+func (c *Conn) addCredit() { c.credit += 4 }
 
-// answered notes that a frame of an answer was written.
-func (c *Conn) answered() {
-	c.earn()
-	c.keepalive.paid = true
+// recordResponseFrame notes that a frame of an answer was written.
+func (c *Conn) recordResponseFrame() {
+	c.addCredit()
+	c.keepalive.resetStrikes = true
 }

@@ -71,25 +71,25 @@ func checkInvariants(t fataler, c *Conn) {
 		if int(st.Slot) != slot || st.ID != 0 && s.open[st.ID] != st {
 			t.Fatalf("slot %d has %v", slot, st.Stream)
 		}
-		waiting += st.waits()
+		waiting += st.queuedLen()
 		if st.aborted {
 			aborted++
 		}
 		if st.next != nil {
 			queued++
 		}
-		if (st.next != nil) != ((st.awaited || st.waits() > 0) && st.window > 0) {
+		if (st.next != nil) != ((st.awaiting || st.queuedLen() > 0) && st.sendWindow > 0) {
 			t.Fatalf("stream %d: %d bytes wait for a window of %d; its owner waits: %v; queued: %v",
-				st.ID, st.waits(), st.window, st.awaited, st.next != nil)
+				st.ID, st.queuedLen(), st.sendWindow, st.awaiting, st.next != nil)
 		}
 	}
-	if len(s.open)+len(s.free) != len(s.slots) || waiting != c.out.waiting || aborted != s.aborted {
+	if len(s.open)+len(s.free) != len(s.slots) || waiting != c.out.queuedBytes || aborted != s.aborted {
 		t.Fatalf("%d open, %d free, %d slots; %d of %d bytes wait; %d of %d aborted",
-			len(s.open), len(s.free), len(s.slots), waiting, c.out.waiting, aborted, s.aborted)
+			len(s.open), len(s.free), len(s.slots), waiting, c.out.queuedBytes, aborted, s.aborted)
 	}
-	for _, q := range []*queue{&c.out.data, &c.out.missed, &c.out.awaiting} {
+	for _, q := range []*streamQueue{&c.out.dataQueue, &c.out.retryQueue, &c.out.writerQueue} {
 		for at := q.first; at != nil; {
-			if queued--; at.in != q || (at.waits() > 0) != (q == &c.out.data) {
+			if queued--; at.queue != q || (at.queuedLen() > 0) != (q == &c.out.dataQueue) {
 				t.Fatalf("stream %d is in a wrong queue", at.ID)
 			}
 			if at = at.next; at == q.first {
@@ -100,11 +100,11 @@ func checkInvariants(t fataler, c *Conn) {
 	if queued != 0 {
 		t.Fatalf("the queue lacks %d streams", queued)
 	}
-	if c.out.data.first != nil && c.room() > 0 {
+	if c.out.dataQueue.first != nil && c.sendCapacity() > 0 {
 		t.Fatalf("data waits for nothing")
 	}
-	if c.err == nil && (c.held < 0 || c.quota < 0 || c.held+c.quota > heldWindows*c.config.ConnWindow) {
-		t.Fatalf("%d bytes are not consumed, and the client may send %d more", c.held, c.quota)
+	if c.err == nil && (c.unconsumed < 0 || c.recvWindow < 0 || c.unconsumed+c.recvWindow > maxUnconsumedWindows*c.config.ConnWindow) {
+		t.Fatalf("%d bytes are not consumed, and the client may send %d more", c.unconsumed, c.recvWindow)
 	}
 }
 

@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	preface      = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	headerBytes  = 9       // of each frame
-	maxFrame     = 1 << 14 // payload of a frame, in both directions: what every peer must accept
-	firstWindow  = 1<<16 - 1
-	maxWindow    = 1<<31 - 1
-	maxStreamID  = 1<<31 - 1
-	tableBytes   = 4096 // of the dynamic table for header compression, the protocol's default
-	settingBytes = 6
+	preface         = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	frameHeaderLen  = 9       // of each frame
+	maxFrameSize    = 1 << 14 // payload of a frame, in both directions: what every peer must accept
+	defaultWindow   = 1<<16 - 1
+	maxWindow       = 1<<31 - 1
+	maxStreamID     = 1<<31 - 1
+	headerTableSize = 4096 // of the dynamic table for header compression, the protocol's default
+	settingLen      = 6
 )
 
 // Kinds of frames (RFC 9113, section 6).
@@ -21,12 +21,12 @@ const (
 	frameData         = 0x0
 	frameHeaders      = 0x1
 	framePriority     = 0x2
-	frameReset        = 0x3
+	frameRSTStream    = 0x3
 	frameSettings     = 0x4
-	framePush         = 0x5
+	framePushPromise  = 0x5
 	framePing         = 0x6
 	frameGoAway       = 0x7
-	frameWindow       = 0x8
+	frameWindowUpdate = 0x8
 	frameContinuation = 0x9
 )
 
@@ -84,8 +84,8 @@ func (c Code) String() string {
 	return "error code " + strconv.FormatUint(uint64(c), 10)
 }
 
-// header is the beginning of a frame.
-type header struct {
+// frameHeader is the beginning of a frame.
+type frameHeader struct {
 	length int
 	kind   byte
 	flags  byte
@@ -93,9 +93,9 @@ type header struct {
 }
 
 // readHeader reads the header at the beginning of b. The reserved bit means nothing.
-func readHeader(b []byte) header {
-	_ = b[headerBytes-1]
-	return header{
+func readHeader(b []byte) frameHeader {
+	_ = b[frameHeaderLen-1]
+	return frameHeader{
 		length: int(b[0])<<16 | int(b[1])<<8 | int(b[2]),
 		kind:   b[3],
 		flags:  b[4],
@@ -109,9 +109,9 @@ func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte 
 		byte(stream>>24), byte(stream>>16), byte(stream>>8), byte(stream))
 }
 
-// appendNumber appends a frame whose payload is one number.
-func appendNumber(b []byte, kind byte, stream, number uint32) []byte {
-	return binary.BigEndian.AppendUint32(appendHeader(b, 4, kind, 0, stream), number)
+// appendUint32Frame appends a frame whose payload is one number.
+func appendUint32Frame(b []byte, kind byte, stream, value uint32) []byte {
+	return binary.BigEndian.AppendUint32(appendHeader(b, 4, kind, 0, stream), value)
 }
 
 // AppendField appends a header field to a block for Conn.Headers. The name must be in lower case.

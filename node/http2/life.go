@@ -12,99 +12,99 @@ import (
 var ErrShutdown = errors.New("the connection was shut down")
 
 const (
-	// goodbyeTimeout is how long a client may take to answer the first goodbye.
-	goodbyeTimeout = 5 * time.Second
-	// idlePing is how far pings must be apart where there is no request and Config.PingIdle is off.
-	idlePing = 2 * time.Hour
-	// maxStrikes is how many pings may come too early, one after the other.
-	maxStrikes = 2
+	// shutdownPingTimeout is how long a client may take to answer the first goodbye.
+	shutdownPingTimeout = 5 * time.Second
+	// idlePingInterval is how far pings must be apart where there is no request and Config.PingIdle is off.
+	idlePingInterval = 2 * time.Hour
+	// maxPingStrikes is how many pings may come too early, one after the other.
+	maxPingStrikes = 2
 )
 
 // What our pings carry, by which their answers are told apart.
 const (
 	pingKeepalive = 0x6465746364206b61
-	pingGoodbye   = 0x6465746364206279
-	pingTurns     = 0x6465746364207475
+	pingShutdown  = 0x6465746364206279
+	pingSchedule  = 0x6465746364207475
 )
 
 // keepalive finds clients that are gone, and those that ask too often whether we are.
 type keepalive struct {
-	heard   port.Instant // when bytes last came
-	asked   port.Instant // when we sent a ping
-	waiting bool         // nothing has come since
-	pinged  port.Instant // when the client last sent one; 0: never
-	strikes int
-	paid    bool // something was sent to the client since then
+	lastRead        port.Instant // when bytes last came
+	pingSentAt      port.Instant // when we sent a ping
+	pingOutstanding bool         // nothing has come since
+	lastClientPing  port.Instant // when the client last sent one; 0: never
+	strikes         int
+	resetStrikes    bool // something was sent to the client since then
 }
 
-// goodbye is a shutdown without a lost call. The first GOAWAY asks the client to open no more
+// shutdownState is a shutdown without a lost call. The first GOAWAY asks the client to open no more
 // streams. What it had sent before it heard of that is served as well. The second one, after the
 // answer to a ping, names the last stream.
-type goodbye struct {
-	begun bool
-	final bool
-	until port.Instant
-	last  uint32 // named by the second GOAWAY: later streams are not served
+type shutdownState struct {
+	started      bool
+	finalSent    bool
+	deadline     port.Instant
+	lastStreamID uint32 // named by the second GOAWAY: later streams are not served
 }
 
 // Shutdown ends the connection once all its requests are answered. Err is ErrShutdown then.
 func (c *Conn) Shutdown(now port.Instant) {
-	if c.err != nil || c.goodbye.begun {
+	if c.err != nil || c.shutdown.started {
 		return
 	}
-	c.goodbye = goodbye{begun: true, until: now.Add(goodbyeTimeout)}
+	c.shutdown = shutdownState{started: true, deadline: now.Add(shutdownPingTimeout)}
 	c.sendGoAway(maxStreamID, NoError, "")
-	c.sendPing(pingGoodbye)
+	c.sendPing(pingShutdown)
 }
 
-// sayGoodbye ends a connection that has nothing left to do after the second GOAWAY.
-func (c *Conn) sayGoodbye() {
-	if c.err != nil || !c.goodbye.begun {
+// advanceShutdown ends a connection that has nothing left to do after the second GOAWAY.
+func (c *Conn) advanceShutdown() {
+	if c.err != nil || !c.shutdown.started {
 		return
 	}
-	if !c.goodbye.final && c.now >= c.goodbye.until {
-		c.lastGoodbye()
+	if !c.shutdown.finalSent && c.now >= c.shutdown.deadline {
+		c.sendFinalGoAway()
 	}
-	if c.goodbye.final && len(c.streams.open) == 0 && !c.block.open {
+	if c.shutdown.finalSent && len(c.streams.open) == 0 && !c.block.open {
 		c.err = ErrShutdown
 	}
 }
 
-func (c *Conn) lastGoodbye() {
-	c.goodbye.final, c.goodbye.last = true, c.streams.last
-	c.sendGoAway(c.streams.last, NoError, "")
+func (c *Conn) sendFinalGoAway() {
+	c.shutdown.finalSent, c.shutdown.lastStreamID = true, c.streams.lastID
+	c.sendGoAway(c.streams.lastID, NoError, "")
 }
 
 // Wake returns when Receive must be called at the latest, without bytes if none have come.
 func (c *Conn) Wake() port.Instant {
-	at := c.keepalive.heard.Add(c.config.PingAfter)
-	if c.keepalive.waiting {
-		at = c.keepalive.asked.Add(c.config.PingTimeout)
+	at := c.keepalive.lastRead.Add(c.config.PingAfter)
+	if c.keepalive.pingOutstanding {
+		at = c.keepalive.pingSentAt.Add(c.config.PingTimeout)
 	}
-	if c.goodbye.begun && !c.goodbye.final {
-		at = min(at, c.goodbye.until)
+	if c.shutdown.started && !c.shutdown.finalSent {
+		at = min(at, c.shutdown.deadline)
 	}
 	return at
 }
 
-// keepAlive asks a silent client whether it is there.
-func (c *Conn) keepAlive() {
+// checkKeepalive asks a silent client whether it is there.
+func (c *Conn) checkKeepalive() {
 	k := &c.keepalive
 	switch {
 	case c.err != nil:
-	case k.waiting && c.now.Sub(k.asked) >= c.config.PingTimeout:
+	case k.pingOutstanding && c.now.Sub(k.pingSentAt) >= c.config.PingTimeout:
 		c.fail(NoError, "the client does not answer pings")
-	case !k.waiting && c.now.Sub(k.heard) >= c.config.PingAfter:
-		k.waiting, k.asked = true, c.now
+	case !k.pingOutstanding && c.now.Sub(k.lastRead) >= c.config.PingAfter:
+		k.pingOutstanding, k.pingSentAt = true, c.now
 		c.sendPing(pingKeepalive)
 	}
 }
 
 func (c *Conn) sendPing(data uint64) {
-	c.out.ready = binary.BigEndian.AppendUint64(appendHeader(c.out.ready, 8, framePing, 0, 0), data)
+	c.out.buf = binary.BigEndian.AppendUint64(appendHeader(c.out.buf, 8, framePing, 0, 0), data)
 }
 
-func (c *Conn) handlePing(h header, p []byte) {
+func (c *Conn) handlePing(h frameHeader, p []byte) {
 	c.charge(1)
 	switch {
 	case h.stream != 0:
@@ -112,34 +112,34 @@ func (c *Conn) handlePing(h header, p []byte) {
 	case len(p) != 8:
 		c.fail(FrameSizeError, "invalid PING size")
 	case h.flags&flagAck == 0:
-		c.out.ready = append(appendHeader(c.out.ready, 8, framePing, flagAck, 0), p...)
-		c.countPing()
-	case binary.BigEndian.Uint64(p) == pingTurns:
-		c.out.nudged = false
-	case binary.BigEndian.Uint64(p) == pingGoodbye && c.goodbye.begun && !c.goodbye.final:
-		c.lastGoodbye()
+		c.out.buf = append(appendHeader(c.out.buf, 8, framePing, flagAck, 0), p...)
+		c.enforcePingPolicy()
+	case binary.BigEndian.Uint64(p) == pingSchedule:
+		c.out.schedulePingPending = false
+	case binary.BigEndian.Uint64(p) == pingShutdown && c.shutdown.started && !c.shutdown.finalSent:
+		c.sendFinalGoAway()
 	}
 }
 
-// countPing holds the client to Config.MinPing, by the rules and the words of the gRPC library.
-func (c *Conn) countPing() {
+// enforcePingPolicy holds the client to Config.MinPing, by the rules and the words of the gRPC library.
+func (c *Conn) enforcePingPolicy() {
 	k := &c.keepalive
-	apart := c.config.MinPing
-	if apart == 0 {
+	minInterval := c.config.MinPing
+	if minInterval == 0 {
 		return
 	}
 	if len(c.streams.open) == 0 && !c.config.PingIdle {
-		apart = idlePing
+		minInterval = idlePingInterval
 	}
-	early := k.pinged != 0 && c.now.Sub(k.pinged) < apart
-	k.pinged = c.now
+	tooEarly := k.lastClientPing != 0 && c.now.Sub(k.lastClientPing) < minInterval
+	k.lastClientPing = c.now
 	switch {
-	case k.paid:
-		k.strikes, k.paid = 0, false
-	case early:
+	case k.resetStrikes:
+		k.strikes, k.resetStrikes = 0, false
+	case tooEarly:
 		k.strikes++
 	}
-	if k.strikes > maxStrikes {
+	if k.strikes > maxPingStrikes {
 		c.fail(EnhanceYourCalm, "too_many_pings")
 	}
 }

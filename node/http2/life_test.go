@@ -53,10 +53,10 @@ func TestShutdown_WaitsForDataThatWaits(t *testing.T) {
 	p := newPeer(t, Config{})
 	p.request(1, true)
 	p.exchange()
-	p.c.Data(Stream{ID: 1}, true, make([]byte, firstWindow+1))
+	p.c.Data(Stream{ID: 1}, true, make([]byte, defaultWindow+1))
 	p.c.Shutdown(p.now)
 	p.answered()
-	p.pass(goodbyeTimeout) // the client does not answer the ping
+	p.pass(shutdownPingTimeout) // the client does not answer the ping
 	if at := p.c.Wake(); at != p.now {
 		t.Errorf("wakes at %d, not at %d", at, p.now)
 	}
@@ -75,7 +75,7 @@ func TestShutdown_WaitsForHeadersThatHaveBegun(t *testing.T) {
 	p.c.Shutdown(p.now)
 	b := p.Block(":method", "GET", ":scheme", "http", ":path", "/")
 	p.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, EndStream: true, BlockFragment: b[:2]})
-	p.pass(goodbyeTimeout)
+	p.pass(shutdownPingTimeout)
 	p.expect("> goaway 2147483647 NO_ERROR; ping; goaway 1 NO_ERROR")
 	p.WriteContinuation(1, true, b[2:])
 	p.expect("begin 1 GET / end")

@@ -46,7 +46,7 @@ func TestLimits_FramesThatAskForNothing(t *testing.T) {
 			p := newPeer(t, Config{})
 			p.request(1, false)
 			p.exchange()
-			if n := flood(p, 2*maxCost, func(i int) { do(p, i) }); n > maxCost+4000 {
+			if n := flood(p, 2*maxCostPerSecond, func(i int) { do(p, i) }); n > maxCostPerSecond+4000 {
 				t.Errorf("%d frames were read", n)
 			}
 			if err := p.c.Err(); err == nil || !strings.Contains(err.Error(), "empty or control frames") {
@@ -57,8 +57,8 @@ func TestLimits_FramesThatAskForNothing(t *testing.T) {
 			p = newPeer(t, Config{})
 			p.request(1, false)
 			p.exchange()
-			n := flood(p, 2*maxCost, func(i int) { p.now += port.Instant(time.Millisecond); do(p, i) })
-			if n != 2*maxCost {
+			n := flood(p, 2*maxCostPerSecond, func(i int) { p.now += port.Instant(time.Millisecond); do(p, i) })
+			if n != 2*maxCostPerSecond {
 				t.Errorf("1,000 frames a second: %v", p.c.Err())
 			}
 		})
@@ -71,13 +71,13 @@ func TestLimits_AClientThatReadsMayAcknowledgeAll(t *testing.T) {
 	p.request(1, true)
 	p.exchange()
 	p.c.Headers(Stream{ID: 1}, nil, false)
-	n := flood(p, 3*maxCost, func(i int) {
+	n := flood(p, 3*maxCostPerSecond, func(i int) {
 		p.c.Data(Stream{ID: 1}, false, []byte("event"))
 		p.WriteWindowUpdate(0, 5)
 		p.WriteWindowUpdate(1, 5)
 		p.WritePing(false, [8]byte{})
 	})
-	if n != 3*maxCost {
+	if n != 3*maxCostPerSecond {
 		t.Errorf("after %d events: %v", n, p.c.Err())
 	}
 }
@@ -101,7 +101,7 @@ func TestLimits_ContinuationWithoutEnd(t *testing.T) {
 			flood(p, 1<<20, func(int) {
 				sent += len(piece)
 				p.WriteContinuation(1, false, piece)
-				if n := len(p.c.block.kept); n > 100_000/32 {
+				if n := len(p.c.block.splitFields); n > 100_000/32 {
 					t.Fatalf("%d fields are kept", n)
 				}
 			})
@@ -165,7 +165,7 @@ func TestLimits_RequestsHaveABoundAllTheSame(t *testing.T) {
 
 // What a client sends for each of its requests is no flood, also where all of it comes at once.
 func TestLimits_FramesThatBelongToRequests(t *testing.T) {
-	const many = 3 * maxCost / 2
+	const many = 3 * maxCostPerSecond / 2
 	for name, do := range map[string]func(*peer, Stream){
 		"both sides meet the deadline": func(p *peer, s Stream) {
 			p.c.GiveUp(s, Cancel)
@@ -242,7 +242,7 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 	t.Run("answers", func(t *testing.T) {
 		p := newPeer(t, config)
 		p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: maxWindow})
-		p.WriteWindowUpdate(0, maxWindow-firstWindow)
+		p.WriteWindowUpdate(0, maxWindow-defaultWindow)
 		answer := make([]byte, 100_000)
 		grown := memory(func() {
 			for i := range 500 {
@@ -272,7 +272,7 @@ func TestLimits_AClientThatNeverReads(t *testing.T) {
 // Answers wait, however much that is. It is new requests that are refused, as they have had no effect.
 func TestLimits_DataThatWaitsHasABound(t *testing.T) {
 	p, s := begun(t, Config{MaxWaiting: 1000}, 2)
-	p.c.Data(s[0], true, make([]byte, firstWindow+1000))
+	p.c.Data(s[0], true, make([]byte, defaultWindow+1000))
 	p.answered()
 	p.c.Data(s[1], true, []byte("x"))
 	p.request(5, true)
@@ -311,7 +311,7 @@ func TestLimits_WindowsOfOneByte(t *testing.T) {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
-	if len(p.c.streams.open) != 0 || p.c.out.waiting != 0 || p.c.out.data.first != nil {
+	if len(p.c.streams.open) != 0 || p.c.out.queuedBytes != 0 || p.c.out.dataQueue.first != nil {
 		t.Error("something is left")
 	}
 }
@@ -350,11 +350,11 @@ func TestRefused_WhatIsUnderWayIsNoError(t *testing.T) {
 	p.request(1, false)
 	p.request(3, false)
 	p.exchange()
-	for id := uint32(5); id < 4*maxForgiven; id += 2 {
+	for id := uint32(5); id < 4*maxRecentResets; id += 2 {
 		p.request(id, false)
 	}
 	p.exchange()
-	for id := uint32(5); id < 4*maxForgiven; id += 8 {
+	for id := uint32(5); id < 4*maxRecentResets; id += 8 {
 		p.WriteData(id, false, []byte("a"))
 		p.WriteData(id, true, nil)
 		p.Headers(id+2, true, "sum", "1")

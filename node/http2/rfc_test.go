@@ -21,7 +21,7 @@ func TestRFC9113(t *testing.T) {
 			p.WritePing(false, [8]byte{'a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'})
 		}, "> pong abcdefgh"},
 		{"4.2", "a frame larger than 2^14 ends the connection", func(p *peer) {
-			p.WriteRawFrame(frameData, 0, 1, make([]byte, maxFrame+1))
+			p.WriteRawFrame(frameData, 0, 1, make([]byte, maxFrameSize+1))
 		}, goneBy + "0 FRAME_SIZE_ERROR"},
 		{"4.3", "a header block that can't be decoded ends the connection", func(p *peer) {
 			p.WriteRawFrame(frameHeaders, flagEndHeaders, 1, []byte{0x40})
@@ -127,7 +127,7 @@ func TestRFC9113(t *testing.T) {
 			"aborted 3 PROTOCOL_ERROR; > reset 1 FRAME_SIZE_ERROR; reset 3 PROTOCOL_ERROR"},
 		{"6.4", "RST_STREAM of a wrong size", func(p *peer) {
 			p.request(1, false)
-			p.WriteRawFrame(frameReset, 0, 1, make([]byte, 5))
+			p.WriteRawFrame(frameRSTStream, 0, 1, make([]byte, 5))
 		}, "begin 1 POST /a; " + goneBy + "1 FRAME_SIZE_ERROR"},
 		{"6.5", "settings are acknowledged", func(p *peer) {
 			p.WriteSettings(xhttp2.Setting{ID: 0x99, Val: 1}, xhttp2.Setting{ID: 3, Val: 1})
@@ -185,8 +185,8 @@ func TestRFC9113(t *testing.T) {
 		}, goneBy + "0 FLOW_CONTROL_ERROR"},
 		{"6.9.2", "a setting makes a stream's window overflow", func(p *peer) {
 			p.request(1, true)
-			p.WriteWindowUpdate(1, maxWindow-firstWindow)
-			p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: firstWindow + 1})
+			p.WriteWindowUpdate(1, maxWindow-defaultWindow)
+			p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: defaultWindow + 1})
 		}, "begin 1 POST /a end; gone; > settings ack; goaway 1 FLOW_CONTROL_ERROR"},
 		{"6.10", "CONTINUATION without a header block", func(p *peer) {
 			p.request(1, true)

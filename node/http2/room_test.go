@@ -81,7 +81,7 @@ func TestAwait_EndsWithTheRequest(t *testing.T) {
 // waiting returns a client whose connection's window is used up, and so many owners that wait for it.
 func waiting(t *testing.T, n int) (*peer, []Stream) {
 	p, all := begun(t, Config{MaxStreams: uint32(n + 1)}, n+1)
-	p.c.Data(all[n], true, make([]byte, firstWindow))
+	p.c.Data(all[n], true, make([]byte, defaultWindow))
 	p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: 1 << 30})
 	p.exchange()
 	for _, s := range all[:n] {
@@ -95,7 +95,7 @@ func TestAwait_OwnersTakeTurnsAndFewAreWoken(t *testing.T) {
 	const owners, rounds = 3000, 2
 	p, _ := waiting(t, owners)
 	sent, woken, data := map[Stream]int{}, 0, make([]byte, 64<<10)
-	for range owners * rounds * turnBytes / len(data) {
+	for range owners * rounds * sendQuantum / len(data) {
 		p.WriteWindowUpdate(0, uint32(len(data)))
 		p.exchange()
 		for _, s := range slices.Clone(p.c.Writable()) {
@@ -108,7 +108,7 @@ func TestAwait_OwnersTakeTurnsAndFewAreWoken(t *testing.T) {
 		p.c.Output(nil)
 	}
 	for s, n := range sent {
-		if n != rounds*turnBytes || len(sent) != owners {
+		if n != rounds*sendQuantum || len(sent) != owners {
 			t.Fatalf("%d owners have had a turn; that of stream %d has sent %d bytes", len(sent), s.ID, n)
 		}
 	}
@@ -132,7 +132,7 @@ func TestAwait_OwnersThatSendNothingHoldUpNobody(t *testing.T) {
 	p.exchange()
 	named := slices.Clone(p.c.Writable())
 	for p.answered() == "ping" {
-		p.WritePing(true, [8]byte(binary.BigEndian.AppendUint64(nil, pingTurns)))
+		p.WritePing(true, [8]byte(binary.BigEndian.AppendUint64(nil, pingSchedule)))
 		p.exchange()
 		named = append(named, p.c.Writable()...)
 	}

@@ -33,7 +33,7 @@ func TestData_StreamsTakeTurns(t *testing.T) {
 	p, s := begun(t, Config{}, 2)
 	p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: 1 << 20})
 	p.exchange()
-	p.c.Data(s[0], false, make([]byte, firstWindow))
+	p.c.Data(s[0], false, make([]byte, defaultWindow))
 	p.expectAnswer("data 1 16384; data 1 16384; data 1 16384; data 1 16383")
 	for _, s := range s {
 		if p.c.Data(s, false, make([]byte, 20_000)) {
@@ -48,7 +48,7 @@ func TestData_StreamsTakeTurns(t *testing.T) {
 
 func TestData_WritableNamesTheStreamsThatMayGoOn(t *testing.T) {
 	p, s := begun(t, Config{}, 3)
-	if !p.c.Data(s[0], false, make([]byte, firstWindow)) {
+	if !p.c.Data(s[0], false, make([]byte, defaultWindow)) {
 		t.Error("the window had room")
 	}
 	for _, s := range s {
@@ -87,7 +87,7 @@ func TestData_WaitsForTheWriter(t *testing.T) {
 
 func TestData_AStreamIsNotWritableWhileMoreOfItWaits(t *testing.T) {
 	p, s := begun(t, Config{}, 1)
-	p.c.Data(s[0], false, make([]byte, firstWindow+10))
+	p.c.Data(s[0], false, make([]byte, defaultWindow+10))
 	p.WriteWindowUpdate(0, 10)
 	p.WriteWindowUpdate(1, 10)
 	p.exchange()
@@ -97,14 +97,14 @@ func TestData_AStreamIsNotWritableWhileMoreOfItWaits(t *testing.T) {
 
 func TestData_ShrinkingWindows(t *testing.T) {
 	p, s := begun(t, Config{}, 1)
-	p.c.Data(s[0], true, make([]byte, firstWindow+10))
+	p.c.Data(s[0], true, make([]byte, defaultWindow+10))
 	p.answered()
 	window := func(n uint32) {
 		p.WriteSettings(xhttp2.Setting{ID: xhttp2.SettingInitialWindowSize, Val: n})
 	}
 	window(0) // that of the stream is -65535 then
 	p.WriteWindowUpdate(0, 100)
-	p.WriteWindowUpdate(1, firstWindow)
+	p.WriteWindowUpdate(1, defaultWindow)
 	p.expect("> settings ack")
 	window(7)
 	p.expect("> settings ack; data 1 7")
@@ -114,12 +114,12 @@ func TestData_ShrinkingWindows(t *testing.T) {
 
 func TestData_AnswersToNobody(t *testing.T) {
 	p, s := begun(t, Config{}, 2)
-	p.c.Data(s[0], false, make([]byte, firstWindow+10))
+	p.c.Data(s[0], false, make([]byte, defaultWindow+10))
 	p.answered()
 	p.WriteRSTStream(1, xhttp2.ErrCodeCancel)
 	p.expect("aborted 1 CANCEL")
-	if p.c.out.waiting != 0 || p.c.Answerable(s[0]) || !p.c.Answerable(s[1]) {
-		t.Errorf("%d bytes wait for nobody", p.c.out.waiting)
+	if p.c.out.queuedBytes != 0 || p.c.Answerable(s[0]) || !p.c.Answerable(s[1]) {
+		t.Errorf("%d bytes wait for nobody", p.c.out.queuedBytes)
 	}
 	p.c.Headers(s[0], nil, false)
 	p.c.Data(s[0], true, []byte("x"))
@@ -145,7 +145,7 @@ func TestHeaders_ASmallerTableIsAcknowledged(t *testing.T) {
 	p.c.Headers(s[0], grpcTail, true)
 	p.c.Headers(s[1], grpcTail, true)
 	out := string(p.c.Output(nil))
-	if first := out[headerBytes]; first != 0x20 || strings.Count(out, string(grpcTail)) != 2 {
+	if first := out[frameHeaderLen]; first != 0x20 || strings.Count(out, string(grpcTail)) != 2 {
 		t.Errorf("%q", out)
 	}
 }
@@ -159,7 +159,7 @@ func (p *peer) send(id uint32, pieces int) {
 }
 
 func TestConsumed_OpensTheWindowOfTheStream(t *testing.T) {
-	p := newPeer(t, Config{StreamWindow: firstWindow, ConnWindow: 100_000})
+	p := newPeer(t, Config{StreamWindow: defaultWindow, ConnWindow: 100_000})
 	p.request(1, false)
 	p.request(3, false)
 	p.exchange()
@@ -175,7 +175,7 @@ func TestConsumed_OpensTheWindowOfTheStream(t *testing.T) {
 
 // Bodies that nobody consumes hold up no others, up to a bound.
 func TestConsumed_OpensTheConnectionsWindowAtItsBound(t *testing.T) {
-	p := newPeer(t, Config{StreamWindow: firstWindow, ConnWindow: 128_000})
+	p := newPeer(t, Config{StreamWindow: defaultWindow, ConnWindow: 128_000})
 	for id := uint32(1); id < 40; id += 2 {
 		p.request(id, false)
 	}

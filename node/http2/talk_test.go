@@ -190,8 +190,8 @@ func (k *talk) write() {
 // look asks which streams may go on.
 func (k *talk) look() {
 	for _, name := range k.c.Writable() {
-		if s := k.c.streams.get(name); s != nil && s.waits() > 0 {
-			k.Fatalf("stream %d is called writable, and %d bytes of it wait", name.ID, s.waits())
+		if s := k.c.streams.get(name); s != nil && s.queuedLen() > 0 {
+			k.Fatalf("stream %d is called writable, and %d bytes of it wait", name.ID, s.queuedLen())
 		}
 		if r := k.all[name.ID]; r != nil {
 			r.waits, r.full = false, false
@@ -199,7 +199,7 @@ func (k *talk) look() {
 	}
 	for _, r := range k.open {
 		s := k.c.streams.get(r.Stream)
-		if r.waits && s != nil && !s.deaf() && s.waits() == 0 && min(s.window, k.c.room()) > 0 && !k.c.out.nudged {
+		if r.waits && s != nil && !s.closed() && s.queuedLen() == 0 && min(s.sendWindow, k.c.sendCapacity()) > 0 && !k.c.out.schedulePingPending {
 			k.Fatalf("the owner of stream %d waits though there is room, and no ping brings its turn", r.ID)
 		}
 	}
@@ -227,11 +227,11 @@ func (k *talk) receive(piece []byte) {
 		k.Fatalf("the connection wants to be told the time at once, again and again")
 	}
 	c := &k.c.config
-	if n := len(k.c.out.ready); n > c.MaxOutput+c.MaxWaiting+2*talkData || k.c.out.waiting > int(c.MaxStreams)*talkData {
-		k.Fatalf("%d bytes of output and %d of data wait for a client that does not read", n, k.c.out.waiting)
+	if n := len(k.c.out.buf); n > c.MaxOutput+c.MaxWaiting+2*talkData || k.c.out.queuedBytes > int(c.MaxStreams)*talkData {
+		k.Fatalf("%d bytes of output and %d of data wait for a client that does not read", n, k.c.out.queuedBytes)
 	}
-	if k.c.Open()-k.c.streams.aborted > int(c.MaxStreams) || len(k.c.partial) > headerBytes+maxFrame || len(k.c.block.kept) > c.MaxHeaderBytes/32 {
-		k.Fatalf("%d requests are open, %d bytes and %d fields are kept", k.c.Open(), len(k.c.partial), len(k.c.block.kept))
+	if k.c.Open()-k.c.streams.aborted > int(c.MaxStreams) || len(k.c.partial) > frameHeaderLen+maxFrameSize || len(k.c.block.splitFields) > c.MaxHeaderBytes/32 {
+		k.Fatalf("%d requests are open, %d bytes and %d fields are kept", k.c.Open(), len(k.c.partial), len(k.c.block.splitFields))
 	}
 	k.look()
 }
@@ -366,8 +366,8 @@ func (k *talk) settle() {
 			k.say(k.open[0], 10, true)
 		}
 	}
-	if k.c.goodbye.begun {
-		k.now = k.now.Add(goodbyeTimeout)
+	if k.c.shutdown.started {
+		k.now = k.now.Add(shutdownPingTimeout)
 		k.drain()
 	}
 	switch err := k.c.Err(); {
@@ -376,11 +376,11 @@ func (k *talk) settle() {
 			k.Fatalf("the client has kept to the protocol: %v", err)
 		}
 		return
-	case (err != nil) != k.c.goodbye.begun:
-		k.Fatalf("after a shutdown: %v; the connection has ended: %v", k.c.goodbye.begun, err)
+	case (err != nil) != k.c.shutdown.started:
+		k.Fatalf("after a shutdown: %v; the connection has ended: %v", k.c.shutdown.started, err)
 	}
-	if k.c.Open() > 0 || k.c.out.waiting > 0 || k.c.Err() == nil && (k.c.held != 0 || k.client.Room() < k.c.config.ConnWindow/2) {
-		k.Errorf("%d requests are open, %d bytes wait, and the client may send %d", k.c.Open(), k.c.out.waiting, k.client.Room())
+	if k.c.Open() > 0 || k.c.out.queuedBytes > 0 || k.c.Err() == nil && (k.c.unconsumed != 0 || k.client.Room() < k.c.config.ConnWindow/2) {
+		k.Errorf("%d requests are open, %d bytes wait, and the client may send %d", k.c.Open(), k.c.out.queuedBytes, k.client.Room())
 	}
 	for _, s := range k.client.Streams {
 		k.compare(s, k.all[s.ID])

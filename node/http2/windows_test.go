@@ -52,11 +52,11 @@ func (w *windowClient) read(t *rapid.T, out []byte) {
 func TestData_ArrivesWholeAndWithinTheWindows(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		p, streams := begun(t, Config{MaxOutput: 20_000}, 3)
-		w := &windowClient{peer: p, all: firstWindow, first: firstWindow,
+		w := &windowClient{peer: p, all: defaultWindow, first: defaultWindow,
 			room: map[uint32]int{}, got: map[uint32][]byte{}, ended: map[uint32]bool{}}
 		sent, ended := map[uint32][]byte{}, map[uint32]bool{}
 		for _, s := range streams {
-			w.room[s.ID] = firstWindow
+			w.room[s.ID] = defaultWindow
 		}
 		some := rapid.SampledFrom([]int{0, 1, 2, 100, 10_000, 40_000})
 		grow := func(s Stream, n int) {

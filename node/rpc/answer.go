@@ -15,16 +15,16 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-// usualType is the content type of most requests, and of the answers to them.
-const usualType = "application/grpc"
+// defaultContentType is the content type of most requests, and of the answers to them.
+const defaultContentType = "application/grpc"
 
 var (
-	usualHeader = http2.AppendField(http2.AppendField(nil, ":status", "200"), "content-type", usualType)
-	good        = http2.AppendField(nil, "grpc-status", "0")
+	defaultHeader = http2.AppendField(http2.AppendField(nil, ":status", "200"), "content-type", defaultContentType)
+	okTrailer     = http2.AppendField(nil, "grpc-status", "0")
 )
 
 // Prefix stands before a message of so many bytes.
-func Prefix(size int, compressed bool) (p [prefixBytes]byte) {
+func Prefix(size int, compressed bool) (p [prefixLen]byte) {
 	if compressed {
 		p[0] = 1
 	}
@@ -44,22 +44,22 @@ func (c *Conn) Reply(r *Request, parts ...[]byte) {
 	c.Header(r, nil)
 	c.Data(r.Stream, false, c.parts...)
 	clear(c.parts)
-	c.Headers(r.Stream, good, true)
+	c.Headers(r.Stream, okTrailer, true)
 	c.Forget(r)
 }
 
 // Header begins an answer, unless that was done. The messages follow by Data, each behind its
 // Prefix, and then comes Finish. Values of fields whose names end in -bin are encoded here.
 func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
-	if r.headed || r.ID == 0 {
+	if r.headerSent || r.ID == 0 {
 		return
 	}
-	r.headed = true
-	if len(fields) == 0 && r.contentType == usualType {
-		c.Headers(r.Stream, usualHeader, false)
+	r.headerSent = true
+	if len(fields) == 0 && r.contentType == defaultContentType {
+		c.Headers(r.Stream, defaultHeader, false)
 		return
 	}
-	c.block = appendFields(r.appendHead(c.block[:0], "200"), fields)
+	c.block = appendFields(r.appendResponseHeader(c.block[:0], "200"), fields)
 	c.Headers(r.Stream, c.block, false)
 }
 
@@ -68,11 +68,11 @@ func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
 // An answer that has begun and meets its deadline is reset instead, as with Late. It may end within
 // a message, and then Go's client would say "unexpected EOF" whatever the status is.
 func (c *Conn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderField) {
-	if r.headed && r.Deadline != 0 && s.Code() == codes.DeadlineExceeded {
+	if r.headerSent && r.Deadline != 0 && s.Code() == codes.DeadlineExceeded {
 		c.Drop(r, http2.Cancel)
 		return
 	}
-	c.finish(r, "200", s, trailers)
+	c.sendStatus(r, "200", s, trailers)
 	c.Forget(r)
 }
 
@@ -82,14 +82,14 @@ func (c *Conn) Drop(r *Request, code http2.Code) {
 	c.Forget(r)
 }
 
-func (c *Conn) finish(r *Request, httpStatus string, s *status.Status, trailers []hpack.HeaderField) {
+func (c *Conn) sendStatus(r *Request, httpStatus string, s *status.Status, trailers []hpack.HeaderField) {
 	b := c.block[:0]
-	if !r.headed {
-		b = r.appendHead(b, httpStatus)
+	if !r.headerSent {
+		b = r.appendResponseHeader(b, httpStatus)
 	}
 	b = http2.AppendField(b, "grpc-status", strconv.Itoa(int(s.Code())))
 	if m := s.Message(); m != "" {
-		b = http2.AppendField(b, "grpc-message", escape(m))
+		b = http2.AppendField(b, "grpc-message", percentEncode(m))
 	}
 	if p := s.Proto(); s.Code() != codes.OK && len(p.GetDetails()) > 0 {
 		if details, err := proto.Marshal(p); err == nil {
@@ -100,12 +100,12 @@ func (c *Conn) finish(r *Request, httpStatus string, s *status.Status, trailers 
 	c.Headers(r.Stream, c.block, true)
 }
 
-func (r *Request) appendHead(b []byte, httpStatus string) []byte {
-	kind := r.contentType
-	if kind == "" {
-		kind = usualType
+func (r *Request) appendResponseHeader(b []byte, httpStatus string) []byte {
+	contentType := r.contentType
+	if contentType == "" {
+		contentType = defaultContentType
 	}
-	return http2.AppendField(http2.AppendField(b, ":status", httpStatus), "content-type", kind)
+	return http2.AppendField(http2.AppendField(b, ":status", httpStatus), "content-type", contentType)
 }
 
 func appendFields(b []byte, fields []hpack.HeaderField) []byte {
@@ -118,12 +118,12 @@ func appendFields(b []byte, fields []hpack.HeaderField) []byte {
 	return b
 }
 
-// escape writes a text as grpc-message has it: bytes that are not printable ASCII, and the percent
+// percentEncode writes a text as grpc-message has it: bytes that are not printable ASCII, and the percent
 // sign, as %XX; what is no UTF-8 as the sign for that.
-func escape(s string) string {
-	plain := func(b byte) bool { return b >= ' ' && b <= '~' && b != '%' }
+func percentEncode(s string) string {
+	isUnreserved := func(b byte) bool { return b >= ' ' && b <= '~' && b != '%' }
 	i := 0
-	for i < len(s) && plain(s[i]) {
+	for i < len(s) && isUnreserved(s[i]) {
 		i++
 	}
 	if i == len(s) {
@@ -134,7 +134,7 @@ func escape(s string) string {
 	for _, r := range s[i:] {
 		var buf [utf8.UTFMax]byte
 		for _, c := range buf[:utf8.EncodeRune(buf[:], r)] {
-			if plain(c) {
+			if isUnreserved(c) {
 				b.WriteByte(c)
 				continue
 			}

@@ -58,15 +58,15 @@ type Conn struct {
 	now    port.Instant
 	// requests are those under way, by their slots.
 	requests []*Request
-	spare    []*Request
-	// due is when the first deadline may be over. A request that has ended may have set it.
-	due port.Instant
-	in  *Batch // what Receive was given, while it runs
-	// gathered is what Config.Refusal is told.
-	gathered int
+	free     []*Request
+	// nextDeadline is when the first deadline may be over. A request that has ended may have set it.
+	nextDeadline port.Instant
+	batch        *Batch // what Receive was given, while it runs
+	// gatheredBytes is what Config.Refusal is told.
+	gatheredBytes int
 	// Room for an answer.
 	parts  [][]byte
-	prefix [prefixBytes]byte
+	prefix [prefixLen]byte
 	block  []byte
 }
 
@@ -75,7 +75,7 @@ func New(now port.Instant, config Config) *Conn {
 	if config.Find != nil {
 		config.Lenient = lenient
 	}
-	return &Conn{Conn: http2.New(now, config.Config), config: config, now: now, due: never}
+	return &Conn{Conn: http2.New(now, config.Config), config: config, now: now, nextDeadline: never}
 }
 
 // never is later than all deadlines.
@@ -131,39 +131,39 @@ type Batch struct {
 	frames http2.Batch
 }
 
-// keptEvents bounds the memory that stays with a Batch.
-const keptEvents = 4096
+// maxRetainedEvents bounds the memory that stays with a Batch.
+const maxRetainedEvents = 4096
 
 // Receive takes in what the client has sent, and the time, and replaces what is in the Batch by
 // what has come of it. The events point into b.
-func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
-	if clear(in.Events); cap(in.Events) > keptEvents {
-		in.Events = nil
+func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
+	if clear(batch.Events); cap(batch.Events) > maxRetainedEvents {
+		batch.Events = nil
 	}
-	in.Events = in.Events[:0]
-	c.now, c.in = now, in
-	c.Conn.Receive(now, b, &in.frames)
-	for i := range in.frames.Events {
-		c.take(&in.frames.Events[i])
+	batch.Events = batch.Events[:0]
+	c.now, c.batch = now, batch
+	c.Conn.Receive(now, b, &batch.frames)
+	for i := range batch.frames.Events {
+		c.handleEvent(&batch.frames.Events[i])
 	}
-	if now >= c.due {
+	if now >= c.nextDeadline {
 		c.expire()
 	}
-	c.in = nil
+	c.batch = nil
 }
 
 // Wake returns when Receive must be called at the latest, without bytes if none have come.
-func (c *Conn) Wake() port.Instant { return min(c.due, c.Conn.Wake()) }
+func (c *Conn) Wake() port.Instant { return min(c.nextDeadline, c.Conn.Wake()) }
 
-func (c *Conn) tell(e Event) { c.in.Events = append(c.in.Events, e) }
+func (c *Conn) emit(e Event) { c.batch.Events = append(c.batch.Events, e) }
 
-func (c *Conn) take(e *http2.Event) {
+func (c *Conn) handleEvent(e *http2.Event) {
 	if e.Kind == http2.Gone {
-		c.tell(Event{Kind: Gone})
+		c.emit(Event{Kind: Gone})
 		return
 	}
 	if e.Kind == http2.Begin {
-		c.begin(e)
+		c.handleBegin(e)
 		return
 	}
 	r := c.find(e.Stream)
@@ -174,14 +174,14 @@ func (c *Conn) take(e *http2.Event) {
 	switch e.Kind {
 	case http2.Body:
 		if r.Method == nil {
-			r.reading.owed += len(e.Data)
-			c.tell(Event{Kind: Body, End: e.End, Request: r, Data: e.Data, Size: len(e.Data)})
+			r.reader.unconsumed += len(e.Data)
+			c.emit(Event{Kind: Body, End: e.End, Request: r, Data: e.Data, Size: len(e.Data)})
 			return
 		}
 		c.read(r, e.Data, e.End)
 	case http2.Trailers: // no gRPC client sends any
 		if r.Method == nil {
-			c.tell(Event{Kind: Body, End: true, Request: r, Trailers: e.Fields})
+			c.emit(Event{Kind: Body, End: true, Request: r, Trailers: e.Fields})
 			return
 		}
 		c.read(r, nil, true)
@@ -191,9 +191,9 @@ func (c *Conn) take(e *http2.Event) {
 }
 
 // find returns a request that the owner has not ended, or nil.
-func (c *Conn) find(name http2.Stream) *Request {
-	if int(name.Slot) < len(c.requests) {
-		if r := c.requests[name.Slot]; r != nil && r.Stream == name {
+func (c *Conn) find(id http2.Stream) *Request {
+	if int(id.Slot) < len(c.requests) {
+		if r := c.requests[id.Slot]; r != nil && r.Stream == id {
 			return r
 		}
 	}
@@ -201,9 +201,9 @@ func (c *Conn) find(name http2.Stream) *Request {
 }
 
 // abandon tells the owner that nobody waits for an answer any more, if the owner knows the request.
-func (c *Conn) abandon(r *Request, why Kind) {
-	if r.told {
-		c.tell(Event{Kind: why, Request: r})
+func (c *Conn) abandon(r *Request, kind Kind) {
+	if r.delivered {
+		c.emit(Event{Kind: kind, Request: r})
 		return
 	}
 	c.Reset(r.Stream, http2.NoError)
@@ -212,12 +212,12 @@ func (c *Conn) abandon(r *Request, why Kind) {
 
 // expire gives up requests whose deadline is over.
 func (c *Conn) expire() {
-	c.due = never
+	c.nextDeadline = never
 	for _, r := range c.requests {
 		switch {
 		case r == nil || r.Deadline == 0 || !c.Answerable(r.Stream):
 		case r.Deadline > c.now:
-			c.due = min(c.due, r.Deadline)
+			c.nextDeadline = min(c.nextDeadline, r.Deadline)
 		default:
 			c.GiveUp(r.Stream, http2.Cancel)
 			c.abandon(r, Late)
@@ -229,14 +229,14 @@ func (c *Conn) expire() {
 func (c *Conn) Output(empty []byte) []byte {
 	b := c.Conn.Output(empty)
 	if empty == nil && c.Open() == 0 {
-		c.requests, c.spare, c.parts, c.block = nil, nil, nil, nil
+		c.requests, c.free, c.parts, c.block = nil, nil, nil, nil
 	}
 	return b
 }
 
 // refuse answers a request that is not served.
 func (c *Conn) refuse(r *Request, httpStatus string, code codes.Code, text string) {
-	c.finish(r, httpStatus, status.New(code, text), nil)
+	c.sendStatus(r, httpStatus, status.New(code, text), nil)
 	c.Forget(r)
 }
 
@@ -246,18 +246,18 @@ func (c *Conn) Forget(r *Request) {
 	if r.ID == 0 {
 		return
 	}
-	c.Conn.Consumed(r.Stream, r.reading.held+r.reading.owed)
-	c.count(r, 0)
-	if r.reading.gathered {
+	c.Conn.Consumed(r.Stream, r.reader.held+r.reader.unconsumed)
+	c.trackGathered(r, 0)
+	if r.reader.gathered {
 		c.config.Gatherer.Forget(r)
 	}
 	if c.find(r.Stream) == r {
 		c.requests[r.Slot] = nil
 	}
-	if r.reset(); len(c.spare) < keptRequests {
-		c.spare = append(c.spare, r)
+	if r.reset(); len(c.free) < maxFreeRequests {
+		c.free = append(c.free, r)
 	}
 }
 
-// keptRequests bounds the memory that is kept for later requests.
-const keptRequests = 64
+// maxFreeRequests bounds the memory that is kept for later requests.
+const maxFreeRequests = 64

@@ -7,23 +7,23 @@ import "google.golang.org/grpc/status"
 //
 // Deprecated: call Finish at once, which drops the rest of the request too.
 func (c *Conn) Discard(r *Request) {
-	c.consume(r)
-	r.reading.over = true
-	r.reading.message = nil
+	c.consumeHeld(r)
+	r.reader.done = true
+	r.reader.message = nil
 }
 
-// askRefusal consults Config.Refusal if a single message has grown.
-func (c *Conn) askRefusal(r *Request) *status.Status {
-	m := &r.reading
-	if c.config.Refusal == nil || !r.Method.Single || cap(m.message) <= m.counted {
+// checkRefusal consults Config.Refusal if a single message has grown.
+func (c *Conn) checkRefusal(r *Request) *status.Status {
+	m := &r.reader
+	if c.config.Refusal == nil || !r.Method.Single || cap(m.message) <= m.countedBytes {
 		return nil
 	}
-	return c.config.Refusal(c.count(r, cap(m.message)))
+	return c.config.Refusal(c.trackGathered(r, cap(m.message)))
 }
 
-// count notes how much memory a request's message takes, and returns that of all.
-func (c *Conn) count(r *Request, bytes int) int {
-	c.gathered += bytes - r.reading.counted
-	r.reading.counted = bytes
-	return c.gathered
+// trackGathered notes how much memory a request's message takes, and returns that of all.
+func (c *Conn) trackGathered(r *Request, bytes int) int {
+	c.gatheredBytes += bytes - r.reader.countedBytes
+	r.reader.countedBytes = bytes
+	return c.gatheredBytes
 }

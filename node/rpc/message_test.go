@@ -11,14 +11,14 @@ func TestReading_TakesRoomOnlyForWhatHasCome(t *testing.T) {
 		for i := range want {
 			want[i] = byte(i % 251)
 		}
-		m, taken := reading{size: size}, 0
+		m, taken := messageReader{size: size}, 0
 		for rest := want; len(rest) > 0; {
 			before, n := cap(m.message), min(len(rest), 1+len(m.message)/2)
-			m.add(rest[:n], true)
+			m.appendChunk(rest[:n], true)
 			if rest = rest[n:]; cap(m.message) != before {
 				taken += cap(m.message)
 			}
-			if cap(m.message) >= growth*(len(m.message)+1) {
+			if cap(m.message) >= growthFactor*(len(m.message)+1) {
 				t.Fatalf("room for %d bytes, as %d have come", cap(m.message), len(m.message))
 			}
 		}

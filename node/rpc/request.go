@@ -32,9 +32,9 @@ type Request struct {
 
 	contentType string
 	fields      []hpack.HeaderField
-	told        bool // the owner knows of the request
-	headed      bool // the header of the answer was sent
-	reading     reading
+	delivered   bool // the owner knows of the request
+	headerSent  bool // the header of the answer was sent
+	reader      messageReader
 }
 
 func (r *Request) reset() {
@@ -52,7 +52,7 @@ func (r *Request) Field(name string) (value string, found bool) {
 	return "", false
 }
 
-func (r *Request) has(name string) bool {
+func (r *Request) hasField(name string) bool {
 	_, found := r.Field(name)
 	return found
 }
@@ -71,14 +71,14 @@ func IsGRPC(contentType string) bool {
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-// begin takes in a new request, and refuses one that is malformed in the words of the gRPC library.
-func (c *Conn) begin(e *http2.Event) {
+// handleBegin takes in a new request, and refuses one that is malformed in the words of the gRPC library.
+func (c *Conn) handleBegin(e *http2.Event) {
 	r := c.newRequest(e)
 	contentType, _ := r.Field("content-type")
 	if !IsGRPC(contentType) || c.config.Find == nil {
 		if c.config.Plain {
-			r.told = true
-			c.tell(Event{Kind: Plain, End: e.End, Request: r})
+			r.delivered = true
+			c.emit(Event{Kind: Plain, End: e.End, Request: r})
 			return
 		}
 		c.refuse(r, "415", codes.InvalidArgument,
@@ -86,12 +86,12 @@ func (c *Conn) begin(e *http2.Event) {
 		return
 	}
 	r.contentType = contentType
-	authority, code, wrong := r.check(c.now)
+	authority, httpStatus, errMsg := r.parseHeaders(c.now)
 	switch {
-	case wrong != "":
-		c.refuse(r, strconv.Itoa(code), codes.Internal, wrong)
+	case errMsg != "":
+		c.refuse(r, strconv.Itoa(httpStatus), codes.Internal, errMsg)
 		return
-	case authority == "" && !r.Head.HasAuthority && !r.has("host"):
+	case authority == "" && !r.Head.HasAuthority && !r.hasField("host"):
 		c.refuse(r, "400", codes.Internal, "no host or :authority header present")
 		return
 	case r.Head.Method != "POST":
@@ -103,17 +103,17 @@ func (c *Conn) begin(e *http2.Event) {
 		return
 	}
 	r.Head.Authority = authority
-	method, missing := c.config.Find(r.Head.Path)
+	method, notFoundMsg := c.config.Find(r.Head.Path)
 	if r.Method = method; method == nil {
-		c.refuse(r, "200", codes.Unimplemented, missing)
+		c.refuse(r, "200", codes.Unimplemented, notFoundMsg)
 		return
 	}
 	if r.Deadline != 0 {
-		c.due = min(c.due, r.Deadline)
+		c.nextDeadline = min(c.nextDeadline, r.Deadline)
 	}
 	if !method.Single {
-		r.told = true
-		c.tell(Event{Kind: Opened, Request: r})
+		r.delivered = true
+		c.emit(Event{Kind: Opened, Request: r})
 	}
 	if e.End {
 		c.read(r, nil, true)
@@ -123,8 +123,8 @@ func (c *Conn) begin(e *http2.Event) {
 // newRequest keeps what the header block has said.
 func (c *Conn) newRequest(e *http2.Event) *Request {
 	var r *Request
-	if n := len(c.spare); n > 0 {
-		r, c.spare = c.spare[n-1], c.spare[:n-1]
+	if n := len(c.free); n > 0 {
+		r, c.free = c.free[n-1], c.free[:n-1]
 	} else {
 		r = &Request{}
 	}
@@ -138,9 +138,9 @@ func (c *Conn) newRequest(e *http2.Event) *Request {
 	return r
 }
 
-// check reads the header fields that gRPC gives a meaning to. It returns whom the client has asked,
+// parseHeaders reads the header fields that gRPC gives a meaning to. It returns whom the client has asked,
 // and what is wrong, if anything is, with the HTTP status that says so.
-func (r *Request) check(now port.Instant) (authority string, httpStatus int, wrong string) {
+func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus int, errMsg string) {
 	authority = r.Head.Authority
 	hosts := 0
 	for i := range r.fields {
@@ -155,9 +155,9 @@ func (r *Request) check(now port.Instant) (authority string, httpStatus int, wro
 				r.Encoding = f.Value
 			}
 		case "grpc-timeout":
-			timeout, err := readTimeout(f.Value)
+			timeout, err := parseTimeout(f.Value)
 			if err != nil {
-				wrong = fmt.Sprintf("malformed grpc-timeout: %v", err)
+				errMsg = fmt.Sprintf("malformed grpc-timeout: %v", err)
 			}
 			if r.Deadline = max(now.Add(timeout), 1); timeout > never.Sub(now) {
 				r.Deadline = never
@@ -165,16 +165,16 @@ func (r *Request) check(now port.Instant) (authority string, httpStatus int, wro
 		default:
 			if strings.HasSuffix(f.Name, "-bin") {
 				if _, err := Binary(f.Value); err != nil {
-					wrong = fmt.Sprintf("malformed binary metadata %q in header %q: %v", f.Value, f.Name, err)
+					errMsg = fmt.Sprintf("malformed binary metadata %q in header %q: %v", f.Value, f.Name, err)
 				}
 			}
 		}
 	}
 	if hosts > 1 {
-		wrong = fmt.Sprintf("num values of :authority: %d, num values of host: %d, both must only have 1 value as per HTTP/2 spec",
+		errMsg = fmt.Sprintf("num values of :authority: %d, num values of host: %d, both must only have 1 value as per HTTP/2 spec",
 			min(len(r.Head.Authority), 1), hosts)
 	}
-	return authority, 400, wrong
+	return authority, 400, errMsg
 }
 
 // Binary reads the value of a header field whose name ends in -bin.
@@ -187,8 +187,8 @@ func Binary(value string) (string, error) {
 	return string(b), err
 }
 
-// readTimeout reads up to eight digits and a unit.
-func readTimeout(s string) (time.Duration, error) {
+// parseTimeout reads up to eight digits and a unit.
+func parseTimeout(s string) (time.Duration, error) {
 	if len(s) < 2 {
 		return 0, fmt.Errorf("transport: timeout string is too short: %q", s)
 	}

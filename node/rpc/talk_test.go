@@ -424,8 +424,8 @@ func (k *talk) settle() {
 			k.Errorf("the request on stream %d is still known", r.ID)
 		}
 	}
-	for _, r := range k.c.spare {
-		if r.ID != 0 || r.reading.message != nil || r.Owner != nil {
+	for _, r := range k.c.free {
+		if r.ID != 0 || r.reader.message != nil || r.Owner != nil {
 			k.Errorf("a request that is over keeps %v", r)
 		}
 	}

@@ -22,8 +22,8 @@ import (
 // Encoded is an answer that is on the wire's form already: it is sent as it is.
 type Encoded struct {
 	data mem.BufferSlice
-	// later takes the place of data where the answer is made while it is sent.
-	later *later
+	// lazy takes the place of data where the answer is made while it is sent.
+	lazy *lazyMessage
 }
 
 // Codec is the server's side of "proto": the messages of the hot path go by hand, all others as gRPC does it. What it reads and
@@ -48,7 +48,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	var err error
 	switch m := v.(type) {
 	case *Encoded:
-		if data = m.data; m.later != nil {
+		if data = m.data; m.lazy != nil {
 			err = errors.New("encode: cannot marshal a chunked message as a whole")
 		}
 	case *pb.PutResponse:
@@ -70,9 +70,9 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return data, err
 }
 
-// marshalAny is gRPC's own codec, but for the size of its memory: see pieceSize.
+// marshalAny is gRPC's own codec, but for the size of its memory: see chunkSize.
 func marshalAny(m proto.Message) (_ mem.BufferSlice, err error) {
-	data := pooled(proto.Size(m), func(b []byte) []byte {
+	data := encodePooled(proto.Size(m), func(b []byte) []byte {
 		b, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
 		return b
 	}).data
@@ -89,16 +89,16 @@ func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	var err error
 	switch m := v.(type) {
 	case *pb.PutRequest:
-		err = decodePut(flat(data), m)
+		err = decodePut(flatten(data), m)
 	case *pb.TxnRequest:
-		if !decodeTxn(flat(data), m) {
+		if !decodeTxn(flatten(data), m) {
 			m.Reset()
 			return c.proto.Unmarshal(data, v)
 		}
 	case *pb.RangeRequest:
-		err = decodeRange(flat(data), m)
+		err = decodeRange(flatten(data), m)
 	case *pb.LeaseKeepAliveRequest:
-		err = decodeKeepAlive(flat(data), m)
+		err = decodeKeepAlive(flatten(data), m)
 	default:
 		return c.proto.Unmarshal(data, v)
 	}
@@ -108,8 +108,8 @@ func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// flat is data as one slice. It copies only what came in several pieces.
-func flat(data mem.BufferSlice) []byte {
+// flatten is data as one slice. It copies only what came in several pieces.
+func flatten(data mem.BufferSlice) []byte {
 	if len(data) == 1 {
 		return data[0].ReadOnlyData()
 	}

@@ -9,13 +9,13 @@ import (
 //
 // Deprecated: Use Marshal.
 func (c *Codec) AppendSmall(b []byte, v any) ([]byte, bool) {
-	m, small := v.(*pb.LeaseKeepAliveResponse)
-	if !small {
+	m, ok := v.(*pb.LeaseKeepAliveResponse)
+	if !ok {
 		return b, false
 	}
-	with := appendKeepAlive(b, m)
-	c.Sent.Add(uint64(len(with) - len(b)))
-	return with, true
+	out := appendKeepAlive(b, m)
+	c.Sent.Add(uint64(len(out) - len(b)))
+	return out, true
 }
 
 // WatchResponse decodes an encoded watch response.
@@ -27,7 +27,7 @@ func (c *Codec) WatchResponse(e *Encoded) (*pb.WatchResponse, error) {
 		return nil, err
 	}
 	r := &pb.WatchResponse{}
-	return r, proto.Unmarshal(flat(data), r)
+	return r, proto.Unmarshal(flatten(data), r)
 }
 
 // Room returns an empty buffer with that capacity.

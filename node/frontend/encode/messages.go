@@ -17,8 +17,8 @@ import (
 // errWire is a message that does not follow protobuf's encoding.
 var errWire = errors.New("proto: cannot parse invalid wire-format data")
 
-// ended is the error of a reader that has stopped.
-func ended(r *pbfield.Reader) error {
+// readerErr is the error of a reader that has stopped.
+func readerErr(r *pbfield.Reader) error {
 	if r.Bad {
 		return errWire
 	}
@@ -53,7 +53,7 @@ func readPut(data []byte, m *pb.PutRequest) error {
 			m.IgnoreLease = r.Int != 0
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
 // decodeRange reads a RangeRequest as decodePut reads a PutRequest.
@@ -97,7 +97,7 @@ func readRange(data []byte, m *pb.RangeRequest) error {
 			m.MaxCreateRevision = r.Int
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
 // copyTwo copies two slices with one allocation. An empty slice comes out nil, as from proto.Unmarshal.
@@ -128,8 +128,8 @@ func HeaderOf(h *pb.ResponseHeader) Header {
 	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
 
-// headerMax bounds an encoded header with its tag and length.
-const headerMax = 2 + 4*(1+10)
+// maxHeaderLen bounds an encoded header with its tag and length.
+const maxHeaderLen = 2 + 4*(1+10)
 
 // append appends the header as field 1 of an answer.
 func (h Header) append(dst []byte) []byte {
@@ -151,31 +151,31 @@ func (h Header) appendFields(dst []byte) []byte {
 
 // Range writes a RangeResponse around key-values that the state machine holds encoded already.
 func Range(h Header, r *statemachine.RangeResult) *Encoded {
-	if r.Packed() || manySmall(r) {
-		return (&laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
+	if r.Packed() || hasManySmallKVs(r) {
+		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
-	if size := r.Size(); rangeSizeAtMost(r) > pieceSize {
-		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
+	if size := r.Size(); maxRangeSize(r) > chunkSize {
+		return encodeParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
-	return pooled(rangeSizeAtMost(r), func(b []byte) []byte { return appendRange(b, h, r) })
+	return encodePooled(maxRangeSize(r), func(b []byte) []byte { return appendRange(b, h, r) })
 }
 
-// rangeSizeAtMost bounds a RangeResponse: its header, the key-values, more and count.
-func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Size() + 2 + 11 }
+// maxRangeSize bounds a RangeResponse: its header, the key-values, more and count.
+func maxRangeSize(r *statemachine.RangeResult) int { return maxHeaderLen + r.Size() + 2 + 11 }
 
 // Chunk writes a RangeStreamResponse as Range does a RangeResponse.
 func Chunk(c *call.Chunk, s node.Status) *Encoded {
-	if size := c.Size(); size > pieceSize {
+	if size := c.Size(); size > chunkSize {
 		before, after := c.Around(s)
-		return inParts(before, c.Result, size, after)
+		return encodeParts(before, c.Result, size, after)
 	}
-	return pooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
+	return encodePooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
 }
 
-// pooled is an answer of at most size bytes, in memory that is used again once it is sent, if the
+// encodePooled is an answer of at most size bytes, in memory that is used again once it is sent, if the
 // pool has that size.
-func pooled(size int, write func([]byte) []byte) *Encoded {
-	if mem.IsBelowBufferPoolingThreshold(size) || size > pieceSize {
+func encodePooled(size int, write func([]byte) []byte) *Encoded {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	pool := mem.DefaultBufferPool()
@@ -196,7 +196,7 @@ func appendRangeEnd(b []byte, r *statemachine.RangeResult) []byte {
 
 // encodePut writes a PutResponse.
 func encodePut(m *pb.PutResponse) mem.BufferSlice {
-	b := make([]byte, 0, headerMax)
+	b := make([]byte, 0, maxHeaderLen)
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
@@ -216,15 +216,15 @@ func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
 			m.ID = r.Int
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
-// keepAliveMax is the most that a LeaseKeepAliveResponse takes.
-const keepAliveMax = headerMax + 2*(1+10)
+// maxKeepAliveLen is the most that a LeaseKeepAliveResponse takes.
+const maxKeepAliveLen = maxHeaderLen + 2*(1+10)
 
 // appendKeepAlive writes a LeaseKeepAliveResponse.
 func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
-	b = slices.Grow(b, keepAliveMax)
+	b = slices.Grow(b, maxKeepAliveLen)
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
@@ -234,7 +234,7 @@ func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
 
 // encodeSnapshot writes a SnapshotResponse. The result shares the blob.
 func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
-	b := make([]byte, 0, headerMax+2*(1+10)+2+len(m.GetVersion()))
+	b := make([]byte, 0, maxHeaderLen+2*(1+10)+2+len(m.GetVersion()))
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// Answers of up to pieceSize bytes are put together in one piece of memory from gRPC's pool.
+	// Answers of up to chunkSize bytes are put together in one piece of memory from gRPC's pool.
 	// Larger ones go out in parts. The pool must not be asked for more: its next size is 1 MiB, so
 	// a waiting answer would take up to 32 times what it counts for.
-	pieceSize = 32 << 10
+	chunkSize = 32 << 10
 )
 
-// inParts is an answer of about size bytes: what stands before the key-values, these, and what stands after them.
-func inParts(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
+// encodeParts is an answer of about size bytes: what stands before the key-values, these, and what stands after them.
+func encodeParts(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
 	if canShare(r, size) {
-		return shared(before, r, after)
+		return encodeShared(before, r, after)
 	}
-	return inPieces(before, r, size, after)
+	return encodeCopied(before, r, size, after)
 }
 
 // canShare says whether the key-values of an answer of that size are sent as they are stored.
@@ -31,23 +31,23 @@ func canShare(r *statemachine.RangeResult, size int) bool {
 	return stored && size/r.Len() >= call.SharedFrom
 }
 
-// headMax bounds the tag and length of a key-value.
-const headMax = 6
+// maxKVHeadLen bounds the tag and length of a key-value.
+const maxKVHeadLen = 6
 
-// shared sends the stored bytes themselves, which never change.
-func shared(before []byte, r *statemachine.RangeResult, after []byte) *Encoded {
+// encodeShared sends the stored bytes themselves, which never change.
+func encodeShared(before []byte, r *statemachine.RangeResult, after []byte) *Encoded {
 	n := r.Len()
 	parts := make(mem.BufferSlice, 0, 2*n+1)
-	heads := make([]byte, 0, len(before)+headMax*n)
+	heads := make([]byte, 0, len(before)+maxKVHeadLen*n)
 	heads = append(heads, before...)
 	// One piece of memory holds all parts: a pointer to one is a mem.Buffer without memory of its own.
-	room := make([]mem.SliceBuffer, 2*n)
+	buffers := make([]mem.SliceBuffer, 2*n)
 	start := 0
 	for i := range n {
 		heads = r.AppendKVHead(heads, i)
 		kv, _ := r.EncodedKV(i)
-		room[2*i], room[2*i+1] = heads[start:len(heads):len(heads)], kv
-		parts = append(parts, &room[2*i], &room[2*i+1])
+		buffers[2*i], buffers[2*i+1] = heads[start:len(heads):len(heads)], kv
+		parts = append(parts, &buffers[2*i], &buffers[2*i+1])
 		start = len(heads)
 	}
 	if len(after) > 0 {
@@ -56,30 +56,30 @@ func shared(before []byte, r *statemachine.RangeResult, after []byte) *Encoded {
 	return &Encoded{data: parts}
 }
 
-// inPieces copies the key-values into pieces of memory that are used again, each as soon as it is sent.
-func inPieces(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
+// encodeCopied copies the key-values into pieces of memory that are used again, each as soon as it is sent.
+func encodeCopied(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
 	pool := mem.DefaultBufferPool()
-	parts := make(mem.BufferSlice, 0, size/pieceSize+2)
-	piece := pool.Get(pieceSize)
-	*piece = (*piece)[:0]
+	parts := make(mem.BufferSlice, 0, size/chunkSize+2)
+	chunk := pool.Get(chunkSize)
+	*chunk = (*chunk)[:0]
 	put := func(b []byte) {
 		for len(b) > 0 {
-			if len(*piece) == pieceSize {
-				parts = append(parts, mem.NewBuffer(piece, pool))
-				piece = pool.Get(pieceSize)
-				*piece = (*piece)[:0]
+			if len(*chunk) == chunkSize {
+				parts = append(parts, mem.NewBuffer(chunk, pool))
+				chunk = pool.Get(chunkSize)
+				*chunk = (*chunk)[:0]
 			}
-			n := min(len(b), pieceSize-len(*piece))
-			*piece = append(*piece, b[:n]...)
+			n := min(len(b), chunkSize-len(*chunk))
+			*chunk = append(*chunk, b[:n]...)
 			b = b[n:]
 		}
 	}
 	put(before)
-	var one []byte
+	var kv []byte
 	for i := range r.Len() {
-		one = r.AppendKV(one[:0], i)
-		put(one)
+		kv = r.AppendKV(kv[:0], i)
+		put(kv)
 	}
 	put(after)
-	return &Encoded{data: append(parts, mem.NewBuffer(piece, pool))}
+	return &Encoded{data: append(parts, mem.NewBuffer(chunk, pool))}
 }

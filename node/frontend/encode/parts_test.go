@@ -75,7 +75,7 @@ func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
 		}
 		for rest := want; len(rest) > 0; {
 			piece, err := next()
-			if err != nil || len(piece) == 0 || len(piece) > 2*pieceLeast || !bytes.HasPrefix(rest, piece) {
+			if err != nil || len(piece) == 0 || len(piece) > 2*minChunkBytes || !bytes.HasPrefix(rest, piece) {
 				t.Fatalf("%d bytes before the end: a wrong piece of %d, error %v", len(rest), len(piece), err)
 			}
 			rest = rest[len(piece):]

@@ -14,23 +14,23 @@ import (
 // false for all that is rare, such as one in another: the library is to read that. The slices of the
 // message share one copy of the data.
 func decodeTxn(data []byte, m *pb.TxnRequest) bool {
-	r, usual := pbfield.Read(bytes.Clone(data)), true
-	for usual && r.Next() {
+	r, ok := pbfield.Read(bytes.Clone(data)), true
+	for ok && r.Next() {
 		switch r.Field {
 		case pbfield.Bytes | 1:
 			c := &pb.Compare{}
-			m.Compare, usual = append(m.Compare, c), readCompare(r.Bytes, c)
+			m.Compare, ok = append(m.Compare, c), readCompare(r.Bytes, c)
 		case pbfield.Bytes | 2:
 			op := &pb.RequestOp{}
-			m.Success, usual = append(m.Success, op), readOp(r.Bytes, op)
+			m.Success, ok = append(m.Success, op), readOp(r.Bytes, op)
 		case pbfield.Bytes | 3:
 			op := &pb.RequestOp{}
-			m.Failure, usual = append(m.Failure, op), readOp(r.Bytes, op)
+			m.Failure, ok = append(m.Failure, op), readOp(r.Bytes, op)
 		default:
 			return false
 		}
 	}
-	return usual && !r.Bad
+	return ok && !r.Bad
 }
 
 // encodePuts writes the answer to a transaction that has only put, without prev_kv. It returns nil
@@ -42,7 +42,7 @@ func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
 			return nil
 		}
 	}
-	b := make([]byte, 0, headerMax+2+len(m.GetResponses())*(4+headerMax))
+	b := make([]byte, 0, maxHeaderLen+2+len(m.GetResponses())*(4+maxHeaderLen))
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}

@@ -12,9 +12,9 @@ import (
 // DecodeAnswer reads an answer for who is in the same process. The values of a watch's events are
 // not copied: they must not be changed.
 func DecodeAnswer(data mem.BufferSlice, m proto.Message) error {
-	r, watches := m.(*pb.WatchResponse)
-	if !watches || len(data) != 2 {
-		return proto.Unmarshal(flat(data), m)
+	r, isWatch := m.(*pb.WatchResponse)
+	if !isWatch || len(data) != 2 {
+		return proto.Unmarshal(flatten(data), m)
 	}
 	if err := proto.Unmarshal(data[0].ReadOnlyData(), r); err != nil {
 		return err
@@ -38,24 +38,24 @@ func appendEvents(m *pb.WatchResponse, b []byte) error {
 			return errWire
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
 func readEvent(b []byte, e *mvccpb.Event) bool {
-	r, good := pbfield.Read(b), true
-	for good && r.Next() {
+	r, ok := pbfield.Read(b), true
+	for ok && r.Next() {
 		switch r.Field {
 		case eventType:
 			e.Type = mvccpb.Event_EventType(r.Int)
 		case eventKV:
-			e.Kv, good = readKeyValue(r.Bytes)
+			e.Kv, ok = readKeyValue(r.Bytes)
 		case eventPrevKV:
-			e.PrevKv, good = readKeyValue(r.Bytes)
+			e.PrevKv, ok = readKeyValue(r.Bytes)
 		default:
 			return false
 		}
 	}
-	return good && !r.Bad
+	return ok && !r.Bad
 }
 
 func readKeyValue(b []byte) (*mvccpb.KeyValue, bool) {

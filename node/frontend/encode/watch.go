@@ -11,8 +11,8 @@ import (
 // wire from one piece of memory; only what comes before them is written for each.
 type WatchEncoder struct {
 	// header is the one of the responses as of a revision, encoded.
-	header []byte
-	of     Header
+	header       []byte
+	cachedHeader Header
 	// message is the last response. Its parts are prefix and events.
 	message        Encoded
 	parts          [2]mem.Buffer
@@ -26,7 +26,7 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	bare.Events = nil
 	e.prefix = bare.Append(e.prefix[:0], e.headerAt(h, r.Revision))
 	if r.Large != nil {
-		return laterWatch(e.prefix, r.Large)
+		return lazyWatch(e.prefix, r.Large)
 	}
 	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // slices would be copied to the heap
 	e.message.data = e.parts[:]
@@ -34,50 +34,50 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 }
 
 func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
-	if h.Revision = revision; h != e.of {
-		e.header, e.of = h.appendFields(e.header[:0]), h
+	if h.Revision = revision; h != e.cachedHeader {
+		e.header, e.cachedHeader = h.appendFields(e.header[:0]), h
 	}
 	return e.header
 }
 
-// responseMax bounds a response with its prefix, beside its events and its reason.
-const responseMax = headerMax + 48
+// maxResponseOverhead bounds a response with its prefix, beside its events and its reason.
+const maxResponseOverhead = maxHeaderLen + 48
 
 // EncodeSmall writes the first n responses, each behind its prefix: as many as fit into a piece.
-func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, out []watch.Response) (_ mem.BufferSlice, n int) {
+func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
 	size := 0
-	for ; n < len(out) && out[n].Large == nil; n++ {
-		more := responseMax + len(out[n].Events) + len(out[n].CancelReason)
-		if size+more > pieceSize {
+	for ; n < len(responses) && responses[n].Large == nil; n++ {
+		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)
+		if size+responseSize > chunkSize {
 			break
 		}
-		size += more
+		size += responseSize
 	}
 	if n == 0 {
 		return nil, 0
 	}
 	prefix := rpc.Prefix(0, false)
-	all := pooled(size, func(b []byte) []byte {
-		for i := range out[:n] {
+	encoded := encodePooled(size, func(b []byte) []byte {
+		for i := range responses[:n] {
 			at := len(b)
-			b = out[i].Append(append(b, prefix[:]...), e.headerAt(h, out[i].Revision))
+			b = responses[i].Append(append(b, prefix[:]...), e.headerAt(h, responses[i].Revision))
 			prefix = rpc.Prefix(len(b)-at-len(prefix), false)
 			copy(b[at:], prefix[:])
 		}
 		return b
 	})
-	c.Sent.Add(uint64(all.data.Len() - n*len(prefix)))
-	return all.data, n
+	c.Sent.Add(uint64(encoded.data.Len() - n*len(prefix)))
+	return encoded.data, n
 }
 
-// laterWatch is a WatchResponse whose events are read while it is sent.
-func laterWatch(before []byte, events *watch.Large) *Encoded {
+// lazyWatch is a WatchResponse whose events are read while it is sent.
+func lazyWatch(before []byte, events *watch.Large) *Encoded {
 	size, next := events.Pieces()
-	return &Encoded{later: &later{len(before) + size, func() (piece []byte, err error) {
-		if piece, before = before, nil; piece == nil {
+	return &Encoded{lazy: &lazyMessage{len(before) + size, func() (chunk []byte, err error) {
+		if chunk, before = before, nil; chunk == nil {
 			return next()
 		}
-		return piece, nil
+		return chunk, nil
 	}}}
 }
 

@@ -127,9 +127,9 @@ func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 	c.t.Helper()
 	all := [][]string{{":method", "POST"}, {":scheme", "http"}, {":path", path}, {":authority", "a"},
 		{"content-type", "application/grpc"}, {"te", "trailers"}}
-	usual := len(all)
+	numDefaults := len(all)
 	for f := range slices.Chunk(fields, 2) {
-		if at := slices.IndexFunc(all[:usual], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
+		if at := slices.IndexFunc(all[:numDefaults], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
 			all[at] = f
 		} else {
 			all = append(all, f)
@@ -142,9 +142,9 @@ func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 // Data writes a part of a body, in as many frames as it needs.
 func (c *Client) Data(id uint32, end bool, b []byte) {
 	c.t.Helper()
-	const frameMost = 16 << 10
-	for ; len(b) > frameMost; b = b[frameMost:] {
-		c.check(c.WriteData(id, false, b[:frameMost]))
+	const maxFrameSize = 16 << 10
+	for ; len(b) > maxFrameSize; b = b[maxFrameSize:] {
+		c.check(c.WriteData(id, false, b[:maxFrameSize]))
 	}
 	c.check(c.WriteData(id, end, b))
 }
@@ -175,7 +175,7 @@ func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)
 }
 
 // Read takes in whole frames, and answers none of them.
-func (c *Client) Read(out []byte) { Each(c.t, out, c.take) }
+func (c *Client) Read(out []byte) { Each(c.t, out, c.handleFrame) }
 
 // Next reads a frame from the socket. It acknowledges settings and pings, and opens no window.
 func (c *Client) Next() (http2.Frame, error) {
@@ -184,11 +184,11 @@ func (c *Client) Next() (http2.Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.take(f)
+	c.handleFrame(f)
 	// A server that has gone takes no acknowledgement, but what it has sent is still to be read.
-	if ping, is := f.(*http2.PingFrame); is && !ping.IsAck() {
+	if ping, ok := f.(*http2.PingFrame); ok && !ping.IsAck() {
 		_ = c.WritePing(true, ping.Data)
-	} else if settings, is := f.(*http2.SettingsFrame); is && !settings.IsAck() {
+	} else if settings, ok := f.(*http2.SettingsFrame); ok && !settings.IsAck() {
 		_ = c.WriteSettingsAck()
 	}
 	return f, nil
@@ -216,7 +216,7 @@ func (c *Client) answer(id uint32) *Answer {
 	return c.Answers[id]
 }
 
-func (c *Client) take(f http2.Frame) {
+func (c *Client) handleFrame(f http2.Frame) {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
 		for i := range f.NumSettings() {
@@ -225,10 +225,10 @@ func (c *Client) take(f http2.Frame) {
 	case *http2.GoAwayFrame:
 		c.GoAway = fmt.Sprintf("%v %s", f.ErrCode, f.DebugData())
 	case *http2.HeadersFrame:
-		a := c.goOn(f, f.StreamEnded())
+		a := c.openAnswer(f, f.StreamEnded())
 		a.Heads = append(a.Heads, c.Fields(f))
 	case *http2.DataFrame:
-		a := c.goOn(f, f.StreamEnded())
+		a := c.openAnswer(f, f.StreamEnded())
 		if a.Body = append(a.Body, f.Data()...); len(a.Heads) != 1 {
 			c.t.Errorf("stream %d has data after %d header blocks", f.StreamID, len(a.Heads))
 		}
@@ -239,13 +239,13 @@ func (c *Client) take(f http2.Frame) {
 	}
 }
 
-// goOn returns the answer that a frame belongs to.
-func (c *Client) goOn(f http2.Frame, ends bool) *Answer {
+// openAnswer returns the answer that a frame belongs to.
+func (c *Client) openAnswer(f http2.Frame, endStream bool) *Answer {
 	a := c.answer(f.Header().StreamID)
 	if a.Ended {
 		c.t.Errorf("a stream goes on after its end: %v", f)
 	}
-	a.Ended = ends
+	a.Ended = endStream
 	return a
 }
 
@@ -271,26 +271,26 @@ func (a *Answer) String() string {
 	if a == nil {
 		return "nothing"
 	}
-	var said []string
+	var parts []string
 	for _, head := range a.Heads {
-		said = append(said, Text(head))
+		parts = append(parts, Text(head))
 	}
 	if len(a.Body) > 0 {
-		said = append(said, fmt.Sprintf("%q", a.Body))
+		parts = append(parts, fmt.Sprintf("%q", a.Body))
 	}
 	if a.Reset != "" {
-		said = append(said, "reset "+a.Reset)
+		parts = append(parts, "reset "+a.Reset)
 	}
-	return strings.Join(said, " | ")
+	return strings.Join(parts, " | ")
 }
 
 // Text writes fields as name=value. It leaves out those that say nothing: dates and empty messages.
 func Text(fields []hpack.HeaderField) string {
-	var said []string
+	var parts []string
 	for _, f := range fields {
 		if f.Name != "date" && (f.Name != "grpc-message" || f.Value != "") {
-			said = append(said, f.Name+"="+f.Value)
+			parts = append(parts, f.Name+"="+f.Value)
 		}
 	}
-	return strings.Join(said, " ")
+	return strings.Join(parts, " ")
 }

@@ -39,17 +39,17 @@ const (
 	RefusedStream = 7
 	Cancel        = 8
 
-	preface     = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	headerBytes = 9
-	maxFrame    = 1 << 14
-	firstWindow = 1<<16 - 1
-	maxWindow   = 1<<31 - 1
+	preface        = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	frameHeaderLen = 9
+	maxFrameSize   = 1 << 14
+	defaultWindow  = 1<<16 - 1
+	maxWindow      = 1<<31 - 1
 )
 
 // Client is a connection as its client sees it.
 type Client struct {
-	t testing.TB
-	p *Program
+	t       testing.TB
+	program *Program
 	// Legal: it keeps to the protocol. Then the server has nothing to blame it for.
 	Legal bool
 
@@ -59,12 +59,12 @@ type Client struct {
 	decoder *hpack.Decoder
 
 	// Streams are the requests, in order.
-	Streams []*Stream
-	open    uint32 // the stream of a header block without its end; 0: none
+	Streams   []*Stream
+	openBlock uint32 // the stream of a header block without its end; 0: none
 
-	room, firstRoom int   // how much the server takes, on all streams together and on each new one
-	left, first     int   // how much it may send
-	said            []int // values of first that it has not acknowledged
+	sendWindow, initialSendWindow int   // how much the server takes, on all streams together and on each new one
+	recvWindow, initialRecvWindow int   // how much it may send
+	unackedWindows                []int // values of first that it has not acknowledged
 
 	// Leaving: the server wants no more requests. Those after LastServed are lost, and have not begun.
 	Leaving    bool
@@ -75,13 +75,13 @@ type Client struct {
 
 // Stream is a request as its client sees it.
 type Stream struct {
-	ID    uint32
-	Sent  int  // bytes of its body, without padding
-	Ended bool // all is sent
-	Given bool // the client has given it up
-	size  int  // of the body, as its client has declared it; -1: it has not
-	room  int
-	left  int
+	ID            uint32
+	Sent          int  // bytes of its body, without padding
+	Ended         bool // all is sent
+	Given         bool // the client has given it up
+	contentLength int  // of the body, as its client has declared it; -1: it has not
+	sendWindow    int
+	recvWindow    int
 
 	// What has come.
 	Heads [][]hpack.HeaderField
@@ -99,12 +99,12 @@ func (s *Stream) Sends() bool { return !s.Ended && !s.Reset && !s.Given }
 
 // NewClient returns a client that has greeted the server.
 func NewClient(t testing.TB, p *Program, legal bool) *Client {
-	c := &Client{t: t, p: p, Legal: legal, LastServed: maxWindow,
-		room: firstWindow, firstRoom: firstWindow, left: firstWindow, first: firstWindow}
+	c := &Client{t: t, program: p, Legal: legal, LastServed: maxWindow,
+		sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: defaultWindow, initialRecvWindow: defaultWindow}
 	c.encoder = hpack.NewEncoder(&c.block)
 	c.decoder = hpack.NewDecoder(4096, nil)
 	c.wire = append(c.wire, preface...)
-	c.SetWindow(OneOf(p, firstWindow, firstWindow, 0, 1, 100, 5000))
+	c.SetWindow(OneOf(p, defaultWindow, defaultWindow, 0, 1, 100, 5000))
 	return c
 }
 
@@ -126,51 +126,51 @@ func (c *Client) Frame(kind, flags byte, id uint32, payload []byte) {
 	s := c.Stream(id)
 	switch {
 	case kind == Headers:
-		if s == nil && id%2 == 1 && id > c.last() {
-			s = &Stream{ID: id, size: -1, room: c.firstRoom, left: c.first}
+		if s == nil && id%2 == 1 && id > c.lastID() {
+			s = &Stream{ID: id, contentLength: -1, sendWindow: c.initialSendWindow, recvWindow: c.initialRecvWindow}
 			c.Streams = append(c.Streams, s)
 		}
-		if c.open = id; flags&flagEndHeaders != 0 {
-			c.open = 0
+		if c.openBlock = id; flags&flagEndHeaders != 0 {
+			c.openBlock = 0
 		}
 	case kind == Continuation && flags&flagEndHeaders != 0:
-		c.open = 0
+		c.openBlock = 0
 	case kind == Data:
-		c.room -= len(payload)
+		c.sendWindow -= len(payload)
 		if s != nil {
-			s.room -= len(payload)
+			s.sendWindow -= len(payload)
 		}
 	case kind == Reset && s != nil:
 		s.Given = true
 	case kind == Window && len(payload) == 4:
 		n := int(binary.BigEndian.Uint32(payload) & maxWindow)
 		if s != nil {
-			s.left += n
+			s.recvWindow += n
 		} else if id == 0 {
-			c.left += n
+			c.recvWindow += n
 		}
 	case kind == Settings && flags&flagAck == 0:
-		c.noteSettings(payload)
+		c.recordSettings(payload)
 	}
 	if s != nil && kind <= Headers && flags&flagEnd != 0 {
 		s.Ended = true
 	}
 }
 
-func (c *Client) noteSettings(p []byte) {
-	first := c.first
-	if n := len(c.said); n > 0 {
-		first = c.said[n-1]
+func (c *Client) recordSettings(p []byte) {
+	window := c.initialRecvWindow
+	if n := len(c.unackedWindows); n > 0 {
+		window = c.unackedWindows[n-1]
 	}
 	for ; len(p) >= 6; p = p[6:] {
 		if binary.BigEndian.Uint16(p) == settingWindow {
-			first = int(binary.BigEndian.Uint32(p[2:]))
+			window = int(binary.BigEndian.Uint32(p[2:]))
 		}
 	}
-	c.said = append(c.said, first)
+	c.unackedWindows = append(c.unackedWindows, window)
 }
 
-func (c *Client) last() uint32 {
+func (c *Client) lastID() uint32 {
 	if n := len(c.Streams); n > 0 {
 		return c.Streams[n-1].ID
 	}
@@ -193,7 +193,7 @@ func (c *Client) Some() *Stream {
 	if n == 0 {
 		return nil
 	}
-	return c.Streams[n-1-min(c.p.Below(5), n-1)]
+	return c.Streams[n-1-min(c.program.Below(5), n-1)]
 }
 
 // SetWindow changes how much the server may send on each stream.
@@ -214,32 +214,32 @@ func (c *Client) Begin(end bool, fields ...string) *Stream {
 	if c.Leaving && c.Legal {
 		return nil
 	}
-	id := c.last() + 2
+	id := c.lastID() + 2
 	if id == 2 {
 		id = 1
-	} else if c.p.Often(10) {
-		id += 2 * uint32(c.p.Byte()) // it may leave some out
+	} else if c.program.Often(10) {
+		id += 2 * uint32(c.program.Byte()) // it may leave some out
 	}
-	c.head(id, end, fields)
+	c.writeHeaders(id, end, fields)
 	s := c.Stream(id)
 	if i := slices.Index(fields, "content-length"); i >= 0 {
-		s.size, _ = strconv.Atoi(fields[i+1])
+		s.contentLength, _ = strconv.Atoi(fields[i+1])
 	}
 	return s
 }
 
 // Trailers ends a request by fields, if its client may end it now.
 func (c *Client) Trailers(s *Stream, fields ...string) {
-	if !c.Legal || s.size < 0 || s.size == s.Sent {
-		c.head(s.ID, true, fields)
+	if !c.Legal || s.contentLength < 0 || s.contentLength == s.Sent {
+		c.writeHeaders(s.ID, true, fields)
 	}
 }
 
-// head writes a header block, padded and in pieces as the program says.
-func (c *Client) head(id uint32, end bool, fields []string) {
+// writeHeaders writes a header block, padded and in pieces as the program says.
+func (c *Client) writeHeaders(id uint32, end bool, fields []string) {
 	c.block.Reset()
 	for i := 0; i < len(fields); i += 2 {
-		f := hpack.HeaderField{Name: fields[i], Value: fields[i+1], Sensitive: c.p.Often(20)}
+		f := hpack.HeaderField{Name: fields[i], Value: fields[i+1], Sensitive: c.program.Often(20)}
 		_ = c.encoder.WriteField(f) // a buffer takes all
 	}
 	block := bytes.Clone(c.block.Bytes())
@@ -248,18 +248,18 @@ func (c *Client) head(id uint32, end bool, fields []string) {
 	if end {
 		flags = flagEnd
 	}
-	how := c.p.Byte()
+	shape := c.program.Byte()
 	padding := 0
-	if how&3 == 3 {
-		padding = int(c.p.Byte())
+	if shape&3 == 3 {
+		padding = int(c.program.Byte())
 		b, flags = append(b, byte(padding)), flags|flagPadded
 	}
-	if how&12 == 12 {
+	if shape&12 == 12 {
 		b, flags = append(b, 0, 0, 0, 0, 7), flags|flagPriority
 	}
-	n := min(len(block), maxFrame-300)
-	if how&48 == 48 {
-		n = min(n, int(c.p.Byte()))
+	n := min(len(block), maxFrameSize-300)
+	if shape&48 == 48 {
+		n = min(n, int(c.program.Byte()))
 	}
 	b = append(append(b, block[:n]...), make([]byte, padding)...)
 	if block = block[n:]; len(block) == 0 {
@@ -267,9 +267,9 @@ func (c *Client) head(id uint32, end bool, fields []string) {
 	}
 	c.Frame(Headers, flags, id, b)
 	for len(block) > 0 {
-		n := min(len(block), maxFrame)
-		if c.p.Often(50) {
-			n = min(n, int(c.p.Byte()))
+		n := min(len(block), maxFrameSize)
+		if c.program.Often(50) {
+			n = min(n, int(c.program.Byte()))
 		}
 		flags = 0
 		if n == len(block) {
@@ -283,21 +283,21 @@ func (c *Client) head(id uint32, end bool, fields []string) {
 // Write sends a piece of a request's body in one frame, as much as the server takes, and returns how
 // much that was. end says that it is the last piece, if all of it is sent.
 func (c *Client) Write(s *Stream, b []byte, end bool) int {
-	if c.Legal && s.size >= 0 {
-		b = b[:min(len(b), s.size-s.Sent)]
-		end = end && s.Sent+len(b) == s.size
+	if c.Legal && s.contentLength >= 0 {
+		b = b[:min(len(b), s.contentLength-s.Sent)]
+		end = end && s.Sent+len(b) == s.contentLength
 	}
 	flags, padding := byte(0), 0
 	var payload []byte
-	if c.p.Often(30) {
-		padding = int(c.p.Byte())
+	if c.program.Often(30) {
+		padding = int(c.program.Byte())
 		payload, flags = []byte{byte(padding)}, flagPadded
 	}
-	room := min(s.room, c.room, maxFrame) - len(payload) - padding
-	if room < 0 {
+	available := min(s.sendWindow, c.sendWindow, maxFrameSize) - len(payload) - padding
+	if available < 0 {
 		return 0
 	}
-	n := min(room, len(b))
+	n := min(available, len(b))
 	if end && n == len(b) {
 		flags |= flagEnd
 	}
@@ -312,50 +312,50 @@ func (c *Client) GiveUp(s *Stream) {
 }
 
 // Room is how many bytes the server takes on all streams together.
-func (c *Client) Room() int { return c.room }
+func (c *Client) Room() int { return c.sendWindow }
 
 // CloseBlock ends a header block that has no end yet.
 func (c *Client) CloseBlock() {
-	if c.open != 0 {
-		c.Frame(Continuation, flagEndHeaders, c.open, nil)
+	if c.openBlock != 0 {
+		c.Frame(Continuation, flagEndHeaders, c.openBlock, nil)
 	}
 }
 
 // OpenWindows lets the server send whatever it has.
 func (c *Client) OpenWindows() {
 	const enough = 1 << 20
-	if c.left < enough {
+	if c.recvWindow < enough {
 		c.Grant(0, enough)
 	}
 	for _, s := range c.Streams {
-		if s.Live() && s.left < enough {
-			c.Grant(s.ID, enough-min(s.left, 0))
+		if s.Live() && s.recvWindow < enough {
+			c.Grant(s.ID, enough-min(s.recvWindow, 0))
 		}
 	}
 }
 
 // Chat writes a frame that is about no request's content, as clients do at any time.
 func (c *Client) Chat() {
-	size := OneOf(c.p, 1, 10, 300, 20_000)
-	switch c.p.Below(8) {
+	size := OneOf(c.program, 1, 10, 300, 20_000)
+	switch c.program.Below(8) {
 	case 0, 1:
-		if c.left < 1<<20 {
+		if c.recvWindow < 1<<20 {
 			c.Grant(0, size)
 		}
 	case 2, 3, 4:
-		if s := c.Some(); s != nil && s.left < 1<<20 {
+		if s := c.Some(); s != nil && s.recvWindow < 1<<20 {
 			c.Grant(s.ID, size)
 		}
 	case 5:
-		c.SetWindow(OneOf(c.p, 0, 1, 100, 5000, firstWindow))
+		c.SetWindow(OneOf(c.program, 0, 1, 100, 5000, defaultWindow))
 	case 6:
-		switch c.p.Below(4) {
+		switch c.program.Below(4) {
 		case 0:
-			c.Frame(Priority, 0, c.last()+4, []byte{0, 0, 0, 0, 1})
+			c.Frame(Priority, 0, c.lastID()+4, []byte{0, 0, 0, 0, 1})
 		case 1:
-			c.Frame(0x20, c.p.Byte(), c.last(), make([]byte, size)[:min(size, maxFrame)])
+			c.Frame(0x20, c.program.Byte(), c.lastID(), make([]byte, size)[:min(size, maxFrameSize)])
 		case 2: // a smaller table, or a setting that nobody knows
-			c.Frame(Settings, 0, 0, []byte{0, c.p.Byte() & 0x81, 0, 0, 0, 9})
+			c.Frame(Settings, 0, 0, []byte{0, c.program.Byte() & 0x81, 0, 0, 0, 9})
 		case 3:
 			c.Frame(GoAway, 0, 0, make([]byte, 8))
 		}
@@ -366,30 +366,30 @@ func (c *Client) Chat() {
 
 // Offend writes a frame that no client should write, or one that is legal by chance.
 func (c *Client) Offend() {
-	id := c.last()
+	id := c.lastID()
 	if s := c.Some(); s != nil {
 		id = s.ID
 	}
-	switch c.p.Below(10) {
+	switch c.program.Below(10) {
 	case 0: // anything
-		kind, flags := c.p.Byte()&15, c.p.Byte()
-		c.Frame(kind, flags, OneOf(c.p, id, 0, c.last()+2, c.last()+3), bytes.Clone(c.p.Bytes(int(c.p.Byte()))))
+		kind, flags := c.program.Byte()&15, c.program.Byte()
+		c.Frame(kind, flags, OneOf(c.program, id, 0, c.lastID()+2, c.lastID()+3), bytes.Clone(c.program.Bytes(int(c.program.Byte()))))
 	case 1: // on a stream that is over, or has yet to begin
-		c.Frame(Data, c.p.Byte()&flagEnd, OneOf(c.p, id, id, id+2), make([]byte, c.p.Byte()))
+		c.Frame(Data, c.program.Byte()&flagEnd, OneOf(c.program, id, id, id+2), make([]byte, c.program.Byte()))
 	case 2:
-		c.Frame(Data, 0, id, make([]byte, maxFrame))
+		c.Frame(Data, 0, id, make([]byte, maxFrameSize))
 	case 3:
-		c.Frame(Window, 0, OneOf(c.p, id, id, 0), binary.BigEndian.AppendUint32(nil, OneOf[uint32](c.p, 0, maxWindow, 1<<30)))
+		c.Frame(Window, 0, OneOf(c.program, id, id, 0), binary.BigEndian.AppendUint32(nil, OneOf[uint32](c.program, 0, maxWindow, 1<<30)))
 	case 4:
-		c.SetWindow(OneOf(c.p, maxWindow, 1<<30, maxWindow+1))
+		c.SetWindow(OneOf(c.program, maxWindow, 1<<30, maxWindow+1))
 	case 5:
-		c.Frame(Headers, c.p.Byte()&^(flagPadded|flagPriority), OneOf(c.p, id, c.last()+2), []byte{0x80 | c.p.Byte()})
+		c.Frame(Headers, c.program.Byte()&^(flagPadded|flagPriority), OneOf(c.program, id, c.lastID()+2), []byte{0x80 | c.program.Byte()})
 	case 6:
-		c.head(OneOf(c.p, id, id, id+1, 0), c.p.Often(128), []string{"a", "b"})
+		c.writeHeaders(OneOf(c.program, id, id, id+1, 0), c.program.Often(128), []string{"a", "b"})
 	case 7:
 		c.Frame(Ping, flagAck, 0, []byte("detcd by"))
 	case 8:
-		c.Frame(Reset, 0, OneOf(c.p, id, id, id+2), bytes.Clone(c.p.Bytes(4)))
+		c.Frame(Reset, 0, OneOf(c.program, id, id, id+2), bytes.Clone(c.program.Bytes(4)))
 	case 9:
 		c.Frame(Continuation, flagEndHeaders, id, nil)
 	}

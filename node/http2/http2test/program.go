@@ -2,7 +2,7 @@ package http2test
 
 // Program is the bytes that decide what happens in a conversation: those of a fuzzer, or of a seed.
 // When they are used up, all draws are 0.
-type Program struct{ left []byte }
+type Program struct{ remaining []byte }
 
 // NewProgram returns a program of these bytes.
 func NewProgram(b []byte) *Program { return &Program{b} }
@@ -21,15 +21,15 @@ func Seeded(seed uint64, n int) []byte {
 }
 
 // Ended says that the program is over.
-func (p *Program) Ended() bool { return len(p.left) == 0 }
+func (p *Program) Ended() bool { return len(p.remaining) == 0 }
 
 // Byte draws a byte.
 func (p *Program) Byte() byte {
-	if len(p.left) == 0 {
+	if len(p.remaining) == 0 {
 		return 0
 	}
-	b := p.left[0]
-	p.left = p.left[1:]
+	b := p.remaining[0]
+	p.remaining = p.remaining[1:]
 	return b
 }
 
@@ -41,10 +41,10 @@ func (p *Program) Often(n int) bool { return int(p.Byte()) >= 256-n }
 
 // Bytes draws at most n bytes.
 func (p *Program) Bytes(n int) []byte {
-	b := p.left[:min(n, len(p.left))]
-	p.left = p.left[len(b):]
+	b := p.remaining[:min(n, len(p.remaining))]
+	p.remaining = p.remaining[len(b):]
 	return b
 }
 
 // OneOf draws one of some values.
-func OneOf[T any](p *Program, of ...T) T { return of[p.Below(len(of))] }
+func OneOf[T any](p *Program, values ...T) T { return values[p.Below(len(values))] }

@@ -10,34 +10,34 @@ import (
 // Read takes what the server has sent, which is whole frames.
 func (c *Client) Read(out []byte) {
 	for len(out) > 0 {
-		if len(out) < headerBytes {
+		if len(out) < frameHeaderLen {
 			c.t.Fatalf("the server sends half of a header: %q", out)
 		}
 		n, kind, flags := int(out[0])<<16|int(out[1])<<8|int(out[2]), out[3], out[4]
 		id := binary.BigEndian.Uint32(out[5:])
-		if n > maxFrame || len(out) < headerBytes+n {
-			c.t.Fatalf("a frame of %d bytes, of which %d have come", n, len(out)-headerBytes)
+		if n > maxFrameSize || len(out) < frameHeaderLen+n {
+			c.t.Fatalf("a frame of %d bytes, of which %d have come", n, len(out)-frameHeaderLen)
 		}
-		p := out[headerBytes : headerBytes+n]
-		if out = out[headerBytes+n:]; kind == Headers {
+		p := out[frameHeaderLen : frameHeaderLen+n]
+		if out = out[frameHeaderLen+n:]; kind == Headers {
 			for flags&flagEndHeaders == 0 {
 				p, flags, out = c.joinBlock(id, p, flags, out)
 			}
 		}
-		c.take(kind, flags, id, p)
+		c.handleFrame(kind, flags, id, p)
 	}
 }
 
 // joinBlock joins a header block with its next frame, which must be there.
 func (c *Client) joinBlock(id uint32, p []byte, flags byte, out []byte) ([]byte, byte, []byte) {
-	if len(out) < headerBytes || out[3] != Continuation || binary.BigEndian.Uint32(out[5:]) != id {
+	if len(out) < frameHeaderLen || out[3] != Continuation || binary.BigEndian.Uint32(out[5:]) != id {
 		c.t.Fatalf("the header block of stream %d is interrupted", id)
 	}
-	n := headerBytes + (int(out[0])<<16 | int(out[1])<<8 | int(out[2]))
-	return slices.Concat(p, out[headerBytes:n]), flags | out[4]&flagEndHeaders, out[n:]
+	n := frameHeaderLen + (int(out[0])<<16 | int(out[1])<<8 | int(out[2]))
+	return slices.Concat(p, out[frameHeaderLen:n]), flags | out[4]&flagEndHeaders, out[n:]
 }
 
-func (c *Client) take(kind, flags byte, id uint32, p []byte) {
+func (c *Client) handleFrame(kind, flags byte, id uint32, p []byte) {
 	if c.Ended {
 		c.t.Fatalf("a frame of kind %d comes after the end of the connection", kind)
 	}
@@ -47,9 +47,9 @@ func (c *Client) take(kind, flags byte, id uint32, p []byte) {
 	}
 	switch kind {
 	case Data:
-		c.left -= len(p)
-		if s.left -= len(p); len(p) > 0 && (c.left < 0 || s.left < 0) {
-			c.t.Fatalf("%d bytes on stream %d leave a window of %d, and of %d on all", len(p), id, s.left, c.left)
+		c.recvWindow -= len(p)
+		if s.recvWindow -= len(p); len(p) > 0 && (c.recvWindow < 0 || s.recvWindow < 0) {
+			c.t.Fatalf("%d bytes on stream %d leave a window of %d, and of %d on all", len(p), id, s.recvWindow, c.recvWindow)
 		}
 		s.Body = append(s.Body, p...)
 		s.Over = flags&flagEnd != 0
@@ -61,33 +61,33 @@ func (c *Client) take(kind, flags byte, id uint32, p []byte) {
 		s.Heads = append(s.Heads, fields)
 		s.Over = flags&flagEnd != 0
 	case Reset:
-		c.takeReset(s, id, binary.BigEndian.Uint32(p))
+		c.handleReset(s, id, binary.BigEndian.Uint32(p))
 	case Settings:
-		c.takeSettings(flags, p)
+		c.handleSettings(flags, p)
 	case Ping:
-		if flags&flagAck == 0 && (c.Legal || c.p.Often(200)) {
+		if flags&flagAck == 0 && (c.Legal || c.program.Often(200)) {
 			c.Frame(Ping, flagAck, 0, p)
 		}
 	case GoAway:
-		c.takeGoAway(binary.BigEndian.Uint32(p), binary.BigEndian.Uint32(p[4:]), p[8:])
+		c.handleGoAway(binary.BigEndian.Uint32(p), binary.BigEndian.Uint32(p[4:]), p[8:])
 	case Window:
 		n := int(binary.BigEndian.Uint32(p))
 		if id == 0 {
-			c.room += n
+			c.sendWindow += n
 		} else if s != nil {
-			s.room += n
+			s.sendWindow += n
 		}
-		if n == 0 || c.room > maxWindow {
-			c.t.Fatalf("the window of stream %d grows by %d, that of all is %d", id, n, c.room)
+		if n == 0 || c.sendWindow > maxWindow {
+			c.t.Fatalf("the window of stream %d grows by %d, that of all is %d", id, n, c.sendWindow)
 		}
 	default:
 		c.t.Fatalf("the server sends a frame of kind %d", kind)
 	}
 }
 
-// takeReset takes the end of a request. After a whole answer it says that the rest of the body is
+// handleReset takes the end of a request. After a whole answer it says that the rest of the body is
 // not wanted.
-func (c *Client) takeReset(s *Stream, id, code uint32) {
+func (c *Client) handleReset(s *Stream, id, code uint32) {
 	switch {
 	case s == nil:
 		if c.Legal {
@@ -102,29 +102,29 @@ func (c *Client) takeReset(s *Stream, id, code uint32) {
 	}
 }
 
-func (c *Client) takeSettings(flags byte, p []byte) {
+func (c *Client) handleSettings(flags byte, p []byte) {
 	if flags&flagAck != 0 {
-		if len(c.said) == 0 {
+		if len(c.unackedWindows) == 0 {
 			c.t.Fatalf("settings are acknowledged that nobody has sent")
 		}
 		for _, s := range c.Streams {
-			s.left += c.said[0] - c.first
+			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
 		}
-		c.first, c.said = c.said[0], c.said[1:]
+		c.initialRecvWindow, c.unackedWindows = c.unackedWindows[0], c.unackedWindows[1:]
 		return
 	}
 	for ; len(p) >= 6; p = p[6:] {
 		if v := int(binary.BigEndian.Uint32(p[2:])); binary.BigEndian.Uint16(p) == settingWindow {
 			for _, s := range c.Streams {
-				s.room += v - c.firstRoom
+				s.sendWindow += v - c.initialSendWindow
 			}
-			c.firstRoom = v
+			c.initialSendWindow = v
 		}
 	}
 	c.Frame(Settings, flagAck, 0, nil)
 }
 
-func (c *Client) takeGoAway(last, code uint32, reason []byte) {
+func (c *Client) handleGoAway(last, code uint32, reason []byte) {
 	if last > c.LastServed {
 		c.t.Fatalf("the server first serves streams up to %d, then up to %d", c.LastServed, last)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Transport is the process around a Conn. It passes what it reads to Conn.Receive, calls that
-// without bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
+// Transport provides the I/O of a Conn. It passes its input to Conn.Receive, calls that without
+// bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
 type Transport interface {
 	// Lock and Unlock guard the Conn.
 	Lock()
@@ -25,8 +25,8 @@ type Transport interface {
 	Now() port.Instant
 	// Flush starts writing the output. It is called without the lock.
 	Flush()
-	// Soon runs a task later, without the lock, and then flushes. Its caller may hold the lock of any
-	// connection. Urgent tasks should go first.
+	// Soon schedules a task, which runs without the lock and is followed by a flush. The caller may
+	// hold any connection's lock. Urgent tasks should run first.
 	Soon(t Task, urgent bool)
 }
 
@@ -39,7 +39,7 @@ type Waker interface{ Wake() }
 // ConnConfig configures a Conn.
 type ConnConfig struct {
 	rpc.Config
-	// Budget, unless nil, is charged for uploads and output buffers, in the name of Client.
+	// Budget, if not nil, is charged for uploads and output buffers on behalf of Client.
 	Budget *serve.Budget
 	Client string
 	// HTTP gets the events of requests that are not gRPC, under the lock. See rpc.Config.Plain.
@@ -57,17 +57,17 @@ type Conn struct {
 	http                  func(*rpc.Event)
 	maxMessage, maxOutput int
 
-	streams []*Stream // in no order
+	streams []*Stream // unordered
 	uploads list.List
 	// uploaded is the progress of all uploads, as a client spreads its bandwidth over them.
 	uploaded int64
-	blocked  map[http2.Stream]Waker // looked up, never ranged
-	// buffers is held while the output is larger than smallOutput.
+	blocked  map[http2.Stream]Waker // never iterated
+	// buffers is held while the output exceeds smallOutput.
 	buffers serve.Reservation
 	closed  bool
 }
 
-// NewConn returns a connection whose settings are in the output.
+// NewConn returns a connection whose SETTINGS frame is in the output.
 func NewConn(t Transport, config ConnConfig) *Conn {
 	c := &Conn{transport: t, budget: config.Budget, client: config.Client, http: config.HTTP,
 		maxMessage: config.MaxMessage}
@@ -79,7 +79,7 @@ func NewConn(t Transport, config ConnConfig) *Conn {
 	return c
 }
 
-// Batch is what one read has brought. Connections can share one.
+// Batch holds the new calls of one read. Connections can share a Batch.
 type Batch struct {
 	// Streams are the new calls. The transport must start them before it reuses the bytes read.
 	Streams []*Stream
@@ -109,7 +109,7 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	}
 }
 
-// accept gives a request its Stream, or ends it.
+// accept creates a request's Stream, or ends the request and returns false.
 func (c *Conn) accept(e *rpc.Event) bool {
 	r := e.Request
 	s := &Stream{conn: c, request: r, method: r.Method, deadline: r.Deadline, index: len(c.streams)}
@@ -117,7 +117,7 @@ func (c *Conn) accept(e *rpc.Event) bool {
 		s.compressor = encoding.GetCompressor(r.Encoding)
 	}
 	switch {
-	case !c.RPC.Answerable(r.Stream): // it was reset at once
+	case !c.RPC.Answerable(r.Stream): // reset in the same read
 		c.RPC.Drop(r, http2.NoError)
 		return false
 	case r.Encoding != "" && s.compressor == nil:
@@ -175,9 +175,10 @@ func (c *Conn) Reserved() int64 {
 
 // Sizes of output buffers. A transport fills one while it writes another.
 const (
-	// smallOutput is http2.Config.MaxOutput while there is no memory for more.
+	// smallOutput is http2.Config.MaxOutput while the budget has no memory for more.
 	smallOutput = 15 << 10
-	// WideOutput holds the default of http2.Config.MaxOutput, and a frame that passes it.
+	// WideOutput is the large buffer size: the default http2.Config.MaxOutput, plus a frame that
+	// crosses it.
 	WideOutput = 288 << 10
 )
 
@@ -215,7 +216,7 @@ func (c *Conn) Room(id http2.Stream, remaining int) int {
 	return min(available, c.RPC.Room(id))
 }
 
-// Await wakes w once the stream has room, or is over.
+// Await wakes w once the stream can send or has ended.
 func (c *Conn) Await(id http2.Stream, w Waker) {
 	if c.blocked == nil {
 		c.blocked = map[http2.Stream]Waker{}

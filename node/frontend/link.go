@@ -43,18 +43,17 @@ type Link struct {
 	server       *Server
 	stream       ByteStream
 	watch        *encode.WatchEncoder
-	element      *list.Element // in Server.endless
+	element      *list.Element // in Server.longLived
 	requestBytes int32
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
-	// resumable reports that the client reopens the stream at its next endpoint after ErrElsewhere.
-	// renews reports that it is a stream of lease renewals.
+	// resumable is set if the client reopens the stream at its next endpoint after ErrElsewhere.
 	resumable, isKeepAlive, isHealthWatch bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
 }
 
-// opsPrecheckBytes is the size from which a transaction is checked before it is decoded.
+// opsPrecheckBytes is the size above which a transaction's operations are counted before decoding.
 const opsPrecheckBytes = 16 << 10
 
 // Receive implements serve.Link.
@@ -98,8 +97,8 @@ func (l *Link) Send(response any) error {
 	return l.stream.Send(Whole(data))
 }
 
-// Tell implements serve.Link. Small responses are encoded together, as thousands of watchers may
-// get one event.
+// Tell implements serve.Link: it sends watch responses. Small ones are encoded together, as
+// thousands of watchers may get one event.
 func (l *Link) Tell(responses []watch.Response) (taken int, _ error) {
 	if l.watch == nil {
 		l.watch = new(encode.WatchEncoder)
@@ -142,7 +141,7 @@ func (l *Link) TimeLeft() time.Duration {
 	return 0
 }
 
-// StatusOf returns the status that an error stands for; nil is success.
+// StatusOf converts an error to a gRPC status. Nil is success.
 func StatusOf(err error) *status.Status {
 	if s, ok := status.FromError(err); ok {
 		return s

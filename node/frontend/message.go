@@ -8,41 +8,41 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Message is an encoded response, of which a part may have left. Large ones have hundreds of
+// Message is an encoded response, which may be partly sent. A large one can have hundreds of
 // thousands of parts.
 type Message struct {
 	data, rest mem.BufferSlice
-	part       []byte // the rest of the part that is under way
+	part       []byte // unsent rest of the current part
 	remaining  int    // bytes
 	next       func() ([]byte, error)
 	framed     bool
 }
 
-// Whole is a message that is in memory. It is freed once it is sent.
+// Whole returns a message that is entirely in memory. It is freed once it is sent.
 func Whole(data mem.BufferSlice) Message {
 	return Message{data: data, rest: data, remaining: data.Len()}
 }
 
-// Framed is Whole for several messages, each behind its rpc.Prefix. They can't be compressed.
+// Framed is Whole for several messages, each with its rpc.Prefix. They cannot be compressed.
 func Framed(data mem.BufferSlice) Message {
 	m := Whole(data)
 	m.framed = true
 	return m
 }
 
-// InPieces is a message that is made while it is sent. A piece is valid until next is called again.
-// An error ends the call within the message, so no client takes it for whole.
+// InPieces returns a message that is encoded lazily, in chunks. A chunk is valid until next is
+// called again. An error ends the call mid-message, so no client mistakes it for complete.
 func InPieces(size int, next func() ([]byte, error)) Message {
 	return Message{remaining: size, next: next}
 }
 
-// Data is all of a message that is in memory; nil: it is made in pieces.
+// Data returns the entire message, or nil if it is encoded lazily.
 func (m *Message) Data() mem.BufferSlice { return m.data }
 
-// Left is how many bytes of it have not been taken.
+// Left returns the number of unsent bytes.
 func (m *Message) Left() int { return m.remaining }
 
-// Free gives back its memory.
+// Free releases the message's memory.
 func (m *Message) Free() {
 	m.data.Free()
 	*m = Message{}
@@ -50,7 +50,7 @@ func (m *Message) Free() {
 
 var errChunkSize = status.Error(codes.Internal, "detcd: response chunks do not match the response size")
 
-// fill makes the next piece, if one is due. It may wait for the disk.
+// fill encodes the next chunk, if one is needed. It may wait for the disk.
 func (m *Message) fill() (err error) {
 	if m.next == nil || len(m.part) > 0 || m.remaining == 0 {
 		return nil
@@ -61,7 +61,7 @@ func (m *Message) fill() (err error) {
 	return err
 }
 
-// take returns the next bytes that are at hand, at most so many.
+// take returns up to limit of the bytes that are already encoded.
 func (m *Message) take(limit int) []byte {
 	for len(m.part) == 0 && len(m.rest) > 0 {
 		m.part, m.rest = m.rest[0].ReadOnlyData(), m.rest[1:]
@@ -71,12 +71,12 @@ func (m *Message) take(limit int) []byte {
 	return b
 }
 
-// maxWriteBytes is how much of a large response is copied for one write: it is to stay in the
-// processor's cache. The kernel cuts a write into packets of just under 64 KiB. This fills two,
-// with the frames' headers; a power of two would add a packet for the last few bytes.
+// maxWriteBytes limits how much of a large response is copied per write, so that it stays in the
+// CPU cache. The kernel splits a write into packets of just under 64 KiB. This size fills two, with
+// frame headers; a power of two would need a third.
 const maxWriteBytes = 126 << 10
 
-// WriteSome writes a bounded part of what is left.
+// WriteSome writes a bounded part of the remaining bytes.
 func (m *Message) WriteSome(w io.Writer) error {
 	err := m.fill()
 	for available := maxWriteBytes; err == nil; {

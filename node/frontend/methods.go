@@ -18,7 +18,7 @@ type Method struct {
 	Descriptor protoreflect.MethodDescriptor
 	// Index is its position in Methods.
 	Index int
-	// Endless reports that a call runs for as long as its client likes.
+	// Endless marks a long-lived stream, which runs until its client ends it.
 	Endless bool
 	handler *serve.Method
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// outboundMessage is the response that a call is sending. It waits there, and not in the connection, for as
-// long as the client takes: so none is ever thrown away.
+// outboundMessage is the response that a call is sending. It waits here for a slow client, and not
+// in the connection, so it is never dropped.
 type outboundMessage struct {
 	message      Message
 	prefix       [5]byte
-	unsentPrefix []byte // what is left of prefix
-	// compressor compresses message into packed, if it is not nil.
+	unsentPrefix []byte
+	// compressor, if not nil, compresses message into compressed.
 	compressor io.WriteCloser
 	compressed *bytes.Buffer
 }
@@ -39,7 +39,7 @@ func (s *outboundMessage) begin(m Message, compressed bool) error {
 	return nil
 }
 
-// Send takes the next response, once the last one is sent. Push moves it.
+// Send sets the next response, which Push then transmits. The previous one must be sent.
 func (s *Stream) Send(m Message) (err error) {
 	if err := s.out.begin(m, false); err != nil {
 		return err
@@ -51,7 +51,8 @@ func (s *Stream) Send(m Message) (err error) {
 	return compressionError(err)
 }
 
-// compressChunk compresses a piece of the response. Its size has to be known before its first byte leaves.
+// compressChunk compresses a chunk of the response. Nothing can be sent until the compressed size
+// is known.
 func (s *outboundMessage) compressChunk() error {
 	if err := s.message.WriteSome(s.compressor); err != nil || s.message.remaining > 0 {
 		return err
@@ -71,7 +72,7 @@ func compressionError(err error) error {
 	return status.Errorf(codes.Internal, "grpc: error while compressing: %v", err)
 }
 
-// Push moves a bounded piece of the response into the connection's output. It may wait for the disk.
+// Push moves a bounded chunk of the response to the connection's output. It may wait for the disk.
 func (s *Stream) Push() (port.Progress, error) {
 	out := &s.out
 	if out.compressor != nil {
@@ -94,12 +95,12 @@ func (s *Stream) Push() (port.Progress, error) {
 	return progress, nil
 }
 
-// sendPart sends as much of the response as there is room for. The connection is locked.
+// sendPart sends as much of the response as flow control allows. The caller holds the lock.
 func (s *Stream) sendPart() port.Progress {
 	c, id, out := s.conn, s.request.Stream, &s.out
 	if c.closed || !c.RPC.Answerable(id) {
 		s.canceled.Store(true)
-		return port.Moving // the owner finds that out
+		return port.Moving // the owner learns of it from Ended
 	}
 	s.sendHeader()
 	for available := c.Room(id, len(out.unsentPrefix)+out.message.remaining); available > 0; {
@@ -129,7 +130,7 @@ func (s *Stream) sendPart() port.Progress {
 	return port.Stalled
 }
 
-// sendHeader sends the header, unless that was done. The connection is locked.
+// sendHeader sends the header, unless it was sent. The caller holds the lock.
 func (s *Stream) sendHeader() {
 	if s.headerSent {
 		return

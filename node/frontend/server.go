@@ -1,5 +1,5 @@
-// Package frontend is the server side of client connections. Production, the simulator and detcdtest
-// all run it, and add only a Transport.
+// Package frontend is the server side of client connections. Production, the simulator and
+// detcdtest all run it, and add only a Transport.
 //
 //	bytes ── Conn ── Stream ── Link ── serve.Call
 //
@@ -23,9 +23,10 @@ import (
 )
 
 const (
-	// requestOverhead lets a request that is a little too large get etcd's own error.
+	// requestOverhead lets a slightly oversized request get etcd's own error.
 	requestOverhead = 512 << 10
-	// maxNoLeaderTicks election timeouts without a leader end the streams that require one, as in etcd.
+	// After maxNoLeaderTicks election timeouts without a leader, streams that require one end, as
+	// in etcd.
 	maxNoLeaderTicks = 3
 )
 
@@ -37,7 +38,7 @@ func Windows() http2.Config {
 	return http2.Config{InitialWindow: 64 << 10, StreamWindow: 1 << 20, ConnWindow: 4 << 20}
 }
 
-// Server is what the connections of one member share. Any goroutine may call it.
+// Server is the state that a member's connections share. It is safe for concurrent use.
 type Server struct {
 	*serve.Carrier
 	// Codec encodes all messages, and counts their bytes.
@@ -45,12 +46,12 @@ type Server struct {
 	handlers []serve.Method // by Method.Index
 
 	// The host's lock guards the rest.
-	longLived     list.List // of the Links that only this side may ever end
+	longLived     list.List // Links of Endless methods
 	noLeaderTicks int
 	stopped       bool
 }
 
-// NewServer returns a server that is not serving yet. newPool, unless nil, lets calls reuse memory.
+// NewServer returns a server that is not serving yet. If newPool is not nil, calls reuse memory.
 func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
 	s := &Server{Carrier: serve.New(c), Codec: encode.NewCodec()}
 	for _, m := range Methods {
@@ -62,7 +63,7 @@ func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
 	return s
 }
 
-// SetServing sets what health checks report, until Stop.
+// SetServing sets the status that health checks report, until Stop.
 func (s *Server) SetServing(serving bool) {
 	s.Host.Lock()
 	defer s.Host.Unlock()
@@ -88,16 +89,16 @@ func (s *Server) Tick() {
 			markStreamRedirected.Hit()
 			l.Call.End(node.ErrElsewhere)
 		case l.isHealthWatch:
-			l.Call.Wake() // it may have sent a verdict that no Tick has seen
+			l.Call.Wake() // it may have sent a status that no Tick has seen
 		}
 	}
 }
 
 var markStreamRedirected = mark.New("an unhealthy member sends a stream elsewhere")
 
-// shouldRedirect reports whether a stream is better off at another member. Renewals need only the leader.
-// A watch that requires no leader stays, as it may be replaying history that this member has. Only
-// a full disk, at which etcd's member would have exited, ends the watches of all clients.
+// shouldRedirect reports whether a stream should move to another member. Keep-alives need only the
+// leader. A watch that requires no leader stays, as it may be replaying history that this member
+// has. Only a full disk, on which etcd would exit, ends the watches of all clients.
 func (l *Link) shouldRedirect(h node.Health) bool {
 	switch {
 	case h.Cause == node.DiskFull:
@@ -110,7 +111,7 @@ func (l *Link) shouldRedirect(h node.Health) bool {
 	return l.requiresLeader && h.Cause != node.ReadStalled
 }
 
-// Stop ends the endless streams, and those that come later. Lists and snapshots may finish.
+// Stop ends all current and future long-lived streams. Range streams and snapshots may finish.
 func (s *Server) Stop() {
 	s.Host.Lock()
 	defer s.Host.Unlock()
@@ -134,10 +135,10 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.isKeepAlive = m.handler == serve.KeepAlive
 	l.resumable = caller.Retries && (l.isKeepAlive || m.handler == serve.Watch)
 	l.isHealthWatch = m.Path == healthpb.Health_Watch_FullMethodName
-	caller.Retries = caller.Retries && m.Unary || l.resumable // clientv3 repeats no other stream
+	caller.Retries = caller.Retries && m.Unary || l.resumable // clientv3 retries no other stream
 	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()
 	if redirect {
-		// "No leader" would end the watches of a client that this member has just sent away.
+		// "No leader" would end the watches of a client that was just redirected.
 		caller.RequiresLeader = false
 		l.redirected = true
 	}
@@ -157,14 +158,15 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	}
 }
 
-// expectsRecovery reports that streams which require a leader are not ended for lack of one yet.
+// expectsRecovery reports whether the member has been without a leader for less than
+// maxNoLeaderTicks.
 func (s *Server) expectsRecovery() bool {
 	s.Host.Lock()
 	defer s.Host.Unlock()
 	return s.noLeaderTicks < maxNoLeaderTicks
 }
 
-// redirect ends a stream, unless it has ended.
+// redirect ends a stream with ErrElsewhere, unless it has ended.
 func (s *Server) redirect(l *Link) {
 	s.Host.Lock()
 	defer s.Host.Unlock()
@@ -173,8 +175,8 @@ func (s *Server) redirect(l *Link) {
 	}
 }
 
-// Caller reads the caller from a request's header. A token comes as etcd's client sends it, or as
-// in HTTP, with or without the word Bearer.
+// Caller identifies the caller from a request's header. The token is in etcd's metadata field, or
+// in HTTP's authorization field, with or without "Bearer".
 func Caller(b ByteStream, address string) call.Caller {
 	caller := call.Caller{
 		Address: address, Token: b.Field(rpctypes.TokenFieldNameGRPC), Copies: b.Copies(),

@@ -20,45 +20,45 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Stream is the bytes of one gRPC call. None of its methods waits. Where one can't go on, the call's
-// owner is woken later. The owner ends it once, by Finish, also after the client has gone.
+// Stream carries the bytes of one gRPC call. Its methods never block; if one cannot proceed, the
+// call's owner is woken later. The owner must call Finish exactly once, even if the client is gone.
 //
-// One goroutine at a time receives, and one sends. Any may call Ended and Soon.
+// One goroutine at a time receives, and one sends. Any goroutine may call Ended and Soon.
 type Stream struct {
 	conn     *Conn
 	method   *rpc.Method
 	deadline port.Instant
-	// compressor is for both directions; nil: the client does not compress.
+	// compressor is used in both directions. It is nil if the client does not compress.
 	compressor encoding.Compressor
 	owner      Waker
-	hasOwner   atomic.Bool // owner is set
+	hasOwner   atomic.Bool
 	canceled   atomic.Bool
 
-	// single is the message of a method that takes one, until it is taken.
+	// single is the message of a Single method, until Receive returns it.
 	single    inboundMessage
 	hasSingle bool
 	out       outboundMessage
-	// memory is reserved for that message, if it came in pieces.
+	// memory is reserved for that message, if it arrived in chunks.
 	memory serve.Reservation
 	sent   int64 // bytes of all responses
 
 	// The connection's lock guards the rest.
-	request *rpc.Request // nil: the call is over
+	request *rpc.Request // nil after Finish
 	inbox   []inboundMessage
-	recvErr error // why no more messages come; nil: some may
-	// header and trailer are what a handler has to say there.
+	recvErr error // nil while more messages may arrive
+	// header and trailer are the handler's metadata.
 	header, trailer []hpack.HeaderField
-	// A header that was set is sent by itself, even if nothing of it may be said.
+	// headerSet forces a separate header frame, even if header is empty.
 	headerSet, headerSent bool
 	// index is its position in Conn.streams.
 	index int
 }
 
-// inboundMessage is a message of the client's.
+// inboundMessage is a request message.
 type inboundMessage struct {
 	data        []byte
 	compressed  bool
-	windowBytes int // bytes of the client's window
+	windowBytes int // flow-control bytes to return
 }
 
 // Method returns the method that is called.
@@ -70,13 +70,13 @@ func (s *Stream) Request() *rpc.Request { return s.request }
 // Retain copies a single message, so that it outlives the bytes given to Conn.Receive.
 func (s *Stream) Retain() { s.single.data = bytes.Clone(s.single.data) }
 
-// Own names who is woken.
+// Own sets the owner, which Wake notifies.
 func (s *Stream) Own(w Waker) {
 	s.owner = w
 	s.hasOwner.Store(true)
 }
 
-// Wake implements Waker: it wakes the owner. One that has not begun yet will look by itself.
+// Wake implements Waker. An owner that is not set yet needs no wakeup, as it checks when it starts.
 func (s *Stream) Wake() {
 	if s.hasOwner.Load() {
 		s.owner.Wake()
@@ -125,7 +125,7 @@ func (s *Stream) handleEvent(e *rpc.Event) {
 	case rpc.Message:
 		s.inbox = append(s.inbox, inboundMessage{bytes.Clone(e.Data), e.Compressed, e.Size})
 		if len(s.inbox) > 1 {
-			return // the owner knows that there is more
+			return // the owner was already woken
 		}
 	case rpc.Closed:
 		s.recvErr = io.EOF
@@ -137,8 +137,8 @@ func (s *Stream) handleEvent(e *rpc.Event) {
 	s.Wake()
 }
 
-// Receive returns the client's next message. False: none has come yet. After the last one the error
-// is io.EOF. The client can send no more than its window beyond what was taken here.
+// Receive returns the client's next message, or false if none has arrived. After the last one it
+// returns io.EOF. The client can send at most one window ahead of Receive.
 func (s *Stream) Receive() (message []byte, ok bool, err error) {
 	msg := s.single
 	if s.hasSingle {
@@ -152,7 +152,7 @@ func (s *Stream) Receive() (message []byte, ok bool, err error) {
 	return msg.data, err == nil, err
 }
 
-// TakeMemory hands over what is reserved for the call's request. Otherwise Finish releases it.
+// TakeMemory transfers the request's reservation to the caller. Otherwise Finish releases it.
 func (s *Stream) TakeMemory() serve.Reservation { return s.memory.Take() }
 
 // Progress returns how many bytes of responses have entered the connection's output.
@@ -186,7 +186,7 @@ func (s *Stream) decompress(b []byte) ([]byte, error) {
 	return data, nil
 }
 
-// Unreadable is the status for a message that can't be decoded; nil where err is.
+// Unreadable converts a decoding error to a status error. It returns nil for nil.
 func Unreadable(err error) error {
 	if err == nil {
 		return nil
@@ -194,7 +194,7 @@ func Unreadable(err error) error {
 	return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 }
 
-// Finish ends the call with a status; nil is success. It gives back all that the call has here.
+// Finish ends the call with a status, where nil is success, and releases its resources.
 func (s *Stream) Finish(st *status.Status) {
 	refuse := s.retryable(st)
 	s.out.message.Free()
@@ -220,9 +220,9 @@ func (s *Stream) Finish(st *status.Status) {
 	}
 }
 
-// retryable reports whether a read ends with REFUSED_STREAM, which clients report as Unavailable.
-// They would take a status within a message for an unexpected EOF. And clientv3 never retries a
-// RangeStream, but gRPC itself sends a refused one to the next member.
+// retryable reports whether a read should end with REFUSED_STREAM, which clients report as
+// Unavailable. They would report a status in mid-message as an unexpected EOF. Also, clientv3 never
+// retries a RangeStream, but gRPC retries a refused one at the next member.
 func (s *Stream) retryable(st *status.Status) bool {
 	if s.out.message.remaining > 0 {
 		return errors.Is(st.Err(), serve.ErrStalled)
@@ -231,7 +231,8 @@ func (s *Stream) retryable(st *status.Status) bool {
 		errors.Is(st.Err(), node.ErrElsewhere)
 }
 
-// AddHeader adds fields to the response's header, and with send sends it. False means too late.
+// AddHeader adds fields to the response header, and sends it if send is set. It returns false if it
+// is too late.
 func (s *Stream) AddHeader(fields []hpack.HeaderField, send bool) bool {
 	s.conn.transport.Lock()
 	defer s.conn.transport.Unlock()
@@ -251,5 +252,5 @@ func (s *Stream) AddTrailer(fields []hpack.HeaderField) {
 	s.trailer = append(s.trailer, fields...)
 }
 
-// Flush writes what was pushed outside of a Task.
+// Flush writes the output that was pushed outside a Task.
 func (s *Stream) Flush() { s.conn.transport.Flush() }

@@ -12,20 +12,20 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// upload is a request that arrives in pieces. It reserves its memory at its length prefix. While it
-// waits, its stream gets no window updates, and the connection's other calls go on.
+// upload is a request that arrives in chunks. It reserves its memory at its length prefix. While it
+// waits, its stream gets no window updates, but the connection's other calls continue.
 type upload struct {
 	conn    *Conn
-	request *rpc.Request // nil once it is complete or over
+	request *rpc.Request // nil once complete or ended
 	element *list.Element
-	// window covers what the client can send while memory is awaited.
+	// window covers the bytes that the client can send while memory is pending.
 	memory, window serve.Reservation
-	// received is what has arrived, and seen is Conn.uploaded at the last look.
+	// lastUploaded is Conn.uploaded at the last progress check.
 	received, lastUploaded int64
 	evicted                atomic.Bool
 }
 
-// statusNoMemory has the one text after which etcd's client retries a write.
+// statusNoMemory has the only text after which etcd's client retries a write.
 var statusNoMemory = status.Convert(node.ErrElsewhere)
 
 var markUploadWaits = mark.Rare("an upload waits for memory")
@@ -102,7 +102,7 @@ func (u *upload) Run() {
 	}
 }
 
-// complete hands the memory over to the call.
+// complete transfers the reservation to the call.
 func (u *upload) complete() (memory serve.Reservation) {
 	if u.memory.Held() {
 		u.memory.Resume()

@@ -10,51 +10,51 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Config has the limits of a connection. Zero means the default.
+// Config holds the limits of a connection. A zero field selects its default.
 type Config struct {
-	// MaxStreams bounds the requests that a client waits for at a time. Above 2^31-1 the client is
-	// told of no bound, and there is one of 250,000. That is the default.
+	// MaxStreams limits concurrent requests. Above 2^31-1, which is the default, no limit is
+	// advertised and 250,000 applies.
 	MaxStreams uint32
-	// MaxHeaderBytes bounds the header list of a request, counted as RFC 9113 says (section 6.5.2).
-	// A larger one is answered with status 431. Default: 1 MiB.
+	// MaxHeaderBytes limits a request's header list size (RFC 9113, section 6.5.2). A larger list
+	// gets status 431. Default: 1 MiB.
 	MaxHeaderBytes int
-	// StreamWindow is how many bytes of a request's body may be under way or not consumed, at least
-	// 65,535. Default: 256 KiB.
+	// StreamWindow limits the bytes of a request body that are in flight or unconsumed. It is at
+	// least 65,535. Default: 256 KiB.
 	StreamWindow int
-	// InitialWindow is the part of StreamWindow that a request starts with. It bounds what a paused
-	// stream can send. Default: all of it.
+	// InitialWindow is the part of StreamWindow that a request starts with. It limits a paused
+	// stream. Default: StreamWindow.
 	InitialWindow int
-	// ConnWindow is how many bytes of all bodies together may be under way, at least 65,535. It
-	// opens as they come, so that a body which is not consumed holds up no other. That ends where
-	// 8 times as much is not consumed. Default: 4 MiB.
+	// ConnWindow limits the body bytes in flight on all streams. It is at least 65,535. It is
+	// replenished on receipt, so an unconsumed body blocks no other stream, until 8 times
+	// ConnWindow is unconsumed. Default: 4 MiB.
 	ConnWindow int
-	// MaxOutput is from how many bytes in Output on data waits. Headers and other frames don't; at
-	// 16 times as much, the reader should (Conn.Full). Default: 256 KiB.
+	// MaxOutput is the output size at which DATA is queued. Other frames are not. At 16 times this
+	// size, reading should pause (Conn.Full). Default: 256 KiB.
 	MaxOutput int
-	// MaxWaiting bounds what waits for a client that does not take it, in bytes. While so much data
-	// waits, new requests are refused; an owner that keeps to Room has none wait. Once there is so
-	// much more output than MaxOutput, the connection ends. Default: 64 MiB.
+	// MaxWaiting limits the bytes buffered for a slow client. With this much DATA queued, new
+	// requests are refused; an owner that respects Room queues none. If the output exceeds
+	// MaxOutput by this much, the connection fails. Default: 64 MiB.
 	MaxWaiting int
-	// Grower is asked when data does not fit the buffer of the output. Default: append grows it.
+	// Grower is called when DATA does not fit in the output buffer. Default: append grows it.
 	Grower Grower
-	// Lenient says by its fields whether a request is served that has no :scheme, or fields which
-	// belong to a connection of HTTP/1. Default: none is, as the RFC says.
+	// Lenient reports whether to serve a request that lacks :scheme or has HTTP/1
+	// connection-specific fields. By default such requests are refused, as the RFC requires.
 	Lenient func([]hpack.HeaderField) bool
 
-	// PingAfter is how long a client may be silent before it is sent a ping; PingTimeout, how long
-	// it may take to send anything then. Default: 2 hours and 20 seconds.
+	// PingAfter is the idle time before a keepalive ping. PingTimeout is how long the client then
+	// has to send anything. Default: 2 hours and 20 seconds.
 	PingAfter, PingTimeout time.Duration
-	// MinPing is how often a client may send pings, between which nothing was sent to it. The third
-	// that comes too early ends the connection. Default: any time.
+	// MinPing is the minimum interval between client pings with no response frame in between. The
+	// third early ping fails the connection. Default: no minimum.
 	MinPing time.Duration
-	// PingIdle says that a client may do so without a request under way, too. Otherwise such pings
-	// must be two hours apart. It means nothing without MinPing.
+	// PingIdle applies MinPing also when no request is open. Otherwise such pings must be two hours
+	// apart. It has no effect without MinPing.
 	PingIdle bool
 }
 
-// A Grower has buffers for much output, so that connections need not keep their own.
+// A Grower supplies large output buffers, so that connections need not keep their own.
 type Grower interface {
-	// Grow returns a buffer that holds what b does. It need not have room for n bytes more.
+	// Grow returns a buffer with the contents of b. It may have less than n bytes of free capacity.
 	Grow(b []byte, n int) []byte
 }
 
@@ -80,37 +80,37 @@ func setDefault[T comparable](v *T, value T) {
 	}
 }
 
-// Conn is the server's side of one connection.
+// Conn is the server side of one connection.
 type Conn struct {
 	config Config
 	now    port.Instant
-	err    error // why the connection has ended; nil: it has not
+	err    error // nil until the connection has ended
 
-	// What comes in.
-	prefaceRead int         // bytes of the client's preface that have come
-	gotSettings bool        // its first SETTINGS has come
-	partial     []byte      // the beginning of a frame whose rest has not come; never one of DATA
-	dataFrame   dataFrame   // the DATA frame that has begun
-	skip        int         // bytes of a frame of an unknown kind that are still to come
-	block       headerBlock // the header block that has begun
+	// Input state.
+	prefaceRead int         // bytes of the client preface received
+	gotSettings bool        // the client's first SETTINGS has arrived
+	partial     []byte      // start of an incomplete frame; never DATA
+	dataFrame   dataFrame   // the DATA frame in progress
+	skip        int         // bytes left of a frame of unknown type
+	block       headerBlock // the header block in progress
 	decoder     *hpack.Decoder
-	batch       *Batch // what Receive was given, while it runs
+	batch       *Batch // set during Receive
 
 	streams    streamTable
-	recvWindow int // how much body the client may send, on all streams together
-	unconsumed int // how much has come and is not consumed
+	recvWindow int // connection-level flow-control window
+	unconsumed int // body bytes received and not consumed
 
 	out output
 
-	credit    int64        // how many frames the client's requests and their answers still excuse
-	cost      int          // what frames that asked for nothing have cost since costSince
+	credit    int64        // free overhead frames, earned by requests and responses
+	cost      int          // overhead since costSince
 	costSince port.Instant // see charge
 	keepalive keepalive
 	shutdown  shutdownState
 }
 
-// New returns a connection on which nothing has come yet. Its settings are in Output at once: a
-// client may wait for them before it asks for anything.
+// New returns a new connection. Its SETTINGS frame is already in the output, as a client may wait
+// for it before sending requests.
 func New(now port.Instant, config Config) *Conn {
 	config.setDefaults()
 	c := &Conn{config: config, now: now, costSince: now}
@@ -124,50 +124,50 @@ func New(now port.Instant, config Config) *Conn {
 	return c
 }
 
-// Kind is what an Event tells.
+// Kind is the type of an Event.
 type Kind uint8
 
 const (
 	// Begin is a new request. Event.Request has its headers.
 	Begin Kind = iota
-	// Body is a piece of a request's body, possibly an empty one where End is set.
+	// Body is a chunk of a request body. It may be empty if End is set.
 	Body
-	// Trailers are fields that come after the body. They end the request.
+	// Trailers are the fields after the body. They end the request.
 	Trailers
-	// Aborted is a request that the client has reset, or that it has made invalid. The owner stops
-	// working on it, and ends it by Conn.Reset.
+	// Aborted is a request that the client reset or made invalid. The owner stops working on it,
+	// and calls Conn.Reset.
 	Aborted
-	// Gone is the end of the connection, and of all that was under way on it. Conn.Err says why.
-	// The owner need not end its requests any more. After Shutdown it may not come, as the last
-	// answer ends the connection.
+	// Gone is the end of the connection and all its requests, which the owner need not end.
+	// Conn.Err returns the cause. After Shutdown there may be no Gone event, as the last response
+	// ends the connection.
 	Gone
 )
 
-// Event is what has come over a connection.
+// Event is an input event on a connection.
 type Event struct {
 	Kind   Kind
-	End    bool // the client sends nothing more in this request
-	Code   Code // why it was aborted
+	End    bool // the client has half-closed the stream
+	Code   Code // set for Aborted
 	Stream Stream
-	// Request is that of Begin.
+	// Request is set for Begin.
 	Request *Request
-	// Data is that of Body: a part of what Receive was given. Conn.Consumed wants its length back.
+	// Data is set for Body, and aliases the input of Receive. Pass its length to Conn.Consumed.
 	Data []byte
-	// Fields are those of Trailers.
+	// Fields is set for Trailers.
 	Fields []hpack.HeaderField
 }
 
-// Batch is what one read has brought. Its owner can use it for any connection, one after the other,
-// so that idle ones need none.
+// Batch holds the events of one read. Connections can use one Batch in turn, so idle ones need
+// none.
 type Batch struct {
-	// Events are what has come, in order. They are valid until the Batch is used again.
+	// Events are in order of arrival, and valid until the Batch is reused.
 	Events []Event
-	// What events point to.
+	// Backing storage for Events.
 	requests []Request
 	fields   []hpack.HeaderField
 }
 
-// maxRetainedEvents bounds the memory that stays with a Batch.
+// maxRetainedEvents limits the capacity that a Batch keeps between reads.
 const maxRetainedEvents = 4096
 
 func (batch *Batch) reset() {
@@ -184,8 +184,8 @@ func reuse[T any](s []T) []T {
 	return s[:0]
 }
 
-// Receive takes in what the client has sent, and the time, and replaces what is in the Batch by
-// what has come of it. The events point into b.
+// Receive processes the client's bytes at time now, and replaces the contents of batch with the
+// resulting events. The events alias b.
 func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	batch.reset()
 	if c.err != nil {
@@ -224,7 +224,7 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 func (c *Conn) readPreface(b []byte) []byte {
 	n := min(len(preface)-c.prefaceRead, len(b))
 	if string(b[:n]) != preface[c.prefaceRead:c.prefaceRead+n] {
-		// No GOAWAY: whatever is on the other side, it does not speak HTTP/2.
+		// Send no GOAWAY, as the peer does not speak HTTP/2.
 		c.err = errors.New("received data is not HTTP/2")
 		c.out.buf = nil
 		return nil
@@ -233,8 +233,8 @@ func (c *Conn) readPreface(b []byte) []byte {
 	return b[n:]
 }
 
-// readFrame reads the frame at the beginning of b, or keeps its part until the rest comes. DATA is
-// not kept: its payload is read as it comes.
+// readFrame reads the frame at the start of b, or buffers it if it is incomplete. DATA payloads are
+// never buffered.
 func (c *Conn) readFrame(b []byte) []byte {
 	if len(c.partial) == 0 && len(b) >= frameHeaderLen {
 		h := readHeader(b)
@@ -278,7 +278,7 @@ func (c *Conn) readFrame(b []byte) []byte {
 	return b[n:]
 }
 
-// validateHeader says whether a frame with this header can come now. If not, the connection has ended.
+// validateHeader reports whether the frame is allowed now. If not, it fails the connection.
 func (c *Conn) validateHeader(h frameHeader) bool {
 	switch {
 	case h.length > maxFrameSize:
@@ -293,7 +293,7 @@ func (c *Conn) validateHeader(h frameHeader) bool {
 	return c.err == nil
 }
 
-// beginUnbuffered says whether a frame's payload needs no buffer. Then its header was dealt with.
+// beginUnbuffered starts a frame whose payload needs no buffer. It returns false for other frames.
 func (c *Conn) beginUnbuffered(h frameHeader) bool {
 	switch {
 	case h.kind == frameData:
@@ -330,7 +330,7 @@ func (c *Conn) handleFrame(h frameHeader, payload []byte) {
 	}
 }
 
-// fail ends the connection. What was written before is still sent, with the reason behind it.
+// fail ends the connection. Pending output is still sent, followed by a GOAWAY with the reason.
 func (c *Conn) fail(code Code, reason string) {
 	if c.err != nil {
 		return
@@ -345,19 +345,18 @@ func (c *Conn) fail(code Code, reason string) {
 	c.out = output{buf: c.out.buf}
 }
 
-// Err says why the connection has ended, or nil if it has not. The owner sends what is still in
-// Output and closes its half of the socket. It reads on until the client closes the other half, or
-// for a while: data that nobody reads makes the system reset the socket, and then the client may
-// lose the last answers.
+// Err returns the reason why the connection ended, or nil. The owner then sends the remaining
+// output and half-closes the socket. It keeps reading until EOF or a timeout: unread data makes the
+// kernel reset the socket, and the client could lose the last responses.
 func (c *Conn) Err() error { return c.err }
 
-// Costs that a client may cause in a second by frames that ask for nothing, each about as dear as
-// reading one frame.
+// maxCostPerSecond limits the overhead that a client may cause. One unit is about the work of
+// reading a frame.
 const maxCostPerSecond = 10_000
 
-// charge counts what the client has made the connection do for nothing. Whoever asks and is
-// answered never gets near the limit, as each request and each frame of an answer makes up for some
-// (Conn.earn): a client sends a few resets, pings and window updates for them.
+// charge accounts for overhead: frames that carry no request. A normal client stays far below the
+// limit, as each request and response frame earns credit for a few resets, pings and window
+// updates.
 func (c *Conn) charge(n int) {
 	if c.credit >= int64(n) {
 		c.credit -= int64(n)
@@ -371,11 +370,10 @@ func (c *Conn) charge(n int) {
 	}
 }
 
-// addCredit makes up for a few such frames. The credit does not lapse: a client may open its streams one
-// by one, and cancel all of them at once.
+// addCredit pays for a few overhead frames. Credit does not expire, as a client may open streams
+// one by one and cancel them all at once.
 func (c *Conn) addCredit() { c.credit += 4 }
 
-// recordResponseFrame notes that a frame of an answer was written.
 func (c *Conn) recordResponseFrame() {
 	c.addCredit()
 	c.keepalive.resetStrikes = true

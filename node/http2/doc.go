@@ -1,49 +1,48 @@
-// Package http2 is the server's side of an HTTP/2 connection (RFC 9113) as a passive object: bytes
-// and time in, events out; answers in, bytes out. It has no socket, goroutine, clock or lock, so it
-// can be fuzzed, replayed and simulated. TLS lies below it. What a request means (gRPC, plain HTTP)
-// is for its owner to know.
+// Package http2 implements the server side of an HTTP/2 connection (RFC 9113) as a passive state
+// machine. It turns bytes and time into events, and responses into bytes. It has no socket,
+// goroutine, clock or lock, so it can be fuzzed, replayed and simulated. The caller, or owner,
+// provides TLS and interprets requests as gRPC or plain HTTP.
 //
-// # In
+// # Input
 //
-// Conn.Receive takes what one read has brought, cut anywhere, and returns all that has come of it:
-// requests with their headers, pieces of their bodies, trailers, resets, and the connection's end.
-// So calls that came together can go on together. Nothing is copied: the bytes of a body lie in the
-// caller's buffer, and the events in a Batch that the caller can use for any connection. The same
-// method is told the time; Wake says when at the latest.
+// Conn.Receive takes the bytes of one read, split at any point, and returns all resulting events:
+// requests, body chunks, trailers, resets and the end of the connection. Calls that arrive together
+// can thus be processed together. Nothing is copied: body chunks alias the caller's buffer, and
+// events are stored in the caller's Batch. Receive also advances the time, and Wake returns the
+// deadline for the next call.
 //
-// A client may send as much as its windows allow. Consumed opens them again.
+// A client may send as much as its flow-control windows allow. Consumed replenishes them.
 //
-// # Out
+// # Output
 //
-// Headers, Data and Reset answer a request. They never block, and they send nothing: they write
-// frames into a buffer, which Output hands to the writer in exchange for an empty one. So a
-// connection that works allocates nothing, and one that is idle need not hold a buffer. With
-// Config.Grower, many connections can share the large ones.
+// Headers, Data and Reset respond to a request. They never block. They append frames to a buffer,
+// which Output gives to the writer in exchange for an empty one. A busy connection therefore
+// allocates nothing, and an idle one needs no buffer. Config.Grower lets connections share large
+// buffers.
 //
-// Data waits within the connection where the client's window is too small for it, or the writer is
-// behind. Data says so. Its caller then writes no more until Writable names the stream. An owner
-// that sends no more than Room allows, and then calls Await, has nothing copied. Such owners take
-// turns. No answer is ever reset for waiting.
+// Data queues its bytes and returns false if the client's window is too small or the writer is
+// behind. The caller should then wait until Writable returns the stream. An owner avoids that copy
+// by sending at most Room bytes and then calling Await. Such streams are served round-robin. A
+// response is never reset for waiting.
 //
 // # Every request is ended once
 //
-// A request keeps its slot until the owner has ended it: by an answer that ends, or by Reset. This
-// also holds for a request that the client has reset: the owner stops the work, and then says
-// Reset. Answers to such a request are dropped. It does not count for Config.MaxStreams, so it
-// keeps no new one out, unless there are more than 50,000 of its kind.
+// A request keeps its slot until the owner ends it, by completing the response or by Reset. This
+// also holds after a client's reset: the owner stops its work, and then calls Reset. Responses to
+// such a request are dropped. Up to 50,000 such requests do not count toward Config.MaxStreams.
 //
-// # What a hostile client can't do
+// # Protection against hostile clients
 //
-//   - make the connection keep much: header lists, unread output, data without a window and the
-//     number of streams have bounds in Config. Data that is not consumed is bounded by the windows
-//   - make it work for nothing: frames that ask for nothing (pings, settings, priorities, empty
-//     frames, streams that are refused) are counted, and requests and answers make up for them.
-//     See Conn.charge
-//   - make it walk over all streams for a frame of a few bytes: only streams that can send now are
-//     in the queue of those that wait
+//   - Memory: Config limits header lists, unread output, queued data and streams. The windows limit
+//     unconsumed data.
+//   - CPU: overhead frames (pings, settings, priorities, empty frames, refused streams) are
+//     rate-limited, with credit for requests and responses. See Conn.charge.
+//   - Amplification: a small frame cannot force a scan of all streams, as the send queues hold only
+//     streams with an open window.
 //
-// Package netio/door/rpcserver joins connections to sockets. The tests with real clients are there.
+// Package netio/door/rpcserver attaches connections to sockets, and has the tests with real
+// clients.
 //
-// Concurrency: a Conn is for one caller at a time. Its owner holds a lock over each call, but not
-// while it deals with the events.
+// A Conn is not safe for concurrent use. Its owner holds a lock during each call, but not while it
+// handles the events.
 package http2

@@ -7,16 +7,16 @@ import (
 
 const (
 	preface         = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	frameHeaderLen  = 9       // of each frame
-	maxFrameSize    = 1 << 14 // payload of a frame, in both directions: what every peer must accept
+	frameHeaderLen  = 9
+	maxFrameSize    = 1 << 14 // payload limit in both directions; every peer must accept it
 	defaultWindow   = 1<<16 - 1
 	maxWindow       = 1<<31 - 1
 	maxStreamID     = 1<<31 - 1
-	headerTableSize = 4096 // of the dynamic table for header compression, the protocol's default
+	headerTableSize = 4096 // default size of the HPACK dynamic table
 	settingLen      = 6
 )
 
-// Kinds of frames (RFC 9113, section 6).
+// Frame types (RFC 9113, section 6).
 const (
 	frameData         = 0x0
 	frameHeaders      = 0x1
@@ -30,7 +30,7 @@ const (
 	frameContinuation = 0x9
 )
 
-// Flags of frames.
+// Frame flags.
 const (
 	flagEndStream  = 0x1
 	flagAck        = 0x1
@@ -49,7 +49,7 @@ const (
 	settingMaxHeaderList = 0x6
 )
 
-// Code says why a stream or a connection has ended (RFC 9113, section 7).
+// Code is the error code of a stream or connection (RFC 9113, section 7).
 type Code uint32
 
 // The codes that the RFC defines.
@@ -84,7 +84,6 @@ func (c Code) String() string {
 	return "error code " + strconv.FormatUint(uint64(c), 10)
 }
 
-// frameHeader is the beginning of a frame.
 type frameHeader struct {
 	length int
 	kind   byte
@@ -92,7 +91,7 @@ type frameHeader struct {
 	stream uint32
 }
 
-// readHeader reads the header at the beginning of b. The reserved bit means nothing.
+// readHeader parses the frame header at the start of b. It ignores the reserved bit.
 func readHeader(b []byte) frameHeader {
 	_ = b[frameHeaderLen-1]
 	return frameHeader{
@@ -103,19 +102,18 @@ func readHeader(b []byte) frameHeader {
 	}
 }
 
-// appendHeader appends a frame's header to b.
 func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte {
 	return append(b, byte(length>>16), byte(length>>8), byte(length), kind, flags,
 		byte(stream>>24), byte(stream>>16), byte(stream>>8), byte(stream))
 }
 
-// appendUint32Frame appends a frame whose payload is one number.
+// appendUint32Frame appends a frame whose payload is one uint32.
 func appendUint32Frame(b []byte, kind byte, stream, value uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendHeader(b, 4, kind, 0, stream), value)
 }
 
-// AppendField appends a header field to a block for Conn.Headers. The name must be in lower case.
-// The field is written in full, so one block can be sent over any number of connections.
+// AppendField appends a header field to a block for Conn.Headers. The name must be lowercase. The
+// dynamic table is not used, so one block can be sent on any connection.
 func AppendField(b []byte, name, value string) []byte {
 	if name == ":status" && value == "200" {
 		return append(b, 0x88)

@@ -8,46 +8,46 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// ErrShutdown is what Conn.Err says once a connection has ended in good order, after Shutdown.
+// ErrShutdown is returned by Conn.Err after a graceful shutdown.
 var ErrShutdown = errors.New("the connection was shut down")
 
 const (
-	// shutdownPingTimeout is how long a client may take to answer the first goodbye.
+	// shutdownPingTimeout limits the wait for the ping ack after the first GOAWAY.
 	shutdownPingTimeout = 5 * time.Second
-	// idlePingInterval is how far pings must be apart where there is no request and Config.PingIdle is off.
+	// idlePingInterval replaces Config.MinPing if no request is open and PingIdle is false.
 	idlePingInterval = 2 * time.Hour
-	// maxPingStrikes is how many pings may come too early, one after the other.
+	// maxPingStrikes is the number of consecutive early pings that are tolerated.
 	maxPingStrikes = 2
 )
 
-// What our pings carry, by which their answers are told apart.
+// Ping payloads, which identify the acks.
 const (
 	pingKeepalive = 0x6465746364206b61
 	pingShutdown  = 0x6465746364206279
 	pingSchedule  = 0x6465746364207475
 )
 
-// keepalive finds clients that are gone, and those that ask too often whether we are.
+// keepalive detects dead clients, and clients that ping too often.
 type keepalive struct {
-	lastRead        port.Instant // when bytes last came
-	pingSentAt      port.Instant // when we sent a ping
-	pingOutstanding bool         // nothing has come since
-	lastClientPing  port.Instant // when the client last sent one; 0: never
+	lastRead        port.Instant
+	pingSentAt      port.Instant
+	pingOutstanding bool         // nothing was read since pingSentAt
+	lastClientPing  port.Instant // 0 before the first
 	strikes         int
-	resetStrikes    bool // something was sent to the client since then
+	resetStrikes    bool // a response frame was sent since lastClientPing
 }
 
-// shutdownState is a shutdown without a lost call. The first GOAWAY asks the client to open no more
-// streams. What it had sent before it heard of that is served as well. The second one, after the
-// answer to a ping, names the last stream.
+// shutdownState tracks a graceful shutdown, which loses no call. The first GOAWAY stops the client
+// from opening streams, but streams in flight are still served. The second follows a ping round
+// trip, and names the last stream.
 type shutdownState struct {
 	started      bool
 	finalSent    bool
 	deadline     port.Instant
-	lastStreamID uint32 // named by the second GOAWAY: later streams are not served
+	lastStreamID uint32 // sent in the final GOAWAY; later streams are ignored
 }
 
-// Shutdown ends the connection once all its requests are answered. Err is ErrShutdown then.
+// Shutdown ends the connection once all its requests are complete. Err then returns ErrShutdown.
 func (c *Conn) Shutdown(now port.Instant) {
 	if c.err != nil || c.shutdown.started {
 		return
@@ -57,7 +57,8 @@ func (c *Conn) Shutdown(now port.Instant) {
 	c.sendPing(pingShutdown)
 }
 
-// advanceShutdown ends a connection that has nothing left to do after the second GOAWAY.
+// advanceShutdown sends the final GOAWAY at the deadline, and ends the connection once it is idle
+// after that GOAWAY.
 func (c *Conn) advanceShutdown() {
 	if c.err != nil || !c.shutdown.started {
 		return
@@ -75,7 +76,7 @@ func (c *Conn) sendFinalGoAway() {
 	c.sendGoAway(c.streams.lastID, NoError, "")
 }
 
-// Wake returns when Receive must be called at the latest, without bytes if none have come.
+// Wake returns the deadline for the next call of Receive, which may pass no bytes.
 func (c *Conn) Wake() port.Instant {
 	at := c.keepalive.lastRead.Add(c.config.PingAfter)
 	if c.keepalive.pingOutstanding {
@@ -87,7 +88,7 @@ func (c *Conn) Wake() port.Instant {
 	return at
 }
 
-// checkKeepalive asks a silent client whether it is there.
+// checkKeepalive pings an idle client, and fails the connection after PingTimeout.
 func (c *Conn) checkKeepalive() {
 	k := &c.keepalive
 	switch {
@@ -121,7 +122,7 @@ func (c *Conn) handlePing(h frameHeader, p []byte) {
 	}
 }
 
-// enforcePingPolicy holds the client to Config.MinPing, by the rules and the words of the gRPC library.
+// enforcePingPolicy enforces Config.MinPing, with grpc-go's rules and error text.
 func (c *Conn) enforcePingPolicy() {
 	k := &c.keepalive
 	minInterval := c.config.MinPing

@@ -2,15 +2,16 @@ package http2
 
 import "encoding/binary"
 
-// recvFlow is how much body a client may send on one stream.
+// recvFlow is the inbound flow-control state of a stream, in bytes.
 type recvFlow struct {
-	available int // what it may send now
-	consumed  int // what it will be told of that it may send again
-	window    int // its current size
+	available int // the client may send this much now
+	consumed  int // consumed, but not yet returned by WINDOW_UPDATE
+	window    int // current window size
 	paused    bool
 }
 
-// replenishStreamWindow returns what was consumed to the client, and opens the stream's window fully.
+// replenishStreamWindow returns the consumed bytes to the client, and grows the window to
+// StreamWindow.
 func (c *Conn) replenishStreamWindow(s *stream) {
 	recv := &s.recv
 	n := recv.consumed + c.config.StreamWindow - recv.window
@@ -32,8 +33,8 @@ func (c *Conn) Pause(id Stream, paused bool) {
 // InitialWindow returns Config.InitialWindow, or its default.
 func (c *Conn) InitialWindow() int { return c.config.InitialWindow }
 
-// Consumed lets the client send as many more bytes of body as the owner has dealt with. Each byte
-// of Event.Data must be consumed once, also those of a request that is over.
+// Consumed returns n processed body bytes to the client's flow-control windows. Each byte of
+// Event.Data must be consumed once, even if its request has ended.
 func (c *Conn) Consumed(id Stream, n int) {
 	if c.err != nil || n == 0 {
 		return
@@ -47,14 +48,14 @@ func (c *Conn) Consumed(id Stream, n int) {
 	}
 }
 
-// Windows returns the state of the connection's flow control, in bytes: what the client may send,
-// what it has sent that is not consumed, and what may be sent to it.
+// Windows returns the connection's flow-control state in bytes: the receive window, the unconsumed
+// data and the send window.
 func (c *Conn) Windows() (in, unconsumed, out int) { return c.recvWindow, c.unconsumed, c.out.window }
 
-// maxUnconsumedWindows is how many times Config.ConnWindow may have come without being consumed.
+// maxUnconsumedWindows limits unconsumed data, as a multiple of Config.ConnWindow.
 const maxUnconsumedWindows = 8
 
-// replenishConnWindow fills the connection's window up once half of it is used.
+// replenishConnWindow refills the connection's window once half of it is used.
 func (c *Conn) replenishConnWindow() {
 	window := int64(c.config.ConnWindow)
 	target := int(min(window, maxUnconsumedWindows*window-int64(c.unconsumed)))
@@ -64,12 +65,12 @@ func (c *Conn) replenishConnWindow() {
 	}
 }
 
-// dataFrame is a DATA frame that has begun.
+// dataFrame is a partially read DATA frame.
 type dataFrame struct {
-	remaining int    // bytes that are still to come
-	padding   int    // how many of them are padding; -1: the first of them says it
-	endStream bool   // END_STREAM
-	stream    Stream // zero: nobody wants it
+	remaining int // payload bytes not yet read
+	padding   int // padding within remaining; -1 until the pad length is read
+	endStream bool
+	stream    Stream // zero if the payload is discarded
 }
 
 func (c *Conn) beginDataFrame(h frameHeader) {
@@ -90,7 +91,7 @@ func (c *Conn) beginDataFrame(h frameHeader) {
 	c.dataFrame = dataFrame{remaining: h.length, endStream: h.flags&flagEndStream != 0}
 	switch s := c.streams.find(h.stream); {
 	case s != nil && s.responseEnded, (s == nil || s.aborted) && c.toleratesFrames(h.stream):
-		if h.length == 0 { // a window's worth of small messages may have been under way
+		if h.length == 0 { // a full window of small messages may have been in flight
 			c.charge(1)
 		}
 	case s == nil:
@@ -111,13 +112,14 @@ func (c *Conn) beginDataFrame(h frameHeader) {
 	}
 }
 
-// toleratesFrames says whether the client may have sent frames of this stream before it heard that nobody
-// wants them.
+// toleratesFrames reports whether the client may have sent frames on the stream before it saw the
+// server's RST_STREAM or GOAWAY.
 func (c *Conn) toleratesFrames(id uint32) bool {
 	return c.shutdown.finalSent && id > c.shutdown.lastStreamID || c.streams.recentlyReset(id)
 }
 
-// checkDataLength is called once it is known how much of a DATA frame is data.
+// checkDataLength checks a DATA frame against content-length, once its padding is known. It also
+// handles empty frames.
 func (c *Conn) checkDataLength() {
 	n := c.dataFrame.remaining - c.dataFrame.padding
 	s := c.streams.get(c.dataFrame.stream)
@@ -138,7 +140,7 @@ func (c *Conn) checkDataLength() {
 	}
 }
 
-// readDataFrame reads what is at the beginning of b of the DATA frame.
+// readDataFrame reads the next part of the current DATA frame, and returns the rest of b.
 func (c *Conn) readDataFrame(b []byte) []byte {
 	d := &c.dataFrame
 	if d.padding < 0 {
@@ -169,7 +171,7 @@ func (c *Conn) deliver(data []byte, end bool) {
 	c.batch.Events = append(c.batch.Events, Event{Kind: Body, End: end, Stream: s.Stream, Data: data})
 }
 
-// abort ends a request that the client has made invalid.
+// abort resets a stream after a stream error by the client.
 func (c *Conn) abort(s *stream, code Code) {
 	if c.charge(1); c.err != nil {
 		return
@@ -181,7 +183,7 @@ func (c *Conn) abort(s *stream, code Code) {
 	c.notifyAborted(s, code)
 }
 
-// notifyAborted tells the owner that the client wants no answer any more.
+// notifyAborted emits an Aborted event, or removes the stream if its owner has already ended it.
 func (c *Conn) notifyAborted(s *stream, code Code) {
 	switch {
 	case s.aborted:
@@ -196,7 +198,7 @@ func (c *Conn) notifyAborted(s *stream, code Code) {
 	}
 }
 
-// streamError answers a frame that is wrong for its stream alone.
+// streamError handles an invalid frame that affects only its stream.
 func (c *Conn) streamError(id uint32, code Code, reason string) {
 	if c.streams.idle(id) {
 		c.fail(code, reason)
@@ -208,7 +210,7 @@ func (c *Conn) streamError(id uint32, code Code, reason string) {
 	}
 }
 
-// streamDependency reads the stream that another one depends on.
+// streamDependency parses the stream dependency of a priority field.
 func streamDependency(priority []byte) uint32 { return binary.BigEndian.Uint32(priority) & maxStreamID }
 
 func (c *Conn) handlePriority(h frameHeader, p []byte) {
@@ -247,7 +249,7 @@ func (c *Conn) handleGoAway(h frameHeader, p []byte) {
 	case len(p) < 8:
 		c.fail(FrameSizeError, "invalid GOAWAY size")
 	}
-	// A client says by it that it takes no more pushes. There are none.
+	// A client's GOAWAY only stops pushes, and this server sends none.
 }
 
 func (c *Conn) handleWindowUpdate(h frameHeader, p []byte) {
@@ -317,8 +319,8 @@ func (c *Conn) handleSettings(h frameHeader, p []byte) {
 	}
 }
 
-// setInitialSendWindow changes those of all streams, which may make them negative (RFC 9113, section
-// 6.9.2).
+// setInitialSendWindow adjusts the send windows of all streams, which may make them negative (RFC
+// 9113, section 6.9.2).
 func (c *Conn) setInitialSendWindow(size int) {
 	c.charge(len(c.streams.slots) / 16)
 	delta := size - c.out.initialWindow

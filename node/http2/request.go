@@ -6,53 +6,52 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Request is what a request begins with. Its strings stay valid; Fields is valid as long as the
-// event is.
+// Request is a request's header. Its strings stay valid, but Fields is valid only as long as the
+// event.
 type Request struct {
 	Method, Scheme, Authority, Path string
-	// HasAuthority says that :authority was there, if only an empty one.
+	// HasAuthority reports whether :authority was present, even if empty.
 	HasAuthority bool
-	// Length is the body's length as the client has declared it, or -1. A body of another length
-	// aborts the request.
+	// Length is the declared content-length, or -1. A body of another length aborts the request.
 	Length int64
-	// Fields are the header fields, in order, the four above aside.
+	// Fields are the regular header fields, in order.
 	Fields []hpack.HeaderField
 }
 
-// headerBlock is a header block (RFC 9113, section 4.3). Whatever comes of it, it must be decoded:
-// later blocks refer to it.
+// headerBlock is a header block being decoded (RFC 9113, section 4.3). Even an ignored block must
+// be decoded, as it updates the HPACK table.
 type headerBlock struct {
 	open      bool // CONTINUATION follows
-	endStream bool // END_STREAM: no body follows
+	endStream bool // no body follows
 	stream    uint32
 	kind      blockKind
 
-	request      Request // without its fields
-	sawRegular   bool    // a field that is no pseudo-header has come
-	malformed    bool    // malformed (RFC 9113, section 8.1.1)
-	needsLenient bool    // malformed, but see Config.Lenient
-	tooLarge     bool    // larger than Config.MaxHeaderBytes
-	listSize     int     // its size as a header list
-	encodedSize  int     // and as bytes that have come
-	// Its fields are in the batch from start on. Those of a block in several frames, which may come
-	// by several reads, are kept here.
+	request      Request // without Fields
+	sawRegular   bool    // a regular field has been decoded
+	malformed    bool    // RFC 9113, section 8.1.1
+	needsLenient bool    // malformed, unless Config.Lenient accepts it
+	tooLarge     bool    // exceeds Config.MaxHeaderBytes
+	listSize     int     // decoded header list size
+	encodedSize  int     // bytes received
+	// start is the index of the first field in the batch. A block that is split over frames may
+	// span reads, so it collects its fields in splitFields instead.
 	start       int
 	split       bool
 	splitFields []hpack.HeaderField
 }
 
-// blockKind is what becomes of a header block once it is complete.
+// blockKind determines how a complete header block is handled.
 type blockKind uint8
 
 const (
-	blockRequest  blockKind = iota // it is a request
-	blockTrailers                  // it is the trailers of one
-	blockIgnored                   // it was under way when the request was reset, or the connection was to end
-	blockAfterEnd                  // the client had ended its part of the request
-	blockOnClosed                  // the same, and the request is over: the client has lost count
+	blockRequest  blockKind = iota // opens a stream
+	blockTrailers                  // ends a request
+	blockIgnored                   // was in flight at a reset or the final GOAWAY
+	blockAfterEnd                  // follows the client's half-close or reset
+	blockOnClosed                  // is for a closed stream
 )
 
-// classifyBlock finds it for the stream that the block belongs to. A new stream is open from then on.
+// classifyBlock returns the kind of a header block on stream id. It records a new id as opened.
 func (c *Conn) classifyBlock(id uint32) blockKind {
 	if id > c.streams.lastID {
 		c.streams.recordOpened(id)
@@ -87,7 +86,7 @@ func (c *Conn) handleHeaders(h frameHeader, p []byte) {
 		}
 		padding, p = int(p[0]), p[1:]
 	}
-	selfDependent := false // a stream that depends on itself; all else about priorities is ignored
+	selfDependent := false // priorities are otherwise ignored
 	if h.flags&flagPriority != 0 {
 		if len(p) < 5 {
 			c.fail(FrameSizeError, "HEADERS without its priority")
@@ -109,13 +108,13 @@ func (c *Conn) handleHeaders(h frameHeader, p []byte) {
 }
 
 func (c *Conn) handleContinuation(h frameHeader, p []byte) {
-	// The decoder moves a field that is not complete each time.
+	// The decoder copies an incomplete field on each write.
 	c.charge(1 + c.block.encodedSize/maxFrameSize)
 	c.decodeFragment(h, p)
 }
 
 func (c *Conn) decodeFragment(h frameHeader, p []byte) {
-	// A list is at least as large as what it was coded in, strange coders aside.
+	// A reasonable encoder never makes a block larger than its header list.
 	if c.block.encodedSize += len(p); c.block.encodedSize > 2*c.config.MaxHeaderBytes {
 		c.fail(EnhanceYourCalm, "a header block is too large")
 	}
@@ -137,12 +136,12 @@ func (c *Conn) decodeFragment(h frameHeader, p []byte) {
 	}
 }
 
-// addField is called by the decoder for each field.
+// addField is the HPACK decoder's callback.
 func (c *Conn) addField(f hpack.HeaderField) {
 	b := &c.block
 	if b.listSize += int(f.Size()); b.listSize > c.config.MaxHeaderBytes {
 		b.tooLarge = true
-		c.decoder.SetEmitEnabled(false) // it goes on for the sake of its table
+		c.decoder.SetEmitEnabled(false) // decoding continues, to update the table
 		return
 	}
 	if b.malformed || b.kind > blockTrailers {
@@ -173,7 +172,7 @@ func (c *Conn) addField(f hpack.HeaderField) {
 	}
 }
 
-// endBlock deals with a whole header block.
+// endBlock handles a complete header block.
 func (c *Conn) endBlock() {
 	b := &c.block
 	id := b.stream
@@ -211,7 +210,7 @@ func (c *Conn) endBlock() {
 	}
 }
 
-// beginRequest begins a request, if it is valid and there is room for it.
+// beginRequest opens a stream and emits Begin, if the request is valid and within the limits.
 func (c *Conn) beginRequest(fields []hpack.HeaderField) {
 	b := &c.block
 	id := b.stream
@@ -240,7 +239,7 @@ func (c *Conn) beginRequest(fields []hpack.HeaderField) {
 	}
 }
 
-// malformed says whether the header block, which has these fields, is no request.
+// malformed reports whether the current header block is an invalid request.
 func (c *Conn) malformed(fields []hpack.HeaderField) bool {
 	b, r := &c.block, &c.block.request
 	if b.malformed || !r.hasRequiredPseudoHeaders() || b.endStream && r.Length > 0 {
@@ -252,7 +251,7 @@ func (c *Conn) malformed(fields []hpack.HeaderField) bool {
 
 var tooLargeBlock = AppendField(nil, ":status", "431")
 
-// refuse resets a request that has never begun for the owner.
+// refuse resets a stream that the owner has not seen.
 func (c *Conn) refuse(id uint32, code Code) {
 	c.charge(1)
 	if !c.block.endStream {
@@ -261,8 +260,7 @@ func (c *Conn) refuse(id uint32, code Code) {
 	c.sendReset(id, code)
 }
 
-// setPseudoHeader sets a pseudo-header (RFC 9113, section 8.3). It returns false for one that is unknown,
-// repeated or empty.
+// setPseudoHeader returns false if the field is unknown, repeated or empty (RFC 9113, section 8.3).
 func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	var field *string
 	switch f.Name {
@@ -284,7 +282,8 @@ func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	return true
 }
 
-// hasRequiredPseudoHeaders says whether the pseudo-headers are there that the method needs, :scheme aside.
+// hasRequiredPseudoHeaders reports whether the method's pseudo-headers are present. A missing
+// :scheme is left to the caller.
 func (r *Request) hasRequiredPseudoHeaders() bool {
 	if r.Method == "CONNECT" {
 		return r.Authority != "" && r.Scheme == "" && r.Path == ""
@@ -292,7 +291,7 @@ func (r *Request) hasRequiredPseudoHeaders() bool {
 	return r.Method != "" && r.Path != ""
 }
 
-// allowedInHTTP2 is false for fields that belong to a connection of HTTP/1 (RFC 9113, section 8.2.2).
+// allowedInHTTP2 returns false for connection-specific fields (RFC 9113, section 8.2.2).
 func allowedInHTTP2(f hpack.HeaderField) bool {
 	switch f.Name {
 	case "proxy-connection", "keep-alive", "transfer-encoding", "upgrade":
@@ -303,7 +302,7 @@ func allowedInHTTP2(f hpack.HeaderField) bool {
 	return true
 }
 
-// invalidNameByte marks the bytes that no field's name has (RFC 9113, section 8.2.1).
+// invalidNameByte marks the bytes that a field name must not contain (RFC 9113, section 8.2.1).
 var invalidNameByte = func() (bad [256]bool) {
 	for i := range bad {
 		bad[i] = i <= ' ' || i >= 'A' && i <= 'Z' || i >= 0x7f || i == ':'
@@ -320,8 +319,8 @@ func validName(s string) bool {
 	return s != ""
 }
 
-// validValue lets blanks around a value through, which the RFC forbids. The gRPC library's server
-// does so, too, and metadata may have them.
+// validValue accepts leading and trailing whitespace, which the RFC forbids. grpc-go's server
+// accepts it too, and metadata may contain it.
 func validValue(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' && c != '\t' || c == 0x7f {

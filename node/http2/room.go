@@ -3,16 +3,16 @@ package http2
 import "slices"
 
 const (
-	// sendQuantum is how much an owner may send at a time while others wait for room.
+	// sendQuantum is the number of bytes that a stream may send at a time while others wait.
 	sendQuantum = maxFrameSize
-	// bytesPerWakeup is for how many bytes of room one more owner is given a turn. It is less than
-	// sendQuantum, as many answers are small.
+	// bytesPerWakeup is the send capacity for which one waiting stream is woken. It is less than
+	// sendQuantum, as many responses are small.
 	bytesPerWakeup = 4 << 10
 )
 
-// Room is how many bytes of data would leave at once, at most MaxOutput. While other owners wait
-// for room, it is what is left of the stream's turn. An owner that has much to send holds back what
-// is beyond that: what Data can't send is copied. 0: see Await.
+// Room returns the send capacity of a stream in bytes, at most MaxOutput. While other streams wait,
+// it is limited to the rest of the stream's quantum. Data copies any excess, so an owner should
+// hold that back. If Room is 0, see Await.
 func (c *Conn) Room(id Stream) int {
 	s := c.streams.get(id)
 	if s == nil || s.closed() || s.queuedLen() > 0 {
@@ -31,11 +31,12 @@ func (c *Conn) SetMaxOutput(bytes int) { c.config.MaxOutput = bytes }
 // MaxOutput returns Config.MaxOutput, or its default.
 func (c *Conn) MaxOutput() int { return c.config.MaxOutput }
 
-// sendCapacity is how much data the connection's window and the output take now. It may be negative.
+// sendCapacity returns how many DATA bytes the connection's window and the output accept now. It
+// may be negative.
 func (c *Conn) sendCapacity() int { return min(c.out.window, c.config.MaxOutput-len(c.out.buf)) }
 
-// Await has Writable name the stream once it has Room, or is not Answerable any more. The room may
-// be gone when the owner comes to use it. Then it calls Await again, and goes before the others.
+// Await makes Writable return the stream once it has Room or is no longer Answerable. If the
+// capacity is gone before the owner uses it, the owner calls Await again, and has priority.
 func (c *Conn) Await(id Stream) {
 	s := c.streams.get(id)
 	if s == nil || s.awaiting {
@@ -49,9 +50,9 @@ func (c *Conn) Await(id Stream) {
 	c.out.requeue(s)
 }
 
-// Writable returns the streams whose data waited (see Data) and has left, and those whose turn it
-// is (see Await): only about as many as there is room for. The owner calls it after each Receive
-// and Output, and then sends what is Pending. The list is valid until the next call of any method.
+// Writable returns the streams whose queued data was sent (see Data), and as many awaiting streams
+// (see Await) as the send capacity justifies. The owner calls it after each Receive and Output, and
+// then sends the Pending output. The result is valid until the next method call.
 func (c *Conn) Writable() []Stream {
 	c.scheduleWriters()
 	w := c.out.writable
@@ -62,15 +63,14 @@ func (c *Conn) Writable() []Stream {
 			return false
 		}
 		s.inWritable = false
-		return s.queuedLen() > 0 // more has come to wait since; it is listed again when that has left
+		return s.queuedLen() > 0 // more data was queued; it is returned once that is sent
 	})
 }
 
-// scheduleWriters lists the next owners that wait for room.
+// scheduleWriters marks the next awaiting streams as writable.
 //
-// They may have nothing to send any more. Then neither Output nor a window update would follow,
-// and those behind them would wait for ever. So the client is sent a ping, whose answer brings the
-// next call.
+// They may have nothing left to send. Then no Output or window update would follow, and the streams
+// behind them would wait forever. So it pings the client, whose ack triggers the next call.
 func (c *Conn) scheduleWriters() {
 	o := &c.out
 	for available := c.sendCapacity(); available > 0 && o.nextWriter() != nil; available -= bytesPerWakeup {
@@ -85,7 +85,7 @@ func (c *Conn) scheduleWriters() {
 	}
 }
 
-// nextWriter returns the stream whose owner is to have the next turn, or nil.
+// nextWriter returns the next awaiting stream, or nil.
 func (o *output) nextWriter() *stream {
 	if o.retryQueue.first != nil {
 		return o.retryQueue.first
@@ -93,7 +93,8 @@ func (o *output) nextWriter() *stream {
 	return o.writerQueue.first
 }
 
-// markWritable puts a stream into the list for Writable, which stays short if nobody reads it.
+// markWritable adds a stream to the result of Writable. The list stays bounded even if Writable is
+// never called.
 func (c *Conn) markWritable(s *stream) {
 	s.awaiting = false
 	c.out.requeue(s)
@@ -109,14 +110,14 @@ func (c *Conn) markWritable(s *stream) {
 	c.out.writable = append(c.out.writable, s.Stream)
 }
 
-// wakeWriter lists a stream whose owner waits for room, as there is nothing to wait for any more.
+// wakeWriter ends a pending Await on an aborted stream.
 func (c *Conn) wakeWriter(s *stream) {
 	if s.awaiting {
 		c.markWritable(s)
 	}
 }
 
-// requeue puts a stream at the end of the queue that it belongs in, unless it is there already.
+// requeue moves a stream to the end of the queue for its state, unless it is already in that queue.
 func (o *output) requeue(s *stream) {
 	var q *streamQueue
 	switch {
@@ -136,7 +137,7 @@ func (o *output) requeue(s *stream) {
 	}
 }
 
-// streamQueue is a ring of streams.
+// streamQueue is a circular doubly linked list.
 type streamQueue struct{ first *stream }
 
 func (q *streamQueue) add(s *stream) {
@@ -149,7 +150,7 @@ func (q *streamQueue) add(s *stream) {
 	s.prev.next, s.next.prev = s, s
 }
 
-// dequeue takes the stream out of its queue, if it is in one.
+// dequeue removes the stream from its queue, if any.
 func (s *stream) dequeue() {
 	q := s.queue
 	if q == nil {

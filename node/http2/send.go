@@ -6,26 +6,26 @@ import (
 	"slices"
 )
 
-// output is what goes to the client.
+// output is the sending state of a connection.
 type output struct {
-	buf           []byte // whole frames, for the writer
-	window        int    // how much data the client takes now, on all streams together
-	initialWindow int    // and on each new one
-	queuedBytes   int    // bytes of data that wait, on all streams
-	// Streams that wait for room in the connection's window or in the output: those whose data
-	// waits, those whose owners have had their turn and found no room, and other owners. They are
-	// served in this order. Streams that wait for a window of their own are in no queue.
+	buf           []byte // complete frames for the writer
+	window        int    // connection-level send window
+	initialWindow int    // send window of a new stream
+	queuedBytes   int    // queued DATA of all streams
+	// Streams that wait for the connection's window or for output space, by priority: those with
+	// queued data, those that were woken but found no capacity, and other callers of Await. A
+	// stream that waits for its own window is in no queue.
 	dataQueue, retryQueue, writerQueue streamQueue
 	writable                           []Stream
-	schedulePingPending                bool // the answer to pingSchedule has not come yet
-	// shrinkTable: the next header block must say that no dynamic table is used (RFC 7541,
+	schedulePingPending                bool // pingSchedule is not yet acknowledged
+	// shrinkTable is set if the next header block must set the dynamic table size to 0 (RFC 7541,
 	// section 4.2).
 	shrinkTable bool
 }
 
-// Output hands over what is to be sent, whole frames, and takes an empty buffer for what comes
-// next. The writer calls it again with the buffer that it has sent, until nothing comes. With nil
-// it takes the memory of a connection away that has been idle for a while.
+// Output returns the complete frames to send, in exchange for an empty buffer. The writer calls it
+// again with the written buffer, until the result is empty. Passing nil releases the memory of an
+// idle connection.
 func (c *Conn) Output(empty []byte) []byte {
 	if empty == nil {
 		c.streams.trim()
@@ -36,28 +36,28 @@ func (c *Conn) Output(empty []byte) []byte {
 	return b
 }
 
-// Pending says how many bytes are ready for Output.
+// Pending returns the number of bytes ready for Output.
 func (c *Conn) Pending() int { return len(c.out.buf) }
 
-// Full says that the reader should wait for the writer before it reads on: then a client that does
-// not read its answers can't ask for more. Data alone does not fill the output so far. So a client
-// that takes large answers slowly is still heard.
+// Full reports whether the reader should wait for the writer, so that a client that reads no
+// responses cannot send more requests. DATA alone never fills the output, so a client that reads
+// large responses slowly is still served.
 func (c *Conn) Full() bool { return len(c.out.buf) >= fullOutputFactor*c.config.MaxOutput }
 
-// fullOutputFactor is how many times MaxOutput makes the output Full.
+// fullOutputFactor is the threshold of Full, as a multiple of MaxOutput.
 const fullOutputFactor = 16
 
-// Open is how many requests the owner has not ended.
+// Open returns the number of requests that the owner has not ended.
 func (c *Conn) Open() int { return len(c.streams.open) }
 
-// Answerable says whether the client still waits for an answer to this request.
+// Answerable reports whether the client still waits for a response to the request.
 func (c *Conn) Answerable(id Stream) bool {
 	s := c.streams.get(id)
 	return s != nil && !s.closed()
 }
 
-// responseStream returns the stream if an answer to it is still wanted. If not, an answer that ends also
-// ends the request.
+// responseStream returns the stream, or nil if its response is to be dropped. If end is set, it
+// removes an aborted stream.
 func (c *Conn) responseStream(id Stream, end bool) *stream {
 	s := c.streams.get(id)
 	if s == nil || s.responseEnded {
@@ -72,8 +72,8 @@ func (c *Conn) responseStream(id Stream, end bool) *stream {
 	return s
 }
 
-// Headers sends a header block that AppendField has made: the answer's first, or its trailers,
-// which end it. Trailers wait behind data.
+// Headers sends a block built by AppendField: the response header, or the trailers, which end the
+// response. Trailers wait behind queued data.
 func (c *Conn) Headers(id Stream, block []byte, end bool) {
 	s := c.responseStream(id, end)
 	if s == nil {
@@ -113,9 +113,8 @@ func (c *Conn) sendHeaders(id uint32, block []byte, end bool) {
 	c.out.buf = append(b, block...)
 }
 
-// Data sends a part of an answer's body, which is made of parts. They are copied. It returns false
-// if some of it waits. Then an answer without end should not go on before Writable has named the
-// stream, and Answerable said yes.
+// Data copies parts into the response body. It returns false if it had to queue them. The owner
+// should then send more only once Writable returns the stream and it is still Answerable.
 func (c *Conn) Data(id Stream, end bool, parts ...[]byte) bool {
 	s := c.responseStream(id, end)
 	if s == nil {
@@ -186,8 +185,8 @@ func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 	c.out.buf = b
 }
 
-// sendQueuedData sends waiting data, a frame of each stream in turn, as far as the client's windows and the
-// output have room.
+// sendQueuedData sends queued data round-robin, one frame per stream, as far as the windows and the
+// output allow.
 func (c *Conn) sendQueuedData() {
 	o := &c.out
 	for o.dataQueue.first != nil && c.sendCapacity() > 0 && c.err == nil {
@@ -226,8 +225,8 @@ func (o *output) dropQueued(s *stream) {
 	s.queued, s.queuedOffset, s.trailers = nil, 0, nil
 }
 
-// Reset ends a request without an answer, or without the rest of it. After Aborted it says that the
-// work is over; the code means nothing then.
+// Reset ends a request without a complete response. After Aborted it signals that the owner's work
+// is done, and code is ignored.
 func (c *Conn) Reset(id Stream, code Code) {
 	s := c.streams.get(id)
 	if s == nil {
@@ -242,8 +241,8 @@ func (c *Conn) Reset(id Stream, code Code) {
 	c.remove(s)
 }
 
-// GiveUp resets a request whose owner may still work on it, such as one whose time is over. It
-// keeps its place until the owner ends it, and answers to it are dropped.
+// GiveUp resets a request that its owner may still be handling, such as one that timed out. The
+// request keeps its slot until the owner ends it, and responses to it are dropped.
 func (c *Conn) GiveUp(id Stream, code Code) {
 	s := c.streams.get(id)
 	if s == nil || s.closed() {
@@ -259,8 +258,8 @@ func (c *Conn) GiveUp(id Stream, code Code) {
 	c.wakeWriter(s)
 }
 
-// finish ends a request whose whole answer is in the output. A client that still sends its body is
-// told to stop (RFC 9113, section 8.1).
+// finish ends a request whose response is complete. If the client is still sending, a reset stops
+// it (RFC 9113, section 8.1).
 func (c *Conn) finish(s *stream) {
 	if !s.requestEnded {
 		c.sendReset(s.ID, NoError)
@@ -290,7 +289,7 @@ func (c *Conn) sendSettings() {
 	b := c.out.buf
 	start := len(b)
 	b = appendHeader(b, 0, frameSettings, 0, 0)
-	if c.config.MaxStreams <= math.MaxInt32 { // clients in Java read a larger number as negative
+	if c.config.MaxStreams <= math.MaxInt32 { // Java clients read a larger number as negative
 		b = appendSetting(b, settingMaxStreams, c.config.MaxStreams)
 	}
 	b = appendSetting(b, settingInitialWindow, uint32(c.config.InitialWindow))

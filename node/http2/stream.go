@@ -5,41 +5,39 @@ import (
 	"slices"
 )
 
-// Stream names a request of a connection. ID is never used again. Slot is a small number that no
-// other open request has: an index for what the owner keeps of a request. A request that is over
-// leaves its slot to a later one, so compare the ID, too.
+// Stream identifies a request on a connection. ID is never reused. Slot is a small number, unique
+// among open requests, that the owner can use as an index. Slots are reused, so compare the ID too.
 type Stream struct {
 	ID, Slot uint32
 }
 
-// stream is a request until its owner has ended it and the answer has left.
+// stream is the state of a request, until its owner has ended it and the response is in the output.
 type stream struct {
 	Stream
-	requestEnded  bool // the client has ended its part
-	aborted       bool // the client wants no answer; the owner has not ended it yet
-	responseEnded bool // the owner has ended it; the end of its answer waits
+	requestEnded  bool // the client has half-closed
+	aborted       bool // reset, but not yet ended by the owner
+	responseEnded bool // ended by the owner, but data is still queued
 
 	recv          recvFlow
-	bodyRemaining int64 // what its body still lacks of the declared length; -1: none was declared
+	bodyRemaining int64 // bytes left of content-length; -1 if undeclared
 
-	sendWindow   int          // how much the client takes now; may be negative
-	queued       []byte       // data for which the window or the output has no room
-	queuedOffset int          // how much of waiting has left
-	trailers     []byte       // the header block behind it
-	awaiting     bool         // the owner waits for room, without data that waits
+	sendWindow   int          // may be negative
+	queued       []byte       // data that waits for a window or output space
+	queuedOffset int          // bytes of queued already sent
+	trailers     []byte       // header block that follows queued
+	awaiting     bool         // Await is pending
 	inWritable   bool         // in output.writable
-	quantum      int          // how much it may send while others wait for room
-	queue        *streamQueue // where it waits; nil: nowhere
-	next, prev   *stream      // there
+	quantum      int          // bytes it may send while others wait
+	queue        *streamQueue // nil if not waiting
+	next, prev   *stream      // neighbors in queue
 }
 
-// queuedLen returns how many bytes of data wait.
 func (s *stream) queuedLen() int { return len(s.queued) - s.queuedOffset }
 
-// closed says that nobody wants to hear more of the request.
+// closed reports whether the owner wants no more of the request.
 func (s *stream) closed() bool { return s.aborted || s.responseEnded }
 
-// countBody says whether n more bytes of body agree with the declared length.
+// countBody counts n body bytes, and reports whether they agree with content-length.
 func (s *stream) countBody(n int, end bool) bool {
 	if s.bodyRemaining < 0 {
 		return true
@@ -49,34 +47,34 @@ func (s *stream) countBody(n int, end bool) bool {
 }
 
 const (
-	// maxStreams is the bound of a connection whose client is told of none.
+	// maxStreams applies if no limit is advertised.
 	maxStreams = 250_000
-	// maxAborted is how many requests count for no bound, which the client has given up and the
-	// owner has not ended yet. For the client they are closed (RFC 9113, section 5.1.2).
+	// maxAborted is the number of aborted streams that are exempt from the stream limit. The client
+	// considers them closed (RFC 9113, section 5.1.2).
 	maxAborted = 50_000
-	// maxRecentResets is how many of the last streams are known exactly on which something may still come.
+	// maxRecentResets is the capacity of streamTable.recentResets.
 	maxRecentResets = 256
 )
 
-// streamTable are the requests of a connection.
+// streamTable holds the streams of a connection.
 type streamTable struct {
 	open    map[uint32]*stream
-	recent  *stream   // the last one that was looked up: frames of one request often come together
-	slots   []*stream // each is used again and again
-	free    []uint32  // slots of no open request
+	recent  *stream   // caches the last lookup, as a stream's frames often arrive together
+	slots   []*stream // reused across requests
+	free    []uint32  // unused slots
 	aborted int
 
-	lastID uint32 // the highest number that a client has used
-	// The numbers that its last step left out.
+	lastID uint32 // highest stream id that the client has used
+	// The most recent range of ids that the client skipped.
 	skippedFrom, skippedTo uint32
-	// Streams that this side has ended before the client did: a ring.
+	// recentResets is a ring of streams that the server reset while the client could still send.
 	recentResets []uint32
 	nextReset    int
-	// What the ring has lost is up to this number. Nobody is blamed for any stream up to there.
+	// maxEvictedReset is the highest id evicted from the ring. All ids up to it count as reset.
 	maxEvictedReset uint32
 }
 
-// idle says that the client has not opened a stream of this number yet.
+// idle reports whether the client has not yet opened the stream.
 func (s *streamTable) idle(id uint32) bool { return id%2 == 0 || id > s.lastID }
 
 func (s *streamTable) recordOpened(id uint32) {
@@ -125,7 +123,7 @@ func (s *streamTable) find(id uint32) *stream {
 	return nil
 }
 
-// get is find for the owner's names.
+// get returns an open stream by its slot and id, or nil.
 func (s *streamTable) get(id Stream) *stream {
 	if int(id.Slot) < len(s.slots) && id.ID != 0 {
 		if st := s.slots[id.Slot]; st.ID == id.ID {
@@ -145,15 +143,14 @@ func (s *streamTable) remove(st *stream) {
 	s.free = append(s.free, st.Slot)
 }
 
-// trim gives back the memory of a connection without requests.
+// trim frees the table's memory if no stream is open.
 func (s *streamTable) trim() {
 	if len(s.open) == 0 {
 		s.open, s.slots, s.free = nil, nil, nil
 	}
 }
 
-// recordReset remembers that frames of this stream may be under way, for which the client can't be
-// blamed.
+// recordReset remembers a reset stream, so that its frames in flight are tolerated.
 func (s *streamTable) recordReset(id uint32) {
 	if len(s.recentResets) < maxRecentResets {
 		s.recentResets = append(s.recentResets, id)

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-// defaultContentType is the content type of most requests, and of the answers to them.
+// defaultContentType is the content type of most requests and their responses.
 const defaultContentType = "application/grpc"
 
 var (
@@ -23,7 +23,7 @@ var (
 	okTrailer     = http2.AppendField(nil, "grpc-status", "0")
 )
 
-// Prefix stands before a message of so many bytes.
+// Prefix returns the length prefix of a message of size bytes.
 func Prefix(size int, compressed bool) (p [prefixLen]byte) {
 	if compressed {
 		p[0] = 1
@@ -32,8 +32,7 @@ func Prefix(size int, compressed bool) (p [prefixLen]byte) {
 	return p
 }
 
-// Reply answers a request with one message, made of parts, and with success. It ends the request.
-// The parts are copied.
+// Reply ends a request with one message and status OK. The message is copied from parts.
 func (c *Conn) Reply(r *Request, parts ...[]byte) {
 	size := 0
 	for _, p := range parts {
@@ -48,8 +47,8 @@ func (c *Conn) Reply(r *Request, parts ...[]byte) {
 	c.Forget(r)
 }
 
-// Header begins an answer, unless that was done. The messages follow by Data, each behind its
-// Prefix, and then comes Finish. Values of fields whose names end in -bin are encoded here.
+// Header sends the response header, unless it was sent. The owner then sends each message with its
+// Prefix by Data, and calls Finish. Header encodes the values of -bin fields.
 func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
 	if r.headerSent || r.ID == 0 {
 		return
@@ -63,10 +62,11 @@ func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
 	c.Headers(r.Stream, c.block, false)
 }
 
-// Finish ends an answer by its status and trailers. Where no header was sent, these are all.
+// Finish ends a response with its status and trailers. If no header was sent, it is a trailers-only
+// response.
 //
-// An answer that has begun and meets its deadline is reset instead, as with Late. It may end within
-// a message, and then Go's client would say "unexpected EOF" whatever the status is.
+// A started response that exceeds its deadline is reset instead, as for Late. It may end within a
+// message, and grpc-go would then report "unexpected EOF" whatever the status.
 func (c *Conn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderField) {
 	if r.headerSent && r.Deadline != 0 && s.Code() == codes.DeadlineExceeded {
 		c.Drop(r, http2.Cancel)
@@ -76,7 +76,7 @@ func (c *Conn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderField
 	c.Forget(r)
 }
 
-// Drop ends a request whose owner has nothing to say.
+// Drop ends a request with a reset instead of a status.
 func (c *Conn) Drop(r *Request, code http2.Code) {
 	c.Reset(r.Stream, code)
 	c.Forget(r)
@@ -118,8 +118,8 @@ func appendFields(b []byte, fields []hpack.HeaderField) []byte {
 	return b
 }
 
-// percentEncode writes a text as grpc-message has it: bytes that are not printable ASCII, and the percent
-// sign, as %XX; what is no UTF-8 as the sign for that.
+// percentEncode encodes a grpc-message value. The percent sign and bytes other than printable ASCII
+// become %XX. Invalid UTF-8 becomes U+FFFD.
 func percentEncode(s string) string {
 	isUnreserved := func(b byte) bool { return b >= ' ' && b <= '~' && b != '%' }
 	i := 0

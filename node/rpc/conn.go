@@ -9,68 +9,70 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Config has the limits of a connection, and what is served on it.
+// Config holds the limits and methods of a connection.
 type Config struct {
 	http2.Config
-	// MaxMessage bounds a client's message, in bytes.
+	// MaxMessage limits the size of a request message, in bytes.
 	MaxMessage int
-	// Find returns the method of a path. Where there is none, it says so in the words of the gRPC
-	// library. Nil: gRPC is not served, and its requests are like all others.
+	// Find returns the method of a path, or nil and grpc-go's error text. If Find is nil, gRPC
+	// requests are treated as plain HTTP.
 	Find func(path string) (m *Method, missing string)
-	// Plain says that requests which are no gRPC are served as well.
+	// Plain enables requests that are not gRPC.
 	Plain bool
-	// Gatherer accounts for single messages that come in pieces. Nil means that any may come.
+	// Gatherer accounts for the memory of single messages that arrive in chunks. Nil means no
+	// limit.
 	Gatherer Gatherer
-	// Refusal, unless nil, is asked whenever such a message takes more memory. It is told what all of
-	// them take. If it returns a status, that call ends with it.
+	// Refusal, if not nil, is called whenever such a message grows, with the total memory of all of
+	// them. A non-nil status ends the call.
 	//
 	// Deprecated: Use Gatherer, with which a request can wait.
 	Refusal func(gathered int) *status.Status
 }
 
-// A Gatherer decides on the memory of single messages that come in pieces. Its methods may be
-// called within Receive, and must not end a request.
+// A Gatherer reserves memory for single messages that arrive in chunks. Its methods may be called
+// within Receive, and must not end a request.
 type Gatherer interface {
-	// Gather is called before each piece, with the bytes that the message has and will have. Until
-	// reserved is true, the message gets no more room than it needs. A refusal ends the call.
+	// Gather is called before each chunk, with the message's received and total size. Until
+	// reserved is true, no memory is preallocated. A refusal ends the call.
 	Gather(r *Request, have, size int) (reserved bool, refusal *status.Status)
 	// Forget is called when a request ends for which Gather was called.
 	Forget(r *Request)
 }
 
-// Method is a method that is served.
+// Method describes a gRPC method.
 type Method struct {
 	// Path is its full name, such as /etcdserverpb.KV/Put.
 	Path string
-	// Single says that the client sends one message.
+	// Single is set if the client sends one message.
 	Single bool
-	// Unary, with Single, says that the server sends one message, too. As in etcd, such a call begins
-	// without waiting for the client's half-close, and anything after its message is ignored.
+	// Unary, with Single, means that the server sends one message too. As in etcd, such a call
+	// starts without waiting for the client's half-close, and anything after its message is
+	// ignored.
 	Unary bool
-	// Owner is whatever the owner knows the method by.
+	// Owner is opaque data for the owner.
 	Owner any
 }
 
-// Conn is the server's side of one connection.
+// Conn is the server side of one gRPC connection.
 type Conn struct {
 	*http2.Conn
 	config Config
 	now    port.Instant
-	// requests are those under way, by their slots.
+	// requests holds the open requests, indexed by slot.
 	requests []*Request
 	free     []*Request
-	// nextDeadline is when the first deadline may be over. A request that has ended may have set it.
+	// nextDeadline is a lower bound of all deadlines. It may come from a request that has ended.
 	nextDeadline port.Instant
-	batch        *Batch // what Receive was given, while it runs
-	// gatheredBytes is what Config.Refusal is told.
+	batch        *Batch // set during Receive
+	// gatheredBytes is the argument of Config.Refusal.
 	gatheredBytes int
-	// Room for an answer.
+	// Scratch space for responses.
 	parts  [][]byte
 	prefix [prefixLen]byte
 	block  []byte
 }
 
-// New returns a connection on which nothing has come yet.
+// New returns a new connection.
 func New(now port.Instant, config Config) *Conn {
 	if config.Find != nil {
 		config.Lenient = lenient
@@ -81,61 +83,61 @@ func New(now port.Instant, config Config) *Conn {
 // never is later than all deadlines.
 const never = port.Instant(1<<63 - 1)
 
-// Kind is what an Event tells.
+// Kind is the type of an Event.
 type Kind uint8
 
 const (
-	// Call is a whole request of a method with one message, which is Event.Data.
+	// Call is a complete request to a Single method. Its message is Event.Data.
 	Call Kind = iota
-	// Opened is the beginning of a request with as many messages as its client likes.
+	// Opened is the start of a client-streaming request.
 	Opened
-	// Message is one of them, and Closed says that no more will come.
+	// Message is a message of such a request, and Closed is the client's half-close.
 	Message
 	Closed
-	// Broken is a message that can't be read, for the reason in Event.Err. No more will come.
+	// Broken is an unreadable message, which is the last. Event.Err has the cause.
 	Broken
-	// Plain is the beginning of a request that is no gRPC, Body a piece of its body.
+	// Plain is the start of a non-gRPC request, and Body is a chunk of its body.
 	Plain
 	Body
-	// Aborted is a request that its client has given up.
+	// Aborted is a request that its client has canceled.
 	Aborted
-	// Late is one whose deadline is over. Its client was told so.
+	// Late is a request that has exceeded its deadline. Its stream is already reset.
 	Late
-	// Gone is the end of the connection, and of all that was under way on it: see http2.Gone.
+	// Gone is the end of the connection and all its requests. See http2.Gone.
 	Gone
 )
 
-// Event is what has come over a connection.
+// Event is an input event on a connection.
 type Event struct {
 	Kind Kind
-	// End says, with Plain and Body, that the client sends nothing more.
+	// End marks the client's half-close, for Plain and Body.
 	End bool
-	// Compressed says that the message is, as Request.Encoding says.
+	// Compressed is set if the message is compressed with Request.Encoding.
 	Compressed bool
-	// Request is what it is about. If the owner has ended it since the event came, as it may with
-	// Call and Aborted in one batch, its ID is 0.
+	// Request has ID 0 if the owner has ended it since the event, as can happen with Call and
+	// Aborted in one batch.
 	Request *Request
-	// Data is valid until the bytes are gone that Receive was given.
+	// Data is valid as long as the input of Receive.
 	Data []byte
-	// Size is what Conn.Consumed wants back for it, unless the request is ended before. With Call
-	// that was done.
+	// Size is the amount to pass to Conn.Consumed, unless the request ends first. A Call is already
+	// consumed.
 	Size int
-	// Trailers are those of a request that is no gRPC, with the end of its body.
+	// Trailers accompany the last Body event of a non-gRPC request.
 	Trailers []hpack.HeaderField
 	Err      *status.Status
 }
 
-// Batch is what one read has brought: see http2.Batch.
+// Batch holds the events of one read. See http2.Batch.
 type Batch struct {
 	Events []Event
 	frames http2.Batch
 }
 
-// maxRetainedEvents bounds the memory that stays with a Batch.
+// maxRetainedEvents limits the capacity that a Batch keeps between reads.
 const maxRetainedEvents = 4096
 
-// Receive takes in what the client has sent, and the time, and replaces what is in the Batch by
-// what has come of it. The events point into b.
+// Receive processes the client's bytes at time now, and replaces the contents of batch with the
+// resulting events. The events alias b.
 func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	if clear(batch.Events); cap(batch.Events) > maxRetainedEvents {
 		batch.Events = nil
@@ -152,7 +154,7 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	c.batch = nil
 }
 
-// Wake returns when Receive must be called at the latest, without bytes if none have come.
+// Wake returns the deadline for the next call of Receive, which may pass no bytes.
 func (c *Conn) Wake() port.Instant { return min(c.nextDeadline, c.Conn.Wake()) }
 
 func (c *Conn) emit(e Event) { c.batch.Events = append(c.batch.Events, e) }
@@ -167,7 +169,7 @@ func (c *Conn) handleEvent(e *http2.Event) {
 		return
 	}
 	r := c.find(e.Stream)
-	if r == nil { // it was refused here
+	if r == nil { // already refused
 		c.Conn.Consumed(e.Stream, len(e.Data))
 		return
 	}
@@ -200,7 +202,8 @@ func (c *Conn) find(id http2.Stream) *Request {
 	return nil
 }
 
-// abandon tells the owner that nobody waits for an answer any more, if the owner knows the request.
+// abandon notifies the owner that the client expects no response. If the owner has not seen the
+// request, abandon ends it.
 func (c *Conn) abandon(r *Request, kind Kind) {
 	if r.delivered {
 		c.emit(Event{Kind: kind, Request: r})
@@ -210,7 +213,7 @@ func (c *Conn) abandon(r *Request, kind Kind) {
 	c.Forget(r)
 }
 
-// expire gives up requests whose deadline is over.
+// expire resets the requests that have exceeded their deadline.
 func (c *Conn) expire() {
 	c.nextDeadline = never
 	for _, r := range c.requests {
@@ -225,7 +228,7 @@ func (c *Conn) expire() {
 	}
 }
 
-// Output is http2.Conn's.
+// Output wraps http2.Conn.Output.
 func (c *Conn) Output(empty []byte) []byte {
 	b := c.Conn.Output(empty)
 	if empty == nil && c.Open() == 0 {
@@ -234,14 +237,14 @@ func (c *Conn) Output(empty []byte) []byte {
 	return b
 }
 
-// refuse answers a request that is not served.
+// refuse ends a request with an error, without involving the owner.
 func (c *Conn) refuse(r *Request, httpStatus string, code codes.Code, text string) {
 	c.sendStatus(r, httpStatus, status.New(code, text), nil)
 	c.Forget(r)
 }
 
-// Forget is for a request that its owner has ended by the methods of http2.Conn. Its memory is used
-// again. What the owner has not consumed of its body is consumed now.
+// Forget recycles a request that its owner has ended with the methods of http2.Conn. It consumes
+// the rest of the body.
 func (c *Conn) Forget(r *Request) {
 	if r.ID == 0 {
 		return
@@ -259,5 +262,5 @@ func (c *Conn) Forget(r *Request) {
 	}
 }
 
-// maxFreeRequests bounds the memory that is kept for later requests.
+// maxFreeRequests limits the free list.
 const maxFreeRequests = 64

@@ -2,10 +2,10 @@ package rpc
 
 import "google.golang.org/grpc/status"
 
-// Discard drops what has come and will come of a request that the owner was not told of. The owner
-// ends it later, by Finish.
+// Discard drops all past and future input of a request that was not delivered to the owner. The
+// owner ends it later with Finish.
 //
-// Deprecated: call Finish at once, which drops the rest of the request too.
+// Deprecated: Call Finish at once, which also drops the rest of the request.
 func (c *Conn) Discard(r *Request) {
 	c.consumeHeld(r)
 	r.reader.done = true
@@ -21,7 +21,7 @@ func (c *Conn) checkRefusal(r *Request) *status.Status {
 	return c.config.Refusal(c.trackGathered(r, cap(m.message)))
 }
 
-// trackGathered notes how much memory a request's message takes, and returns that of all.
+// trackGathered records the memory of a request's message, and returns the connection's total.
 func (c *Conn) trackGathered(r *Request, bytes int) int {
 	c.gatheredBytes += bytes - r.reader.countedBytes
 	r.reader.countedBytes = bytes

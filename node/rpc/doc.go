@@ -1,17 +1,14 @@
-// Package rpc is the server's side of gRPC over a connection of package http2, and as passive as
-// that: bytes and time in, events out; answers in, bytes out. It cuts messages out of the bodies of
-// requests, knows their deadlines, and writes headers, messages and status as every gRPC client
-// reads them. What a method does is for its owner to know. So the simulator's clients talk through
-// the same code as real ones.
+// Package rpc implements the server side of gRPC on an http2.Conn, and is equally passive. It
+// splits request bodies into messages, tracks deadlines, and writes headers, messages and statuses.
+// The caller, or owner, implements the methods. Simulated and real clients thus use the same code.
 //
-// A request of a method with one message is told of once, when all of it is there (Call). What is
-// wrong with it before that is answered here. A request whose client sends as many messages as it
-// likes is told of at once (Opened), and then each message. Requests that are no gRPC are passed on as
-// they come (Plain), if Config.Plain says so.
+// A request with a single message is delivered once, when it is complete (Call). This package
+// responds to earlier errors itself. A client-streaming request is delivered at once (Opened),
+// followed by each message. Other HTTP requests are passed through (Plain) if Config.Plain is set.
 //
-// The owner ends each request that it has been told of once, by Reply, Finish or Drop, also after
-// Aborted and Late; a Plain one also by http2.Conn's methods. Then it forgets the Request, as a later
-// one may have the same memory.
+// The owner must end each delivered request exactly once, with Reply, Finish or Drop, even after
+// Aborted or Late. For a Plain request it may also use the methods of http2.Conn. It must not use
+// the Request afterwards, as the memory is reused.
 //
-// Concurrency: as http2.Conn.
+// A Conn is not safe for concurrent use.
 package rpc

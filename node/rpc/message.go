@@ -9,29 +9,29 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-// prefixLen stand before each message: whether it is compressed, and its length.
+// prefixLen is the size of a message's prefix: the compression flag and the length.
 const prefixLen = 5
 
-// messageReader is what has come of a request's messages.
+// messageReader reassembles the messages of a request.
 type messageReader struct {
 	prefix     [prefixLen]byte
-	prefixRead int    // bytes of the prefix; 0: no message has begun
-	size       int    // of the message
-	message    []byte // what has come of it, if it did not come in one piece
-	// held are bytes of a message that is not whole, or of what nobody reads, for which the client's
-	// windows were not opened again. That is done at once, or no message could be larger than a
-	// window, and many that come side by side could wait for each other. But a client is not to send
-	// more messages than the owner deals with. So it waits while the owner owes something.
+	prefixRead int    // 0 between messages
+	size       int    // of the current message
+	message    []byte // the chunks so far, if the message is split
+	// held counts the bytes of an incomplete or discarded message that are not yet returned to the
+	// client's windows. Normally they are returned at once: otherwise no message could exceed a
+	// window, and concurrent messages could deadlock. For backpressure, they are held while
+	// unconsumed is not 0.
 	held         int
-	countedBytes int // in Conn.gathered
-	unconsumed   int // bytes of messages that the owner knows of, and has not consumed
-	// A single message is there, and waits for the end of the body.
+	countedBytes int // share of Conn.gatheredBytes
+	unconsumed   int // bytes of delivered messages that the owner has not consumed
+	// awaitingEnd is set if a single message is complete, but the body has not ended.
 	awaitingEnd, compressed bool
-	done                    bool // nothing more is read
-	gathered                bool // Config.Gatherer knows the request
+	done                    bool // further input is discarded
+	gathered                bool // Gatherer.Gather was called
 }
 
-// read takes in a piece of a gRPC request's body. A message that comes in one piece is not copied.
+// read processes a chunk of a gRPC request body. A message that arrives in one chunk is not copied.
 func (c *Conn) read(r *Request, b []byte, end bool) {
 	m := &r.reader
 	m.held += len(b)
@@ -87,12 +87,12 @@ func (c *Conn) gather(r *Request) (reserved bool, refusal *status.Status) {
 	return c.config.Gatherer.Gather(r, len(r.reader.message), r.reader.size)
 }
 
-// growthFactor is the factor by which the room for a message grows. A client that only announces a large
-// message gets no room for it.
+// growthFactor is the growth of a message buffer. A length prefix alone cannot cause a large
+// allocation.
 const growthFactor = 4
 
-// appendChunk appends a piece of the message. The last room fits it exactly, and those before it take a
-// third of that in all.
+// appendChunk appends to the message. The final buffer fits it exactly, and the earlier ones total
+// a third of that.
 func (m *messageReader) appendChunk(chunk []byte, reserved bool) {
 	if need := len(m.message) + len(chunk); reserved && need > cap(m.message) {
 		capacity := m.size
@@ -104,7 +104,7 @@ func (m *messageReader) appendChunk(chunk []byte, reserved bool) {
 	m.message = append(m.message, chunk...)
 }
 
-// validatePrefix says why a message that begins like this is not read.
+// validatePrefix returns an error status if the message must not be read.
 func (c *Conn) validatePrefix(r *Request) *status.Status {
 	m := &r.reader
 	size := binary.BigEndian.Uint32(m.prefix[1:])
@@ -121,8 +121,8 @@ func (c *Conn) validatePrefix(r *Request) *status.Status {
 	return nil
 }
 
-// completeMessage takes a whole message, behind which so many bytes have come already. end says that these
-// are the last.
+// completeMessage handles a complete message. trailing is the number of bytes received after it,
+// and end reports whether they end the body.
 func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end bool) {
 	m := &r.reader
 	m.prefixRead = 0
@@ -135,7 +135,7 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 		m.held, m.message = trailing, nil
 	case r.Method.Unary, end && trailing == 0:
 		c.emitCall(r, message)
-	default: // the end comes by another frame
+	default: // END_STREAM is in a later frame
 		m.awaitingEnd = true
 		if len(m.message) == 0 {
 			m.message = append(m.message, message...)
@@ -143,7 +143,7 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 	}
 }
 
-// emitCall tells the owner of a request with one message.
+// emitCall delivers a request with a single message.
 func (c *Conn) emitCall(r *Request, message []byte) {
 	c.consumeHeld(r)
 	c.trackGathered(r, 0)
@@ -151,7 +151,7 @@ func (c *Conn) emitCall(r *Request, message []byte) {
 	c.emit(Event{Kind: Call, Request: r, Data: message, Compressed: r.reader.compressed})
 }
 
-// handleEndStream is the end of what the client sends.
+// handleEndStream handles the client's half-close.
 func (c *Conn) handleEndStream(r *Request) {
 	switch m := &r.reader; {
 	case m.prefixRead > 0:
@@ -167,7 +167,7 @@ func (c *Conn) handleEndStream(r *Request) {
 	}
 }
 
-// failRead ends the reading of a request, as what has come can't be read.
+// failRead stops reading a request after invalid input.
 func (c *Conn) failRead(r *Request, st *status.Status) {
 	c.consumeHeld(r)
 	r.reader.done = true
@@ -183,8 +183,8 @@ func (c *Conn) consumeHeld(r *Request) {
 	r.reader.held = 0
 }
 
-// Consumed lets the client send more, once the owner has dealt with so many bytes of what it was told
-// of. For a request that has ended, that was done.
+// Consumed returns n processed bytes to the client's flow-control windows. It does nothing for a
+// request that has ended.
 func (c *Conn) Consumed(id http2.Stream, n int) {
 	r := c.find(id)
 	if r == nil {

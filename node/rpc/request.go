@@ -16,24 +16,24 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Request is a request that is under way.
+// Request is a request in progress.
 type Request struct {
 	http2.Stream
-	// Method is nil where the request is no gRPC.
+	// Method is nil for a non-gRPC request.
 	Method *Method
-	// Head is what the request begins with. Its fields are valid until the owner ends the request.
+	// Head is the request header. Its fields are valid until the owner ends the request.
 	Head http2.Request
-	// Deadline is when the client's patience ends; 0: it has no end.
+	// Deadline is the client's deadline, or 0 for none.
 	Deadline port.Instant
-	// Encoding is how compressed messages are; empty: there are none.
+	// Encoding names the compression of messages, or is empty.
 	Encoding string
-	// Owner is whatever the owner needs for it.
+	// Owner is opaque data for the owner.
 	Owner any
 
 	contentType string
 	fields      []hpack.HeaderField
-	delivered   bool // the owner knows of the request
-	headerSent  bool // the header of the answer was sent
+	delivered   bool // the owner has received an event for it
+	headerSent  bool
 	reader      messageReader
 }
 
@@ -42,7 +42,7 @@ func (r *Request) reset() {
 	*r = Request{fields: r.fields[:0]}
 }
 
-// Field returns the first value of a header field. Those whose names end in -bin are as they came.
+// Field returns the first value of a header field. It does not decode -bin values.
 func (r *Request) Field(name string) (value string, found bool) {
 	for i := range r.fields {
 		if r.fields[i].Name == name {
@@ -57,21 +57,21 @@ func (r *Request) hasField(name string) bool {
 	return found
 }
 
-// lenient is http2.Config.Lenient: the gRPC library asks less of a request than the RFC does, and
-// clients were tried against the library.
+// lenient implements http2.Config.Lenient. grpc-go is less strict than the RFC, and clients are
+// tested against grpc-go.
 func lenient(fields []hpack.HeaderField) bool {
 	return slices.ContainsFunc(fields, func(f hpack.HeaderField) bool {
 		return f.Name == "content-type" && IsGRPC(f.Value)
 	})
 }
 
-// IsGRPC tells by its content type whether a request is gRPC's.
+// IsGRPC reports whether contentType denotes a gRPC request.
 func IsGRPC(contentType string) bool {
 	rest, ok := strings.CutPrefix(contentType, "application/grpc")
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-// handleBegin takes in a new request, and refuses one that is malformed in the words of the gRPC library.
+// handleBegin handles a new request. It refuses a malformed one with grpc-go's error texts.
 func (c *Conn) handleBegin(e *http2.Event) {
 	r := c.newRequest(e)
 	contentType, _ := r.Field("content-type")
@@ -120,7 +120,7 @@ func (c *Conn) handleBegin(e *http2.Event) {
 	}
 }
 
-// newRequest keeps what the header block has said.
+// newRequest registers a Request with a copy of the event's header.
 func (c *Conn) newRequest(e *http2.Event) *Request {
 	var r *Request
 	if n := len(c.free); n > 0 {
@@ -138,8 +138,8 @@ func (c *Conn) newRequest(e *http2.Event) *Request {
 	return r
 }
 
-// parseHeaders reads the header fields that gRPC gives a meaning to. It returns whom the client has asked,
-// and what is wrong, if anything is, with the HTTP status that says so.
+// parseHeaders parses the header fields that gRPC defines. It returns the authority and, if a field
+// is invalid, an HTTP status and error message.
 func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus int, errMsg string) {
 	authority = r.Head.Authority
 	hosts := 0
@@ -177,17 +177,17 @@ func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus i
 	return authority, 400, errMsg
 }
 
-// Binary reads the value of a header field whose name ends in -bin.
+// Binary decodes the value of a -bin header field.
 func Binary(value string) (string, error) {
 	encoding := base64.RawStdEncoding
 	if len(value)%4 == 0 {
-		encoding = base64.StdEncoding // padded, or without need of it
+		encoding = base64.StdEncoding // padded, or needs no padding
 	}
 	b, err := encoding.DecodeString(value)
 	return string(b), err
 }
 
-// parseTimeout reads up to eight digits and a unit.
+// parseTimeout parses a grpc-timeout: up to eight digits and a unit.
 func parseTimeout(s string) (time.Duration, error) {
 	if len(s) < 2 {
 		return 0, fmt.Errorf("transport: timeout string is too short: %q", s)

@@ -1,9 +1,10 @@
-// Package encode writes and reads by hand, for speed, the messages of the hot path: puts, ranges, renewals of leases, and what watchers are sent. What comes out is
-// what every protobuf library reads and writes; all other messages go through gRPC's own codec.
+// Package encode has hand-written protobuf codecs for the hot path: puts, ranges, lease keep-alives
+// and watch responses. They are wire-compatible with any protobuf library. Other messages use
+// gRPC's codec.
 //
-// It knows bytes, and decides nothing. Services use a Codec for all messages, and give it answers that are encoded already (Encoded).
+// Services use a Codec for all messages, and may pass it pre-encoded responses (Encoded).
 //
-// Concurrency: a Codec and the functions may be used by any goroutine; a WatchEncoder belongs to one stream.
+// A Codec and the functions are safe for concurrent use. A WatchEncoder belongs to one stream.
 package encode
 
 import (
@@ -13,28 +14,28 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/encoding"
-	_ "google.golang.org/grpc/encoding/gzip"  // clients may compress; the limit of a request holds for what comes out
+	_ "google.golang.org/grpc/encoding/gzip"  // the request limit applies after decompression
 	_ "google.golang.org/grpc/encoding/proto" // registers the codec for all other messages
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 )
 
-// Encoded is an answer that is on the wire's form already: it is sent as it is.
+// Encoded is a response that is already in wire format.
 type Encoded struct {
 	data mem.BufferSlice
-	// lazy takes the place of data where the answer is made while it is sent.
+	// lazy replaces data if the response is encoded while it is sent.
 	lazy *lazyMessage
 }
 
-// Codec is the server's side of "proto": the messages of the hot path go by hand, all others as gRPC does it. What it reads and
-// writes is what every protobuf implementation reads and writes.
+// Codec is the server's "proto" codec. It has fast paths for frequent messages, and handles the
+// others as gRPC does.
 type Codec struct {
 	proto encoding.CodecV2
 	// Received and Sent count bytes of messages.
 	Received, Sent atomic.Uint64
 }
 
-// NewCodec returns a codec that has counted nothing.
+// NewCodec returns a new Codec.
 func NewCodec() *Codec { return &Codec{proto: encoding.GetCodecV2("proto")} }
 
 var _ encoding.CodecV2 = (*Codec)(nil)
@@ -70,7 +71,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return data, err
 }
 
-// marshalAny is gRPC's own codec, but for the size of its memory: see chunkSize.
+// marshalAny is gRPC's marshaler, except for its buffer sizes. See chunkSize.
 func marshalAny(m proto.Message) (_ mem.BufferSlice, err error) {
 	data := encodePooled(proto.Size(m), func(b []byte) []byte {
 		b, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
@@ -108,7 +109,7 @@ func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// flatten is data as one slice. It copies only what came in several pieces.
+// flatten returns data as one slice. It copies only if there are several buffers.
 func flatten(data mem.BufferSlice) []byte {
 	if len(data) == 1 {
 		return data[0].ReadOnlyData()

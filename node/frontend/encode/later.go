@@ -5,33 +5,33 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// lazyMessage is a message that is made while it is sent.
+// lazyMessage is a message that is encoded while it is sent.
 type lazyMessage struct {
 	size int
-	// next returns the next piece, which is valid until the next call.
+	// next returns the next chunk, which is valid until the next call.
 	next func() ([]byte, error)
 }
 
-// lazyRange is a RangeResponse that is encoded while it is sent: a piece at a time, into one
-// buffer that stays in the processor's cache. Its values may still be compressed.
+// lazyRange encodes a RangeResponse one chunk at a time, into a buffer that stays in the CPU cache.
+// Its values may still be compressed.
 type lazyRange struct {
-	before, after []byte // what stands around the key-values
+	before, after []byte // the fields around the key-values
 	result        *statemachine.RangeResult
-	nextKV        int // key-values that were in pieces so far
+	nextKV        int // index of the next key-value to encode
 	chunk         []byte
 }
 
-// minChunkBytes is from how many bytes on a piece takes no further key-value.
+// minChunkBytes is the size at which a chunk takes no more key-values.
 const minChunkBytes = call.PieceBytes
 
-// hasManySmallKVs says whether an answer is a long list of key-values that have to be copied. To copy
-// them all at once would take as much memory again.
+// hasManySmallKVs reports whether a response is a long list of key-values that must be copied.
+// Copying them all at once would double its memory.
 func hasManySmallKVs(r *statemachine.RangeResult) bool {
 	return r.Size() >= call.PiecewiseFrom && !canShare(r, r.Size())
 }
 
-// InPieces returns the size of a message that is made while it is sent, and what makes its next
-// piece. Where next is nil, Marshal encodes the message.
+// InPieces returns the size of a lazily encoded message, and a function that returns its next
+// chunk. If next is nil, use Marshal.
 func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
 	m, ok := v.(*Encoded)
 	if !ok || m.lazy == nil {
@@ -50,7 +50,7 @@ func (p *lazyRange) next() (_ []byte, err error) {
 	return p.chunk, err
 }
 
-// append appends what comes next, until b has at least so many bytes or the message has ended.
+// append encodes more of the message, until b has at least minLen bytes or the message ends.
 func (p *lazyRange) append(b []byte, minLen int) (_ []byte, err error) {
 	b, p.before = append(b, p.before...), nil
 	for ; p.nextKV < p.result.Len() && len(b) < minLen; p.nextKV++ {

@@ -14,10 +14,10 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// errWire is a message that does not follow protobuf's encoding.
+// errWire reports invalid protobuf encoding.
 var errWire = errors.New("proto: cannot parse invalid wire-format data")
 
-// readerErr is the error of a reader that has stopped.
+// readerErr returns the error of a reader that has stopped.
 func readerErr(r *pbfield.Reader) error {
 	if r.Bad {
 		return errWire
@@ -25,7 +25,8 @@ func readerErr(r *pbfield.Reader) error {
 	return nil
 }
 
-// decodePut reads a PutRequest as proto.Unmarshal does, but drops unknown fields. The message's slices are copies, both in one piece of memory.
+// decodePut decodes a PutRequest like proto.Unmarshal, but drops unknown fields. The key and value
+// are copied into one allocation.
 func decodePut(data []byte, m *pb.PutRequest) error {
 	if err := readPut(data, m); err != nil {
 		return err
@@ -100,7 +101,7 @@ func readRange(data []byte, m *pb.RangeRequest) error {
 	return readerErr(&r)
 }
 
-// copyTwo copies two slices with one allocation. An empty slice comes out nil, as from proto.Unmarshal.
+// copyTwo copies two slices with one allocation. An empty slice becomes nil, as in proto.Unmarshal.
 func copyTwo(a, b []byte) ([]byte, []byte) {
 	if len(a)+len(b) == 0 {
 		return nil, nil
@@ -117,13 +118,13 @@ func copyTwo(a, b []byte) ([]byte, []byte) {
 	return first, second
 }
 
-// Header is the part of every answer that says who gives it, and when.
+// Header holds the fields of a ResponseHeader.
 type Header struct {
 	Cluster, Member, Term uint64
 	Revision              int64
 }
 
-// HeaderOf is a header that is a message.
+// HeaderOf converts a ResponseHeader.
 func HeaderOf(h *pb.ResponseHeader) Header {
 	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
@@ -131,7 +132,7 @@ func HeaderOf(h *pb.ResponseHeader) Header {
 // maxHeaderLen bounds an encoded header with its tag and length.
 const maxHeaderLen = 2 + 4*(1+10)
 
-// append appends the header as field 1 of an answer.
+// append appends the header as field 1 of a response.
 func (h Header) append(dst []byte) []byte {
 	dst = pbfield.BeginMessage(dst, 1, 0)
 	start := len(dst)
@@ -149,7 +150,7 @@ func (h Header) appendFields(dst []byte) []byte {
 	return pbfield.AppendInt(dst, 4, int64(h.Term))
 }
 
-// Range writes a RangeResponse around key-values that the state machine holds encoded already.
+// Range encodes a RangeResponse around the state machine's pre-encoded key-values.
 func Range(h Header, r *statemachine.RangeResult) *Encoded {
 	if r.Packed() || hasManySmallKVs(r) {
 		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
@@ -172,8 +173,8 @@ func Chunk(c *call.Chunk, s node.Status) *Encoded {
 	return encodePooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
 }
 
-// encodePooled is an answer of at most size bytes, in memory that is used again once it is sent, if the
-// pool has that size.
+// encodePooled encodes a response of at most size bytes. It uses a pooled buffer if the pool has
+// that size.
 func encodePooled(size int, write func([]byte) []byte) *Encoded {
 	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
@@ -188,7 +189,7 @@ func appendRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
 	return appendRangeEnd(r.AppendKVs(h.append(b)), r)
 }
 
-// appendRangeEnd appends what comes after the key-values.
+// appendRangeEnd appends the fields after the key-values.
 func appendRangeEnd(b []byte, r *statemachine.RangeResult) []byte {
 	b = pbfield.AppendBool(b, 3, r.More)
 	return pbfield.AppendInt(b, 4, r.Count)
@@ -202,7 +203,7 @@ func encodePut(m *pb.PutResponse) mem.BufferSlice {
 	}
 	if kv := m.GetPrevKv(); kv != nil {
 		b = pbfield.BeginMessage(b, 2, proto.Size(kv))
-		// Its own fields are all valid, so that marshalling can't fail.
+		// Marshaling a KeyValue cannot fail.
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, kv)
 	}
 	return mem.BufferSlice{mem.SliceBuffer(b)}
@@ -219,7 +220,7 @@ func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
 	return readerErr(&r)
 }
 
-// maxKeepAliveLen is the most that a LeaseKeepAliveResponse takes.
+// maxKeepAliveLen bounds an encoded LeaseKeepAliveResponse.
 const maxKeepAliveLen = maxHeaderLen + 2*(1+10)
 
 // appendKeepAlive writes a LeaseKeepAliveResponse.

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// Answers of up to chunkSize bytes are put together in one piece of memory from gRPC's pool.
-	// Larger ones go out in parts. The pool must not be asked for more: its next size is 1 MiB, so
-	// a waiting answer would take up to 32 times what it counts for.
+	// chunkSize is the largest response that is encoded into one buffer from gRPC's pool. Larger
+	// ones are split. The pool's next size is 1 MiB, so a waiting response could use 32 times its
+	// reservation.
 	chunkSize = 32 << 10
 )
 
-// encodeParts is an answer of about size bytes: what stands before the key-values, these, and what stands after them.
+// encodeParts encodes a response of about size bytes: before, the key-values, and after.
 func encodeParts(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
 	if canShare(r, size) {
 		return encodeShared(before, r, after)
@@ -22,7 +22,7 @@ func encodeParts(before []byte, r *statemachine.RangeResult, size int, after []b
 	return encodeCopied(before, r, size, after)
 }
 
-// canShare says whether the key-values of an answer of that size are sent as they are stored.
+// canShare reports whether the key-values of a response can be sent without copying.
 func canShare(r *statemachine.RangeResult, size int) bool {
 	if r.Len() == 0 {
 		return false
@@ -34,13 +34,13 @@ func canShare(r *statemachine.RangeResult, size int) bool {
 // maxKVHeadLen bounds the tag and length of a key-value.
 const maxKVHeadLen = 6
 
-// encodeShared sends the stored bytes themselves, which never change.
+// encodeShared returns a response that aliases the stored key-values, which are immutable.
 func encodeShared(before []byte, r *statemachine.RangeResult, after []byte) *Encoded {
 	n := r.Len()
 	parts := make(mem.BufferSlice, 0, 2*n+1)
 	heads := make([]byte, 0, len(before)+maxKVHeadLen*n)
 	heads = append(heads, before...)
-	// One piece of memory holds all parts: a pointer to one is a mem.Buffer without memory of its own.
+	// Allocate all parts at once: a pointer into the slice is a mem.Buffer without an allocation.
 	buffers := make([]mem.SliceBuffer, 2*n)
 	start := 0
 	for i := range n {
@@ -56,7 +56,7 @@ func encodeShared(before []byte, r *statemachine.RangeResult, after []byte) *Enc
 	return &Encoded{data: parts}
 }
 
-// encodeCopied copies the key-values into pieces of memory that are used again, each as soon as it is sent.
+// encodeCopied copies the key-values into pooled buffers. Each is reused as soon as it is sent.
 func encodeCopied(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
 	pool := mem.DefaultBufferPool()
 	parts := make(mem.BufferSlice, 0, size/chunkSize+2)

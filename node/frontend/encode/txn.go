@@ -10,9 +10,9 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// decodeTxn reads a transaction of puts, deletions and reads, which is how Kubernetes writes. It returns
-// false for all that is rare, such as one in another: the library is to read that. The slices of the
-// message share one copy of the data.
+// decodeTxn decodes a transaction of puts and ranges, as Kubernetes sends for writes. It returns
+// false for anything else, such as a nested transaction, which is left to the library. The
+// message's slices share one copy of data.
 func decodeTxn(data []byte, m *pb.TxnRequest) bool {
 	r, ok := pbfield.Read(bytes.Clone(data)), true
 	for ok && r.Next() {
@@ -33,10 +33,10 @@ func decodeTxn(data []byte, m *pb.TxnRequest) bool {
 	return ok && !r.Bad
 }
 
-// encodePuts writes the answer to a transaction that has only put, without prev_kv. It returns nil
+// encodePuts encodes the response to a transaction of only puts, without prev_kv. It returns nil
 // for any other.
 func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
-	const succeeded, responses, responsePut = 2, 3, 2 // numbers of fields
+	const succeeded, responses, responsePut = 2, 3, 2 // field numbers
 	for _, op := range m.GetResponses() {
 		if put := op.GetResponsePut(); put.GetHeader() == nil || put.PrevKv != nil {
 			return nil
@@ -85,7 +85,7 @@ func readCompare(data []byte, c *pb.Compare) bool {
 	return !r.Bad
 }
 
-// readOp reads an operation of a transaction that has one request.
+// readOp decodes a RequestOp that has exactly one request.
 func readOp(data []byte, op *pb.RequestOp) bool {
 	r := pbfield.Read(data)
 	if !r.Next() {
@@ -105,8 +105,8 @@ func readOp(data []byte, op *pb.RequestOp) bool {
 	return err == nil && !r.Next() && !r.Bad
 }
 
-// TooManyOps applies etcd's limit to an encoded transaction. Decoded, an operation of two bytes
-// takes a hundred.
+// TooManyOps applies etcd's limit to an encoded transaction, as decoding expands a two-byte
+// operation to a hundred bytes.
 func TooManyOps(data []byte, limit int) bool {
 	var counts [3]int
 	for r := pbfield.Read(data); r.Next(); {

@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// DecodeAnswer reads an answer for who is in the same process. The values of a watch's events are
-// not copied: they must not be changed.
+// DecodeAnswer decodes a response for an in-process client. The values of watch events are not
+// copied, and must not be modified.
 func DecodeAnswer(data mem.BufferSlice, m proto.Message) error {
 	r, isWatch := m.(*pb.WatchResponse)
 	if !isWatch || len(data) != 2 {

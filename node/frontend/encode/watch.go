@@ -7,10 +7,10 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// WatchEncoder encodes the responses of a stream. The events of watchers that share them go to the
-// wire from one piece of memory; only what comes before them is written for each.
+// WatchEncoder encodes the responses of a watch stream. Watchers share the memory of their encoded
+// events; only the preceding fields are encoded for each.
 type WatchEncoder struct {
-	// header is the one of the responses as of a revision, encoded.
+	// header is the encoding of cachedHeader.
 	header       []byte
 	cachedHeader Header
 	// message is the last response. Its parts are prefix and events.
@@ -19,8 +19,8 @@ type WatchEncoder struct {
 	prefix, events mem.SliceBuffer
 }
 
-// Encode writes a WatchResponse. The next call overwrites the result, so whoever sends it must have
-// copied it by then. detcd's own gRPC server does; the gRPC library's would not.
+// Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
+// copied it by then. detcd's gRPC server does; grpc-go's would not.
 func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	bare := *r
 	bare.Events = nil
@@ -28,7 +28,7 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	if r.Large != nil {
 		return lazyWatch(e.prefix, r.Large)
 	}
-	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // slices would be copied to the heap
+	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // pointers avoid allocations
 	e.message.data = e.parts[:]
 	return &e.message
 }
@@ -40,10 +40,10 @@ func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
 	return e.header
 }
 
-// maxResponseOverhead bounds a response with its prefix, beside its events and its reason.
+// maxResponseOverhead bounds a response and its prefix, excluding events and cancel reason.
 const maxResponseOverhead = maxHeaderLen + 48
 
-// EncodeSmall writes the first n responses, each behind its prefix: as many as fit into a piece.
+// EncodeSmall encodes the first n responses with their prefixes: as many as fit in one chunk.
 func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
 	size := 0
 	for ; n < len(responses) && responses[n].Large == nil; n++ {
@@ -70,7 +70,7 @@ func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Respons
 	return encoded.data, n
 }
 
-// lazyWatch is a WatchResponse whose events are read while it is sent.
+// lazyWatch returns a WatchResponse whose events are read while it is sent.
 func lazyWatch(before []byte, events *watch.Large) *Encoded {
 	size, next := events.Pieces()
 	return &Encoded{lazy: &lazyMessage{len(before) + size, func() (chunk []byte, err error) {
@@ -81,5 +81,5 @@ func lazyWatch(before []byte, events *watch.Large) *Encoded {
 	}}}
 }
 
-// Forget lets go of what was sent.
+// Forget drops the reference to the events that were sent.
 func (e *WatchEncoder) Forget() { e.events = nil }

@@ -1,8 +1,8 @@
-// Package frametest is an HTTP/2 client for tests that say frame by frame what is sent, legal or
-// not. It talks to a socket, or to a server that is handed bytes. It keeps no windows: package
-// http2test does, for conversations that a seed makes up.
+// Package frametest provides an HTTP/2 client for tests that specify each frame, legal or not. It
+// works on a socket or on byte slices. It does not track windows; package http2test does, for
+// randomized tests.
 //
-// Concurrency: a client is for one goroutine.
+// A Client is not safe for concurrent use.
 package frametest
 
 import (
@@ -20,10 +20,10 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Client writes frames, and collects the answers by stream.
+// Client writes frames, and collects the responses by stream.
 type Client struct {
 	*http2.Framer
-	// Wire is what was written and is not sent yet.
+	// Wire holds the unsent bytes.
 	Wire bytes.Buffer
 	// Conn is nil without a socket. With one, each frame is sent at once, unless Hold is set.
 	Conn net.Conn
@@ -31,7 +31,7 @@ type Client struct {
 
 	Answers  map[uint32]*Answer
 	Settings map[http2.SettingID]uint32 // the server's
-	GoAway   string                     // its code and reason; empty: none has come
+	GoAway   string                     // code and reason, or ""
 
 	t       testing.TB
 	block   bytes.Buffer
@@ -39,23 +39,23 @@ type Client struct {
 	decoder *hpack.Decoder
 }
 
-// Answer is what has come on one stream.
+// Answer is the response received on one stream.
 type Answer struct {
 	Heads [][]hpack.HeaderField
 	Body  []byte
 	Ended bool // by the server, or by a reset
-	// Reset is the code of a reset. NO_ERROR after a whole answer does not count: it only tells the
-	// client to stop sending.
+	// Reset is the code of a reset. NO_ERROR after a complete response is ignored, as it only stops
+	// the client from sending.
 	Reset string
 }
 
-// New returns a client without a socket that has not said anything yet.
+// New returns a client without a socket that has written nothing.
 func New(t testing.TB) *Client { return newClient(t, nil) }
 
-// Open returns a client that has greeted the server on conn. The socket is closed with the test.
+// Open returns a client that has sent its preface on conn. Test cleanup closes conn.
 func Open(t testing.TB, conn net.Conn, settings ...http2.Setting) *Client {
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute)) // if it is closed, the next write says so
+	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute)) // if conn is closed, the next write fails
 	return newClient(t, conn).Greet(settings...)
 }
 
@@ -84,7 +84,7 @@ func (c *Client) Greet(settings ...http2.Setting) *Client {
 	return c
 }
 
-// Write takes the bytes of frames.
+// Write implements io.Writer for the Framer.
 func (c *Client) Write(b []byte) (n int, err error) {
 	if c.Wire.Write(b); c.Conn != nil && !c.Hold {
 		_, err = c.Conn.Write(c.Sent())
@@ -92,7 +92,7 @@ func (c *Client) Write(b []byte) (n int, err error) {
 	return len(b), err
 }
 
-// Sent returns what was written since the last time.
+// Sent returns and clears the unsent bytes.
 func (c *Client) Sent() []byte {
 	defer func() { c.Wire = bytes.Buffer{} }()
 	return c.Wire.Bytes()
@@ -121,8 +121,8 @@ func (c *Client) Headers(id uint32, end bool, fields ...string) {
 		StreamID: id, EndStream: end, EndHeaders: true, BlockFragment: c.Block(fields...)}))
 }
 
-// Begin writes the headers of a gRPC request. A field replaces the usual one of its name, and the
-// value "-" leaves that out.
+// Begin writes the headers of a gRPC request. A field overrides the default of its name, and the
+// value "-" omits it.
 func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 	c.t.Helper()
 	all := [][]string{{":method", "POST"}, {":scheme", "http"}, {":path", path}, {":authority", "a"},
@@ -156,12 +156,12 @@ func (c *Client) Call(id uint32, path, message string, fields ...string) {
 	c.Data(id, true, Message(message))
 }
 
-// Message puts gRPC's prefix before an encoded message.
+// Message prepends gRPC's length prefix to an encoded message.
 func Message(m string) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(m))), m...)
 }
 
-// Each calls f with each frame that a server has put out. The frame is valid during the call only.
+// Each calls f for each frame of a server's output. The frame is valid only during the call.
 func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)) {
 	for frames := http2.NewFramer(nil, bytes.NewReader(out)); ; {
 		frame, err := frames.ReadFrame()
@@ -174,7 +174,7 @@ func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)
 	}
 }
 
-// Read takes in whole frames, and answers none of them.
+// Read processes complete frames, without acknowledging any.
 func (c *Client) Read(out []byte) { Each(c.t, out, c.handleFrame) }
 
 // Next reads a frame from the socket. It acknowledges settings and pings, and opens no window.
@@ -185,7 +185,7 @@ func (c *Client) Next() (http2.Frame, error) {
 		return nil, err
 	}
 	c.handleFrame(f)
-	// A server that has gone takes no acknowledgement, but what it has sent is still to be read.
+	// Ignore write errors: a closed server's remaining output must still be read.
 	if ping, ok := f.(*http2.PingFrame); ok && !ping.IsAck() {
 		_ = c.WritePing(true, ping.Data)
 	} else if settings, ok := f.(*http2.SettingsFrame); ok && !settings.IsAck() {
@@ -194,7 +194,7 @@ func (c *Client) Next() (http2.Frame, error) {
 	return f, nil
 }
 
-// Await reads from the socket until an answer has ended, or the connection has.
+// Await reads from the socket until the response or the connection ends.
 func (c *Client) Await(id uint32) (a *Answer, err error) {
 	for a = c.answer(id); !a.Ended && err == nil; {
 		_, err = c.Next()
@@ -239,7 +239,7 @@ func (c *Client) handleFrame(f http2.Frame) {
 	}
 }
 
-// openAnswer returns the answer that a frame belongs to.
+// openAnswer returns a frame's response, which must not have ended.
 func (c *Client) openAnswer(f http2.Frame, endStream bool) *Answer {
 	a := c.answer(f.Header().StreamID)
 	if a.Ended {
@@ -256,7 +256,7 @@ func (c *Client) check(err error) {
 	}
 }
 
-// End is "status 0" or "reset CANCEL", for example.
+// End describes how the response ended, such as "status 0" or "reset CANCEL".
 func (a *Answer) End() string {
 	for _, f := range slices.Concat(a.Heads...) {
 		if f.Name == "grpc-status" {
@@ -266,7 +266,7 @@ func (a *Answer) End() string {
 	return "reset " + a.Reset
 }
 
-// String tells the header blocks, the body and a reset.
+// String formats the header blocks, the body and any reset.
 func (a *Answer) String() string {
 	if a == nil {
 		return "nothing"
@@ -284,7 +284,7 @@ func (a *Answer) String() string {
 	return strings.Join(parts, " | ")
 }
 
-// Text writes fields as name=value. It leaves out those that say nothing: dates and empty messages.
+// Text formats fields as name=value, omitting dates and empty messages.
 func Text(fields []hpack.HeaderField) string {
 	var parts []string
 	for _, f := range fields {

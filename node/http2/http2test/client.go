@@ -1,8 +1,8 @@
-// Package http2test is a client for tests of HTTP/2 servers. It does what a program of bytes says,
-// in the protocol or against it, and whatever it does, it holds the server to the protocol: frames
-// that can be read, answers on requests that wait for one, and no byte beyond a window.
+// Package http2test provides a client for testing HTTP/2 servers. A Program of bytes drives it,
+// within the protocol or against it. Either way it checks that the server sends only valid frames,
+// responds only on open streams, and respects the flow-control windows.
 //
-// Concurrency: a client is for one goroutine.
+// A Client is not safe for concurrent use.
 package http2test
 
 import (
@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Kinds of frames, flags and codes (RFC 9113, sections 6 and 7).
+// Frame types, flags and error codes (RFC 9113, sections 6 and 7).
 const (
 	Data         = 0x0
 	Headers      = 0x1
@@ -46,58 +46,58 @@ const (
 	maxWindow      = 1<<31 - 1
 )
 
-// Client is a connection as its client sees it.
+// Client is the client side of a connection.
 type Client struct {
 	t       testing.TB
 	program *Program
-	// Legal: it keeps to the protocol. Then the server has nothing to blame it for.
+	// Legal makes the client obey the protocol, so the server must report no error.
 	Legal bool
 
-	wire    []byte // what was not sent yet
+	wire    []byte // unsent bytes
 	encoder *hpack.Encoder
 	block   bytes.Buffer
 	decoder *hpack.Decoder
 
 	// Streams are the requests, in order.
 	Streams   []*Stream
-	openBlock uint32 // the stream of a header block without its end; 0: none
+	openBlock uint32 // stream of the unfinished header block, or 0
 
-	sendWindow, initialSendWindow int   // how much the server takes, on all streams together and on each new one
-	recvWindow, initialRecvWindow int   // how much it may send
-	unackedWindows                []int // values of first that it has not acknowledged
+	sendWindow, initialSendWindow int   // of the connection, and of a new stream
+	recvWindow, initialRecvWindow int   // likewise
+	unackedWindows                []int // values of initialRecvWindow in unacknowledged SETTINGS
 
-	// Leaving: the server wants no more requests. Those after LastServed are lost, and have not begun.
+	// Leaving is set after a GOAWAY. Requests after LastServed were not processed.
 	Leaving    bool
 	LastServed uint32
-	// Ended: the server has ended the connection for what the client has done.
+	// Ended is set once the server has failed the connection with an error code.
 	Ended bool
 }
 
-// Stream is a request as its client sees it.
+// Stream is the client side of a request.
 type Stream struct {
 	ID            uint32
-	Sent          int  // bytes of its body, without padding
-	Ended         bool // all is sent
-	Given         bool // the client has given it up
-	contentLength int  // of the body, as its client has declared it; -1: it has not
+	Sent          int  // body bytes, without padding
+	Ended         bool // the request is complete
+	Given         bool // the client has reset it
+	contentLength int  // -1 if undeclared
 	sendWindow    int
 	recvWindow    int
 
-	// What has come.
+	// The response so far.
 	Heads [][]hpack.HeaderField
 	Body  []byte
-	Over  bool // the answer is whole
-	Reset bool // the server has ended it, for the reason in Code
+	Over  bool // the response is complete
+	Reset bool // the server has reset it with Code
 	Code  uint32
 }
 
-// Live says whether the client still waits for an answer.
+// Live reports whether the client still waits for a response.
 func (s *Stream) Live() bool { return !s.Over && !s.Reset && !s.Given }
 
-// Sends says whether the client may send more of the request.
+// Sends reports whether the client may send more of the request.
 func (s *Stream) Sends() bool { return !s.Ended && !s.Reset && !s.Given }
 
-// NewClient returns a client that has greeted the server.
+// NewClient returns a client that has written its preface and settings.
 func NewClient(t testing.TB, p *Program, legal bool) *Client {
 	c := &Client{t: t, program: p, Legal: legal, LastServed: maxWindow,
 		sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: defaultWindow, initialRecvWindow: defaultWindow}
@@ -108,17 +108,17 @@ func NewClient(t testing.TB, p *Program, legal bool) *Client {
 	return c
 }
 
-// Sent returns what the client has to send.
+// Sent returns and clears the client's output.
 func (c *Client) Sent() []byte {
 	b := c.wire
 	c.wire = nil
 	return b
 }
 
-// Quiet says that the client has nothing to send.
+// Quiet reports whether the client has no output.
 func (c *Client) Quiet() bool { return len(c.wire) == 0 }
 
-// Frame writes any frame, and notes what it allows the server to do.
+// Frame writes any frame, and updates the windows and stream states.
 func (c *Client) Frame(kind, flags byte, id uint32, payload []byte) {
 	c.wire = append(c.wire, byte(len(payload)>>16), byte(len(payload)>>8), byte(len(payload)), kind, flags)
 	c.wire = append(binary.BigEndian.AppendUint32(c.wire, id), payload...)
@@ -187,7 +187,7 @@ func (c *Client) Stream(id uint32) *Stream {
 	return nil
 }
 
-// Some draws one of the last requests; nil: there are none.
+// Some draws a recent request, or returns nil if there is none.
 func (c *Client) Some() *Stream {
 	n := len(c.Streams)
 	if n == 0 {
@@ -196,20 +196,20 @@ func (c *Client) Some() *Stream {
 	return c.Streams[n-1-min(c.program.Below(5), n-1)]
 }
 
-// SetWindow changes how much the server may send on each stream.
+// SetWindow sets the initial receive window of all streams.
 func (c *Client) SetWindow(n int) {
 	b := binary.BigEndian.AppendUint16(nil, settingWindow)
 	c.Frame(Settings, 0, 0, binary.BigEndian.AppendUint32(b, uint32(n)))
 }
 
-// Grant lets the server send more, on one stream or (0) on all together.
+// Grant sends a window update for a stream, or for the connection if id is 0.
 func (c *Client) Grant(id uint32, n int) {
 	if n > 0 {
 		c.Frame(Window, 0, id, binary.BigEndian.AppendUint32(nil, uint32(n)))
 	}
 }
 
-// Begin begins a request of these names and values, or returns nil where the server wants none.
+// Begin starts a request with the given names and values. A legal client returns nil after GOAWAY.
 func (c *Client) Begin(end bool, fields ...string) *Stream {
 	if c.Leaving && c.Legal {
 		return nil
@@ -218,7 +218,7 @@ func (c *Client) Begin(end bool, fields ...string) *Stream {
 	if id == 2 {
 		id = 1
 	} else if c.program.Often(10) {
-		id += 2 * uint32(c.program.Byte()) // it may leave some out
+		id += 2 * uint32(c.program.Byte()) // ids may be skipped
 	}
 	c.writeHeaders(id, end, fields)
 	s := c.Stream(id)
@@ -228,19 +228,19 @@ func (c *Client) Begin(end bool, fields ...string) *Stream {
 	return s
 }
 
-// Trailers ends a request by fields, if its client may end it now.
+// Trailers ends a request with trailers, if the client may end it now.
 func (c *Client) Trailers(s *Stream, fields ...string) {
 	if !c.Legal || s.contentLength < 0 || s.contentLength == s.Sent {
 		c.writeHeaders(s.ID, true, fields)
 	}
 }
 
-// writeHeaders writes a header block, padded and in pieces as the program says.
+// writeHeaders writes a header block. The program draws its padding and fragmentation.
 func (c *Client) writeHeaders(id uint32, end bool, fields []string) {
 	c.block.Reset()
 	for i := 0; i < len(fields); i += 2 {
 		f := hpack.HeaderField{Name: fields[i], Value: fields[i+1], Sensitive: c.program.Often(20)}
-		_ = c.encoder.WriteField(f) // a buffer takes all
+		_ = c.encoder.WriteField(f) // a bytes.Buffer cannot fail
 	}
 	block := bytes.Clone(c.block.Bytes())
 	var b []byte
@@ -280,8 +280,8 @@ func (c *Client) writeHeaders(id uint32, end bool, fields []string) {
 	}
 }
 
-// Write sends a piece of a request's body in one frame, as much as the server takes, and returns how
-// much that was. end says that it is the last piece, if all of it is sent.
+// Write sends as much of b as fits in one frame and the windows, and returns the length. If end is
+// set and all of b fits, the request ends.
 func (c *Client) Write(s *Stream, b []byte, end bool) int {
 	if c.Legal && s.contentLength >= 0 {
 		b = b[:min(len(b), s.contentLength-s.Sent)]
@@ -311,17 +311,17 @@ func (c *Client) GiveUp(s *Stream) {
 	c.Frame(Reset, 0, s.ID, binary.BigEndian.AppendUint32(nil, Cancel))
 }
 
-// Room is how many bytes the server takes on all streams together.
+// Room returns the connection's send window.
 func (c *Client) Room() int { return c.sendWindow }
 
-// CloseBlock ends a header block that has no end yet.
+// CloseBlock ends an unfinished header block.
 func (c *Client) CloseBlock() {
 	if c.openBlock != 0 {
 		c.Frame(Continuation, flagEndHeaders, c.openBlock, nil)
 	}
 }
 
-// OpenWindows lets the server send whatever it has.
+// OpenWindows grants enough window for all pending responses.
 func (c *Client) OpenWindows() {
 	const enough = 1 << 20
 	if c.recvWindow < enough {
@@ -334,7 +334,7 @@ func (c *Client) OpenWindows() {
 	}
 }
 
-// Chat writes a frame that is about no request's content, as clients do at any time.
+// Chat writes a random legal control frame.
 func (c *Client) Chat() {
 	size := OneOf(c.program, 1, 10, 300, 20_000)
 	switch c.program.Below(8) {
@@ -354,7 +354,7 @@ func (c *Client) Chat() {
 			c.Frame(Priority, 0, c.lastID()+4, []byte{0, 0, 0, 0, 1})
 		case 1:
 			c.Frame(0x20, c.program.Byte(), c.lastID(), make([]byte, size)[:min(size, maxFrameSize)])
-		case 2: // a smaller table, or a setting that nobody knows
+		case 2: // a smaller table, or an unknown setting
 			c.Frame(Settings, 0, 0, []byte{0, c.program.Byte() & 0x81, 0, 0, 0, 9})
 		case 3:
 			c.Frame(GoAway, 0, 0, make([]byte, 8))
@@ -364,7 +364,7 @@ func (c *Client) Chat() {
 	}
 }
 
-// Offend writes a frame that no client should write, or one that is legal by chance.
+// Offend writes a random frame that is usually illegal.
 func (c *Client) Offend() {
 	id := c.lastID()
 	if s := c.Some(); s != nil {
@@ -374,7 +374,7 @@ func (c *Client) Offend() {
 	case 0: // anything
 		kind, flags := c.program.Byte()&15, c.program.Byte()
 		c.Frame(kind, flags, OneOf(c.program, id, 0, c.lastID()+2, c.lastID()+3), bytes.Clone(c.program.Bytes(int(c.program.Byte()))))
-	case 1: // on a stream that is over, or has yet to begin
+	case 1: // on a closed or idle stream
 		c.Frame(Data, c.program.Byte()&flagEnd, OneOf(c.program, id, id, id+2), make([]byte, c.program.Byte()))
 	case 2:
 		c.Frame(Data, 0, id, make([]byte, maxFrameSize))

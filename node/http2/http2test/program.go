@@ -1,13 +1,13 @@
 package http2test
 
-// Program is the bytes that decide what happens in a conversation: those of a fuzzer, or of a seed.
-// When they are used up, all draws are 0.
+// Program is the source of a test's random draws: bytes from a fuzzer or a seed. Once they are used
+// up, all draws are 0.
 type Program struct{ remaining []byte }
 
 // NewProgram returns a program of these bytes.
 func NewProgram(b []byte) *Program { return &Program{b} }
 
-// Seeded returns n bytes that follow from a seed, on every machine the same (splitmix64).
+// Seeded returns n bytes derived from seed by splitmix64, identical on all machines.
 func Seeded(seed uint64, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -20,7 +20,7 @@ func Seeded(seed uint64, n int) []byte {
 	return b
 }
 
-// Ended says that the program is over.
+// Ended reports whether the bytes are used up.
 func (p *Program) Ended() bool { return len(p.remaining) == 0 }
 
 // Byte draws a byte.
@@ -36,7 +36,7 @@ func (p *Program) Byte() byte {
 // Below draws a number from 0 to n-1; n is at most 256.
 func (p *Program) Below(n int) int { return int(p.Byte()) * n >> 8 }
 
-// Often is true in so many of 256 cases.
+// Often returns true with probability n/256.
 func (p *Program) Often(n int) bool { return int(p.Byte()) >= 256-n }
 
 // Bytes draws at most n bytes.

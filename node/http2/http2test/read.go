@@ -7,7 +7,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Read takes what the server has sent, which is whole frames.
+// Read processes the server's output, which must be complete frames.
 func (c *Client) Read(out []byte) {
 	for len(out) > 0 {
 		if len(out) < frameHeaderLen {
@@ -28,7 +28,7 @@ func (c *Client) Read(out []byte) {
 	}
 }
 
-// joinBlock joins a header block with its next frame, which must be there.
+// joinBlock appends the next frame, which must be a CONTINUATION, to a header block.
 func (c *Client) joinBlock(id uint32, p []byte, flags byte, out []byte) ([]byte, byte, []byte) {
 	if len(out) < frameHeaderLen || out[3] != Continuation || binary.BigEndian.Uint32(out[5:]) != id {
 		c.t.Fatalf("the header block of stream %d is interrupted", id)
@@ -85,8 +85,8 @@ func (c *Client) handleFrame(kind, flags byte, id uint32, p []byte) {
 	}
 }
 
-// handleReset takes the end of a request. After a whole answer it says that the rest of the body is
-// not wanted.
+// handleReset handles RST_STREAM. After a complete response, it only cancels the rest of the
+// request body.
 func (c *Client) handleReset(s *Stream, id, code uint32) {
 	switch {
 	case s == nil:
@@ -137,7 +137,7 @@ func (c *Client) handleGoAway(last, code uint32, reason []byte) {
 	}
 }
 
-// Field returns the value of a field in what has come as an answer; empty: there is none.
+// Field returns the value of a response field, or "".
 func (s *Stream) Field(name string) string {
 	for _, head := range s.Heads {
 		if i := slices.IndexFunc(head, func(f hpack.HeaderField) bool { return f.Name == name }); i >= 0 {

@@ -19,14 +19,14 @@ import (
 // HTTP/2 handshake, so an isolated member would attract calls that the others could serve.
 //
 // This is not access control. Any client can claim to be diagnostic; see call.Gate.Admit.
-func (d *Door) HoldClients() { d.holds.Store(true) }
+func (d *Door) HoldClients() { d.holdClients.Store(true) }
 
 // isDiagnostic classifies a connection by its first bytes.
-func isDiagnostic(start io.Reader, isHTTP2 bool) bool {
+func isDiagnostic(prefix io.Reader, isHTTP2 bool) bool {
 	if isHTTP2 {
-		return hasDiagnosticSetting(start)
+		return hasDiagnosticSetting(prefix)
 	}
-	r, err := http.ReadRequest(bufio.NewReader(start))
+	r, err := http.ReadRequest(bufio.NewReader(prefix))
 	if err != nil {
 		return false
 	}
@@ -39,15 +39,15 @@ func isDiagnostic(start io.Reader, isHTTP2 bool) bool {
 		strings.HasPrefix(dir, "/livez/") || strings.HasPrefix(dir, ui.Path)
 }
 
-// settingsBytes is more than any client's SETTINGS frame needs.
-const settingsBytes = 1 << 10
+// maxSettingsBytes is more than any client's SETTINGS frame needs.
+const maxSettingsBytes = 1 << 10
 
-func hasDiagnosticSetting(start io.Reader) bool {
-	if _, err := io.CopyN(io.Discard, start, int64(len(http2.ClientPreface))); err != nil {
+func hasDiagnosticSetting(prefix io.Reader) bool {
+	if _, err := io.CopyN(io.Discard, prefix, int64(len(http2.ClientPreface))); err != nil {
 		return false
 	}
-	frames := http2.NewFramer(io.Discard, start)
-	frames.SetMaxReadFrameSize(settingsBytes)
+	frames := http2.NewFramer(io.Discard, prefix)
+	frames.SetMaxReadFrameSize(maxSettingsBytes)
 	first, err := frames.ReadFrame()
 	settings, ok := first.(*http2.SettingsFrame)
 	if err != nil || !ok {

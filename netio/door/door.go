@@ -62,10 +62,10 @@ type Door struct {
 	web      *web.Server
 	// rejections logs TLS handshakes that fail.
 	rejections *tls.Rejections
-	// holds is set by HoldClients. Ready cancels starting, which releases the clients.
-	holds    atomic.Bool
-	starting context.Context
-	started  context.CancelFunc
+	// holdClients is set by HoldClients. Ready cancels starting, which releases the clients.
+	holdClients atomic.Bool
+	starting    context.Context
+	markStarted context.CancelFunc
 
 	mu        sync.Mutex
 	splitters []*listen.Splitter
@@ -84,7 +84,7 @@ func New(c Config, b Backend) (*Door, error) {
 		c.HealthTimeout = 7 * time.Second
 	}
 	d := &Door{log: c.Logger, rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
-	d.starting, d.started = context.WithCancel(context.Background())
+	d.starting, d.markStarted = context.WithCancel(context.Background())
 	c.ConnContext = web.WithConn
 	d.services = services.New(c.Config, b)
 	var err error
@@ -101,26 +101,26 @@ func New(c Config, b Backend) (*Door, error) {
 
 // Serve answers what comes in on l, until Close. With credentials connections are secured; with plain and those, both kinds are welcome. It does not
 // block.
-func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, t Traffic) {
-	s := listen.NewSplitter(l, credentials, plain, d.noteRejected)
-	if d.holds.Load() {
+func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
+	s := listen.NewSplitter(l, credentials, plain, d.logRejection)
+	if d.holdClients.Load() {
 		s.Hold(d.starting, isDiagnostic)
 	}
 	d.mu.Lock()
 	d.splitters = append(d.splitters, s)
 	d.mu.Unlock()
-	open := rpcserver.Scope{GRPC: t == All || t == GRPC}
-	switch t {
+	scope := rpcserver.Scope{GRPC: traffic == All || traffic == GRPC}
+	switch traffic {
 	case All, HTTP:
-		open.Plain = d.web.Main()
+		scope.Plain = d.web.Main()
 		d.serving.Go(func() { _ = d.web.Serve(s.HTTP1) })
 	case Metrics:
-		open.Plain = d.web.Metrics()
+		scope.Plain = d.web.Metrics()
 		d.serving.Go(func() { _ = d.web.ServeMetrics(s.HTTP1) })
 	case GRPC:
 		s.HTTP1.Close()
 	}
-	d.serving.Go(func() { _ = d.services.Serve(s.HTTP2, open) })
+	d.serving.Go(func() { _ = d.services.Serve(s.HTTP2, scope) })
 	d.serving.Go(func() {
 		if err := s.Serve(); err != nil && err != net.ErrClosed {
 			d.log.Warn("stopped accepting clients", zap.String("address", l.Addr().String()), zap.Error(err))
@@ -128,8 +128,8 @@ func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, t
 	})
 }
 
-// noteRejected logs a connection that did not get as far as a protocol.
-func (d *Door) noteRejected(r listen.Rejection) {
+// logRejection logs a connection that did not get as far as a protocol.
+func (d *Door) logRejection(r listen.Rejection) {
 	if r.TLS != nil {
 		d.rejections.Note(r.TLS, r.Err)
 		return
@@ -144,5 +144,5 @@ func (d *Door) Unready() { d.services.Unready() }
 func (d *Door) Ready() {
 	d.web.Ready()
 	d.services.Ready()
-	d.started()
+	d.markStarted()
 }

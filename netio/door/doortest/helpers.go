@@ -28,12 +28,12 @@ func Bounded(t testing.TB) context.Context {
 }
 
 // Until waits for something that another goroutine brings about.
-func Until(t testing.TB, ctx context.Context, what string, holds func() bool) {
+func Until(t testing.TB, ctx context.Context, description string, cond func() bool) {
 	t.Helper()
-	for !holds() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("it never happens: %s", what)
+			t.Fatalf("it never happens: %s", description)
 		case <-time.After(time.Millisecond):
 		}
 	}

@@ -37,16 +37,16 @@ func Connect(t testing.TB, address string) *Connection {
 // Post sends the head of a request, and its body unless that is to come in chunks.
 func (c *Connection) Post(path string, body string, header ...string) {
 	c.t.Helper()
-	length := fmt.Sprintf("Content-Length: %d\r\n", len(body))
+	fields := fmt.Sprintf("Content-Length: %d\r\n", len(body))
 	for _, h := range header {
 		if strings.HasPrefix(h, "Transfer-Encoding") {
-			length = ""
+			fields = ""
 		}
 		if h != "" {
-			length += h + "\r\n"
+			fields += h + "\r\n"
 		}
 	}
-	c.Send("POST " + path + " HTTP/1.1\r\nHost: x\r\n" + length + "\r\n" + body)
+	c.Send("POST " + path + " HTTP/1.1\r\nHost: x\r\n" + fields + "\r\n" + body)
 }
 
 // Send sends text as it is.
@@ -60,9 +60,9 @@ func (c *Connection) Send(text string) {
 // Head reads the head of an answer.
 func (c *Connection) Head() (status string, header map[string]string) {
 	c.t.Helper()
-	status, header = c.lineOf(), map[string]string{}
+	status, header = c.readLine(), map[string]string{}
 	for {
-		line := c.lineOf()
+		line := c.readLine()
 		if line == "" {
 			return strings.TrimPrefix(status, "HTTP/1.1 "), header
 		}
@@ -71,7 +71,7 @@ func (c *Connection) Head() (status string, header map[string]string) {
 	}
 }
 
-func (c *Connection) lineOf() string {
+func (c *Connection) readLine() string {
 	c.t.Helper()
 	line, err := c.R.ReadString('\n')
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *Connection) lineOf() string {
 func (c *Connection) Chunk() string {
 	c.t.Helper()
 	var n int
-	if _, err := fmt.Sscanf(c.lineOf(), "%x", &n); err != nil {
+	if _, err := fmt.Sscanf(c.readLine(), "%x", &n); err != nil {
 		c.t.Fatal(err)
 	}
 	b := make([]byte, n+2)

@@ -7,7 +7,7 @@ import (
 )
 
 // AwaitLeader implements call.Replica: whoever is not there yet does not come.
-func (t turns) AwaitLeader(done func(error)) {
+func (t replica) AwaitLeader(done func(error)) {
 	var err error
 	if t.State.Leader == 0 {
 		err = rpctypes.ErrGRPCNoLeader
@@ -16,4 +16,4 @@ func (t turns) AwaitLeader(done func(error)) {
 }
 
 // AwaitValue implements call.Replica.
-func (t turns) AwaitValue(_ *statemachine.ValueError, done func()) { done() }
+func (t replica) AwaitValue(_ *statemachine.ValueError, done func()) { done() }

@@ -11,15 +11,15 @@ type Secrets struct{}
 
 var _ call.Secrets = Secrets{}
 
-const hashed = "hash of "
+const hashPrefix = "hash of "
 
 // Hash implements call.Secrets.
-func (Secrets) Hash(password string) ([]byte, error) { return []byte(hashed + password), nil }
+func (Secrets) Hash(password string) ([]byte, error) { return []byte(hashPrefix + password), nil }
 
 // Matches implements call.Secrets.
 func (Secrets) Matches(hash []byte, password string) bool {
-	was, ok := strings.CutPrefix(string(hash), hashed)
-	return ok && was == password
+	stored, ok := strings.CutPrefix(string(hash), hashPrefix)
+	return ok && stored == password
 }
 
 // Refuse implements call.Secrets.

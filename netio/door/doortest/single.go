@@ -138,7 +138,7 @@ func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 		})
 		return got
 	}
-	s.InTurn(func() { call.NewQuestion(func(r call.Result) { got = r }).Ask(turns{s}, need) })
+	s.InTurn(func() { call.NewQuestion(func(r call.Result) { got = r }).Ask(replica{s}, need) })
 	return got
 }
 
@@ -149,7 +149,7 @@ func (s *Single) Errands(func(), func(func() bool)) {}
 func (s *Single) Ask(waits []call.Wait) {
 	for _, w := range waits {
 		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) { // these may be answered in a later turn
-			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(turns{s}, w.Need) })
+			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(replica{s}, w.Need) })
 			continue
 		}
 		if s.Stuck != nil {
@@ -184,7 +184,7 @@ func (s *Single) Turn(fn func(call.Replica)) bool {
 	if s.Stopped {
 		return false
 	}
-	s.InTurn(func() { fn(turns{s}) })
+	s.InTurn(func() { fn(replica{s}) })
 	return true
 }
 
@@ -194,23 +194,23 @@ func (s *Single) Attach(i *watch.Interest, from int64) { s.InTurn(func() { s.Hub
 // Detach implements watch.Port.
 func (s *Single) Detach(i *watch.Interest) { s.InTurn(func() { s.Hub.Detach(i) }) }
 
-// turns is a single within one of its turns.
-type turns struct{ *Single }
+// replica is a single within one of its turns.
+type replica struct{ *Single }
 
-var _ call.Replica = turns{}
+var _ call.Replica = replica{}
 
-func (t turns) Propose(_ node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
+func (t replica) Propose(_ node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
 	result := t.ApplyInTurn(r)
 	a := node.Applied{Response: result.Response, Index: t.index, Term: 2}
 	t.Later = append(t.Later, func() { done(a, result.Err) })
 }
 
-func (t turns) Linearize(_ node.Rank, done func(*statemachine.View, error)) {
+func (t replica) Linearize(_ node.Rank, done func(*statemachine.View, error)) {
 	v := t.AcquireView()
 	t.Later = append(t.Later, func() { done(v, nil) })
 }
 
-func (t turns) Renew(id int64, done func(int64, error)) {
+func (t replica) Renew(id int64, done func(int64, error)) {
 	if t.OnRenew != nil {
 		t.OnRenew(id, done)
 		return
@@ -219,12 +219,12 @@ func (t turns) Renew(id int64, done func(int64, error)) {
 	t.Later = append(t.Later, func() { done(l.TTL, nil) })
 }
 
-func (t turns) TimeToLive(id int64, done func(node.LeaseTTL, error)) {
+func (t replica) TimeToLive(id int64, done func(node.LeaseTTL, error)) {
 	l, found := t.Machine.Published().Lease(id)
 	t.Later = append(t.Later, func() { done(node.LeaseTTL{Granted: l.TTL, Remaining: l.TTL, Found: found}, nil) })
 }
 
-func (t turns) ChangeMembers(c node.Change, done func(node.Applied, error)) {
+func (t replica) ChangeMembers(c node.Change, done func(node.Applied, error)) {
 	if c.Member.ID == 0 {
 		c.Member.ID = 100 + t.sequence
 	}
@@ -232,7 +232,7 @@ func (t turns) ChangeMembers(c node.Change, done func(node.Applied, error)) {
 	t.Later = append(t.Later, func() { done(node.Applied{Response: result.Response, Index: t.index, Term: 2}, result.Err) })
 }
 
-func (t turns) HandOver(to port.MemberID, done func(error)) {
+func (t replica) HandOver(to port.MemberID, done func(error)) {
 	var err error
 	if to != t.State.ID {
 		err = rpctypes.ErrGRPCBadLeaderTransferee
@@ -240,15 +240,15 @@ func (t turns) HandOver(to port.MemberID, done func(error)) {
 	t.Later = append(t.Later, func() { done(err) })
 }
 
-func (t turns) Tidy() {}
+func (t replica) Tidy() {}
 
-func (t turns) LeaseEnds() []lessor.End { return t.LeasesEnd }
+func (t replica) LeaseEnds() []lessor.End { return t.LeasesEnd }
 
-func (t turns) Watch() *watch.Hub { return &t.Hub }
+func (t replica) Watch() *watch.Hub { return &t.Hub }
 
-func (t turns) Status() node.Status { return t.State }
+func (t replica) Status() node.Status { return t.State }
 
-func (t turns) AcquireView() *statemachine.View {
+func (t replica) AcquireView() *statemachine.View {
 	v := t.Machine.Published()
 	v.Acquire()
 	return v

@@ -14,10 +14,10 @@ func NewPipe() *Queue { return newQueue(&net.UnixAddr{Net: "pipe", Name: "pipe"}
 //
 // Deprecated: Use services.Server.Inside.
 func (q *Queue) Dial(ctx context.Context) (net.Conn, error) {
-	here, there := net.Pipe()
+	client, server := net.Pipe()
 	select {
-	case q.conns <- there:
-		return here, nil
+	case q.conns <- server:
+		return client, nil
 	case <-q.closed:
 		return nil, net.ErrClosed
 	case <-ctx.Done():

@@ -14,19 +14,19 @@ type Eager struct {
 	raw   syscall.RawConn
 	write func(fd uintptr) bool // tries to write data; n and err are what came of it
 
-	mu       sync.Mutex
-	begun    bool
-	draining bool
-	rest     []byte
-	data     []byte
-	n        int
-	err      error
+	mu          sync.Mutex
+	nonblocking bool
+	draining    bool
+	pending     []byte
+	data        []byte
+	n           int
+	err         error
 }
 
-// eager puts an Eager on a connection without TLS, if writes to that can be tried.
-func eager(c net.Conn) net.Conn {
-	raw := socketOf(c)
-	if raw == nil || !canTry {
+// newEager puts an Eager on a connection without TLS, if writes to that can be tried.
+func newEager(c net.Conn) net.Conn {
+	raw := rawConnOf(c)
+	if raw == nil || !canTryWrite {
 		return c
 	}
 	e := &Eager{Conn: c, raw: raw}
@@ -39,21 +39,21 @@ func eager(c net.Conn) net.Conn {
 
 // EagerBelow is the Eager below the TLS of a connection, nil if there is none.
 func EagerBelow(c net.Conn) *Eager {
-	if secured := TLS(c); secured != nil {
-		e, _ := secured.NetConn().(*Eager)
+	if tlsConn := TLS(c); tlsConn != nil {
+		e, _ := tlsConn.NetConn().(*Eager)
 		return e
 	}
 	return nil
 }
 
-// socketOf is the socket below a connection without TLS; nil: there is none.
-func socketOf(c net.Conn) syscall.RawConn {
+// rawConnOf is the socket below a connection without TLS; nil: there is none.
+func rawConnOf(c net.Conn) syscall.RawConn {
 	for {
-		l, ok := c.(layer)
+		l, ok := c.(connWrapper)
 		if !ok {
 			break
 		}
-		c = l.beneath()
+		c = l.unwrap()
 	}
 	socket, ok := c.(syscall.Conn)
 	if !ok {
@@ -66,25 +66,25 @@ func socketOf(c net.Conn) syscall.RawConn {
 	return raw
 }
 
-func (e *Eager) beneath() net.Conn { return e.Conn }
+func (e *Eager) unwrap() net.Conn { return e.Conn }
 
 // Begin has writes wait no more.
 func (e *Eager) Begin() {
 	e.mu.Lock()
-	e.begun = true
+	e.nonblocking = true
 	e.mu.Unlock()
 }
 
 // Write implements net.Conn.
 func (e *Eager) Write(b []byte) (int, error) {
 	e.mu.Lock()
-	if !e.begun {
+	if !e.nonblocking {
 		e.mu.Unlock()
 		return e.Conn.Write(b)
 	}
 	defer e.mu.Unlock()
-	if e.draining || len(e.rest) > 0 {
-		e.rest = append(e.rest, b...)
+	if e.draining || len(e.pending) > 0 {
+		e.pending = append(e.pending, b...)
 		return len(b), nil
 	}
 	e.data, e.n, e.err = b, 0, nil
@@ -96,7 +96,7 @@ func (e *Eager) Write(b []byte) (int, error) {
 	if err != nil {
 		return e.n, err
 	}
-	e.rest = append(e.rest, b[e.n:]...)
+	e.pending = append(e.pending, b[e.n:]...)
 	return len(b), nil
 }
 
@@ -104,7 +104,7 @@ func (e *Eager) Write(b []byte) (int, error) {
 func (e *Eager) Drained() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.rest) == 0 && !e.draining
+	return len(e.pending) == 0 && !e.draining
 }
 
 // Drain waits until the system has taken all that was written.
@@ -113,11 +113,11 @@ func (e *Eager) Drain() error {
 	defer e.mu.Unlock()
 	e.draining = true
 	defer func() { e.draining = false }()
-	for len(e.rest) > 0 {
-		rest := e.rest
-		e.rest = nil
+	for len(e.pending) > 0 {
+		pending := e.pending
+		e.pending = nil
 		e.mu.Unlock()
-		_, err := e.Conn.Write(rest)
+		_, err := e.Conn.Write(pending)
 		e.mu.Lock()
 		if err != nil {
 			return err

@@ -23,7 +23,7 @@ func TestEager_DoesNotWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	e, ok := eager(server).(*Eager)
+	e, ok := newEager(server).(*Eager)
 	if !ok {
 		t.Skip("writes can't be tried here")
 	}

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// heldBytes bounds what is buffered for a held connection.
-const heldBytes = 32 << 10
+// maxHeldBytes bounds what is buffered for a held connection.
+const maxHeldBytes = 32 << 10
 
-// heldFullTimeout bounds the wait of a connection that has sent heldBytes. It is no longer read, so
+// heldFullTimeout bounds the wait of a connection that has sent maxHeldBytes. It is no longer read, so
 // a disconnect would go unnoticed.
 const heldFullTimeout = time.Minute
 
@@ -22,7 +22,7 @@ var heldProtocols = []string{"http/1.1", "h2"}
 
 // Hold delays connections until release is done, except those for which exempt returns true.
 // exempt may read the beginning of the connection, which is replayed. Call Hold before Serve.
-func (s *Splitter) Hold(release context.Context, exempt func(start io.Reader, http2 bool) bool) {
+func (s *Splitter) Hold(release context.Context, exempt func(prefix io.Reader, isHTTP2 bool) bool) {
 	s.release = release
 	s.exempt = exempt
 }
@@ -31,18 +31,18 @@ func (s *Splitter) holding() bool { return s.release != nil && s.release.Err() =
 
 // hold returns when c may be served. It keeps reading meanwhile to notice a client that gives up:
 // otherwise retries during a long outage would use up the connection limit.
-func (s *Splitter) hold(c net.Conn, http2 bool) (net.Conn, error) {
+func (s *Splitter) hold(c net.Conn, isHTTP2 bool) (net.Conn, error) {
 	interrupted := make(chan struct{})
 	stop := context.AfterFunc(s.release, func() {
 		_ = c.SetReadDeadline(time.Now()) // fails only if c is closed, which also ends the read
 		close(interrupted)
 	})
 	var read bytes.Buffer
-	start := io.TeeReader(io.LimitReader(c, heldBytes), &read)
-	pass := s.exempt(start, http2)
-	if !pass {
-		_, _ = io.Copy(io.Discard, start) // until the release, the limit or a disconnect
-		if read.Len() == heldBytes {
+	prefix := io.TeeReader(io.LimitReader(c, maxHeldBytes), &read)
+	exempt := s.exempt(prefix, isHTTP2)
+	if !exempt {
+		_, _ = io.Copy(io.Discard, prefix) // until the release, the limit or a disconnect
+		if read.Len() == maxHeldBytes {
 			select {
 			case <-s.release.Done():
 			case <-s.ctx.Done():
@@ -53,8 +53,8 @@ func (s *Splitter) hold(c net.Conn, http2 bool) (net.Conn, error) {
 	if !stop() {
 		<-interrupted
 	}
-	if !pass && s.holding() {
+	if !exempt && s.holding() {
 		return nil, errors.New("connection closed before the member was ready")
 	}
-	return replay(c, read.Bytes()), c.SetReadDeadline(time.Time{})
+	return newReplayConn(c, read.Bytes()), c.SetReadDeadline(time.Time{})
 }

@@ -21,8 +21,8 @@ func TestHold_FreesAbandonedLargeRequest(t *testing.T) {
 		limit := NewLimit(1, nil)
 		limit.open.Add(1)
 		client, server := net.Pipe()
-		go s.sort(limit.admit(server))
-		go io.WriteString(client, "POST /v3/kv/put HTTP/1.1\r\n\r\n"+strings.Repeat(" ", heldBytes))
+		go s.dispatch(limit.track(server))
+		go io.WriteString(client, "POST /v3/kv/put HTTP/1.1\r\n\r\n"+strings.Repeat(" ", maxHeldBytes))
 		time.Sleep(30 * time.Second)
 		if limit.Open() != 1 {
 			t.Error("a waiting request was dropped")

@@ -11,9 +11,9 @@ import (
 // Limit bounds how many connections of some listeners are open at a time. Each takes a descriptor of the process, which has others to open
 // files with.
 type Limit struct {
-	most    int64
-	refused func(net.Conn)
-	open    atomic.Int64
+	maxConns  int64
+	onRefused func(net.Conn)
+	open      atomic.Int64
 
 	mu sync.Mutex
 	// conns are those that are open.
@@ -22,8 +22,8 @@ type Limit struct {
 
 // NewLimit allows most connections. refused is told of each beyond them, which is closed: its client can try another member at once, where
 // it would wait in vain for an answer of this one.
-func NewLimit(most int, refused func(net.Conn)) *Limit {
-	return &Limit{most: int64(most), refused: refused, conns: make(map[*limitedConn]struct{})}
+func NewLimit(maxConns int, onRefused func(net.Conn)) *Limit {
+	return &Limit{maxConns: int64(maxConns), onRefused: onRefused, conns: make(map[*limitedConn]struct{})}
 }
 
 // Open is how many connections are open now.
@@ -39,8 +39,8 @@ func (l *Limit) CloseAll() {
 	}
 }
 
-// admit takes in a connection that has a place.
-func (l *Limit) admit(c net.Conn) net.Conn {
+// track takes in a connection that has a place.
+func (l *Limit) track(c net.Conn) net.Conn {
 	limited := &limitedConn{Conn: c, limit: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,8 +48,8 @@ func (l *Limit) admit(c net.Conn) net.Conn {
 	return limited
 }
 
-// leave gives the place of a connection back.
-func (l *Limit) leave(c *limitedConn) {
+// untrack gives the place of a connection back.
+func (l *Limit) untrack(c *limitedConn) {
 	l.open.Add(-1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,12 +71,12 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.limit.open.Add(1) <= l.limit.most {
-			return l.limit.admit(c), nil
+		if l.limit.open.Add(1) <= l.limit.maxConns {
+			return l.limit.track(c), nil
 		}
 		l.limit.open.Add(-1)
 		_ = c.Close()
-		l.limit.refused(c)
+		l.limit.onRefused(c)
 	}
 }
 
@@ -87,12 +87,12 @@ type limitedConn struct {
 	once  sync.Once
 }
 
-// beneath implements layer.
-func (c *limitedConn) beneath() net.Conn { return c.Conn }
+// unwrap implements layer.
+func (c *limitedConn) unwrap() net.Conn { return c.Conn }
 
 // Close implements net.Conn.
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
-	c.once.Do(func() { c.limit.leave(c) })
+	c.once.Do(func() { c.limit.untrack(c) })
 	return err
 }

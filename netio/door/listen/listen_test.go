@@ -197,9 +197,9 @@ func TestSplitter_CloseLeavesSortedConnections(t *testing.T) {
 }
 
 func TestSplitter_UnfinishedBeginningsEnd(t *testing.T) {
-	was := helloTimeout
-	t.Cleanup(func() { helloTimeout = was }) // after the splitter has ended
-	helloTimeout = 50 * time.Millisecond
+	was := handshakeTimeout
+	t.Cleanup(func() { handshakeTimeout = was }) // after the splitter has ended
+	handshakeTimeout = 50 * time.Millisecond
 	address := sorted(t, credentials(t), true)
 	for name, begin := range map[string]string{"nothing": "", "a handshake": "\x16\x03\x01\x02\x00\x01", "a preface": "PRI * HT"} {
 		c := dial(t, address)

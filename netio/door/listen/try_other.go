@@ -2,6 +2,6 @@
 
 package listen
 
-const canTry = false
+const canTryWrite = false
 
 func tryWrite(int, []byte) (int, error) { panic("listen: there is no such thing here") }

@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canTry says that a socket can be asked to take what it has room for, without waiting.
-const canTry = true
+// canTryWrite says that a socket can be asked to take what it has room for, without waiting.
+const canTryWrite = true
 
 // tryWrite writes as much as the system takes now.
 func tryWrite(fd int, b []byte) (n int, err error) {
 	for n < len(b) {
-		more, err := unix.Write(fd, b[n:])
+		written, err := unix.Write(fd, b[n:])
 		switch {
 		case errors.Is(err, unix.EINTR):
 			continue
@@ -23,7 +23,7 @@ func tryWrite(fd int, b []byte) (n int, err error) {
 		case err != nil:
 			return n, err
 		}
-		n += more
+		n += written
 	}
 	return n, nil
 }

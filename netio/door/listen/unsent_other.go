@@ -2,4 +2,4 @@
 
 package listen
 
-func boundUnsent(int) {}
+func limitUnsent(int) {}

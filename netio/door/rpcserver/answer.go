@@ -16,29 +16,29 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-// answer is the http.ResponseWriter of an exchange. It belongs to the handler.
-type answer struct {
-	x        *exchange
-	header   http.Header // the handler's, trailers included
-	status   int         // 0: the handler has not said it. It is set under the connection's lock.
-	said     http.Header // header, as it was when status was said
-	sent     bool        // status and said have left
-	over     bool        // the handler has returned
-	declared int64       // the length that the handler has declared, or -1
-	length   int64       // what it has written
-	trailers []string    // their names, as far as they are known
-	buffer   *bufio.Writer
-	room     chan struct{} // capacity 1: the client takes more
-	deadline *time.Timer   // for writing
+// responseWriter is the http.ResponseWriter of an exchange. It belongs to the handler.
+type responseWriter struct {
+	x             *httpExchange
+	header        http.Header // the handler's, trailers included
+	status        int         // 0: the handler has not said it. It is set under the connection's lock.
+	snapHeader    http.Header // header, as it was when status was said
+	headerSent    bool        // status and said have left
+	handlerDone   bool        // the handler has returned
+	contentLength int64       // the length that the handler has declared, or -1
+	written       int64       // what it has written
+	trailerNames  []string    // their names, as far as they are known
+	buffer        *bufio.Writer
+	writable      chan struct{} // capacity 1: the client takes more
+	deadline      *time.Timer   // for writing
 }
 
-// heldBack is how much of an answer is held back: a short one has its length declared.
-const heldBack = 4 << 10
+// responseBufferSize is how much of an answer is held back: a short one has its length declared.
+const responseBufferSize = 4 << 10
 
-var buffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, heldBack) }}
+var responseBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, responseBufferSize) }}
 
 // Header implements http.ResponseWriter.
-func (a *answer) Header() http.Header {
+func (a *responseWriter) Header() http.Header {
 	if a.header == nil {
 		a.header = http.Header{}
 	}
@@ -46,7 +46,7 @@ func (a *answer) Header() http.Header {
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *answer) WriteHeader(status int) {
+func (a *responseWriter) WriteHeader(status int) {
 	if status < 100 || status > 999 {
 		panic(fmt.Sprintf("invalid WriteHeader code %v", status))
 	}
@@ -55,27 +55,27 @@ func (a *answer) WriteHeader(status int) {
 	case status < 200:
 		h := a.header.Clone()
 		h.Del("Content-Length")
-		a.headers(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
+		a.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
 		a.x.conn.write()
 	default:
 		a.x.conn.mu.Lock()
 		a.status = status
 		a.x.conn.mu.Unlock()
-		a.said, a.declared = a.header.Clone(), -1
-		if length := a.said.Get("Content-Length"); length != "" {
+		a.snapHeader, a.contentLength = a.header.Clone(), -1
+		if length := a.snapHeader.Get("Content-Length"); length != "" {
 			n, err := strconv.ParseUint(length, 10, 63)
 			if err != nil {
-				a.said.Del("Content-Length")
+				a.snapHeader.Del("Content-Length")
 			} else {
-				a.declared = int64(n)
+				a.contentLength = int64(n)
 			}
 		}
 	}
 }
 
-// proceed tells a client to send its body that waits for the word. Whoever reads the body calls it,
+// sendContinue tells a client to send its body that waits for the word. Whoever reads the body calls it,
 // and that may be a goroutine which runs beside the handler, or outlives it.
-func (a *answer) proceed() {
+func (a *responseWriter) sendContinue() {
 	c := a.x.conn
 	c.mu.Lock()
 	if a.status == 0 && a.x.request != nil {
@@ -86,19 +86,19 @@ func (a *answer) proceed() {
 }
 
 // Write implements http.ResponseWriter.
-func (a *answer) Write(b []byte) (int, error) {
+func (a *responseWriter) Write(b []byte) (int, error) {
 	if a.status == 0 {
 		a.WriteHeader(http.StatusOK)
 	}
 	if !bodyAllowed(a.status) {
 		return 0, http.ErrBodyNotAllowed
 	}
-	if a.length += int64(len(b)); a.declared >= 0 && a.length > a.declared {
+	if a.written += int64(len(b)); a.contentLength >= 0 && a.written > a.contentLength {
 		return 0, http.ErrContentLength
 	}
 	if a.buffer == nil {
-		a.buffer = buffers.Get().(*bufio.Writer)
-		a.buffer.Reset(piece{a})
+		a.buffer = responseBuffers.Get().(*bufio.Writer)
+		a.buffer.Reset(chunkWriter{a})
 	}
 	return a.buffer.Write(b)
 }
@@ -107,48 +107,48 @@ func bodyAllowed(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
 }
 
-// piece takes what buffer does not hold back any more.
-type piece struct{ *answer }
+// chunkWriter takes what buffer does not hold back any more.
+type chunkWriter struct{ *responseWriter }
 
-func (p piece) Write(b []byte) (int, error) {
-	if err := p.send(b); err != nil {
+func (p chunkWriter) Write(b []byte) (int, error) {
+	if err := p.writeChunk(b); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // Flush implements http.Flusher.
-func (a *answer) Flush() { _ = a.FlushError() }
+func (a *responseWriter) Flush() { _ = a.FlushError() }
 
 // FlushError is for http.ResponseController.
-func (a *answer) FlushError() error {
+func (a *responseWriter) FlushError() error {
 	if a.buffer != nil && a.buffer.Buffered() > 0 {
 		return a.buffer.Flush()
 	}
-	return a.send(nil)
+	return a.writeChunk(nil)
 }
 
 // EnableFullDuplex is for http.ResponseController. HTTP/2 always has it.
-func (a *answer) EnableFullDuplex() error { return nil }
+func (a *responseWriter) EnableFullDuplex() error { return nil }
 
 // SetReadDeadline is for http.ResponseController.
-func (a *answer) SetReadDeadline(at time.Time) error {
-	a.x.body.expire(at)
+func (a *responseWriter) SetReadDeadline(at time.Time) error {
+	a.x.body.setDeadline(at)
 	return nil
 }
 
 // SetWriteDeadline is for http.ResponseController. An answer that is not over by then is cut off.
-func (a *answer) SetWriteDeadline(at time.Time) error {
+func (a *responseWriter) SetWriteDeadline(at time.Time) error {
 	if a.deadline != nil {
 		a.deadline.Stop()
 	}
 	if !at.IsZero() {
-		a.deadline = time.AfterFunc(time.Until(at), a.x.giveUp)
+		a.deadline = time.AfterFunc(time.Until(at), a.x.abort)
 	}
 	return nil
 }
 
-func (x *exchange) giveUp() {
+func (x *httpExchange) abort() {
 	x.conn.mu.Lock()
 	if x.request != nil {
 		x.conn.rpc.GiveUp(x.request.Stream, http2.InternalError)
@@ -159,60 +159,60 @@ func (x *exchange) giveUp() {
 }
 
 // finish sends what was held back, and ends the answer.
-func (a *answer) finish() {
-	a.over = true
+func (a *responseWriter) finish() {
+	a.handlerDone = true
 	if a.buffer == nil || a.buffer.Buffered() == 0 || a.buffer.Flush() != nil {
-		_ = a.send(nil)
+		_ = a.writeChunk(nil)
 	}
 }
 
-// leave is called when the answer has ended.
-func (a *answer) leave() {
+// release is called when the answer has ended.
+func (a *responseWriter) release() {
 	if a.deadline != nil {
 		a.deadline.Stop()
 	}
 	if a.buffer != nil {
 		a.buffer.Reset(nil)
-		buffers.Put(a.buffer)
+		responseBuffers.Put(a.buffer)
 		a.buffer = nil
 	}
 }
 
-// send sends a piece of the answer, the header before the first one, and the trailers behind the last.
-func (a *answer) send(b []byte) error {
+// writeChunk sends a piece of the answer, the header before the first one, and the trailers behind the last.
+func (a *responseWriter) writeChunk(b []byte) error {
 	if a.status == 0 {
 		a.WriteHeader(http.StatusOK)
 	}
-	bare := a.x.asked.Method == http.MethodHead
-	if !a.sent {
-		a.sent = true
-		a.complete(b, bare)
-		end := a.over && (bare || len(b) == 0 && !a.hasTrailers())
-		a.headers(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(a.status)), a.said), end)
+	isHead := a.x.httpRequest.Method == http.MethodHead
+	if !a.headerSent {
+		a.headerSent = true
+		a.addDefaultHeaders(b, isHead)
+		end := a.handlerDone && (isHead || len(b) == 0 && !a.hasTrailers())
+		a.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(a.status)), a.snapHeader), end)
 		if end {
 			return nil
 		}
 	}
-	if bare {
-		return a.data(nil, a.over)
+	if isHead {
+		return a.sendData(nil, a.handlerDone)
 	}
-	if !a.over || !a.hasTrailers() {
-		return a.data(b, a.over)
+	if !a.handlerDone || !a.hasTrailers() {
+		return a.sendData(b, a.handlerDone)
 	}
-	err := a.data(b, false)
-	a.headers(appendHeader(nil, a.named()), true)
+	err := a.sendData(b, false)
+	a.sendHeaders(appendHeader(nil, a.trailerFields()), true)
 	return err
 }
 
-// complete adds to the header what the handler has left to the server. b is how the body begins.
-func (a *answer) complete(b []byte, bare bool) {
-	h := a.said
+// addDefaultHeaders adds to the header what the handler has left to the server. b is how the body begins.
+func (a *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
+	h := a.snapHeader
 	if h == nil {
 		h = http.Header{}
-		a.said = h
+		a.snapHeader = h
 	}
 	allowed := bodyAllowed(a.status)
-	if _, set := h["Content-Length"]; !set && a.over && allowed && (len(b) > 0 || !bare) {
+	if _, set := h["Content-Length"]; !set && a.handlerDone && allowed && (len(b) > 0 || !isHead) {
 		h.Set("Content-Length", strconv.Itoa(len(b)))
 	}
 	if _, set := h["Content-Type"]; !set && allowed && len(b) > 0 && h.Get("Content-Encoding") == "" {
@@ -221,14 +221,14 @@ func (a *answer) complete(b []byte, bare bool) {
 	if _, set := h["Date"]; !set {
 		h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	}
-	a.trailers = names(h["Trailer"])
+	a.trailerNames = parseTrailerNames(h["Trailer"])
 	if h.Get("Connection") == "close" {
 		a.x.conn.shutdown()
 	}
 }
 
-// names reads the names of trailers.
-func names(lines []string) (all []string) {
+// parseTrailerNames reads the names of trailers.
+func parseTrailerNames(lines []string) (all []string) {
 	for _, line := range lines {
 		for name := range strings.SplitSeq(line, ",") {
 			name = http.CanonicalHeaderKey(strings.TrimSpace(name))
@@ -240,64 +240,64 @@ func names(lines []string) (all []string) {
 	return all
 }
 
-// named returns the trailers: those whose names the handler has declared, and those that it has
+// trailerFields returns the trailers: those whose names the handler has declared, and those that it has
 // marked by http.TrailerPrefix.
-func (a *answer) named() http.Header {
+func (a *responseWriter) trailerFields() http.Header {
 	all := http.Header{}
-	for _, name := range a.trailers {
+	for _, name := range a.trailerNames {
 		if values, set := a.header[name]; set {
 			all[name] = values
 		}
 	}
 	for name, values := range a.header {
-		if bare, marked := strings.CutPrefix(name, http.TrailerPrefix); marked && httpguts.ValidTrailerHeader(bare) {
-			all[http.CanonicalHeaderKey(bare)] = values
+		if trailer, marked := strings.CutPrefix(name, http.TrailerPrefix); marked && httpguts.ValidTrailerHeader(trailer) {
+			all[http.CanonicalHeaderKey(trailer)] = values
 		}
 	}
 	return all
 }
 
-func (a *answer) hasTrailers() bool { return len(a.named()) > 0 }
+func (a *responseWriter) hasTrailers() bool { return len(a.trailerFields()) > 0 }
 
-func (a *answer) headers(block []byte, end bool) {
+func (a *responseWriter) sendHeaders(block []byte, end bool) {
 	c := a.x.conn
 	c.mu.Lock()
 	c.rpc.Headers(a.x.request.Stream, block, end)
 	c.mu.Unlock()
 }
 
-// data sends a part of the body, as the client takes it.
-func (a *answer) data(b []byte, end bool) error {
-	c, name := a.x.conn, a.x.request.Stream
+// sendData sends a part of the body, as the client takes it.
+func (a *responseWriter) sendData(b []byte, end bool) error {
+	c, id := a.x.conn, a.x.request.Stream
 	for {
 		c.mu.Lock()
-		if c.ctx.Err() != nil || !c.rpc.Answerable(name) {
+		if c.ctx.Err() != nil || !c.rpc.Answerable(id) {
 			if end {
-				c.rpc.Data(name, true) // it gives the request's place back
+				c.rpc.Data(id, true) // it gives the request's place back
 			}
 			c.mu.Unlock()
 			return errAborted
 		}
-		n := c.front.Room(name, len(b))
-		all := n == len(b)
-		c.rpc.Data(name, end && all, b[:n])
+		n := c.front.Room(id, len(b))
+		last := n == len(b)
+		c.rpc.Data(id, end && last, b[:n])
 		b = b[n:]
-		full := !all && c.rpc.Room(name) == 0
+		full := !last && c.rpc.Room(id) == 0
 		if full {
-			c.front.Await(name, signal(a.room))
+			c.front.Await(id, signal(a.writable))
 		}
 		c.mu.Unlock()
-		if all && a.over {
+		if last && a.handlerDone {
 			return nil // leave writes
 		}
 		c.write()
-		if all {
+		if last {
 			return nil
 		}
 		if full {
 			select {
-			case <-a.room:
-			case <-a.x.asked.Context().Done():
+			case <-a.writable:
+			case <-a.x.httpRequest.Context().Done():
 			}
 		}
 	}

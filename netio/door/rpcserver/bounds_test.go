@@ -57,9 +57,9 @@ func TestSend_AnImpatientCallerHandsOverALongWrite(t *testing.T) {
 		defer c.mu.Unlock()
 		c.rpc.Receive(0, settings.Bytes(), new(rpc.Batch))
 	}}
-	c.send(false)
+	c.flush(false)
 	<-done
-	if byCaller > impatientWrites {
+	if byCaller > maxInlineWrites {
 		t.Errorf("the caller made %d of %d writes itself", byCaller, writes)
 	}
 }

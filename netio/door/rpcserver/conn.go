@@ -18,8 +18,8 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// restAfter is how long a connection without requests keeps its memory.
-const restAfter = 3 * time.Second
+// idleTimeout is how long a connection without requests keeps its memory.
+const idleTimeout = 3 * time.Second
 
 // Peer is who is on the other side of a connection.
 type Peer struct {
@@ -35,12 +35,12 @@ type conn struct {
 	server *Server
 	socket *socket
 	peer   Peer
-	open   Scope
+	scope  Scope
 	// ctx is that of all requests. It ends with the connection.
-	ctx context.Context
-	end context.CancelFunc
+	ctx    context.Context
+	cancel context.CancelFunc
 
-	tasks tasks
+	tasks taskQueue
 	// uploadProgress is what body.UploadProgress returns.
 	uploadProgress atomic.Int64
 
@@ -53,29 +53,29 @@ type conn struct {
 	spare   []byte    // an empty buffer for what is to be written
 	drained sync.Cond // the output has room, or the connection is broken
 
-	timer  *time.Timer
-	wakeAt port.Instant // when timer goes off
-	used   port.Instant // when something last came
+	timer    *time.Timer
+	wakeAt   port.Instant // when timer goes off
+	lastRead port.Instant // when something last came
 }
 
-func newConn(s *Server, inner net.Conn, open Scope) *conn {
-	c := &conn{server: s, open: open, socket: newSocket(inner), peer: Peer{Addr: inner.RemoteAddr(), Host: shares.Host(inner.RemoteAddr())}}
-	if secured := listen.TLS(inner); secured != nil {
-		c.peer.TLS = &credentials.TLSInfo{State: secured.ConnectionState(),
+func newConn(s *Server, inner net.Conn, scope Scope) *conn {
+	c := &conn{server: s, scope: scope, socket: newSocket(inner), peer: Peer{Addr: inner.RemoteAddr(), Host: shares.Host(inner.RemoteAddr())}}
+	if tlsConn := listen.TLS(inner); tlsConn != nil {
+		c.peer.TLS = &credentials.TLSInfo{State: tlsConn.ConnectionState(),
 			CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}
 	}
 	p := &peer.Peer{Addr: c.peer.Addr, LocalAddr: inner.LocalAddr()}
 	if c.peer.TLS != nil {
 		p.AuthInfo = *c.peer.TLS
 	}
-	c.ctx, c.end = context.WithCancel(peer.NewContext(context.Background(), p))
+	c.ctx, c.cancel = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
-	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: open.Plain != nil}
+	config := rpc.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: scope.Plain != nil}
 	config.Grower = c
 	if c.peer.TLS != nil {
 		config.MinPing = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
 	}
-	if open.GRPC {
+	if scope.GRPC {
 		config.Find = s.find
 	}
 	c.front = frontend.NewConn(c, frontend.ConnConfig{
@@ -84,29 +84,29 @@ func newConn(s *Server, inner net.Conn, open Scope) *conn {
 	return c
 }
 
-// read serves the connection until it ends.
-func (c *conn) read() {
-	defer c.leave()
+// readLoop serves the connection until it ends.
+func (c *conn) readLoop() {
+	defer c.cleanup()
 	c.write() // the settings
 	for {
-		i, n, err := c.socket.read()
-		if i == nil {
+		rb, n, err := c.socket.read()
+		if rb == nil {
 			return
 		}
-		c.receive(i, i.buf[:n])
-		intakes.put(i)
+		c.receive(rb, rb.buf[:n])
+		readBuffers.put(rb)
 		if err != nil {
 			return
 		}
 	}
 }
 
-// leave gives back all that the connection had.
-func (c *conn) leave() {
+// cleanup gives back all that the connection had.
+func (c *conn) cleanup() {
 	_ = c.socket.Close()
 	c.mu.Lock()
 	c.broken = true
-	c.end()
+	c.cancel()
 	c.front.Close()
 	c.drained.Broadcast()
 	if c.timer != nil {
@@ -120,15 +120,15 @@ func (c *conn) leave() {
 }
 
 // receive handles what was read.
-func (c *conn) receive(i *intake, b []byte) {
-	c.tasks.expect()
+func (c *conn) receive(rb *readBuffer, b []byte) {
+	c.tasks.markScheduled()
 	c.mu.Lock()
-	c.used = c.Now()
-	c.advance(c.used, b, i)
-	c.arm()
+	c.lastRead = c.Now()
+	c.advance(c.lastRead, b, rb)
+	c.armTimer()
 	c.mu.Unlock()
-	c.start(i.in.Streams)
-	c.attend() // the reader waits for no write: a renewal of a lease may be what comes next
+	c.startCalls(rb.batch.Streams)
+	c.runTasks() // the reader waits for no write: a renewal of a lease may be what comes next
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {
@@ -137,14 +137,14 @@ func (c *conn) receive(i *intake, b []byte) {
 }
 
 // advance passes bytes and time to the frontend, under the lock.
-func (c *conn) advance(now port.Instant, b []byte, i *intake) {
-	if c.front.Receive(now, b, &i.in); c.rpc.Err() != nil {
-		c.end()
+func (c *conn) advance(now port.Instant, b []byte, rb *readBuffer) {
+	if c.front.Receive(now, b, &rb.batch); c.rpc.Err() != nil {
+		c.cancel()
 	}
 }
 
-// start starts the calls of one read together, so that they share a turn of the member.
-func (c *conn) start(streams []*frontend.Stream) {
+// startCalls starts the calls of one read together, so that they share a turn of the member.
+func (c *conn) startCalls(streams []*frontend.Stream) {
 	var diverted []*Call
 	api := streams[:0]
 	for _, s := range streams {
@@ -170,32 +170,32 @@ func (c *conn) handleHTTP(e *rpc.Event) {
 	if e.Kind == rpc.Plain {
 		c.newExchange(e.Request, e.End).start()
 	} else {
-		e.Request.Owner.(*exchange).take(e)
+		e.Request.Owner.(*httpExchange).handleEvent(e)
 	}
 }
 
 // Soon implements frontend.Transport, like the methods below.
 func (c *conn) Soon(t Task, urgent bool) {
-	when := afterCalls
+	prio := lowPriority
 	if urgent {
-		when = withCalls
+		prio = highPriority
 	}
-	if c.tasks.add(t, when) {
-		c.server.writers.add(c, when)
+	if c.tasks.add(t, prio) {
+		c.server.writers.add(c, prio)
 	}
 }
 
 func (c *conn) Lock()             { c.mu.Lock() }
 func (c *conn) Unlock()           { c.mu.Unlock() }
 func (c *conn) Now() port.Instant { return c.server.now() }
-func (c *conn) Flush()            { c.send(false) }
+func (c *conn) Flush()            { c.flush(false) }
 
-// arm sets the timer to when the connection must be looked at.
-func (c *conn) arm() {
-	at := min(c.rpc.Wake(), c.used.Add(restAfter))
+// armTimer sets the timer to when the connection must be looked at.
+func (c *conn) armTimer() {
+	at := min(c.rpc.Wake(), c.lastRead.Add(idleTimeout))
 	switch {
 	case c.timer == nil:
-		c.timer = time.AfterFunc(time.Duration(at-c.server.now()), c.tick)
+		c.timer = time.AfterFunc(time.Duration(at-c.server.now()), c.handleTimer)
 	case at < c.wakeAt || c.wakeAt == 0:
 		c.timer.Reset(time.Duration(at - c.server.now()))
 	default:
@@ -204,25 +204,25 @@ func (c *conn) arm() {
 	c.wakeAt = at
 }
 
-// tick looks after deadlines, pings and memory.
-func (c *conn) tick() {
-	i := intakes.get()
-	defer intakes.put(i)
+// handleTimer looks after deadlines, pings and memory.
+func (c *conn) handleTimer() {
+	rb := readBuffers.get()
+	defer readBuffers.put(rb)
 	c.mu.Lock()
 	now := c.server.now()
-	c.advance(now, nil, i)
-	rests := c.used.Add(restAfter) <= now
-	if rests {
-		c.socket.settle()
+	c.advance(now, nil, rb)
+	idle := c.lastRead.Add(idleTimeout) <= now
+	if idle {
+		c.socket.interruptIdleRead()
 	}
-	if rests && c.rpc.Pending() == 0 && !c.writing {
+	if idle && c.rpc.Pending() == 0 && !c.writing {
 		c.front.Trim()
 		c.spare = nil
 	}
 	if c.rpc.Err() == nil && !c.broken {
 		at := c.rpc.Wake()
-		if !rests {
-			at = min(at, c.used.Add(restAfter))
+		if !idle {
+			at = min(at, c.lastRead.Add(idleTimeout))
 		}
 		c.wakeAt = at
 		c.timer.Reset(max(time.Duration(at-now), time.Millisecond))
@@ -239,7 +239,7 @@ func (c *conn) tick() {
 func (c *conn) shutdown() {
 	c.mu.Lock()
 	c.rpc.Shutdown(c.server.now())
-	c.arm()
+	c.armTimer()
 	c.mu.Unlock()
 	c.write()
 }

@@ -20,29 +20,29 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// exchange is an HTTP request that is no gRPC, and its answer. Its handler has a goroutine, and sees
+// httpExchange is an HTTP request that is no gRPC, and its answer. Its handler has a goroutine, and sees
 // what it would see with the HTTP/2 server of net/http.
-type exchange struct {
-	conn    *conn
-	request *rpc.Request // nil: the answer has ended. The connection's lock guards it.
-	asked   *http.Request
-	cancel  context.CancelFunc
-	body    body
-	answer  answer
+type httpExchange struct {
+	conn        *conn
+	request     *rpc.Request // nil: the answer has ended. The connection's lock guards it.
+	httpRequest *http.Request
+	cancel      context.CancelFunc
+	body        requestBody
+	response    responseWriter
 	// Until the handler has read half a window, its stream is paused and takes none of the
 	// connection's window: it may be waiting for memory. prepaid is what has come meanwhile.
-	paused        bool
-	prepaid, read int
+	paused                 bool
+	preconsumed, bytesRead int
 	// large is set if the body exceeds the initial window, or has no declared length.
 	large bool
 }
 
 // newExchange is called under the connection's lock. ended says that the request has no body.
-func (c *conn) newExchange(r *rpc.Request, ended bool) *exchange {
-	x := &exchange{conn: c, request: r}
-	x.body.x, x.answer.x = x, x
-	x.body.news, x.body.ended = make(chan struct{}, 1), ended
-	x.answer.room = make(chan struct{}, 1)
+func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
+	x := &httpExchange{conn: c, request: r}
+	x.body.x, x.response.x = x, x
+	x.body.readable, x.body.ended = make(chan struct{}, 1), ended
+	x.response.writable = make(chan struct{}, 1)
 	x.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
 	r.Owner = x
 	if x.paused = c.server.config.Budget != nil; x.paused {
@@ -52,51 +52,51 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *exchange {
 }
 
 // start has the handler serve the request. The connection is locked.
-func (x *exchange) start() {
+func (x *httpExchange) start() {
 	var err error
-	if x.asked, err = x.parse(); err != nil {
+	if x.httpRequest, err = x.newHTTPRequest(); err != nil {
 		x.conn.rpc.Drop(x.request, http2.ProtocolError)
 		return
 	}
 	x.conn.server.running.Go(x.serve)
 }
 
-func (x *exchange) serve() {
+func (x *httpExchange) serve() {
 	finished := false
 	defer func() {
 		if p := recover(); p != nil && p != http.ErrAbortHandler {
 			panic(p)
 		}
-		x.leave(!finished)
+		x.release(!finished)
 	}()
-	x.conn.open.Plain.ServeHTTP(&x.answer, x.asked)
-	x.answer.finish()
+	x.conn.scope.Plain.ServeHTTP(&x.response, x.httpRequest)
+	x.response.finish()
 	finished = true
 }
 
-// leave gives back what the request has held. cut says that its answer has no end.
-func (x *exchange) leave(cut bool) {
+// release gives back what the request has held. cut says that its answer has no end.
+func (x *httpExchange) release(aborted bool) {
 	x.cancel()
 	c := x.conn
 	c.mu.Lock()
-	if cut {
+	if aborted {
 		c.rpc.Reset(x.request.Stream, http2.InternalError)
 	}
 	c.rpc.Forget(x.request)
 	x.request = nil
 	c.mu.Unlock()
 	c.write()
-	x.body.leave()
-	x.answer.leave()
-	if x.asked.MultipartForm != nil {
-		_ = x.asked.MultipartForm.RemoveAll()
+	x.body.release()
+	x.response.release()
+	if x.httpRequest.MultipartForm != nil {
+		_ = x.httpRequest.MultipartForm.RemoveAll()
 	}
 }
 
 var errUserInfo = errors.New("userinfo in the :authority header")
 
-// parse makes what a handler knows requests by.
-func (x *exchange) parse() (*http.Request, error) {
+// newHTTPRequest makes what a handler knows requests by.
+func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 	head := &x.request.Head
 	header := make(http.Header, len(head.Fields))
 	for _, f := range head.Fields {
@@ -106,11 +106,11 @@ func (x *exchange) parse() (*http.Request, error) {
 		header.Set("Cookie", strings.Join(cookies, "; "))
 	}
 	if httpguts.HeaderValuesContainsToken(header["Expect"], "100-continue") {
-		x.body.awaited = true
+		x.body.needsContinue = true
 		header.Del("Expect")
 	}
 	var trailers http.Header
-	for _, name := range names(header["Trailer"]) {
+	for _, name := range parseTrailerNames(header["Trailer"]) {
 		if trailers == nil {
 			trailers = http.Header{}
 		}
@@ -141,21 +141,21 @@ func (x *exchange) parse() (*http.Request, error) {
 		return nil, err
 	}
 	ctx := x.conn.ctx
-	if change := x.conn.server.config.ConnContext; change != nil {
-		ctx = change(ctx, x.conn.socket.Conn)
+	if connContext := x.conn.server.config.ConnContext; connContext != nil {
+		ctx = connContext(ctx, x.conn.socket.Conn)
 	}
 	ctx, x.cancel = context.WithCancel(ctx)
 	return r.WithContext(ctx), nil
 }
 
-// take is called under the connection's lock.
-func (x *exchange) take(e *rpc.Event) {
+// handleEvent is called under the connection's lock.
+func (x *httpExchange) handleEvent(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Body:
 		x.body.add(e)
 		x.countProgress(len(e.Data))
 		if x.paused {
-			x.prepaid += e.Size
+			x.preconsumed += e.Size
 			x.conn.rpc.Consumed(e.Request.Stream, e.Size)
 		}
 	case rpc.Aborted:
@@ -165,7 +165,7 @@ func (x *exchange) take(e *rpc.Event) {
 
 // countProgress is called when bytes of the body arrive, and again when the handler reads them: on
 // a starved member, bodies that have arrived keep the other handlers from running.
-func (x *exchange) countProgress(bytes int) {
+func (x *httpExchange) countProgress(bytes int) {
 	if x.large {
 		x.conn.uploadProgress.Add(int64(bytes))
 	}
@@ -173,22 +173,22 @@ func (x *exchange) countProgress(bytes int) {
 
 var errAborted = errors.New("http2: the client canceled the request")
 
-// body is what comes of a request's body. The client may send as much as its window allows; what was
+// requestBody is what comes of a request's body. The client may send as much as its window allows; what was
 // read makes room for more.
-type body struct {
-	x       *exchange
-	awaited bool          // the client sends it once it is told to
-	news    chan struct{} // capacity 1
+type requestBody struct {
+	x             *httpExchange
+	needsContinue bool          // the client sends it once it is told to
+	readable      chan struct{} // capacity 1
 
 	mu            sync.Mutex
 	data          bytes.Buffer
 	ended, closed bool
-	late          bool // the deadline is over
+	timedOut      bool // the deadline is over
 	trailers      []hpack.HeaderField
 	deadline      *time.Timer
 }
 
-func (b *body) add(e *rpc.Event) {
+func (b *requestBody) add(e *rpc.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.data.Write(e.Data)
@@ -199,18 +199,18 @@ func (b *body) add(e *rpc.Event) {
 	b.signal()
 }
 
-func (b *body) signal() {
+func (b *requestBody) signal() {
 	select {
-	case b.news <- struct{}{}:
+	case b.readable <- struct{}{}:
 	default:
 	}
 }
 
 // Read implements io.Reader.
-func (b *body) Read(p []byte) (int, error) {
-	if b.awaited {
-		b.awaited = false
-		b.x.answer.proceed()
+func (b *requestBody) Read(p []byte) (int, error) {
+	if b.needsContinue {
+		b.needsContinue = false
+		b.x.response.sendContinue()
 	}
 	for {
 		b.mu.Lock()
@@ -218,7 +218,7 @@ func (b *body) Read(p []byte) (int, error) {
 		if b.data.Len() == 0 {
 			b.data = bytes.Buffer{} // a request that waits for more needs no memory for it
 		}
-		ended, closed, late := b.ended, b.closed, b.late
+		ended, closed, timedOut := b.ended, b.closed, b.timedOut
 		b.mu.Unlock()
 		switch {
 		case closed:
@@ -228,14 +228,14 @@ func (b *body) Read(p []byte) (int, error) {
 			b.x.consumed(n)
 			return n, nil
 		case ended:
-			b.nameTrailers()
+			b.copyTrailers()
 			return 0, io.EOF
-		case late:
+		case timedOut:
 			return 0, os.ErrDeadlineExceeded
 		}
 		select {
-		case <-b.news:
-		case <-b.x.asked.Context().Done():
+		case <-b.readable:
+		case <-b.x.httpRequest.Context().Done():
 			return 0, errAborted
 		}
 	}
@@ -243,28 +243,28 @@ func (b *body) Read(p []byte) (int, error) {
 
 // UploadProgress grows with the bytes that the connection's large bodies move. The gateway uses it
 // to tell a stalled client from one that is busy with its other streams. It takes no lock.
-func (b *body) UploadProgress() int64 { return b.x.conn.uploadProgress.Load() }
+func (b *requestBody) UploadProgress() int64 { return b.x.conn.uploadProgress.Load() }
 
-// nameTrailers puts the trailers that the client has declared to where the handler finds them.
-func (b *body) nameTrailers() {
+// copyTrailers puts the trailers that the client has declared to where the handler finds them.
+func (b *requestBody) copyTrailers() {
 	for _, f := range b.trailers {
-		if _, declared := b.x.asked.Trailer[f.Name]; declared {
-			b.x.asked.Trailer[f.Name] = append(b.x.asked.Trailer[f.Name], f.Value)
+		if _, declared := b.x.httpRequest.Trailer[f.Name]; declared {
+			b.x.httpRequest.Trailer[f.Name] = append(b.x.httpRequest.Trailer[f.Name], f.Value)
 		}
 	}
 	b.trailers = nil
 }
 
 // Close implements io.Closer.
-func (b *body) Close() error {
+func (b *requestBody) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
 	return nil
 }
 
-// expire sets until when reading waits for more. It can't be taken back once it is over.
-func (b *body) expire(at time.Time) {
+// setDeadline sets until when reading waits for more. It can't be taken back once it is over.
+func (b *requestBody) setDeadline(at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.deadline != nil {
@@ -274,14 +274,14 @@ func (b *body) expire(at time.Time) {
 		b.deadline = time.AfterFunc(time.Until(at), func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			b.late = true
+			b.timedOut = true
 			b.signal()
 		})
 	}
 }
 
-// leave is called when nobody will read any more.
-func (b *body) leave() {
+// release is called when nobody will read any more.
+func (b *requestBody) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.deadline != nil {
@@ -292,17 +292,17 @@ func (b *body) leave() {
 }
 
 // consumed lets the client send as many bytes more.
-func (x *exchange) consumed(n int) {
+func (x *httpExchange) consumed(n int) {
 	if n == 0 {
 		return
 	}
 	x.countProgress(n)
 	x.conn.mu.Lock()
 	if x.request != nil {
-		paid := min(n, x.prepaid)
-		x.prepaid -= paid
-		x.conn.rpc.Consumed(x.request.Stream, n-paid)
-		if x.read += n; x.paused && x.read >= x.conn.rpc.InitialWindow()/2 {
+		preconsumed := min(n, x.preconsumed)
+		x.preconsumed -= preconsumed
+		x.conn.rpc.Consumed(x.request.Stream, n-preconsumed)
+		if x.bytesRead += n; x.paused && x.bytesRead >= x.conn.rpc.InitialWindow()/2 {
 			x.paused = false
 			x.conn.rpc.Pause(x.request.Stream, false)
 		}

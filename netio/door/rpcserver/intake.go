@@ -6,45 +6,45 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// readBytes is how much is read at a time: one call of the system brings many small requests.
-const readBytes = 64 << 10
+// readBufferSize is how much is read at a time: one call of the system brings many small requests.
+const readBufferSize = 64 << 10
 
-// intake is what one read needs. Connections on which nothing comes have none.
-type intake struct {
-	buf [readBytes]byte
-	in  frontend.Batch
+// readBuffer is what one read needs. Connections on which nothing comes have none.
+type readBuffer struct {
+	buf   [readBufferSize]byte
+	batch frontend.Batch
 }
 
-// intakePool keeps some intakes for use again. A sync.Pool would lose them whenever garbage is collected,
+// readBufferPool keeps some intakes for use again. A sync.Pool would lose them whenever garbage is collected,
 // which a small process does often, and each new one has to be cleared.
-type intakePool struct {
-	mu    sync.Mutex
-	spare []*intake
+type readBufferPool struct {
+	mu   sync.Mutex
+	free []*readBuffer
 }
 
-var intakes intakePool
+var readBuffers readBufferPool
 
-// keptIntakes bounds the memory that is kept.
-const keptIntakes = 16
+// maxFreeReadBuffers bounds the memory that is kept.
+const maxFreeReadBuffers = 16
 
-func (p *intakePool) get() *intake {
+func (p *readBufferPool) get() *readBuffer {
 	p.mu.Lock()
-	if n := len(p.spare); n > 0 {
-		i := p.spare[n-1]
-		p.spare[n-1] = nil
-		p.spare = p.spare[:n-1]
+	if n := len(p.free); n > 0 {
+		rb := p.free[n-1]
+		p.free[n-1] = nil
+		p.free = p.free[:n-1]
 		p.mu.Unlock()
-		return i
+		return rb
 	}
 	p.mu.Unlock() // an allocation may have to help the collector
-	return new(intake)
+	return new(readBuffer)
 }
 
-func (p *intakePool) put(i *intake) {
-	clear(i.in.Streams)
+func (p *readBufferPool) put(rb *readBuffer) {
+	clear(rb.batch.Streams)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.spare) < keptIntakes {
-		p.spare = append(p.spare, i)
+	if len(p.free) < maxFreeReadBuffers {
+		p.free = append(p.free, rb)
 	}
 }

@@ -79,7 +79,7 @@ func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 	release, begun := make(chan struct{}), make(chan *Call, 1)
 	heard := make(chan int, 1)
 	_, d := listens(t, ways[0], Config{HTTP2: ours.Config{StreamWindow: window}}, &script{talk: func(s grpc.ServerStream) error {
-		begun <- s.(*stream).call
+		begun <- s.(*serverStream).call
 		<-release
 		n := 0
 		for s.RecvMsg(&text{}) == nil {

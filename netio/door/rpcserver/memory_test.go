@@ -147,7 +147,7 @@ func TestIdleConnections_CostLittleMemory(t *testing.T) {
 				p.WritePing(false, [8]byte{}) // one more small frame, as clients have them
 				clients[i] = p
 			}
-			time.Sleep(restAfter + time.Second)
+			time.Sleep(idleTimeout + time.Second)
 			measure(&after)
 			server.mu.Lock()
 			for c := range server.conns {

@@ -30,8 +30,8 @@ func (c *Call) Metadata() metadata.MD {
 	return md
 }
 
-// fieldsOf returns what a handler may send of md: the rest is for the server to say.
-func fieldsOf(md metadata.MD) (all []hpack.HeaderField) {
+// metadataFields returns what a handler may send of md: the rest is for the server to say.
+func metadataFields(md metadata.MD) (all []hpack.HeaderField) {
 	for name, values := range md {
 		switch name = strings.ToLower(name); name {
 		case "content-type", "user-agent", "grpc-message-type", "grpc-encoding", "grpc-message", "grpc-status", "grpc-timeout", "te":
@@ -41,7 +41,7 @@ func fieldsOf(md metadata.MD) (all []hpack.HeaderField) {
 			continue
 		}
 		for _, v := range values {
-			if strings.HasSuffix(name, "-bin") || !unprintable(v) {
+			if strings.HasSuffix(name, "-bin") || !hasUnprintable(v) {
 				all = append(all, hpack.HeaderField{Name: name, Value: v})
 			}
 		}
@@ -59,7 +59,7 @@ func Validate(md metadata.MD) error {
 			continue
 		case !validName(name):
 			return status.Errorf(codes.Internal, "header key %q contains illegal characters not in [0-9a-z-_.]", name)
-		case !strings.HasSuffix(name, "-bin") && slices.ContainsFunc(values, unprintable):
+		case !strings.HasSuffix(name, "-bin") && slices.ContainsFunc(values, hasUnprintable):
 			return status.Errorf(codes.Internal, "header key %q contains value with non-printable ASCII characters", name)
 		}
 	}
@@ -75,7 +75,7 @@ func validName(name string) bool {
 	return name != ""
 }
 
-func unprintable(value string) bool {
+func hasUnprintable(value string) bool {
 	for _, c := range []byte(value) {
 		if c < ' ' || c > '~' {
 			return true

@@ -4,6 +4,6 @@ package rpcserver
 
 import "syscall"
 
-func readNow(fd int, b []byte) (int, error) { return syscall.Read(fd, b) }
+func readNonblocking(fd int, b []byte) (int, error) { return syscall.Read(fd, b) }
 
-func writeNow(fd int, b []byte) (int, error) { return syscall.Write(fd, b) }
+func writeNonblocking(fd int, b []byte) (int, error) { return syscall.Write(fd, b) }

@@ -13,32 +13,32 @@ import (
 
 // Sizes of such buffers, in bytes.
 const (
-	// littleOutput is what a connection's own begins with, and ownOutput how far it is to grow.
-	littleOutput, ownOutput = 1 << 10, 8 << 10
-	wideOutput              = frontend.WideOutput
+	// initialOutputSize is what a connection's own begins with, and maxOwnOutputSize how far it is to grow.
+	initialOutputSize, maxOwnOutputSize = 1 << 10, 8 << 10
+	sharedOutputSize                    = frontend.WideOutput
 )
 
-var wideOutputs = sync.Pool{New: func() any { return new([wideOutput]byte) }}
+var sharedOutputs = sync.Pool{New: func() any { return new([sharedOutputSize]byte) }}
 
 // Grow implements http2.Grower. The connection is locked.
 func (c *conn) Grow(b []byte, n int) []byte {
 	switch need := len(b) + n; {
-	case need <= ownOutput || need > wideOutput:
+	case need <= maxOwnOutputSize || need > sharedOutputSize:
 		return b
 	case !c.front.Wide():
-		return append(make([]byte, 0, max(need, 2*ownOutput)), b...)
+		return append(make([]byte, 0, max(need, 2*maxOwnOutputSize)), b...)
 	}
-	wide := append(wideOutputs.Get().(*[wideOutput]byte)[:0], b...)
-	c.reuse(b)
-	return wide
+	shared := append(sharedOutputs.Get().(*[sharedOutputSize]byte)[:0], b...)
+	c.recycleBuffer(b)
+	return shared
 }
 
-// reuse takes a buffer back whose content is not needed any more. The connection is locked.
-func (c *conn) reuse(b []byte) {
+// recycleBuffer takes a buffer back whose content is not needed any more. The connection is locked.
+func (c *conn) recycleBuffer(b []byte) {
 	switch {
-	case cap(b) == wideOutput:
-		wideOutputs.Put((*[wideOutput]byte)(b[:wideOutput]))
-	case cap(b) > cap(c.spare) && cap(b) <= 2*ownOutput:
+	case cap(b) == sharedOutputSize:
+		sharedOutputs.Put((*[sharedOutputSize]byte)(b[:sharedOutputSize]))
+	case cap(b) > cap(c.spare) && cap(b) <= 2*maxOwnOutputSize:
 		c.spare = b[:0]
 	}
 }

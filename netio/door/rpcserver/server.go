@@ -55,11 +55,11 @@ type Config struct {
 
 // Server serves connections.
 type Server struct {
-	config   Config
-	services map[string]*grpc.ServiceInfo
-	methods  map[string]*method
-	began    time.Time
-	writers  writers
+	config    Config
+	services  map[string]*grpc.ServiceInfo
+	methods   map[string]*method
+	startTime time.Time
+	writers   writerPool
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
@@ -82,7 +82,7 @@ type method struct {
 // New returns a server that serves nothing yet.
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
-		conns: map[*conn]struct{}{}, began: time.Now()}
+		conns: map[*conn]struct{}{}, startTime: time.Now()}
 	s.writers.init()
 	return s
 }
@@ -109,7 +109,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 
 // Divert has Config.Begin begin the calls of a method that is registered, which then needs no handler.
 // as is Call.Method.
-func (s *Server) Divert(path string, as any) { s.methods[path].diverted = as }
+func (s *Server) Divert(path string, tag any) { s.methods[path].diverted = tag }
 
 // GetServiceInfo tells what is served, as the gRPC library's server does.
 func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo {
@@ -131,7 +131,7 @@ func (s *Server) find(path string) (*rpc.Method, string) {
 	return nil, frontend.Unknown(path, func(service string) bool { return s.services[service] != nil })
 }
 
-func (s *Server) now() port.Instant { return port.Instant(time.Since(s.began)) }
+func (s *Server) now() port.Instant { return port.Instant(time.Since(s.startTime)) }
 
 // Scope is what a listener is open for.
 type Scope struct {
@@ -143,19 +143,19 @@ type Scope struct {
 
 // Serve serves the connections of l until it is closed, and returns why it ended. Each of them speaks
 // HTTP/2.
-func (s *Server) Serve(l net.Listener, open Scope) error {
+func (s *Server) Serve(l net.Listener, scope Scope) error {
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			return err
 		}
-		s.add(c, open)
+		s.add(c, scope)
 	}
 }
 
 // add begins to serve a connection.
-func (s *Server) add(socket net.Conn, open Scope) {
-	c := newConn(s, socket, open)
+func (s *Server) add(socket net.Conn, scope Scope) {
+	c := newConn(s, socket, scope)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing {
@@ -163,7 +163,7 @@ func (s *Server) add(socket net.Conn, open Scope) {
 		return
 	}
 	s.conns[c] = struct{}{}
-	s.running.Go(c.read)
+	s.running.Go(c.readLoop)
 }
 
 func (s *Server) remove(c *conn) {

@@ -9,11 +9,11 @@ import (
 
 const canPoll = false
 
-// descriptor is not used here.
-type descriptor struct{ early []byte }
+// rawSocket is not used here.
+type rawSocket struct{ early []byte }
 
-func (*descriptor) init() {}
+func (*rawSocket) init() {}
 
-func (*descriptor) readFrom(syscall.RawConn) (*intake, int, error) { return nil, 0, io.EOF }
+func (*rawSocket) readFrom(syscall.RawConn) (*readBuffer, int, error) { return nil, 0, io.EOF }
 
-func (*descriptor) writeTo(syscall.RawConn, []byte) (int, error) { return 0, io.EOF }
+func (*rawSocket) writeTo(syscall.RawConn, []byte) (int, error) { return 0, io.EOF }

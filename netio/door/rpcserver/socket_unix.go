@@ -10,88 +10,88 @@ import (
 // canPoll says that a socket can be asked for what is there, without waiting for more.
 const canPoll = true
 
-// descriptor does what a syscall.RawConn asks for. Its callbacks are made once: a closure for each
+// rawSocket does what a syscall.RawConn asks for. Its callbacks are made once: a closure for each
 // call would cost memory.
-type descriptor struct {
+type rawSocket struct {
 	early []byte // was read before the socket came here
 
-	got      *intake
-	gotBytes int
-	gotErr   error
-	reads    func(fd uintptr) bool
-	put      []byte
-	putBytes int
-	putErr   error
-	writes   func(fd uintptr) bool
+	readBuf   *readBuffer
+	readN     int
+	readErr   error
+	readFunc  func(fd uintptr) bool
+	writeBuf  []byte
+	writeN    int
+	writeErr  error
+	writeFunc func(fd uintptr) bool
 }
 
-func (d *descriptor) init() { d.reads, d.writes = d.tryRead, d.tryWrite }
+func (d *rawSocket) init() { d.readFunc, d.writeFunc = d.tryRead, d.tryWrite }
 
-func (d *descriptor) readFrom(raw syscall.RawConn) (*intake, int, error) {
+func (d *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
 	if len(d.early) > 0 {
-		i := intakes.get()
-		n := copy(i.buf[:], d.early)
+		rb := readBuffers.get()
+		n := copy(rb.buf[:], d.early)
 		if d.early = d.early[n:]; len(d.early) == 0 {
 			d.early = nil
 		}
-		return i, n, nil
+		return rb, n, nil
 	}
-	d.got, d.gotErr = nil, nil
-	if err := raw.Read(d.reads); err != nil {
+	d.readBuf, d.readErr = nil, nil
+	if err := raw.Read(d.readFunc); err != nil {
 		return nil, 0, err
 	}
-	i := d.got
-	d.got = nil
-	return i, d.gotBytes, d.gotErr
+	rb := d.readBuf
+	d.readBuf = nil
+	return rb, d.readN, d.readErr
 }
 
 // tryRead reads what is there. False: nothing is, and the runtime is to wait for more.
-func (d *descriptor) tryRead(fd uintptr) bool {
-	i := intakes.get()
+func (d *rawSocket) tryRead(fd uintptr) bool {
+	rb := readBuffers.get()
 	for {
-		n, err := readNow(int(fd), i.buf[:])
+		n, err := readNonblocking(int(fd), rb.buf[:])
 		switch {
 		case err == syscall.EINTR:
 			continue
 		case err == syscall.EAGAIN:
-			intakes.put(i)
+			readBuffers.put(rb)
 			return false
 		case err != nil:
-			intakes.put(i)
-			d.gotErr = err
+			readBuffers.put(rb)
+			d.readErr = err
 		case n == 0:
-			intakes.put(i)
-			d.gotErr = io.EOF
+			readBuffers.put(rb)
+			d.readErr = io.EOF
 		default:
-			d.got, d.gotBytes = i, n
+			d.readBuf, d.readN = rb, n
 		}
 		return true
 	}
 }
 
-func (d *descriptor) writeTo(raw syscall.RawConn, b []byte) (int, error) {
-	d.put, d.putBytes, d.putErr = b, 0, nil
-	if err := raw.Write(d.writes); err != nil {
+func (d *rawSocket) writeTo(raw syscall.RawConn, b []byte) (int, error) {
+	d.writeBuf, d.writeN, d.writeErr = b, 0, nil
+	if err := raw.Write(d.writeFunc); err != nil {
 		return 0, err
 	}
-	d.put = nil
-	return d.putBytes, d.putErr
+	d.writeBuf = nil
+	return d.writeN, d.writeErr
 }
 
 // tryWrite writes as much as the system takes now.
-func (d *descriptor) tryWrite(fd uintptr) bool {
-	for len(d.put) > d.putBytes {
-		n, err := writeNow(int(fd), d.put[d.putBytes:])
+func (d *rawSocket) tryWrite(fd uintptr) bool {
+	for len(d.writeBuf) > d.writeN {
+		n, err := writeNonblocking(int(fd), d.writeBuf[d.writeN:])
 		switch {
 		case err == syscall.EINTR:
 			continue
 		case err == syscall.EAGAIN:
 			return true
 		case err != nil:
-			d.putErr = err
+			d.writeErr = err
 			return true
 		}
-		d.putBytes += n
+		d.writeN += n
 	}
 	return true
 }

@@ -17,20 +17,20 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stream lets a handler of the gRPC library's kind own a Call, in a goroutine of its own. The handler
+// serverStream lets a handler of the gRPC library's kind own a Call, in a goroutine of its own. The handler
 // sees it as a grpc.ServerStream, and in its context as a grpc.ServerTransportStream.
-type stream struct {
+type serverStream struct {
 	call   *Call
 	ctx    context.Context
 	cancel context.CancelFunc
-	// news wakes who receives, and room who sends.
-	news, room signal
-	// failed is why RecvMsg or SendMsg has failed. The client is told that.
-	failed atomic.Pointer[status.Status]
+	// readable wakes who receives, and room who sends.
+	readable, writable signal
+	// failure is why RecvMsg or SendMsg has failed. The client is told that.
+	failure atomic.Pointer[status.Status]
 }
 
 var (
-	_ grpc.ServerStream          = (*stream)(nil)
+	_ grpc.ServerStream          = (*serverStream)(nil)
 	_ grpc.ServerTransportStream = transportStream{}
 )
 
@@ -47,11 +47,11 @@ func (s signal) Wake() {
 
 // startHandler has a call's handler serve it.
 func (c *conn) startHandler(call *Call) {
-	s := &stream{call: call, news: make(signal, 1), room: make(signal, 1)}
+	s := &serverStream{call: call, readable: make(signal, 1), writable: make(signal, 1)}
 	ctx := metadata.NewIncomingContext(c.ctx, call.Metadata())
 	ctx = grpc.NewContextWithServerTransportStream(ctx, transportStream{s})
 	if at := call.Request().Deadline; at != 0 && at != port.Instant(1<<63-1) {
-		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.began.Add(time.Duration(at)))
+		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.startTime.Add(time.Duration(at)))
 	} else {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 	}
@@ -62,17 +62,17 @@ func (c *conn) startHandler(call *Call) {
 }
 
 // Wake implements Waker.
-func (s *stream) Wake() {
+func (s *serverStream) Wake() {
 	if s.call.Err() == context.Canceled { // of a deadline, the context knows
 		s.cancel()
 	}
-	s.news.Wake()
-	s.room.Wake()
+	s.readable.Wake()
+	s.writable.Wake()
 }
 
-func (s *stream) run() {
+func (s *serverStream) run() {
 	err := s.serve(s.call.method, &s.call.conn.server.config)
-	st := s.failed.Load()
+	st := s.failure.Load()
 	if st == nil {
 		st = frontend.StatusOf(err)
 	}
@@ -81,12 +81,12 @@ func (s *stream) run() {
 	s.call.Flush()
 }
 
-func (s *stream) serve(m *method, config *Config) error {
+func (s *serverStream) serve(m *method, config *Config) error {
 	switch {
 	case m.unary != nil:
-		answer, err := m.unary(m.service, s.ctx, s.RecvMsg, config.Unary)
+		response, err := m.unary(m.service, s.ctx, s.RecvMsg, config.Unary)
 		if err == nil {
-			err = s.note(s.send(answer))
+			err = s.recordFailure(s.send(response))
 		}
 		return err
 	case config.Stream != nil:
@@ -96,69 +96,69 @@ func (s *stream) serve(m *method, config *Config) error {
 }
 
 // Context implements grpc.ServerStream.
-func (s *stream) Context() context.Context { return s.ctx }
+func (s *serverStream) Context() context.Context { return s.ctx }
 
-// note has the client told why a message could not be moved, whatever the handler makes of it.
-func (s *stream) note(err error) error {
+// recordFailure has the client told why a message could not be moved, whatever the handler makes of it.
+func (s *serverStream) recordFailure(err error) error {
 	if err != nil && err != io.EOF {
-		s.failed.CompareAndSwap(nil, status.Convert(err))
+		s.failure.CompareAndSwap(nil, status.Convert(err))
 	}
 	return err
 }
 
 // await waits for a signal, or until nobody waits for an answer any more.
-func (s *stream) await(on signal) error {
+func (s *serverStream) await(ready signal) error {
 	s.call.Flush()
 	select {
-	case <-on:
+	case <-ready:
 		return nil
 	case <-s.ctx.Done():
-		return s.over()
+		return s.contextErr()
 	}
 }
 
-// over says why nobody waits for an answer any more.
-func (s *stream) over() error {
+// contextErr says why nobody waits for an answer any more.
+func (s *serverStream) contextErr() error {
 	return status.FromContextError(cmp.Or(s.call.Err(), s.ctx.Err())).Err()
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (s *stream) RecvMsg(m any) error {
+func (s *serverStream) RecvMsg(m any) error {
 	for {
-		b, came, err := s.call.Receive()
-		if came {
+		b, ok, err := s.call.Receive()
+		if ok {
 			s.call.Flush() // the window
 			codec := s.call.conn.server.config.Codec
-			return s.note(frontend.Unreadable(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
+			return s.recordFailure(frontend.Unreadable(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
 		}
 		if err == nil {
-			err = s.await(s.news)
+			err = s.await(s.readable)
 		}
 		if err != nil {
-			return s.note(err)
+			return s.recordFailure(err)
 		}
 	}
 }
 
 // SendMsg implements grpc.ServerStream. It returns when the client has taken the message, or there is
 // room for it on the way.
-func (s *stream) SendMsg(m any) error {
+func (s *serverStream) SendMsg(m any) error {
 	defer s.call.Flush()
-	return s.note(s.send(m))
+	return s.recordFailure(s.send(m))
 }
 
-func (s *stream) send(m any) error {
+func (s *serverStream) send(m any) error {
 	data, err := s.call.conn.server.config.Codec.Marshal(m)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
 	err = s.call.Send(frontend.Whole(data))
 	for progress := port.Moving; err == nil && progress != port.Sent; {
-		if err = s.over(); err != nil {
+		if err = s.contextErr(); err != nil {
 			break
 		}
 		if progress, err = s.call.Push(); progress == port.Stalled {
-			err = s.await(s.room)
+			err = s.await(s.writable)
 		}
 	}
 	return err
@@ -167,7 +167,7 @@ func (s *stream) send(m any) error {
 var errHeaderSent = status.Error(codes.Internal, "transport: SendHeader called multiple times")
 
 // SetHeader implements grpc.ServerStream.
-func (s *stream) SetHeader(md metadata.MD) error {
+func (s *serverStream) SetHeader(md metadata.MD) error {
 	if len(md) == 0 {
 		return nil
 	}
@@ -175,35 +175,35 @@ func (s *stream) SetHeader(md metadata.MD) error {
 }
 
 // SendHeader implements grpc.ServerStream.
-func (s *stream) SendHeader(md metadata.MD) error {
-	if err := s.over(); err != nil {
+func (s *serverStream) SendHeader(md metadata.MD) error {
+	if err := s.contextErr(); err != nil {
 		return err
 	}
 	defer s.call.Flush()
 	return s.addHeader(md, true)
 }
 
-func (s *stream) addHeader(md metadata.MD, send bool) error {
+func (s *serverStream) addHeader(md metadata.MD, send bool) error {
 	if err := Validate(md); err != nil {
 		return err
 	}
-	if !s.call.AddHeader(fieldsOf(md), send) {
+	if !s.call.AddHeader(metadataFields(md), send) {
 		return errHeaderSent
 	}
 	return nil
 }
 
 // SetTrailer implements grpc.ServerStream.
-func (s *stream) SetTrailer(md metadata.MD) { s.call.AddTrailer(fieldsOf(md)) }
+func (s *serverStream) SetTrailer(md metadata.MD) { s.call.AddTrailer(metadataFields(md)) }
 
 // transportStream is what functions such as grpc.SetHeader find in a context.
-type transportStream struct{ *stream }
+type transportStream struct{ *serverStream }
 
 // Method implements grpc.ServerTransportStream.
 func (t transportStream) Method() string { return t.call.method.Path }
 
 // SetTrailer implements grpc.ServerTransportStream.
 func (t transportStream) SetTrailer(md metadata.MD) error {
-	t.stream.SetTrailer(md)
+	t.serverStream.SetTrailer(md)
 	return nil
 }

@@ -22,7 +22,7 @@ func openedBoth(t *testing.T) (server *Server, one, two *byHand, s, c *Call) {
 	ours := newServer(t, Config{Begin: func(c []*Call) { calls <- c[0] }})
 	server = ours.Server
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error {
-		streams <- s.(*stream).call
+		streams <- s.(*serverStream).call
 		return s.RecvMsg(&text{})
 	}})
 	server.Divert("/test.Script/Ask", "quick")
@@ -36,7 +36,7 @@ func openedBoth(t *testing.T) (server *Server, one, two *byHand, s, c *Call) {
 		eventually(t, func() bool { // its reader waits for more
 			conn.tasks.mu.Lock()
 			defer conn.tasks.mu.Unlock()
-			return conn.tasks.expected == 0
+			return conn.tasks.scheduled == 0
 		})
 	}
 	eventually(t, func() bool {
@@ -60,26 +60,26 @@ func eventually(t *testing.T, ok func() bool) {
 type slowTask struct{ ran *atomic.Int64 }
 
 func (t slowTask) Run() {
-	time.Sleep(attendSlice)
+	time.Sleep(timeSlice)
 	t.ran.Add(1)
 }
 
 // The helper may be the event loop, and the connection may have thousands of streams.
 func TestTasks_AHelperLeavesLongWorkToTheWriters(t *testing.T) {
-	c := &conn{server: &Server{began: time.Now()}, broken: true} // it has no writers
+	c := &conn{server: &Server{startTime: time.Now()}, broken: true} // it has no writers
 	var ran atomic.Int64
-	for range 10 * tasksPerLook {
-		c.tasks.add(slowTask{&ran}, afterCalls)
+	for range 10 * tasksPerClockCheck {
+		c.tasks.add(slowTask{&ran}, lowPriority)
 	}
-	c.server.writers.add(c, afterCalls)
+	c.server.writers.add(c, lowPriority)
 	c.server.Release(func() bool { return true })
-	if n := ran.Load(); n > 2*tasksPerLook {
+	if n := ran.Load(); n > 2*tasksPerClockCheck {
 		t.Errorf("the helper has run %d tasks", n)
 	}
 	for c.server.writers.waiting() > 0 {
 		c.server.Release(func() bool { return true })
 	}
-	if n := ran.Load(); n != 10*tasksPerLook {
+	if n := ran.Load(); n != 10*tasksPerClockCheck {
 		t.Errorf("%d tasks were run in all", n)
 	}
 }

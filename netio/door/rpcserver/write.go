@@ -11,10 +11,10 @@ import (
 
 // write sends what the connection has to say, unless another goroutine does so already. It may wait for
 // the client.
-func (c *conn) write() { c.send(true) }
+func (c *conn) write() { c.flush(true) }
 
-// send is write. Where a caller that is not patient would have to wait, a goroutine goes on.
-func (c *conn) send(patient bool) {
+// flush is write. Where a caller that is not patient would have to wait, a goroutine goes on.
+func (c *conn) flush(mayBlock bool) {
 	c.mu.Lock()
 	if c.broken {
 		c.drained.Broadcast() // see leave
@@ -24,25 +24,25 @@ func (c *conn) send(patient bool) {
 		return
 	}
 	c.writing = true
-	c.writeOn(patient)
+	c.writeLoop(mayBlock)
 }
 
-// impatientWrites is after how many writes an impatient caller, which may be the event loop, leaves
+// maxInlineWrites is after how many writes an impatient caller, which may be the event loop, leaves
 // the rest to a goroutine. Other calls can refill the output for as long as the client keeps up.
-const impatientWrites = 4
+const maxInlineWrites = 4
 
-// writeOn goes on with it until there is nothing left. The connection is locked before, and not after
+// writeLoop goes on with it until there is nothing left. The connection is locked before, and not after
 // it.
-func (c *conn) writeOn(patient bool) {
+func (c *conn) writeLoop(mayBlock bool) {
 	for writes := 0; !c.broken && c.rpc.Pending() > 0; writes++ {
-		if !patient && writes == impatientWrites {
+		if !mayBlock && writes == maxInlineWrites {
 			c.writing = false
 			c.mu.Unlock()
 			go c.write()
 			return
 		}
 		if c.spare == nil {
-			c.spare = make([]byte, 0, littleOutput)
+			c.spare = make([]byte, 0, initialOutputSize)
 		}
 		b := c.front.Output(c.spare)
 		c.spare = nil
@@ -50,25 +50,25 @@ func (c *conn) writeOn(patient bool) {
 		c.mu.Unlock()
 		done, err := c.socket.write(b)
 		if err == nil && !done {
-			if !patient {
+			if !mayBlock {
 				go c.drain(b)
 				return
 			}
 			err = c.socket.drain()
 		}
 		c.mu.Lock()
-		c.written(b, err)
+		c.finishWrite(b, err)
 	}
 	c.writing = false
 	c.front.Drained()
 	if c.rpc.Err() != nil && !c.broken {
-		c.socket.endOutput()
+		c.socket.closeWrite()
 	}
 	c.mu.Unlock()
 }
 
-// written takes the buffer back.
-func (c *conn) written(b []byte, err error) {
+// finishWrite takes the buffer back.
+func (c *conn) finishWrite(b []byte, err error) {
 	if err != nil {
 		c.broken = true
 		c.front.Close()
@@ -76,151 +76,151 @@ func (c *conn) written(b []byte, err error) {
 		_ = c.socket.Close() // which ends the reader
 		return
 	}
-	c.reuse(b)
+	c.recycleBuffer(b)
 }
 
 // drain waits until the system has taken the rest, and then goes on writing.
 func (c *conn) drain(b []byte) {
 	err := c.socket.drain()
 	c.mu.Lock()
-	c.written(b, err)
-	c.writeOn(true)
+	c.finishWrite(b, err)
+	c.writeLoop(true)
 }
 
-// tasks are what is left to do for calls whose wait is over.
-type tasks struct {
-	mu  sync.Mutex
-	due []Task
+// taskQueue are what is left to do for calls whose wait is over.
+type taskQueue struct {
+	mu      sync.Mutex
+	pending []Task
 	// spare is an empty list to be filled next.
 	spare []Task
-	// expected is when somebody is going to look.
-	expected haste
+	// scheduled is when somebody is going to look.
+	scheduled priority
 }
 
-// haste is when a connection is attended to.
-type haste uint8
+// priority is when a connection is attended to.
+type priority uint8
 
 const (
-	// afterCalls is for what streams have to say: thousands may watch what one client has written.
-	afterCalls haste = 1 + iota
-	withCalls
+	// lowPriority is for what streams have to say: thousands may watch what one client has written.
+	lowPriority priority = 1 + iota
+	highPriority
 )
 
-// expect says that the caller is going to look.
-func (t *tasks) expect() {
+// markScheduled says that the caller is going to look.
+func (t *taskQueue) markScheduled() {
 	t.mu.Lock()
-	t.expected = withCalls
+	t.scheduled = highPriority
 	t.mu.Unlock()
 }
 
 // add returns whether somebody must be told to look.
-func (t *tasks) add(n Task, when haste) (tell bool) {
+func (t *taskQueue) add(task Task, prio priority) (schedule bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.due = append(t.due, n)
-	tell = when > t.expected
-	t.expected = max(t.expected, when)
-	return tell
+	t.pending = append(t.pending, task)
+	schedule = prio > t.scheduled
+	t.scheduled = max(t.scheduled, prio)
+	return schedule
 }
 
 // take returns what is due. If nothing is, nobody is expected to look any more.
-func (t *tasks) take(done []Task) []Task {
+func (t *taskQueue) take(done []Task) []Task {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if cap(done) > 0 && cap(done) <= keptTasks {
+	if cap(done) > 0 && cap(done) <= maxRetainedTasks {
 		t.spare = done[:0]
 	}
-	if len(t.due) == 0 {
-		t.expected = 0
+	if len(t.pending) == 0 {
+		t.scheduled = 0
 		return nil
 	}
-	due := t.due
-	t.due, t.spare = t.spare, nil
-	return due
+	pending := t.pending
+	t.pending, t.spare = t.spare, nil
+	return pending
 }
 
-// keptTasks bounds the memory that is kept for later ones.
-const keptTasks = 256
+// maxRetainedTasks bounds the memory that is kept for later ones.
+const maxRetainedTasks = 256
 
 // putBack returns tasks that were taken, ahead of those that have come since.
-func (t *tasks) putBack(left []Task) {
+func (t *taskQueue) putBack(remaining []Task) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.due = append(left, t.due...)
+	t.pending = append(remaining, t.pending...)
 }
 
 const (
-	// attendSlice bounds the work for one connection at a time, and all that a helper does. A
+	// timeSlice bounds the work for one connection at a time, and all that a helper does. A
 	// helper may be the event loop, and a connection may have thousands of streams.
-	attendSlice = time.Millisecond
-	// tasksPerLook is how many tasks run between two looks at the clock.
-	tasksPerLook = 8
+	timeSlice = time.Millisecond
+	// tasksPerClockCheck is how many tasks run between two looks at the clock.
+	tasksPerClockCheck = 8
 )
 
-// attend does what is left of calls, and sends what was answered. It leaves to the writers what
-// takes longer than attendSlice.
-func (c *conn) attend() {
-	defer c.send(false)
-	var until port.Instant
+// runTasks does what is left of calls, and sends what was answered. It leaves to the writers what
+// takes longer than timeSlice.
+func (c *conn) runTasks() {
+	defer c.flush(false)
+	var deadline port.Instant
 	ran := 0
-	for due := c.tasks.take(nil); due != nil; due = c.tasks.take(due) {
-		for i, t := range due {
-			if ran++; ran%tasksPerLook == 0 {
+	for pending := c.tasks.take(nil); pending != nil; pending = c.tasks.take(pending) {
+		for i, t := range pending {
+			if ran++; ran%tasksPerClockCheck == 0 {
 				now := c.server.now()
-				until = cmp.Or(until, now.Add(attendSlice))
-				if now > until {
-					c.tasks.putBack(due[i:])
-					c.server.writers.add(c, afterCalls)
+				deadline = cmp.Or(deadline, now.Add(timeSlice))
+				if now > deadline {
+					c.tasks.putBack(pending[i:])
+					c.server.writers.add(c, lowPriority)
 					return
 				}
 			}
-			due[i] = nil
+			pending[i] = nil
 			t.Run()
 		}
 	}
 }
 
-// writers are goroutines that attend to connections for those who have no time, such as the member's
+// writerPool are goroutines that attend to connections for those who have no time, such as the member's
 // turns. They never wait for a client: see socket.write. Others may help them.
-type writers struct {
+type writerPool struct {
 	mu   sync.Mutex
 	wake sync.Cond
-	// due are connections by their haste. The two kinds take turns: next is whose turn it is.
-	due    [withCalls + 1]connQueue
-	next   haste
+	// queues are connections by their haste. The two kinds take turns: next is whose turn it is.
+	queues [highPriority + 1]connQueue
+	next   priority
 	asleep int
 	awake  int // with those who help
-	// held: nobody is woken, as somebody is going to help.
-	held   bool
-	closed bool
-	all    sync.WaitGroup
+	// suspended: nobody is woken, as somebody is going to help.
+	suspended bool
+	closed    bool
+	wg        sync.WaitGroup
 }
 
-// each is for how many connections one writer is enough.
-const each = 8
+// connsPerWriter is for how many connections one writer is enough.
+const connsPerWriter = 8
 
-func (w *writers) init() {
+func (w *writerPool) init() {
 	w.wake.L = &w.mu
 	n := runtime.GOMAXPROCS(0)
 	w.awake = n
 	for range n {
-		w.all.Go(w.run)
+		w.wg.Go(w.run)
 	}
 }
 
 // add has a connection attended to. It does not block.
-func (w *writers) add(c *conn, when haste) {
+func (w *writerPool) add(c *conn, prio priority) {
 	w.mu.Lock()
-	w.due[when].push(c)
-	if !w.held {
-		w.rouse()
+	w.queues[prio].push(c)
+	if !w.suspended {
+		w.maybeWake()
 	}
 	w.mu.Unlock()
 }
 
-// rouse wakes a writer if those who are awake are too few. w.mu is held.
-func (w *writers) rouse() {
-	if due := w.waiting(); due > 0 && w.asleep > 0 && (w.awake == 0 || due >= each*w.awake) {
+// maybeWake wakes a writer if those who are awake are too few. w.mu is held.
+func (w *writerPool) maybeWake() {
+	if pending := w.waiting(); pending > 0 && w.asleep > 0 && (w.awake == 0 || pending >= connsPerWriter*w.awake) {
 		w.asleep--
 		w.awake++
 		w.wake.Signal()
@@ -228,57 +228,57 @@ func (w *writers) rouse() {
 }
 
 // waiting is how many connections wait.
-func (w *writers) waiting() int { return w.due[withCalls].len() + w.due[afterCalls].len() }
+func (w *writerPool) waiting() int { return w.queues[highPriority].len() + w.queues[lowPriority].len() }
 
-// hold has nobody woken until help is called.
-func (w *writers) hold() {
+// suspend has nobody woken until help is called.
+func (w *writerPool) suspend() {
 	w.mu.Lock()
-	w.held, w.next = true, withCalls
+	w.suspended, w.next = true, highPriority
 	w.mu.Unlock()
 }
 
-// help attends to connections as long as the caller is free. The rest is for the writers.
-func (w *writers) help(free func() bool) {
+// resume attends to connections as long as the caller is free. The rest is for the writers.
+func (w *writerPool) resume(idle func() bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.held = false
+	w.suspended = false
 	if w.waiting() == 0 {
 		return
 	}
 	w.awake++
-	for until := time.Now().Add(attendSlice); w.waiting() > 0 && free(); {
-		w.rouse()
-		w.attendNext()
-		if w.waiting() > 0 && time.Now().After(until) {
+	for deadline := time.Now().Add(timeSlice); w.waiting() > 0 && idle(); {
+		w.maybeWake()
+		w.serveNext()
+		if w.waiting() > 0 && time.Now().After(deadline) {
 			break
 		}
 	}
 	w.awake--
-	w.rouse()
+	w.maybeWake()
 }
 
-// attendNext attends to the next connection. w.mu is held before and after it.
-func (w *writers) attendNext() {
-	now, other := withCalls, afterCalls
-	if w.next == afterCalls {
-		now, other = afterCalls, withCalls
+// serveNext attends to the next connection. w.mu is held before and after it.
+func (w *writerPool) serveNext() {
+	prio, other := highPriority, lowPriority
+	if w.next == lowPriority {
+		prio, other = lowPriority, highPriority
 	}
-	if w.due[now].len() == 0 {
-		now, other = other, now
+	if w.queues[prio].len() == 0 {
+		prio, other = other, prio
 	}
-	c := w.due[now].pop()
+	c := w.queues[prio].pop()
 	w.next = other
 	w.mu.Unlock()
-	c.attend()
+	c.runTasks()
 	w.mu.Lock()
 }
 
-func (w *writers) run() {
+func (w *writerPool) run() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for {
 		if w.waiting() > 0 {
-			w.attendNext()
+			w.serveNext()
 			continue
 		}
 		if w.closed {
@@ -290,12 +290,12 @@ func (w *writers) run() {
 	}
 }
 
-func (w *writers) close() {
+func (w *writerPool) close() {
 	w.mu.Lock()
 	w.closed = true
 	w.wake.Broadcast()
 	w.mu.Unlock()
-	w.all.Wait()
+	w.wg.Wait()
 }
 
 // connQueue is connections in the order in which they came.
@@ -318,8 +318,8 @@ func (q *connQueue) pop() *conn {
 }
 
 // Hold has nobody woken for what Call.Soon leaves, until Release is called.
-func (s *Server) Hold() { s.writers.hold() }
+func (s *Server) Hold() { s.writers.suspend() }
 
 // Release ends Hold. As long as free says that the caller has nothing else to do, it runs such tasks
 // itself; the rest is for others. It does not wait for clients.
-func (s *Server) Release(free func() bool) { s.writers.help(free) }
+func (s *Server) Release(idle func() bool) { s.writers.resume(idle) }

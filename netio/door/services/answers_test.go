@@ -181,7 +181,7 @@ func TestAnswers_OfAMemberThatCanNotDoAll(t *testing.T) {
 	for _, situation := range []string{"learner", "no leader", "stopping", "corrupt", "copying"} {
 		fmt.Fprintf(&out, "\n== %s\n", situation)
 		d, _, _ := situated(t, situation)
-		for _, m := range apiMethods(d.clients) {
+		for _, m := range apiMethods(d.rpcServer) {
 			_, conn, ctx := situated(t, situation)
 			say := func(form string, request proto.Message) {
 				answer := "answered"

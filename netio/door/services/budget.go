@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// poolMin keeps room for the largest value, however low the limit.
-	poolMin = 32 << 20
-	// poolMax applies without a memory limit. It bounds what floods and stalled clients take; a
+	// minPoolBytes keeps room for the largest value, however low the limit.
+	minPoolBytes = 32 << 20
+	// maxPoolBytes applies without a memory limit. It bounds what floods and stalled clients take; a
 	// single response may still be larger.
-	poolMax = 2 << 30
+	maxPoolBytes = 2 << 30
 	// What an idle member, a watch stream and a watcher take.
 	processBytes, streamBytes, watcherBytes = 16 << 20, 4 << 10, 1 << 10
 	resizeInterval                          = 250 * time.Millisecond
@@ -25,11 +25,11 @@ func (srv *Server) Budget() *serve.Budget { return srv.budget }
 
 // resizePool gives calls what the data leaves of the memory limit.
 func (srv *Server) resizePool() {
-	pool, ceiling := int64(poolMax), int64(math.MaxInt64)
-	if get := srv.config.MemoryLimit; get != nil && get() != math.MaxInt64 {
+	pool, ceiling := int64(maxPoolBytes), int64(math.MaxInt64)
+	if memoryLimit := srv.config.MemoryLimit; memoryLimit != nil && memoryLimit() != math.MaxInt64 {
 		w := &srv.frontend.Watches
 		watches := w.Streams.Load()*streamBytes + w.Watchers.Load()*watcherBytes
-		pool, ceiling = poolSize(get(), srv.backend.Status().Memory+watches)
+		pool, ceiling = poolSize(memoryLimit(), srv.backend.Status().Memory+watches)
 	}
 	srv.budget.SetCeiling(ceiling)
 	srv.budget.Resize(pool)
@@ -40,7 +40,7 @@ func poolSize(limit, data int64) (pool, ceiling int64) {
 	garbage := limit / 4
 	// An incoming Raft snapshot shares the store's budget, half of the limit, with the old state.
 	snapshot := min(data, max(limit/2-data, limit/8))
-	return max(limit-data-processBytes-garbage-snapshot, poolMin), limit/10*9 - data - processBytes
+	return max(limit-data-processBytes-garbage-snapshot, minPoolBytes), limit/10*9 - data - processBytes
 }
 
 var shareNames = [...]string{

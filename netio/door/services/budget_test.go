@@ -190,7 +190,7 @@ func TestBudget_ALiveEventThatALongStepLeavesDoesNotWaitBehindLists(t *testing.T
 	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
 	srv, address := withLeastBudget(t, b)
 	var running, queued serve.Reservation
-	list := serve.Claim{Share: serve.LargeReads, Bytes: poolMin / 2, Mode: serve.Wait}
+	list := serve.Claim{Share: serve.LargeReads, Bytes: minPoolBytes / 2, Mode: serve.Wait}
 	list.Owner = idleOwner{}
 	srv.budget.Reserve(&running, list)
 	steps := 0

@@ -16,25 +16,25 @@ type clientVersions struct {
 // clientCounts are those of one version.
 type clientCounts struct{ unary, stream atomic.Uint64 }
 
-// A client may say anything, and each version is a line of metrics for ever. So clientVersionsMax bounds how many are told apart, and clientVersionBytesMax how
+// A client may say anything, and each version is a line of metrics for ever. So maxClientVersions bounds how many are told apart, and maxClientVersionLen how
 // long one is. What is beyond the bounds or is no version counts as the version "unknown", as etcd calls it. So do clients that say nothing.
 const (
-	clientVersionsMax, clientVersionBytesMax = 64, 32
-	unknownVersion                           = "unknown"
+	maxClientVersions, maxClientVersionLen = 64, 32
+	unknownVersion                         = "unknown"
 )
 
 var clientRequestsDesc = prometheus.NewDesc("etcd_server_client_requests_total", "The total number of client requests per client version.",
 	[]string{"type", "client_api_version"}, nil)
 
-// of returns the counters for a client that says to be of a version.
-func (v *clientVersions) of(version string) *clientCounts {
+// countsFor returns the counters for a client that says to be of a version.
+func (v *clientVersions) countsFor(version string) *clientCounts {
 	if version == "" {
 		version = unknownVersion
 	}
 	if c, ok := v.known.Load(version); ok {
 		return c.(*clientCounts)
 	}
-	if v.count.Load() >= clientVersionsMax || !isVersion(version) {
+	if v.count.Load() >= maxClientVersions || !isVersion(version) {
 		version = unknownVersion
 	}
 	c, found := v.known.LoadOrStore(version, &clientCounts{})
@@ -46,7 +46,7 @@ func (v *clientVersions) of(version string) *clientCounts {
 
 // isVersion tells whether a text may be a version: digits and letters, and what stands between them.
 func isVersion(text string) bool {
-	if len(text) > clientVersionBytesMax {
+	if len(text) > maxClientVersionLen {
 		return false
 	}
 	for _, c := range []byte(text) {

@@ -14,9 +14,9 @@ import (
 //
 // Deprecated: Use Inside.
 func (srv *Server) Invoke(
-	ctx context.Context, method string, request, answer any, options ...grpc.CallOption,
+	ctx context.Context, method string, request, resp any, options ...grpc.CallOption,
 ) error {
-	return srv.Inside().Invoke(ctx, method, request, answer, options...)
+	return srv.Inside().Invoke(ctx, method, request, resp, options...)
 }
 
 // ServeInside serves gRPC on a listener for in-process connections.
@@ -29,7 +29,7 @@ func (srv *Server) ServeInside(l net.Listener) error {
 // UnderWay returns the number of requests in flight.
 //
 // Deprecated: detcd no longer uses it.
-func (srv *Server) UnderWay() int64 { return srv.underWay.Load() }
+func (srv *Server) UnderWay() int64 { return srv.inFlight.Load() }
 
 // Watches returns an in-process watch client.
 //

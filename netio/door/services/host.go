@@ -20,7 +20,7 @@ import (
 const (
 	defaultElectionTimeout  = time.Second
 	defaultProgressInterval = 10 * time.Minute
-	progressIntervalMin     = 100 * time.Millisecond
+	minProgressInterval     = 100 * time.Millisecond
 	// defaultLargePinned is serve.Config.LargePinned.
 	defaultLargePinned = time.Minute
 )
@@ -28,7 +28,7 @@ const (
 // newFrontend returns what serves the calls. Each kind of long work gets half of the processors.
 func (srv *Server) newFrontend() *frontend.Server {
 	c := &srv.config
-	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), progressIntervalMin)
+	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), minProgressInterval)
 	return frontend.NewServer(serve.Config{
 		Gate: srv.gate, Member: srv.backend, Host: &srv.host, Places: max(1, runtime.GOMAXPROCS(0)/2),
 		Budget:          srv.budget,

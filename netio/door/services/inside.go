@@ -21,9 +21,9 @@ import (
 // would have over a connection, but a large event is not copied for each stream that is told of it.
 type Inside struct {
 	srv *Server
-	// open ends with Close. mu is held where a call is added to those that run.
-	open    context.Context
-	cutOff  context.CancelFunc
+	// ctx ends with Close. mu is held where a call is added to those that run.
+	ctx     context.Context
+	cancel  context.CancelFunc
 	mu      sync.Mutex
 	running sync.WaitGroup
 }
@@ -31,30 +31,30 @@ type Inside struct {
 var _ grpc.ClientConnInterface = (*Inside)(nil)
 
 // Invoke implements grpc.ClientConnInterface. Of the options, that which asks for the header counts.
-func (in *Inside) Invoke(ctx context.Context, path string, request, answer any, options ...grpc.CallOption) error {
+func (in *Inside) Invoke(ctx context.Context, path string, request, resp any, options ...grpc.CallOption) error {
 	p, err := in.newPipe(ctx, path)
 	if err != nil {
 		return err
 	}
-	if err := p.ask(request); err != nil {
+	if err := p.sendRequest(request); err != nil {
 		return err
 	}
 	if err := in.begin(p); err != nil {
 		return err
 	}
 	select {
-	case <-p.over:
-	case <-p.begun:
-		if !p.unread.Load() {
-			<-p.over
+	case <-p.done:
+	case <-p.started:
+		if !p.responseInUse.Load() {
+			<-p.done
 		}
 	}
 	for _, o := range options {
-		if o, asks := o.(grpc.HeaderCallOption); asks {
-			*o.HeaderAddr = answerHeader()
+		if o, ok := o.(grpc.HeaderCallOption); ok {
+			*o.HeaderAddr = responseHeader()
 		}
 	}
-	return asking{p}.RecvMsg(answer)
+	return clientStream{p}.RecvMsg(resp)
 }
 
 // NewStream implements grpc.ClientConnInterface. The stream ends with ctx.
@@ -63,13 +63,13 @@ func (in *Inside) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string
 	if err == nil {
 		err = in.begin(p)
 	}
-	return asking{p}, err
+	return clientStream{p}, err
 }
 
 // Close cuts off all calls, and waits until they are over.
 func (in *Inside) Close() error {
 	in.mu.Lock()
-	in.cutOff()
+	in.cancel()
 	in.mu.Unlock()
 	in.running.Wait()
 	return nil
@@ -84,14 +84,14 @@ func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
 	return &pipe{
 		srv: in.srv, method: m, ctx: ctx, header: header, delivery: delivery.From(ctx),
 		peer:     rpcserver.Peer{Addr: pipeAddress{}, Host: forwardedFor(header)},
-		requests: make(chan request, 1), answers: make(chan answer, 1),
-		begun: make(chan struct{}), over: make(chan struct{}),
+		requests: make(chan request, 1), responses: make(chan response, 1),
+		started: make(chan struct{}), done: make(chan struct{}),
 	}, rpcserver.Validate(header)
 }
 
 func (in *Inside) begin(p *pipe) error {
 	in.mu.Lock()
-	err := in.open.Err()
+	err := in.ctx.Err()
 	if err == nil {
 		in.running.Add(1)
 	}
@@ -106,17 +106,17 @@ func (in *Inside) begin(p *pipe) error {
 			return node.ErrElsewhere
 		}
 	}
-	c := in.srv.open(p, &p.peer, p.method)
-	gone := context.AfterFunc(p.ctx, c.Wake)
-	closed := context.AfterFunc(in.open, c.Wake)
-	delivered := func() bool { return false }
+	c := in.srv.openCall(p, &p.peer, p.method)
+	stopOnCancel := context.AfterFunc(p.ctx, c.Wake)
+	stopOnClose := context.AfterFunc(in.ctx, c.Wake)
+	stopOnDelivery := func() bool { return false }
 	if p.delivery != nil {
-		delivered = context.AfterFunc(p.delivery.Context(), c.Wake)
+		stopOnDelivery = context.AfterFunc(p.delivery.Context(), c.Wake)
 	}
-	p.leave = func() {
-		gone()
-		delivered()
-		closed()
+	p.cleanup = func() {
+		stopOnCancel()
+		stopOnDelivery()
+		stopOnClose()
 		in.running.Done()
 	}
 	in.srv.frontend.Begin([]*serve.Call{c}, nil)
@@ -125,8 +125,8 @@ func (in *Inside) begin(p *pipe) error {
 
 // forwardedFor is for whom the gateway asks. Its word comes last.
 func forwardedFor(header metadata.MD) string {
-	said := strings.Split(strings.Join(header.Get("x-forwarded-for"), ","), ",")
-	return shares.Network(strings.TrimSpace(said[len(said)-1]))
+	hops := strings.Split(strings.Join(header.Get("x-forwarded-for"), ","), ",")
+	return shares.Network(strings.TrimSpace(hops[len(hops)-1]))
 }
 
 // pipeAddress is where the gateway's calls come from.

@@ -11,23 +11,23 @@ import (
 )
 
 // interceptStream counts the calls of reflection, which has the library's handlers.
-func (srv *Server) interceptStream(self any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (srv *Server) interceptStream(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	m, start := srv.methods.byName[info.FullMethod], time.Now()
 	header, _ := metadata.FromIncomingContext(ss.Context())
-	srv.begun(m, first(header, rpctypes.MetadataClientAPIVersionKey))
-	err := handler(self, &stream{ServerStream: ss, method: m})
-	srv.ended(m, frontend.StatusOf(err).Code(), time.Since(start), nil)
+	srv.recordStart(m, firstValue(header, rpctypes.MetadataClientAPIVersionKey))
+	err := handler(service, &countingStream{ServerStream: ss, method: m})
+	srv.recordEnd(m, frontend.StatusOf(err).Code(), time.Since(start), nil)
 	return err
 }
 
-// stream is a handler's stream whose messages are counted.
-type stream struct {
+// countingStream is a handler's stream whose messages are counted.
+type countingStream struct {
 	grpc.ServerStream
-	method *method
+	method *methodMetrics
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (s *stream) RecvMsg(m any) error {
+func (s *countingStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
 	if err == nil {
 		s.method.received.Add(1)
@@ -36,7 +36,7 @@ func (s *stream) RecvMsg(m any) error {
 }
 
 // SendMsg implements grpc.ServerStream.
-func (s *stream) SendMsg(m any) error {
+func (s *countingStream) SendMsg(m any) error {
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.method.sent.Add(1)

@@ -19,7 +19,7 @@ func TestKeepAlive_BothOrNeither(t *testing.T) {
 		{-1, timeout, false},
 		{0, 0, false},
 	} {
-		got := limits(&config.Member{KeepAliveInterval: c.interval, KeepAliveTimeout: c.timeout})
+		got := http2Config(&config.Member{KeepAliveInterval: c.interval, KeepAliveTimeout: c.timeout})
 		if c.both && (got.PingAfter != interval || got.PingTimeout != timeout) || !c.both && (got.PingAfter != 0 || got.PingTimeout != 0) {
 			t.Errorf("%v, %v: %v and %v", c.interval, c.timeout, got.PingAfter, got.PingTimeout)
 		}

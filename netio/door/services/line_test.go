@@ -39,7 +39,7 @@ func (s *lines) until(holds func() bool) {
 // begin begins a call on a line. Its request may come later.
 func (s *lines) begin(l *line, path string, request []byte) {
 	l.lines, l.request, l.over = s, request, false
-	s.calls[0] = s.srv.open(l, &linePeer, s.srv.methods.byName[path])
+	s.calls[0] = s.srv.openCall(l, &linePeer, s.srv.methods.byName[path])
 	s.asks = s.srv.frontend.Begin(s.calls[:], s.asks)
 }
 
@@ -64,7 +64,7 @@ var linePeer = rpcserver.Peer{Host: "a line"}
 
 func (l *line) Own(w frontend.Waker)         { l.owner = w }
 func (l *line) Copies() int64                { return 0 }
-func (l *line) Field(name string) string     { return first(l.header, name) }
+func (l *line) Field(name string) string     { return firstValue(l.header, name) }
 func (l *line) Ended() error                 { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
 func (l *line) Progress() (int64, bool)      { return 0, true }

@@ -24,88 +24,88 @@ type link struct {
 	frontend.Link
 	srv    *Server
 	peer   *rpcserver.Peer
-	method *method
+	method *methodMetrics
 	start  time.Time
 	waits  waitLog
-	traced *tracing.Request
-	// counted: the call's end is in the metrics. That of a unary call is when its answer is made.
-	counted bool
+	span   *tracing.Request
+	// recorded: the call's end is in the metrics. That of a unary call is when its answer is made.
+	recorded bool
 }
 
 var _ serve.Meter = (*link)(nil)
 
-// open makes a call of a stream. Without a token, the caller is whom its certificate names.
-func (srv *Server) open(b frontend.ByteStream, from *rpcserver.Peer, m *method) *serve.Call {
-	l := &link{srv: srv, peer: from, method: m, start: time.Now()}
-	who := frontend.Caller(b, from.Host)
-	if who.Token == "" && srv.config.ClientTLS.ClientCertAuth && from.TLS != nil {
-		chains := from.TLS.State.VerifiedChains
+// openCall makes a call of a stream. Without a token, the caller is whom its certificate names.
+func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *methodMetrics) *serve.Call {
+	l := &link{srv: srv, peer: peer, method: m, start: time.Now()}
+	caller := frontend.Caller(b, peer.Host)
+	if caller.Token == "" && srv.config.ClientTLS.ClientCertAuth && peer.TLS != nil {
+		chains := peer.TLS.State.VerifiedChains
 		if len(chains) > 0 && chains[0][0].Subject.CommonName != "" {
-			who.User, who.AuthRevision = chains[0][0].Subject.CommonName, statemachine.Certified
+			caller.User, caller.AuthRevision = chains[0][0].Subject.CommonName, statemachine.Certified
 		}
 	}
-	srv.begun(m, b.Field(rpctypes.MetadataClientAPIVersionKey))
+	srv.recordStart(m, b.Field(rpctypes.MetadataClientAPIVersionKey))
 	if srv.config.Tracer != nil && m.kind == unaryKind && m.service != healthService {
 		md := metadata.Pairs("traceparent", b.Field("traceparent"), "tracestate", b.Field("tracestate"))
 		ctx := metadata.NewIncomingContext(context.Background(), md)
-		l.traced = srv.config.Tracer.Begin(ctx, m.service+"/"+m.name, l.start)
+		l.span = srv.config.Tracer.Begin(ctx, m.service+"/"+m.name, l.start)
 	}
-	srv.frontend.Open(&l.Link, l, b, m.api, who)
+	srv.frontend.Open(&l.Link, l, b, m.api, caller)
 	return &l.Call
 }
 
 const healthService = "grpc.health.v1.Health"
 
-// burst is room for the calls that one read has brought.
-type burst struct {
+// callBatch is room for the calls that one read has brought.
+type callBatch struct {
 	calls []*serve.Call
-	asks  []call.Wait
+	waits []call.Wait
 }
 
-var bursts = sync.Pool{New: func() any { return new(burst) }}
+var callBatches = sync.Pool{New: func() any { return new(callBatch) }}
 
-// start is rpcserver.Config.Start.
-func (srv *Server) start(streams []*frontend.Stream, from *rpcserver.Peer) {
-	b := bursts.Get().(*burst)
+// startCalls is rpcserver.Config.Start.
+func (srv *Server) startCalls(streams []*frontend.Stream, peer *rpcserver.Peer) {
+	b := callBatches.Get().(*callBatch)
 	for _, s := range streams {
 		m := srv.methods.api[s.Method().Owner.(*frontend.Method).Index]
-		b.calls = append(b.calls, srv.open(s, from, m))
+		b.calls = append(b.calls, srv.openCall(s, peer, m))
 	}
-	b.asks = srv.frontend.Begin(b.calls, b.asks)
+	b.waits = srv.frontend.Begin(b.calls, b.waits)
 	clear(b.calls)
 	b.calls = b.calls[:0]
-	bursts.Put(b)
+	callBatches.Put(b)
 }
 
 // Receive implements serve.Link.
 func (l *link) Receive(m proto.Message) (bool, error) {
-	came, err := l.Link.Receive(m)
-	if came {
+	ok, err := l.Link.Receive(m)
+	if ok {
 		l.method.received.Add(1)
 	}
-	return came, err
+	return ok, err
 }
 
 // Send implements serve.Link.
-func (l *link) Send(answer any) error {
-	l.srv.traffic.countAnswer(answer)
+func (l *link) Send(resp any) error {
+	l.srv.traffic.countResponse(resp)
 	if l.method.sent.Add(1); l.method.kind == unaryKind {
-		l.count(nil)
+		l.recordEnd(nil)
 	}
-	return l.Link.Send(answer)
+	return l.Link.Send(resp)
 }
 
 // Tell implements serve.Link.
-func (l *link) Tell(out []watch.Response) (int, error) {
-	taken, err := l.Link.Tell(out)
+func (l *link) Tell(responses []watch.Response) (int, error) {
+	taken, err := l.Link.Tell(responses)
 	l.method.sent.Add(uint64(taken))
 	return taken, err
 }
 
 // Awaits implements serve.Link.
 func (l *link) Awaits(need call.Need) {
-	if l.waits.begin(need); l.traced != nil && need.Kind == call.Propose {
-		l.traced.ID().Note(need.Request)
+	if l.waits.begin(need); l.span != nil && need.Kind == call.Propose {
+		l.span.ID().Note(need.Request)
 	}
 }
 
@@ -119,25 +119,25 @@ func (l *link) Decided(_ *call.Outcome, err error) {
 
 // Finish implements serve.Link.
 func (l *link) Finish(err error) {
-	l.count(frontend.StatusOf(err))
+	l.recordEnd(frontend.StatusOf(err))
 	if err == nil && l.method.api.Path == serve.Snapshot.Path {
-		l.srv.traffic.backup.Store(time.Now().Unix())
+		l.srv.traffic.lastSnapshotSent.Store(time.Now().Unix())
 	}
 	l.Link.Finish(err)
 }
 
-// count tells the metrics, the trace and the log of slow calls how the call has ended.
-func (l *link) count(st *status.Status) {
-	if l.counted {
+// recordEnd tells the metrics, the trace and the log of slow calls how the call has ended.
+func (l *link) recordEnd(st *status.Status) {
+	if l.recorded {
 		return
 	}
-	l.counted = true
+	l.recorded = true
 	took := time.Since(l.start)
-	l.srv.ended(l.method, st.Code(), took, l.traced)
-	if l.traced != nil {
-		l.srv.trace(l.traced, l.start, l.start.Add(took), &l.waits, st.Err())
+	l.srv.recordEnd(l.method, st.Code(), took, l.span)
+	if l.span != nil {
+		l.srv.endTrace(l.span, l.start, l.start.Add(took), &l.waits, st.Err())
 	}
-	if l.srv.isSlow(l.method, took) {
+	if l.srv.shouldWarnSlow(l.method, took) {
 		l.srv.warnSlow(l.peer.Addr, l.method, l.start, took, &l.waits, st.Err())
 	}
 }

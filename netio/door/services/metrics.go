@@ -19,11 +19,11 @@ const unaryKind, serverStreamKind, bidiKind = "unary", "server_stream", "bidi_st
 // codeCount is how many gRPC status codes there are.
 const codeCount = int(codes.Unauthenticated) + 1
 
-// method counts the calls of one gRPC method. On the hot path counters are plain atomics; they become metrics when somebody asks.
-type method struct {
+// methodMetrics counts the calls of one gRPC method. On the hot path counters are plain atomics; they become metrics when somebody asks.
+type methodMetrics struct {
 	service, name, kind string
 	finite              bool             // it does not go on for ever
-	waits               bool             // for other clients: it may take as long as they like
+	waitsForClients     bool             // for other clients: it may take as long as they like
 	api                 *frontend.Method // nil: it is none of the API, and has a handler
 	started             atomic.Uint64
 	received, sent      atomic.Uint64
@@ -33,11 +33,11 @@ type method struct {
 	succeeded, failed prometheus.Observer
 }
 
-// methods is every method that is served, by its full name.
-type methods struct {
-	all       []*method
-	api       []*method // by frontend.Method.Index
-	byName    map[string]*method
+// methodTable is every method that is served, by its full name.
+type methodTable struct {
+	all       []*methodMetrics
+	api       []*methodMetrics // by frontend.Method.Index
+	byName    map[string]*methodMetrics
 	histogram *prometheus.HistogramVec
 	requests  *prometheus.HistogramVec
 }
@@ -57,8 +57,8 @@ var (
 	sentDesc     = prometheus.NewDesc("grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server.", methodLabels, nil)
 )
 
-func newMethods(extensive bool) *methods {
-	m := &methods{byName: map[string]*method{}}
+func newMethodTable(extensive bool) *methodTable {
+	m := &methodTable{byName: map[string]*methodMetrics{}}
 	m.requests = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "etcd_server_request_duration_seconds",
 		Help: "Response latency distribution in seconds for each type.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)}, []string{"type", "success"})
 	if extensive {
@@ -71,7 +71,7 @@ func newMethods(extensive bool) *methods {
 }
 
 // add takes in all methods that are served.
-func (m *methods) add(services map[string]grpc.ServiceInfo) {
+func (m *methodTable) add(services map[string]grpc.ServiceInfo) {
 	for service, info := range services {
 		for _, i := range info.Methods {
 			kind := unaryKind
@@ -83,8 +83,8 @@ func (m *methods) add(services map[string]grpc.ServiceInfo) {
 			case i.IsClientStream:
 				kind = "client_stream"
 			}
-			n := &method{service: service, name: i.Name, kind: kind,
-				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waits: i.Name == "Lock" || i.Name == "Campaign"}
+			n := &methodMetrics{service: service, name: i.Name, kind: kind,
+				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: i.Name == "Lock" || i.Name == "Campaign"}
 			if m.histogram != nil {
 				n.duration = m.histogram.WithLabelValues(n.name, n.service, n.kind).(prometheus.Histogram)
 			}
@@ -98,7 +98,7 @@ func (m *methods) add(services map[string]grpc.ServiceInfo) {
 }
 
 // Describe implements prometheus.Collector.
-func (m *methods) Describe(c chan<- *prometheus.Desc) {
+func (m *methodTable) Describe(c chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{startedDesc, handledDesc, receivedDesc, sentDesc} {
 		c <- d
 	}
@@ -110,7 +110,7 @@ func (m *methods) Describe(c chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector. Every method is there from the start, with zeroes; of the codes only OK and those that
 // occurred.
-func (m *methods) Collect(c chan<- prometheus.Metric) {
+func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, n *atomic.Uint64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n.Load()), labels...)
 	}
@@ -130,58 +130,58 @@ func (m *methods) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// begun counts a call that begins.
-func (srv *Server) begun(m *method, version string) {
+// recordStart counts a call that begins.
+func (srv *Server) recordStart(m *methodMetrics, version string) {
 	if m.started.Add(1); m.finite {
-		srv.underWay.Add(1)
+		srv.inFlight.Add(1)
 	}
-	if clients := srv.traffic.clients.of(version); m.kind == unaryKind {
+	if clients := srv.traffic.clients.countsFor(version); m.kind == unaryKind {
 		clients.unary.Add(1)
 	} else {
 		clients.stream.Add(1)
 	}
 }
 
-// ended counts its end. Where it was traced, histograms name it as an example.
-func (srv *Server) ended(m *method, code codes.Code, took time.Duration, traced *tracing.Request) {
+// recordEnd counts its end. Where it was traced, histograms name it as an example.
+func (srv *Server) recordEnd(m *methodMetrics, code codes.Code, took time.Duration, span *tracing.Request) {
 	if m.handled[min(int(code), codeCount-1)].Add(1); m.finite {
-		srv.underWay.Add(-1)
+		srv.inFlight.Add(-1)
 	}
 	if m.duration != nil {
-		observe(m.duration, took, traced)
+		observe(m.duration, took, span)
 	}
 	if m.succeeded != nil {
 		if code == codes.OK {
-			observe(m.succeeded, took, traced)
+			observe(m.succeeded, took, span)
 		} else {
-			observe(m.failed, took, traced)
+			observe(m.failed, took, span)
 		}
 	}
 }
 
-func observe(by prometheus.Observer, took time.Duration, traced *tracing.Request) {
-	if e, ok := by.(prometheus.ExemplarObserver); ok && traced != nil {
-		e.ObserveWithExemplar(took.Seconds(), prometheus.Labels{"trace_id": traced.ID().String()})
+func observe(observer prometheus.Observer, took time.Duration, span *tracing.Request) {
+	if e, ok := observer.(prometheus.ExemplarObserver); ok && span != nil {
+		e.ObserveWithExemplar(took.Seconds(), prometheus.Labels{"trace_id": span.ID().String()})
 		return
 	}
-	by.Observe(took.Seconds())
+	observer.Observe(took.Seconds())
 }
 
-// traffic counts what goes through the services, apart from calls.
-type traffic struct {
-	promotions atomic.Uint64 // of learners, asked for by clients
-	backup     atomic.Int64  // when a client was last sent a whole snapshot, in seconds since 1970; 0: none was
-	operations operations
+// trafficMetrics counts what goes through the services, apart from calls.
+type trafficMetrics struct {
+	promotions       atomic.Uint64 // of learners, asked for by clients
+	lastSnapshotSent atomic.Int64  // when a client was last sent a whole snapshot, in seconds since 1970; 0: none was
+	operations       operations
 	// leaseTTL is of the leases granted to clients of this member, in seconds; the others are how long hashes took.
 	leaseTTL, hash, hashKV prometheus.Histogram
 	clients                clientVersions
-	// ranged and rangeFailed time the reading of ranges, without the wait for a state to read.
-	ranged, rangeFailed prometheus.Observer
-	rangeTimes          *prometheus.HistogramVec
+	// rangeSucceeded and rangeFailed time the reading of ranges, without the wait for a state to read.
+	rangeSucceeded, rangeFailed prometheus.Observer
+	rangeTimes                  *prometheus.HistogramVec
 }
 
 // init makes the histograms; the bounds are etcd's.
-func (t *traffic) init() {
+func (t *trafficMetrics) init() {
 	histogram := func(name, help string, start float64, count int) prometheus.Histogram {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, 2, count)})
 	}
@@ -189,12 +189,12 @@ func (t *traffic) init() {
 	t.hash = histogram("etcd_mvcc_hash_duration_seconds", "The latency distribution of storage hash operation.", .01, 15)
 	t.rangeTimes = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "etcd_server_range_duration_seconds",
 		Help: "The latency distributions of txn.Range", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 20)}, []string{"success"})
-	t.ranged, t.rangeFailed = t.rangeTimes.WithLabelValues("true"), t.rangeTimes.WithLabelValues("false")
+	t.rangeSucceeded, t.rangeFailed = t.rangeTimes.WithLabelValues("true"), t.rangeTimes.WithLabelValues("false")
 	t.hashKV = histogram("etcd_mvcc_hash_rev_duration_seconds", "The latency distribution of storage hash by revision operation.", .01, 15)
 }
 
-// register adds what the services measure to r.
-func (srv *Server) register(r *prometheus.Registry) {
+// registerMetrics adds what the services measure to r.
+func (srv *Server) registerMetrics(r *prometheus.Registry) {
 	r.MustRegister(srv.methods)
 	t, w := &srv.traffic, &srv.frontend.Watches
 	r.MustRegister(
@@ -215,7 +215,7 @@ func (srv *Server) register(r *prometheus.Registry) {
 		counter("detcd_call_panics_total",
 			"Total number of requests that failed with a recovered panic.", &srv.host.panics),
 		gauge("detcd_snapshot_sent_timestamp_seconds",
-			"Unix time of the last complete snapshot save, or 0 if none since startup.", &t.backup),
+			"Unix time of the last complete snapshot save, or 0 if none since startup.", &t.lastSnapshotSent),
 		gauge("etcd_debugging_mvcc_watch_stream_total", "Total number of watch streams.", &w.Streams),
 		gauge("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", &w.Watchers),
 		gauge("etcd_debugging_mvcc_slow_watcher_total", "Total number of unsynced slow watchers.", &w.Behind),

@@ -42,7 +42,7 @@ func roundTheGate(t *testing.T) (round []string, asked int) {
 	t.Helper()
 	seen := &passage{seen: map[string]bool{}}
 	d, conn, ctx := situated(t, "well", func(c *Config) { c.Gate.Entered = seen.record })
-	for _, m := range apiMethods(d.clients) {
+	for _, m := range apiMethods(d.rpcServer) {
 		asked++
 		seen.forget()
 		_ = m.ask(ctx, conn, sampleRequests[m.name])
@@ -66,8 +66,8 @@ func TestGate_EveryMethodPassesIt(t *testing.T) {
 
 // A test that can't fail is none: a service that goes round the gate is found.
 func TestGate_WhatGoesRoundItIsFound(t *testing.T) {
-	defer func(was []*grpc.ServiceDesc) { described = was }(described)
-	described = append(slices.Clip(described), &grpc.ServiceDesc{
+	defer func(was []*grpc.ServiceDesc) { serviceDescs = was }(serviceDescs)
+	serviceDescs = append(slices.Clip(serviceDescs), &grpc.ServiceDesc{
 		ServiceName: "test.Rogue", HandlerType: (*any)(nil),
 		Methods: []grpc.MethodDesc{{MethodName: "Unary", Handler: func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
 			return &pb.AuthStatusResponse{}, nil

@@ -26,31 +26,31 @@ import (
 
 // pipe is the frontend.ByteStream of a call within the process. It holds one message in each direction.
 type pipe struct {
-	srv    *Server
-	method *method
-	ctx    context.Context
-	header metadata.MD
-	peer   rpcserver.Peer
-	owner  frontend.Waker
-	leave  func()
+	srv     *Server
+	method  *methodMetrics
+	ctx     context.Context
+	header  metadata.MD
+	peer    rpcserver.Peer
+	owner   frontend.Waker
+	cleanup func()
 	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
 	delivery *delivery.Delivery
 	memory   serve.Reservation
 
-	requests chan request
-	answers  chan answer
-	// begun is closed with the first answer, and over once status is set.
-	begun, over chan struct{}
-	status      *status.Status
-	// unread says that the caller still uses the last answer. decoded says that it has taken it, and
+	requests  chan request
+	responses chan response
+	// started is closed with the first answer, and over once status is set.
+	started, done chan struct{}
+	status        *status.Status
+	// responseInUse says that the caller still uses the last answer. decoded says that it has taken it, and
 	// belongs to the caller.
-	unread  atomic.Bool
-	decoded bool
+	responseInUse atomic.Bool
+	decoded       bool
 
 	// These belong to the call. gathered is what was made of an answer that comes in pieces.
-	out          frontend.Message
-	gathered     bytes.Buffer
-	handed, said bool
+	out                   frontend.Message
+	assembled             bytes.Buffer
+	handedOver, responded bool
 }
 
 // request is a message of the caller's, or why no more come.
@@ -59,10 +59,10 @@ type request struct {
 	err  error
 }
 
-type answer = mem.BufferSlice
+type response = mem.BufferSlice
 
-// heldFrom is the size up to which net/http buffers a response, so that its write cannot block.
-const heldFrom = 1 << 10
+// httpBufferSize is the size up to which net/http buffers a response, so that its write cannot block.
+const httpBufferSize = 1 << 10
 
 func (p *pipe) Own(w frontend.Waker)          { p.owner = w }
 func (p *pipe) Flush()                        {}
@@ -76,7 +76,7 @@ func (p *pipe) Progress() (sent int64, blocked bool) {
 	return p.delivery.Progress()
 }
 
-func (p *pipe) Field(name string) string { return first(p.header, name) }
+func (p *pipe) Field(name string) string { return firstValue(p.header, name) }
 
 // Copies is high, as the gateway gathers a response, decodes it, and writes its text twice, each
 // into a growing buffer.
@@ -93,13 +93,13 @@ func (p *pipe) Ended() error {
 }
 
 func (p *pipe) contextErr() error {
-	if p.delivery != nil && p.unread.Load() { // the gateway writes on after the call's deadline
-		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.open.Err())
+	if p.delivery != nil && p.responseInUse.Load() { // the gateway writes on after the call's deadline
+		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.ctx.Err())
 	}
-	if at, has := p.ctx.Deadline(); has && !time.Now().Before(at) {
+	if at, ok := p.ctx.Deadline(); ok && !time.Now().Before(at) {
 		return context.DeadlineExceeded // its timer may be late
 	}
-	return cmp.Or(p.ctx.Err(), p.srv.inside.open.Err())
+	return cmp.Or(p.ctx.Err(), p.srv.inside.ctx.Err())
 }
 
 func (p *pipe) Receive() ([]byte, bool, error) {
@@ -112,7 +112,7 @@ func (p *pipe) Receive() ([]byte, bool, error) {
 }
 
 func (p *pipe) Send(m frontend.Message) error {
-	p.out, p.handed = m, false
+	p.out, p.handedOver = m, false
 	return nil
 }
 
@@ -120,27 +120,27 @@ func (p *pipe) Send(m frontend.Message) error {
 // it: its memory may be used for the next one. The gateway's is sent only when it is written, which
 // the next RecvMsg or the end of the request shows.
 func (p *pipe) Push() (port.Progress, error) {
-	if !p.handed {
+	if !p.handedOver {
 		data := p.out.Data()
 		if data == nil {
-			p.gathered.Grow(p.out.Left())
-			if err := p.out.WriteSome(&p.gathered); err != nil || p.out.Left() > 0 {
+			p.assembled.Grow(p.out.Left())
+			if err := p.out.WriteSome(&p.assembled); err != nil || p.out.Left() > 0 {
 				return port.Moving, err
 			}
-			data = answer{mem.SliceBuffer(p.gathered.Bytes())}
+			data = response{mem.SliceBuffer(p.assembled.Bytes())}
 		}
-		p.out, p.gathered, p.handed = frontend.Message{}, bytes.Buffer{}, true
+		p.out, p.assembled, p.handedOver = frontend.Message{}, bytes.Buffer{}, true
 		size := data.Len()
-		p.unread.Store(p.method.kind != unaryKind || p.delivery != nil && size > heldFrom)
+		p.responseInUse.Store(p.method.kind != unaryKind || p.delivery != nil && size > httpBufferSize)
 		if p.delivery != nil && size >= delivery.Large {
 			p.delivery.Encode(p.owner.Wake)
 		}
-		if p.answers <- data; !p.said {
-			p.said = true
-			close(p.begun)
+		if p.responses <- data; !p.responded {
+			p.responded = true
+			close(p.started)
 		}
 	}
-	if p.unread.Load() {
+	if p.responseInUse.Load() {
 		return port.Stalled, nil
 	}
 	return port.Sent, nil
@@ -152,19 +152,19 @@ func (p *pipe) Finish(s *status.Status) {
 		p.delivery.Abort()
 	}
 	p.status = s
-	close(p.over)
-	p.leave()
+	close(p.done)
+	p.cleanup()
 }
 
-// ask puts a message of the caller's in. One that is too large ends the call, as on a connection.
-func (p *pipe) ask(m any) error {
+// sendRequest puts a message of the caller's in. One that is too large ends the call, as on a connection.
+func (p *pipe) sendRequest(m any) error {
 	b, err := proto.Marshal(m.(proto.Message))
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
-	if most := MessageBytes(p.srv.config.Limits); len(b) > most {
+	if limit := MessageBytes(p.srv.config.Limits); len(b) > limit {
 		const tooLarge = "grpc: received message larger than max (%d vs. %d)"
-		return p.put(request{err: status.Errorf(codes.ResourceExhausted, tooLarge, len(b), most)})
+		return p.put(request{err: status.Errorf(codes.ResourceExhausted, tooLarge, len(b), limit)})
 	}
 	return p.put(request{data: b})
 }
@@ -174,36 +174,36 @@ func (p *pipe) put(r request) error {
 	select {
 	case p.requests <- r:
 		return nil
-	case <-p.over:
+	case <-p.done:
 		return io.EOF
 	}
 }
 
-// asking is the caller's end of a pipe. It implements grpc.ClientStream.
-type asking struct{ *pipe }
+// clientStream is the caller's end of a pipe. It implements grpc.ClientStream.
+type clientStream struct{ *pipe }
 
-func answerHeader() metadata.MD { return metadata.Pairs("content-type", "application/grpc") }
+func responseHeader() metadata.MD { return metadata.Pairs("content-type", "application/grpc") }
 
-func (a asking) Context() context.Context { return a.ctx }
-func (a asking) Trailer() metadata.MD     { return nil }
+func (a clientStream) Context() context.Context { return a.ctx }
+func (a clientStream) Trailer() metadata.MD     { return nil }
 
 // Header waits until the answers begin. Where there are none, RecvMsg says why. For a watch it says
 // so itself, and the gateway tells that as it does the error of a unary call.
-func (a asking) Header() (metadata.MD, error) {
+func (a clientStream) Header() (metadata.MD, error) {
 	select {
-	case <-a.begun:
-	case <-a.over:
-		if !a.said && a.method.api.Path == serve.Watch.Path {
+	case <-a.started:
+	case <-a.done:
+		if !a.responded && a.method.api.Path == serve.Watch.Path {
 			return nil, a.status.Err()
 		}
-		if !a.said {
+		if !a.responded {
 			return nil, nil
 		}
 	}
-	return answerHeader(), nil
+	return responseHeader(), nil
 }
 
-func (a asking) CloseSend() error {
+func (a clientStream) CloseSend() error {
 	if a.method.kind == bidiKind { // of others, one request is read
 		_ = a.put(request{err: io.EOF})
 		a.owner.Wake()
@@ -211,42 +211,42 @@ func (a asking) CloseSend() error {
 	return nil
 }
 
-func (a asking) SendMsg(m any) error {
+func (a clientStream) SendMsg(m any) error {
 	defer a.owner.Wake()
-	return a.ask(m)
+	return a.sendRequest(m)
 }
 
 // RecvMsg may share large values with other streams: they must not be changed.
-func (a asking) RecvMsg(m any) error {
+func (a clientStream) RecvMsg(m any) error {
 	if a.decoded {
-		a.giveBack()
+		a.releaseResponse()
 	}
-	var data answer
+	var data response
 	select {
-	case data = <-a.answers:
-	case <-a.over:
-		if len(a.answers) == 0 {
+	case data = <-a.responses:
+	case <-a.done:
+		if len(a.responses) == 0 {
 			return cmp.Or(a.status.Err(), io.EOF)
 		}
-		data = <-a.answers
+		data = <-a.responses
 	}
 	err := encode.DecodeAnswer(data, m.(proto.Message))
 	data.Free()
 	a.decoded = true
 	if a.delivery == nil {
-		a.giveBack()
+		a.releaseResponse()
 	}
 	return frontend.Unreadable(err)
 }
 
-func (a asking) giveBack() {
+func (a clientStream) releaseResponse() {
 	a.decoded = false
-	if a.unread.Swap(false) {
+	if a.responseInUse.Swap(false) {
 		a.owner.Wake()
 	}
 }
 
-func first(md metadata.MD, name string) string {
+func firstValue(md metadata.MD, name string) string {
 	if v := md[name]; len(v) > 0 {
 		return v[0]
 	}

@@ -18,40 +18,40 @@ import (
 
 // registerReflection serves the protocol files, so that grpcurl and its like need none.
 func registerReflection(s *rpcserver.Server) {
-	options := reflection.ServerOptions{Services: s, DescriptorResolver: protocol{}}
+	options := reflection.ServerOptions{Services: s, DescriptorResolver: protoResolver{}}
 	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(options))
 	reflectionalphapb.RegisterServerReflectionServer(s, reflection.NewServer(options))
 }
 
-// protocol finds protocol files for clients. etcd's Go packages register theirs by short names,
+// protoResolver finds protocol files for clients. etcd's Go packages register theirs by short names,
 // such as kv.proto, but in the files they import each other as etcd/api/mvccpb/kv.proto. A client
 // asks for what is imported by that name, and takes a file only if it also bears it.
-type protocol struct{}
+type protoResolver struct{}
 
 // FindFileByPath implements protodesc.Resolver.
-func (protocol) FindFileByPath(name string) (protoreflect.FileDescriptor, error) {
-	if f, err := renamed().FindFileByPath(name); err == nil {
+func (protoResolver) FindFileByPath(name string) (protoreflect.FileDescriptor, error) {
+	if f, err := renamedFiles().FindFileByPath(name); err == nil {
 		return f, nil
 	}
 	return protoregistry.GlobalFiles.FindFileByPath(name)
 }
 
 // FindDescriptorByName implements protodesc.Resolver.
-func (protocol) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
-	if d, err := renamed().FindDescriptorByName(name); err == nil {
+func (protoResolver) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
+	if d, err := renamedFiles().FindDescriptorByName(name); err == nil {
 		return d, nil
 	}
 	return protoregistry.GlobalFiles.FindDescriptorByName(name)
 }
 
-// renamed is the files of etcd's services, and all that they import, by the names by which they
+// renamedFiles is the files of etcd's services, and all that they import, by the names by which they
 // import each other. It is made when somebody asks, which few ever do. If it can't be made, it is
 // empty, and what is registered has to do.
-var renamed = sync.OnceValue(func() *protoregistry.Files {
-	r := renaming{names: map[string]string{}, files: map[string]*descriptorpb.FileDescriptorProto{}}
-	for i := range described {
-		if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(described[i].ServiceName)); err == nil {
-			r.learn(d.ParentFile())
+var renamedFiles = sync.OnceValue(func() *protoregistry.Files {
+	r := fileRenamer{names: map[string]string{}, files: map[string]*descriptorpb.FileDescriptorProto{}}
+	for i := range serviceDescs {
+		if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(serviceDescs[i].ServiceName)); err == nil {
+			r.addFile(d.ParentFile())
 		}
 	}
 	set := &descriptorpb.FileDescriptorSet{}
@@ -69,22 +69,22 @@ var renamed = sync.OnceValue(func() *protoregistry.Files {
 	return files
 })
 
-// renaming collects files by the names under which they are registered, and what the others call
+// fileRenamer collects files by the names under which they are registered, and what the others call
 // them.
-type renaming struct {
+type fileRenamer struct {
 	names map[string]string
 	files map[string]*descriptorpb.FileDescriptorProto
 }
 
-func (r *renaming) name(registered string) string {
+func (r *fileRenamer) name(registered string) string {
 	if name, ok := r.names[registered]; ok {
 		return name
 	}
 	return registered
 }
 
-// learn adds a file, and all that it imports.
-func (r *renaming) learn(f protoreflect.FileDescriptor) {
+// addFile adds a file, and all that it imports.
+func (r *fileRenamer) addFile(f protoreflect.FileDescriptor) {
 	if r.files[f.Path()] != nil {
 		return
 	}
@@ -99,6 +99,6 @@ func (r *renaming) learn(f protoreflect.FileDescriptor) {
 			r.names[registered.Path()] = imported.Path()
 			imported = registered
 		}
-		r.learn(imported)
+		r.addFile(imported)
 	}
 }

@@ -53,7 +53,7 @@ func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
 	}
 	guest := metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, login.GetToken())
 	judged := 0
-	for _, m := range apiMethods(srv.clients) {
+	for _, m := range apiMethods(srv.rpcServer) {
 		request := sampleRequests[m.name]
 		switch m.name {
 		case "Watch": // refused in its first answer: see TestCallers in netio/e2e

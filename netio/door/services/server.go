@@ -69,20 +69,20 @@ type Server struct {
 	backend  Backend
 	log      *zap.Logger
 	slow     slowLog
-	methods  *methods
-	traffic  traffic
+	methods  *methodTable
+	traffic  trafficMetrics
 	host     host
 	frontend *frontend.Server
 	budget   *serve.Budget
 
-	// clients serves those who come by the doors, inside the gateway.
-	clients *rpcserver.Server
-	inside  Inside
+	// rpcServer serves those who come by the doors, inside the gateway.
+	rpcServer *rpcserver.Server
+	inside    Inside
 
-	// underWay counts the requests that are being answered; streams that would go on for ever do not count.
-	underWay atomic.Int64
-	// end ends the background work.
-	end     context.CancelFunc
+	// inFlight counts the requests that are being answered; streams that would go on for ever do not count.
+	inFlight atomic.Int64
+	// cancel ends the background work.
+	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
@@ -91,7 +91,7 @@ func New(c Config, b Backend) *Server {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
 	}
-	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethods(c.ExtensiveMetrics)}
+	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethodTable(c.ExtensiveMetrics)}
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
 	srv.slow.log, srv.host.log = c.Logger, c.Logger
@@ -100,15 +100,15 @@ func New(c Config, b Backend) *Server {
 	})
 	srv.frontend = srv.newFrontend()
 	srv.resizePool()
-	srv.newServer()
+	srv.initRPCServer()
 	srv.inside.srv = srv
-	srv.inside.open, srv.inside.cutOff = context.WithCancel(context.Background())
-	b.Errands(srv.clients.Hold, srv.clients.Release)
+	srv.inside.ctx, srv.inside.cancel = context.WithCancel(context.Background())
+	b.Errands(srv.rpcServer.Hold, srv.rpcServer.Release)
 	srv.traffic.init()
-	srv.register(c.Registry)
-	ctx, end := context.WithCancel(context.Background())
-	srv.end = end
-	srv.running.Go(func() { srv.tick(ctx) })
+	srv.registerMetrics(c.Registry)
+	ctx, cancel := context.WithCancel(context.Background())
+	srv.cancel = cancel
+	srv.running.Go(func() { srv.tickLoop(ctx) })
 	srv.running.Go(func() { srv.prepareUsage(ctx) })
 	return srv
 }
@@ -117,14 +117,14 @@ func New(c Config, b Backend) *Server {
 func (srv *Server) Gate() *call.Gate { return srv.gate }
 
 // Methods tells which methods are served, by service.
-func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.clients.GetServiceInfo() }
+func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.rpcServer.GetServiceInfo() }
 
 // MessageBytes bounds a message of a client.
 func MessageBytes(l call.Limits) int { return frontend.MessageBytes(l) }
 
 // Serve answers what comes in on l, until Close. It blocks. For says what the listener is open for.
-func (srv *Server) Serve(l net.Listener, open rpcserver.Scope) error {
-	return srv.clients.Serve(l, open)
+func (srv *Server) Serve(l net.Listener, scope rpcserver.Scope) error {
+	return srv.rpcServer.Serve(l, scope)
 }
 
 // Inside is the services for callers within the process.
@@ -138,23 +138,23 @@ func (srv *Server) Ready() { srv.frontend.SetServing(true) }
 
 // EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
 func (srv *Server) EndStreams() {
-	srv.clients.Goodbye()
-	srv.end()
+	srv.rpcServer.Goodbye()
+	srv.cancel()
 	srv.frontend.Stop()
 }
 
 // Close ends the services, after EndStreams. Requests under way may finish until ctx is done; what is left then is cut off, and the answer is false.
 func (srv *Server) Close(ctx context.Context) (finished bool) {
-	finished = srv.clients.Shutdown(ctx) == nil || srv.underWay.Load() == 0
-	srv.clients.Close()
+	finished = srv.rpcServer.Shutdown(ctx) == nil || srv.inFlight.Load() == 0
+	srv.rpcServer.Close()
 	_ = srv.inside.Close() // never fails
 	srv.running.Wait()
-	srv.slow.sum()
+	srv.slow.flush()
 	return finished
 }
 
-// tick drives the frontend, and follows the memory limit and the data size, until ctx ends.
-func (srv *Server) tick(ctx context.Context) {
+// tickLoop drives the frontend, and follows the memory limit and the data size, until ctx ends.
+func (srv *Server) tickLoop(ctx context.Context) {
 	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
 		select {
 		case <-ctx.Done():
@@ -167,10 +167,10 @@ func (srv *Server) tick(ctx context.Context) {
 	}
 }
 
-// limits are those of a connection. The server pings a client as configured or, if one of the two
+// http2Config are those of a connection. The server pings a client as configured or, if one of the two
 // settings is 0, as gRPC has it (after 2 h, and for 20 s). So does etcd: a client that answers late is not
 // cut off by an interval alone.
-func limits(c *config.Member) http2.Config {
+func http2Config(c *config.Member) http2.Config {
 	l := frontend.Windows()
 	l.MaxStreams, l.MinPing = c.MaxConcurrentStreams, c.KeepAliveMinTime
 	if c.KeepAliveInterval > 0 && c.KeepAliveTimeout > 0 {
@@ -179,14 +179,14 @@ func limits(c *config.Member) http2.Config {
 	return l
 }
 
-// newServer makes the server of all services.
-func (srv *Server) newServer() {
+// initRPCServer makes the server of all services.
+func (srv *Server) initRPCServer() {
 	s := rpcserver.New(rpcserver.Config{
-		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
-		Stream: srv.interceptStream, Start: srv.start, ConnContext: srv.config.ConnContext,
+		HTTP2: http2Config(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
+		Stream: srv.interceptStream, Start: srv.startCalls, ConnContext: srv.config.ConnContext,
 		Budget: srv.budget,
 	})
-	for _, d := range described {
+	for _, d := range serviceDescs {
 		s.RegisterService(d, nil)
 	}
 	s.RegisterService(&healthpb.Health_ServiceDesc, nil)
@@ -197,5 +197,5 @@ func (srv *Server) newServer() {
 		m.api = api
 		srv.methods.api = append(srv.methods.api, m)
 	}
-	srv.clients = s
+	srv.rpcServer = s
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// described are the services of the API, as their protocol files have them.
-var described = []*grpc.ServiceDesc{
+// serviceDescs are the services of the API, as their protocol files have them.
+var serviceDescs = []*grpc.ServiceDesc{
 	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Maintenance_ServiceDesc,
 	&pb.Cluster_ServiceDesc, &pb.Auth_ServiceDesc, &v3lockpb.Lock_ServiceDesc,
 	&v3electionpb.Election_ServiceDesc, &inspectpb.Inspect_ServiceDesc, &inspectpb.Shadow_ServiceDesc,
 }
 
-// countAnswer counts what etcd's metrics tell of answers.
-func (t *traffic) countAnswer(answer any) {
-	switch r := answer.(type) {
+// countResponse counts what etcd's metrics tell of answers.
+func (t *trafficMetrics) countResponse(resp any) {
+	switch r := resp.(type) {
 	case *pb.PutResponse:
 		t.operations.puts.Add(1)
 	case *pb.DeleteRangeResponse:
@@ -35,12 +35,12 @@ func (t *traffic) countAnswer(answer any) {
 }
 
 // countDecided counts what they tell of calls that have come through the gate.
-func (t *traffic) countDecided(path string, start time.Time, way *waitLog, err error) {
+func (t *trafficMetrics) countDecided(path string, start time.Time, waits *waitLog, err error) {
 	switch path {
 	case pb.KV_Range_FullMethodName:
-		if work, did := way.lastWork(); did && err == nil {
-			t.ranged.Observe(work.Seconds())
-		} else if did {
+		if work, ok := waits.lastWork(); ok && err == nil {
+			t.rangeSucceeded.Observe(work.Seconds())
+		} else if ok {
 			t.rangeFailed.Observe(work.Seconds())
 		}
 		fallthrough

@@ -9,66 +9,66 @@ import (
 )
 
 const (
-	// slowLines is how many slow requests are logged one by one within slowSpan. A load that is too much makes all requests slow: the lines
+	// maxSlowLines is how many slow requests are logged one by one within slowLogInterval. A load that is too much makes all requests slow: the lines
 	// then say the same again and again, and writing them makes it worse.
-	slowLines = 10
-	slowSpan  = time.Minute
+	maxSlowLines    = 10
+	slowLogInterval = time.Minute
 )
 
 // slowLog thins out the warnings of slow requests. The first ones of a span are logged in full. Of the others one line says how many they were.
 type slowLog struct {
 	log *zap.Logger
 
-	mu      sync.Mutex
-	end     *time.Timer // of the span; nil between spans
-	said    int
-	left    int
-	slowest time.Duration // of those left out
+	mu         sync.Mutex
+	timer      *time.Timer // of the span; nil between spans
+	logged     int
+	suppressed int
+	slowest    time.Duration // of those left out
 }
 
-// take says whether a slow request gets a line of its own.
-func (l *slowLog) take(took time.Duration) bool {
+// allow says whether a slow request gets a line of its own.
+func (l *slowLog) allow(took time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.end == nil {
-		l.end = time.AfterFunc(slowSpan, l.sum)
+	if l.timer == nil {
+		l.timer = time.AfterFunc(slowLogInterval, l.flush)
 	}
-	if l.said < slowLines {
-		l.said++
+	if l.logged < maxSlowLines {
+		l.logged++
 		return true
 	}
-	l.left++
+	l.suppressed++
 	l.slowest = max(l.slowest, took)
 	return false
 }
 
-// sum ends a span, and says what was left out in it.
-func (l *slowLog) sum() {
+// flush ends a span, and says what was left out in it.
+func (l *slowLog) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.end == nil {
+	if l.timer == nil {
 		return
 	}
-	l.end.Stop()
-	if l.left > 0 {
-		l.log.Warn("suppressed further slow request warnings", zap.Int("left-out", l.left), zap.Duration("slowest", l.slowest),
-			zap.Duration("within", slowSpan))
+	l.timer.Stop()
+	if l.suppressed > 0 {
+		l.log.Warn("suppressed further slow request warnings", zap.Int("left-out", l.suppressed), zap.Duration("slowest", l.slowest),
+			zap.Duration("within", slowLogInterval))
 	}
-	l.end, l.said, l.left, l.slowest = nil, 0, 0, 0
+	l.timer, l.logged, l.suppressed, l.slowest = nil, 0, 0, 0
 }
 
-// isSlow says whether a call that took so long gets a line in the log.
-func (srv *Server) isSlow(m *method, took time.Duration) bool {
-	return srv.config.WarnUnaryDuration > 0 && took > srv.config.WarnUnaryDuration && m.kind == unaryKind && !m.waits && srv.slow.take(took)
+// shouldWarnSlow says whether a call that took so long gets a line in the log.
+func (srv *Server) shouldWarnSlow(m *methodMetrics, took time.Duration) bool {
+	return srv.config.WarnUnaryDuration > 0 && took > srv.config.WarnUnaryDuration && m.kind == unaryKind && !m.waitsForClients && srv.slow.allow(took)
 }
 
-func (srv *Server) warnSlow(from net.Addr, m *method, start time.Time, took time.Duration, way *waitLog, err error) {
+func (srv *Server) warnSlow(from net.Addr, m *methodMetrics, start time.Time, took time.Duration, waits *waitLog, err error) {
 	remote := "unknown"
 	if from != nil {
 		remote = from.String()
 	}
 	fields := []zap.Field{zap.Time("start time", start), zap.Duration("time spent", took), zap.String("remote", remote), zap.String("response type", "/"+m.service+"/"+m.name)}
-	for _, s := range together(srv.steps(start, start.Add(took), way)) {
+	for _, s := range mergeSteps(srv.steps(start, start.Add(took), waits)) {
 		fields = append(fields, zap.Duration(s.name, s.to.Sub(s.from)))
 	}
 	srv.log.Warn("request stats", append(fields, zap.Error(err))...)

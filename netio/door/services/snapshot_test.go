@@ -49,7 +49,7 @@ func TestSnapshot_WaitsForTheClient(t *testing.T) {
 		t.Errorf("%d bytes were made for a client that has read a part", sent)
 	}
 
-	if d.traffic.backup.Load() != 0 {
+	if d.traffic.lastSnapshotSent.Load() != 0 {
 		t.Error("a part of a snapshot counts as a backup")
 	}
 
@@ -66,7 +66,7 @@ func TestSnapshot_WaitsForTheClient(t *testing.T) {
 			t.Fatalf("%d bytes remain of %d after %d", piece.GetRemainingBytes(), total, len(file))
 		}
 	}
-	if d.traffic.backup.Load() == 0 {
+	if d.traffic.lastSnapshotSent.Load() == 0 {
 		t.Error("a whole snapshot does not count as a backup")
 	}
 	if sum := sha256.Sum256(file); !bytes.Equal(last.GetBlob(), sum[:]) {

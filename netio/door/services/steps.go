@@ -16,15 +16,15 @@ type EntryTimes struct{ Written, Durable, Committed time.Time }
 // waitLog is what a call has waited for, one after the other. It travels as a value, so it takes no
 // memory of its own.
 type waitLog struct {
-	waits [maxWaits]wait
+	waits [maxWaits]waitRecord
 	n     int
 }
 
 // maxWaits is more than calls have; what is beyond it joins the last one.
 const maxWaits = 5
 
-// wait is one of them. Times are since epoch: that costs half of what a time.Time does.
-type wait struct {
+// waitRecord is one of them. Times are since epoch: that costs half of what a time.Time does.
+type waitRecord struct {
 	kind     call.Kind
 	from, to time.Duration
 	entry    uint64 // of the log, that a request was applied with; 0: none
@@ -35,7 +35,7 @@ var epoch = time.Now()
 func (l *waitLog) begin(n call.Need) {
 	if l.n < maxWaits {
 		l.n++
-		l.waits[l.n-1] = wait{kind: n.Kind, from: time.Since(epoch)}
+		l.waits[l.n-1] = waitRecord{kind: n.Kind, from: time.Since(epoch)}
 	}
 }
 
@@ -45,7 +45,7 @@ func (l *waitLog) end(entry uint64) {
 }
 
 // lastWork is how long the call's last piece of work took, if it did any.
-func (l *waitLog) lastWork() (_ time.Duration, did bool) {
+func (l *waitLog) lastWork() (_ time.Duration, ok bool) {
 	if l.n == 0 || l.waits[l.n-1].kind != call.Work {
 		return 0, false
 	}
@@ -72,7 +72,7 @@ type step struct {
 //	answer     what follows
 func (srv *Server) steps(start, end time.Time, l *waitLog) (all []step) {
 	at := start
-	until := func(name string, t time.Time, entry uint64) {
+	addStep := func(name string, t time.Time, entry uint64) {
 		if t.Before(at) {
 			t = at // two members' news may overtake each other
 		}
@@ -83,28 +83,28 @@ func (srv *Server) steps(start, end time.Time, l *waitLog) (all []step) {
 		w := &l.waits[i]
 		from, to := epoch.Add(w.from), epoch.Add(w.to)
 		if i == 0 {
-			until("door", from, 0)
+			addStep("door", from, 0)
 		}
 		switch w.kind {
 		case call.Propose, call.ChangeMembers:
 			if t := srv.entryTimes(w.entry); t != (EntryTimes{}) {
-				until("queue", t.Written, 0)
-				until("sync", t.Durable, w.entry)
-				until("raft", t.Committed, w.entry)
-				until("apply", to, w.entry)
+				addStep("queue", t.Written, 0)
+				addStep("sync", t.Durable, w.entry)
+				addStep("raft", t.Committed, w.entry)
+				addStep("apply", to, w.entry)
 			} else {
-				until("raft", to, 0)
+				addStep("raft", to, 0)
 			}
 		case call.Linearize:
-			until("linearize", to, 0)
+			addStep("linearize", to, 0)
 		case call.Work:
-			until("work", to, 0)
+			addStep("work", to, 0)
 		default:
-			until("leader", to, 0)
+			addStep("leader", to, 0)
 		}
 	}
 	if l.n > 0 {
-		until("answer", end, 0)
+		addStep("answer", end, 0)
 	}
 	return all
 }
@@ -116,8 +116,8 @@ func (srv *Server) entryTimes(entry uint64) EntryTimes {
 	return srv.config.EntryTimes(entry)
 }
 
-// trace ends the span of a request, and makes those of its steps. What follows the entry in the log is one step here: each member tells its own part of that.
-func (srv *Server) trace(r *tracing.Request, start, end time.Time, l *waitLog, err error) {
+// endTrace ends the span of a request, and makes those of its steps. What follows the entry in the log is one step here: each member tells its own part of that.
+func (srv *Server) endTrace(r *tracing.Request, start, end time.Time, l *waitLog, err error) {
 	steps := srv.steps(start, end, l)
 	for i := 0; i < len(steps); i++ {
 		s := steps[i]
@@ -133,8 +133,8 @@ func (srv *Server) trace(r *tracing.Request, start, end time.Time, l *waitLog, e
 	r.End(end, err)
 }
 
-// together joins steps of one name, for a line in which each name may stand once.
-func together(steps []step) (all []step) {
+// mergeSteps joins steps of one name, for a line in which each name may stand once.
+func mergeSteps(steps []step) (all []step) {
 next:
 	for _, s := range steps {
 		for i := range all {

@@ -25,7 +25,7 @@ func TestSteps_LeaveNothingOut(t *testing.T) {
 		return EntryTimes{}
 	}}}
 	write := func(entry uint64) waitLog {
-		return waitLog{n: 1, waits: [maxWaits]wait{{kind: call.Propose, from: since(1), to: since(100), entry: entry}}}
+		return waitLog{n: 1, waits: [maxWaits]waitRecord{{kind: call.Propose, from: since(1), to: since(100), entry: entry}}}
 	}
 	type times map[string]int // in milliseconds
 	for _, c := range []struct {
@@ -36,13 +36,13 @@ func TestSteps_LeaveNothingOut(t *testing.T) {
 		{"a write", write(7), times{"door": 1, "queue": 9, "sync": 20, "raft": 30, "apply": 40, "answer": 5}},
 		{"a write whose news came in another order", write(8), times{"door": 1, "queue": 9, "sync": 20, "raft": 0, "apply": 70, "answer": 5}},
 		{"a write that the member has forgotten", write(9), times{"door": 1, "raft": 99, "answer": 5}},
-		{"a read that was judged first", waitLog{n: 3, waits: [maxWaits]wait{
+		{"a read that was judged first", waitLog{n: 3, waits: [maxWaits]waitRecord{
 			{kind: call.Linearize, from: since(1), to: since(10)}, {kind: call.Linearize, from: since(10), to: since(30)}, {kind: call.Work, from: since(30), to: since(100)},
 		}}, times{"door": 1, "linearize": 29, "work": 70, "answer": 5}},
-		{"a question about a lease", waitLog{n: 1, waits: [maxWaits]wait{{kind: call.TimeToLive, from: since(1), to: since(100)}}}, times{"door": 1, "leader": 99, "answer": 5}},
+		{"a question about a lease", waitLog{n: 1, waits: [maxWaits]waitRecord{{kind: call.TimeToLive, from: since(1), to: since(100)}}}, times{"door": 1, "leader": 99, "answer": 5}},
 		{"a call that did not wait", waitLog{}, times{}},
 	} {
-		got := together(srv.steps(at(0), at(105), &c.way))
+		got := mergeSteps(srv.steps(at(0), at(105), &c.way))
 		if len(got) != len(c.want) {
 			t.Errorf("%s: %v", c.name, got)
 		}

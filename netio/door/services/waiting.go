@@ -10,12 +10,12 @@ import (
 )
 
 // What calls wait for in package serve: a turn at long work, or memory.
-const forTurn, forMemory node.Cause = "turn", "memory"
+const causePermit, causeMemory node.Cause = "turn", "memory"
 
 const (
-	// waitFrom is how long a client must have waited for its turn to be told of, and waitTold how many
+	// minReportedWait is how long a client must have waited for its turn to be told of, and maxReportedClients how many
 	// clients are.
-	waitFrom, waitTold = 100 * time.Millisecond, 8
+	minReportedWait, maxReportedClients = 100 * time.Millisecond, 8
 )
 
 // waitMetrics tell which clients wait, for how long, and for what. Clients that ask for little are left
@@ -46,13 +46,13 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 // waiting are the clients that wait in the member, and those that wait for their turn here.
 func (srv *Server) waiting() (all []node.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
-	all = appendQueues(all, srv.frontend.Waiting(), forTurn)
-	return appendQueues(all, srv.budget.Waiting(), forMemory)
+	all = appendQueues(all, srv.frontend.Waiting(), causePermit)
+	return appendQueues(all, srv.budget.Waiting(), causeMemory)
 }
 
 func appendQueues(all []node.Waiting, queues []serve.Queue, cause node.Cause) []node.Waiting {
 	for i, q := range queues {
-		if i == waitTold || q.Oldest < waitFrom {
+		if i == maxReportedClients || q.Oldest < minReportedWait {
 			break
 		}
 		all = append(all,

@@ -20,7 +20,7 @@ func TestWaiting_TellsWhoWaitsForItsTurn(t *testing.T) {
 		all = d.waiting()
 		return len(all) > 0
 	})
-	if w := all[0]; len(all) != 1 || w.Client != here || w.For != forTurn || w.Requests != 1 || w.Oldest < waitFrom || w.Oldest > time.Minute {
+	if w := all[0]; len(all) != 1 || w.Client != here || w.For != causePermit || w.Requests != 1 || w.Oldest < minReportedWait || w.Oldest > time.Minute {
 		t.Errorf("%+v", all)
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// guarded checks and marks every request before it goes anywhere: older paths, host names, origins.
-func (s *Server) guarded(next http.Handler) http.Handler {
+// withAccessControl checks and marks every request before it goes anywhere: older paths, host names, origins.
+func (s *Server) withAccessControl(next http.Handler) http.Handler {
 	anyHost, anyOrigin := allowsAll(s.config.HostWhitelist), allowsAll(s.config.CORS)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		renewPath(r.URL)
+		rewriteLegacyPath(r.URL)
 		if host := hostname(r.Host); r.TLS == nil && !anyHost && !slices.Contains(s.config.HostWhitelist, host) {
 			s.log.Warn("rejecting HTTP request to prevent DNS rebinding attacks")
 			http.Error(w, fmt.Sprintf("Request rejected to prevent DNS rebinding "+
@@ -45,12 +45,12 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 	})
 }
 
-// renewPath turns the paths of older clients into those of today; what they name has not changed.
-func renewPath(u *url.URL) {
-	for _, older := range []string{"/v3beta/", "/v3alpha/"} {
-		if rest, ok := strings.CutPrefix(u.Path, older); ok {
+// rewriteLegacyPath turns the paths of older clients into those of today; what they name has not changed.
+func rewriteLegacyPath(u *url.URL) {
+	for _, prefix := range []string{"/v3beta/", "/v3alpha/"} {
+		if rest, ok := strings.CutPrefix(u.Path, prefix); ok {
 			u.Path = "/v3/" + rest
-			if rest, ok := strings.CutPrefix(u.RawPath, older); ok {
+			if rest, ok := strings.CutPrefix(u.RawPath, prefix); ok {
 				u.RawPath = "/v3/" + rest
 			}
 			return

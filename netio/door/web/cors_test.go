@@ -78,7 +78,7 @@ func TestCORS_APageOfAnotherOriginCallsNothing(t *testing.T) {
 		r := httptest.NewRequest("POST", "http://member:2379/v3/kv/deleterange", strings.NewReader("{}"))
 		r.Header.Set("Content-Type", "text/plain")
 		r.Header.Set("Origin", c.origin)
-		s.guarded(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { called = true })).ServeHTTP(answer, r)
+		s.withAccessControl(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { called = true })).ServeHTTP(answer, r)
 		if refused := answer.Code == http.StatusForbidden; called != c.called || refused == called {
 			t.Errorf("%q allowed, from %q: called: %v, status %d", c.allowed, c.origin, called, answer.Code)
 		}

@@ -163,7 +163,7 @@ func fronted(t *testing.T, change func(*Config)) (s *services, address string, d
 		d.End()
 		g.Stop()
 		server.Close()
-		d.disconnect()
+		d.closeGRPC()
 		d.sockets.Wait()
 		serving.Wait()
 	})

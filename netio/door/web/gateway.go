@@ -45,17 +45,17 @@ func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.Client
 // decided twice. Streams can also be had as a websocket.
 func (s *Server) newGateway() (http.Handler, error) {
 	mux := runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSONForm()),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSONMarshaler()),
 		// Any metadata can be set by a header Grpc-Metadata-NAME, as ever; services trust nothing in it that a client could not say itself.
 		runtime.WithIncomingHeaderMatcher(runtime.LegacyHeaderMatcher),
-		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD { return token(r) }),
+		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD { return tokenMetadata(r) }),
 		runtime.WithErrorHandler(writeError),
 		runtime.WithStreamErrorHandler(streamError),
 	)
 	if err := RegisterRoutes(context.Background(), mux, s.grpc); err != nil {
 		return nil, err
 	}
-	return s.withWebsockets(s.bounded(mux)), nil
+	return s.withWebsockets(s.withBodyLimits(mux)), nil
 }
 
 // NewGateway returns the routes under /v3/ for a member that is not in this process, such as a
@@ -63,18 +63,18 @@ func (s *Server) newGateway() (http.Handler, error) {
 func NewGateway(conn GRPC, messageBytes int) (http.Handler, error) {
 	s := &Server{
 		config: Config{Member: config.Default(), MessageBytes: messageBytes},
-		log:    zap.NewNop(), grpc: conn, ending: context.Background(),
+		log:    zap.NewNop(), grpc: conn, shutdownCtx: context.Background(),
 	}
 	gateway, err := s.newGateway()
 	if err != nil {
 		return nil, err
 	}
-	return s.guarded(gateway), nil
+	return s.withAccessControl(gateway), nil
 }
 
-// token is what a client says to be: `Authorization: TOKEN`, and `Authorization: Bearer TOKEN` as libraries write it. The library
+// tokenMetadata is what a client says to be: `Authorization: TOKEN`, and `Authorization: Bearer TOKEN` as libraries write it. The library
 // passes the header itself on as well; services look at this one first.
-func token(r *http.Request) metadata.MD {
+func tokenMetadata(r *http.Request) metadata.MD {
 	t := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	for _, c := range []byte(t) {
 		if c < ' ' || c > '~' { // gRPC would refuse the whole call
@@ -87,19 +87,19 @@ func token(r *http.Request) metadata.MD {
 	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, t)
 }
 
-// bounded lets no client hold the member up: see requestBody.
-func (s *Server) bounded(next http.Handler) http.Handler {
-	limit := jsonFactor * int64(s.config.MessageBytes)
+// withBodyLimits lets no client hold the member up: see requestBody.
+func (s *Server) withBodyLimits(next http.Handler) http.Handler {
+	limit := jsonSizeFactor * int64(s.config.MessageBytes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r, memory := s.newDelivery(w, r, limit)
 		defer memory.delivery.Close()
 		r, body := newRequestBody(w, r, limit)
 		defer body.cancel()
-		w = meteredAnswer{w, memory.delivery}
+		w = meteredWriter{w, memory.delivery}
 		if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok && r.ProtoMajor == 1 {
 			listen.Unsent(conn) // or a slow reader would seem stalled while megabytes drain
 		}
-		if !endless[r.URL.Path] {
+		if !streamingRoutes[r.URL.Path] {
 			body.memory = memory
 			if r.URL.Path == "/v3/kv/txn" {
 				body.ops = &opCounter{limit: max(int(s.config.MaxTxnOps), minOpsLimit)}
@@ -107,13 +107,13 @@ func (s *Server) bounded(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		body.endless = true
+		body.streaming = true
 		if r.ProtoMajor > 1 { // requests and answers are apart from each other there
 			next.ServeHTTP(w, r)
 			return
 		}
-		answer := newDuplexAnswer(w, body)
-		next.ServeHTTP(answer, r)
-		answer.end()
+		dw := newDuplexWriter(w, body)
+		next.ServeHTTP(dw, r)
+		dw.end()
 	})
 }

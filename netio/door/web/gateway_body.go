@@ -17,9 +17,9 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// jsonFactor is how much larger a request may be as JSON than as a message: base64 makes bytes larger by a third, and names and white space come on top. A larger
+// jsonSizeFactor is how much larger a request may be as JSON than as a message: base64 makes bytes larger by a third, and names and white space come on top. A larger
 // request is cut off here. A smaller one may still be too large as a message, and then gets gRPC's own error.
-const jsonFactor = 3
+const jsonSizeFactor = 3
 
 // bodyTimeout is how long the body of a request that is a single message may stall. Only tests change it.
 var bodyTimeout = time.Minute
@@ -29,14 +29,14 @@ type requestBody struct {
 	body    io.ReadCloser
 	control *http.ResponseController
 	// limit bounds the bytes of one message, about: what is read ahead counts too. left is what is left of it.
-	limit, left int64
-	// endless bodies bring message after message, and may be silent for as long as they like.
-	endless bool
+	limit, remaining int64
+	// streaming bodies bring message after message, and may be silent for as long as they like.
+	streaming bool
 	// memory is that of a single message; nil otherwise.
 	memory *bodyMemory
 	// ops, unless nil, counts the operations of a transaction.
 	ops     *opCounter
-	ended   atomic.Bool
+	eof     atomic.Bool
 	cancel  context.CancelFunc
 	failure atomic.Pointer[status.Status]
 }
@@ -46,8 +46,8 @@ type bodyKey struct{}
 
 // newRequestBody bounds the body of r, whose answer goes to w. The request returned ends with its context, at the latest with cancel.
 func newRequestBody(w http.ResponseWriter, r *http.Request, limit int64) (request *http.Request, b *requestBody) {
-	b = &requestBody{body: r.Body, control: http.NewResponseController(w), limit: limit, left: limit}
-	b.ended.Store(r.Body == http.NoBody)
+	b = &requestBody{body: r.Body, control: http.NewResponseController(w), limit: limit, remaining: limit}
+	b.eof.Store(r.Body == http.NoBody)
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), bodyKey{}, b))
 	b.cancel = cancel
 	request = r.WithContext(ctx)
@@ -62,8 +62,8 @@ func (b *requestBody) fail(s *status.Status) {
 	b.cancel()
 }
 
-// failed is why the request with that context was given up; nil: it was not.
-func failed(ctx context.Context) *status.Status {
+// bodyFailure is why the request with that context was given up; nil: it was not.
+func bodyFailure(ctx context.Context) *status.Status {
 	b, ok := ctx.Value(bodyKey{}).(*requestBody)
 	if !ok {
 		return nil
@@ -73,17 +73,17 @@ func failed(ctx context.Context) *status.Status {
 
 // Read implements io.Reader.
 func (b *requestBody) Read(p []byte) (int, error) {
-	if b.left < 0 {
+	if b.remaining < 0 {
 		return 0, b.tooLarge()
 	}
-	if b.memory != nil && !b.ended.Load() {
+	if b.memory != nil && !b.eof.Load() {
 		if refusal := b.memory.beforeRead(); refusal != nil {
 			b.fail(refusal)
 			return 0, refusal.Err()
 		}
 	}
-	if !b.endless && !b.ended.Load() {
-		b.expire(time.Now().Add(bodyTimeout))
+	if !b.streaming && !b.eof.Load() {
+		b.setReadDeadline(time.Now().Add(bodyTimeout))
 	}
 	if b.memory.evicted() { // the new deadline may have replaced the eviction's
 		b.memory.afterRead(0)
@@ -91,7 +91,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		return 0, node.ErrElsewhere
 	}
 	n, err := b.body.Read(p)
-	b.left -= int64(n)
+	b.remaining -= int64(n)
 	if b.memory != nil {
 		b.memory.afterRead(n)
 	}
@@ -100,30 +100,30 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		b.fail(status.Convert(rpctypes.ErrGRPCTooManyOps))
 		return 0, rpctypes.ErrGRPCTooManyOps
 	case errors.Is(err, io.EOF):
-		b.ended.Store(true)
-		if !b.endless {
+		b.eof.Store(true)
+		if !b.streaming {
 			// The connection is read on, to notice when the client goes.
-			b.expire(time.Time{})
+			b.setReadDeadline(time.Time{})
 		}
 	case err != nil && b.memory.evicted():
 		b.fail(status.Convert(node.ErrElsewhere))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		b.fail(status.New(codes.DeadlineExceeded, "request body stalled"))
 	case err != nil:
-		b.fail(b.unreadable(err))
-	case b.left < 0:
+		b.fail(b.readErrorStatus(err))
+	case b.remaining < 0:
 		return 0, b.tooLarge()
 	}
 	return n, err
 }
 
-// unreadable is the answer to a body that can't be read to its end. A client that sends no proper body, or less than it announced, made a mistake, and is told which
+// readErrorStatus is the answer to a body that can't be read to its end. A client that sends no proper body, or less than it announced, made a mistake, and is told which
 // one, in net/http's words, as by etcd. A client that went away has cancelled its request. So has one whose stream of messages broke off: such a stream
 // announces no length.
-func (b *requestBody) unreadable(err error) *status.Status {
-	var network net.Error
-	gone := errors.As(err, &network) || errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrBodyReadAfterClose) || errors.Is(err, io.ErrClosedPipe)
-	if gone || b.endless && errors.Is(err, io.ErrUnexpectedEOF) {
+func (b *requestBody) readErrorStatus(err error) *status.Status {
+	var netErr net.Error
+	disconnected := errors.As(err, &netErr) || errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrBodyReadAfterClose) || errors.Is(err, io.ErrClosedPipe)
+	if disconnected || b.streaming && errors.Is(err, io.ErrUnexpectedEOF) {
 		return status.Newf(codes.Canceled, "failed to read request body: %v", err)
 	}
 	return status.New(codes.InvalidArgument, err.Error())
@@ -136,12 +136,12 @@ func (b *requestBody) tooLarge() error {
 	return s.Err()
 }
 
-// expire sets the deadline of reading. Only the handler's own goroutine may call it: net/http sets deadlines, too, once the handler has returned. For a websocket it
+// setReadDeadline sets the deadline of reading. Only the handler's own goroutine may call it: net/http sets deadlines, too, once the handler has returned. For a websocket it
 // fails, which does no harm: nobody waits for one.
-func (b *requestBody) expire(at time.Time) { _ = b.control.SetReadDeadline(at) }
+func (b *requestBody) setReadDeadline(at time.Time) { _ = b.control.SetReadDeadline(at) }
 
 // Close implements io.Closer.
 func (b *requestBody) Close() error { return b.body.Close() }
 
-// next begins a message.
-func (b *requestBody) next() { b.left = b.limit }
+// beginMessage begins a message.
+func (b *requestBody) beginMessage() { b.remaining = b.limit }

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// failure is the body of an error. Gateways of different ages wrote different fields, and clients of different ages read them:
+// errorBody is the body of an error. Gateways of different ages wrote different fields, and clients of different ages read them:
 // `error` and `grpc_code` are of etcd up to 3.5, `code` of all, `message` and `details` of etcd since 3.6.
-type failure struct {
+type errorBody struct {
 	Error    string            `json:"error"`
 	GRPCCode codes.Code        `json:"grpc_code"`
 	Code     codes.Code        `json:"code"`
@@ -23,8 +23,8 @@ type failure struct {
 	Details  []json.RawMessage `json:"details"`
 }
 
-// streamFailure is the error with which a stream ends, of both ages too: `grpc_code`, `http_code` and `http_status` are the older ones.
-type streamFailure struct {
+// streamErrorBody is the error with which a stream ends, of both ages too: `grpc_code`, `http_code` and `http_status` are the older ones.
+type streamErrorBody struct {
 	GRPCCode   codes.Code        `json:"grpc_code"`
 	HTTPCode   int               `json:"http_code"`
 	Message    string            `json:"message"`
@@ -40,12 +40,12 @@ func writeError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w h
 	if errors.As(err, &custom) {
 		err, code = custom.Err, custom.HTTPStatus
 	}
-	s := reason(r.Context(), err)
+	s := errorStatus(r.Context(), err)
 	if code == 0 {
 		code = runtime.HTTPStatusFromCode(s.Code())
 	}
 	// The struct holds nothing that can't be encoded; detail texts are JSON already.
-	body, _ := encodeJSON(failure{Error: s.Message(), GRPCCode: s.Code(), Code: s.Code(), Message: s.Message(), Details: details(s)})
+	body, _ := encodeJSON(errorBody{Error: s.Message(), GRPCCode: s.Code(), Code: s.Code(), Message: s.Message(), Details: statusDetails(s)})
 	w.Header().Del("Trailer")
 	w.Header().Del("Transfer-Encoding")
 	w.Header().Set("Content-Type", "application/json")
@@ -57,27 +57,27 @@ func writeError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w h
 }
 
 // streamError is with what a stream ends.
-func streamError(ctx context.Context, err error) *status.Status { return reason(ctx, err) }
+func streamError(ctx context.Context, err error) *status.Status { return errorStatus(ctx, err) }
 
-// reason is err, or why the gateway itself gave the request up.
-func reason(ctx context.Context, err error) *status.Status {
-	if s := failed(ctx); s != nil {
+// errorStatus is err, or why the gateway itself gave the request up.
+func errorStatus(ctx context.Context, err error) *status.Status {
+	if s := bodyFailure(ctx); s != nil {
 		return s
 	}
 	return status.Convert(err)
 }
 
-// streamFailureLine is the last line of a stream that failed.
-func streamFailureLine(s *status.Status) ([]byte, error) {
+// streamErrorLine is the last line of a stream that failed.
+func streamErrorLine(s *status.Status) ([]byte, error) {
 	code := runtime.HTTPStatusFromCode(s.Code())
-	body, err := encodeJSON(map[string]streamFailure{"error": {
-		GRPCCode: s.Code(), HTTPCode: code, Message: s.Message(), HTTPStatus: http.StatusText(code), Code: s.Code(), Details: details(s),
+	body, err := encodeJSON(map[string]streamErrorBody{"error": {
+		GRPCCode: s.Code(), HTTPCode: code, Message: s.Message(), HTTPStatus: http.StatusText(code), Code: s.Code(), Details: statusDetails(s),
 	}})
 	return append(body, '\n'), err
 }
 
-// details are never null: etcd's errors have none, and show an empty list.
-func details(s *status.Status) []json.RawMessage {
+// statusDetails are never null: etcd's errors have none, and show an empty list.
+func statusDetails(s *status.Status) []json.RawMessage {
 	list := []json.RawMessage{}
 	for _, detail := range s.Proto().GetDetails() {
 		if text, err := protojson.Marshal(detail); err == nil {

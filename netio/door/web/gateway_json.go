@@ -14,35 +14,35 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// jsonForm is the JSON of the gateway: names as in the protocol files, fields that are zero left out, unknown ones ignored. The library
+// jsonMarshaler is the JSON of the gateway: names as in the protocol files, fields that are zero left out, unknown ones ignored. The library
 // puts spaces into its output by a whim of each build; here there never are any, as etcd wrote it for years.
-type jsonForm struct {
+type jsonMarshaler struct {
 	runtime.JSONPb
-	lines lines
+	lines lineCache
 }
 
 var (
-	_ runtime.Marshaler = (*jsonForm)(nil)
-	_ runtime.Delimited = (*jsonForm)(nil)
+	_ runtime.Marshaler = (*jsonMarshaler)(nil)
+	_ runtime.Delimited = (*jsonMarshaler)(nil)
 )
 
-func newJSONForm() *jsonForm {
-	return &jsonForm{JSONPb: runtime.JSONPb{
+func newJSONMarshaler() *jsonMarshaler {
+	return &jsonMarshaler{JSONPb: runtime.JSONPb{
 		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
 	}}
 }
 
 // Marshal implements runtime.Marshaler. The objects of streams are given by the library as maps of one entry.
-func (j *jsonForm) Marshal(v any) ([]byte, error) {
+func (j *jsonMarshaler) Marshal(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case map[string]any:
 		if m, ok := v["result"].(proto.Message); ok {
-			return j.lines.of(m, j.line)
+			return j.lines.get(m, j.marshalLine)
 		}
 	case map[string]proto.Message:
 		if s, ok := v["error"].(*spb.Status); ok {
-			return streamFailureLine(status.FromProto(s))
+			return streamErrorLine(status.FromProto(s))
 		}
 	}
 	var b bytes.Buffer
@@ -52,10 +52,10 @@ func (j *jsonForm) Marshal(v any) ([]byte, error) {
 
 // Delimiter implements runtime.Delimited: nothing. A line of a stream ends with a newline already, so that the two leave in one chunk: there
 // are clients that take a chunk for an object.
-func (*jsonForm) Delimiter() []byte { return []byte{} }
+func (*jsonMarshaler) Delimiter() []byte { return []byte{} }
 
-// line is one object of a stream.
-func (j *jsonForm) line(m proto.Message) ([]byte, error) {
+// marshalLine is one object of a stream.
+func (j *jsonMarshaler) marshalLine(m proto.Message) ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteString(`{"result":`)
 	if err := j.compact(&b, m); err != nil {
@@ -65,7 +65,7 @@ func (j *jsonForm) line(m proto.Message) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-func (j *jsonForm) compact(b *bytes.Buffer, v any) error {
+func (j *jsonMarshaler) compact(b *bytes.Buffer, v any) error {
 	text, err := j.JSONPb.Marshal(v)
 	if err != nil {
 		return err
@@ -75,16 +75,16 @@ func (j *jsonForm) compact(b *bytes.Buffer, v any) error {
 }
 
 // NewDecoder implements runtime.Marshaler. r is a requestBody.
-func (j *jsonForm) NewDecoder(r io.Reader) runtime.Decoder {
+func (j *jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
 	d := j.JSONPb.NewDecoder(r)
 	body, ok := r.(*requestBody)
 	if !ok {
 		return d
 	}
 	return runtime.DecoderFunc(func(v any) error {
-		body.next()
+		body.beginMessage()
 		err := d.Decode(v)
-		if body.endless && err != nil && !errors.Is(err, io.EOF) {
+		if body.streaming && err != nil && !errors.Is(err, io.EOF) {
 			// The library would take this for the end of the requests and leave the client without a word.
 			body.fail(status.New(codes.InvalidArgument, err.Error()))
 		}

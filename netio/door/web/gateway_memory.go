@@ -40,9 +40,9 @@ type bodyMemory struct {
 	// reading is set while the handler waits for the client. An eviction at another time is ignored:
 	// the member itself is slow.
 	reading bool
-	// timed is set while the stall timeout runs, and seen is the progress when it began.
-	timed bool
-	seen  int64
+	// timerRunning is set while the stall timeout runs, and seen is the progress when it began.
+	timerRunning bool
+	lastProgress int64
 }
 
 // multiplexed is a request body on an HTTP/2 connection. A client spreads its bandwidth over its
@@ -105,8 +105,8 @@ func (m *bodyMemory) confirmStall() bool {
 	defer m.mu.Unlock()
 	switch {
 	case !m.reading:
-		m.timed = false
-	case m.progress()-m.seen >= minProgress:
+		m.timerRunning = false
+	case m.progress()-m.lastProgress >= minProgress:
 		m.restartTimeout()
 	default:
 		return true
@@ -122,10 +122,10 @@ func (m *bodyMemory) progress() int64 {
 }
 
 func (m *bodyMemory) restartTimeout() {
-	m.timed = true
-	m.seen = m.progress()
+	m.timerRunning = true
+	m.lastProgress = m.progress()
 	m.delivery.Request.Resume()
-	m.delivery.Request.Stall(m, m.client, m.seen)
+	m.delivery.Request.Stall(m, m.client, m.lastProgress)
 }
 
 func (m *bodyMemory) evicted() bool { return m != nil && m.granted != nil && m.delivery.Evicted() }
@@ -161,7 +161,7 @@ func (m *bodyMemory) beforeRead() *status.Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reading = true
-	if m.granted != nil && (!m.timed || m.progress()-m.seen >= minProgress) {
+	if m.granted != nil && (!m.timerRunning || m.progress()-m.lastProgress >= minProgress) {
 		m.restartTimeout()
 	}
 	return nil
@@ -175,27 +175,27 @@ func (m *bodyMemory) afterRead(bytes int) {
 	m.read += int64(bytes)
 }
 
-// meteredAnswer reports the progress of a response to its call.
-type meteredAnswer struct {
+// meteredWriter reports the progress of a response to its call.
+type meteredWriter struct {
 	http.ResponseWriter
 	delivery *delivery.Delivery
 }
 
 // Unwrap lets http.ResponseController flush.
-func (a meteredAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a meteredWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // Write implements http.ResponseWriter. Some clients take each write of a stream for one object, so
 // only the response of a unary call is written in pieces.
-func (a meteredAnswer) Write(p []byte) (written int, err error) {
+func (a meteredWriter) Write(p []byte) (written int, err error) {
 	a.delivery.Wrote(0)
-	_, socket := a.ResponseWriter.(*socketAnswer)
-	whole := socket || a.Header().Get("Transfer-Encoding") != ""
+	_, isWebsocket := a.ResponseWriter.(*websocketWriter)
+	whole := isWebsocket || a.Header().Get("Transfer-Encoding") != ""
 	for {
-		piece := p[written:]
+		chunk := p[written:]
 		if !whole {
-			piece = piece[:min(len(piece), delivery.Large)]
+			chunk = chunk[:min(len(chunk), delivery.Large)]
 		}
-		n, err := a.ResponseWriter.Write(piece)
+		n, err := a.ResponseWriter.Write(chunk)
 		a.delivery.Wrote(n)
 		written += n
 		if err != nil || written == len(p) {

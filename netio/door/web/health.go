@@ -53,7 +53,7 @@ func (s *Server) handleChecks(mux *http.ServeMux, kind string, checks []check) {
 
 // serveChecks runs the checks; the answer lists them when asked to be verbose, or when one failed.
 func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string, checks []check) {
-	if !only(w, r, http.MethodGet, http.MethodHead) {
+	if !allowMethods(w, r, http.MethodGet, http.MethodHead) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.config.HealthTimeout)
@@ -61,15 +61,15 @@ func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		value, word := 1.0, "success"
+		value, outcome := 1.0, "success"
 		if err := c.run(ctx); err != nil {
-			failed, value, word = true, 0, "error"
+			failed, value, outcome = true, 0, "error"
 			fmt.Fprintf(&report, "[-]%s failed: %v\n", c.name, err)
 		} else {
 			fmt.Fprintf(&report, "[+]%s ok\n", c.name)
 		}
 		s.checks.WithLabelValues(kind, c.name).Set(value)
-		s.checkTotal.WithLabelValues(kind, c.name, word).Inc()
+		s.checkTotal.WithLabelValues(kind, c.name, outcome).Inc()
 	}
 	if failed {
 		s.log.Warn("Health check error", zap.String("path", r.URL.Path), zap.String("reason", report.String()))
@@ -84,25 +84,25 @@ func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string
 	fmt.Fprint(w, "ok\n")
 }
 
-// onceStarted answers for a member that is not there yet: it is alive, and not ready, and says how far it is.
-func (s *Server) onceStarted(next http.Handler) http.Handler {
+// withStartupStatus answers for a member that is not there yet: it is alive, and not ready, and says how far it is.
+func (s *Server) withStartupStatus(next http.Handler) http.Handler {
 	if s.config.Starting == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		what := s.config.Starting()
+		phase := s.config.Starting()
 		switch path := r.URL.Path; {
-		case what == "":
+		case phase == "":
 			next.ServeHTTP(w, r)
 		case path == "/livez" || strings.HasPrefix(path, "/livez/"):
 			_, _ = fmt.Fprint(w, "ok\n")
 		case path == "/readyz" || strings.HasPrefix(path, "/readyz/"):
-			http.Error(w, "[-]started failed: "+what, http.StatusServiceUnavailable)
+			http.Error(w, "[-]started failed: "+phase, http.StatusServiceUnavailable)
 		case path == "/health":
-			body, _ := encodeJSON(healthBody{Health: "false", Reason: what}) // strings: it can't fail
+			body, _ := encodeJSON(healthBody{Health: "false", Reason: phase}) // strings: it can't fail
 			http.Error(w, string(body), http.StatusServiceUnavailable)
 		default:
-			http.Error(w, what, http.StatusServiceUnavailable)
+			http.Error(w, phase, http.StatusServiceUnavailable)
 		}
 	})
 }
@@ -114,11 +114,11 @@ type healthBody struct {
 }
 
 func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet, http.MethodHead) {
+	if !allowMethods(w, r, http.MethodGet, http.MethodHead) {
 		return
 	}
 	query := r.URL.Query()
-	reason := s.ill(r.Context(), query.Get("serializable") == "true", query["exclude"])
+	reason := s.unhealthyReason(r.Context(), query.Get("serializable") == "true", query["exclude"])
 	h := healthBody{Health: "true", Reason: reason}
 	if reason != "" {
 		h.Health = "false"
@@ -134,13 +134,13 @@ func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
-// ill says what is wrong with the member, or, unless local, the cluster; nothing when all is well.
-func (s *Server) ill(ctx context.Context, local bool, excluded []string) string {
+// unhealthyReason says what is wrong with the member, or, unless local, the cluster; nothing when all is well.
+func (s *Server) unhealthyReason(ctx context.Context, serializable bool, excluded []string) string {
 	view := s.member.AcquireView()
 	alarms := view.Alarms()
 	view.Release()
 	for _, a := range alarms {
-		if s.concerns(a) && !slices.Contains(excluded, a.GetAlarm().String()) {
+		if s.alarmApplies(a) && !slices.Contains(excluded, a.GetAlarm().String()) {
 			return "ALARM " + a.GetAlarm().String()
 		}
 	}
@@ -151,10 +151,10 @@ func (s *Server) ill(ctx context.Context, local bool, excluded []string) string 
 	if stuck != nil {
 		return fmt.Sprintf("RANGE ERROR:%s", stuck)
 	}
-	if local {
+	if serializable {
 		return ""
 	}
-	if now := s.member.Status(); now.Leader == 0 && !now.ExpectsLeader { // else the read waits for one, as in etcd
+	if status := s.member.Status(); status.Leader == 0 && !status.ExpectsLeader { // else the read waits for one, as in etcd
 		return "RAFT NO LEADER"
 	}
 	if !s.ready.Load() {
@@ -168,8 +168,8 @@ func (s *Server) ill(ctx context.Context, local bool, excluded []string) string 
 	return ""
 }
 
-// concerns says whether an alarm is about this member. One for corruption that names another member is not: the others go on.
-func (s *Server) concerns(a *pb.AlarmMember) bool {
+// alarmApplies says whether an alarm is about this member. One for corruption that names another member is not: the others go on.
+func (s *Server) alarmApplies(a *pb.AlarmMember) bool {
 	return a.GetAlarm() != pb.AlarmType_CORRUPT || a.GetMemberID() == 0 || a.GetMemberID() == uint64(s.member.Status().ID)
 }
 
@@ -189,16 +189,16 @@ func (s *Server) checkLocalRead(context.Context) error {
 // errNotReady is about a member that has not said in its cluster where it is, or does not know the cluster's version.
 var errNotReady = errors.New("the member does not serve clients until it has joined its cluster")
 
-// notReady is errNotReady. Of a member that has much of its log to apply before, it says how far that is.
-func (s *Server) notReady() error {
-	if now := s.member.Status(); now.Applied < now.Committed {
-		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, now.Applied, now.Committed)
+// notReadyError is errNotReady. Of a member that has much of its log to apply before, it says how far that is.
+func (s *Server) notReadyError() error {
+	if status := s.member.Status(); status.Applied < status.Committed {
+		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, status.Applied, status.Committed)
 	}
 	return errNotReady
 }
 
-// checkVerdict names the cause if the member is unhealthy. A quorum loss begins with etcd's text.
-func (s *Server) checkVerdict() error {
+// checkHealthCause names the cause if the member is unhealthy. A quorum loss begins with etcd's text.
+func (s *Server) checkHealthCause() error {
 	switch cause := s.member.Status().Health.Cause; cause {
 	case node.Healthy:
 		return nil
@@ -212,7 +212,7 @@ func (s *Server) checkVerdict() error {
 // checkReady is checkRead once clients are served.
 func (s *Server) checkReady(ctx context.Context) error {
 	if !s.ready.Load() {
-		return s.notReady()
+		return s.notReadyError()
 	}
 	return s.checkRead(ctx)
 }
@@ -228,26 +228,26 @@ func (s *Server) checkRead(ctx context.Context) error {
 			return err
 		}
 	}
-	err := s.checkVerdict()
+	err := s.checkHealthCause()
 	if err != nil {
 		return err
 	}
-	got := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
-	if got.Err == nil {
-		got.View.Release()
+	result := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
+	if result.Err == nil {
+		result.View.Release()
 		return nil
 	}
-	err = rpctypes.Error(got.Err)
-	if errors.Is(got.Err, context.DeadlineExceeded) {
+	err = rpctypes.Error(result.Err)
+	if errors.Is(result.Err, context.DeadlineExceeded) {
 		err = rpctypes.ErrTimeout
 	}
-	return cmp.Or(s.checkVerdict(), err) // the verdict may know the cause by now
+	return cmp.Or(s.checkHealthCause(), err) // the verdict may know the cause by now
 }
 
 func (s *Server) checkCorruption(context.Context) error {
 	view := s.member.AcquireView()
 	defer view.Release()
-	if s.member.Status().Corrupt || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT && s.concerns(a) }) {
+	if s.member.Status().Corrupt || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT && s.alarmApplies(a) }) {
 		return fmt.Errorf("alarm activated: %s", pb.AlarmType_CORRUPT)
 	}
 	return nil

@@ -30,8 +30,8 @@ func newHTTPServer(h http.Handler) *http.Server {
 		Handler: withTLS(h), Protocols: versions, ReadHeaderTimeout: headerTimeout, ErrorLog: log.New(io.Discard, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			ctx = WithConn(ctx, c)
-			if secured := listen.TLS(c); secured != nil {
-				state := secured.ConnectionState()
+			if tlsConn := listen.TLS(c); tlsConn != nil {
+				state := tlsConn.ConnectionState()
 				return context.WithValue(ctx, tlsKey{}, func(r *http.Request) { r.TLS = &state })
 			}
 			return ctx
@@ -53,16 +53,16 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 // withTLS sets Request.TLS. net/http can't: the connection comes without its TLS, as a Splitter has sorted it.
 func withTLS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if note, ok := r.Context().Value(tlsKey{}).(func(*http.Request)); ok {
-			note(r)
+		if setTLS, ok := r.Context().Value(tlsKey{}).(func(*http.Request)); ok {
+			setTLS(r)
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// recovering logs a panic in a handler, and aborts only that request. Handlers change no replicated
+// withRecovery logs a panic in a handler, and aborts only that request. Handlers change no replicated
 // state themselves; a panic within a turn is caught by the driver, which stops the member.
-func (s *Server) recovering(h http.Handler) http.Handler {
+func (s *Server) withRecovery(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			switch p := recover(); p {
@@ -80,17 +80,17 @@ func (s *Server) recovering(h http.Handler) http.Handler {
 	})
 }
 
-// newMain makes the handler of the client port.
-func (s *Server) newMain() (http.Handler, error) {
+// newMainHandler makes the handler of the client port.
+func (s *Server) newMainHandler() (http.Handler, error) {
 	mux := http.NewServeMux()
 	if s.config.Gateway {
 		gateway, err := s.newGateway()
 		if err != nil {
 			return nil, err
 		}
-		mux.Handle("/v3/", s.anonymous(gateway))
+		mux.Handle("/v3/", s.rejectCertUsers(gateway))
 	}
-	s.handlePage(mux)
+	s.handleUI(mux)
 	mux.HandleFunc("/version", s.serveVersion)
 	mux.HandleFunc("/debug/vars", serveVars)
 	if s.config.Profiles {
@@ -101,21 +101,21 @@ func (s *Server) newMain() (http.Handler, error) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	s.handleMetrics(mux)
-	return s.recovering(s.guarded(mux)), nil
+	return s.withRecovery(s.withAccessControl(mux)), nil
 }
 
-// anonymous refuses clients of the gateway whose certificate names a user, while authentication is on. The gateway calls the services by a connection of its own, so they would take such a
+// rejectCertUsers refuses clients of the gateway whose certificate names a user, while authentication is on. The gateway calls the services by a connection of its own, so they would take such a
 // client for nobody. etcd says the same words.
-func (s *Server) anonymous(gateway http.Handler) http.Handler {
+func (s *Server) rejectCertUsers(gateway http.Handler) http.Handler {
 	if !s.config.ClientTLS.ClientCertAuth {
 		return gateway
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && r.TLS.VerifiedChains[0][0].Subject.CommonName != "" {
 			view := s.member.AcquireView()
-			on, _ := view.Auth()
+			authEnabled, _ := view.Auth()
 			view.Release()
-			if on {
+			if authEnabled {
 				http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected", http.StatusBadRequest)
 				return
 			}
@@ -124,20 +124,20 @@ func (s *Server) anonymous(gateway http.Handler) http.Handler {
 	})
 }
 
-// newMetrics makes the handler of --listen-metrics-urls.
-func (s *Server) newMetrics() http.Handler {
+// newMetricsMux makes the handler of --listen-metrics-urls.
+func (s *Server) newMetricsMux() http.Handler {
 	mux := http.NewServeMux()
 	s.handleMetrics(mux)
-	return s.recovering(s.onceStarted(mux))
+	return s.withRecovery(s.withStartupStatus(mux))
 }
 
 func (s *Server) handleMetrics(mux *http.ServeMux) {
-	mux.Handle("/metrics", s.newPage())
+	mux.Handle("/metrics", s.newPrometheusHandler())
 	s.handleHealth(mux)
 }
 
-// only refuses a request whose method is not one of those allowed, and names the first of these. It reports whether to go on.
-func only(w http.ResponseWriter, r *http.Request, allowed ...string) bool {
+// allowMethods refuses a request whose method is not one of those allowed, and names the first of these. It reports whether to go on.
+func allowMethods(w http.ResponseWriter, r *http.Request, allowed ...string) bool {
 	if slices.Contains(allowed, r.Method) {
 		return true
 	}
@@ -154,7 +154,7 @@ type versions struct {
 }
 
 func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet) {
+	if !allowMethods(w, r, http.MethodGet) {
 		return
 	}
 	view := s.member.AcquireView()
@@ -169,7 +169,7 @@ func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
 }
 
 func serveVars(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet) {
+	if !allowMethods(w, r, http.MethodGet) {
 		return
 	}
 	expvar.Handler().ServeHTTP(w, r)

@@ -14,19 +14,19 @@ import (
 func TestLines_TheSameLargeEventIsTextOnce(t *testing.T) {
 	told := func(change func(*pb.WatchResponse)) *pb.WatchResponse {
 		r := &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 7, RaftTerm: 2}, Events: []*mvccpb.Event{
-			{Kv: &mvccpb.KeyValue{Key: []byte("k"), Value: make([]byte, sharedLineBytes), ModRevision: 7, CreateRevision: 3, Version: 2}},
+			{Kv: &mvccpb.KeyValue{Key: []byte("k"), Value: make([]byte, largeLineBytes), ModRevision: 7, CreateRevision: 3, Version: 2}},
 		}}
 		change(r)
 		return r
 	}
 	same := func(*pb.WatchResponse) {}
-	form := newJSONForm()
+	form := newJSONMarshaler()
 	text := func(r *pb.WatchResponse) []byte {
 		b, err := form.Marshal(map[string]any{"result": proto.Message(r)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want, err := form.line(r); err != nil || string(want) != string(b) {
+		if want, err := form.marshalLine(r); err != nil || string(want) != string(b) {
 			t.Errorf("another answer than without sharing; error %v", err)
 		}
 		return b

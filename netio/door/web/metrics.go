@@ -9,29 +9,29 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// newPage makes the handler of /metrics. As with etcd it is in Prometheus' text format, or in
+// newPrometheusHandler makes the handler of /metrics. As with etcd it is in Prometheus' text format, or in
 // protobuf for whoever asks for that. Only OpenMetrics has a place for examples, so where there are
 // any, whoever asks for that gets it, too.
-func (s *Server) newPage() http.Handler {
+func (s *Server) newPrometheusHandler() http.Handler {
 	text := promhttp.HandlerFor(s.config.Registry, promhttp.HandlerOpts{})
 	if !s.config.Exemplars {
 		return text
 	}
-	open := promhttp.HandlerFor(sameNames{s.config.Registry}, promhttp.HandlerOpts{EnableOpenMetrics: true})
+	openMetrics := promhttp.HandlerFor(stableNameGatherer{s.config.Registry}, promhttp.HandlerOpts{EnableOpenMetrics: true})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Accept"), "application/openmetrics-text") {
-			open.ServeHTTP(w, r)
+			openMetrics.ServeHTTP(w, r)
 			return
 		}
 		text.ServeHTTP(w, r)
 	})
 }
 
-// sameNames keeps the names that metrics have in the text format. In OpenMetrics each counter's name ends with _total, and a few of etcd's don't. Those are shown as of unknown type.
-type sameNames struct{ prometheus.Gatherer }
+// stableNameGatherer keeps the names that metrics have in the text format. In OpenMetrics each counter's name ends with _total, and a few of etcd's don't. Those are shown as of unknown type.
+type stableNameGatherer struct{ prometheus.Gatherer }
 
 // Gather implements prometheus.Gatherer.
-func (g sameNames) Gather() ([]*dto.MetricFamily, error) {
+func (g stableNameGatherer) Gather() ([]*dto.MetricFamily, error) {
 	all, err := g.Gatherer.Gather()
 	for _, family := range all {
 		if family.GetType() != dto.MetricType_COUNTER || strings.HasSuffix(family.GetName(), "_total") {

@@ -19,10 +19,10 @@ func TestRoot_LeadsBrowsersToThePage(t *testing.T) {
 		{true, true, "POST", "/", browser, 404, "", notFound},
 		{true, true, "GET", "/other", browser, 404, "", notFound},
 		{false, true, "GET", "/", "", 404, "", notFound},
-		{false, true, "GET", "/", browser, 404, "", noPage},
-		{false, true, "GET", "/ui", "*/*", 404, "", noPage},
-		{false, true, "GET", "/ui/", "*/*", 404, "", noPage},
-		{true, false, "GET", "/", browser, 404, "", noPage},
+		{false, true, "GET", "/", browser, 404, "", uiDisabledText},
+		{false, true, "GET", "/ui", "*/*", 404, "", uiDisabledText},
+		{false, true, "GET", "/ui/", "*/*", 404, "", uiDisabledText},
+		{true, false, "GET", "/", browser, 404, "", uiDisabledText},
 	} {
 		_, _, s := fronted(t, func(config *Config) { config.UI, config.Gateway = c.ui, c.gateway })
 		r, w := httptest.NewRequest(c.method, c.path, nil), httptest.NewRecorder()

@@ -18,7 +18,7 @@ func TestRecovering_APanicEndsOnlyItsRequest(t *testing.T) {
 		io.WriteString(w, "half an answer")
 		panic("planted")
 	})
-	server := httptest.NewServer(s.recovering(mux))
+	server := httptest.NewServer(s.withRecovery(mux))
 	defer server.Close()
 
 	if resp, err := server.Client().Get(server.URL + "/bug"); err == nil {

@@ -74,9 +74,9 @@ type Server struct {
 	checks             *prometheus.GaugeVec
 	checkTotal         *prometheus.CounterVec
 
-	// ending ends when the doors close: the websockets are told.
-	ending context.Context
-	end    context.CancelFunc
+	// shutdownCtx ends when the doors close: the websockets are told.
+	shutdownCtx   context.Context
+	beginShutdown context.CancelFunc
 	// mu is held where a websocket is begun, so that Close knows of all.
 	mu      sync.Mutex
 	sockets sync.WaitGroup
@@ -85,7 +85,7 @@ type Server struct {
 // New makes a server that nobody reaches yet: see Serve, ServeMetrics and Ready.
 func New(c Config, m Checked, g GRPC) (*Server, error) {
 	s := &Server{config: c, member: m, log: c.Logger, grpc: g}
-	s.ending, s.end = context.WithCancel(context.Background())
+	s.shutdownCtx, s.beginShutdown = context.WithCancel(context.Background())
 	s.checks, s.checkTotal = newCheckMetrics()
 	c.Registry.MustRegister(
 		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "etcd_server_health_success", Help: "The total number of successful health checks"},
@@ -94,11 +94,11 @@ func New(c Config, m Checked, g GRPC) (*Server, error) {
 			func() float64 { return float64(s.unhealthy.Load()) }),
 		s.checks, s.checkTotal,
 	)
-	main, err := s.newMain()
+	main, err := s.newMainHandler()
 	if err != nil {
 		return nil, err
 	}
-	s.main, s.metrics = newHTTPServer(s.closeUntilReady(main)), newHTTPServer(s.newMetrics())
+	s.main, s.metrics = newHTTPServer(s.closeUntilReady(main)), newHTTPServer(s.newMetricsMux())
 	return s, nil
 }
 
@@ -130,7 +130,7 @@ func (s *Server) Ready() { s.ready.Store(true) }
 func (s *Server) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.end()
+	s.beginShutdown()
 }
 
 // Close lets requests under way finish until ctx is done, and cuts off the rest. The services must be there still: the gateway's requests need them.
@@ -142,9 +142,9 @@ func (s *Server) Close(ctx context.Context) {
 		_ = s.metrics.Close()
 	}
 	// Sockets say their last words first: what they answer comes through the gateway's connection.
-	defer context.AfterFunc(ctx, s.disconnect)()
+	defer context.AfterFunc(ctx, s.closeGRPC)()
 	s.sockets.Wait()
-	s.disconnect()
+	s.closeGRPC()
 }
 
-func (s *Server) disconnect() { _ = s.grpc.Close() }
+func (s *Server) closeGRPC() { _ = s.grpc.Close() }

@@ -13,7 +13,7 @@ func TestMetrics_AMemberThatStartsSaysHowFarItIs(t *testing.T) {
 	what := "half of the snapshot"
 	s := &Server{config: Config{Starting: func() string { return what }}}
 	there := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "there") })
-	door := s.onceStarted(there)
+	door := s.withStartupStatus(there)
 	ask := func(path string) (int, string) {
 		w := httptest.NewRecorder()
 		door.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))

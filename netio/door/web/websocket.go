@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// socketHandshake bounds the writing of the answer to an upgrade.
-	socketHandshake = 10 * time.Second
-	// socketGrace is how long a websocket may take over its last words when the doors close.
-	socketGrace = 500 * time.Millisecond
+	// websocketHandshakeTimeout bounds the writing of the answer to an upgrade.
+	websocketHandshakeTimeout = 10 * time.Second
+	// websocketCloseTimeout is how long a websocket may take over its last words when the doors close.
+	websocketCloseTimeout = 500 * time.Millisecond
 )
 
 // withWebsockets serves the gateway's routes as websockets, too, as etcd does (it wraps its gateway with grpc-websocket-proxy, whose
@@ -23,7 +23,7 @@ const (
 // as the subprotocols "Bearer, TOKEN" or in a cookie named token, since browsers can't set headers here. That proxy reads frames of any
 // size into memory, forwards no token of a client that can set headers, and leaves by dropping the connection; so it was not taken.
 func (s *Server) withWebsockets(next http.Handler) http.Handler {
-	upgrader := websocket.Upgrader{HandshakeTimeout: socketHandshake, CheckOrigin: s.trustsOrigin}
+	upgrader := websocket.Upgrader{HandshakeTimeout: websocketHandshakeTimeout, CheckOrigin: s.trustsOrigin}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !websocket.IsWebSocketUpgrade(r) {
 			next.ServeHTTP(w, r)
@@ -31,7 +31,7 @@ func (s *Server) withWebsockets(next http.Handler) http.Handler {
 		}
 		// Close waits for sockets, which http.Server has no part in any more.
 		s.mu.Lock()
-		if s.ending.Err() != nil {
+		if s.shutdownCtx.Err() != nil {
 			s.mu.Unlock()
 			http.Error(w, http.StatusText(http.StatusServiceUnavailable), http.StatusServiceUnavailable)
 			return
@@ -54,28 +54,28 @@ func (s *Server) withWebsockets(next http.Handler) http.Handler {
 
 // serveSocket has next answer one request whose body are the frames of conn.
 func (s *Server) serveSocket(conn *websocket.Conn, r *http.Request, next http.Handler) {
-	conn.SetReadLimit(jsonFactor * int64(s.config.MessageBytes))
+	conn.SetReadLimit(jsonSizeFactor * int64(s.config.MessageBytes))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(s.ending, func() {
-		time.AfterFunc(socketGrace, func() { conn.NetConn().Close() })
+	defer context.AfterFunc(s.shutdownCtx, func() {
+		time.AfterFunc(websocketCloseTimeout, func() { conn.NetConn().Close() })
 	})()
 	body, messages := io.Pipe()
 	received := make(chan struct{})
 	go func() {
 		defer close(received)
 		defer cancel()
-		receiveFrames(conn, messages, endless[r.URL.Path])
+		receiveFrames(conn, messages, streamingRoutes[r.URL.Path])
 	}()
-	next.ServeHTTP(&socketAnswer{conn: conn, header: http.Header{}}, socketRequest(r, body).WithContext(ctx))
-	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(socketGrace))
+	next.ServeHTTP(&websocketWriter{conn: conn, header: http.Header{}}, socketRequest(r, body).WithContext(ctx))
+	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(websocketCloseTimeout))
 	conn.Close()
 	body.Close()
 	<-received
 }
 
 // receiveFrames copies messages until the connection ends. Routes that take a single message get no more, so that they begin.
-func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, many bool) {
+func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 	defer to.Close()
 	for {
 		_, message, err := conn.NextReader()
@@ -85,7 +85,7 @@ func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, many bool) {
 		// Once the handler is done, or has its one message, writing fails; the client is listened to all the same, until it goes.
 		// A message is passed on in pieces, so that the handler can reserve its memory first.
 		_, err = io.Copy(to, io.MultiReader(message, strings.NewReader("\n")))
-		if err == nil && !many {
+		if err == nil && !streaming {
 			to.Close()
 		}
 	}
@@ -109,28 +109,28 @@ func socketRequest(r *http.Request, body io.ReadCloser) *http.Request {
 	return n
 }
 
-// socketAnswer turns each write of a handler, which is one line, into a frame.
-type socketAnswer struct {
+// websocketWriter turns each write of a handler, which is one line, into a frame.
+type websocketWriter struct {
 	conn   *websocket.Conn
 	header http.Header
 }
 
 // Header implements http.ResponseWriter. A frame has none.
-func (a *socketAnswer) Header() http.Header { return a.header }
+func (a *websocketWriter) Header() http.Header { return a.header }
 
 // WriteHeader implements http.ResponseWriter. The status has no place to go either: errors hold their code.
-func (a *socketAnswer) WriteHeader(int) {}
+func (a *websocketWriter) WriteHeader(int) {}
 
 // SetWriteDeadline is for http.ResponseController. Any goroutine may call it.
-func (a *socketAnswer) SetWriteDeadline(at time.Time) error {
+func (a *websocketWriter) SetWriteDeadline(at time.Time) error {
 	return a.conn.NetConn().SetWriteDeadline(at)
 }
 
 // Flush implements http.Flusher: frames leave at once.
-func (a *socketAnswer) Flush() {}
+func (a *websocketWriter) Flush() {}
 
 // Write implements http.ResponseWriter.
-func (a *socketAnswer) Write(p []byte) (int, error) {
+func (a *websocketWriter) Write(p []byte) (int, error) {
 	message := bytes.TrimSuffix(p, []byte("\n"))
 	if len(message) == 0 {
 		return len(p), nil

@@ -120,7 +120,7 @@ func TestWebsocket_LargeFramesAreRefused(t *testing.T) {
 	_, address, d := fronted(t, nil)
 	c := doortest.OpenSocket(t, "ws://"+address+"/v3/kv/put")
 	// The server may close while this is on its way.
-	value := strings.Repeat("A", jsonFactor*d.config.MessageBytes)
+	value := strings.Repeat("A", jsonSizeFactor*d.config.MessageBytes)
 	_ = c.WriteMessage(websocket.TextMessage, []byte(`{"key":"YQ==","value":"`+value+`"}`))
 	if _, b, err := c.ReadMessage(); err == nil {
 		t.Errorf("answered %s", b)
@@ -172,7 +172,7 @@ func TestWebsocket_EndsWithTheDoors(t *testing.T) {
 	doortest.Say(t, deaf, `{"create_request":{"key":"Zmxvb2Q="}}`)
 	d.End()
 	// The gRPC server of a door ends its streams when it closes; this test's does not, so grace has to run out.
-	d.disconnect()
+	d.closeGRPC()
 	for {
 		if _, _, err := quiet.ReadMessage(); err != nil {
 			break

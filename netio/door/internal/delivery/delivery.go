@@ -19,8 +19,8 @@ type Delivery struct {
 	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
 	Request serve.Reservation
 
-	ctx context.Context
-	end context.CancelFunc
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	written  atomic.Int64
 	encoding atomic.Bool
@@ -35,13 +35,13 @@ type Delivery struct {
 // Large is the size from which a response takes noticeable time to encode and write.
 const Large = 64 << 10
 
-type key struct{}
+type contextKey struct{}
 
 // New returns a delivery, and a context that has it.
 func New(ctx context.Context, w http.ResponseWriter) (*Delivery, context.Context) {
 	d := &Delivery{control: http.NewResponseController(w)}
-	d.ctx, d.end = context.WithCancel(ctx)
-	return d, context.WithValue(ctx, key{}, d)
+	d.ctx, d.cancel = context.WithCancel(ctx)
+	return d, context.WithValue(ctx, contextKey{}, d)
 }
 
 // Context ends when nothing more is written. That of the call may end earlier, by a deadline.
@@ -49,7 +49,7 @@ func (d *Delivery) Context() context.Context { return d.ctx }
 
 // From returns the delivery of a context, or nil.
 func From(ctx context.Context) *Delivery {
-	d, _ := ctx.Value(key{}).(*Delivery)
+	d, _ := ctx.Value(contextKey{}).(*Delivery)
 	return d
 }
 
@@ -119,5 +119,5 @@ func (d *Delivery) Close() {
 	d.control = nil
 	d.mu.Unlock()
 	d.Request.Release()
-	d.end()
+	d.cancel()
 }

@@ -2,11 +2,11 @@ package door
 
 import "context"
 
-// Close stops taking requests, ends streams that would go on for ever, and lets requests under way
-// finish until ctx is done; what is left then is cut off, and the error says so.
+// Close stops accepting requests, ends long-lived streams, and lets requests in flight finish until
+// ctx is done. If it has to abort any, it returns ctx.Err().
 //
-// It waits for clients as long as ctx allows, also where all is answered. One that has not read the
-// goodbye yet may be sending a write, and could not tell what has become of it.
+// It waits for clients as long as ctx allows, even if all requests are complete. A client that has
+// not read the GOAWAY may be sending a write, and could not know its outcome.
 func (d *Door) Close(ctx context.Context) error {
 	d.web.End()
 	d.services.EndStreams()

@@ -33,7 +33,7 @@ func isDiagnostic(prefix io.Reader, isHTTP2 bool) bool {
 	if r.Method == http.MethodPost { // browsers send Origin, API clients don't
 		return r.Header.Get("Origin") != "" && strings.HasPrefix(r.URL.Path, "/v3/")
 	}
-	// Scripts take /health, /readyz and /version as signs of readiness, so those wait.
+	// Scripts treat /health, /readyz and /version as signs of readiness, so those wait.
 	dir := r.URL.Path + "/"
 	return r.URL.Path == "/" || r.URL.Path == "/metrics" ||
 		strings.HasPrefix(dir, "/livez/") || strings.HasPrefix(dir, ui.Path)

@@ -1,7 +1,8 @@
-// Package door is where clients come in: it joins the packages services (gRPC), web (HTTP) and listen (the sockets), and opens and closes them together. What a call
-// means is node/call's.
+// Package door is the client API server. It assembles the packages services (gRPC), web (HTTP) and
+// listen (sockets), and starts and stops them together. Package node/call defines the semantics of
+// each call.
 //
-// Concurrency: all methods of a Door may be called by any goroutine.
+// A Door is safe for concurrent use.
 package door
 
 import (
@@ -22,40 +23,40 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 )
 
-// Backend is the member behind the doors.
+// Backend is the member that a Door serves.
 type Backend interface {
 	services.Backend
 	web.Checked
 }
 
-// Config is what the doors are told: what the services are, and what the pages need beside that.
-// Without a Registry the doors make one, and without a Logger nobody takes their log lines.
+// Config configures a Door. Registry defaults to a new registry, and Logger to a no-op logger.
 type Config struct {
 	services.Config
-	// HealthTimeout bounds the read that /health makes (default 7 s, etcd's).
+	// HealthTimeout bounds the read of /health. The default is 7 s, as in etcd.
 	HealthTimeout time.Duration
-	// Starting says what the member does that is not there yet; empty: it is there. Nil: it is there from the beginning. Until then the doors may serve Metrics alone.
+	// Starting, if not nil, describes the member's startup phase, and returns "" once it has
+	// started. Until then, only Metrics listeners may be served.
 	Starting func() string
 	// Stuck returns an error while the event loop has stopped ticking. It may be nil.
 	Stuck func() error
 }
 
-// Traffic is what a listener is open for.
+// Traffic selects the protocols of a listener.
 type Traffic uint8
 
 // Kinds of traffic.
 const (
 	// All is gRPC and HTTP.
 	All Traffic = iota
-	// GRPC is gRPC alone.
+	// GRPC is gRPC only.
 	GRPC
-	// HTTP is HTTP alone.
+	// HTTP is HTTP only.
 	HTTP
-	// Metrics is /metrics and the health checks alone.
+	// Metrics is only /metrics and the health checks.
 	Metrics
 )
 
-// Door serves clients of one member.
+// Door is the client API server of one member.
 type Door struct {
 	log      *zap.Logger
 	services *services.Server
@@ -72,7 +73,7 @@ type Door struct {
 	serving   sync.WaitGroup
 }
 
-// New makes doors that are closed: see Serve and Ready.
+// New returns a server without listeners. See Serve and Ready.
 func New(c Config, b Backend) (*Door, error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
@@ -99,8 +100,8 @@ func New(c Config, b Backend) (*Door, error) {
 	return d, nil
 }
 
-// Serve answers what comes in on l, until Close. With credentials connections are secured; with plain and those, both kinds are welcome. It does not
-// block.
+// Serve serves l in the background, until Close. With credentials it requires TLS, unless plain
+// also allows plaintext.
 func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
 	s := listen.NewSplitter(l, credentials, plain, d.logRejection)
 	if d.holdClients.Load() {
@@ -128,7 +129,7 @@ func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, t
 	})
 }
 
-// logRejection logs a connection that did not get as far as a protocol.
+// logRejection logs a connection that failed before its protocol was known.
 func (d *Door) logRejection(r listen.Rejection) {
 	if r.TLS != nil {
 		d.rejections.Note(r.TLS, r.Err)
@@ -137,10 +138,10 @@ func (d *Door) logRejection(r listen.Rejection) {
 	d.log.Debug("rejected connection on client endpoint", zap.String("remote-addr", r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))
 }
 
-// Unready is for a member that serves clients no more, and still says how it is.
+// Unready makes gRPC health checks report that the member no longer serves clients.
 func (d *Door) Unready() { d.services.Unready() }
 
-// Ready has health checks say that the member serves clients.
+// Ready makes health checks report that the member serves clients, and releases held connections.
 func (d *Door) Ready() {
 	d.web.Ready()
 	d.services.Ready()

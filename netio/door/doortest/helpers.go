@@ -8,7 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Dial is etcd's own client, until the test ends.
+// Dial returns an etcd client that is closed when the test ends.
 func Dial(t testing.TB, address string) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: 10 * time.Second})
@@ -19,7 +19,7 @@ func Dial(t testing.TB, address string) *clientv3.Client {
 	return c
 }
 
-// Bounded is a context for what must happen, but may take its time.
+// Bounded returns a context with a generous timeout.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -27,7 +27,7 @@ func Bounded(t testing.TB) context.Context {
 	return ctx
 }
 
-// Until waits for something that another goroutine brings about.
+// Until polls cond, and fails the test if ctx ends first.
 func Until(t testing.TB, ctx context.Context, description string, cond func() bool) {
 	t.Helper()
 	for !cond() {

@@ -14,15 +14,15 @@ import (
 	"github.com/gorilla/websocket"
 )
 
-// Connection is one HTTP/1.1 connection whose bytes a test sees.
+// Connection is a raw HTTP/1.1 connection.
 type Connection struct {
 	net.Conn
 	t testing.TB
-	// R is what comes.
+	// R reads the responses.
 	R *bufio.Reader
 }
 
-// Connect opens one, until the test ends.
+// Connect opens a Connection that is closed when the test ends.
 func Connect(t testing.TB, address string) *Connection {
 	t.Helper()
 	c, err := net.Dial("tcp", address)
@@ -34,7 +34,7 @@ func Connect(t testing.TB, address string) *Connection {
 	return &Connection{Conn: c, t: t, R: bufio.NewReader(c)}
 }
 
-// Post sends the head of a request, and its body unless that is to come in chunks.
+// Post sends a request's header and body. With Transfer-Encoding, it omits Content-Length.
 func (c *Connection) Post(path string, body string, header ...string) {
 	c.t.Helper()
 	fields := fmt.Sprintf("Content-Length: %d\r\n", len(body))
@@ -49,7 +49,7 @@ func (c *Connection) Post(path string, body string, header ...string) {
 	c.Send("POST " + path + " HTTP/1.1\r\nHost: x\r\n" + fields + "\r\n" + body)
 }
 
-// Send sends text as it is.
+// Send sends text verbatim.
 func (c *Connection) Send(text string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
@@ -57,7 +57,7 @@ func (c *Connection) Send(text string) {
 	}
 }
 
-// Head reads the head of an answer.
+// Head reads the status line and header of a response.
 func (c *Connection) Head() (status string, header map[string]string) {
 	c.t.Helper()
 	status, header = c.readLine(), map[string]string{}
@@ -80,7 +80,7 @@ func (c *Connection) readLine() string {
 	return strings.TrimRight(line, "\r\n")
 }
 
-// Chunk reads one chunk of an answer; the last one is empty.
+// Chunk reads one chunk of a response. The last one is empty.
 func (c *Connection) Chunk() string {
 	c.t.Helper()
 	var n int
@@ -94,7 +94,7 @@ func (c *Connection) Chunk() string {
 	return string(b[:n])
 }
 
-// Answered posts body and returns what comes back.
+// Answered posts body, and returns the response and its body.
 func Answered(t testing.TB, url, body string, header ...string) (*http.Response, string) {
 	t.Helper()
 	r, err := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
@@ -117,7 +117,7 @@ func Answered(t testing.TB, url, body string, header ...string) (*http.Response,
 	return resp, string(b)
 }
 
-// Socket opens a websocket; the answer is what the server said to the upgrade.
+// Socket opens a websocket, and also returns the response to the upgrade.
 func Socket(t testing.TB, url string, header http.Header, protocols ...string) (*websocket.Conn, *http.Response, error) {
 	t.Helper()
 	dialer := websocket.Dialer{Subprotocols: protocols, HandshakeTimeout: 10 * time.Second}
@@ -139,7 +139,7 @@ func OpenSocket(t testing.TB, url string) *websocket.Conn {
 	return c
 }
 
-// Say sends a frame.
+// Say sends a text message.
 func Say(t testing.TB, c *websocket.Conn, text string) {
 	t.Helper()
 	if err := c.WriteMessage(websocket.TextMessage, []byte(text)); err != nil {
@@ -147,7 +147,7 @@ func Say(t testing.TB, c *websocket.Conn, text string) {
 	}
 }
 
-// Hear receives a frame.
+// Hear receives a text message.
 func Hear(t testing.TB, c *websocket.Conn) string {
 	t.Helper()
 	kind, b, err := c.ReadMessage()
@@ -157,7 +157,7 @@ func Hear(t testing.TB, c *websocket.Conn) string {
 	return string(b)
 }
 
-// Closes checks that the server leaves in good manners.
+// Closes checks that the server closes the websocket normally.
 func Closes(t testing.TB, c *websocket.Conn) {
 	t.Helper()
 	if _, b, err := c.ReadMessage(); !websocket.IsCloseError(err, websocket.CloseNormalClosure) {
@@ -165,8 +165,8 @@ func Closes(t testing.TB, c *websocket.Conn) {
 	}
 }
 
-// NoSocketIsServed waits until no goroutine serves a websocket or a gateway stream any more.
-// They end on their own, soon after what they serve.
+// NoSocketIsServed waits until no goroutine serves a websocket or a gateway stream. They exit soon
+// after their connections close.
 func NoSocketIsServed(t testing.TB) {
 	t.Helper()
 	stacks := make([]byte, 1<<20)

@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// AwaitLeader implements call.Replica: whoever is not there yet does not come.
+// AwaitLeader implements call.Replica. Without a leader, it fails at once.
 func (t replica) AwaitLeader(done func(error)) {
 	var err error
 	if t.State.Leader == 0 {

@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Secrets keeps passwords as they are, so that tests need not wait for hashes.
+// Secrets stores passwords unhashed, so that tests are fast.
 type Secrets struct{}
 
 var _ call.Secrets = Secrets{}

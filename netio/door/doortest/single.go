@@ -1,4 +1,4 @@
-// Package doortest has a member for tests of the doors, and what such tests have in common.
+// Package doortest provides a fake member and helpers for tests of the client API server.
 package doortest
 
 import (
@@ -18,29 +18,29 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Single is a member whose log is memory: it applies what is proposed at once.
+// Single is an in-memory member that applies proposals immediately.
 type Single struct {
-	// Machine, Hub and the rest of the state belong to turns: see InTurn.
+	// Access Machine, Hub and the other state only in a turn. See InTurn.
 	Machine *statemachine.Machine
 	Hub     watch.Hub
-	// LeasesEnd is what the member says of the ends of leases.
+	// LeasesEnd is the result of LeaseEnds.
 	LeasesEnd []lessor.End
-	// OnRenew, unless nil, is what renewing does in a turn.
+	// OnRenew, if not nil, handles lease renewals in a turn.
 	OnRenew func(id int64, done func(int64, error))
 	// Later is called before the turn ends.
 	Later []func()
-	// State is what the member says of itself. Once others use the member, change it in turns.
+	// State is the member's status. Once the member is shared, change it only in a turn.
 	State node.Status
 
-	// What follows is set before others use the member.
+	// Set the fields below before the member is shared.
 
-	// Stuck, unless nil, is what Wait waits for.
+	// Stuck, if not nil, blocks Wait until it can receive.
 	Stuck chan struct{}
-	// OnLinearize, unless nil, is called by Wait before a linearized read.
+	// OnLinearize, if not nil, is called by Wait before a linearizable read.
 	OnLinearize func()
-	// Stopped has every call that waits for the member answered with node.ErrStopped.
+	// Stopped makes every call that waits for the member fail with node.ErrStopped.
 	Stopped bool
-	// Full says that as many reads wait as may: one more is refused, unless it is owed.
+	// Full simulates a full read queue: reads are refused, unless they are Owed.
 	Full bool
 
 	mu       sync.Mutex
@@ -53,7 +53,7 @@ var (
 	_ watch.Port = (*Single)(nil)
 )
 
-// NewSingle returns a member that leads alone.
+// NewSingle returns the leader of a single-member cluster.
 func NewSingle() *Single {
 	s := &Single{Machine: statemachine.New(), State: node.Status{ID: 1, ClusterID: 7, Standing: node.Standing{Term: 2, Leader: 1, Role: node.Leader}}}
 	s.index++
@@ -64,7 +64,7 @@ func NewSingle() *Single {
 	return s
 }
 
-// InTurn runs fn, and what follows from it, while nobody else uses the member.
+// InTurn runs fn, and then the Later callbacks, with exclusive access to the member.
 func (s *Single) InTurn(fn func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,7 +117,7 @@ func (s *Single) wait(ctx context.Context) error {
 	}
 }
 
-// Wait is the driver's: whatever is needed is there at once, in a turn.
+// Wait fakes the driver's method. It satisfies the need immediately.
 func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	if err := s.wait(ctx); err != nil {
 		return call.Result{Err: err}
@@ -128,7 +128,7 @@ func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	if need.Kind == call.Linearize && s.OnLinearize != nil {
 		s.OnLinearize()
 	}
-	switch need.Kind { // without a turn where that is not needed, for the benchmarks
+	switch need.Kind { // avoid unnecessary turns, for the benchmarks
 	case call.Linearize:
 		return call.Result{View: s.AcquireView()}
 	case call.Propose:
@@ -142,13 +142,14 @@ func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	return got
 }
 
-// Errands is the driver's. There are none: its turns are over before anybody could be woken.
+// Errands fakes the driver's method. It does nothing, as turns here are synchronous.
 func (s *Single) Errands(func(), func(func() bool)) {}
 
-// Ask is the driver's. A wait that lasts does not hold up the others.
+// Ask fakes the driver's method. A blocked wait does not delay the others.
 func (s *Single) Ask(waits []call.Wait) {
 	for _, w := range waits {
-		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) { // these may be answered in a later turn
+		// these may complete in a later turn
+		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) {
 			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(replica{s}, w.Need) })
 			continue
 		}
@@ -160,7 +161,7 @@ func (s *Single) Ask(waits []call.Wait) {
 	}
 }
 
-// TryLinearize is the driver's: each read waits.
+// TryLinearize fakes the driver's method. It always fails, so each read waits.
 func (s *Single) TryLinearize() (*statemachine.View, bool) { return nil, false }
 
 // AcquireView implements call.Local.
@@ -179,7 +180,7 @@ func (s *Single) Status() node.Status {
 	return s.State
 }
 
-// Turn is the driver's.
+// Turn fakes the driver's method.
 func (s *Single) Turn(fn func(call.Replica)) bool {
 	if s.Stopped {
 		return false
@@ -194,7 +195,7 @@ func (s *Single) Attach(i *watch.Interest, from int64) { s.InTurn(func() { s.Hub
 // Detach implements watch.Port.
 func (s *Single) Detach(i *watch.Interest) { s.InTurn(func() { s.Hub.Detach(i) }) }
 
-// replica is a single within one of its turns.
+// replica is a Single within a turn.
 type replica struct{ *Single }
 
 var _ call.Replica = replica{}
@@ -259,7 +260,7 @@ func (s *Single) Put(key, value string) int64 {
 	return s.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Value: []byte(value)}}).Response.(*pb.PutResponse).Header.Revision
 }
 
-// Lead makes id the leader; 0: there is none.
+// Lead sets the leader's id. 0 means no leader.
 func (s *Single) Lead(id port.MemberID) { s.InTurn(func() { s.State.Leader = id }) }
 
 // Grant grants a lease.

@@ -6,13 +6,13 @@ import (
 	"syscall"
 )
 
-// Eager lies between TLS and its socket. TLS can't say how much of a write the system has taken, so
-// whoever writes to it has to wait for slow clients. With an Eager below it, a write does not wait,
-// once Begin was called: what the system does not take at once is kept, until Drain sends it.
+// Eager is a non-blocking write buffer between TLS and its socket. TLS cannot report partial
+// writes, so its callers would block on slow clients. After Begin, Write does not block: it buffers
+// the bytes that the kernel does not accept, until Drain sends them.
 type Eager struct {
 	net.Conn
 	raw   syscall.RawConn
-	write func(fd uintptr) bool // tries to write data; n and err are what came of it
+	write func(fd uintptr) bool // tries to write data, and sets n and err
 
 	mu          sync.Mutex
 	nonblocking bool
@@ -23,7 +23,7 @@ type Eager struct {
 	err         error
 }
 
-// newEager puts an Eager on a connection without TLS, if writes to that can be tried.
+// newEager wraps a plaintext connection in an Eager, if it supports non-blocking writes.
 func newEager(c net.Conn) net.Conn {
 	raw := rawConnOf(c)
 	if raw == nil || !canTryWrite {
@@ -37,7 +37,7 @@ func newEager(c net.Conn) net.Conn {
 	return e
 }
 
-// EagerBelow is the Eager below the TLS of a connection, nil if there is none.
+// EagerBelow returns the Eager under a connection's TLS, or nil.
 func EagerBelow(c net.Conn) *Eager {
 	if tlsConn := TLS(c); tlsConn != nil {
 		e, _ := tlsConn.NetConn().(*Eager)
@@ -46,7 +46,7 @@ func EagerBelow(c net.Conn) *Eager {
 	return nil
 }
 
-// rawConnOf is the socket below a connection without TLS; nil: there is none.
+// rawConnOf returns the socket under a plaintext connection, or nil.
 func rawConnOf(c net.Conn) syscall.RawConn {
 	for {
 		l, ok := c.(connWrapper)
@@ -68,7 +68,7 @@ func rawConnOf(c net.Conn) syscall.RawConn {
 
 func (e *Eager) unwrap() net.Conn { return e.Conn }
 
-// Begin has writes wait no more.
+// Begin makes writes non-blocking.
 func (e *Eager) Begin() {
 	e.mu.Lock()
 	e.nonblocking = true
@@ -100,14 +100,14 @@ func (e *Eager) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Drained says that the system has taken all that was written.
+// Drained reports whether the kernel has accepted all written bytes.
 func (e *Eager) Drained() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.pending) == 0 && !e.draining
 }
 
-// Drain waits until the system has taken all that was written.
+// Drain blocks until the kernel has accepted all written bytes.
 func (e *Eager) Drain() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// maxHeldBytes bounds what is buffered for a held connection.
+// maxHeldBytes limits the buffer of a held connection.
 const maxHeldBytes = 32 << 10
 
-// heldFullTimeout bounds the wait of a connection that has sent maxHeldBytes. It is no longer read, so
-// a disconnect would go unnoticed.
+// heldFullTimeout bounds the wait of a connection that has sent maxHeldBytes. It is no longer read,
+// so a disconnect would go unnoticed.
 const heldFullTimeout = time.Minute
 
 // heldProtocols prefers HTTP/1.1 while connections are held. Browsers and probes then send one

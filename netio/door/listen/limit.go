@@ -8,28 +8,27 @@ import (
 	"sync/atomic"
 )
 
-// Limit bounds how many connections of some listeners are open at a time. Each takes a descriptor of the process, which has others to open
-// files with.
+// Limit caps the open connections of a set of listeners, so that the process keeps file descriptors
+// for its files.
 type Limit struct {
 	maxConns  int64
 	onRefused func(net.Conn)
 	open      atomic.Int64
 
-	mu sync.Mutex
-	// conns are those that are open.
+	mu    sync.Mutex
 	conns map[*limitedConn]struct{}
 }
 
-// NewLimit allows most connections. refused is told of each beyond them, which is closed: its client can try another member at once, where
-// it would wait in vain for an answer of this one.
+// NewLimit allows maxConns connections. Further ones are closed and passed to onRefused, so their
+// clients can try another member at once.
 func NewLimit(maxConns int, onRefused func(net.Conn)) *Limit {
 	return &Limit{maxConns: int64(maxConns), onRefused: onRefused, conns: make(map[*limitedConn]struct{})}
 }
 
-// Open is how many connections are open now.
+// Open returns the number of open connections.
 func (l *Limit) Open() int64 { return l.open.Load() }
 
-// CloseAll closes all connections that are open now. New ones are welcome.
+// CloseAll closes all open connections. New ones are still accepted.
 func (l *Limit) CloseAll() {
 	l.mu.Lock()
 	conns := slices.Collect(maps.Keys(l.conns))
@@ -39,7 +38,7 @@ func (l *Limit) CloseAll() {
 	}
 }
 
-// track takes in a connection that has a place.
+// track registers a connection that Accept has counted.
 func (l *Limit) track(c net.Conn) net.Conn {
 	limited := &limitedConn{Conn: c, limit: l}
 	l.mu.Lock()
@@ -48,7 +47,7 @@ func (l *Limit) track(c net.Conn) net.Conn {
 	return limited
 }
 
-// untrack gives the place of a connection back.
+// untrack releases a connection's slot.
 func (l *Limit) untrack(c *limitedConn) {
 	l.open.Add(-1)
 	l.mu.Lock()
@@ -56,7 +55,7 @@ func (l *Limit) untrack(c *limitedConn) {
 	delete(l.conns, c)
 }
 
-// Listener is l within the limit.
+// Listener applies the limit to inner.
 func (l *Limit) Listener(inner net.Listener) net.Listener { return &limitedListener{inner, l} }
 
 type limitedListener struct {
@@ -80,7 +79,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// limitedConn gives its place back when it is closed.
+// limitedConn releases its slot when it is closed.
 type limitedConn struct {
 	net.Conn
 	limit *Limit

@@ -1,8 +1,8 @@
-// Package listen opens the sockets that clients connect to, and shares one port between HTTP/1 and HTTP/2, TLS or not. It
-// leaves to its callers what is spoken on a connection.
+// Package listen opens the client sockets, and shares one port between HTTP/1 and HTTP/2, with or
+// without TLS. Its callers implement the protocols.
 //
-// Concurrency: each connection is looked at in a goroutine of its own, for a bounded time; everything may be called from any
-// goroutine.
+// Each connection is classified in its own goroutine, within a timeout. The package is safe for
+// concurrent use.
 package listen
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/detcd/detcd/netio/unixsocket"
 )
 
-// Options are set on sockets that listen.
+// Options are the options of a listening socket.
 type Options struct {
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR.
 	ReusePort, ReuseAddress bool
 }
 
-// Open listens where a URL says: schemes http and https mean TCP, unix and unixs a socket file. A socket file that an earlier
-// process left behind is replaced; one where somebody listens is in use.
+// Open listens on a URL: TCP for http and https, and a Unix socket for unix and unixs. It replaces
+// a stale socket file, but not one that is in use.
 func Open(u url.URL, o Options) (net.Listener, error) {
 	switch u.Scheme {
 	case "http", "https":
@@ -37,7 +37,7 @@ func Open(u url.URL, o Options) (net.Listener, error) {
 	return nil, fmt.Errorf("scheme of %s must be http, https, unix or unixs", u.String())
 }
 
-// Address is what Open binds to: two URLs with the same address share one listener.
+// Address returns the address that Open binds. URLs with the same address share a listener.
 func Address(u url.URL) string {
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
 		return "unix:" + SocketPath(u)
@@ -45,7 +45,7 @@ func Address(u url.URL) string {
 	return "tcp:" + u.Host
 }
 
-// Secure tells whether a URL asks for TLS.
+// Secure reports whether a URL requires TLS.
 func Secure(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
 // SocketPath is the file of a unix URL: unix:///dir/file, unix:file, or etcd's unix://file:0.

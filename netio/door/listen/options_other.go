@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// set refuses: these options exist on Unix only.
+// set fails, as these options exist only on Unix.
 func (o Options) set(syscall.RawConn) error {
 	return errors.New("reusing a port or address is not supported on this system")
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Queue is a net.Listener whose connections are handed in by a Splitter.
+// Queue is a net.Listener that gets its connections from a Splitter.
 type Queue struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -27,7 +27,7 @@ func (q *Queue) Accept() (net.Conn, error) {
 	}
 }
 
-// put hands a connection to Accept, or closes it when nobody accepts any more.
+// put passes a connection to Accept, or closes it if the queue is closed.
 func (q *Queue) put(c net.Conn) {
 	select {
 	case q.conns <- c:
@@ -36,7 +36,7 @@ func (q *Queue) put(c net.Conn) {
 	}
 }
 
-// Close implements net.Listener. Connections accepted before are not touched.
+// Close implements net.Listener. Accepted connections stay open.
 func (q *Queue) Close() error {
 	q.once.Do(func() { close(q.closed) })
 	return nil

@@ -13,55 +13,57 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 )
 
-// handshakeTimeout is how long a new connection has to show what it speaks (TLS handshake included), so that connections that
-// say nothing do not pile up. Only tests change it.
+// handshakeTimeout limits protocol detection, including the TLS handshake, so that silent
+// connections do not accumulate. Only tests change it.
 var handshakeTimeout = 10 * time.Second
 
-// preface is what every HTTP/2 connection begins with (RFC 9113, section 3.4); no HTTP/1.1 request does.
+// preface starts every HTTP/2 connection (RFC 9113, section 3.4), and no HTTP/1.1 request.
 var preface = []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
 
-// tlsHandshake is the first byte of a TLS connection (RFC 8446, section 5.1); no HTTP request begins with it.
+// tlsHandshake is the first byte of a TLS connection (RFC 8446, section 5.1), and of no HTTP
+// request.
 const tlsHandshake = 0x16
 
-// protocols are what clients are offered over TLS. The server's order decides. A gRPC client whose configuration is shared with an HTTP client offers both, and
-// can't go on with HTTP/1.1; whoever else offers both can speak either.
+// protocols is the ALPN list, in the server's order of preference. A gRPC client that shares its
+// configuration with an HTTP client offers both, but cannot use HTTP/1.1. Other clients that offer
+// both can use either.
 var protocols = []string{"h2", "http/1.1"}
 
-// Splitter sorts the connections of one listener into those of HTTP/1 and those of HTTP/2.
+// Splitter splits the connections of a listener into HTTP/1 and HTTP/2.
 type Splitter struct {
 	listener   net.Listener
-	tls        *tls.Credentials // nil: without TLS
+	tls        *tls.Credentials // nil for plaintext only
 	plain      bool
 	onRejected func(Rejection)
-	// HTTP1 and HTTP2 are listeners of their own.
+	// HTTP1 and HTTP2 accept the connections of each protocol.
 	HTTP1, HTTP2 *Queue
 	handshakes   sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
-	// closeMu keeps a handshake from beginning once Close may be waiting for them.
+	// closeMu prevents new handshakes once Close may be waiting for them.
 	closeMu sync.Mutex
 	// release and exempt are set by Hold.
 	release context.Context
 	exempt  func(io.Reader, bool) bool
 }
 
-// Rejection is a connection that did not get as far as a protocol.
+// Rejection is a connection that failed before its protocol was known.
 type Rejection struct {
 	Conn net.Conn
-	// TLS is the handshake that failed; nil: it did not come to one.
+	// TLS is set if the TLS handshake failed.
 	TLS *tls.Conn
 	Err error
 }
 
-// NewSplitter splits l. With credentials, connections are secured; with plain and those, both kinds are accepted. rejected, unless
-// nil, is told of connections that did not get as far as a protocol.
+// NewSplitter returns a Splitter for l. With credentials it requires TLS, unless plain also allows
+// plaintext. onRejected may be nil.
 func NewSplitter(l net.Listener, credentials *tls.Credentials, plain bool, onRejected func(Rejection)) *Splitter {
 	s := &Splitter{listener: l, tls: credentials, plain: plain || credentials == nil, onRejected: onRejected, HTTP1: newQueue(l.Addr()), HTTP2: newQueue(l.Addr())}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Serve accepts connections until the listener is closed, and returns why.
+// Serve accepts connections until the listener fails or is closed, and returns that error.
 func (s *Splitter) Serve() error {
 	var delay time.Duration
 	for {
@@ -92,7 +94,8 @@ func (s *Splitter) Serve() error {
 	}
 }
 
-// isTemporary is an error of Accept that passes: descriptors or memory have run out, or a client went away while it waited.
+// isTemporary reports whether an Accept error is transient: a lack of descriptors or memory, or a
+// client that left the backlog.
 func isTemporary(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
 		if errors.Is(err, e) {
@@ -102,7 +105,7 @@ func isTemporary(err error) bool {
 	return false
 }
 
-// Close stops accepting, drops connections that were not sorted yet and closes both queues.
+// Close stops accepting, drops unclassified connections and closes both queues.
 func (s *Splitter) Close() error {
 	s.closeMu.Lock()
 	s.cancel()
@@ -114,9 +117,9 @@ func (s *Splitter) Close() error {
 	return err
 }
 
-// dispatch finds out what c speaks and passes it on.
+// dispatch detects the protocol of c, and passes c to its queue.
 func (s *Splitter) dispatch(c net.Conn) {
-	// A close while c is still silent must not wait for its time-out.
+	// Close must not wait for the timeout of a silent connection.
 	stopClose := context.AfterFunc(s.ctx, func() { c.Close() })
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		c.Close()
@@ -129,7 +132,8 @@ func (s *Splitter) dispatch(c net.Conn) {
 	if err == nil && s.holding() {
 		conn, err = s.hold(conn, isHTTP2)
 	}
-	// Whoever takes c from the queue may have answered it before this goroutine runs again. So Close must leave c alone from here on.
+	// Once c is queued, it may be served before this goroutine runs again. So Close must not close
+	// c from here on.
 	if !stopClose() && err == nil {
 		err = net.ErrClosed
 	}
@@ -147,8 +151,8 @@ func (s *Splitter) dispatch(c net.Conn) {
 	q.put(conn)
 }
 
-// detectProtocol reads as much of c as tells its protocol, and returns a connection on which nothing seems to have been read; two says that it is HTTP/2. secured is a
-// TLS handshake that was begun and not finished.
+// detectProtocol reads enough of c to identify its protocol, and returns a connection that replays
+// those bytes. tlsConn is set only if the TLS handshake failed.
 func (s *Splitter) detectProtocol(c net.Conn) (tlsConn *tls.Conn, conn net.Conn, isHTTP2 bool, err error) {
 	if s.tls == nil {
 		conn, isHTTP2, err = sniff(c, nil)
@@ -182,14 +186,15 @@ func (s *Splitter) detectProtocol(c net.Conn) (tlsConn *tls.Conn, conn net.Conn,
 			return nil, tlsConn, false, nil
 		}
 	}
-	conn, isHTTP2, err = sniff(tlsConn, nil) // a client that does not name its protocol
+	conn, isHTTP2, err = sniff(tlsConn, nil) // ALPN was not conclusive
 	return nil, conn, isHTTP2, err
 }
 
-// errNotHTTP is a connection that speaks neither.
+// errNotHTTP rejects a connection that is neither HTTP/1 nor HTTP/2.
 var errNotHTTP = errors.New("received data is not an HTTP request")
 
-// sniff compares the beginning of c with the HTTP/2 preface. What differs from that must have a request's first line.
+// sniff compares the start of c with the HTTP/2 preface. Anything else must be an HTTP/1 request
+// line.
 func sniff(c net.Conn, prefix []byte) (conn net.Conn, isHTTP2 bool, err error) {
 	buf := make([]byte, len(prefix), maxRequestLineBytes)
 	copy(buf, prefix)
@@ -210,20 +215,20 @@ func sniff(c net.Conn, prefix []byte) (conn net.Conn, isHTTP2 bool, err error) {
 		buf = buf[:len(buf)+n]
 		if err != nil && n == 0 {
 			if len(buf) > 0 && !bytes.HasPrefix(preface, buf) {
-				return newReplayConn(c, buf), false, nil // net/http says what is wrong
+				return newReplayConn(c, buf), false, nil // net/http reports the error
 			}
 			return nil, false, err
 		}
 	}
 }
 
-// maxRequestLineBytes is how much of a first line is looked at. A longer one is net/http's affair.
+// maxRequestLineBytes limits how much sniff reads. A longer line is left to net/http.
 const maxRequestLineBytes = 1 << 10
 
-// replayConn is a connection whose first bytes were read already and are read again.
+// replayConn is a connection that first returns bytes that were already read.
 type replayConn struct {
 	net.Conn
-	// Invariant: only one goroutine reads, as with any protocol on a connection.
+	// prefix needs no lock, as only one goroutine reads.
 	prefix []byte
 }
 
@@ -249,10 +254,10 @@ func (r *replayConn) Read(p []byte) (int, error) {
 // unwrap implements layer.
 func (r *replayConn) unwrap() net.Conn { return r.Conn }
 
-// connWrapper is a connection that this package has put on top of another.
+// connWrapper is a connection that this package has wrapped around another.
 type connWrapper interface{ unwrap() net.Conn }
 
-// TLS is the secured connection below one that a Splitter has sorted; nil for a plain one.
+// TLS returns the TLS layer of a Splitter's connection, or nil for plaintext.
 func TLS(c net.Conn) *tls.Conn {
 	for {
 		l, ok := c.(connWrapper)

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canTryWrite says that a socket can be asked to take what it has room for, without waiting.
+// canTryWrite reports whether non-blocking socket writes are supported.
 const canTryWrite = true
 
-// tryWrite writes as much as the system takes now.
+// tryWrite writes as much as the kernel accepts without blocking.
 func tryWrite(fd int, b []byte) (n int, err error) {
 	for n < len(b) {
 		written, err := unix.Write(fd, b[n:])

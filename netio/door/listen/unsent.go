@@ -5,11 +5,12 @@ import (
 	"syscall"
 )
 
-// maxUnsentBytes is how much the system holds, beyond what is on its way, for a connection that Unsent was called for.
+// maxUnsentBytes is the limit that Unsent sets. It excludes bytes in flight.
 const maxUnsentBytes = 128 << 10
 
-// Unsent has the system hold little for a client that does not read. Left to itself, it takes several megabytes for each connection before a write waits. What is on its way is not bounded by that, so
-// a client that reads gets as much as before. It is a hint: where the system can't do it, nothing happens.
+// Unsent limits the kernel's buffer of unsent data for c. By default the kernel accepts several
+// megabytes per connection before a write blocks. Data in flight is not limited, so throughput is
+// unaffected. Unsent does nothing where this is unsupported.
 func Unsent(c net.Conn) {
 	for {
 		switch inner := c.(type) {
@@ -28,8 +29,8 @@ func Unsent(c net.Conn) {
 	}
 }
 
-// Bare returns the socket below a connection without TLS, and what was read from it already; nil if
-// there is none.
+// Bare returns the socket under a plaintext connection, and the bytes already read from it. The
+// socket is nil if there is none.
 func Bare(c net.Conn) (early []byte, socket syscall.Conn) {
 	var replays []*replayConn
 	for {

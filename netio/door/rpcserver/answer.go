@@ -16,23 +16,24 @@ import (
 	"github.com/detcd/detcd/node/http2"
 )
 
-// responseWriter is the http.ResponseWriter of an exchange. It belongs to the handler.
+// responseWriter is the http.ResponseWriter of an httpExchange. Only the handler uses it.
 type responseWriter struct {
 	x             *httpExchange
-	header        http.Header // the handler's, trailers included
-	status        int         // 0: the handler has not said it. It is set under the connection's lock.
-	snapHeader    http.Header // header, as it was when status was said
-	headerSent    bool        // status and said have left
-	handlerDone   bool        // the handler has returned
-	contentLength int64       // the length that the handler has declared, or -1
-	written       int64       // what it has written
-	trailerNames  []string    // their names, as far as they are known
+	header        http.Header // the handler's map, including trailers
+	status        int         // 0 until WriteHeader; set under the connection's lock
+	snapHeader    http.Header // copy of header at WriteHeader
+	headerSent    bool
+	handlerDone   bool
+	contentLength int64    // -1 if undeclared
+	written       int64    // body bytes
+	trailerNames  []string // from the Trailer header
 	buffer        *bufio.Writer
-	writable      chan struct{} // capacity 1: the client takes more
-	deadline      *time.Timer   // for writing
+	writable      chan struct{} // capacity 1
+	deadline      *time.Timer   // write deadline
 }
 
-// responseBufferSize is how much of an answer is held back: a short one has its length declared.
+// responseBufferSize is how much of a response is buffered, so that a short one gets a
+// Content-Length.
 const responseBufferSize = 4 << 10
 
 var responseBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, responseBufferSize) }}
@@ -73,8 +74,8 @@ func (a *responseWriter) WriteHeader(status int) {
 	}
 }
 
-// sendContinue tells a client to send its body that waits for the word. Whoever reads the body calls it,
-// and that may be a goroutine which runs beside the handler, or outlives it.
+// sendContinue sends "100 Continue". The body's reader calls it, which may be a goroutine that runs
+// concurrently with the handler, or outlives it.
 func (a *responseWriter) sendContinue() {
 	c := a.x.conn
 	c.mu.Lock()
@@ -107,7 +108,7 @@ func bodyAllowed(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
 }
 
-// chunkWriter takes what buffer does not hold back any more.
+// chunkWriter is the destination of responseWriter.buffer.
 type chunkWriter struct{ *responseWriter }
 
 func (p chunkWriter) Write(b []byte) (int, error) {
@@ -128,7 +129,7 @@ func (a *responseWriter) FlushError() error {
 	return a.writeChunk(nil)
 }
 
-// EnableFullDuplex is for http.ResponseController. HTTP/2 always has it.
+// EnableFullDuplex is for http.ResponseController. HTTP/2 is always full duplex.
 func (a *responseWriter) EnableFullDuplex() error { return nil }
 
 // SetReadDeadline is for http.ResponseController.
@@ -137,7 +138,7 @@ func (a *responseWriter) SetReadDeadline(at time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline is for http.ResponseController. An answer that is not over by then is cut off.
+// SetWriteDeadline is for http.ResponseController. A response that is incomplete by then is reset.
 func (a *responseWriter) SetWriteDeadline(at time.Time) error {
 	if a.deadline != nil {
 		a.deadline.Stop()
@@ -158,7 +159,7 @@ func (x *httpExchange) abort() {
 	x.conn.write()
 }
 
-// finish sends what was held back, and ends the answer.
+// finish flushes the buffer, and ends the response.
 func (a *responseWriter) finish() {
 	a.handlerDone = true
 	if a.buffer == nil || a.buffer.Buffered() == 0 || a.buffer.Flush() != nil {
@@ -166,7 +167,7 @@ func (a *responseWriter) finish() {
 	}
 }
 
-// release is called when the answer has ended.
+// release frees the timer and buffer after the response has ended.
 func (a *responseWriter) release() {
 	if a.deadline != nil {
 		a.deadline.Stop()
@@ -178,7 +179,8 @@ func (a *responseWriter) release() {
 	}
 }
 
-// writeChunk sends a piece of the answer, the header before the first one, and the trailers behind the last.
+// writeChunk sends a chunk of the body. It sends the header before the first, and the trailers
+// after the last.
 func (a *responseWriter) writeChunk(b []byte) error {
 	if a.status == 0 {
 		a.WriteHeader(http.StatusOK)
@@ -204,7 +206,7 @@ func (a *responseWriter) writeChunk(b []byte) error {
 	return err
 }
 
-// addDefaultHeaders adds to the header what the handler has left to the server. b is how the body begins.
+// addDefaultHeaders adds the fields that the handler has omitted. b is the start of the body.
 func (a *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
 	h := a.snapHeader
 	if h == nil {
@@ -227,7 +229,7 @@ func (a *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
 	}
 }
 
-// parseTrailerNames reads the names of trailers.
+// parseTrailerNames parses the values of a Trailer header.
 func parseTrailerNames(lines []string) (all []string) {
 	for _, line := range lines {
 		for name := range strings.SplitSeq(line, ",") {
@@ -240,8 +242,8 @@ func parseTrailerNames(lines []string) (all []string) {
 	return all
 }
 
-// trailerFields returns the trailers: those whose names the handler has declared, and those that it has
-// marked by http.TrailerPrefix.
+// trailerFields returns the trailers that the handler has declared, or marked with
+// http.TrailerPrefix.
 func (a *responseWriter) trailerFields() http.Header {
 	all := http.Header{}
 	for _, name := range a.trailerNames {
@@ -266,14 +268,14 @@ func (a *responseWriter) sendHeaders(block []byte, end bool) {
 	c.mu.Unlock()
 }
 
-// sendData sends a part of the body, as the client takes it.
+// sendData sends a part of the body, blocking on flow control.
 func (a *responseWriter) sendData(b []byte, end bool) error {
 	c, id := a.x.conn, a.x.request.Stream
 	for {
 		c.mu.Lock()
 		if c.ctx.Err() != nil || !c.rpc.Answerable(id) {
 			if end {
-				c.rpc.Data(id, true) // it gives the request's place back
+				c.rpc.Data(id, true) // frees the request's slot
 			}
 			c.mu.Unlock()
 			return errAborted
@@ -288,7 +290,7 @@ func (a *responseWriter) sendData(b []byte, end bool) error {
 		}
 		c.mu.Unlock()
 		if last && a.handlerDone {
-			return nil // leave writes
+			return nil // httpExchange.release writes
 		}
 		c.write()
 		if last {
@@ -303,7 +305,7 @@ func (a *responseWriter) sendData(b []byte, end bool) error {
 	}
 }
 
-// appendHeader appends the fields that can be sent, in order.
+// appendHeader appends the valid fields of h, sorted by name.
 func appendHeader(block []byte, h http.Header) []byte {
 	for _, name := range slices.Sorted(maps.Keys(h)) {
 		if !httpguts.ValidHeaderFieldName(name) || hopByHop[name] {
@@ -318,6 +320,6 @@ func appendHeader(block []byte, h http.Header) []byte {
 	return block
 }
 
-// hopByHop are fields that belong to a connection of HTTP/1.
+// hopByHop lists the connection-specific fields of HTTP/1.
 var hopByHop = map[string]bool{"Connection": true, "Proxy-Connection": true, "Transfer-Encoding": true,
 	"Upgrade": true, "Keep-Alive": true}

@@ -7,24 +7,24 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// These types are package frontend's.
+// These types are defined in package frontend.
 type (
 	Message = frontend.Message
 	Waker   = frontend.Waker
 	Task    = frontend.Task
 )
 
-// Call is a stream of a service that was registered with this server, and its peer.
+// Call is a call of a service that is registered with this server.
 type Call struct {
 	*frontend.Stream
 	conn   *conn
 	method *method
 }
 
-// Method is what Server.Divert was given.
+// Method returns the tag that was passed to Server.Divert.
 func (c *Call) Method() any { return c.method.diverted }
 
-// Peer is who is on the other side.
+// Peer returns the client.
 func (c *Call) Peer() *Peer { return &c.conn.peer }
 
 // Compresses reports whether messages are compressed.

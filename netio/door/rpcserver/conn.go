@@ -18,15 +18,15 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// idleTimeout is how long a connection without requests keeps its memory.
+// idleTimeout is how long an idle connection keeps its buffers.
 const idleTimeout = 3 * time.Second
 
-// Peer is who is on the other side of a connection.
+// Peer describes the client of a connection.
 type Peer struct {
-	// Addr is where it comes from, and Host that as shares.Host has it.
+	// Addr is the remote address, and Host is shares.Host(Addr).
 	Addr net.Addr
 	Host string
-	// TLS is what its handshake has found; nil: it had none.
+	// TLS is the result of the handshake, or nil for plaintext.
 	TLS *credentials.TLSInfo
 }
 
@@ -36,26 +36,26 @@ type conn struct {
 	socket *socket
 	peer   Peer
 	scope  Scope
-	// ctx is that of all requests. It ends with the connection.
+	// ctx is the parent of all request contexts. It ends with the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	tasks taskQueue
-	// uploadProgress is what body.UploadProgress returns.
+	// uploadProgress backs requestBody.UploadProgress.
 	uploadProgress atomic.Int64
 
 	mu    sync.Mutex
 	front *frontend.Conn
 	rpc   *rpc.Conn // front.RPC
-	// writing: a goroutine writes, and will see what is added.
+	// writing is set while a goroutine is in writeLoop, and will see new output.
 	writing bool
 	broken  bool      // nothing more can be written
-	spare   []byte    // an empty buffer for what is to be written
-	drained sync.Cond // the output has room, or the connection is broken
+	spare   []byte    // the next output buffer
+	drained sync.Cond // signaled when the output shrinks, or broken is set
 
 	timer    *time.Timer
-	wakeAt   port.Instant // when timer goes off
-	lastRead port.Instant // when something last came
+	wakeAt   port.Instant // when timer fires
+	lastRead port.Instant
 }
 
 func newConn(s *Server, inner net.Conn, scope Scope) *conn {
@@ -87,7 +87,7 @@ func newConn(s *Server, inner net.Conn, scope Scope) *conn {
 // readLoop serves the connection until it ends.
 func (c *conn) readLoop() {
 	defer c.cleanup()
-	c.write() // the settings
+	c.write() // SETTINGS
 	for {
 		rb, n, err := c.socket.read()
 		if rb == nil {
@@ -101,7 +101,7 @@ func (c *conn) readLoop() {
 	}
 }
 
-// cleanup gives back all that the connection had.
+// cleanup closes the connection, and waits for its calls.
 func (c *conn) cleanup() {
 	_ = c.socket.Close()
 	c.mu.Lock()
@@ -119,7 +119,7 @@ func (c *conn) cleanup() {
 	c.server.remove(c)
 }
 
-// receive handles what was read.
+// receive handles the bytes of one read.
 func (c *conn) receive(rb *readBuffer, b []byte) {
 	c.tasks.markScheduled()
 	c.mu.Lock()
@@ -128,11 +128,11 @@ func (c *conn) receive(rb *readBuffer, b []byte) {
 	c.armTimer()
 	c.mu.Unlock()
 	c.startCalls(rb.batch.Streams)
-	c.runTasks() // the reader waits for no write: a renewal of a lease may be what comes next
+	c.runTasks() // must not block on a write: a lease keep-alive may be next
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.rpc.Full() && !c.broken {
-		c.drained.Wait() // a client that does not read its answers can't ask for more
+		c.drained.Wait() // backpressure for a client that reads no responses
 	}
 }
 
@@ -165,7 +165,7 @@ func (c *conn) startCalls(streams []*frontend.Stream) {
 	}
 }
 
-// handleHTTP is frontend.ConnConfig.HTTP.
+// handleHTTP implements frontend.ConnConfig.HTTP.
 func (c *conn) handleHTTP(e *rpc.Event) {
 	if e.Kind == rpc.Plain {
 		c.newExchange(e.Request, e.End).start()
@@ -190,7 +190,7 @@ func (c *conn) Unlock()           { c.mu.Unlock() }
 func (c *conn) Now() port.Instant { return c.server.now() }
 func (c *conn) Flush()            { c.flush(false) }
 
-// armTimer sets the timer to when the connection must be looked at.
+// armTimer sets the timer to the connection's next deadline.
 func (c *conn) armTimer() {
 	at := min(c.rpc.Wake(), c.lastRead.Add(idleTimeout))
 	switch {
@@ -199,12 +199,12 @@ func (c *conn) armTimer() {
 	case at < c.wakeAt || c.wakeAt == 0:
 		c.timer.Reset(time.Duration(at - c.server.now()))
 	default:
-		return // it goes off earlier, and is set anew then
+		return // it fires earlier, and is rearmed then
 	}
 	c.wakeAt = at
 }
 
-// handleTimer looks after deadlines, pings and memory.
+// handleTimer handles deadlines and pings, and frees an idle connection's buffers.
 func (c *conn) handleTimer() {
 	rb := readBuffers.get()
 	defer readBuffers.put(rb)
@@ -227,7 +227,7 @@ func (c *conn) handleTimer() {
 		c.wakeAt = at
 		c.timer.Reset(max(time.Duration(at-now), time.Millisecond))
 	}
-	// The reason can't be told to a client that does not read.
+	// A client that does not read cannot receive the GOAWAY.
 	stuck := c.writing && c.rpc.Err() != nil && c.rpc.Err() != http2.ErrShutdown
 	c.mu.Unlock()
 	if stuck {

@@ -19,12 +19,12 @@ func (c *Call) Wanted() bool { return c.Err() == nil }
 
 // Ready always reports true.
 //
-// Deprecated: Reserve the memory of an answer from a serve.Budget.
+// Deprecated: Reserve the memory of a response from a serve.Budget.
 func (c *Call) Ready(bytes int64) bool { return true }
 
 // ReadyToWrite always reports true.
 //
-// Deprecated: Reserve the memory of an answer from a serve.Budget.
+// Deprecated: Reserve the memory of a response from a serve.Budget.
 func (c *Call) ReadyToWrite(bytes int64) bool { return true }
 
 // Forgo does nothing.

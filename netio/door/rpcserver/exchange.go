@@ -20,24 +20,25 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// httpExchange is an HTTP request that is no gRPC, and its answer. Its handler has a goroutine, and sees
-// what it would see with the HTTP/2 server of net/http.
+// httpExchange is a non-gRPC request and its response. Its handler runs in a goroutine, with the
+// semantics of net/http's HTTP/2 server.
 type httpExchange struct {
 	conn        *conn
-	request     *rpc.Request // nil: the answer has ended. The connection's lock guards it.
+	request     *rpc.Request // nil after the response; guarded by the connection's lock
 	httpRequest *http.Request
 	cancel      context.CancelFunc
 	body        requestBody
 	response    responseWriter
-	// Until the handler has read half a window, its stream is paused and takes none of the
-	// connection's window: it may be waiting for memory. prepaid is what has come meanwhile.
+	// Until the handler has read half a window, its stream is paused and holds none of the
+	// connection's window: it may be waiting for memory. preconsumed counts the bytes that arrived
+	// meanwhile.
 	paused                 bool
 	preconsumed, bytesRead int
 	// large is set if the body exceeds the initial window, or has no declared length.
 	large bool
 }
 
-// newExchange is called under the connection's lock. ended says that the request has no body.
+// newExchange is called under the connection's lock. ended is set if the request has no body.
 func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
 	x := &httpExchange{conn: c, request: r}
 	x.body.x, x.response.x = x, x
@@ -51,7 +52,7 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
 	return x
 }
 
-// start has the handler serve the request. The connection is locked.
+// start runs the handler in a goroutine. The caller holds the connection's lock.
 func (x *httpExchange) start() {
 	var err error
 	if x.httpRequest, err = x.newHTTPRequest(); err != nil {
@@ -74,7 +75,7 @@ func (x *httpExchange) serve() {
 	finished = true
 }
 
-// release gives back what the request has held. cut says that its answer has no end.
+// release frees the request's resources. If aborted is set, it resets the incomplete response.
 func (x *httpExchange) release(aborted bool) {
 	x.cancel()
 	c := x.conn
@@ -95,7 +96,7 @@ func (x *httpExchange) release(aborted bool) {
 
 var errUserInfo = errors.New("userinfo in the :authority header")
 
-// newHTTPRequest makes what a handler knows requests by.
+// newHTTPRequest converts the request header to an http.Request.
 func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 	head := &x.request.Head
 	header := make(http.Header, len(head.Fields))
@@ -173,17 +174,17 @@ func (x *httpExchange) countProgress(bytes int) {
 
 var errAborted = errors.New("http2: the client canceled the request")
 
-// requestBody is what comes of a request's body. The client may send as much as its window allows; what was
-// read makes room for more.
+// requestBody buffers a request's body. The stream's window bounds it, and reads replenish the
+// window.
 type requestBody struct {
 	x             *httpExchange
-	needsContinue bool          // the client sends it once it is told to
+	needsContinue bool          // the client waits for "100 Continue"
 	readable      chan struct{} // capacity 1
 
 	mu            sync.Mutex
 	data          bytes.Buffer
 	ended, closed bool
-	timedOut      bool // the deadline is over
+	timedOut      bool
 	trailers      []hpack.HeaderField
 	deadline      *time.Timer
 }
@@ -216,7 +217,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		b.mu.Lock()
 		n, _ := b.data.Read(p)
 		if b.data.Len() == 0 {
-			b.data = bytes.Buffer{} // a request that waits for more needs no memory for it
+			b.data = bytes.Buffer{} // a waiting request holds no buffer
 		}
 		ended, closed, timedOut := b.ended, b.closed, b.timedOut
 		b.mu.Unlock()
@@ -241,11 +242,11 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	}
 }
 
-// UploadProgress grows with the bytes that the connection's large bodies move. The gateway uses it
-// to tell a stalled client from one that is busy with its other streams. It takes no lock.
+// UploadProgress counts the bytes that the connection's large bodies move. The gateway uses it to
+// distinguish a stalled client from one that is busy with other streams. It takes no lock.
 func (b *requestBody) UploadProgress() int64 { return b.x.conn.uploadProgress.Load() }
 
-// copyTrailers puts the trailers that the client has declared to where the handler finds them.
+// copyTrailers copies the declared trailers to http.Request.Trailer.
 func (b *requestBody) copyTrailers() {
 	for _, f := range b.trailers {
 		if _, declared := b.x.httpRequest.Trailer[f.Name]; declared {
@@ -263,7 +264,7 @@ func (b *requestBody) Close() error {
 	return nil
 }
 
-// setDeadline sets until when reading waits for more. It can't be taken back once it is over.
+// setDeadline sets the read deadline. An expired deadline cannot be extended.
 func (b *requestBody) setDeadline(at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -280,7 +281,7 @@ func (b *requestBody) setDeadline(at time.Time) {
 	}
 }
 
-// release is called when nobody will read any more.
+// release closes the body, and frees its buffer and timer.
 func (b *requestBody) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -291,7 +292,7 @@ func (b *requestBody) release() {
 	b.data = bytes.Buffer{}
 }
 
-// consumed lets the client send as many bytes more.
+// consumed returns n bytes to the client's windows.
 func (x *httpExchange) consumed(n int) {
 	if n == 0 {
 		return

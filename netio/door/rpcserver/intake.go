@@ -6,17 +6,17 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// readBufferSize is how much is read at a time: one call of the system brings many small requests.
+// readBufferSize lets one system call read many small requests.
 const readBufferSize = 64 << 10
 
-// readBuffer is what one read needs. Connections on which nothing comes have none.
+// readBuffer is the memory for one read. Idle connections have none.
 type readBuffer struct {
 	buf   [readBufferSize]byte
 	batch frontend.Batch
 }
 
-// readBufferPool keeps some intakes for use again. A sync.Pool would lose them whenever garbage is collected,
-// which a small process does often, and each new one has to be cleared.
+// readBufferPool is a free list. A sync.Pool would lose its buffers at each GC, which is frequent
+// in a small process, and each new one must be zeroed.
 type readBufferPool struct {
 	mu   sync.Mutex
 	free []*readBuffer
@@ -24,7 +24,6 @@ type readBufferPool struct {
 
 var readBuffers readBufferPool
 
-// maxFreeReadBuffers bounds the memory that is kept.
 const maxFreeReadBuffers = 16
 
 func (p *readBufferPool) get() *readBuffer {
@@ -36,7 +35,7 @@ func (p *readBufferPool) get() *readBuffer {
 		p.mu.Unlock()
 		return rb
 	}
-	p.mu.Unlock() // an allocation may have to help the collector
+	p.mu.Unlock() // an allocation may have to assist the GC
 	return new(readBuffer)
 }
 

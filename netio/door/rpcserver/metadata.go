@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/rpc"
 )
 
-// Metadata is what handlers see of the request's header, until Finish.
+// Metadata returns the request's metadata. It may be called until Finish.
 func (c *Call) Metadata() metadata.MD {
 	r := c.Request()
 	md := make(metadata.MD, len(r.Head.Fields)+1)
@@ -23,14 +23,14 @@ func (c *Call) Metadata() metadata.MD {
 			continue
 		}
 		if strings.HasSuffix(f.Name, "-bin") {
-			f.Value, _ = rpc.Binary(f.Value) // it was tried before
+			f.Value, _ = rpc.Binary(f.Value) // package rpc has validated it
 		}
 		md[f.Name] = append(md[f.Name], f.Value)
 	}
 	return md
 }
 
-// metadataFields returns what a handler may send of md: the rest is for the server to say.
+// metadataFields converts md to header fields, omitting reserved and invalid ones.
 func metadataFields(md metadata.MD) (all []hpack.HeaderField) {
 	for name, values := range md {
 		switch name = strings.ToLower(name); name {
@@ -49,7 +49,7 @@ func metadataFields(md metadata.MD) (all []hpack.HeaderField) {
 	return all
 }
 
-// Validate says in the words of the gRPC library what can't be sent.
+// Validate returns grpc-go's error for metadata that cannot be sent.
 func Validate(md metadata.MD) error {
 	for name, values := range md {
 		switch {

@@ -5,13 +5,13 @@ import (
 	"unsafe"
 )
 
-// The runtime need not know of a system call that does not wait. To tell it costs little, but where the
-// process was idle, it also wakes the runtime's monitor thread, which costs more than a small request.
+// Non-blocking system calls can bypass the runtime. Notifying it is cheap, but in an idle process
+// it also wakes the sysmon thread, which costs more than a small request.
 
-// maxRawSyscallBytes bounds what is moved by such a call: garbage collection has to wait for it.
+// maxRawSyscallBytes limits a raw system call, as the GC must wait for it.
 const maxRawSyscallBytes = 64 << 10
 
-// readNonblocking is syscall.Read for a socket that does not wait.
+// readNonblocking is syscall.Read for a non-blocking socket.
 func readNonblocking(fd int, b []byte) (int, error) {
 	if len(b) > maxRawSyscallBytes {
 		return syscall.Read(fd, b)
@@ -19,7 +19,7 @@ func readNonblocking(fd int, b []byte) (int, error) {
 	return rawIO(syscall.SYS_READ, fd, b)
 }
 
-// writeNonblocking is syscall.Write for such a socket.
+// writeNonblocking is syscall.Write for a non-blocking socket.
 func writeNonblocking(fd int, b []byte) (int, error) {
 	if len(b) > maxRawSyscallBytes {
 		return syscall.Write(fd, b)

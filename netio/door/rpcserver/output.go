@@ -6,21 +6,21 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// A connection has two buffers for its output: one is filled while the other is written. Its own
-// are small. For much output it borrows a wide one until that is written. So a hundred busy watch
-// streams share a few buffers, which stay in the processor's cache. Wide buffers are charged to the
-// budget. Without room there, a connection writes less at a time.
+// A connection has two output buffers: one is filled while the other is written. Its own are small.
+// For large output it borrows a shared buffer until that is written. So a hundred busy watch
+// streams use a few buffers, which stay in the CPU cache. Shared buffers are charged to the budget.
+// If that is exhausted, a connection writes less at a time.
 
-// Sizes of such buffers, in bytes.
+// Output buffer sizes, in bytes.
 const (
-	// initialOutputSize is what a connection's own begins with, and maxOwnOutputSize how far it is to grow.
+	// The initial and the usual maximum size of a connection's own buffers.
 	initialOutputSize, maxOwnOutputSize = 1 << 10, 8 << 10
 	sharedOutputSize                    = frontend.WideOutput
 )
 
 var sharedOutputs = sync.Pool{New: func() any { return new([sharedOutputSize]byte) }}
 
-// Grow implements http2.Grower. The connection is locked.
+// Grow implements http2.Grower. The caller holds the lock.
 func (c *conn) Grow(b []byte, n int) []byte {
 	switch need := len(b) + n; {
 	case need <= maxOwnOutputSize || need > sharedOutputSize:
@@ -33,7 +33,7 @@ func (c *conn) Grow(b []byte, n int) []byte {
 	return shared
 }
 
-// recycleBuffer takes a buffer back whose content is not needed any more. The connection is locked.
+// recycleBuffer keeps a used buffer for reuse. The caller holds the lock.
 func (c *conn) recycleBuffer(b []byte) {
 	switch {
 	case cap(b) == sharedOutputSize:

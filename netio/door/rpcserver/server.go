@@ -1,12 +1,11 @@
-// Package rpcserver serves gRPC, and other requests over HTTP/2, on sockets. It is the transport of
-// package frontend: a goroutine reads each connection, and any goroutine with output writes it. TLS
-// lies below it, and HTTP/1 is for net/http.
+// Package rpcserver serves gRPC and other HTTP/2 requests on sockets. It is the transport of
+// package frontend: one goroutine reads each connection, and any goroutine with output writes it.
+// The listener provides TLS, and net/http serves HTTP/1.
 //
-// The calls of the API need no goroutine, and go to Config.Start. Other services, such as
-// reflection, have handlers as in the gRPC library, each with a goroutine.
+// API calls need no goroutine, and go to Config.Start. Other services, such as reflection, have
+// grpc-go handlers, each in a goroutine.
 //
-// Concurrency: all methods of a Server may be called by any goroutine, but for those that say what is
-// served. These come before Serve.
+// A Server is safe for concurrent use, except that RegisterService and Divert must precede Serve.
 package rpcserver
 
 import (
@@ -26,30 +25,30 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Config is what a Server is told.
+// Config configures a Server.
 type Config struct {
 	// HTTP2 has the limits of a connection.
 	HTTP2 http2.Config
-	// MaxMessage bounds a message of a client, in bytes, also once it is decompressed.
+	// MaxMessage limits a request message in bytes, before and after decompression.
 	MaxMessage int
-	// Budget is charged for requests that come in pieces, and for large output buffers. Nil means no
-	// bound.
+	// Budget is charged for requests that arrive in chunks, and for large output buffers. Nil means
+	// no limit.
 	Budget *serve.Budget
 	// MemoryLimit has no effect.
 	//
 	// Deprecated: Use Budget.
 	MemoryLimit func() int64
-	// Codec reads and writes the messages of handlers.
+	// Codec encodes and decodes the messages of handlers.
 	Codec encoding.CodecV2
-	// Unary and Stream are called around each handler. Nil: nothing is.
+	// Unary and Stream are optional interceptors for handlers.
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
-	// Start, unless nil, starts the calls of frontend.Methods that one read has brought.
+	// Start, if not nil, starts the calls of frontend.Methods from one read.
 	Start func([]*frontend.Stream, *Peer)
-	// Begin begins calls of the methods that Divert has named. It must not block. Where a method takes
-	// one message, that is valid until Begin returns, unless the call Compresses.
+	// Begin starts calls of the methods passed to Divert. It must not block. A single request
+	// message is valid only until Begin returns, unless the call Compresses.
 	Begin func([]*Call)
-	// ConnContext changes the context of requests for Scope.Plain, as http.Server's does. It may be nil.
+	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
 
@@ -63,23 +62,23 @@ type Server struct {
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
-	closing bool // in good order: see Shutdown
-	// running counts handlers, and connections until their calls are over. Invariant: a handler starts
-	// only while its connection still counts. So nothing starts once Close has seen zero.
+	closing bool // new connections are refused
+	// running counts handlers, and connections until their calls have ended. A handler starts only
+	// while its connection is counted, so nothing starts once Close has seen zero.
 	running sync.WaitGroup
 }
 
-// method is how a method is served.
+// method is a registered gRPC method.
 type method struct {
 	rpc.Method
 	service  any
-	unary    grpc.MethodHandler // nil: it is a stream
-	stream   *grpc.StreamDesc   // nil: it is none
-	diverted any                // what Divert was given; nil: it is served by a handler
+	unary    grpc.MethodHandler // nil for a streaming method
+	stream   *grpc.StreamDesc   // nil for a unary method
+	diverted any                // Divert's tag; nil if a handler serves it
 	info     *grpc.StreamServerInfo
 }
 
-// New returns a server that serves nothing yet.
+// New returns a server without services.
 func New(c Config) *Server {
 	s := &Server{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
 		conns: map[*conn]struct{}{}, startTime: time.Now()}
@@ -107,11 +106,11 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	}
 }
 
-// Divert has Config.Begin begin the calls of a method that is registered, which then needs no handler.
-// as is Call.Method.
+// Divert routes the calls of a registered method to Config.Begin instead of a handler. Call.Method
+// returns tag.
 func (s *Server) Divert(path string, tag any) { s.methods[path].diverted = tag }
 
-// GetServiceInfo tells what is served, as the gRPC library's server does.
+// GetServiceInfo returns the registered services, like grpc.Server's method.
 func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo {
 	all := make(map[string]grpc.ServiceInfo, len(s.services))
 	for name, info := range s.services {
@@ -133,16 +132,16 @@ func (s *Server) find(path string) (*rpc.Method, string) {
 
 func (s *Server) now() port.Instant { return port.Instant(time.Since(s.startTime)) }
 
-// Scope is what a listener is open for.
+// Scope selects the requests that a listener serves.
 type Scope struct {
-	// GRPC: the services that are registered.
+	// GRPC enables the registered services.
 	GRPC bool
-	// Plain serves requests that are no gRPC, or all if GRPC is off. Nil: they are refused.
+	// Plain serves non-gRPC requests, or all requests if GRPC is false. If it is nil, they are
+	// refused.
 	Plain http.Handler
 }
 
-// Serve serves the connections of l until it is closed, and returns why it ended. Each of them speaks
-// HTTP/2.
+// Serve serves the HTTP/2 connections of l until Accept fails, and returns that error.
 func (s *Server) Serve(l net.Listener, scope Scope) error {
 	for {
 		c, err := l.Accept()
@@ -153,7 +152,7 @@ func (s *Server) Serve(l net.Listener, scope Scope) error {
 	}
 }
 
-// add begins to serve a connection.
+// add starts serving a connection.
 func (s *Server) add(socket net.Conn, scope Scope) {
 	c := newConn(s, socket, scope)
 	s.mu.Lock()
@@ -172,8 +171,8 @@ func (s *Server) remove(c *conn) {
 	delete(s.conns, c)
 }
 
-// Goodbye tells all clients to go elsewhere, and has their connections end once the requests on them
-// are answered. New connections are closed at once.
+// Goodbye starts a graceful shutdown. It sends GOAWAY on all connections, which end once their
+// requests are complete. New connections are closed at once.
 func (s *Server) Goodbye() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,7 +182,7 @@ func (s *Server) Goodbye() {
 	}
 }
 
-// Shutdown is Goodbye, and waits for the end of all connections, or of ctx.
+// Shutdown calls Goodbye, and waits until all connections have ended or ctx is done.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.Goodbye()
 	done := make(chan struct{})
@@ -199,7 +198,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close cuts off all connections, and waits until their calls are over.
+// Close closes all connections, and waits for their calls to end.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.closing = true

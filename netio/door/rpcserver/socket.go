@@ -11,28 +11,28 @@ import (
 	"github.com/detcd/detcd/netio/door/listen"
 )
 
-// lingerTimeout is how long the other side may take to close a connection that has ended here. If the
-// socket were closed while that side still sends, the last answers could be lost.
+// lingerTimeout is how long the client may take to close a half-closed connection. Closing the
+// socket while the client still sends could lose the last responses.
 const lingerTimeout = time.Second
 
-// socket reads without holding memory while nothing comes, and writes without waiting, where the
-// system allows it. Elsewhere it waits in both, so that drain has a goroutine then. With TLS it waits
-// in reading.
+// socket holds no read buffer while idle, and writes without blocking, where the OS allows it.
+// Elsewhere reads block with a buffer, and all writes are left to drain. With TLS, only reads do
+// so.
 type socket struct {
 	net.Conn
-	raw        syscall.RawConn // nil: see above
-	eager      *listen.Eager   // with TLS; nil: writes wait
-	halfCloser halfCloser      // nil: the connection can only be closed as a whole
+	raw        syscall.RawConn // nil with TLS, or if unsupported
+	eager      *listen.Eager   // with TLS; if nil, writes block
+	halfCloser halfCloser      // nil if half-close is unsupported
 	fd         rawSocket
-	unwritten  []byte // what the system did not take
-	// Where memory is held while nothing comes, it is little: first. Only while much comes it is more.
+	unwritten  []byte // bytes that the kernel did not accept
+	// A blocking read uses smallBuf, and a full readBuffer only while busy is set.
 	smallBuf []byte
 	busy     atomic.Bool
-	// interrupted: the read deadline is there to have a reader that is busy take little instead.
+	// interrupted is set if the read deadline only serves to switch an idle reader to smallBuf.
 	interrupted, writeClosed atomic.Bool
 }
 
-// halfCloser is what TCP, Unix sockets and TLS can do: end their output alone.
+// halfCloser is implemented by TCP, Unix and TLS connections.
 type halfCloser interface{ CloseWrite() error }
 
 // smallReadSize is enough for small requests.
@@ -56,8 +56,8 @@ func newSocket(c net.Conn) *socket {
 	return s
 }
 
-// read waits until something has come. The intake is the caller's from then on; without one the
-// connection is over.
+// read blocks until data arrives. The caller then owns the buffer. A nil buffer means that the
+// connection has ended.
 func (s *socket) read() (rb *readBuffer, n int, err error) {
 	if s.raw != nil {
 		return s.fd.readFrom(s.raw)
@@ -88,14 +88,14 @@ func (s *socket) read() (rb *readBuffer, n int, err error) {
 	}
 }
 
-// interruptIdleRead is called when nothing has come for a while.
+// interruptIdleRead makes the reader of an idle connection release its large buffer.
 func (s *socket) interruptIdleRead() {
 	if s.raw == nil && s.busy.Load() && !s.interrupted.Swap(true) {
 		_ = s.SetReadDeadline(time.Now())
 	}
 }
 
-// clearInterrupt says whether reading has failed for settle alone.
+// clearInterrupt reports whether interruptIdleRead caused err, and if so restores the deadline.
 func (s *socket) clearInterrupt(err error) bool {
 	if !errors.Is(err, os.ErrDeadlineExceeded) || !s.interrupted.Swap(false) {
 		return false
@@ -107,7 +107,7 @@ func (s *socket) clearInterrupt(err error) bool {
 	return true
 }
 
-// write sends b, or keeps it for drain where that would wait: then it is not done.
+// write sends b without blocking. If done is false, drain must send the rest.
 func (s *socket) write(b []byte) (done bool, err error) {
 	if s.eager != nil {
 		_, err := s.Conn.Write(b)
@@ -122,7 +122,7 @@ func (s *socket) write(b []byte) (done bool, err error) {
 	return len(s.unwritten) == 0, err
 }
 
-// drain sends what write has left.
+// drain blocks until the rest of the last write is sent.
 func (s *socket) drain() error {
 	if s.eager != nil {
 		return s.eager.Drain()
@@ -132,7 +132,7 @@ func (s *socket) drain() error {
 	return err
 }
 
-// closeWrite tells the other side that nothing more will come.
+// closeWrite half-closes the socket, or closes it if that fails.
 func (s *socket) closeWrite() {
 	if s.halfCloser == nil || s.halfCloser.CloseWrite() != nil {
 		_ = s.Close()

@@ -7,13 +7,13 @@ import (
 	"syscall"
 )
 
-// canPoll says that a socket can be asked for what is there, without waiting for more.
+// canPoll reports whether non-blocking socket I/O is supported.
 const canPoll = true
 
-// rawSocket does what a syscall.RawConn asks for. Its callbacks are made once: a closure for each
-// call would cost memory.
+// rawSocket does I/O through a syscall.RawConn. Its callbacks are created once, as a closure per
+// call would allocate.
 type rawSocket struct {
-	early []byte // was read before the socket came here
+	early []byte // already read by the listener
 
 	readBuf   *readBuffer
 	readN     int
@@ -45,7 +45,7 @@ func (d *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
 	return rb, d.readN, d.readErr
 }
 
-// tryRead reads what is there. False: nothing is, and the runtime is to wait for more.
+// tryRead returns false if no data is available, so that the runtime polls for it.
 func (d *rawSocket) tryRead(fd uintptr) bool {
 	rb := readBuffers.get()
 	for {
@@ -78,7 +78,7 @@ func (d *rawSocket) writeTo(raw syscall.RawConn, b []byte) (int, error) {
 	return d.writeN, d.writeErr
 }
 
-// tryWrite writes as much as the system takes now.
+// tryWrite writes as much as the kernel accepts without blocking.
 func (d *rawSocket) tryWrite(fd uintptr) bool {
 	for len(d.writeBuf) > d.writeN {
 		n, err := writeNonblocking(int(fd), d.writeBuf[d.writeN:])

@@ -17,15 +17,14 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// serverStream lets a handler of the gRPC library's kind own a Call, in a goroutine of its own. The handler
+// serverStream adapts a Call for a grpc-go handler, which runs in its own goroutine. The handler
 // sees it as a grpc.ServerStream, and in its context as a grpc.ServerTransportStream.
 type serverStream struct {
-	call   *Call
-	ctx    context.Context
-	cancel context.CancelFunc
-	// readable wakes who receives, and room who sends.
+	call               *Call
+	ctx                context.Context
+	cancel             context.CancelFunc
 	readable, writable signal
-	// failure is why RecvMsg or SendMsg has failed. The client is told that.
+	// failure is the first error of RecvMsg or SendMsg. It becomes the call's status.
 	failure atomic.Pointer[status.Status]
 }
 
@@ -45,7 +44,7 @@ func (s signal) Wake() {
 	}
 }
 
-// startHandler has a call's handler serve it.
+// startHandler runs a call's handler in a goroutine.
 func (c *conn) startHandler(call *Call) {
 	s := &serverStream{call: call, readable: make(signal, 1), writable: make(signal, 1)}
 	ctx := metadata.NewIncomingContext(c.ctx, call.Metadata())
@@ -63,7 +62,7 @@ func (c *conn) startHandler(call *Call) {
 
 // Wake implements Waker.
 func (s *serverStream) Wake() {
-	if s.call.Err() == context.Canceled { // of a deadline, the context knows
+	if s.call.Err() == context.Canceled { // the context has its own deadline
 		s.cancel()
 	}
 	s.readable.Wake()
@@ -98,7 +97,7 @@ func (s *serverStream) serve(m *method, config *Config) error {
 // Context implements grpc.ServerStream.
 func (s *serverStream) Context() context.Context { return s.ctx }
 
-// recordFailure has the client told why a message could not be moved, whatever the handler makes of it.
+// recordFailure makes err the call's status, even if the handler ignores it.
 func (s *serverStream) recordFailure(err error) error {
 	if err != nil && err != io.EOF {
 		s.failure.CompareAndSwap(nil, status.Convert(err))
@@ -106,7 +105,7 @@ func (s *serverStream) recordFailure(err error) error {
 	return err
 }
 
-// await waits for a signal, or until nobody waits for an answer any more.
+// await waits for a signal, or for the call to be canceled or time out.
 func (s *serverStream) await(ready signal) error {
 	s.call.Flush()
 	select {
@@ -117,7 +116,7 @@ func (s *serverStream) await(ready signal) error {
 	}
 }
 
-// contextErr says why nobody waits for an answer any more.
+// contextErr returns the status error of a call that was canceled or timed out, or nil.
 func (s *serverStream) contextErr() error {
 	return status.FromContextError(cmp.Or(s.call.Err(), s.ctx.Err())).Err()
 }
@@ -127,7 +126,7 @@ func (s *serverStream) RecvMsg(m any) error {
 	for {
 		b, ok, err := s.call.Receive()
 		if ok {
-			s.call.Flush() // the window
+			s.call.Flush() // sends the window update
 			codec := s.call.conn.server.config.Codec
 			return s.recordFailure(frontend.Unreadable(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
 		}
@@ -140,8 +139,7 @@ func (s *serverStream) RecvMsg(m any) error {
 	}
 }
 
-// SendMsg implements grpc.ServerStream. It returns when the client has taken the message, or there is
-// room for it on the way.
+// SendMsg implements grpc.ServerStream. It blocks until the message is in the connection's output.
 func (s *serverStream) SendMsg(m any) error {
 	defer s.call.Flush()
 	return s.recordFailure(s.send(m))
@@ -196,7 +194,7 @@ func (s *serverStream) addHeader(md metadata.MD, send bool) error {
 // SetTrailer implements grpc.ServerStream.
 func (s *serverStream) SetTrailer(md metadata.MD) { s.call.AddTrailer(metadataFields(md)) }
 
-// transportStream is what functions such as grpc.SetHeader find in a context.
+// transportStream is the context value that functions such as grpc.SetHeader use.
 type transportStream struct{ *serverStream }
 
 // Method implements grpc.ServerTransportStream.

@@ -9,15 +9,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// write sends what the connection has to say, unless another goroutine does so already. It may wait for
-// the client.
+// write sends the connection's output, unless another goroutine is doing so. It may block on the
+// client.
 func (c *conn) write() { c.flush(true) }
 
-// flush is write. Where a caller that is not patient would have to wait, a goroutine goes on.
+// flush is like write. Unless mayBlock is set, it leaves blocking writes to a new goroutine.
 func (c *conn) flush(mayBlock bool) {
 	c.mu.Lock()
 	if c.broken {
-		c.drained.Broadcast() // see leave
+		c.drained.Broadcast() // see cleanup
 	}
 	if c.writing || c.broken {
 		c.mu.Unlock()
@@ -27,12 +27,11 @@ func (c *conn) flush(mayBlock bool) {
 	c.writeLoop(mayBlock)
 }
 
-// maxInlineWrites is after how many writes an impatient caller, which may be the event loop, leaves
-// the rest to a goroutine. Other calls can refill the output for as long as the client keeps up.
+// maxInlineWrites limits the writes of a caller that must not block, such as the event loop. A
+// goroutine does the rest, as other calls can refill the output for as long as the client keeps up.
 const maxInlineWrites = 4
 
-// writeLoop goes on with it until there is nothing left. The connection is locked before, and not after
-// it.
+// writeLoop writes until the output is empty. It is called with the lock held, and releases it.
 func (c *conn) writeLoop(mayBlock bool) {
 	for writes := 0; !c.broken && c.rpc.Pending() > 0; writes++ {
 		if !mayBlock && writes == maxInlineWrites {
@@ -67,19 +66,19 @@ func (c *conn) writeLoop(mayBlock bool) {
 	c.mu.Unlock()
 }
 
-// finishWrite takes the buffer back.
+// finishWrite recycles the buffer, or closes the connection after an error.
 func (c *conn) finishWrite(b []byte, err error) {
 	if err != nil {
 		c.broken = true
 		c.front.Close()
 		c.drained.Broadcast()
-		_ = c.socket.Close() // which ends the reader
+		_ = c.socket.Close() // ends readLoop
 		return
 	}
 	c.recycleBuffer(b)
 }
 
-// drain waits until the system has taken the rest, and then goes on writing.
+// drain completes a blocked write, and then resumes writeLoop.
 func (c *conn) drain(b []byte) {
 	err := c.socket.drain()
 	c.mu.Lock()
@@ -87,33 +86,33 @@ func (c *conn) drain(b []byte) {
 	c.writeLoop(true)
 }
 
-// taskQueue are what is left to do for calls whose wait is over.
+// taskQueue holds a connection's runnable tasks, such as calls whose wait has ended.
 type taskQueue struct {
 	mu      sync.Mutex
 	pending []Task
-	// spare is an empty list to be filled next.
+	// spare is an empty slice that replaces pending.
 	spare []Task
-	// scheduled is when somebody is going to look.
+	// scheduled is the priority at which runTasks is already due, or 0.
 	scheduled priority
 }
 
-// priority is when a connection is attended to.
+// priority is the scheduling class of a connection's tasks.
 type priority uint8
 
 const (
-	// lowPriority is for what streams have to say: thousands may watch what one client has written.
+	// lowPriority is for streams, as thousands may watch one client's write.
 	lowPriority priority = 1 + iota
 	highPriority
 )
 
-// markScheduled says that the caller is going to look.
+// markScheduled records that the caller will call runTasks.
 func (t *taskQueue) markScheduled() {
 	t.mu.Lock()
 	t.scheduled = highPriority
 	t.mu.Unlock()
 }
 
-// add returns whether somebody must be told to look.
+// add queues a task, and reports whether the caller must schedule the connection.
 func (t *taskQueue) add(task Task, prio priority) (schedule bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +122,7 @@ func (t *taskQueue) add(task Task, prio priority) (schedule bool) {
 	return schedule
 }
 
-// take returns what is due. If nothing is, nobody is expected to look any more.
+// take returns the pending tasks, and recycles done. If there are none, it clears scheduled.
 func (t *taskQueue) take(done []Task) []Task {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -139,10 +138,10 @@ func (t *taskQueue) take(done []Task) []Task {
 	return pending
 }
 
-// maxRetainedTasks bounds the memory that is kept for later ones.
+// maxRetainedTasks limits the capacity of a recycled slice.
 const maxRetainedTasks = 256
 
-// putBack returns tasks that were taken, ahead of those that have come since.
+// putBack returns unfinished tasks to the front of the queue.
 func (t *taskQueue) putBack(remaining []Task) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,15 +149,14 @@ func (t *taskQueue) putBack(remaining []Task) {
 }
 
 const (
-	// timeSlice bounds the work for one connection at a time, and all that a helper does. A
-	// helper may be the event loop, and a connection may have thousands of streams.
-	timeSlice = time.Millisecond
-	// tasksPerClockCheck is how many tasks run between two looks at the clock.
+	// timeSlice bounds one call of runTasks or writerPool.resume. Their caller may be the event
+	// loop, and a connection may have thousands of streams.
+	timeSlice          = time.Millisecond
 	tasksPerClockCheck = 8
 )
 
-// runTasks does what is left of calls, and sends what was answered. It leaves to the writers what
-// takes longer than timeSlice.
+// runTasks runs the connection's tasks, and flushes the output. After timeSlice, it leaves the rest
+// to the writer pool.
 func (c *conn) runTasks() {
 	defer c.flush(false)
 	var deadline port.Instant
@@ -180,23 +178,23 @@ func (c *conn) runTasks() {
 	}
 }
 
-// writerPool are goroutines that attend to connections for those who have no time, such as the member's
-// turns. They never wait for a client: see socket.write. Others may help them.
+// writerPool runs connections' tasks for goroutines that must not be delayed, such as the event
+// loop. Its goroutines never block on a client: see socket.write.
 type writerPool struct {
 	mu   sync.Mutex
 	wake sync.Cond
-	// queues are connections by their haste. The two kinds take turns: next is whose turn it is.
+	// queues holds connections by priority. The two queues alternate, starting with next.
 	queues [highPriority + 1]connQueue
 	next   priority
 	asleep int
-	awake  int // with those who help
-	// suspended: nobody is woken, as somebody is going to help.
+	awake  int // includes a caller of resume
+	// suspended suppresses wakeups until resume.
 	suspended bool
 	closed    bool
 	wg        sync.WaitGroup
 }
 
-// connsPerWriter is for how many connections one writer is enough.
+// connsPerWriter is the backlog per awake writer at which another is woken.
 const connsPerWriter = 8
 
 func (w *writerPool) init() {
@@ -208,7 +206,7 @@ func (w *writerPool) init() {
 	}
 }
 
-// add has a connection attended to. It does not block.
+// add schedules a connection. It does not block.
 func (w *writerPool) add(c *conn, prio priority) {
 	w.mu.Lock()
 	w.queues[prio].push(c)
@@ -218,7 +216,7 @@ func (w *writerPool) add(c *conn, prio priority) {
 	w.mu.Unlock()
 }
 
-// maybeWake wakes a writer if those who are awake are too few. w.mu is held.
+// maybeWake wakes a writer if too few are awake. The caller holds w.mu.
 func (w *writerPool) maybeWake() {
 	if pending := w.waiting(); pending > 0 && w.asleep > 0 && (w.awake == 0 || pending >= connsPerWriter*w.awake) {
 		w.asleep--
@@ -227,17 +225,16 @@ func (w *writerPool) maybeWake() {
 	}
 }
 
-// waiting is how many connections wait.
+// waiting returns the number of queued connections.
 func (w *writerPool) waiting() int { return w.queues[highPriority].len() + w.queues[lowPriority].len() }
 
-// suspend has nobody woken until help is called.
 func (w *writerPool) suspend() {
 	w.mu.Lock()
 	w.suspended, w.next = true, highPriority
 	w.mu.Unlock()
 }
 
-// resume attends to connections as long as the caller is free. The rest is for the writers.
+// resume ends suspend, and serves connections while the caller is idle. The writers do the rest.
 func (w *writerPool) resume(idle func() bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -257,7 +254,7 @@ func (w *writerPool) resume(idle func() bool) {
 	w.maybeWake()
 }
 
-// serveNext attends to the next connection. w.mu is held before and after it.
+// serveNext runs the tasks of the next connection. It releases w.mu meanwhile.
 func (w *writerPool) serveNext() {
 	prio, other := highPriority, lowPriority
 	if w.next == lowPriority {
@@ -298,7 +295,7 @@ func (w *writerPool) close() {
 	w.wg.Wait()
 }
 
-// connQueue is connections in the order in which they came.
+// connQueue is a FIFO queue of connections.
 type connQueue struct {
 	conns []*conn
 	next  int
@@ -317,9 +314,9 @@ func (q *connQueue) pop() *conn {
 	return c
 }
 
-// Hold has nobody woken for what Call.Soon leaves, until Release is called.
+// Hold suspends the wakeup of writers for the tasks of Call.Soon, until Release.
 func (s *Server) Hold() { s.writers.suspend() }
 
-// Release ends Hold. As long as free says that the caller has nothing else to do, it runs such tasks
-// itself; the rest is for others. It does not wait for clients.
+// Release ends Hold. The caller runs tasks itself while idle returns true, and the writers do the
+// rest. It does not block on clients.
 func (s *Server) Release(idle func() bool) { s.writers.resume(idle) }

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// minPoolBytes keeps room for the largest value, however low the limit.
+	// minPoolBytes fits the largest value, however low the limit.
 	minPoolBytes = 32 << 20
-	// maxPoolBytes applies without a memory limit. It bounds what floods and stalled clients take; a
-	// single response may still be larger.
+	// maxPoolBytes applies without a memory limit. It bounds the memory of floods and stalled
+	// clients; a single response may still be larger.
 	maxPoolBytes = 2 << 30
-	// What an idle member, a watch stream and a watcher take.
+	// The memory of an idle member, a watch stream and a watcher.
 	processBytes, streamBytes, watcherBytes = 16 << 20, 4 << 10, 1 << 10
 	resizeInterval                          = 250 * time.Millisecond
 )
@@ -23,7 +23,7 @@ const (
 // Budget returns the memory budget of all calls.
 func (srv *Server) Budget() *serve.Budget { return srv.budget }
 
-// resizePool gives calls what the data leaves of the memory limit.
+// resizePool sizes the calls' budget from the memory limit and the data size.
 func (srv *Server) resizePool() {
 	pool, ceiling := int64(maxPoolBytes), int64(math.MaxInt64)
 	if memoryLimit := srv.config.MemoryLimit; memoryLimit != nil && memoryLimit() != math.MaxInt64 {

@@ -7,17 +7,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// clientVersions counts requests by what clients say to be. The zero value counts nothing yet.
+// clientVersions counts requests by the client's API version. The zero value is ready to use.
 type clientVersions struct {
 	known sync.Map // from a version to its *clientCounts
 	count atomic.Int64
 }
 
-// clientCounts are those of one version.
+// clientCounts holds the counters of one version.
 type clientCounts struct{ unary, stream atomic.Uint64 }
 
-// A client may say anything, and each version is a line of metrics for ever. So maxClientVersions bounds how many are told apart, and maxClientVersionLen how
-// long one is. What is beyond the bounds or is no version counts as the version "unknown", as etcd calls it. So do clients that say nothing.
+// Clients choose the version string, and each one is a permanent time series. So their number and
+// length are limited. Excess, invalid and missing versions count as "unknown", which is etcd's
+// label.
 const (
 	maxClientVersions, maxClientVersionLen = 64, 32
 	unknownVersion                         = "unknown"
@@ -26,7 +27,7 @@ const (
 var clientRequestsDesc = prometheus.NewDesc("etcd_server_client_requests_total", "The total number of client requests per client version.",
 	[]string{"type", "client_api_version"}, nil)
 
-// countsFor returns the counters for a client that says to be of a version.
+// countsFor returns the counters of a version.
 func (v *clientVersions) countsFor(version string) *clientCounts {
 	if version == "" {
 		version = unknownVersion
@@ -44,7 +45,7 @@ func (v *clientVersions) countsFor(version string) *clientCounts {
 	return c.(*clientCounts)
 }
 
-// isVersion tells whether a text may be a version: digits and letters, and what stands between them.
+// isVersion reports whether text is a plausible version string.
 func isVersion(text string) bool {
 	if len(text) > maxClientVersionLen {
 		return false
@@ -62,7 +63,7 @@ func isVersion(text string) bool {
 // Describe implements prometheus.Collector.
 func (*clientVersions) Describe(c chan<- *prometheus.Desc) { c <- clientRequestsDesc }
 
-// Collect implements prometheus.Collector. Only what was counted is shown.
+// Collect implements prometheus.Collector. It omits zero counters.
 func (v *clientVersions) Collect(c chan<- prometheus.Metric) {
 	v.known.Range(func(version, counts any) bool {
 		n := counts.(*clientCounts)

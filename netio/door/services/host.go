@@ -25,7 +25,8 @@ const (
 	defaultLargePinned = time.Minute
 )
 
-// newFrontend returns what serves the calls. Each kind of long work gets half of the processors.
+// newFrontend returns the server of API calls. Each kind of long-running work gets half of the
+// CPUs.
 func (srv *Server) newFrontend() *frontend.Server {
 	c := &srv.config
 	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), minProgressInterval)
@@ -34,12 +35,12 @@ func (srv *Server) newFrontend() *frontend.Server {
 		Budget:          srv.budget,
 		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
 		Watch: watch.Options{FragmentBytes: MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
-		// Streams that began together are to be told at different times.
+		// Jitter spreads the notifications of streams that started together.
 		ProgressInterval: func() time.Duration { return progress + rand.N(progress/10) },
 	}, func() serve.Pool { return new(sync.Pool) })
 }
 
-// host implements serve.Host by goroutines and the system's clock.
+// host implements serve.Host with goroutines and the system clock.
 type host struct {
 	sync.Mutex
 	log    *zap.Logger

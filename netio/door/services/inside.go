@@ -17,11 +17,11 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Inside is the services for callers within the process, which is the gateway. It is what they
-// would have over a connection, but a large event is not copied for each stream that is told of it.
+// Inside is an in-process client connection, used by the gateway. It behaves like a network
+// connection, but does not copy a large event for each stream.
 type Inside struct {
 	srv *Server
-	// ctx ends with Close. mu is held where a call is added to those that run.
+	// ctx ends with Close. mu orders running.Add with that.
 	ctx     context.Context
 	cancel  context.CancelFunc
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type Inside struct {
 
 var _ grpc.ClientConnInterface = (*Inside)(nil)
 
-// Invoke implements grpc.ClientConnInterface. Of the options, that which asks for the header counts.
+// Invoke implements grpc.ClientConnInterface. It ignores all options except grpc.Header.
 func (in *Inside) Invoke(ctx context.Context, path string, request, resp any, options ...grpc.CallOption) error {
 	p, err := in.newPipe(ctx, path)
 	if err != nil {
@@ -66,7 +66,7 @@ func (in *Inside) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string
 	return clientStream{p}, err
 }
 
-// Close cuts off all calls, and waits until they are over.
+// Close cancels all calls, and waits for them to end.
 func (in *Inside) Close() error {
 	in.mu.Lock()
 	in.cancel()
@@ -123,13 +123,14 @@ func (in *Inside) begin(p *pipe) error {
 	return nil
 }
 
-// forwardedFor is for whom the gateway asks. Its word comes last.
+// forwardedFor identifies the gateway's client by the last x-forwarded-for entry, which the gateway
+// adds.
 func forwardedFor(header metadata.MD) string {
 	hops := strings.Split(strings.Join(header.Get("x-forwarded-for"), ","), ",")
 	return shares.Network(strings.TrimSpace(hops[len(hops)-1]))
 }
 
-// pipeAddress is where the gateway's calls come from.
+// pipeAddress is the remote address of the gateway's calls.
 type pipeAddress struct{}
 
 // Network implements net.Addr.

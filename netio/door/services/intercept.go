@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// interceptStream counts the calls of reflection, which has the library's handlers.
+// interceptStream records metrics for the reflection service, which uses grpc-go handlers.
 func (srv *Server) interceptStream(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	m, start := srv.methods.byName[info.FullMethod], time.Now()
 	header, _ := metadata.FromIncomingContext(ss.Context())
@@ -20,7 +20,7 @@ func (srv *Server) interceptStream(service any, ss grpc.ServerStream, info *grpc
 	return err
 }
 
-// countingStream is a handler's stream whose messages are counted.
+// countingStream counts the messages of a handler's stream.
 type countingStream struct {
 	grpc.ServerStream
 	method *methodMetrics

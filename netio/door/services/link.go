@@ -19,7 +19,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// link adds metrics, traces and the log of slow calls to a frontend.Link.
+// link adds metrics, traces and the slow request log to a frontend.Link.
 type link struct {
 	frontend.Link
 	srv    *Server
@@ -28,13 +28,14 @@ type link struct {
 	start  time.Time
 	waits  waitLog
 	span   *tracing.Request
-	// recorded: the call's end is in the metrics. That of a unary call is when its answer is made.
+	// recorded is set once recordEnd has run. A unary call ends when its response is ready.
 	recorded bool
 }
 
 var _ serve.Meter = (*link)(nil)
 
-// openCall makes a call of a stream. Without a token, the caller is whom its certificate names.
+// openCall creates the call of a stream. Without a token, the user is the client certificate's
+// common name.
 func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *methodMetrics) *serve.Call {
 	l := &link{srv: srv, peer: peer, method: m, start: time.Now()}
 	caller := frontend.Caller(b, peer.Host)
@@ -56,7 +57,7 @@ func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *meth
 
 const healthService = "grpc.health.v1.Health"
 
-// callBatch is room for the calls that one read has brought.
+// callBatch is scratch space for the calls of one read.
 type callBatch struct {
 	calls []*serve.Call
 	waits []call.Wait
@@ -64,7 +65,7 @@ type callBatch struct {
 
 var callBatches = sync.Pool{New: func() any { return new(callBatch) }}
 
-// startCalls is rpcserver.Config.Start.
+// startCalls implements rpcserver.Config.Start.
 func (srv *Server) startCalls(streams []*frontend.Stream, peer *rpcserver.Peer) {
 	b := callBatches.Get().(*callBatch)
 	for _, s := range streams {
@@ -126,7 +127,7 @@ func (l *link) Finish(err error) {
 	l.Link.Finish(err)
 }
 
-// recordEnd tells the metrics, the trace and the log of slow calls how the call has ended.
+// recordEnd records the call's result in the metrics, the trace and the slow request log.
 func (l *link) recordEnd(st *status.Status) {
 	if l.recorded {
 		return

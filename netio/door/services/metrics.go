@@ -13,27 +13,28 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// Kinds of methods, as the metrics name them.
+// Values of the grpc_type label.
 const unaryKind, serverStreamKind, bidiKind = "unary", "server_stream", "bidi_stream"
 
-// codeCount is how many gRPC status codes there are.
+// codeCount is the number of gRPC status codes.
 const codeCount = int(codes.Unauthenticated) + 1
 
-// methodMetrics counts the calls of one gRPC method. On the hot path counters are plain atomics; they become metrics when somebody asks.
+// methodMetrics counts the calls of one gRPC method. The hot path uses plain atomics, which are
+// converted on each scrape.
 type methodMetrics struct {
 	service, name, kind string
-	finite              bool             // it does not go on for ever
-	waitsForClients     bool             // for other clients: it may take as long as they like
-	api                 *frontend.Method // nil: it is none of the API, and has a handler
+	finite              bool             // not a long-lived stream
+	waitsForClients     bool             // may block indefinitely, as Lock does
+	api                 *frontend.Method // nil if a grpc-go handler serves it
 	started             atomic.Uint64
 	received, sent      atomic.Uint64
 	handled             [codeCount]atomic.Uint64
 	duration            prometheus.Histogram // nil unless extensive metrics are on
-	// succeeded and failed time requests of the kinds that etcd times by kind; nil: this is none.
+	// succeeded and failed time the methods in requestKinds, and are otherwise nil.
 	succeeded, failed prometheus.Observer
 }
 
-// methodTable is every method that is served, by its full name.
+// methodTable holds the metrics of all served methods.
 type methodTable struct {
 	all       []*methodMetrics
 	api       []*methodMetrics // by frontend.Method.Index
@@ -42,7 +43,8 @@ type methodTable struct {
 	requests  *prometheus.HistogramVec
 }
 
-// requestKinds are etcd's names for what methods of etcdserverpb ask for, by the methods' names: what goes through the log, and ranges.
+// requestKinds maps etcdserverpb methods to etcd's request type labels. It covers ranges, and
+// requests that go through Raft.
 var requestKinds = map[string]string{
 	"Range": "Range", "Put": "Put", "DeleteRange": "DeleteRange", "Txn": "Txn", "Compact": "Compaction",
 	"LeaseGrant": "LeaseGrant", "LeaseRevoke": "LeaseRevoke", "Alarm": "Alarm",
@@ -70,7 +72,7 @@ func newMethodTable(extensive bool) *methodTable {
 	return m
 }
 
-// add takes in all methods that are served.
+// add registers the methods of services.
 func (m *methodTable) add(services map[string]grpc.ServiceInfo) {
 	for service, info := range services {
 		for _, i := range info.Methods {
@@ -108,8 +110,8 @@ func (m *methodTable) Describe(c chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. Every method is there from the start, with zeroes; of the codes only OK and those that
-// occurred.
+// Collect implements prometheus.Collector. It reports every method from the start, but codes other
+// than OK only once they have occurred.
 func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, n *atomic.Uint64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n.Load()), labels...)
@@ -130,7 +132,7 @@ func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// recordStart counts a call that begins.
+// recordStart counts the start of a call.
 func (srv *Server) recordStart(m *methodMetrics, version string) {
 	if m.started.Add(1); m.finite {
 		srv.inFlight.Add(1)
@@ -142,7 +144,7 @@ func (srv *Server) recordStart(m *methodMetrics, version string) {
 	}
 }
 
-// recordEnd counts its end. Where it was traced, histograms name it as an example.
+// recordEnd counts the end of a call. A traced call becomes an exemplar in the histograms.
 func (srv *Server) recordEnd(m *methodMetrics, code codes.Code, took time.Duration, span *tracing.Request) {
 	if m.handled[min(int(code), codeCount-1)].Add(1); m.finite {
 		srv.inFlight.Add(-1)
@@ -167,20 +169,21 @@ func observe(observer prometheus.Observer, took time.Duration, span *tracing.Req
 	observer.Observe(took.Seconds())
 }
 
-// trafficMetrics counts what goes through the services, apart from calls.
+// trafficMetrics holds the metrics that are not per method.
 type trafficMetrics struct {
-	promotions       atomic.Uint64 // of learners, asked for by clients
-	lastSnapshotSent atomic.Int64  // when a client was last sent a whole snapshot, in seconds since 1970; 0: none was
+	promotions       atomic.Uint64 // learner promotions requested by clients
+	lastSnapshotSent atomic.Int64  // Unix time of the last complete snapshot, or 0
 	operations       operations
-	// leaseTTL is of the leases granted to clients of this member, in seconds; the others are how long hashes took.
+	// leaseTTL observes the leases granted through this member, and the others observe hash
+	// durations, in seconds.
 	leaseTTL, hash, hashKV prometheus.Histogram
 	clients                clientVersions
-	// rangeSucceeded and rangeFailed time the reading of ranges, without the wait for a state to read.
+	// rangeSucceeded and rangeFailed time range reads, excluding the wait for a view.
 	rangeSucceeded, rangeFailed prometheus.Observer
 	rangeTimes                  *prometheus.HistogramVec
 }
 
-// init makes the histograms; the bounds are etcd's.
+// init creates the histograms, with etcd's buckets.
 func (t *trafficMetrics) init() {
 	histogram := func(name, help string, start float64, count int) prometheus.Histogram {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, 2, count)})
@@ -193,7 +196,6 @@ func (t *trafficMetrics) init() {
 	t.hashKV = histogram("etcd_mvcc_hash_rev_duration_seconds", "The latency distribution of storage hash by revision operation.", .01, 15)
 }
 
-// registerMetrics adds what the services measure to r.
 func (srv *Server) registerMetrics(r *prometheus.Registry) {
 	r.MustRegister(srv.methods)
 	t, w := &srv.traffic, &srv.frontend.Watches

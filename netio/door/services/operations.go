@@ -6,13 +6,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// operations counts what clients of this member asked of the keys and got. (etcd counts on every member what that member applies; here each
-// operation is counted once in the cluster, at the member that answers it.)
+// operations counts the successful key-value operations of this member's clients. etcd counts an
+// operation on every member that applies it; detcd counts it only on the member that responds.
 type operations struct {
 	ranges, puts, deletes, txns atomic.Uint64
 }
 
-// countTxn counts a transaction as etcd does: its operations each, and itself if it made more than one.
+// countTxn counts a transaction as etcd does: each operation, and the transaction itself if it ran
+// more than one.
 func (o *operations) countTxn(r *pb.TxnResponse) {
 	if o.countOps(r) > 1 {
 		o.txns.Add(1)

@@ -24,7 +24,7 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// pipe is the frontend.ByteStream of a call within the process. It holds one message in each direction.
+// pipe is the frontend.ByteStream of an in-process call. It buffers one message in each direction.
 type pipe struct {
 	srv     *Server
 	method  *methodMetrics
@@ -39,21 +39,21 @@ type pipe struct {
 
 	requests  chan request
 	responses chan response
-	// started is closed with the first answer, and over once status is set.
+	// started is closed with the first response, and done once status is set.
 	started, done chan struct{}
 	status        *status.Status
-	// responseInUse says that the caller still uses the last answer. decoded says that it has taken it, and
-	// belongs to the caller.
+	// responseInUse is set while the caller still uses the last response. decoded is set once it
+	// has decoded it, and only the caller accesses it.
 	responseInUse atomic.Bool
 	decoded       bool
 
-	// These belong to the call. gathered is what was made of an answer that comes in pieces.
+	// Only the call accesses these. assembled collects the chunks of a lazily encoded response.
 	out                   frontend.Message
 	assembled             bytes.Buffer
 	handedOver, responded bool
 }
 
-// request is a message of the caller's, or why no more come.
+// request is a request message, or the error that ends the requests.
 type request struct {
 	data []byte
 	err  error
@@ -61,7 +61,8 @@ type request struct {
 
 type response = mem.BufferSlice
 
-// httpBufferSize is the size up to which net/http buffers a response, so that its write cannot block.
+// httpBufferSize is the size up to which net/http buffers a response, so that its write cannot
+// block.
 const httpBufferSize = 1 << 10
 
 func (p *pipe) Own(w frontend.Waker)          { p.owner = w }
@@ -93,7 +94,8 @@ func (p *pipe) Ended() error {
 }
 
 func (p *pipe) contextErr() error {
-	if p.delivery != nil && p.responseInUse.Load() { // the gateway writes on after the call's deadline
+	// the gateway keeps writing after the call's deadline
+	if p.delivery != nil && p.responseInUse.Load() {
 		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.ctx.Err())
 	}
 	if at, ok := p.ctx.Deadline(); ok && !time.Now().Before(at) {
@@ -116,9 +118,9 @@ func (p *pipe) Send(m frontend.Message) error {
 	return nil
 }
 
-// Push hands the answer over once it is whole. That of a stream is sent when the caller has decoded
-// it: its memory may be used for the next one. The gateway's is sent only when it is written, which
-// the next RecvMsg or the end of the request shows.
+// Push passes the response to the caller once it is complete. A stream's response counts as sent
+// when the caller has decoded it, as its memory may be reused. A gateway response counts as sent
+// only when it is written, which the next RecvMsg or the end of the request shows.
 func (p *pipe) Push() (port.Progress, error) {
 	if !p.handedOver {
 		data := p.out.Data()
@@ -156,7 +158,7 @@ func (p *pipe) Finish(s *status.Status) {
 	p.cleanup()
 }
 
-// sendRequest puts a message of the caller's in. One that is too large ends the call, as on a connection.
+// sendRequest queues a request message. An oversized one ends the call, as on a connection.
 func (p *pipe) sendRequest(m any) error {
 	b, err := proto.Marshal(m.(proto.Message))
 	if err != nil {
@@ -169,7 +171,7 @@ func (p *pipe) sendRequest(m any) error {
 	return p.put(request{data: b})
 }
 
-// put fails with io.EOF after the call's end, as gRPC does: RecvMsg says why.
+// put returns io.EOF after the call has ended, as in gRPC. RecvMsg returns the status.
 func (p *pipe) put(r request) error {
 	select {
 	case p.requests <- r:
@@ -187,8 +189,8 @@ func responseHeader() metadata.MD { return metadata.Pairs("content-type", "appli
 func (a clientStream) Context() context.Context { return a.ctx }
 func (a clientStream) Trailer() metadata.MD     { return nil }
 
-// Header waits until the answers begin. Where there are none, RecvMsg says why. For a watch it says
-// so itself, and the gateway tells that as it does the error of a unary call.
+// Header waits for the first response. If there is none, RecvMsg returns the status. For a watch,
+// Header returns it, so that the gateway reports it like a unary call's error.
 func (a clientStream) Header() (metadata.MD, error) {
 	select {
 	case <-a.started:
@@ -204,7 +206,7 @@ func (a clientStream) Header() (metadata.MD, error) {
 }
 
 func (a clientStream) CloseSend() error {
-	if a.method.kind == bidiKind { // of others, one request is read
+	if a.method.kind == bidiKind { // other methods read only one request
 		_ = a.put(request{err: io.EOF})
 		a.owner.Wake()
 	}

@@ -16,16 +16,16 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 )
 
-// registerReflection serves the protocol files, so that grpcurl and its like need none.
+// registerReflection serves the .proto files, so that tools such as grpcurl need none.
 func registerReflection(s *rpcserver.Server) {
 	options := reflection.ServerOptions{Services: s, DescriptorResolver: protoResolver{}}
 	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(options))
 	reflectionalphapb.RegisterServerReflectionServer(s, reflection.NewServer(options))
 }
 
-// protoResolver finds protocol files for clients. etcd's Go packages register theirs by short names,
-// such as kv.proto, but in the files they import each other as etcd/api/mvccpb/kv.proto. A client
-// asks for what is imported by that name, and takes a file only if it also bears it.
+// protoResolver finds .proto files for clients. etcd's Go packages register theirs by short names,
+// such as kv.proto, but import them as etcd/api/mvccpb/kv.proto. A client requests a file by its
+// import path, and accepts it only under that name.
 type protoResolver struct{}
 
 // FindFileByPath implements protodesc.Resolver.
@@ -44,9 +44,8 @@ func (protoResolver) FindDescriptorByName(name protoreflect.FullName) (protorefl
 	return protoregistry.GlobalFiles.FindDescriptorByName(name)
 }
 
-// renamedFiles is the files of etcd's services, and all that they import, by the names by which they
-// import each other. It is made when somebody asks, which few ever do. If it can't be made, it is
-// empty, and what is registered has to do.
+// renamedFiles returns the files of etcd's services and their imports, named by import path. It is
+// built lazily, as it is rarely needed. On failure it is empty, and the global registry is used.
 var renamedFiles = sync.OnceValue(func() *protoregistry.Files {
 	r := fileRenamer{names: map[string]string{}, files: map[string]*descriptorpb.FileDescriptorProto{}}
 	for i := range serviceDescs {
@@ -69,8 +68,7 @@ var renamedFiles = sync.OnceValue(func() *protoregistry.Files {
 	return files
 })
 
-// fileRenamer collects files by the names under which they are registered, and what the others call
-// them.
+// fileRenamer collects files and their import paths, both by registered name.
 type fileRenamer struct {
 	names map[string]string
 	files map[string]*descriptorpb.FileDescriptorProto

@@ -1,8 +1,8 @@
-// Package services runs node/frontend in a real process, and adds metrics, traces and the log of
-// slow calls. Requests come over a connection (package rpcserver), or from the gateway within the
-// process (inside.go).
+// Package services runs node/frontend in a real process, and adds metrics, traces and the slow
+// request log. Requests arrive on connections (package rpcserver), or from the in-process gateway
+// (Inside).
 //
-// Concurrency: all methods of a Server may be called by any goroutine.
+// A Server is safe for concurrent use.
 package services
 
 import (
@@ -27,34 +27,35 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Backend is the member behind the services. Any goroutine may call it; views come pinned, and the caller releases them.
+// Backend is the member behind the services. It is safe for concurrent use. The caller must release
+// the views that it returns.
 type Backend interface {
 	serve.Member
-	// Errands has hold called before each turn, and do after it, by whoever has taken it. do may do
-	// work that the turn has left, as long as free says that its caller has nothing else to do. It
-	// must not block.
+	// Errands registers hooks for the goroutine that runs a turn: hold before the turn, and do
+	// after it. do may run deferred work while free reports that the goroutine is idle. It must not
+	// block.
 	Errands(hold func(), do func(free func() bool))
 }
 
-// Config is what the services are told.
+// Config configures a Server.
 type Config struct {
-	// Member is what the whole member is told. Where ElectionTimeout or WatchProgressInterval is 0, it is
+	// Member is the member's configuration. A zero ElectionTimeout or WatchProgressInterval selects
 	// etcd's default.
 	config.Member
-	// Gate is what all calls pass. It logs to Member.Logger.
+	// Gate admits and routes all calls. It logs to Member.Logger.
 	call.Gate
-	// EntryTimes says when this member has written an entry of the log, and so on, as long as it remembers that. Nil: it is not known.
+	// EntryTimes, if not nil, returns the timestamps of a recent Raft log entry.
 	EntryTimes func(index uint64) EntryTimes
-	// Tracer makes spans of requests, which metrics then name as examples; nil: none are made.
+	// Tracer, if not nil, creates request spans, which metrics use as exemplars.
 	Tracer *tracing.Tracer
-	// Registry takes what the services measure.
+	// Registry receives the services' metrics.
 	Registry *prometheus.Registry
-	// MemoryLimit returns how many bytes the process may take, which sizes the budget of its calls.
+	// MemoryLimit returns the process's memory limit in bytes, which sizes the budget of its calls.
 	// Nil or math.MaxInt64 means no limit.
 	MemoryLimit func() int64
 	// MemoryFits is serve.BudgetConfig.Fits.
 	MemoryFits func(bytes int64) bool
-	// ConnContext is rpcserver's.
+	// ConnContext is rpcserver.Config.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// largePinned is defaultLargePinned if 0. Only tests set it.
 	largePinned time.Duration
@@ -62,7 +63,7 @@ type Config struct {
 	stallTimeout time.Duration
 }
 
-// Server is the services of one member.
+// Server serves the gRPC services of one member.
 type Server struct {
 	config   Config
 	gate     *call.Gate
@@ -75,18 +76,18 @@ type Server struct {
 	frontend *frontend.Server
 	budget   *serve.Budget
 
-	// rpcServer serves those who come by the doors, inside the gateway.
+	// rpcServer serves network clients, and inside serves the gateway.
 	rpcServer *rpcserver.Server
 	inside    Inside
 
-	// inFlight counts the requests that are being answered; streams that would go on for ever do not count.
+	// inFlight counts the calls in progress, except long-lived streams.
 	inFlight atomic.Int64
-	// cancel ends the background work.
+	// cancel stops the background goroutines.
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// New makes services that nobody reaches yet: see Serve and Ready.
+// New returns a server without listeners. See Serve and Ready.
 func New(c Config, b Backend) *Server {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
@@ -113,37 +114,38 @@ func New(c Config, b Backend) *Server {
 	return srv
 }
 
-// Gate is what all calls pass.
+// Gate returns the gate, which admits and routes all calls.
 func (srv *Server) Gate() *call.Gate { return srv.gate }
 
-// Methods tells which methods are served, by service.
+// Methods returns the served methods, by service.
 func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.rpcServer.GetServiceInfo() }
 
 // MessageBytes bounds a message of a client.
 func MessageBytes(l call.Limits) int { return frontend.MessageBytes(l) }
 
-// Serve answers what comes in on l, until Close. It blocks. For says what the listener is open for.
+// Serve serves the connections of l. It blocks until l is closed.
 func (srv *Server) Serve(l net.Listener, scope rpcserver.Scope) error {
 	return srv.rpcServer.Serve(l, scope)
 }
 
-// Inside is the services for callers within the process.
+// Inside returns the in-process client connection.
 func (srv *Server) Inside() *Inside { return &srv.inside }
 
-// Unready takes Ready back.
+// Unready reverts Ready.
 func (srv *Server) Unready() { srv.frontend.SetServing(false) }
 
-// Ready has gRPC's health checks say that the member serves clients.
+// Ready makes gRPC health checks report that the member serves clients.
 func (srv *Server) Ready() { srv.frontend.SetServing(true) }
 
-// EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
+// EndStreams ends all current and future long-lived streams. It must precede Close.
 func (srv *Server) EndStreams() {
 	srv.rpcServer.Goodbye()
 	srv.cancel()
 	srv.frontend.Stop()
 }
 
-// Close ends the services, after EndStreams. Requests under way may finish until ctx is done; what is left then is cut off, and the answer is false.
+// Close stops the server. Calls in flight may finish until ctx is done. If it has to abort any, it
+// returns false.
 func (srv *Server) Close(ctx context.Context) (finished bool) {
 	finished = srv.rpcServer.Shutdown(ctx) == nil || srv.inFlight.Load() == 0
 	srv.rpcServer.Close()
@@ -167,9 +169,9 @@ func (srv *Server) tickLoop(ctx context.Context) {
 	}
 }
 
-// http2Config are those of a connection. The server pings a client as configured or, if one of the two
-// settings is 0, as gRPC has it (after 2 h, and for 20 s). So does etcd: a client that answers late is not
-// cut off by an interval alone.
+// http2Config returns the limits of a connection. If either keepalive setting is 0, gRPC's defaults
+// apply to both (2 h and 20 s), as in etcd. So an interval alone does not disconnect a client that
+// acks late.
 func http2Config(c *config.Member) http2.Config {
 	l := frontend.Windows()
 	l.MaxStreams, l.MinPing = c.MaxConcurrentStreams, c.KeepAliveMinTime
@@ -179,7 +181,7 @@ func http2Config(c *config.Member) http2.Config {
 	return l
 }
 
-// initRPCServer makes the server of all services.
+// initRPCServer creates the gRPC server, and registers all services.
 func (srv *Server) initRPCServer() {
 	s := rpcserver.New(rpcserver.Config{
 		HTTP2: http2Config(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,

@@ -11,14 +11,14 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// serviceDescs are the services of the API, as their protocol files have them.
+// serviceDescs describes the services of the API.
 var serviceDescs = []*grpc.ServiceDesc{
 	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Maintenance_ServiceDesc,
 	&pb.Cluster_ServiceDesc, &pb.Auth_ServiceDesc, &v3lockpb.Lock_ServiceDesc,
 	&v3electionpb.Election_ServiceDesc, &inspectpb.Inspect_ServiceDesc, &inspectpb.Shadow_ServiceDesc,
 }
 
-// countResponse counts what etcd's metrics tell of answers.
+// countResponse updates etcd's metrics for a response.
 func (t *trafficMetrics) countResponse(resp any) {
 	switch r := resp.(type) {
 	case *pb.PutResponse:
@@ -34,7 +34,7 @@ func (t *trafficMetrics) countResponse(resp any) {
 	}
 }
 
-// countDecided counts what they tell of calls that have come through the gate.
+// countDecided updates etcd's metrics for a call that the gate has admitted.
 func (t *trafficMetrics) countDecided(path string, start time.Time, waits *waitLog, err error) {
 	switch path {
 	case pb.KV_Range_FullMethodName:

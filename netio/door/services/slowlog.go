@@ -9,24 +9,24 @@ import (
 )
 
 const (
-	// maxSlowLines is how many slow requests are logged one by one within slowLogInterval. A load that is too much makes all requests slow: the lines
-	// then say the same again and again, and writing them makes it worse.
+	// maxSlowLines limits the slow request warnings per slowLogInterval. Under overload all
+	// requests are slow, and logging each would add to the load.
 	maxSlowLines    = 10
 	slowLogInterval = time.Minute
 )
 
-// slowLog thins out the warnings of slow requests. The first ones of a span are logged in full. Of the others one line says how many they were.
+// slowLog rate-limits slow request warnings. One line per interval summarizes the suppressed ones.
 type slowLog struct {
 	log *zap.Logger
 
 	mu         sync.Mutex
-	timer      *time.Timer // of the span; nil between spans
+	timer      *time.Timer // ends the interval; nil between intervals
 	logged     int
 	suppressed int
-	slowest    time.Duration // of those left out
+	slowest    time.Duration // of the suppressed requests
 }
 
-// allow says whether a slow request gets a line of its own.
+// allow reports whether to log a slow request.
 func (l *slowLog) allow(took time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,7 +42,7 @@ func (l *slowLog) allow(took time.Duration) bool {
 	return false
 }
 
-// flush ends a span, and says what was left out in it.
+// flush ends the interval, and logs its summary.
 func (l *slowLog) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,7 @@ func (l *slowLog) flush() {
 	l.timer, l.logged, l.suppressed, l.slowest = nil, 0, 0, 0
 }
 
-// shouldWarnSlow says whether a call that took so long gets a line in the log.
+// shouldWarnSlow reports whether to log a call as slow. It counts toward the rate limit.
 func (srv *Server) shouldWarnSlow(m *methodMetrics, took time.Duration) bool {
 	return srv.config.WarnUnaryDuration > 0 && took > srv.config.WarnUnaryDuration && m.kind == unaryKind && !m.waitsForClients && srv.slow.allow(took)
 }

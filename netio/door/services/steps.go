@@ -7,27 +7,25 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// What a request has waited for, for the lines about slow ones: see steps.
-
-// EntryTimes says when a member has begun to write an entry to its log, when that was durable, and when the member knew that the entry is committed. The zero
-// value: it does not remember.
+// EntryTimes records when this member began to write an entry to its WAL, when the entry was
+// durable, and when it was known to be committed. The zero value means unknown.
 type EntryTimes struct{ Written, Durable, Committed time.Time }
 
-// waitLog is what a call has waited for, one after the other. It travels as a value, so it takes no
-// memory of its own.
+// waitLog lists a call's waits in order, for traces and the slow request log. It needs no
+// allocation.
 type waitLog struct {
 	waits [maxWaits]waitRecord
 	n     int
 }
 
-// maxWaits is more than calls have; what is beyond it joins the last one.
+// maxWaits exceeds the waits of any call. Further ones would extend the last.
 const maxWaits = 5
 
-// waitRecord is one of them. Times are since epoch: that costs half of what a time.Time does.
+// waitRecord is one wait. Times are relative to epoch, which costs half as much as a time.Time.
 type waitRecord struct {
 	kind     call.Kind
 	from, to time.Duration
-	entry    uint64 // of the log, that a request was applied with; 0: none
+	entry    uint64 // Raft index of the request, or 0
 }
 
 var epoch = time.Now()
@@ -44,7 +42,7 @@ func (l *waitLog) end(entry uint64) {
 	w.to, w.entry = time.Since(epoch), entry
 }
 
-// lastWork is how long the call's last piece of work took, if it did any.
+// lastWork returns the duration of the last wait, if that was call.Work.
 func (l *waitLog) lastWork() (_ time.Duration, ok bool) {
 	if l.n == 0 || l.waits[l.n-1].kind != call.Work {
 		return 0, false
@@ -52,29 +50,29 @@ func (l *waitLog) lastWork() (_ time.Duration, ok bool) {
 	return l.waits[l.n-1].to - l.waits[l.n-1].from, true
 }
 
-// step is a part of the time that a request took.
+// step is a phase of a request's latency.
 type step struct {
 	name     string
 	from, to time.Time
-	entry    uint64 // of the log, that this step is about
+	entry    uint64 // Raft index, or 0
 }
 
-// steps says where the time of a request went that began at start and was answered at end. Nothing is left out between the two:
+// steps divides the time from start to end into phases, without gaps:
 //
-//	door       checks before the member is asked, such as whose token it is
-//	queue      until the request's entry reaches this member's log. Where another one leads, the way there and back is in it
-//	sync       until this member's disk has the entry
-//	raft       until the entry is committed: until the other disks have it
-//	apply      until it is applied, and what it did can be read
-//	linearize  until a majority has confirmed the leader, for a read
-//	leader     until the leader has answered a question about a lease
-//	work       reading what is asked for, or hashing a password
-//	answer     what follows
+//	door       checks before the member is involved, such as authentication
+//	queue      until the entry reaches this member's WAL; includes the round trip to the leader
+//	sync       until the entry is fsynced here
+//	raft       until the entry is committed
+//	apply      until it is applied and visible to reads
+//	linearize  until a quorum has confirmed the leader, for a read
+//	leader     until the leader has responded to a lease request
+//	work       reading keys, or hashing a password
+//	answer     the remainder
 func (srv *Server) steps(start, end time.Time, l *waitLog) (all []step) {
 	at := start
 	addStep := func(name string, t time.Time, entry uint64) {
 		if t.Before(at) {
-			t = at // two members' news may overtake each other
+			t = at // events on two members may be out of order
 		}
 		all = append(all, step{name, at, t, entry})
 		at = t
@@ -116,7 +114,8 @@ func (srv *Server) entryTimes(entry uint64) EntryTimes {
 	return srv.config.EntryTimes(entry)
 }
 
-// endTrace ends the span of a request, and makes those of its steps. What follows the entry in the log is one step here: each member tells its own part of that.
+// endTrace ends a request's span, with a child span for each step. The steps of a Raft entry become
+// one, as each member traces its own part.
 func (srv *Server) endTrace(r *tracing.Request, start, end time.Time, l *waitLog, err error) {
 	steps := srv.steps(start, end, l)
 	for i := 0; i < len(steps); i++ {
@@ -133,7 +132,7 @@ func (srv *Server) endTrace(r *tracing.Request, start, end time.Time, l *waitLog
 	r.End(end, err)
 }
 
-// mergeSteps joins steps of one name, for a line in which each name may stand once.
+// mergeSteps sums the steps of each name, as a log line's keys must be unique.
 func mergeSteps(steps []step) (all []step) {
 next:
 	for _, s := range steps {

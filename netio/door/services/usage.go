@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// usageInterval is the least time between two looks at whether the sums of sizes are outdated.
+	// usageInterval is the minimum time between refreshes of the size totals.
 	usageInterval = time.Second
-	// usagePauseFactor is the least pause after adding them up, as a multiple of the time that took.
+	// usagePauseFactor is the minimum pause after a refresh, as a multiple of its duration.
 	usagePauseFactor = 100
-	// usageMaxChanges is how many changes between two looks make a member too busy for that.
+	// usageMaxChanges is the number of changes per interval at which a refresh is skipped.
 	usageMaxChanges = 16 << 10
 )
 
-// prepareUsage keeps the sums of sizes up to date until ctx ends, so that the first du is quick,
-// too. It takes a hundredth of one processor at most.
+// prepareUsage keeps the size totals current until ctx ends, so that even the first du is fast. It
+// uses at most 1 % of a CPU.
 func (srv *Server) prepareUsage(ctx context.Context) {
 	next := time.NewTimer(usageInterval)
 	defer next.Stop()
@@ -29,7 +29,7 @@ func (srv *Server) prepareUsage(ctx context.Context) {
 		case <-next.C:
 		}
 		start := time.Now()
-		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has begun
+		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has started
 			v := srv.backend.AcquireView()
 			if v.EventCount()-events < usageMaxChanges {
 				paced := serve.Paced(&srv.host, 0)

@@ -9,17 +9,17 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// What calls wait for in package serve: a turn at long work, or memory.
+// Causes of waits in package serve: a permit for long-running work, or memory.
 const causePermit, causeMemory node.Cause = "turn", "memory"
 
 const (
-	// minReportedWait is how long a client must have waited for its turn to be told of, and maxReportedClients how many
-	// clients are.
+	// Only clients that have waited minReportedWait are reported, at most maxReportedClients per
+	// cause.
 	minReportedWait, maxReportedClients = 100 * time.Millisecond, 8
 )
 
-// waitMetrics tell which clients wait, for how long, and for what. Clients that ask for little are left
-// out, so that there are few series.
+// waitMetrics reports the throttled clients, with each wait's duration and cause. It omits light
+// clients, to keep the number of series low.
 type waitMetrics struct{ srv *Server }
 
 var (
@@ -43,7 +43,7 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// waiting are the clients that wait in the member, and those that wait for their turn here.
+// waiting returns the clients that wait in the member, for a permit, or for memory.
 func (srv *Server) waiting() (all []node.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
 	all = appendQueues(all, srv.frontend.Waiting(), causePermit)

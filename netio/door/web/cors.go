@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// withAccessControl checks and marks every request before it goes anywhere: older paths, host names, origins.
+// withAccessControl rewrites legacy paths, checks the host and origin, and sets CORS headers.
 func (s *Server) withAccessControl(next http.Handler) http.Handler {
 	anyHost, anyOrigin := allowsAll(s.config.HostWhitelist), allowsAll(s.config.CORS)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +34,8 @@ func (s *Server) withAccessControl(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusOK)
 			return
 		}
-		// The headers above only hide the answer. A browser posts plain text for any page, unasked.
+		// CORS headers only hide the response. Browsers post plain text for any page, without a
+		// preflight.
 		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.trustsOrigin(r) {
 			http.Error(w, fmt.Sprintf("Cross-origin request rejected: origin %q is not in "+
 				"--cors. Add the origin if its pages may access this cluster.",
@@ -45,7 +46,7 @@ func (s *Server) withAccessControl(next http.Handler) http.Handler {
 	})
 }
 
-// rewriteLegacyPath turns the paths of older clients into those of today; what they name has not changed.
+// rewriteLegacyPath maps the paths of older clients to the equivalent /v3/ paths.
 func rewriteLegacyPath(u *url.URL) {
 	for _, prefix := range []string{"/v3beta/", "/v3alpha/"} {
 		if rest, ok := strings.CutPrefix(u.Path, prefix); ok {
@@ -67,8 +68,8 @@ func allowOrigin(w http.ResponseWriter, origin string) {
 	h.Add("Access-Control-Allow-Headers", "accept, content-type, authorization")
 }
 
-// trustsOrigin says whether whoever asks may post, or open a websocket. Browsers do both on behalf of
-// any page, and leave it to the server to look at the origin. Only they send one.
+// trustsOrigin reports whether the request's origin may post, or open a websocket. Browsers do both
+// for any page, and rely on the server to check. Only browsers send an origin.
 func (s *Server) trustsOrigin(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	if origin == "" || allowsAll(s.config.CORS) || slices.Contains(s.config.CORS, origin) {

@@ -25,7 +25,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// RegisterRoutes registers the routes of all services of the API. conn leads to the services.
+// RegisterRoutes registers the routes of all API services, which it calls through conn.
 func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface) error {
 	return errors.Join(
 		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
@@ -41,12 +41,13 @@ func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.Client
 	)
 }
 
-// newGateway serves the API as JSON under /v3/: it turns requests into gRPC calls within the process, so that nothing is
-// decided twice. Streams can also be had as a websocket.
+// newGateway serves the API as JSON under /v3/. It converts requests to in-process gRPC calls, so
+// that no logic is duplicated. Streams are also available as websockets.
 func (s *Server) newGateway() (http.Handler, error) {
 	mux := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSONMarshaler()),
-		// Any metadata can be set by a header Grpc-Metadata-NAME, as ever; services trust nothing in it that a client could not say itself.
+		// A Grpc-Metadata-NAME header can set any metadata. That is safe, as a gRPC client could
+		// set it too.
 		runtime.WithIncomingHeaderMatcher(runtime.LegacyHeaderMatcher),
 		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD { return tokenMetadata(r) }),
 		runtime.WithErrorHandler(writeError),
@@ -58,8 +59,8 @@ func (s *Server) newGateway() (http.Handler, error) {
 	return s.withWebsockets(s.withBodyLimits(mux)), nil
 }
 
-// NewGateway returns the routes under /v3/ for a member that is not in this process, such as a
-// simulated one. conn leads to that member, and messageBytes is its limit of a request.
+// NewGateway returns the /v3/ routes for a member that is reached through conn, such as a simulated
+// one. messageBytes is that member's request limit.
 func NewGateway(conn GRPC, messageBytes int) (http.Handler, error) {
 	s := &Server{
 		config: Config{Member: config.Default(), MessageBytes: messageBytes},
@@ -72,8 +73,8 @@ func NewGateway(conn GRPC, messageBytes int) (http.Handler, error) {
 	return s.withAccessControl(gateway), nil
 }
 
-// tokenMetadata is what a client says to be: `Authorization: TOKEN`, and `Authorization: Bearer TOKEN` as libraries write it. The library
-// passes the header itself on as well; services look at this one first.
+// tokenMetadata extracts the token from `Authorization: TOKEN` or `Authorization: Bearer TOKEN`.
+// The library also forwards the header itself, but the services prefer this field.
 func tokenMetadata(r *http.Request) metadata.MD {
 	t := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	for _, c := range []byte(t) {
@@ -87,7 +88,7 @@ func tokenMetadata(r *http.Request) metadata.MD {
 	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, t)
 }
 
-// withBodyLimits lets no client hold the member up: see requestBody.
+// withBodyLimits limits the size, memory and stall time of requests. See requestBody.
 func (s *Server) withBodyLimits(next http.Handler) http.Handler {
 	limit := jsonSizeFactor * int64(s.config.MessageBytes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -108,7 +109,7 @@ func (s *Server) withBodyLimits(next http.Handler) http.Handler {
 			return
 		}
 		body.streaming = true
-		if r.ProtoMajor > 1 { // requests and answers are apart from each other there
+		if r.ProtoMajor > 1 { // HTTP/2 is always full duplex
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -17,22 +17,23 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// jsonSizeFactor is how much larger a request may be as JSON than as a message: base64 makes bytes larger by a third, and names and white space come on top. A larger
-// request is cut off here. A smaller one may still be too large as a message, and then gets gRPC's own error.
+// jsonSizeFactor is how much larger a request may be as JSON than as protobuf: base64 adds a third,
+// plus names and whitespace. A smaller request may still be too large as protobuf, and then gets
+// gRPC's error.
 const jsonSizeFactor = 3
 
-// bodyTimeout is how long the body of a request that is a single message may stall. Only tests change it.
+// bodyTimeout is how long the body of a single-message request may stall. Only tests change it.
 var bodyTimeout = time.Minute
 
-// requestBody is the body of a gateway's request, within bounds. It belongs to one reader at a time.
+// requestBody enforces limits on the body of a gateway request. It allows one reader at a time.
 type requestBody struct {
 	body    io.ReadCloser
 	control *http.ResponseController
-	// limit bounds the bytes of one message, about: what is read ahead counts too. left is what is left of it.
+	// limit bounds the bytes of one message. It is approximate, as read-ahead counts too.
 	limit, remaining int64
-	// streaming bodies bring message after message, and may be silent for as long as they like.
+	// streaming is set for a stream of messages, which may be idle indefinitely.
 	streaming bool
-	// memory is that of a single message; nil otherwise.
+	// memory is nil if streaming is set.
 	memory *bodyMemory
 	// ops, unless nil, counts the operations of a transaction.
 	ops     *opCounter
@@ -41,10 +42,10 @@ type requestBody struct {
 	failure atomic.Pointer[status.Status]
 }
 
-// bodyKey is the key of a request's requestBody in its context.
+// bodyKey is the context key of a requestBody.
 type bodyKey struct{}
 
-// newRequestBody bounds the body of r, whose answer goes to w. The request returned ends with its context, at the latest with cancel.
+// newRequestBody returns a copy of r with a limited body. b.cancel cancels the copy's context.
 func newRequestBody(w http.ResponseWriter, r *http.Request, limit int64) (request *http.Request, b *requestBody) {
 	b = &requestBody{body: r.Body, control: http.NewResponseController(w), limit: limit, remaining: limit}
 	b.eof.Store(r.Body == http.NoBody)
@@ -55,14 +56,14 @@ func newRequestBody(w http.ResponseWriter, r *http.Request, limit int64) (reques
 	return request, b
 }
 
-// fail ends the request. The first reason is the answer. The context's cause can't tell the reason: net/http itself ends the context of a request whose body can't be
-// read, and does so earlier.
+// fail cancels the request. The first status becomes the response. The context's cause cannot carry
+// it, as net/http cancels the context first if a body is unreadable.
 func (b *requestBody) fail(s *status.Status) {
 	b.failure.CompareAndSwap(nil, s)
 	b.cancel()
 }
 
-// bodyFailure is why the request with that context was given up; nil: it was not.
+// bodyFailure returns the status with which the request's body failed, or nil.
 func bodyFailure(ctx context.Context) *status.Status {
 	b, ok := ctx.Value(bodyKey{}).(*requestBody)
 	if !ok {
@@ -102,7 +103,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	case errors.Is(err, io.EOF):
 		b.eof.Store(true)
 		if !b.streaming {
-			// The connection is read on, to notice when the client goes.
+			// net/http keeps reading the connection, to detect a disconnect.
 			b.setReadDeadline(time.Time{})
 		}
 	case err != nil && b.memory.evicted():
@@ -117,9 +118,9 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readErrorStatus is the answer to a body that can't be read to its end. A client that sends no proper body, or less than it announced, made a mistake, and is told which
-// one, in net/http's words, as by etcd. A client that went away has cancelled its request. So has one whose stream of messages broke off: such a stream
-// announces no length.
+// readErrorStatus maps a body read error to a status. A malformed or short body is InvalidArgument
+// with net/http's text, as in etcd. A disconnect is Canceled. So is a truncated stream of messages,
+// which declares no length.
 func (b *requestBody) readErrorStatus(err error) *status.Status {
 	var netErr net.Error
 	disconnected := errors.As(err, &netErr) || errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrBodyReadAfterClose) || errors.Is(err, io.ErrClosedPipe)
@@ -130,18 +131,18 @@ func (b *requestBody) readErrorStatus(err error) *status.Status {
 }
 
 func (b *requestBody) tooLarge() error {
-	// gRPC's code for a message above its limit, as the client would have got it.
+	// This is gRPC's code for an oversized message.
 	s := status.Newf(codes.ResourceExhausted, "request body larger than max (%d bytes)", b.limit)
 	b.fail(s)
 	return s.Err()
 }
 
-// setReadDeadline sets the deadline of reading. Only the handler's own goroutine may call it: net/http sets deadlines, too, once the handler has returned. For a websocket it
-// fails, which does no harm: nobody waits for one.
+// setReadDeadline may be called only by the handler's goroutine, as net/http also sets deadlines
+// after the handler returns. For a websocket it fails, which is harmless.
 func (b *requestBody) setReadDeadline(at time.Time) { _ = b.control.SetReadDeadline(at) }
 
 // Close implements io.Closer.
 func (b *requestBody) Close() error { return b.body.Close() }
 
-// beginMessage begins a message.
+// beginMessage resets the size limit.
 func (b *requestBody) beginMessage() { b.remaining = b.limit }

@@ -5,14 +5,16 @@ import (
 	"time"
 )
 
-// streamingRoutes are the routes whose request is a stream of messages, which may go on for as long as its answer.
+// streamingRoutes are the routes with bidirectional streams.
 var streamingRoutes = map[string]bool{"/v3/watch": true, "/v3/lease/keepalive": true}
 
-// drainTimeout is how long the server reads on, and throws away what it reads, once the answer has ended. A client that still sends would else lose the answer.
+// drainTimeout is how long the server discards input after the response has ended. Otherwise a
+// client that still sends would lose the response.
 const drainTimeout = 250 * time.Millisecond
 
-// duplexWriter is an answer that may begin before its request has ended. net/http would read such a request to its end first. It can be told not to. But then the
-// connection must not be used for another request, unless this one has ended in time: net/http loses its place in the bytes.
+// duplexWriter lets a response begin before its request has ended. By default net/http reads the
+// whole request first. In full-duplex mode it loses track of an unfinished request, so the
+// connection must not be reused then.
 type duplexWriter struct {
 	http.ResponseWriter
 	body    *requestBody
@@ -20,7 +22,7 @@ type duplexWriter struct {
 }
 
 func newDuplexWriter(w http.ResponseWriter, body *requestBody) *duplexWriter {
-	// This fails for a websocket, which has no such order.
+	// This fails for a websocket, which is always full duplex.
 	_ = body.control.EnableFullDuplex()
 	return &duplexWriter{ResponseWriter: w, body: body}
 }
@@ -50,7 +52,7 @@ func (a *duplexWriter) begin() {
 	a.started = true
 }
 
-// end bounds how long the rest of the request is read and thrown away. The handler has returned.
+// end limits how long the rest of the request is discarded. The handler has returned.
 func (a *duplexWriter) end() {
 	a.begin()
 	if !a.body.eof.Load() {

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// errorBody is the body of an error. Gateways of different ages wrote different fields, and clients of different ages read them:
-// `error` and `grpc_code` are of etcd up to 3.5, `code` of all, `message` and `details` of etcd since 3.6.
+// errorBody is an error response with the fields of all etcd versions: `error` and `grpc_code` up
+// to 3.5, `code` in all, and `message` and `details` since 3.6.
 type errorBody struct {
 	Error    string            `json:"error"`
 	GRPCCode codes.Code        `json:"grpc_code"`
@@ -23,7 +23,8 @@ type errorBody struct {
 	Details  []json.RawMessage `json:"details"`
 }
 
-// streamErrorBody is the error with which a stream ends, of both ages too: `grpc_code`, `http_code` and `http_status` are the older ones.
+// streamErrorBody is the final error of a stream. `grpc_code`, `http_code` and `http_status` are
+// for older clients.
 type streamErrorBody struct {
 	GRPCCode   codes.Code        `json:"grpc_code"`
 	HTTPCode   int               `json:"http_code"`
@@ -33,7 +34,7 @@ type streamErrorBody struct {
 	Details    []json.RawMessage `json:"details"`
 }
 
-// writeError answers a request that failed, in the gateway or behind it.
+// writeError responds to a request that failed in the gateway or the services.
 func writeError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
 	code := 0
 	var custom *runtime.HTTPStatusError
@@ -44,7 +45,7 @@ func writeError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w h
 	if code == 0 {
 		code = runtime.HTTPStatusFromCode(s.Code())
 	}
-	// The struct holds nothing that can't be encoded; detail texts are JSON already.
+	// Encoding cannot fail, as the details are valid JSON.
 	body, _ := encodeJSON(errorBody{Error: s.Message(), GRPCCode: s.Code(), Code: s.Code(), Message: s.Message(), Details: statusDetails(s)})
 	w.Header().Del("Trailer")
 	w.Header().Del("Transfer-Encoding")
@@ -56,10 +57,10 @@ func writeError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w h
 	_, _ = w.Write(body)
 }
 
-// streamError is with what a stream ends.
+// streamError returns the final status of a stream.
 func streamError(ctx context.Context, err error) *status.Status { return errorStatus(ctx, err) }
 
-// errorStatus is err, or why the gateway itself gave the request up.
+// errorStatus returns the status of a failed request body, or else that of err.
 func errorStatus(ctx context.Context, err error) *status.Status {
 	if s := bodyFailure(ctx); s != nil {
 		return s
@@ -76,7 +77,7 @@ func streamErrorLine(s *status.Status) ([]byte, error) {
 	return append(body, '\n'), err
 }
 
-// statusDetails are never null: etcd's errors have none, and show an empty list.
+// statusDetails never returns nil: etcd's errors have no details, and show an empty list.
 func statusDetails(s *status.Status) []json.RawMessage {
 	list := []json.RawMessage{}
 	for _, detail := range s.Proto().GetDetails() {
@@ -87,7 +88,7 @@ func statusDetails(s *status.Status) []json.RawMessage {
 	return list
 }
 
-// encodeJSON encodes v without a newline and without HTML's escapes, which etcd's texts do not have.
+// encodeJSON encodes v without a newline or HTML escapes, as etcd does.
 func encodeJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

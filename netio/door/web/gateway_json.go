@@ -14,8 +14,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// jsonMarshaler is the JSON of the gateway: names as in the protocol files, fields that are zero left out, unknown ones ignored. The library
-// puts spaces into its output by a whim of each build; here there never are any, as etcd wrote it for years.
+// jsonMarshaler implements the gateway's JSON: names as in the .proto files, zero fields omitted,
+// and unknown ones ignored. protojson inserts spaces that vary by build. They are removed, to match
+// etcd's traditional output.
 type jsonMarshaler struct {
 	runtime.JSONPb
 	lines lineCache
@@ -33,7 +34,7 @@ func newJSONMarshaler() *jsonMarshaler {
 	}}
 }
 
-// Marshal implements runtime.Marshaler. The objects of streams are given by the library as maps of one entry.
+// Marshal implements runtime.Marshaler. The library passes stream messages as single-entry maps.
 func (j *jsonMarshaler) Marshal(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -50,11 +51,11 @@ func (j *jsonMarshaler) Marshal(v any) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Delimiter implements runtime.Delimited: nothing. A line of a stream ends with a newline already, so that the two leave in one chunk: there
-// are clients that take a chunk for an object.
+// Delimiter implements runtime.Delimited. It is empty, as each line includes its newline, so both
+// are sent in one chunk. Some clients treat each chunk as an object.
 func (*jsonMarshaler) Delimiter() []byte { return []byte{} }
 
-// marshalLine is one object of a stream.
+// marshalLine encodes one message of a stream.
 func (j *jsonMarshaler) marshalLine(m proto.Message) ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteString(`{"result":`)
@@ -85,7 +86,7 @@ func (j *jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
 		body.beginMessage()
 		err := d.Decode(v)
 		if body.streaming && err != nil && !errors.Is(err, io.EOF) {
-			// The library would take this for the end of the requests and leave the client without a word.
+			// The library would treat this as the end of the requests, and report no error.
 			body.fail(status.New(codes.InvalidArgument, err.Error()))
 		}
 		return err

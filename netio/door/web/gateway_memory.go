@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// bodyCopies is how many times its length a JSON request takes: the decoder buffers its text and
-// copies it, and the message is encoded and decoded again.
+// bodyCopies is a JSON request's memory as a multiple of its length: the decoder buffers its text
+// and copies it, and the message is encoded and decoded again.
 const bodyCopies = 4
 
 // bodyMemory reserves the memory of a large request before it is read.
@@ -26,9 +26,9 @@ type bodyMemory struct {
 	delivery *delivery.Delivery
 	ctx      context.Context
 	client   string
-	// window is what a client can send while it waits. With HTTP/1 that stays in the kernel.
+	// window is how much a client can send while it waits. With HTTP/1 that stays in the kernel.
 	window int64
-	// size is the declared length, or else the limit. read is how much has come.
+	// size is the declared length, or else the limit. read counts the bytes received.
 	size, read int64
 	declared   bool
 	granted    chan struct{}
@@ -37,10 +37,10 @@ type bodyMemory struct {
 
 	// mu guards the rest. While reading is set, it also guards read and the reservation.
 	mu sync.Mutex
-	// reading is set while the handler waits for the client. An eviction at another time is ignored:
-	// the member itself is slow.
+	// reading is set while the handler waits for the client. An eviction at another time is
+	// ignored: the member itself is slow.
 	reading bool
-	// timerRunning is set while the stall timeout runs, and seen is the progress when it began.
+	// lastProgress is the progress when the stall timer started.
 	timerRunning bool
 	lastProgress int64
 }
@@ -55,7 +55,7 @@ type multiplexed interface {
 // minProgress is how many bytes restart the stall timeout.
 const minProgress = 16 << 10
 
-// newDelivery has the memory of a request and its response charged to the budget.
+// newDelivery sets up the memory accounting of a request and its response.
 func (s *Server) newDelivery(
 	w http.ResponseWriter, r *http.Request, limit int64,
 ) (*http.Request, *bodyMemory) {
@@ -98,8 +98,8 @@ func (m *bodyMemory) Evict() {
 	}()
 }
 
-// confirmStall reports whether the client is to blame for an expired stall timeout. Otherwise the
-// timeout starts again, now or at the next read.
+// confirmStall reports whether the client caused an expired stall timeout. Otherwise the timeout
+// restarts, now or at the next read.
 func (m *bodyMemory) confirmStall() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -130,7 +130,7 @@ func (m *bodyMemory) restartTimeout() {
 
 func (m *bodyMemory) evicted() bool { return m != nil && m.granted != nil && m.delivery.Evicted() }
 
-// beforeRead returns why the body cannot be read on, or nil.
+// beforeRead reserves memory if necessary. A non-nil status ends the request.
 func (m *bodyMemory) beforeRead() *status.Status {
 	r := &m.delivery.Request
 	size := m.size
@@ -184,8 +184,8 @@ type meteredWriter struct {
 // Unwrap lets http.ResponseController flush.
 func (a meteredWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// Write implements http.ResponseWriter. Some clients take each write of a stream for one object, so
-// only the response of a unary call is written in pieces.
+// Write implements http.ResponseWriter. Some clients treat each write of a stream as one object, so
+// only a unary response is written in chunks.
 func (a meteredWriter) Write(p []byte) (written int, err error) {
 	a.delivery.Wrote(0)
 	_, isWebsocket := a.ResponseWriter.(*websocketWriter)
@@ -204,7 +204,8 @@ func (a meteredWriter) Write(p []byte) (written int, err error) {
 	}
 }
 
-// minOpsLimit leaves a transaction that is cheap to decode to the gate, and its order of errors.
+// minOpsLimit leaves transactions that are cheap to decode to the gate, which preserves its order
+// of errors.
 const minOpsLimit = 10_000
 
 // opCounter finds an overlong array in JSON text. Decoded, each "{}," would take a hundred bytes.

@@ -18,7 +18,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// check is one thing that must hold for a member to be alive or ready.
+// check is a liveness or readiness check.
 type check struct {
 	name string
 	run  func(context.Context) error
@@ -29,7 +29,8 @@ func newCheckMetrics() (*prometheus.GaugeVec, *prometheus.CounterVec) {
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "etcd_server_healthchecks_total", Help: "The total number of each kind of healthcheck."}, []string{"type", "name", "status"})
 }
 
-// handleHealth serves /health, /livez and /readyz, with each of the latter's checks also under a path of its own.
+// handleHealth serves /health, /livez and /readyz. Each check of the last two also has its own
+// path.
 func (s *Server) handleHealth(mux *http.ServeMux) {
 	mux.HandleFunc("/health", s.serveHealth)
 	s.handleChecks(mux, "livez", []check{{"serializable_read", s.checkLocalRead}})
@@ -51,7 +52,7 @@ func (s *Server) handleChecks(mux *http.ServeMux, kind string, checks []check) {
 	}
 }
 
-// serveChecks runs the checks; the answer lists them when asked to be verbose, or when one failed.
+// serveChecks runs the checks. The response lists them if one fails, or with ?verbose.
 func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string, checks []check) {
 	if !allowMethods(w, r, http.MethodGet, http.MethodHead) {
 		return
@@ -84,7 +85,8 @@ func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string
 	fmt.Fprint(w, "ok\n")
 }
 
-// withStartupStatus answers for a member that is not there yet: it is alive, and not ready, and says how far it is.
+// withStartupStatus responds for a member that is still starting: it is live but not ready, and
+// reports its phase.
 func (s *Server) withStartupStatus(next http.Handler) http.Handler {
 	if s.config.Starting == nil {
 		return next
@@ -134,7 +136,8 @@ func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
-// unhealthyReason says what is wrong with the member, or, unless local, the cluster; nothing when all is well.
+// unhealthyReason returns the reason for /health, or "" if healthy. With serializable, it checks
+// only this member.
 func (s *Server) unhealthyReason(ctx context.Context, serializable bool, excluded []string) string {
 	view := s.member.AcquireView()
 	alarms := view.Alarms()
@@ -168,13 +171,14 @@ func (s *Server) unhealthyReason(ctx context.Context, serializable bool, exclude
 	return ""
 }
 
-// alarmApplies says whether an alarm is about this member. One for corruption that names another member is not: the others go on.
+// alarmApplies reports whether an alarm affects this member. Another member's CORRUPT alarm does
+// not.
 func (s *Server) alarmApplies(a *pb.AlarmMember) bool {
 	return a.GetAlarm() != pb.AlarmType_CORRUPT || a.GetMemberID() == 0 || a.GetMemberID() == uint64(s.member.Status().ID)
 }
 
-// checkLocalRead proves that the event loop ticks and a view can be read. It ignores the health
-// verdict, as a restart cures none of its causes.
+// checkLocalRead checks that the event loop ticks and a view can be read. It ignores the member's
+// health status, as a restart fixes none of its causes.
 func (s *Server) checkLocalRead(context.Context) error {
 	if s.config.Stuck != nil {
 		err := s.config.Stuck()
@@ -186,10 +190,11 @@ func (s *Server) checkLocalRead(context.Context) error {
 	return nil
 }
 
-// errNotReady is about a member that has not said in its cluster where it is, or does not know the cluster's version.
+// errNotReady means that the member has not published its attributes, or does not know the cluster
+// version.
 var errNotReady = errors.New("the member does not serve clients until it has joined its cluster")
 
-// notReadyError is errNotReady. Of a member that has much of its log to apply before, it says how far that is.
+// notReadyError returns errNotReady, with the apply progress if the member is behind.
 func (s *Server) notReadyError() error {
 	if status := s.member.Status(); status.Applied < status.Committed {
 		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, status.Applied, status.Committed)
@@ -197,7 +202,8 @@ func (s *Server) notReadyError() error {
 	return errNotReady
 }
 
-// checkHealthCause names the cause if the member is unhealthy. A quorum loss begins with etcd's text.
+// checkHealthCause returns the cause if the member is unhealthy. For quorum loss, it begins with
+// etcd's text.
 func (s *Server) checkHealthCause() error {
 	switch cause := s.member.Status().Health.Cause; cause {
 	case node.Healthy:
@@ -217,10 +223,11 @@ func (s *Server) checkReady(ctx context.Context) error {
 	return s.checkRead(ctx)
 }
 
-// checkRead proves that this member and a quorum can serve a read. The error is etcd's text without the code: people and their monitors read it. The wait may be ended by
-// this server's clock or by the member's; both say the same.
+// checkRead checks that this member and a quorum can serve a read. The error is etcd's text without
+// the code, as people and monitors read it. A timeout of this server or of the member gives the
+// same error.
 //
-// A healthy verdict does not replace the read: it notices a quorum loss 1.5 election timeouts later
+// A healthy status does not replace the read: it detects quorum loss 1.5 election timeouts later
 // than etcd's probe, and a shadow's read also needs the source.
 func (s *Server) checkRead(ctx context.Context) error {
 	if s.config.Astray != nil {
@@ -241,7 +248,7 @@ func (s *Server) checkRead(ctx context.Context) error {
 	if errors.Is(result.Err, context.DeadlineExceeded) {
 		err = rpctypes.ErrTimeout
 	}
-	return cmp.Or(s.checkHealthCause(), err) // the verdict may know the cause by now
+	return cmp.Or(s.checkHealthCause(), err) // the cause may be known by now
 }
 
 func (s *Server) checkCorruption(context.Context) error {

@@ -19,10 +19,10 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// headerTimeout is how long a client may take over the head of an HTTP request.
+// headerTimeout limits the time to read an HTTP request header.
 const headerTimeout = 30 * time.Second
 
-// newHTTPServer serves connections of HTTP/1 that a Splitter has sorted.
+// newHTTPServer returns a server for a Splitter's HTTP/1 connections.
 func newHTTPServer(h http.Handler) *http.Server {
 	versions := new(http.Protocols)
 	versions.SetHTTP1(true)
@@ -39,18 +39,18 @@ func newHTTPServer(h http.Handler) *http.Server {
 	}
 }
 
-// tlsKey is the key, in a request's context, of a function that notes in a request what its connection's handshake has found.
+// tlsKey is the context key of a function that sets Request.TLS.
 type tlsKey struct{}
 
-// connKey is where the context of a request has its connection.
+// connKey is the context key of a request's connection.
 type connKey struct{}
 
-// WithConn notes in the context of a connection's requests which one it is.
+// WithConn adds a connection to the context of its requests.
 func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// withTLS sets Request.TLS. net/http can't: the connection comes without its TLS, as a Splitter has sorted it.
+// withTLS sets Request.TLS. net/http cannot, as a Splitter may have wrapped the TLS connection.
 func withTLS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if setTLS, ok := r.Context().Value(tlsKey{}).(func(*http.Request)); ok {
@@ -60,14 +60,14 @@ func withTLS(next http.Handler) http.Handler {
 	})
 }
 
-// withRecovery logs a panic in a handler, and aborts only that request. Handlers change no replicated
-// state themselves; a panic within a turn is caught by the driver, which stops the member.
+// withRecovery logs a panic in a handler, and aborts only that request. Handlers change no
+// replicated state; the driver catches a panic within a turn, and stops the member.
 func (s *Server) withRecovery(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			switch p := recover(); p {
 			case nil:
-			case http.ErrAbortHandler: // not a bug: the way to cut an answer off
+			case http.ErrAbortHandler: // a deliberate abort of the response
 				panic(p)
 			default:
 				s.log.Error("a bug has ended a call: recovered from a panic in the request "+
@@ -80,7 +80,7 @@ func (s *Server) withRecovery(h http.Handler) http.Handler {
 	})
 }
 
-// newMainHandler makes the handler of the client port.
+// newMainHandler returns the handler of the client port.
 func (s *Server) newMainHandler() (http.Handler, error) {
 	mux := http.NewServeMux()
 	if s.config.Gateway {
@@ -104,8 +104,9 @@ func (s *Server) newMainHandler() (http.Handler, error) {
 	return s.withRecovery(s.withAccessControl(mux)), nil
 }
 
-// rejectCertUsers refuses clients of the gateway whose certificate names a user, while authentication is on. The gateway calls the services by a connection of its own, so they would take such a
-// client for nobody. etcd says the same words.
+// rejectCertUsers refuses gateway clients whose certificate names a user, while authentication is
+// enabled. The gateway has its own connection to the services, which would treat such a client as
+// anonymous. The error text is etcd's.
 func (s *Server) rejectCertUsers(gateway http.Handler) http.Handler {
 	if !s.config.ClientTLS.ClientCertAuth {
 		return gateway
@@ -124,7 +125,7 @@ func (s *Server) rejectCertUsers(gateway http.Handler) http.Handler {
 	})
 }
 
-// newMetricsMux makes the handler of --listen-metrics-urls.
+// newMetricsMux returns the handler of --listen-metrics-urls.
 func (s *Server) newMetricsMux() http.Handler {
 	mux := http.NewServeMux()
 	s.handleMetrics(mux)
@@ -136,7 +137,8 @@ func (s *Server) handleMetrics(mux *http.ServeMux) {
 	s.handleHealth(mux)
 }
 
-// allowMethods refuses a request whose method is not one of those allowed, and names the first of these. It reports whether to go on.
+// allowMethods reports whether the request's method is allowed. If not, it responds with 405, and
+// names the first allowed method.
 func allowMethods(w http.ResponseWriter, r *http.Request, allowed ...string) bool {
 	if slices.Contains(allowed, r.Method) {
 		return true

@@ -11,15 +11,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// lineCache holds large events as JSON which watches have yet to send. However many watches are told of an event, it becomes text once, and is in memory once. The text goes with the last
-// watch that sends it. The services send a large event in a response for itself.
+// lineCache shares the JSON of large events between watches, so each is encoded and stored once.
+// The text is weakly referenced, and is freed after the last watch has sent it. The services send
+// each large event in its own response.
 type lineCache struct {
 	recent [64]atomic.Pointer[cachedLine] // by revision
-	// marshalMu is held while a large event becomes text. Watches that are told of it at the same time wait for that, instead of doing the same.
+	// marshalMu is held while a large event is encoded, so that concurrent watches wait instead of
+	// repeating the work.
 	marshalMu sync.Mutex
 }
 
-// largeLineBytes is the size from which on the value of an event is looked for.
+// largeLineBytes is the value size from which an event is cached.
 const largeLineBytes = 64 << 10
 
 type cachedLine struct {
@@ -28,7 +30,8 @@ type cachedLine struct {
 	bytes int
 }
 
-// lineKey tells the responses of one member apart that hold one event. A key has one value at a revision.
+// lineKey identifies a member's single-event response. It omits the value, as a key has one value
+// per revision.
 type lineKey struct {
 	revision, watch int64
 	term            uint64
@@ -47,7 +50,7 @@ func newKVKey(kv *mvccpb.KeyValue) kvKey {
 	return kvKey{string(kv.GetKey()), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(), len(kv.GetValue())}
 }
 
-// get is a message as a line: one that is there already, or else what write makes.
+// get returns the cached line of m, or else calls marshal.
 func (l *lineCache) get(m proto.Message, marshal func(proto.Message) ([]byte, error)) ([]byte, error) {
 	r, ok := m.(*pb.WatchResponse)
 	if !ok || len(r.GetEvents()) != 1 || len(r.GetEvents()[0].GetKv().GetValue()) < largeLineBytes {
@@ -74,7 +77,7 @@ func (l *lineCache) slot(key *lineKey) *atomic.Pointer[cachedLine] {
 	return &l.recent[uint64(key.revision)%uint64(len(l.recent))]
 }
 
-// lookup is the text of an event that a watch has yet to send; nil: there is none.
+// lookup returns the cached text of an event, or nil.
 func (l *lineCache) lookup(key *lineKey) []byte {
 	cached := l.slot(key).Load()
 	if cached == nil || cached.key != *key {

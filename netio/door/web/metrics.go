@@ -9,9 +9,9 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// newPrometheusHandler makes the handler of /metrics. As with etcd it is in Prometheus' text format, or in
-// protobuf for whoever asks for that. Only OpenMetrics has a place for examples, so where there are
-// any, whoever asks for that gets it, too.
+// newPrometheusHandler returns the handler of /metrics. As in etcd, it serves Prometheus text, or
+// protobuf on request. If exemplars are enabled it also serves OpenMetrics, the only format that
+// has them.
 func (s *Server) newPrometheusHandler() http.Handler {
 	text := promhttp.HandlerFor(s.config.Registry, promhttp.HandlerOpts{})
 	if !s.config.Exemplars {
@@ -27,7 +27,8 @@ func (s *Server) newPrometheusHandler() http.Handler {
 	})
 }
 
-// stableNameGatherer keeps the names that metrics have in the text format. In OpenMetrics each counter's name ends with _total, and a few of etcd's don't. Those are shown as of unknown type.
+// stableNameGatherer keeps the metric names of the text format. OpenMetrics requires counter names
+// to end in _total, and a few of etcd's do not. Those are exposed as untyped.
 type stableNameGatherer struct{ prometheus.Gatherer }
 
 // Gather implements prometheus.Gatherer.

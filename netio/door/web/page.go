@@ -7,13 +7,13 @@ import (
 	"github.com/detcd/detcd/netio/ui"
 )
 
-// uiDisabledText is what a member says that does not serve the page for browsers.
+// uiDisabledText is the response of a member that does not serve the web UI.
 const uiDisabledText = "404 page not found\n\nThis is a detcd member. To serve the web UI, start it with " +
 	"--ui, and without --enable-grpc-gateway=false.\n`detcdctl ui` opens the same web UI " +
 	"regardless of these flags."
 
-// handleUI serves the page for browsers, or says how to get it. It leads browsers there from the
-// root. For programs the root stays what it is in etcd: not found.
+// handleUI serves the web UI, or explains how to enable it. It redirects browsers there from the
+// root. Other clients get 404 at the root, as in etcd.
 func (s *Server) handleUI(mux *http.ServeMux) {
 	handler := ui.Handler()
 	redirect := func(w http.ResponseWriter, _ *http.Request) {
@@ -25,7 +25,7 @@ func (s *Server) handleUI(mux *http.ServeMux) {
 			http.Error(w, uiDisabledText, http.StatusNotFound)
 		}
 		handler = http.HandlerFunc(redirect)
-		mux.Handle(strings.TrimSuffix(ui.Path, "/"), handler) // and no redirect to what is not there
+		mux.Handle(strings.TrimSuffix(ui.Path, "/"), handler) // avoids a redirect to a missing page
 	}
 	mux.Handle(ui.Path, handler)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {

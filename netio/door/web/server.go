@@ -1,9 +1,10 @@
-// Package web is what comes in over HTTP: the API as JSON (the gateway, also over websockets), health checks, the version, metrics, and pages for debugging.
+// Package web serves HTTP: the JSON gateway (also over websockets), health checks, the version,
+// metrics and debug pages.
 //
-// The gateway turns requests into gRPC calls within the process, so what a call means, and whether it is answered, is decided by the services alone.
-// Health checks are no calls of the API: they ask the member itself.
+// The gateway converts requests to in-process gRPC calls, so the services alone decide their
+// semantics and admission. Health checks are not API calls: they query the member directly.
 //
-// Concurrency: every request has a goroutine of its own; all methods of a Server may be called by any goroutine.
+// Each request has its own goroutine. A Server is safe for concurrent use.
 package web
 
 import (
@@ -23,16 +24,16 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Checked is the member whose health and version are asked. Any goroutine may call it.
+// Checked is the member as health and version checks see it. It is safe for concurrent use.
 type Checked interface {
 	call.Local
-	// Wait waits for what a call needs.
+	// Wait blocks until a call's need is met.
 	Wait(context.Context, call.Need) call.Result
 }
 
-// Config is what the pages are told.
+// Config configures a Server.
 type Config struct {
-	// Member is what the whole member is told.
+	// Member is the member's configuration.
 	config.Member
 	// MessageBytes bounds a message of a client, as gRPC does.
 	MessageBytes int
@@ -40,22 +41,22 @@ type Config struct {
 	Budget *serve.Budget
 	// HealthTimeout bounds the read that /health makes.
 	HealthTimeout time.Duration
-	// Astray says why the member can write nothing any more; nil: it can. Nil: it always can.
+	// Astray, if not nil, returns an error once the member can no longer write.
 	Astray func() error
 	// Stuck returns an error while the event loop has stopped ticking. It may be nil.
 	Stuck func() error
-	// Exemplars has /metrics name traces as examples, where OpenMetrics is asked for.
+	// Exemplars adds trace exemplars to /metrics in the OpenMetrics format.
 	Exemplars bool
-	// Starting is the door's: see there.
+	// Starting is door.Config.Starting.
 	Starting func() string
-	// Registry is what /metrics shows; the health checks add their own.
+	// Registry is served at /metrics. The health checks add their metrics to it.
 	Registry *prometheus.Registry
 }
 
-// GRPC is the services behind the gateway.
+// GRPC is the gateway's connection to the services.
 type GRPC interface {
 	grpc.ClientConnInterface
-	// Close cuts off all calls.
+	// Close cancels all calls.
 	Close() error
 }
 
@@ -68,21 +69,21 @@ type Server struct {
 	main    *http.Server // of the client port
 	metrics *http.Server // of --listen-metrics-urls
 
-	// ready: the member serves clients, and not only its health checks.
+	// ready is set once the member serves clients, and not only health checks.
 	ready              atomic.Bool
 	healthy, unhealthy atomic.Uint64
 	checks             *prometheus.GaugeVec
 	checkTotal         *prometheus.CounterVec
 
-	// shutdownCtx ends when the doors close: the websockets are told.
+	// shutdownCtx ends when shutdown begins, which notifies the websockets.
 	shutdownCtx   context.Context
 	beginShutdown context.CancelFunc
-	// mu is held where a websocket is begun, so that Close knows of all.
+	// mu is held while a websocket is added, so that Close waits for all.
 	mu      sync.Mutex
 	sockets sync.WaitGroup
 }
 
-// New makes a server that nobody reaches yet: see Serve, ServeMetrics and Ready.
+// New returns a server without listeners. See Serve, ServeMetrics and Ready.
 func New(c Config, m Checked, g GRPC) (*Server, error) {
 	s := &Server{config: c, member: m, log: c.Logger, grpc: g}
 	s.shutdownCtx, s.beginShutdown = context.WithCancel(context.Background())
@@ -113,27 +114,28 @@ func (s *Server) closeUntilReady(next http.Handler) http.Handler {
 	})
 }
 
-// Main and Metrics serve requests that come over HTTP/2: all pages, and those for metrics and health alone.
+// Main and Metrics return the handlers for HTTP/2: all routes, and only metrics and health.
 func (s *Server) Main() http.Handler    { return s.main.Handler }
 func (s *Server) Metrics() http.Handler { return s.metrics.Handler }
 
-// Serve answers what comes in on l over HTTP/1, until Close. It blocks.
+// Serve serves HTTP/1 on l. It blocks until Close.
 func (s *Server) Serve(l net.Listener) error { return s.main.Serve(l) }
 
-// ServeMetrics answers requests for metrics and health alone. It blocks.
+// ServeMetrics is Serve for only metrics and health checks.
 func (s *Server) ServeMetrics(l net.Listener) error { return s.metrics.Serve(l) }
 
-// Ready has health checks say that the member serves clients.
+// Ready makes health checks report that the member serves clients.
 func (s *Server) Ready() { s.ready.Store(true) }
 
-// End has websockets say their last words. It is the first part of Close.
+// End starts closing the websockets. It must precede Close.
 func (s *Server) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.beginShutdown()
 }
 
-// Close lets requests under way finish until ctx is done, and cuts off the rest. The services must be there still: the gateway's requests need them.
+// Close lets requests in flight finish until ctx is done, and aborts the rest. The services must
+// still be running, as gateway requests need them.
 func (s *Server) Close(ctx context.Context) {
 	if s.main.Shutdown(ctx) != nil {
 		_ = s.main.Close()
@@ -141,7 +143,7 @@ func (s *Server) Close(ctx context.Context) {
 	if s.metrics.Shutdown(ctx) != nil {
 		_ = s.metrics.Close()
 	}
-	// Sockets say their last words first: what they answer comes through the gateway's connection.
+	// Wait for the websockets first, as their last responses use the gateway's connection.
 	defer context.AfterFunc(ctx, s.closeGRPC)()
 	s.sockets.Wait()
 	s.closeGRPC()

@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// writeLimiter has large writes go a few at a time. An event of a megabyte for a thousand watches keeps all processors busy for a second, most of it within the system. Puts would have to wait for their turn
-// among a thousand goroutines.
+// writeLimiter limits concurrent large writes. A 1 MB event for a thousand watches keeps all CPUs
+// busy for a second, mostly in the kernel. Puts would then compete with a thousand goroutines.
 type writeLimiter struct {
 	permits chan struct{}
-	// maxHold is how long a turn lasts at most. A write that takes longer waits for its client, and takes no processor.
+	// maxHold limits how long a permit is held. A longer write is blocked on its client, and uses
+	// no CPU.
 	maxHold time.Duration
 }
 
-// largeWrites leaves half of the processors to others.
+// largeWrites leaves half of the CPUs to other work.
 var largeWrites = newWriteLimiter(max(1, runtime.GOMAXPROCS(0)/2), 2*time.Millisecond)
 
 func newWriteLimiter(n int, maxHold time.Duration) *writeLimiter {
 	return &writeLimiter{permits: make(chan struct{}, n), maxHold: maxHold}
 }
 
-// acquire waits for a turn, and returns how to end it.
+// acquire waits for a permit, and returns a function that releases it.
 func (t *writeLimiter) acquire() (release func()) {
 	t.permits <- struct{}{}
 	releaseOnce := sync.OnceFunc(func() { <-t.permits })

@@ -12,16 +12,19 @@ import (
 )
 
 const (
-	// websocketHandshakeTimeout bounds the writing of the answer to an upgrade.
+	// websocketHandshakeTimeout limits the write of the upgrade response.
 	websocketHandshakeTimeout = 10 * time.Second
-	// websocketCloseTimeout is how long a websocket may take over its last words when the doors close.
+	// websocketCloseTimeout is how long a websocket may take to send its last messages.
 	websocketCloseTimeout = 500 * time.Millisecond
 )
 
-// withWebsockets serves the gateway's routes as websockets, too, as etcd does (it wraps its gateway with grpc-websocket-proxy, whose
-// conventions these are): one JSON message a frame, in both directions; the method is POST whatever the request's is; a token may come
-// as the subprotocols "Bearer, TOKEN" or in a cookie named token, since browsers can't set headers here. That proxy reads frames of any
-// size into memory, forwards no token of a client that can set headers, and leaves by dropping the connection; so it was not taken.
+// withWebsockets also serves the gateway's routes as websockets, with the conventions of
+// grpc-websocket-proxy, which etcd uses. Each frame is one JSON message, and the method is always
+// POST. Browsers cannot set headers here, so a token may be in the subprotocols "Bearer, TOKEN" or
+// in a cookie named token.
+//
+// That proxy is not used, as it buffers frames of any size, does not forward a token from a header,
+// and drops connections without a close frame.
 func (s *Server) withWebsockets(next http.Handler) http.Handler {
 	upgrader := websocket.Upgrader{HandshakeTimeout: websocketHandshakeTimeout, CheckOrigin: s.trustsOrigin}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -29,7 +32,7 @@ func (s *Server) withWebsockets(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		// Close waits for sockets, which http.Server has no part in any more.
+		// Close must wait for websockets itself, as http.Server does not track them.
 		s.mu.Lock()
 		if s.shutdownCtx.Err() != nil {
 			s.mu.Unlock()
@@ -45,14 +48,14 @@ func (s *Server) withWebsockets(next http.Handler) http.Handler {
 		}
 		conn, err := upgrader.Upgrade(w, r, header)
 		if err != nil {
-			return // it has answered
+			return // Upgrade has responded
 		}
 		defer conn.Close()
 		s.serveSocket(conn, r, next)
 	})
 }
 
-// serveSocket has next answer one request whose body are the frames of conn.
+// serveSocket calls next with one request, whose body is the frames of conn.
 func (s *Server) serveSocket(conn *websocket.Conn, r *http.Request, next http.Handler) {
 	conn.SetReadLimit(jsonSizeFactor * int64(s.config.MessageBytes))
 	ctx, cancel := context.WithCancel(r.Context())
@@ -74,7 +77,8 @@ func (s *Server) serveSocket(conn *websocket.Conn, r *http.Request, next http.Ha
 	<-received
 }
 
-// receiveFrames copies messages until the connection ends. Routes that take a single message get no more, so that they begin.
+// receiveFrames copies messages until the connection ends. Unless streaming is set, it ends the
+// body after one message, so that the call starts.
 func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 	defer to.Close()
 	for {
@@ -82,8 +86,9 @@ func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 		if err != nil {
 			return
 		}
-		// Once the handler is done, or has its one message, writing fails; the client is listened to all the same, until it goes.
-		// A message is passed on in pieces, so that the handler can reserve its memory first.
+		// Writes fail once the handler is done or has its one message, but reading continues until
+		// the client disconnects. Messages are copied in chunks, so that the handler can reserve
+		// memory first.
 		_, err = io.Copy(to, io.MultiReader(message, strings.NewReader("\n")))
 		if err == nil && !streaming {
 			to.Close()
@@ -91,7 +96,7 @@ func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 	}
 }
 
-// socketRequest is r as the gateway takes it.
+// socketRequest converts an upgrade request to a gateway request.
 func socketRequest(r *http.Request, body io.ReadCloser) *http.Request {
 	n := r.Clone(r.Context())
 	n.Method, n.Body, n.ContentLength = http.MethodPost, body, -1
@@ -109,7 +114,7 @@ func socketRequest(r *http.Request, body io.ReadCloser) *http.Request {
 	return n
 }
 
-// websocketWriter turns each write of a handler, which is one line, into a frame.
+// websocketWriter sends each write of a handler, which is one line, as a frame.
 type websocketWriter struct {
 	conn   *websocket.Conn
 	header http.Header
@@ -118,7 +123,7 @@ type websocketWriter struct {
 // Header implements http.ResponseWriter. A frame has none.
 func (a *websocketWriter) Header() http.Header { return a.header }
 
-// WriteHeader implements http.ResponseWriter. The status has no place to go either: errors hold their code.
+// WriteHeader implements http.ResponseWriter. It drops the status, as errors contain their code.
 func (a *websocketWriter) WriteHeader(int) {}
 
 // SetWriteDeadline is for http.ResponseController. Any goroutine may call it.
@@ -126,7 +131,7 @@ func (a *websocketWriter) SetWriteDeadline(at time.Time) error {
 	return a.conn.NetConn().SetWriteDeadline(at)
 }
 
-// Flush implements http.Flusher: frames leave at once.
+// Flush implements http.Flusher. Frames are not buffered.
 func (a *websocketWriter) Flush() {}
 
 // Write implements http.ResponseWriter.

@@ -1,7 +1,7 @@
-// Package delivery joins an HTTP request of the gateway to its call. The gateway encodes and writes
-// a response after the call has made it, so the call keeps its memory reserved until then.
+// Package delivery links a gateway HTTP request to its call. The gateway encodes and writes a
+// response after the call has produced it, so the call keeps its memory reserved until then.
 //
-// Concurrency: any goroutine may call the methods of a Delivery.
+// The methods of a Delivery are safe for concurrent use.
 package delivery
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Delivery is one HTTP request, as its call sees it.
+// Delivery is the state that an HTTP request shares with its call.
 type Delivery struct {
 	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
 	Request serve.Reservation
@@ -28,7 +28,7 @@ type Delivery struct {
 
 	mu      sync.Mutex
 	control *http.ResponseController // nil once the handler has returned
-	// taken reports that the call has begun, and evicted that the body had stalled before.
+	// taken is set once the call has begun, and evicted if the body stalled before that.
 	taken, evicted bool
 }
 
@@ -37,14 +37,15 @@ const Large = 64 << 10
 
 type contextKey struct{}
 
-// New returns a delivery, and a context that has it.
+// New returns a delivery, and a context that carries it.
 func New(ctx context.Context, w http.ResponseWriter) (*Delivery, context.Context) {
 	d := &Delivery{control: http.NewResponseController(w)}
 	d.ctx, d.cancel = context.WithCancel(ctx)
 	return d, context.WithValue(ctx, contextKey{}, d)
 }
 
-// Context ends when nothing more is written. That of the call may end earlier, by a deadline.
+// Context returns a context that ends when nothing more is written. The call's context may reach
+// its deadline earlier.
 func (d *Delivery) Context() context.Context { return d.ctx }
 
 // From returns the delivery of a context, or nil.
@@ -53,14 +54,14 @@ func From(ctx context.Context) *Delivery {
 	return d
 }
 
-// Encode reports that a large response is being encoded, for which the client is not to blame.
-// From now on, wake is called when that is over, and when a large write has progressed.
+// Encode records that a large response is being encoded, which does not count as a client stall.
+// From now on, wake is called when encoding ends, and when a large write has progressed.
 func (d *Delivery) Encode(wake func()) {
 	d.encoding.Store(true)
 	d.wake.Store(&wake)
 }
 
-// Wrote reports that the client has taken so many more bytes; 0 means that a write begins.
+// Wrote records the bytes that the client has accepted. 0 marks the start of a write.
 func (d *Delivery) Wrote(bytes int) {
 	d.written.Add(int64(bytes))
 	encoded := d.encoding.Swap(false)
@@ -74,8 +75,8 @@ func (d *Delivery) Progress() (sent int64, blocked bool) {
 	return d.written.Load(), !d.encoding.Load()
 }
 
-// TakeRequest hands the memory of the body over to the call. If the body was evicted, the call must
-// not begin: its connection may be cut.
+// TakeRequest transfers the body's reservation to the call. If the body was evicted, the call must
+// not begin, as its connection may be closed.
 func (d *Delivery) TakeRequest() (memory serve.Reservation, ok bool) {
 	d.Request.Resume()
 	d.mu.Lock()

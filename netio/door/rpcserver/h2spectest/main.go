@@ -1,6 +1,6 @@
-// Command h2spectest runs all cases of h2spec (github.com/summerwind/h2spec) against a server on
-// 127.0.0.1, whose port is its argument, behind -tls if the server speaks that. It is a module of its
-// own, as nothing else needs h2spec. A test of package rpcserver calls it.
+// Command h2spectest runs all cases of h2spec (github.com/summerwind/h2spec) against a port on
+// 127.0.0.1, optionally with -tls. It is a separate module, as nothing else needs h2spec. A test of
+// package rpcserver runs it.
 package main
 
 import (

@@ -100,7 +100,7 @@ var allAdvice = []advice{
 	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
 	{"netio/server/recorder/problems.go", "detcdctl report", "the event loop is stuck", "cmd/detcdctl TestReport_OfAMemberThatIsStuck"},
 	{"netio/server/recorder/problems.go", "detcdctl top --cluster", "the bucket for backups is dead", "netio/e2e TestBucket_DiesAndCatchesUp"},
-	{"netio/door/web/page.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},
+	{"netio/door/web/ui.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},
 	{"cmd/detcdctl/snapshot.go", "detcdutl snapshot %s", "a subcommand of etcdctl 3.5 is used", "cmd/detcdctl TestMistakenCommands_PointToTheRightOne"},
 	{"cmd/detcdctl/restoreadvice.go", "detcdutl restore --from DIR", "the revision to restore is compacted", "netio/e2e TestAdvice_OfARestoreThatComesTooLate"},
 	{"netio/atrest/read.go", "detcdctl snapshot save", "member/snap/db is taken for a backup", "netio/e2e TestAdvice_OfTheGuardAndOfATakeover"},

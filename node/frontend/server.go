@@ -94,7 +94,7 @@ func (s *Server) Tick() {
 	}
 }
 
-var markStreamRedirected = mark.New("an unhealthy member sends a stream elsewhere")
+var markStreamRedirected = mark.New("an unhealthy member redirects a stream")
 
 // shouldRedirect reports whether a stream should move to another member. Keep-alives need only the
 // leader. A watch that requires no leader stays, as it may be replaying history that this member

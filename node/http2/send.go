@@ -82,7 +82,7 @@ func (c *Conn) Headers(id Stream, block []byte, end bool) {
 	c.recordResponseFrame()
 	if s.queuedLen() > 0 {
 		if !end {
-			panic("http2: headers in the middle of an answer")
+			panic("http2: headers in the middle of a response")
 		}
 		s.trailers = append([]byte(nil), block...)
 		s.responseEnded = true

@@ -33,7 +33,7 @@ func Until(t testing.TB, ctx context.Context, description string, cond func() bo
 	for !cond() {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("it never happens: %s", description)
+			t.Fatalf("timed out waiting for: %s", description)
 		case <-time.After(time.Millisecond):
 		}
 	}

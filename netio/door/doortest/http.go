@@ -176,7 +176,7 @@ func NoSocketIsServed(t testing.TB) {
 			return
 		}
 		if time.Since(start) > 20*time.Second {
-			t.Fatalf("goroutines of the gateway are left:\n%s", all)
+			t.Fatalf("leaked gateway goroutines:\n%s", all)
 		}
 	}
 }

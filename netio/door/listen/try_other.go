@@ -4,4 +4,4 @@ package listen
 
 const canTryWrite = false
 
-func tryWrite(int, []byte) (int, error) { panic("listen: there is no such thing here") }
+func tryWrite(int, []byte) (int, error) { panic("listen: non-blocking writes are not supported") }

@@ -243,7 +243,7 @@ func (c *Client) handleFrame(f http2.Frame) {
 func (c *Client) openAnswer(f http2.Frame, endStream bool) *Answer {
 	a := c.answer(f.Header().StreamID)
 	if a.Ended {
-		c.t.Errorf("a stream goes on after its end: %v", f)
+		c.t.Errorf("frame after the end of its stream: %v", f)
 	}
 	a.Ended = endStream
 	return a

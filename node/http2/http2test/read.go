@@ -11,12 +11,12 @@ import (
 func (c *Client) Read(out []byte) {
 	for len(out) > 0 {
 		if len(out) < frameHeaderLen {
-			c.t.Fatalf("the server sends half of a header: %q", out)
+			c.t.Fatalf("truncated frame header: %q", out)
 		}
 		n, kind, flags := int(out[0])<<16|int(out[1])<<8|int(out[2]), out[3], out[4]
 		id := binary.BigEndian.Uint32(out[5:])
 		if n > maxFrameSize || len(out) < frameHeaderLen+n {
-			c.t.Fatalf("a frame of %d bytes, of which %d have come", n, len(out)-frameHeaderLen)
+			c.t.Fatalf("oversized or truncated frame: length %d, %d bytes received", n, len(out)-frameHeaderLen)
 		}
 		p := out[frameHeaderLen : frameHeaderLen+n]
 		if out = out[frameHeaderLen+n:]; kind == Headers {
@@ -39,17 +39,17 @@ func (c *Client) joinBlock(id uint32, p []byte, flags byte, out []byte) ([]byte,
 
 func (c *Client) handleFrame(kind, flags byte, id uint32, p []byte) {
 	if c.Ended {
-		c.t.Fatalf("a frame of kind %d comes after the end of the connection", kind)
+		c.t.Fatalf("frame of type %d after the end of the connection", kind)
 	}
 	s := c.Stream(id)
 	if kind <= Headers && (s == nil || s.Over || s.Reset) {
-		c.t.Fatalf("an answer comes on stream %d, where nobody waits for one: %+v", id, s)
+		c.t.Fatalf("response on stream %d, which is not open: %+v", id, s)
 	}
 	switch kind {
 	case Data:
 		c.recvWindow -= len(p)
 		if s.recvWindow -= len(p); len(p) > 0 && (c.recvWindow < 0 || s.recvWindow < 0) {
-			c.t.Fatalf("%d bytes on stream %d leave a window of %d, and of %d on all", len(p), id, s.recvWindow, c.recvWindow)
+			c.t.Fatalf("%d bytes on stream %d exceed a window: stream %d, connection %d", len(p), id, s.recvWindow, c.recvWindow)
 		}
 		s.Body = append(s.Body, p...)
 		s.Over = flags&flagEnd != 0
@@ -78,10 +78,10 @@ func (c *Client) handleFrame(kind, flags byte, id uint32, p []byte) {
 			s.sendWindow += n
 		}
 		if n == 0 || c.sendWindow > maxWindow {
-			c.t.Fatalf("the window of stream %d grows by %d, that of all is %d", id, n, c.sendWindow)
+			c.t.Fatalf("invalid window update on stream %d: increment %d, connection window %d", id, n, c.sendWindow)
 		}
 	default:
-		c.t.Fatalf("the server sends a frame of kind %d", kind)
+		c.t.Fatalf("unexpected frame of type %d", kind)
 	}
 }
 
@@ -96,7 +96,7 @@ func (c *Client) handleReset(s *Stream, id, code uint32) {
 	case c.Legal && s.Reset:
 		c.t.Fatalf("stream %d is reset twice", id)
 	case c.Legal && s.Over && code != NoError:
-		c.t.Fatalf("stream %d is reset with code %d after its answer", id, code)
+		c.t.Fatalf("stream %d is reset with code %d after its response", id, code)
 	case !s.Reset:
 		s.Reset, s.Code = true, code
 	}
@@ -105,7 +105,7 @@ func (c *Client) handleReset(s *Stream, id, code uint32) {
 func (c *Client) handleSettings(flags byte, p []byte) {
 	if flags&flagAck != 0 {
 		if len(c.unackedWindows) == 0 {
-			c.t.Fatalf("settings are acknowledged that nobody has sent")
+			c.t.Fatalf("SETTINGS ack without pending SETTINGS")
 		}
 		for _, s := range c.Streams {
 			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
@@ -126,14 +126,14 @@ func (c *Client) handleSettings(flags byte, p []byte) {
 
 func (c *Client) handleGoAway(last, code uint32, reason []byte) {
 	if last > c.LastServed {
-		c.t.Fatalf("the server first serves streams up to %d, then up to %d", c.LastServed, last)
+		c.t.Fatalf("GOAWAY raises the last stream id from %d to %d", c.LastServed, last)
 	}
 	c.Leaving, c.LastServed = true, last
 	if code == NoError {
 		return
 	}
 	if c.Ended = true; c.Legal {
-		c.t.Fatalf("the server ends the connection with code %d, and the client has kept to the protocol: %s", code, reason)
+		c.t.Fatalf("GOAWAY with code %d, although the client obeyed the protocol: %s", code, reason)
 	}
 }
 

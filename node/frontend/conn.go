@@ -104,7 +104,8 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 			batch.Streams = append(batch.Streams, e.Request.Owner.(*Stream))
 		}
 	}
-	if c.wakeBlocked(); c.RPC.Err() != nil {
+	c.wakeBlocked()
+	if c.RPC.Err() != nil {
 		c.Close()
 	}
 }
@@ -207,9 +208,11 @@ func (c *Conn) Wide() bool { return c.budget == nil || c.buffers.Held() }
 // Room returns how many of a stream's remaining bytes it may send now.
 func (c *Conn) Room(id http2.Stream, remaining int) int {
 	available := min(remaining, c.RPC.Room(id), maxWriteBytes)
+	if c.Wide() || c.RPC.Pending()+available <= smallOutput {
+		return available
+	}
 	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * WideOutput, Mode: serve.IfSpare}
-	if c.Wide() || c.RPC.Pending()+available <= smallOutput ||
-		!c.closed && c.budget.Reserve(&c.buffers, claim) {
+	if !c.closed && c.budget.Reserve(&c.buffers, claim) {
 		return available
 	}
 	c.RPC.SetMaxOutput(min(c.maxOutput, smallOutput))

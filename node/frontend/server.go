@@ -78,7 +78,8 @@ func (s *Server) Tick() {
 	status := s.Member.Status()
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	if s.noLeaderTicks++; status.Leader != 0 || status.ExpectsLeader {
+	s.noLeaderTicks++
+	if status.Leader != 0 || status.ExpectsLeader {
 		s.noLeaderTicks = 0
 	}
 	for l := range s.links {

@@ -215,7 +215,8 @@ func (s *Stream) Finish(st *status.Status) {
 	s.request, s.inbox, s.recvErr = nil, nil, io.EOF
 	c.remove(s)
 	last := c.closed && len(c.streams) == 0
-	if c.transport.Unlock(); last {
+	c.transport.Unlock()
+	if last {
 		s.Flush() // the transport may be waiting for this
 	}
 }

@@ -173,7 +173,8 @@ func (c *Conn) deliver(data []byte, end bool) {
 
 // abort resets a stream after a stream error by the client.
 func (c *Conn) abort(s *stream, code Code) {
-	if c.charge(1); c.err != nil {
+	c.charge(1)
+	if c.err != nil {
 		return
 	}
 	c.sendReset(s.ID, code)

@@ -132,7 +132,8 @@ func (o *output) requeue(s *stream) {
 	if s.queue == q {
 		return
 	}
-	if s.dequeue(); q != nil {
+	s.dequeue()
+	if q != nil {
 		q.add(s)
 	}
 }

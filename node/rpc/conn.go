@@ -139,7 +139,8 @@ const maxRetainedEvents = 4096
 // Receive processes the client's bytes at time now, and replaces the contents of batch with the
 // resulting events. The events alias b.
 func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
-	if clear(batch.Events); cap(batch.Events) > maxRetainedEvents {
+	clear(batch.Events)
+	if cap(batch.Events) > maxRetainedEvents {
 		batch.Events = nil
 	}
 	batch.Events = batch.Events[:0]
@@ -257,7 +258,8 @@ func (c *Conn) Forget(r *Request) {
 	if c.find(r.Stream) == r {
 		c.requests[r.Slot] = nil
 	}
-	if r.reset(); len(c.free) < maxFreeRequests {
+	r.reset()
+	if len(c.free) < maxFreeRequests {
 		c.free = append(c.free, r)
 	}
 }

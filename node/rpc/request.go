@@ -147,7 +147,8 @@ func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus i
 		f := &r.fields[i]
 		switch f.Name {
 		case "host":
-			if hosts++; authority == "" {
+			hosts++
+			if authority == "" {
 				authority = f.Value
 			}
 		case "grpc-encoding":

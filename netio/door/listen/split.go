@@ -134,7 +134,8 @@ func (s *Splitter) dispatch(c net.Conn) {
 	}
 	// Once c is queued, it may be served before this goroutine runs again. So Close must not close
 	// c from here on.
-	if !stopClose() && err == nil {
+	stopped := stopClose()
+	if !stopped && err == nil {
 		err = net.ErrClosed
 	}
 	if err != nil {

@@ -138,7 +138,8 @@ func (c *conn) receive(rb *readBuffer, b []byte) {
 
 // advance passes bytes and time to the frontend, under the lock.
 func (c *conn) advance(now port.Instant, b []byte, rb *readBuffer) {
-	if c.front.Receive(now, b, &rb.batch); c.rpc.Err() != nil {
+	c.front.Receive(now, b, &rb.batch)
+	if c.rpc.Err() != nil {
 		c.cancel()
 	}
 }

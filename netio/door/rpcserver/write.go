@@ -163,7 +163,8 @@ func (c *conn) runTasks() {
 	ran := 0
 	for pending := c.tasks.take(nil); pending != nil; pending = c.tasks.take(pending) {
 		for i, t := range pending {
-			if ran++; ran%tasksPerClockCheck == 0 {
+			ran++
+			if ran%tasksPerClockCheck == 0 {
 				now := c.server.now()
 				deadline = cmp.Or(deadline, now.Add(timeSlice))
 				if now > deadline {
@@ -308,7 +309,8 @@ func (q *connQueue) push(c *conn) { q.conns = append(q.conns, c) }
 func (q *connQueue) pop() *conn {
 	c := q.conns[q.next]
 	q.conns[q.next] = nil
-	if q.next++; q.next == len(q.conns) {
+	q.next++
+	if q.next == len(q.conns) {
 		q.conns, q.next = q.conns[:0], 0
 	}
 	return c

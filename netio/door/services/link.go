@@ -90,7 +90,8 @@ func (l *link) Receive(m proto.Message) (bool, error) {
 // Send implements serve.Link.
 func (l *link) Send(resp any) error {
 	l.srv.traffic.countResponse(resp)
-	if l.method.sent.Add(1); l.method.kind == unaryKind {
+	l.method.sent.Add(1)
+	if l.method.kind == unaryKind {
 		l.recordEnd(nil)
 	}
 	return l.Link.Send(resp)
@@ -105,7 +106,8 @@ func (l *link) Tell(responses []watch.Response) (int, error) {
 
 // Awaits implements serve.Link.
 func (l *link) Awaits(need call.Need) {
-	if l.waits.begin(need); l.span != nil && need.Kind == call.Propose {
+	l.waits.begin(need)
+	if l.span != nil && need.Kind == call.Propose {
 		l.span.ID().Note(need.Request)
 	}
 }

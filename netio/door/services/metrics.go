@@ -134,7 +134,8 @@ func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 
 // recordStart counts the start of a call.
 func (srv *Server) recordStart(m *methodMetrics, version string) {
-	if m.started.Add(1); m.finite {
+	m.started.Add(1)
+	if m.finite {
 		srv.inFlight.Add(1)
 	}
 	if clients := srv.traffic.clients.countsFor(version); m.kind == unaryKind {
@@ -146,7 +147,8 @@ func (srv *Server) recordStart(m *methodMetrics, version string) {
 
 // recordEnd counts the end of a call. A traced call becomes an exemplar in the histograms.
 func (srv *Server) recordEnd(m *methodMetrics, code codes.Code, took time.Duration, span *tracing.Request) {
-	if m.handled[min(int(code), codeCount-1)].Add(1); m.finite {
+	m.handled[min(int(code), codeCount-1)].Add(1)
+	if m.finite {
 		srv.inFlight.Add(-1)
 	}
 	if m.duration != nil {

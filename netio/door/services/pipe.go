@@ -137,7 +137,8 @@ func (p *pipe) Push() (port.Progress, error) {
 		if p.delivery != nil && size >= delivery.Large {
 			p.delivery.Encode(p.owner.Wake)
 		}
-		if p.responses <- data; !p.responded {
+		p.responses <- data
+		if !p.responded {
 			p.responded = true
 			close(p.started)
 		}

@@ -229,7 +229,8 @@ func (c *opCounter) exceeded(text []byte) bool {
 		case b == ']' || b == '}':
 			*commas, c.depth = 0, max(c.depth-1, 0)
 		case b == ',':
-			if *commas++; *commas >= c.limit {
+			*commas++
+			if *commas >= c.limit {
 				return true
 			}
 		}

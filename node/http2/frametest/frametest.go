@@ -86,7 +86,8 @@ func (c *Client) Greet(settings ...http2.Setting) *Client {
 
 // Write implements io.Writer for the Framer.
 func (c *Client) Write(b []byte) (n int, err error) {
-	if c.Wire.Write(b); c.Conn != nil && !c.Hold {
+	c.Wire.Write(b)
+	if c.Conn != nil && !c.Hold {
 		_, err = c.Conn.Write(c.Sent())
 	}
 	return len(b), err

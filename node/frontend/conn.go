@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Transport is the process around a Conn. It passes what it reads to Conn.Receive, calls that
-// without bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
+// Transport provides the I/O of a Conn. It passes its input to Conn.Receive, calls that without
+// bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
 type Transport interface {
 	// Lock and Unlock guard the Conn.
 	Lock()
@@ -25,8 +25,8 @@ type Transport interface {
 	Now() port.Instant
 	// Flush starts writing the output. It is called without the lock.
 	Flush()
-	// Soon runs a task later, without the lock, and then flushes. Its caller may hold the lock of any
-	// connection. Urgent tasks should go first.
+	// Soon schedules a task, which runs without the lock and is followed by a flush. The caller may
+	// hold any connection's lock. Urgent tasks should run first.
 	Soon(t Task, urgent bool)
 }
 
@@ -39,7 +39,7 @@ type Waker interface{ Wake() }
 // ConnConfig configures a Conn.
 type ConnConfig struct {
 	rpc.Config
-	// Budget, unless nil, is charged for uploads and output buffers, in the name of Client.
+	// Budget, if not nil, is charged for uploads and output buffers on behalf of Client.
 	Budget *serve.Budget
 	Client string
 	// HTTP gets the events of requests that are not gRPC, under the lock. See rpc.Config.Plain.
@@ -57,17 +57,17 @@ type Conn struct {
 	http                  func(*rpc.Event)
 	maxMessage, maxOutput int
 
-	streams []*Stream // in no order
+	streams []*Stream // unordered
 	uploads list.List
 	// uploaded is the progress of all uploads, as a client spreads its bandwidth over them.
 	uploaded int64
-	blocked  map[http2.Stream]Waker // looked up, never ranged
-	// buffers is held while the output is larger than narrowOutput.
+	blocked  map[http2.Stream]Waker // never iterated
+	// buffers is held while the output exceeds smallOutput.
 	buffers serve.Reservation
 	closed  bool
 }
 
-// NewConn returns a connection whose settings are in the output.
+// NewConn returns a connection whose SETTINGS frame is in the output.
 func NewConn(t Transport, config ConnConfig) *Conn {
 	c := &Conn{transport: t, budget: config.Budget, client: config.Client, http: config.HTTP,
 		maxMessage: config.MaxMessage}
@@ -79,7 +79,7 @@ func NewConn(t Transport, config ConnConfig) *Conn {
 	return c
 }
 
-// Batch is what one read has brought. Connections can share one.
+// Batch holds the new calls of one read. Connections can share a Batch.
 type Batch struct {
 	// Streams are the new calls. The transport must start them before it reuses the bytes read.
 	Streams []*Stream
@@ -87,29 +87,30 @@ type Batch struct {
 }
 
 // Receive handles the client's bytes, if any, and expired deadlines.
-func (c *Conn) Receive(now port.Instant, b []byte, in *Batch) {
-	in.Streams = in.Streams[:0]
+func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
+	batch.Streams = batch.Streams[:0]
 	if c.closed {
 		return
 	}
-	c.RPC.Receive(now, b, &in.events)
-	for i := range in.events.Events {
-		switch e := &in.events.Events[i]; {
+	c.RPC.Receive(now, b, &batch.events)
+	for i := range batch.events.Events {
+		switch e := &batch.events.Events[i]; {
 		case e.Kind == rpc.Gone, e.Request.ID == 0:
 		case e.Request.Method == nil:
 			c.http(e)
 		case e.Kind != rpc.Call && e.Kind != rpc.Opened:
-			e.Request.Owner.(*Stream).handle(e)
+			e.Request.Owner.(*Stream).handleEvent(e)
 		case c.accept(e):
-			in.Streams = append(in.Streams, e.Request.Owner.(*Stream))
+			batch.Streams = append(batch.Streams, e.Request.Owner.(*Stream))
 		}
 	}
-	if c.wakeBlocked(); c.RPC.Err() != nil {
+	c.wakeBlocked()
+	if c.RPC.Err() != nil {
 		c.Close()
 	}
 }
 
-// accept gives a request its Stream, or ends it.
+// accept creates a request's Stream, or ends the request and returns false.
 func (c *Conn) accept(e *rpc.Event) bool {
 	r := e.Request
 	s := &Stream{conn: c, request: r, method: r.Method, deadline: r.Deadline, index: len(c.streams)}
@@ -117,7 +118,7 @@ func (c *Conn) accept(e *rpc.Event) bool {
 		s.compressor = encoding.GetCompressor(r.Encoding)
 	}
 	switch {
-	case !c.RPC.Answerable(r.Stream): // it was reset at once
+	case !c.RPC.Answerable(r.Stream): // reset in the same read
 		c.RPC.Drop(r, http2.NoError)
 		return false
 	case r.Encoding != "" && s.compressor == nil:
@@ -125,7 +126,7 @@ func (c *Conn) accept(e *rpc.Event) bool {
 		c.RPC.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
 		return false
 	case e.Kind == rpc.Call:
-		s.only, s.hasOnly, s.closed = received{data: e.Data, compressed: e.Compressed}, true, io.EOF
+		s.single, s.hasSingle, s.recvErr = inboundMessage{data: e.Data, compressed: e.Compressed}, true, io.EOF
 		if u, ok := r.Owner.(*upload); ok {
 			s.memory = u.complete()
 		} else if s.compressor != nil {
@@ -147,7 +148,7 @@ func (c *Conn) remove(s *Stream) {
 func (c *Conn) Close() {
 	c.closed = true
 	for _, s := range c.streams {
-		if !s.gone.Swap(true) {
+		if !s.canceled.Swap(true) {
 			s.Wake()
 		}
 	}
@@ -175,9 +176,10 @@ func (c *Conn) Reserved() int64 {
 
 // Sizes of output buffers. A transport fills one while it writes another.
 const (
-	// narrowOutput is http2.Config.MaxOutput while there is no memory for more.
-	narrowOutput = 15 << 10
-	// WideOutput holds the default of http2.Config.MaxOutput, and a frame that passes it.
+	// smallOutput is http2.Config.MaxOutput while the budget has no memory for more.
+	smallOutput = 15 << 10
+	// WideOutput is the large buffer size: the default http2.Config.MaxOutput, plus a frame that
+	// crosses it.
 	WideOutput = 288 << 10
 )
 
@@ -204,33 +206,35 @@ func (c *Conn) Trim() {
 func (c *Conn) Wide() bool { return c.budget == nil || c.buffers.Held() }
 
 // Room returns how many of a stream's remaining bytes it may send now.
-func (c *Conn) Room(name http2.Stream, left int) int {
-	room := min(left, c.RPC.Room(name), writtenAtOnce)
-	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * WideOutput, Mode: serve.IfSpare}
-	if c.Wide() || c.RPC.Pending()+room <= narrowOutput ||
-		!c.closed && c.budget.Reserve(&c.buffers, claim) {
-		return room
+func (c *Conn) Room(id http2.Stream, remaining int) int {
+	available := min(remaining, c.RPC.Room(id), maxWriteBytes)
+	if c.Wide() || c.RPC.Pending()+available <= smallOutput {
+		return available
 	}
-	c.RPC.SetMaxOutput(min(c.maxOutput, narrowOutput))
-	return min(room, c.RPC.Room(name))
+	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * WideOutput, Mode: serve.IfSpare}
+	if !c.closed && c.budget.Reserve(&c.buffers, claim) {
+		return available
+	}
+	c.RPC.SetMaxOutput(min(c.maxOutput, smallOutput))
+	return min(available, c.RPC.Room(id))
 }
 
-// Await wakes w once the stream has room, or is over.
-func (c *Conn) Await(name http2.Stream, w Waker) {
+// Await wakes w once the stream can send or has ended.
+func (c *Conn) Await(id http2.Stream, w Waker) {
 	if c.blocked == nil {
 		c.blocked = map[http2.Stream]Waker{}
 	}
-	c.blocked[name] = w
-	c.RPC.Await(name)
+	c.blocked[id] = w
+	c.RPC.Await(id)
 }
 
 func (c *Conn) wakeBlocked() {
 	if len(c.blocked) == 0 {
 		return
 	}
-	for _, name := range c.RPC.Writable() {
-		if w := c.blocked[name]; w != nil {
-			delete(c.blocked, name)
+	for _, id := range c.RPC.Writable() {
+		if w := c.blocked[id]; w != nil {
+			delete(c.blocked, id)
 			w.Wake()
 		}
 	}

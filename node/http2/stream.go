@@ -5,97 +5,95 @@ import (
 	"slices"
 )
 
-// Stream names a request of a connection. ID is never used again. Slot is a small number that no
-// other open request has: an index for what the owner keeps of a request. A request that is over
-// leaves its slot to a later one, so compare the ID, too.
+// Stream identifies a request on a connection. ID is never reused. Slot is a small number, unique
+// among open requests, that the owner can use as an index. Slots are reused, so compare the ID too.
 type Stream struct {
 	ID, Slot uint32
 }
 
-// stream is a request until its owner has ended it and the answer has left.
+// stream is the state of a request, until its owner has ended it and the response is in the output.
 type stream struct {
 	Stream
-	heardAll bool // the client has ended its part
-	aborted  bool // the client wants no answer; the owner has not ended it yet
-	ended    bool // the owner has ended it; the end of its answer waits
+	requestEnded  bool // the client has half-closed
+	aborted       bool // reset, but not yet ended by the owner
+	responseEnded bool // ended by the owner, but data is still queued
 
-	quota   inbound
-	missing int64 // what its body still lacks of the declared length; -1: none was declared
+	recv          recvFlow
+	bodyRemaining int64 // bytes left of content-length; -1 if undeclared
 
-	window     int     // how much the client takes now; may be negative
-	waiting    []byte  // data for which the window or the output has no room
-	sent       int     // how much of waiting has left
-	trailers   []byte  // the header block behind it
-	awaited    bool    // the owner waits for room, without data that waits
-	listed     bool    // in output.writable
-	turn       int     // how much it may send while others wait for room
-	in         *queue  // where it waits; nil: nowhere
-	next, prev *stream // there
+	sendWindow   int          // may be negative
+	queued       []byte       // data that waits for a window or output space
+	queuedOffset int          // bytes of queued already sent
+	trailers     []byte       // header block that follows queued
+	awaiting     bool         // Await is pending
+	inWritable   bool         // in output.writable
+	quantum      int          // bytes it may send while others wait
+	queue        *streamQueue // nil if not waiting
+	next, prev   *stream      // neighbors in queue
 }
 
-// waits returns how many bytes of data wait.
-func (s *stream) waits() int { return len(s.waiting) - s.sent }
+func (s *stream) queuedLen() int { return len(s.queued) - s.queuedOffset }
 
-// deaf says that nobody wants to hear more of the request.
-func (s *stream) deaf() bool { return s.aborted || s.ended }
+// closed reports whether the owner wants no more of the request.
+func (s *stream) closed() bool { return s.aborted || s.responseEnded }
 
-// fits says whether n more bytes of body agree with the declared length.
-func (s *stream) fits(n int, end bool) bool {
-	if s.missing < 0 {
+// countBody counts n body bytes, and reports whether they agree with content-length.
+func (s *stream) countBody(n int, end bool) bool {
+	if s.bodyRemaining < 0 {
 		return true
 	}
-	s.missing -= int64(n)
-	return s.missing == 0 || s.missing > 0 && !end
+	s.bodyRemaining -= int64(n)
+	return s.bodyRemaining == 0 || s.bodyRemaining > 0 && !end
 }
 
 const (
-	// maxStreams is the bound of a connection whose client is told of none.
+	// maxStreams applies if no limit is advertised.
 	maxStreams = 250_000
-	// maxAborted is how many requests count for no bound, which the client has given up and the
-	// owner has not ended yet. For the client they are closed (RFC 9113, section 5.1.2).
+	// maxAborted is the number of aborted streams that are exempt from the stream limit. The client
+	// considers them closed (RFC 9113, section 5.1.2).
 	maxAborted = 50_000
-	// maxForgiven is how many of the last streams are known exactly on which something may still come.
-	maxForgiven = 256
+	// maxRecentResets is the capacity of streamTable.recentResets.
+	maxRecentResets = 256
 )
 
-// streams are the requests of a connection.
-type streams struct {
+// streamTable holds the streams of a connection.
+type streamTable struct {
 	open    map[uint32]*stream
-	recent  *stream   // the last one that was looked up: frames of one request often come together
-	slots   []*stream // each is used again and again
-	free    []uint32  // slots of no open request
+	recent  *stream   // caches the last lookup, as a stream's frames often arrive together
+	slots   []*stream // reused across requests
+	free    []uint32  // unused slots
 	aborted int
 
-	last uint32 // the highest number that a client has used
-	// The numbers that its last step left out.
+	lastID uint32 // highest stream id that the client has used
+	// The most recent range of ids that the client skipped.
 	skippedFrom, skippedTo uint32
-	// Streams that this side has ended before the client did: a ring.
-	forgive    []uint32
-	nextForgiv int
-	// What the ring has lost is up to this number. Nobody is blamed for any stream up to there.
-	forgivenTo uint32
+	// recentResets is a ring of streams that the server reset while the client could still send.
+	recentResets []uint32
+	nextReset    int
+	// maxEvictedReset is the highest id evicted from the ring. All ids up to it count as reset.
+	maxEvictedReset uint32
 }
 
-// idle says that the client has not opened a stream of this number yet.
-func (s *streams) idle(id uint32) bool { return id%2 == 0 || id > s.last }
+// idle reports whether the client has not yet opened the stream.
+func (s *streamTable) idle(id uint32) bool { return id%2 == 0 || id > s.lastID }
 
-func (s *streams) opened(id uint32) {
-	if s.last+2 < id && id > 1 {
-		s.skippedFrom, s.skippedTo = s.last+1, id-2
+func (s *streamTable) recordOpened(id uint32) {
+	if s.lastID+2 < id && id > 1 {
+		s.skippedFrom, s.skippedTo = s.lastID+1, id-2
 	}
-	s.last = id
+	s.lastID = id
 }
 
-func (s *streams) skipped(id uint32) bool { return s.skippedFrom <= id && id <= s.skippedTo }
+func (s *streamTable) skipped(id uint32) bool { return s.skippedFrom <= id && id <= s.skippedTo }
 
-func (s *streams) room(limit uint32) bool {
+func (s *streamTable) belowLimit(limit uint32) bool {
 	if limit > math.MaxInt32 {
 		limit = maxStreams
 	}
 	return len(s.open)-min(s.aborted, maxAborted) < int(limit)
 }
 
-func (s *streams) add(id uint32) *stream {
+func (s *streamTable) add(id uint32) *stream {
 	var st *stream
 	if n := len(s.free); n > 0 {
 		st = s.slots[s.free[n-1]]
@@ -114,7 +112,7 @@ func (s *streams) add(id uint32) *stream {
 }
 
 // find returns an open stream, or nil.
-func (s *streams) find(id uint32) *stream {
+func (s *streamTable) find(id uint32) *stream {
 	if s.recent != nil && s.recent.ID == id {
 		return s.recent
 	}
@@ -125,17 +123,17 @@ func (s *streams) find(id uint32) *stream {
 	return nil
 }
 
-// get is find for the owner's names.
-func (s *streams) get(name Stream) *stream {
-	if int(name.Slot) < len(s.slots) && name.ID != 0 {
-		if st := s.slots[name.Slot]; st.ID == name.ID {
+// get returns an open stream by its slot and id, or nil.
+func (s *streamTable) get(id Stream) *stream {
+	if int(id.Slot) < len(s.slots) && id.ID != 0 {
+		if st := s.slots[id.Slot]; st.ID == id.ID {
 			return st
 		}
 	}
 	return nil
 }
 
-func (s *streams) remove(st *stream) {
+func (s *streamTable) remove(st *stream) {
 	if st.aborted {
 		s.aborted--
 	}
@@ -145,25 +143,24 @@ func (s *streams) remove(st *stream) {
 	s.free = append(s.free, st.Slot)
 }
 
-// trim gives back the memory of a connection without requests.
-func (s *streams) trim() {
+// trim frees the table's memory if no stream is open.
+func (s *streamTable) trim() {
 	if len(s.open) == 0 {
 		s.open, s.slots, s.free = nil, nil, nil
 	}
 }
 
-// pardon remembers that frames of this stream may be under way, for which the client can't be
-// blamed.
-func (s *streams) pardon(id uint32) {
-	if len(s.forgive) < maxForgiven {
-		s.forgive = append(s.forgive, id)
+// recordReset remembers a reset stream, so that its frames in flight are tolerated.
+func (s *streamTable) recordReset(id uint32) {
+	if len(s.recentResets) < maxRecentResets {
+		s.recentResets = append(s.recentResets, id)
 		return
 	}
-	s.forgivenTo = max(s.forgivenTo, s.forgive[s.nextForgiv])
-	s.forgive[s.nextForgiv] = id
-	s.nextForgiv = (s.nextForgiv + 1) % maxForgiven
+	s.maxEvictedReset = max(s.maxEvictedReset, s.recentResets[s.nextReset])
+	s.recentResets[s.nextReset] = id
+	s.nextReset = (s.nextReset + 1) % maxRecentResets
 }
 
-func (s *streams) forgiven(id uint32) bool {
-	return id <= s.forgivenTo || slices.Contains(s.forgive, id)
+func (s *streamTable) recentlyReset(id uint32) bool {
+	return id <= s.maxEvictedReset || slices.Contains(s.recentResets, id)
 }

@@ -16,25 +16,25 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Request is a request that is under way.
+// Request is a request in progress.
 type Request struct {
 	http2.Stream
-	// Method is nil where the request is no gRPC.
+	// Method is nil for a non-gRPC request.
 	Method *Method
-	// Head is what the request begins with. Its fields are valid until the owner ends the request.
+	// Head is the request header. Its fields are valid until the owner ends the request.
 	Head http2.Request
-	// Deadline is when the client's patience ends; 0: it has no end.
+	// Deadline is the client's deadline, or 0 for none.
 	Deadline port.Instant
-	// Encoding is how compressed messages are; empty: there are none.
+	// Encoding names the compression of messages, or is empty.
 	Encoding string
-	// Owner is whatever the owner needs for it.
+	// Owner is opaque data for the owner.
 	Owner any
 
 	contentType string
 	fields      []hpack.HeaderField
-	told        bool // the owner knows of the request
-	headed      bool // the header of the answer was sent
-	reading     reading
+	delivered   bool // the owner has received an event for it
+	headerSent  bool
+	reader      messageReader
 }
 
 func (r *Request) reset() {
@@ -42,7 +42,7 @@ func (r *Request) reset() {
 	*r = Request{fields: r.fields[:0]}
 }
 
-// Field returns the first value of a header field. Those whose names end in -bin are as they came.
+// Field returns the first value of a header field. It does not decode -bin values.
 func (r *Request) Field(name string) (value string, found bool) {
 	for i := range r.fields {
 		if r.fields[i].Name == name {
@@ -52,33 +52,33 @@ func (r *Request) Field(name string) (value string, found bool) {
 	return "", false
 }
 
-func (r *Request) has(name string) bool {
+func (r *Request) hasField(name string) bool {
 	_, found := r.Field(name)
 	return found
 }
 
-// lenient is http2.Config.Lenient: the gRPC library asks less of a request than the RFC does, and
-// clients were tried against the library.
+// lenient implements http2.Config.Lenient. grpc-go is less strict than the RFC, and clients are
+// tested against grpc-go.
 func lenient(fields []hpack.HeaderField) bool {
 	return slices.ContainsFunc(fields, func(f hpack.HeaderField) bool {
 		return f.Name == "content-type" && IsGRPC(f.Value)
 	})
 }
 
-// IsGRPC tells by its content type whether a request is gRPC's.
+// IsGRPC reports whether contentType denotes a gRPC request.
 func IsGRPC(contentType string) bool {
 	rest, ok := strings.CutPrefix(contentType, "application/grpc")
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
-// begin takes in a new request, and refuses one that is malformed in the words of the gRPC library.
-func (c *Conn) begin(e *http2.Event) {
+// handleBegin handles a new request. It refuses a malformed one with grpc-go's error texts.
+func (c *Conn) handleBegin(e *http2.Event) {
 	r := c.newRequest(e)
 	contentType, _ := r.Field("content-type")
 	if !IsGRPC(contentType) || c.config.Find == nil {
 		if c.config.Plain {
-			r.told = true
-			c.tell(Event{Kind: Plain, End: e.End, Request: r})
+			r.delivered = true
+			c.emit(Event{Kind: Plain, End: e.End, Request: r})
 			return
 		}
 		c.refuse(r, "415", codes.InvalidArgument,
@@ -86,12 +86,12 @@ func (c *Conn) begin(e *http2.Event) {
 		return
 	}
 	r.contentType = contentType
-	authority, code, wrong := r.check(c.now)
+	authority, httpStatus, errMsg := r.parseHeaders(c.now)
 	switch {
-	case wrong != "":
-		c.refuse(r, strconv.Itoa(code), codes.Internal, wrong)
+	case errMsg != "":
+		c.refuse(r, strconv.Itoa(httpStatus), codes.Internal, errMsg)
 		return
-	case authority == "" && !r.Head.HasAuthority && !r.has("host"):
+	case authority == "" && !r.Head.HasAuthority && !r.hasField("host"):
 		c.refuse(r, "400", codes.Internal, "no host or :authority header present")
 		return
 	case r.Head.Method != "POST":
@@ -103,28 +103,28 @@ func (c *Conn) begin(e *http2.Event) {
 		return
 	}
 	r.Head.Authority = authority
-	method, missing := c.config.Find(r.Head.Path)
+	method, notFoundMsg := c.config.Find(r.Head.Path)
 	if r.Method = method; method == nil {
-		c.refuse(r, "200", codes.Unimplemented, missing)
+		c.refuse(r, "200", codes.Unimplemented, notFoundMsg)
 		return
 	}
 	if r.Deadline != 0 {
-		c.due = min(c.due, r.Deadline)
+		c.nextDeadline = min(c.nextDeadline, r.Deadline)
 	}
 	if !method.Single {
-		r.told = true
-		c.tell(Event{Kind: Opened, Request: r})
+		r.delivered = true
+		c.emit(Event{Kind: Opened, Request: r})
 	}
 	if e.End {
 		c.read(r, nil, true)
 	}
 }
 
-// newRequest keeps what the header block has said.
+// newRequest registers a Request with a copy of the event's header.
 func (c *Conn) newRequest(e *http2.Event) *Request {
 	var r *Request
-	if n := len(c.spare); n > 0 {
-		r, c.spare = c.spare[n-1], c.spare[:n-1]
+	if n := len(c.free); n > 0 {
+		r, c.free = c.free[n-1], c.free[:n-1]
 	} else {
 		r = &Request{}
 	}
@@ -138,16 +138,17 @@ func (c *Conn) newRequest(e *http2.Event) *Request {
 	return r
 }
 
-// check reads the header fields that gRPC gives a meaning to. It returns whom the client has asked,
-// and what is wrong, if anything is, with the HTTP status that says so.
-func (r *Request) check(now port.Instant) (authority string, httpStatus int, wrong string) {
+// parseHeaders parses the header fields that gRPC defines. It returns the authority and, if a field
+// is invalid, an HTTP status and error message.
+func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus int, errMsg string) {
 	authority = r.Head.Authority
 	hosts := 0
 	for i := range r.fields {
 		f := &r.fields[i]
 		switch f.Name {
 		case "host":
-			if hosts++; authority == "" {
+			hosts++
+			if authority == "" {
 				authority = f.Value
 			}
 		case "grpc-encoding":
@@ -155,9 +156,9 @@ func (r *Request) check(now port.Instant) (authority string, httpStatus int, wro
 				r.Encoding = f.Value
 			}
 		case "grpc-timeout":
-			timeout, err := readTimeout(f.Value)
+			timeout, err := parseTimeout(f.Value)
 			if err != nil {
-				wrong = fmt.Sprintf("malformed grpc-timeout: %v", err)
+				errMsg = fmt.Sprintf("malformed grpc-timeout: %v", err)
 			}
 			if r.Deadline = max(now.Add(timeout), 1); timeout > never.Sub(now) {
 				r.Deadline = never
@@ -165,30 +166,30 @@ func (r *Request) check(now port.Instant) (authority string, httpStatus int, wro
 		default:
 			if strings.HasSuffix(f.Name, "-bin") {
 				if _, err := Binary(f.Value); err != nil {
-					wrong = fmt.Sprintf("malformed binary metadata %q in header %q: %v", f.Value, f.Name, err)
+					errMsg = fmt.Sprintf("malformed binary metadata %q in header %q: %v", f.Value, f.Name, err)
 				}
 			}
 		}
 	}
 	if hosts > 1 {
-		wrong = fmt.Sprintf("num values of :authority: %d, num values of host: %d, both must only have 1 value as per HTTP/2 spec",
+		errMsg = fmt.Sprintf("num values of :authority: %d, num values of host: %d, both must only have 1 value as per HTTP/2 spec",
 			min(len(r.Head.Authority), 1), hosts)
 	}
-	return authority, 400, wrong
+	return authority, 400, errMsg
 }
 
-// Binary reads the value of a header field whose name ends in -bin.
+// Binary decodes the value of a -bin header field.
 func Binary(value string) (string, error) {
 	encoding := base64.RawStdEncoding
 	if len(value)%4 == 0 {
-		encoding = base64.StdEncoding // padded, or without need of it
+		encoding = base64.StdEncoding // padded, or needs no padding
 	}
 	b, err := encoding.DecodeString(value)
 	return string(b), err
 }
 
-// readTimeout reads up to eight digits and a unit.
-func readTimeout(s string) (time.Duration, error) {
+// parseTimeout parses a grpc-timeout: up to eight digits and a unit.
+func parseTimeout(s string) (time.Duration, error) {
 	if len(s) < 2 {
 		return 0, fmt.Errorf("transport: timeout string is too short: %q", s)
 	}

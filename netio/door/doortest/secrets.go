@@ -6,20 +6,20 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Secrets keeps passwords as they are, so that tests need not wait for hashes.
+// Secrets stores passwords unhashed, so that tests are fast.
 type Secrets struct{}
 
 var _ call.Secrets = Secrets{}
 
-const hashed = "hash of "
+const hashPrefix = "hash of "
 
 // Hash implements call.Secrets.
-func (Secrets) Hash(password string) ([]byte, error) { return []byte(hashed + password), nil }
+func (Secrets) Hash(password string) ([]byte, error) { return []byte(hashPrefix + password), nil }
 
 // Matches implements call.Secrets.
 func (Secrets) Matches(hash []byte, password string) bool {
-	was, ok := strings.CutPrefix(string(hash), hashed)
-	return ok && was == password
+	stored, ok := strings.CutPrefix(string(hash), hashPrefix)
+	return ok && stored == password
 }
 
 // Refuse implements call.Secrets.

@@ -6,27 +6,27 @@ import (
 	"syscall"
 )
 
-// Eager lies between TLS and its socket. TLS can't say how much of a write the system has taken, so
-// whoever writes to it has to wait for slow clients. With an Eager below it, a write does not wait,
-// once Begin was called: what the system does not take at once is kept, until Drain sends it.
+// Eager is a non-blocking write buffer between TLS and its socket. TLS cannot report partial
+// writes, so its callers would block on slow clients. After Begin, Write does not block: it buffers
+// the bytes that the kernel does not accept, until Drain sends them.
 type Eager struct {
 	net.Conn
 	raw   syscall.RawConn
-	write func(fd uintptr) bool // tries to write data; n and err are what came of it
+	write func(fd uintptr) bool // tries to write data, and sets n and err
 
-	mu       sync.Mutex
-	begun    bool
-	draining bool
-	rest     []byte
-	data     []byte
-	n        int
-	err      error
+	mu          sync.Mutex
+	nonblocking bool
+	draining    bool
+	pending     []byte
+	data        []byte
+	n           int
+	err         error
 }
 
-// eager puts an Eager on a connection without TLS, if writes to that can be tried.
-func eager(c net.Conn) net.Conn {
-	raw := socketOf(c)
-	if raw == nil || !canTry {
+// newEager wraps a plaintext connection in an Eager, if it supports non-blocking writes.
+func newEager(c net.Conn) net.Conn {
+	raw := rawConnOf(c)
+	if raw == nil || !canTryWrite {
 		return c
 	}
 	e := &Eager{Conn: c, raw: raw}
@@ -37,23 +37,23 @@ func eager(c net.Conn) net.Conn {
 	return e
 }
 
-// EagerBelow is the Eager below the TLS of a connection, nil if there is none.
+// EagerBelow returns the Eager under a connection's TLS, or nil.
 func EagerBelow(c net.Conn) *Eager {
-	if secured := TLS(c); secured != nil {
-		e, _ := secured.NetConn().(*Eager)
+	if tlsConn := TLS(c); tlsConn != nil {
+		e, _ := tlsConn.NetConn().(*Eager)
 		return e
 	}
 	return nil
 }
 
-// socketOf is the socket below a connection without TLS; nil: there is none.
-func socketOf(c net.Conn) syscall.RawConn {
+// rawConnOf returns the socket under a plaintext connection, or nil.
+func rawConnOf(c net.Conn) syscall.RawConn {
 	for {
-		l, ok := c.(layer)
+		l, ok := c.(connWrapper)
 		if !ok {
 			break
 		}
-		c = l.beneath()
+		c = l.unwrap()
 	}
 	socket, ok := c.(syscall.Conn)
 	if !ok {
@@ -66,25 +66,25 @@ func socketOf(c net.Conn) syscall.RawConn {
 	return raw
 }
 
-func (e *Eager) beneath() net.Conn { return e.Conn }
+func (e *Eager) unwrap() net.Conn { return e.Conn }
 
-// Begin has writes wait no more.
+// Begin makes writes non-blocking.
 func (e *Eager) Begin() {
 	e.mu.Lock()
-	e.begun = true
+	e.nonblocking = true
 	e.mu.Unlock()
 }
 
 // Write implements net.Conn.
 func (e *Eager) Write(b []byte) (int, error) {
 	e.mu.Lock()
-	if !e.begun {
+	if !e.nonblocking {
 		e.mu.Unlock()
 		return e.Conn.Write(b)
 	}
 	defer e.mu.Unlock()
-	if e.draining || len(e.rest) > 0 {
-		e.rest = append(e.rest, b...)
+	if e.draining || len(e.pending) > 0 {
+		e.pending = append(e.pending, b...)
 		return len(b), nil
 	}
 	e.data, e.n, e.err = b, 0, nil
@@ -96,28 +96,28 @@ func (e *Eager) Write(b []byte) (int, error) {
 	if err != nil {
 		return e.n, err
 	}
-	e.rest = append(e.rest, b[e.n:]...)
+	e.pending = append(e.pending, b[e.n:]...)
 	return len(b), nil
 }
 
-// Drained says that the system has taken all that was written.
+// Drained reports whether the kernel has accepted all written bytes.
 func (e *Eager) Drained() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.rest) == 0 && !e.draining
+	return len(e.pending) == 0 && !e.draining
 }
 
-// Drain waits until the system has taken all that was written.
+// Drain blocks until the kernel has accepted all written bytes.
 func (e *Eager) Drain() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.draining = true
 	defer func() { e.draining = false }()
-	for len(e.rest) > 0 {
-		rest := e.rest
-		e.rest = nil
+	for len(e.pending) > 0 {
+		pending := e.pending
+		e.pending = nil
 		e.mu.Unlock()
-		_, err := e.Conn.Write(rest)
+		_, err := e.Conn.Write(pending)
 		e.mu.Lock()
 		if err != nil {
 			return err

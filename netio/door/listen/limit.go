@@ -8,28 +8,27 @@ import (
 	"sync/atomic"
 )
 
-// Limit bounds how many connections of some listeners are open at a time. Each takes a descriptor of the process, which has others to open
-// files with.
+// Limit caps the open connections of a set of listeners, so that the process keeps file descriptors
+// for its files.
 type Limit struct {
-	most    int64
-	refused func(net.Conn)
-	open    atomic.Int64
+	maxConns  int64
+	onRefused func(net.Conn)
+	open      atomic.Int64
 
-	mu sync.Mutex
-	// conns are those that are open.
+	mu    sync.Mutex
 	conns map[*limitedConn]struct{}
 }
 
-// NewLimit allows most connections. refused is told of each beyond them, which is closed: its client can try another member at once, where
-// it would wait in vain for an answer of this one.
-func NewLimit(most int, refused func(net.Conn)) *Limit {
-	return &Limit{most: int64(most), refused: refused, conns: make(map[*limitedConn]struct{})}
+// NewLimit allows maxConns connections. Further ones are closed and passed to onRefused, so their
+// clients can try another member at once.
+func NewLimit(maxConns int, onRefused func(net.Conn)) *Limit {
+	return &Limit{maxConns: int64(maxConns), onRefused: onRefused, conns: make(map[*limitedConn]struct{})}
 }
 
-// Open is how many connections are open now.
+// Open returns the number of open connections.
 func (l *Limit) Open() int64 { return l.open.Load() }
 
-// CloseAll closes all connections that are open now. New ones are welcome.
+// CloseAll closes all open connections. New ones are still accepted.
 func (l *Limit) CloseAll() {
 	l.mu.Lock()
 	conns := slices.Collect(maps.Keys(l.conns))
@@ -39,8 +38,8 @@ func (l *Limit) CloseAll() {
 	}
 }
 
-// admit takes in a connection that has a place.
-func (l *Limit) admit(c net.Conn) net.Conn {
+// track registers a connection that Accept has counted.
+func (l *Limit) track(c net.Conn) net.Conn {
 	limited := &limitedConn{Conn: c, limit: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,15 +47,15 @@ func (l *Limit) admit(c net.Conn) net.Conn {
 	return limited
 }
 
-// leave gives the place of a connection back.
-func (l *Limit) leave(c *limitedConn) {
+// untrack releases a connection's slot.
+func (l *Limit) untrack(c *limitedConn) {
 	l.open.Add(-1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, c)
 }
 
-// Listener is l within the limit.
+// Listener applies the limit to inner.
 func (l *Limit) Listener(inner net.Listener) net.Listener { return &limitedListener{inner, l} }
 
 type limitedListener struct {
@@ -71,28 +70,28 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.limit.open.Add(1) <= l.limit.most {
-			return l.limit.admit(c), nil
+		if l.limit.open.Add(1) <= l.limit.maxConns {
+			return l.limit.track(c), nil
 		}
 		l.limit.open.Add(-1)
 		_ = c.Close()
-		l.limit.refused(c)
+		l.limit.onRefused(c)
 	}
 }
 
-// limitedConn gives its place back when it is closed.
+// limitedConn releases its slot when it is closed.
 type limitedConn struct {
 	net.Conn
 	limit *Limit
 	once  sync.Once
 }
 
-// beneath implements layer.
-func (c *limitedConn) beneath() net.Conn { return c.Conn }
+// unwrap implements layer.
+func (c *limitedConn) unwrap() net.Conn { return c.Conn }
 
 // Close implements net.Conn.
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
-	c.once.Do(func() { c.limit.leave(c) })
+	c.once.Do(func() { c.limit.untrack(c) })
 	return err
 }

@@ -1,8 +1,8 @@
-// Package services runs node/frontend in a real process, and adds metrics, traces and the log of
-// slow calls. Requests come over a connection (package rpcserver), or from the gateway within the
-// process (inside.go).
+// Package services runs node/frontend in a real process, and adds metrics, traces and the slow
+// request log. Requests arrive on connections (package rpcserver), or from the in-process gateway
+// (Inside).
 //
-// Concurrency: all methods of a Server may be called by any goroutine.
+// A Server is safe for concurrent use.
 package services
 
 import (
@@ -27,34 +27,35 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Backend is the member behind the services. Any goroutine may call it; views come pinned, and the caller releases them.
+// Backend is the member behind the services. It is safe for concurrent use. The caller must release
+// the views that it returns.
 type Backend interface {
 	serve.Member
-	// Errands has hold called before each turn, and do after it, by whoever has taken it. do may do
-	// work that the turn has left, as long as free says that its caller has nothing else to do. It
-	// must not block.
+	// Errands registers hooks for the goroutine that runs a turn: hold before the turn, and do
+	// after it. do may run deferred work while free reports that the goroutine is idle. It must not
+	// block.
 	Errands(hold func(), do func(free func() bool))
 }
 
-// Config is what the services are told.
+// Config configures a Server.
 type Config struct {
-	// Member is what the whole member is told. Where ElectionTimeout or WatchProgressInterval is 0, it is
+	// Member is the member's configuration. A zero ElectionTimeout or WatchProgressInterval selects
 	// etcd's default.
 	config.Member
-	// Gate is what all calls pass. It logs to Member.Logger.
+	// Gate admits and routes all calls. It logs to Member.Logger.
 	call.Gate
-	// EntryTimes says when this member has written an entry of the log, and so on, as long as it remembers that. Nil: it is not known.
+	// EntryTimes, if not nil, returns the timestamps of a recent Raft log entry.
 	EntryTimes func(index uint64) EntryTimes
-	// Tracer makes spans of requests, which metrics then name as examples; nil: none are made.
+	// Tracer, if not nil, creates request spans, which metrics use as exemplars.
 	Tracer *tracing.Tracer
-	// Registry takes what the services measure.
+	// Registry receives the services' metrics.
 	Registry *prometheus.Registry
-	// MemoryLimit returns how many bytes the process may take, which sizes the budget of its calls.
+	// MemoryLimit returns the process's memory limit in bytes, which sizes the budget of its calls.
 	// Nil or math.MaxInt64 means no limit.
 	MemoryLimit func() int64
 	// MemoryFits is serve.BudgetConfig.Fits.
 	MemoryFits func(bytes int64) bool
-	// ConnContext is rpcserver's.
+	// ConnContext is rpcserver.Config.ConnContext.
 	ConnContext func(context.Context, net.Conn) context.Context
 	// largePinned is defaultLargePinned if 0. Only tests set it.
 	largePinned time.Duration
@@ -62,36 +63,36 @@ type Config struct {
 	stallTimeout time.Duration
 }
 
-// Server is the services of one member.
+// Server serves the gRPC services of one member.
 type Server struct {
 	config   Config
 	gate     *call.Gate
 	backend  Backend
 	log      *zap.Logger
 	slow     slowLog
-	methods  *methods
-	traffic  traffic
+	methods  *methodTable
+	traffic  trafficMetrics
 	host     host
 	frontend *frontend.Server
 	budget   *serve.Budget
 
-	// clients serves those who come by the doors, inside the gateway.
-	clients *rpcserver.Server
-	inside  Inside
+	// rpcServer serves network clients, and inside serves the gateway.
+	rpcServer *rpcserver.Server
+	inside    Inside
 
-	// underWay counts the requests that are being answered; streams that would go on for ever do not count.
-	underWay atomic.Int64
-	// end ends the background work.
-	end     context.CancelFunc
+	// inFlight counts the calls in progress, except long-lived streams.
+	inFlight atomic.Int64
+	// cancel stops the background goroutines.
+	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// New makes services that nobody reaches yet: see Serve and Ready.
+// New returns a server without listeners. See Serve and Ready.
 func New(c Config, b Backend) *Server {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = defaultElectionTimeout
 	}
-	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethods(c.ExtensiveMetrics)}
+	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethodTable(c.ExtensiveMetrics)}
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
 	srv.slow.log, srv.host.log = c.Logger, c.Logger
@@ -100,61 +101,62 @@ func New(c Config, b Backend) *Server {
 	})
 	srv.frontend = srv.newFrontend()
 	srv.resizePool()
-	srv.newServer()
+	srv.initRPCServer()
 	srv.inside.srv = srv
-	srv.inside.open, srv.inside.cutOff = context.WithCancel(context.Background())
-	b.Errands(srv.clients.Hold, srv.clients.Release)
+	srv.inside.ctx, srv.inside.cancel = context.WithCancel(context.Background())
+	b.Errands(srv.rpcServer.Hold, srv.rpcServer.Release)
 	srv.traffic.init()
-	srv.register(c.Registry)
-	ctx, end := context.WithCancel(context.Background())
-	srv.end = end
-	srv.running.Go(func() { srv.tick(ctx) })
+	srv.registerMetrics(c.Registry)
+	ctx, cancel := context.WithCancel(context.Background())
+	srv.cancel = cancel
+	srv.running.Go(func() { srv.tickLoop(ctx) })
 	srv.running.Go(func() { srv.prepareUsage(ctx) })
 	return srv
 }
 
-// Gate is what all calls pass.
+// Gate returns the gate, which admits and routes all calls.
 func (srv *Server) Gate() *call.Gate { return srv.gate }
 
-// Methods tells which methods are served, by service.
-func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.clients.GetServiceInfo() }
+// Methods returns the served methods, by service.
+func (srv *Server) Methods() map[string]grpc.ServiceInfo { return srv.rpcServer.GetServiceInfo() }
 
 // MessageBytes bounds a message of a client.
 func MessageBytes(l call.Limits) int { return frontend.MessageBytes(l) }
 
-// Serve answers what comes in on l, until Close. It blocks. For says what the listener is open for.
-func (srv *Server) Serve(l net.Listener, open rpcserver.Scope) error {
-	return srv.clients.Serve(l, open)
+// Serve serves the connections of l. It blocks until l is closed.
+func (srv *Server) Serve(l net.Listener, scope rpcserver.Scope) error {
+	return srv.rpcServer.Serve(l, scope)
 }
 
-// Inside is the services for callers within the process.
+// Inside returns the in-process client connection.
 func (srv *Server) Inside() *Inside { return &srv.inside }
 
-// Unready takes Ready back.
+// Unready reverts Ready.
 func (srv *Server) Unready() { srv.frontend.SetServing(false) }
 
-// Ready has gRPC's health checks say that the member serves clients.
+// Ready makes gRPC health checks report that the member serves clients.
 func (srv *Server) Ready() { srv.frontend.SetServing(true) }
 
-// EndStreams ends the streams that would go on for ever, and those that come later. It is the first part of Close.
+// EndStreams ends all current and future long-lived streams. It must precede Close.
 func (srv *Server) EndStreams() {
-	srv.clients.Goodbye()
-	srv.end()
+	srv.rpcServer.Goodbye()
+	srv.cancel()
 	srv.frontend.Stop()
 }
 
-// Close ends the services, after EndStreams. Requests under way may finish until ctx is done; what is left then is cut off, and the answer is false.
+// Close stops the server. Calls in flight may finish until ctx is done. If it has to abort any, it
+// returns false.
 func (srv *Server) Close(ctx context.Context) (finished bool) {
-	finished = srv.clients.Shutdown(ctx) == nil || srv.underWay.Load() == 0
-	srv.clients.Close()
+	finished = srv.rpcServer.Shutdown(ctx) == nil || srv.inFlight.Load() == 0
+	srv.rpcServer.Close()
 	_ = srv.inside.Close() // never fails
 	srv.running.Wait()
-	srv.slow.sum()
+	srv.slow.flush()
 	return finished
 }
 
-// tick drives the frontend, and follows the memory limit and the data size, until ctx ends.
-func (srv *Server) tick(ctx context.Context) {
+// tickLoop drives the frontend, and follows the memory limit and the data size, until ctx ends.
+func (srv *Server) tickLoop(ctx context.Context) {
 	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
 		select {
 		case <-ctx.Done():
@@ -167,10 +169,10 @@ func (srv *Server) tick(ctx context.Context) {
 	}
 }
 
-// limits are those of a connection. The server pings a client as configured or, if one of the two
-// settings is 0, as gRPC has it (after 2 h, and for 20 s). So does etcd: a client that answers late is not
-// cut off by an interval alone.
-func limits(c *config.Member) http2.Config {
+// http2Config returns the limits of a connection. If either keepalive setting is 0, gRPC's defaults
+// apply to both (2 h and 20 s), as in etcd. So an interval alone does not disconnect a client that
+// acks late.
+func http2Config(c *config.Member) http2.Config {
 	l := frontend.Windows()
 	l.MaxStreams, l.MinPing = c.MaxConcurrentStreams, c.KeepAliveMinTime
 	if c.KeepAliveInterval > 0 && c.KeepAliveTimeout > 0 {
@@ -179,14 +181,14 @@ func limits(c *config.Member) http2.Config {
 	return l
 }
 
-// newServer makes the server of all services.
-func (srv *Server) newServer() {
+// initRPCServer creates the gRPC server, and registers all services.
+func (srv *Server) initRPCServer() {
 	s := rpcserver.New(rpcserver.Config{
-		HTTP2: limits(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
-		Stream: srv.interceptStream, Start: srv.start, ConnContext: srv.config.ConnContext,
+		HTTP2: http2Config(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
+		Stream: srv.interceptStream, Start: srv.startCalls, ConnContext: srv.config.ConnContext,
 		Budget: srv.budget,
 	})
-	for _, d := range described {
+	for _, d := range serviceDescs {
 		s.RegisterService(d, nil)
 	}
 	s.RegisterService(&healthpb.Health_ServiceDesc, nil)
@@ -197,5 +199,5 @@ func (srv *Server) newServer() {
 		m.api = api
 		srv.methods.api = append(srv.methods.api, m)
 	}
-	srv.clients = s
+	srv.rpcServer = s
 }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// usageEvery is the least time between two looks at whether the sums of sizes are outdated.
-	usageEvery = time.Second
-	// usageRest is the least pause after adding them up, as a multiple of the time that took.
-	usageRest = 100
-	// usageBusy is how many changes between two looks make a member too busy for that.
-	usageBusy = 16 << 10
+	// usageInterval is the minimum time between refreshes of the size totals.
+	usageInterval = time.Second
+	// usagePauseFactor is the minimum pause after a refresh, as a multiple of its duration.
+	usagePauseFactor = 100
+	// usageMaxChanges is the number of changes per interval at which a refresh is skipped.
+	usageMaxChanges = 16 << 10
 )
 
-// prepareUsage keeps the sums of sizes up to date until ctx ends, so that the first du is quick,
-// too. It takes a hundredth of one processor at most.
+// prepareUsage keeps the size totals current until ctx ends, so that even the first du is fast. It
+// uses at most 1 % of a CPU.
 func (srv *Server) prepareUsage(ctx context.Context) {
-	next := time.NewTimer(usageEvery)
+	next := time.NewTimer(usageInterval)
 	defer next.Stop()
 	for events := int64(0); ; {
 		select {
@@ -28,16 +28,16 @@ func (srv *Server) prepareUsage(ctx context.Context) {
 			return
 		case <-next.C:
 		}
-		begun := time.Now()
-		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has begun
+		start := time.Now()
+		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has started
 			v := srv.backend.AcquireView()
-			if v.EventCount()-events < usageBusy {
+			if v.EventCount()-events < usageMaxChanges {
 				paced := serve.Paced(&srv.host, 0)
 				call.PrepareUsage(v, s, func() bool { return paced() && ctx.Err() == nil })
 			}
 			events = v.EventCount()
 			v.Release()
 		}
-		next.Reset(max(usageEvery, usageRest*time.Since(begun)))
+		next.Reset(max(usageInterval, usagePauseFactor*time.Since(start)))
 	}
 }

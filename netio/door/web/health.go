@@ -18,7 +18,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// check is one thing that must hold for a member to be alive or ready.
+// check is a liveness or readiness check.
 type check struct {
 	name string
 	run  func(context.Context) error
@@ -29,7 +29,8 @@ func newCheckMetrics() (*prometheus.GaugeVec, *prometheus.CounterVec) {
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "etcd_server_healthchecks_total", Help: "The total number of each kind of healthcheck."}, []string{"type", "name", "status"})
 }
 
-// handleHealth serves /health, /livez and /readyz, with each of the latter's checks also under a path of its own.
+// handleHealth serves /health, /livez and /readyz. Each check of the last two also has its own
+// path.
 func (s *Server) handleHealth(mux *http.ServeMux) {
 	mux.HandleFunc("/health", s.serveHealth)
 	s.handleChecks(mux, "livez", []check{{"serializable_read", s.checkLocalRead}})
@@ -51,9 +52,9 @@ func (s *Server) handleChecks(mux *http.ServeMux, kind string, checks []check) {
 	}
 }
 
-// serveChecks runs the checks; the answer lists them when asked to be verbose, or when one failed.
+// serveChecks runs the checks. The response lists them if one fails, or with ?verbose.
 func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string, checks []check) {
-	if !only(w, r, http.MethodGet, http.MethodHead) {
+	if !allowMethods(w, r, http.MethodGet, http.MethodHead) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.config.HealthTimeout)
@@ -61,15 +62,15 @@ func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		value, word := 1.0, "success"
+		value, outcome := 1.0, "success"
 		if err := c.run(ctx); err != nil {
-			failed, value, word = true, 0, "error"
+			failed, value, outcome = true, 0, "error"
 			fmt.Fprintf(&report, "[-]%s failed: %v\n", c.name, err)
 		} else {
 			fmt.Fprintf(&report, "[+]%s ok\n", c.name)
 		}
 		s.checks.WithLabelValues(kind, c.name).Set(value)
-		s.checkTotal.WithLabelValues(kind, c.name, word).Inc()
+		s.checkTotal.WithLabelValues(kind, c.name, outcome).Inc()
 	}
 	if failed {
 		s.log.Warn("Health check error", zap.String("path", r.URL.Path), zap.String("reason", report.String()))
@@ -84,25 +85,26 @@ func (s *Server) serveChecks(w http.ResponseWriter, r *http.Request, kind string
 	fmt.Fprint(w, "ok\n")
 }
 
-// onceStarted answers for a member that is not there yet: it is alive, and not ready, and says how far it is.
-func (s *Server) onceStarted(next http.Handler) http.Handler {
+// withStartupStatus responds for a member that is still starting: it is live but not ready, and
+// reports its phase.
+func (s *Server) withStartupStatus(next http.Handler) http.Handler {
 	if s.config.Starting == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		what := s.config.Starting()
+		phase := s.config.Starting()
 		switch path := r.URL.Path; {
-		case what == "":
+		case phase == "":
 			next.ServeHTTP(w, r)
 		case path == "/livez" || strings.HasPrefix(path, "/livez/"):
 			_, _ = fmt.Fprint(w, "ok\n")
 		case path == "/readyz" || strings.HasPrefix(path, "/readyz/"):
-			http.Error(w, "[-]started failed: "+what, http.StatusServiceUnavailable)
+			http.Error(w, "[-]started failed: "+phase, http.StatusServiceUnavailable)
 		case path == "/health":
-			body, _ := encodeJSON(healthBody{Health: "false", Reason: what}) // strings: it can't fail
+			body, _ := encodeJSON(healthBody{Health: "false", Reason: phase}) // strings: it can't fail
 			http.Error(w, string(body), http.StatusServiceUnavailable)
 		default:
-			http.Error(w, what, http.StatusServiceUnavailable)
+			http.Error(w, phase, http.StatusServiceUnavailable)
 		}
 	})
 }
@@ -114,11 +116,11 @@ type healthBody struct {
 }
 
 func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet, http.MethodHead) {
+	if !allowMethods(w, r, http.MethodGet, http.MethodHead) {
 		return
 	}
 	query := r.URL.Query()
-	reason := s.ill(r.Context(), query.Get("serializable") == "true", query["exclude"])
+	reason := s.unhealthyReason(r.Context(), query.Get("serializable") == "true", query["exclude"])
 	h := healthBody{Health: "true", Reason: reason}
 	if reason != "" {
 		h.Health = "false"
@@ -134,13 +136,14 @@ func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
-// ill says what is wrong with the member, or, unless local, the cluster; nothing when all is well.
-func (s *Server) ill(ctx context.Context, local bool, excluded []string) string {
+// unhealthyReason returns the reason for /health, or "" if healthy. With serializable, it checks
+// only this member.
+func (s *Server) unhealthyReason(ctx context.Context, serializable bool, excluded []string) string {
 	view := s.member.AcquireView()
 	alarms := view.Alarms()
 	view.Release()
 	for _, a := range alarms {
-		if s.concerns(a) && !slices.Contains(excluded, a.GetAlarm().String()) {
+		if s.alarmApplies(a) && !slices.Contains(excluded, a.GetAlarm().String()) {
 			return "ALARM " + a.GetAlarm().String()
 		}
 	}
@@ -151,10 +154,10 @@ func (s *Server) ill(ctx context.Context, local bool, excluded []string) string 
 	if stuck != nil {
 		return fmt.Sprintf("RANGE ERROR:%s", stuck)
 	}
-	if local {
+	if serializable {
 		return ""
 	}
-	if now := s.member.Status(); now.Leader == 0 && !now.ExpectsLeader { // else the read waits for one, as in etcd
+	if status := s.member.Status(); status.Leader == 0 && !status.ExpectsLeader { // else the read waits for one, as in etcd
 		return "RAFT NO LEADER"
 	}
 	if !s.ready.Load() {
@@ -168,13 +171,14 @@ func (s *Server) ill(ctx context.Context, local bool, excluded []string) string 
 	return ""
 }
 
-// concerns says whether an alarm is about this member. One for corruption that names another member is not: the others go on.
-func (s *Server) concerns(a *pb.AlarmMember) bool {
+// alarmApplies reports whether an alarm affects this member. Another member's CORRUPT alarm does
+// not.
+func (s *Server) alarmApplies(a *pb.AlarmMember) bool {
 	return a.GetAlarm() != pb.AlarmType_CORRUPT || a.GetMemberID() == 0 || a.GetMemberID() == uint64(s.member.Status().ID)
 }
 
-// checkLocalRead proves that the event loop ticks and a view can be read. It ignores the health
-// verdict, as a restart cures none of its causes.
+// checkLocalRead checks that the event loop ticks and a view can be read. It ignores the member's
+// health status, as a restart fixes none of its causes.
 func (s *Server) checkLocalRead(context.Context) error {
 	if s.config.Stuck != nil {
 		err := s.config.Stuck()
@@ -186,19 +190,21 @@ func (s *Server) checkLocalRead(context.Context) error {
 	return nil
 }
 
-// errNotReady is about a member that has not said in its cluster where it is, or does not know the cluster's version.
+// errNotReady means that the member has not published its attributes, or does not know the cluster
+// version.
 var errNotReady = errors.New("the member does not serve clients until it has joined its cluster")
 
-// notReady is errNotReady. Of a member that has much of its log to apply before, it says how far that is.
-func (s *Server) notReady() error {
-	if now := s.member.Status(); now.Applied < now.Committed {
-		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, now.Applied, now.Committed)
+// notReadyError returns errNotReady, with the apply progress if the member is behind.
+func (s *Server) notReadyError() error {
+	if status := s.member.Status(); status.Applied < status.Committed {
+		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, status.Applied, status.Committed)
 	}
 	return errNotReady
 }
 
-// checkVerdict names the cause if the member is unhealthy. A quorum loss begins with etcd's text.
-func (s *Server) checkVerdict() error {
+// checkHealthCause returns the cause if the member is unhealthy. For quorum loss, it begins with
+// etcd's text.
+func (s *Server) checkHealthCause() error {
 	switch cause := s.member.Status().Health.Cause; cause {
 	case node.Healthy:
 		return nil
@@ -212,15 +218,16 @@ func (s *Server) checkVerdict() error {
 // checkReady is checkRead once clients are served.
 func (s *Server) checkReady(ctx context.Context) error {
 	if !s.ready.Load() {
-		return s.notReady()
+		return s.notReadyError()
 	}
 	return s.checkRead(ctx)
 }
 
-// checkRead proves that this member and a quorum can serve a read. The error is etcd's text without the code: people and their monitors read it. The wait may be ended by
-// this server's clock or by the member's; both say the same.
+// checkRead checks that this member and a quorum can serve a read. The error is etcd's text without
+// the code, as people and monitors read it. A timeout of this server or of the member gives the
+// same error.
 //
-// A healthy verdict does not replace the read: it notices a quorum loss 1.5 election timeouts later
+// A healthy status does not replace the read: it detects quorum loss 1.5 election timeouts later
 // than etcd's probe, and a shadow's read also needs the source.
 func (s *Server) checkRead(ctx context.Context) error {
 	if s.config.Astray != nil {
@@ -228,26 +235,26 @@ func (s *Server) checkRead(ctx context.Context) error {
 			return err
 		}
 	}
-	err := s.checkVerdict()
+	err := s.checkHealthCause()
 	if err != nil {
 		return err
 	}
-	got := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
-	if got.Err == nil {
-		got.View.Release()
+	result := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
+	if result.Err == nil {
+		result.View.Release()
 		return nil
 	}
-	err = rpctypes.Error(got.Err)
-	if errors.Is(got.Err, context.DeadlineExceeded) {
+	err = rpctypes.Error(result.Err)
+	if errors.Is(result.Err, context.DeadlineExceeded) {
 		err = rpctypes.ErrTimeout
 	}
-	return cmp.Or(s.checkVerdict(), err) // the verdict may know the cause by now
+	return cmp.Or(s.checkHealthCause(), err) // the cause may be known by now
 }
 
 func (s *Server) checkCorruption(context.Context) error {
 	view := s.member.AcquireView()
 	defer view.Release()
-	if s.member.Status().Corrupt || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT && s.concerns(a) }) {
+	if s.member.Status().Corrupt || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT && s.alarmApplies(a) }) {
 		return fmt.Errorf("alarm activated: %s", pb.AlarmType_CORRUPT)
 	}
 	return nil

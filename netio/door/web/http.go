@@ -19,10 +19,10 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// headerTimeout is how long a client may take over the head of an HTTP request.
+// headerTimeout limits the time to read an HTTP request header.
 const headerTimeout = 30 * time.Second
 
-// newHTTPServer serves connections of HTTP/1 that a Splitter has sorted.
+// newHTTPServer returns a server for a Splitter's HTTP/1 connections.
 func newHTTPServer(h http.Handler) *http.Server {
 	versions := new(http.Protocols)
 	versions.SetHTTP1(true)
@@ -30,8 +30,8 @@ func newHTTPServer(h http.Handler) *http.Server {
 		Handler: withTLS(h), Protocols: versions, ReadHeaderTimeout: headerTimeout, ErrorLog: log.New(io.Discard, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			ctx = WithConn(ctx, c)
-			if secured := listen.TLS(c); secured != nil {
-				state := secured.ConnectionState()
+			if tlsConn := listen.TLS(c); tlsConn != nil {
+				state := tlsConn.ConnectionState()
 				return context.WithValue(ctx, tlsKey{}, func(r *http.Request) { r.TLS = &state })
 			}
 			return ctx
@@ -39,35 +39,35 @@ func newHTTPServer(h http.Handler) *http.Server {
 	}
 }
 
-// tlsKey is the key, in a request's context, of a function that notes in a request what its connection's handshake has found.
+// tlsKey is the context key of a function that sets Request.TLS.
 type tlsKey struct{}
 
-// connKey is where the context of a request has its connection.
+// connKey is the context key of a request's connection.
 type connKey struct{}
 
-// WithConn notes in the context of a connection's requests which one it is.
+// WithConn adds a connection to the context of its requests.
 func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// withTLS sets Request.TLS. net/http can't: the connection comes without its TLS, as a Splitter has sorted it.
+// withTLS sets Request.TLS. net/http cannot, as a Splitter may have wrapped the TLS connection.
 func withTLS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if note, ok := r.Context().Value(tlsKey{}).(func(*http.Request)); ok {
-			note(r)
+		if setTLS, ok := r.Context().Value(tlsKey{}).(func(*http.Request)); ok {
+			setTLS(r)
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// recovering logs a panic in a handler, and aborts only that request. Handlers change no replicated
-// state themselves; a panic within a turn is caught by the driver, which stops the member.
-func (s *Server) recovering(h http.Handler) http.Handler {
+// withRecovery logs a panic in a handler, and aborts only that request. Handlers change no
+// replicated state; the driver catches a panic within a turn, and stops the member.
+func (s *Server) withRecovery(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			switch p := recover(); p {
 			case nil:
-			case http.ErrAbortHandler: // not a bug: the way to cut an answer off
+			case http.ErrAbortHandler: // a deliberate abort of the response
 				panic(p)
 			default:
 				s.log.Error("a bug has ended a call: recovered from a panic in the request "+
@@ -80,17 +80,17 @@ func (s *Server) recovering(h http.Handler) http.Handler {
 	})
 }
 
-// newMain makes the handler of the client port.
-func (s *Server) newMain() (http.Handler, error) {
+// newMainHandler returns the handler of the client port.
+func (s *Server) newMainHandler() (http.Handler, error) {
 	mux := http.NewServeMux()
 	if s.config.Gateway {
 		gateway, err := s.newGateway()
 		if err != nil {
 			return nil, err
 		}
-		mux.Handle("/v3/", s.anonymous(gateway))
+		mux.Handle("/v3/", s.rejectCertUsers(gateway))
 	}
-	s.handlePage(mux)
+	s.handleUI(mux)
 	mux.HandleFunc("/version", s.serveVersion)
 	mux.HandleFunc("/debug/vars", serveVars)
 	if s.config.Profiles {
@@ -101,21 +101,22 @@ func (s *Server) newMain() (http.Handler, error) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	s.handleMetrics(mux)
-	return s.recovering(s.guarded(mux)), nil
+	return s.withRecovery(s.withAccessControl(mux)), nil
 }
 
-// anonymous refuses clients of the gateway whose certificate names a user, while authentication is on. The gateway calls the services by a connection of its own, so they would take such a
-// client for nobody. etcd says the same words.
-func (s *Server) anonymous(gateway http.Handler) http.Handler {
+// rejectCertUsers refuses gateway clients whose certificate names a user, while authentication is
+// enabled. The gateway has its own connection to the services, which would treat such a client as
+// anonymous. The error text is etcd's.
+func (s *Server) rejectCertUsers(gateway http.Handler) http.Handler {
 	if !s.config.ClientTLS.ClientCertAuth {
 		return gateway
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && r.TLS.VerifiedChains[0][0].Subject.CommonName != "" {
 			view := s.member.AcquireView()
-			on, _ := view.Auth()
+			authEnabled, _ := view.Auth()
 			view.Release()
-			if on {
+			if authEnabled {
 				http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected", http.StatusBadRequest)
 				return
 			}
@@ -124,20 +125,21 @@ func (s *Server) anonymous(gateway http.Handler) http.Handler {
 	})
 }
 
-// newMetrics makes the handler of --listen-metrics-urls.
-func (s *Server) newMetrics() http.Handler {
+// newMetricsMux returns the handler of --listen-metrics-urls.
+func (s *Server) newMetricsMux() http.Handler {
 	mux := http.NewServeMux()
 	s.handleMetrics(mux)
-	return s.recovering(s.onceStarted(mux))
+	return s.withRecovery(s.withStartupStatus(mux))
 }
 
 func (s *Server) handleMetrics(mux *http.ServeMux) {
-	mux.Handle("/metrics", s.newPage())
+	mux.Handle("/metrics", s.newPrometheusHandler())
 	s.handleHealth(mux)
 }
 
-// only refuses a request whose method is not one of those allowed, and names the first of these. It reports whether to go on.
-func only(w http.ResponseWriter, r *http.Request, allowed ...string) bool {
+// allowMethods reports whether the request's method is allowed. If not, it responds with 405, and
+// names the first allowed method.
+func allowMethods(w http.ResponseWriter, r *http.Request, allowed ...string) bool {
 	if slices.Contains(allowed, r.Method) {
 		return true
 	}
@@ -154,7 +156,7 @@ type versions struct {
 }
 
 func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet) {
+	if !allowMethods(w, r, http.MethodGet) {
 		return
 	}
 	view := s.member.AcquireView()
@@ -169,7 +171,7 @@ func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
 }
 
 func serveVars(w http.ResponseWriter, r *http.Request) {
-	if !only(w, r, http.MethodGet) {
+	if !allowMethods(w, r, http.MethodGet) {
 		return
 	}
 	expvar.Handler().ServeHTTP(w, r)

@@ -14,18 +14,19 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// errWire is a message that does not follow protobuf's encoding.
+// errWire reports invalid protobuf encoding.
 var errWire = errors.New("proto: cannot parse invalid wire-format data")
 
-// ended is the error of a reader that has stopped.
-func ended(r *pbfield.Reader) error {
+// readerErr returns the error of a reader that has stopped.
+func readerErr(r *pbfield.Reader) error {
 	if r.Bad {
 		return errWire
 	}
 	return nil
 }
 
-// decodePut reads a PutRequest as proto.Unmarshal does, but drops unknown fields. The message's slices are copies, both in one piece of memory.
+// decodePut decodes a PutRequest like proto.Unmarshal, but drops unknown fields. The key and value
+// are copied into one allocation.
 func decodePut(data []byte, m *pb.PutRequest) error {
 	if err := readPut(data, m); err != nil {
 		return err
@@ -53,7 +54,7 @@ func readPut(data []byte, m *pb.PutRequest) error {
 			m.IgnoreLease = r.Int != 0
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
 // decodeRange reads a RangeRequest as decodePut reads a PutRequest.
@@ -97,10 +98,10 @@ func readRange(data []byte, m *pb.RangeRequest) error {
 			m.MaxCreateRevision = r.Int
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
-// copyTwo copies two slices with one allocation. An empty slice comes out nil, as from proto.Unmarshal.
+// copyTwo copies two slices with one allocation. An empty slice becomes nil, as in proto.Unmarshal.
 func copyTwo(a, b []byte) ([]byte, []byte) {
 	if len(a)+len(b) == 0 {
 		return nil, nil
@@ -117,21 +118,21 @@ func copyTwo(a, b []byte) ([]byte, []byte) {
 	return first, second
 }
 
-// Header is the part of every answer that says who gives it, and when.
+// Header holds the fields of a ResponseHeader.
 type Header struct {
 	Cluster, Member, Term uint64
 	Revision              int64
 }
 
-// HeaderOf is a header that is a message.
+// HeaderOf converts a ResponseHeader.
 func HeaderOf(h *pb.ResponseHeader) Header {
 	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
 
-// headerMax bounds an encoded header with its tag and length.
-const headerMax = 2 + 4*(1+10)
+// maxHeaderLen bounds an encoded header with its tag and length.
+const maxHeaderLen = 2 + 4*(1+10)
 
-// append appends the header as field 1 of an answer.
+// append appends the header as field 1 of a response.
 func (h Header) append(dst []byte) []byte {
 	dst = pbfield.BeginMessage(dst, 1, 0)
 	start := len(dst)
@@ -149,33 +150,33 @@ func (h Header) appendFields(dst []byte) []byte {
 	return pbfield.AppendInt(dst, 4, int64(h.Term))
 }
 
-// Range writes a RangeResponse around key-values that the state machine holds encoded already.
+// Range encodes a RangeResponse around the state machine's pre-encoded key-values.
 func Range(h Header, r *statemachine.RangeResult) *Encoded {
-	if r.Packed() || manySmall(r) {
-		return (&laterRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
+	if r.Packed() || hasManySmallKVs(r) {
+		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
-	if size := r.Size(); rangeSizeAtMost(r) > pieceSize {
-		return inParts(h.append(nil), r, size, appendRangeEnd(nil, r))
+	if size := r.Size(); maxRangeSize(r) > chunkSize {
+		return encodeParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
-	return pooled(rangeSizeAtMost(r), func(b []byte) []byte { return appendRange(b, h, r) })
+	return encodePooled(maxRangeSize(r), func(b []byte) []byte { return appendRange(b, h, r) })
 }
 
-// rangeSizeAtMost bounds a RangeResponse: its header, the key-values, more and count.
-func rangeSizeAtMost(r *statemachine.RangeResult) int { return headerMax + r.Size() + 2 + 11 }
+// maxRangeSize bounds a RangeResponse: its header, the key-values, more and count.
+func maxRangeSize(r *statemachine.RangeResult) int { return maxHeaderLen + r.Size() + 2 + 11 }
 
 // Chunk writes a RangeStreamResponse as Range does a RangeResponse.
 func Chunk(c *call.Chunk, s node.Status) *Encoded {
-	if size := c.Size(); size > pieceSize {
+	if size := c.Size(); size > chunkSize {
 		before, after := c.Around(s)
-		return inParts(before, c.Result, size, after)
+		return encodeParts(before, c.Result, size, after)
 	}
-	return pooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
+	return encodePooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
 }
 
-// pooled is an answer of at most size bytes, in memory that is used again once it is sent, if the
-// pool has that size.
-func pooled(size int, write func([]byte) []byte) *Encoded {
-	if mem.IsBelowBufferPoolingThreshold(size) || size > pieceSize {
+// encodePooled encodes a response of at most size bytes. It uses a pooled buffer if the pool has
+// that size.
+func encodePooled(size int, write func([]byte) []byte) *Encoded {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	pool := mem.DefaultBufferPool()
@@ -188,7 +189,7 @@ func appendRange(b []byte, h Header, r *statemachine.RangeResult) []byte {
 	return appendRangeEnd(r.AppendKVs(h.append(b)), r)
 }
 
-// appendRangeEnd appends what comes after the key-values.
+// appendRangeEnd appends the fields after the key-values.
 func appendRangeEnd(b []byte, r *statemachine.RangeResult) []byte {
 	b = pbfield.AppendBool(b, 3, r.More)
 	return pbfield.AppendInt(b, 4, r.Count)
@@ -196,13 +197,13 @@ func appendRangeEnd(b []byte, r *statemachine.RangeResult) []byte {
 
 // encodePut writes a PutResponse.
 func encodePut(m *pb.PutResponse) mem.BufferSlice {
-	b := make([]byte, 0, headerMax)
+	b := make([]byte, 0, maxHeaderLen)
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
 	if kv := m.GetPrevKv(); kv != nil {
 		b = pbfield.BeginMessage(b, 2, proto.Size(kv))
-		// Its own fields are all valid, so that marshalling can't fail.
+		// Marshaling a KeyValue cannot fail.
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, kv)
 	}
 	return mem.BufferSlice{mem.SliceBuffer(b)}
@@ -216,15 +217,15 @@ func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
 			m.ID = r.Int
 		}
 	}
-	return ended(&r)
+	return readerErr(&r)
 }
 
-// keepAliveMax is the most that a LeaseKeepAliveResponse takes.
-const keepAliveMax = headerMax + 2*(1+10)
+// maxKeepAliveLen bounds an encoded LeaseKeepAliveResponse.
+const maxKeepAliveLen = maxHeaderLen + 2*(1+10)
 
 // appendKeepAlive writes a LeaseKeepAliveResponse.
 func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
-	b = slices.Grow(b, keepAliveMax)
+	b = slices.Grow(b, maxKeepAliveLen)
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}
@@ -234,7 +235,7 @@ func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
 
 // encodeSnapshot writes a SnapshotResponse. The result shares the blob.
 func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
-	b := make([]byte, 0, headerMax+2*(1+10)+2+len(m.GetVersion()))
+	b := make([]byte, 0, maxHeaderLen+2*(1+10)+2+len(m.GetVersion()))
 	if h := m.GetHeader(); h != nil {
 		b = HeaderOf(h).append(b)
 	}

@@ -1,8 +1,8 @@
-// Package frametest is an HTTP/2 client for tests that say frame by frame what is sent, legal or
-// not. It talks to a socket, or to a server that is handed bytes. It keeps no windows: package
-// http2test does, for conversations that a seed makes up.
+// Package frametest provides an HTTP/2 client for tests that specify each frame, legal or not. It
+// works on a socket or on byte slices. It does not track windows; package http2test does, for
+// randomized tests.
 //
-// Concurrency: a client is for one goroutine.
+// A Client is not safe for concurrent use.
 package frametest
 
 import (
@@ -20,10 +20,10 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Client writes frames, and collects the answers by stream.
+// Client writes frames, and collects the responses by stream.
 type Client struct {
 	*http2.Framer
-	// Wire is what was written and is not sent yet.
+	// Wire holds the unsent bytes.
 	Wire bytes.Buffer
 	// Conn is nil without a socket. With one, each frame is sent at once, unless Hold is set.
 	Conn net.Conn
@@ -31,7 +31,7 @@ type Client struct {
 
 	Answers  map[uint32]*Answer
 	Settings map[http2.SettingID]uint32 // the server's
-	GoAway   string                     // its code and reason; empty: none has come
+	GoAway   string                     // code and reason, or ""
 
 	t       testing.TB
 	block   bytes.Buffer
@@ -39,23 +39,23 @@ type Client struct {
 	decoder *hpack.Decoder
 }
 
-// Answer is what has come on one stream.
+// Answer is the response received on one stream.
 type Answer struct {
 	Heads [][]hpack.HeaderField
 	Body  []byte
 	Ended bool // by the server, or by a reset
-	// Reset is the code of a reset. NO_ERROR after a whole answer does not count: it only tells the
-	// client to stop sending.
+	// Reset is the code of a reset. NO_ERROR after a complete response is ignored, as it only stops
+	// the client from sending.
 	Reset string
 }
 
-// New returns a client without a socket that has not said anything yet.
+// New returns a client without a socket that has written nothing.
 func New(t testing.TB) *Client { return newClient(t, nil) }
 
-// Open returns a client that has greeted the server on conn. The socket is closed with the test.
+// Open returns a client that has sent its preface on conn. Test cleanup closes conn.
 func Open(t testing.TB, conn net.Conn, settings ...http2.Setting) *Client {
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute)) // if it is closed, the next write says so
+	_ = conn.SetDeadline(time.Now().Add(2 * time.Minute)) // if conn is closed, the next write fails
 	return newClient(t, conn).Greet(settings...)
 }
 
@@ -84,15 +84,16 @@ func (c *Client) Greet(settings ...http2.Setting) *Client {
 	return c
 }
 
-// Write takes the bytes of frames.
+// Write implements io.Writer for the Framer.
 func (c *Client) Write(b []byte) (n int, err error) {
-	if c.Wire.Write(b); c.Conn != nil && !c.Hold {
+	c.Wire.Write(b)
+	if c.Conn != nil && !c.Hold {
 		_, err = c.Conn.Write(c.Sent())
 	}
 	return len(b), err
 }
 
-// Sent returns what was written since the last time.
+// Sent returns and clears the unsent bytes.
 func (c *Client) Sent() []byte {
 	defer func() { c.Wire = bytes.Buffer{} }()
 	return c.Wire.Bytes()
@@ -121,15 +122,15 @@ func (c *Client) Headers(id uint32, end bool, fields ...string) {
 		StreamID: id, EndStream: end, EndHeaders: true, BlockFragment: c.Block(fields...)}))
 }
 
-// Begin writes the headers of a gRPC request. A field replaces the usual one of its name, and the
-// value "-" leaves that out.
+// Begin writes the headers of a gRPC request. A field overrides the default of its name, and the
+// value "-" omits it.
 func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 	c.t.Helper()
 	all := [][]string{{":method", "POST"}, {":scheme", "http"}, {":path", path}, {":authority", "a"},
 		{"content-type", "application/grpc"}, {"te", "trailers"}}
-	usual := len(all)
+	numDefaults := len(all)
 	for f := range slices.Chunk(fields, 2) {
-		if at := slices.IndexFunc(all[:usual], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
+		if at := slices.IndexFunc(all[:numDefaults], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
 			all[at] = f
 		} else {
 			all = append(all, f)
@@ -142,9 +143,9 @@ func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 // Data writes a part of a body, in as many frames as it needs.
 func (c *Client) Data(id uint32, end bool, b []byte) {
 	c.t.Helper()
-	const frameMost = 16 << 10
-	for ; len(b) > frameMost; b = b[frameMost:] {
-		c.check(c.WriteData(id, false, b[:frameMost]))
+	const maxFrameSize = 16 << 10
+	for ; len(b) > maxFrameSize; b = b[maxFrameSize:] {
+		c.check(c.WriteData(id, false, b[:maxFrameSize]))
 	}
 	c.check(c.WriteData(id, end, b))
 }
@@ -156,12 +157,12 @@ func (c *Client) Call(id uint32, path, message string, fields ...string) {
 	c.Data(id, true, Message(message))
 }
 
-// Message puts gRPC's prefix before an encoded message.
+// Message prepends gRPC's length prefix to an encoded message.
 func Message(m string) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(m))), m...)
 }
 
-// Each calls f with each frame that a server has put out. The frame is valid during the call only.
+// Each calls f for each frame of a server's output. The frame is valid only during the call.
 func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)) {
 	for frames := http2.NewFramer(nil, bytes.NewReader(out)); ; {
 		frame, err := frames.ReadFrame()
@@ -174,8 +175,8 @@ func Each(t interface{ Fatalf(string, ...any) }, out []byte, f func(http2.Frame)
 	}
 }
 
-// Read takes in whole frames, and answers none of them.
-func (c *Client) Read(out []byte) { Each(c.t, out, c.take) }
+// Read processes complete frames, without acknowledging any.
+func (c *Client) Read(out []byte) { Each(c.t, out, c.handleFrame) }
 
 // Next reads a frame from the socket. It acknowledges settings and pings, and opens no window.
 func (c *Client) Next() (http2.Frame, error) {
@@ -184,17 +185,17 @@ func (c *Client) Next() (http2.Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.take(f)
-	// A server that has gone takes no acknowledgement, but what it has sent is still to be read.
-	if ping, is := f.(*http2.PingFrame); is && !ping.IsAck() {
+	c.handleFrame(f)
+	// Ignore write errors: a closed server's remaining output must still be read.
+	if ping, ok := f.(*http2.PingFrame); ok && !ping.IsAck() {
 		_ = c.WritePing(true, ping.Data)
-	} else if settings, is := f.(*http2.SettingsFrame); is && !settings.IsAck() {
+	} else if settings, ok := f.(*http2.SettingsFrame); ok && !settings.IsAck() {
 		_ = c.WriteSettingsAck()
 	}
 	return f, nil
 }
 
-// Await reads from the socket until an answer has ended, or the connection has.
+// Await reads from the socket until the response or the connection ends.
 func (c *Client) Await(id uint32) (a *Answer, err error) {
 	for a = c.answer(id); !a.Ended && err == nil; {
 		_, err = c.Next()
@@ -216,7 +217,7 @@ func (c *Client) answer(id uint32) *Answer {
 	return c.Answers[id]
 }
 
-func (c *Client) take(f http2.Frame) {
+func (c *Client) handleFrame(f http2.Frame) {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
 		for i := range f.NumSettings() {
@@ -225,10 +226,10 @@ func (c *Client) take(f http2.Frame) {
 	case *http2.GoAwayFrame:
 		c.GoAway = fmt.Sprintf("%v %s", f.ErrCode, f.DebugData())
 	case *http2.HeadersFrame:
-		a := c.goOn(f, f.StreamEnded())
+		a := c.openAnswer(f, f.StreamEnded())
 		a.Heads = append(a.Heads, c.Fields(f))
 	case *http2.DataFrame:
-		a := c.goOn(f, f.StreamEnded())
+		a := c.openAnswer(f, f.StreamEnded())
 		if a.Body = append(a.Body, f.Data()...); len(a.Heads) != 1 {
 			c.t.Errorf("stream %d has data after %d header blocks", f.StreamID, len(a.Heads))
 		}
@@ -239,13 +240,13 @@ func (c *Client) take(f http2.Frame) {
 	}
 }
 
-// goOn returns the answer that a frame belongs to.
-func (c *Client) goOn(f http2.Frame, ends bool) *Answer {
+// openAnswer returns a frame's response, which must not have ended.
+func (c *Client) openAnswer(f http2.Frame, endStream bool) *Answer {
 	a := c.answer(f.Header().StreamID)
 	if a.Ended {
-		c.t.Errorf("a stream goes on after its end: %v", f)
+		c.t.Errorf("frame after the end of its stream: %v", f)
 	}
-	a.Ended = ends
+	a.Ended = endStream
 	return a
 }
 
@@ -256,7 +257,7 @@ func (c *Client) check(err error) {
 	}
 }
 
-// End is "status 0" or "reset CANCEL", for example.
+// End describes how the response ended, such as "status 0" or "reset CANCEL".
 func (a *Answer) End() string {
 	for _, f := range slices.Concat(a.Heads...) {
 		if f.Name == "grpc-status" {
@@ -266,31 +267,31 @@ func (a *Answer) End() string {
 	return "reset " + a.Reset
 }
 
-// String tells the header blocks, the body and a reset.
+// String formats the header blocks, the body and any reset.
 func (a *Answer) String() string {
 	if a == nil {
 		return "nothing"
 	}
-	var said []string
+	var parts []string
 	for _, head := range a.Heads {
-		said = append(said, Text(head))
+		parts = append(parts, Text(head))
 	}
 	if len(a.Body) > 0 {
-		said = append(said, fmt.Sprintf("%q", a.Body))
+		parts = append(parts, fmt.Sprintf("%q", a.Body))
 	}
 	if a.Reset != "" {
-		said = append(said, "reset "+a.Reset)
+		parts = append(parts, "reset "+a.Reset)
 	}
-	return strings.Join(said, " | ")
+	return strings.Join(parts, " | ")
 }
 
-// Text writes fields as name=value. It leaves out those that say nothing: dates and empty messages.
+// Text formats fields as name=value, omitting dates and empty messages.
 func Text(fields []hpack.HeaderField) string {
-	var said []string
+	var parts []string
 	for _, f := range fields {
 		if f.Name != "date" && (f.Name != "grpc-message" || f.Value != "") {
-			said = append(said, f.Name+"="+f.Value)
+			parts = append(parts, f.Name+"="+f.Value)
 		}
 	}
-	return strings.Join(said, " ")
+	return strings.Join(parts, " ")
 }

@@ -1,0 +1,91 @@
+package web
+
+import (
+	"sync"
+	"sync/atomic"
+	"unsafe"
+	"weak"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// lineCache shares the JSON of large events between watches, so each is encoded and stored once.
+// The text is weakly referenced, and is freed after the last watch has sent it. The services send
+// each large event in its own response.
+type lineCache struct {
+	recent [64]atomic.Pointer[cachedLine] // by revision
+	// marshalMu is held while a large event is encoded, so that concurrent watches wait instead of
+	// repeating the work.
+	marshalMu sync.Mutex
+}
+
+// largeLineBytes is the value size from which an event is cached.
+const largeLineBytes = 64 << 10
+
+type cachedLine struct {
+	key   lineKey
+	text  weak.Pointer[byte]
+	bytes int
+}
+
+// lineKey identifies a member's single-event response. It omits the value, as a key has one value
+// per revision.
+type lineKey struct {
+	revision, watch int64
+	term            uint64
+	fragment        bool
+	event           mvccpb.Event_EventType
+	kv, prev        kvKey
+}
+
+type kvKey struct {
+	key                         string
+	create, mod, version, lease int64
+	bytes                       int
+}
+
+func newKVKey(kv *mvccpb.KeyValue) kvKey {
+	return kvKey{string(kv.GetKey()), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(), len(kv.GetValue())}
+}
+
+// get returns the cached line of m, or else calls marshal.
+func (l *lineCache) get(m proto.Message, marshal func(proto.Message) ([]byte, error)) ([]byte, error) {
+	r, ok := m.(*pb.WatchResponse)
+	if !ok || len(r.GetEvents()) != 1 || len(r.GetEvents()[0].GetKv().GetValue()) < largeLineBytes {
+		return marshal(m)
+	}
+	e, h := r.GetEvents()[0], r.GetHeader()
+	key := lineKey{h.GetRevision(), r.GetWatchId(), h.GetRaftTerm(), r.GetFragment(), e.GetType(), newKVKey(e.GetKv()), newKVKey(e.GetPrevKv())}
+	if text := l.lookup(&key); text != nil {
+		return text, nil
+	}
+	l.marshalMu.Lock()
+	defer l.marshalMu.Unlock()
+	if text := l.lookup(&key); text != nil {
+		return text, nil
+	}
+	text, err := marshal(m)
+	if err == nil {
+		l.slot(&key).Store(&cachedLine{key, weak.Make(unsafe.SliceData(text)), len(text)})
+	}
+	return text, err
+}
+
+func (l *lineCache) slot(key *lineKey) *atomic.Pointer[cachedLine] {
+	return &l.recent[uint64(key.revision)%uint64(len(l.recent))]
+}
+
+// lookup returns the cached text of an event, or nil.
+func (l *lineCache) lookup(key *lineKey) []byte {
+	cached := l.slot(key).Load()
+	if cached == nil || cached.key != *key {
+		return nil
+	}
+	first := cached.text.Value()
+	if first == nil {
+		return nil
+	}
+	return unsafe.Slice(first, cached.bytes)
+}

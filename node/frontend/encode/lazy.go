@@ -1,0 +1,65 @@
+package encode
+
+import (
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// lazyMessage is a message that is encoded while it is sent.
+type lazyMessage struct {
+	size int
+	// next returns the next chunk, which is valid until the next call.
+	next func() ([]byte, error)
+}
+
+// lazyRange encodes a RangeResponse one chunk at a time, into a buffer that stays in the CPU cache.
+// Its values may still be compressed.
+type lazyRange struct {
+	before, after []byte // the fields around the key-values
+	result        *statemachine.RangeResult
+	nextKV        int // index of the next key-value to encode
+	chunk         []byte
+}
+
+// minChunkBytes is the size at which a chunk takes no more key-values.
+const minChunkBytes = call.PieceBytes
+
+// hasManySmallKVs reports whether a response is a long list of key-values that must be copied.
+// Copying them all at once would double its memory.
+func hasManySmallKVs(r *statemachine.RangeResult) bool {
+	return r.Size() >= call.PiecewiseFrom && !canShare(r, r.Size())
+}
+
+// InPieces returns the size of a lazily encoded message, and a function that returns its next
+// chunk. If next is nil, use Marshal.
+func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
+	m, ok := v.(*Encoded)
+	if !ok || m.lazy == nil {
+		return 0, nil
+	}
+	c.Sent.Add(uint64(m.lazy.size))
+	return m.lazy.size, m.lazy.next
+}
+
+func (p *lazyRange) encoded() *Encoded {
+	return &Encoded{lazy: &lazyMessage{len(p.before) + p.result.Size() + len(p.after), p.next}}
+}
+
+func (p *lazyRange) next() (_ []byte, err error) {
+	p.chunk, err = p.append(p.chunk[:0], minChunkBytes)
+	return p.chunk, err
+}
+
+// append encodes more of the message, until b has at least minLen bytes or the message ends.
+func (p *lazyRange) append(b []byte, minLen int) (_ []byte, err error) {
+	b, p.before = append(b, p.before...), nil
+	for ; p.nextKV < p.result.Len() && len(b) < minLen; p.nextKV++ {
+		if b, err = p.result.AppendUnpacked(b, p.nextKV); err != nil {
+			return nil, err
+		}
+	}
+	if p.nextKV == p.result.Len() {
+		b, p.after = append(b, p.after...), nil
+	}
+	return b, nil
+}

@@ -29,26 +29,26 @@ type Ranges []Range
 func Join(list []Range) Ranges {
 	sorted := slices.Clone(list)
 	slices.SortFunc(sorted, func(a, b Range) int { return cmp.Compare(a.Start, b.Start) })
-	joined := Ranges{}
+	merged := Ranges{}
 	for _, r := range sorted {
 		if r.End != "" && r.End <= r.Start {
 			continue
 		}
-		last := len(joined) - 1
-		if last < 0 || joined[last].End != "" && joined[last].End < r.Start {
-			joined = append(joined, r)
+		last := len(merged) - 1
+		if last < 0 || merged[last].End != "" && merged[last].End < r.Start {
+			merged = append(merged, r)
 			continue
 		}
-		if end := &joined[last].End; *end != "" && (r.End == "" || r.End > *end) {
+		if end := &merged[last].End; *end != "" && (r.End == "" || r.End > *end) {
 			*end = r.End
 		}
 	}
-	return joined
+	return merged
 }
 
 // Reach finds the range that a key is in, and returns its End. It takes time logarithmic in the
 // number of ranges, and no memory.
-func Reach[K string | []byte](s Ranges, key K) (end string, holds bool) {
+func Reach[K string | []byte](s Ranges, key K) (end string, ok bool) {
 	after := sort.Search(len(s), func(i int) bool { return s[i].Start > string(key) })
 	if after == 0 {
 		return "", false

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	leafMax  = 64 // slots of a leaf
-	innerMax = 32 // children of an inner node
-	// heightMax bounds the way from the root to a leaf. A tree grows in height only when its root is full, so 2^32 keys take at most 8 levels.
-	heightMax = 16
+	maxLeafSlots = 64 // slots of a leaf
+	maxChildren  = 32 // children of an inner node
+	// maxHeight bounds the way from the root to a leaf. A tree grows in height only when its root is full, so 2^32 keys take at most 8 levels.
+	maxHeight = 16
 )
 
 // Tree is a set of keys, each with its number. One goroutine at a time may use it; see Freeze for others.
 type Tree struct {
-	keyOf func(number uint32) []byte
+	keyOf func(id uint32) []byte
 	root  *node
 	size  int
 	epoch uint64 // nodes of this epoch are the tree's own, and may be changed in place
@@ -39,18 +39,18 @@ type node struct {
 }
 
 // slot is one key. next are the four bytes after the prefix, as a number that has their order. A key that ends before that has zeros there.
-type slot struct{ number, next uint32 }
+type slot struct{ id, fragment uint32 }
 
 // child is a part of the tree. All its keys are at or above first, and below the next child's first. The first of a node's first child is empty.
 type child struct {
-	first string
-	size  int
-	node  *node
+	lowerBound string
+	size       int
+	node       *node
 }
 
 // New makes an empty tree. keyOf returns the bytes of the key with a number. It must answer for each number that is in the tree, or in a frozen copy that is in use, and
 // always the same.
-func New(keyOf func(number uint32) []byte) *Tree { return &Tree{keyOf: keyOf, root: &node{}} }
+func New(keyOf func(id uint32) []byte) *Tree { return &Tree{keyOf: keyOf, root: &node{}} }
 
 // Freeze returns a copy, which never changes, in O(1). Any number of goroutines may read it.
 func (t *Tree) Freeze() *Tree {
@@ -62,21 +62,21 @@ func (t *Tree) Freeze() *Tree {
 // Len is the number of keys.
 func (t *Tree) Len() int { return t.size }
 
-// nextOf is slot.next of a key without its prefix.
-func nextOf(rest []byte) (next uint32) {
+// fragmentOf is slot.next of a key without its prefix.
+func fragmentOf(rest []byte) (fragment uint32) {
 	if len(rest) >= 4 {
 		return binary.BigEndian.Uint32(rest)
 	}
 	for i := range 4 {
-		if next <<= 8; i < len(rest) {
-			next |= uint32(rest[i])
+		if fragment <<= 8; i < len(rest) {
+			fragment |= uint32(rest[i])
 		}
 	}
-	return next
+	return fragment
 }
 
-// common is how many bytes two keys have in common at their beginning.
-func common[A, B string | []byte](a A, b B) (n int) {
+// commonPrefixLen is how many bytes two keys have in common at their beginning.
+func commonPrefixLen[A, B string | []byte](a A, b B) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
 	}
@@ -84,31 +84,31 @@ func common[A, B string | []byte](a A, b B) (n int) {
 }
 
 // Get returns the number of key.
-func (t *Tree) Get(key []byte) (number uint32, ok bool) {
+func (t *Tree) Get(key []byte) (id uint32, ok bool) {
 	n := t.root
 	for n.children != nil {
-		n = n.children[n.childOf(key)].node
+		n = n.children[n.findChild(key)].node
 	}
-	if !strings.HasPrefix(text(key), n.prefix) {
+	if !strings.HasPrefix(unsafeString(key), n.prefix) {
 		return 0, false
 	}
-	next := nextOf(key[len(n.prefix):])
+	fragment := fragmentOf(key[len(n.prefix):])
 	for _, s := range n.slots {
-		if s.next == next && bytes.Equal(t.keyOf(s.number), key) {
-			return s.number, true
+		if s.fragment == fragment && bytes.Equal(t.keyOf(s.id), key) {
+			return s.id, true
 		}
 	}
 	return 0, false
 }
 
-// text is b as a string, without copying it.
-func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// unsafeString is b as a string, without copying it.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// childOf is the child that key belongs to.
-func (n *node) childOf(key []byte) int {
+// findChild is the child that key belongs to.
+func (n *node) findChild(key []byte) int {
 	low, high := 1, len(n.children) // the first child at or after low whose first is above key
 	for low < high {
-		if mid := int(uint(low+high) >> 1); n.children[mid].first <= string(key) {
+		if mid := int(uint(low+high) >> 1); n.children[mid].lowerBound <= string(key) {
 			low = mid + 1
 		} else {
 			high = mid
@@ -117,20 +117,20 @@ func (n *node) childOf(key []byte) int {
 	return low - 1
 }
 
-// slotOf is the place of the first slot of a leaf whose key is at or above key.
-func (t *Tree) slotOf(n *node, key []byte) int {
-	if !strings.HasPrefix(text(key), n.prefix) {
-		if text(key) < n.prefix {
+// findSlot is the place of the first slot of a leaf whose key is at or above key.
+func (t *Tree) findSlot(n *node, key []byte) int {
+	if !strings.HasPrefix(unsafeString(key), n.prefix) {
+		if unsafeString(key) < n.prefix {
 			return 0
 		}
 		return len(n.slots)
 	}
-	next := nextOf(key[len(n.prefix):])
+	fragment := fragmentOf(key[len(n.prefix):])
 	low, high := 0, len(n.slots)
 	for low < high {
 		mid := int(uint(low+high) >> 1)
 		s := n.slots[mid]
-		if s.next < next || s.next == next && bytes.Compare(t.keyOf(s.number), key) < 0 {
+		if s.fragment < fragment || s.fragment == fragment && bytes.Compare(t.keyOf(s.id), key) < 0 {
 			low = mid + 1
 		} else {
 			high = mid
@@ -139,34 +139,34 @@ func (t *Tree) slotOf(n *node, key []byte) int {
 	return low
 }
 
-// shorten leaves a leaf with the first n bytes of its prefix.
-func (n *node) shorten(to int) {
-	cut := n.prefix[to:]
+// truncatePrefix leaves a leaf with the first n bytes of its prefix.
+func (n *node) truncatePrefix(length int) {
+	cut := n.prefix[length:]
 	if cut == "" {
 		return
 	}
-	n.prefix = n.prefix[:to]
+	n.prefix = n.prefix[:length]
 	for i := range n.slots {
-		next := binary.BigEndian.AppendUint32([]byte(cut[:min(len(cut), 4)]), n.slots[i].next)
-		n.slots[i].next = binary.BigEndian.Uint32(next)
+		fragment := binary.BigEndian.AppendUint32([]byte(cut[:min(len(cut), 4)]), n.slots[i].fragment)
+		n.slots[i].fragment = binary.BigEndian.Uint32(fragment)
 	}
 }
 
-// lengthen gives a leaf the longest prefix that its keys have. Where the string near begins so,
+// extendPrefix gives a leaf the longest prefix that its keys have. Where the string near begins so,
 // the two share their memory.
-func (t *Tree) lengthen(n *node, near string) {
-	first := t.keyOf(n.slots[0].number)
-	length := common(first, t.keyOf(n.slots[len(n.slots)-1].number))
+func (t *Tree) extendPrefix(n *node, candidate string) {
+	firstKey := t.keyOf(n.slots[0].id)
+	length := commonPrefixLen(firstKey, t.keyOf(n.slots[len(n.slots)-1].id))
 	if length == len(n.prefix) {
 		return
 	}
-	if common(first, near) >= length {
-		n.prefix = near[:length]
+	if commonPrefixLen(firstKey, candidate) >= length {
+		n.prefix = candidate[:length]
 	} else {
-		n.prefix = string(first[:length])
+		n.prefix = string(firstKey[:length])
 	}
 	for i := range n.slots {
-		n.slots[i].next = nextOf(t.keyOf(n.slots[i].number)[length:])
+		n.slots[i].fragment = fragmentOf(t.keyOf(n.slots[i].id)[length:])
 	}
 }
 
@@ -174,69 +174,69 @@ func (t *Tree) lengthen(n *node, near string) {
 func (t *Tree) Rank(key []byte) (rank int) {
 	n := t.root
 	for n.children != nil {
-		at := n.childOf(key)
-		for _, c := range n.children[:at] {
+		pos := n.findChild(key)
+		for _, c := range n.children[:pos] {
 			rank += c.size
 		}
-		n = n.children[at].node
+		n = n.children[pos].node
 	}
-	return rank + t.slotOf(n, key)
+	return rank + t.findSlot(n, key)
 }
 
 // At returns the number of the key that has a rank; false where there are not so many.
-func (t *Tree) At(rank int) (number uint32, ok bool) {
+func (t *Tree) At(rank int) (id uint32, ok bool) {
 	if rank >= t.size {
 		return 0, false
 	}
 	n := t.root
 	for n.children != nil {
-		at := 0
-		for ; rank >= n.children[at].size; at++ {
-			rank -= n.children[at].size
+		pos := 0
+		for ; rank >= n.children[pos].size; pos++ {
+			rank -= n.children[pos].size
 		}
-		n = n.children[at].node
+		n = n.children[pos].node
 	}
-	return n.slots[rank].number, true
+	return n.slots[rank].id, true
 }
 
-// own returns a node that may be changed: n itself, or a copy of it.
-func (t *Tree) own(n *node) *node {
+// mutable returns a node that may be changed: n itself, or a copy of it.
+func (t *Tree) mutable(n *node) *node {
 	if n.epoch == t.epoch {
 		return n
 	}
 	c := &node{epoch: t.epoch, prefix: n.prefix}
 	if n.children != nil {
-		c.children = append(make([]child, 0, min(len(n.children)+2, innerMax)), n.children...)
+		c.children = append(make([]child, 0, min(len(n.children)+2, maxChildren)), n.children...)
 	} else {
-		c.slots = append(make([]slot, 0, min(len(n.slots)+2, leafMax)), n.slots...)
+		c.slots = append(make([]slot, 0, min(len(n.slots)+2, maxLeafSlots)), n.slots...)
 	}
 	return c
 }
 
 // Insert enters a key, which must not be there.
-func (t *Tree) Insert(key []byte, number uint32) {
-	root, right, first := t.insert(t.root, key, number, true)
+func (t *Tree) Insert(key []byte, id uint32) {
+	root, right, lowerBound := t.insert(t.root, key, id, true)
 	t.size++
 	if right != nil {
-		root = &node{epoch: t.epoch, children: []child{{node: root, size: t.size - right.size()}, {first: first, node: right, size: right.size()}}}
+		root = &node{epoch: t.epoch, children: []child{{node: root, size: t.size - right.size()}, {lowerBound: lowerBound, node: right, size: right.size()}}}
 	}
 	t.root = root
 }
 
 // Append is Insert for a key that is greater than all others. Mostly it needs no search, which
 // shortens the start of a member with many keys.
-func (t *Tree) Append(key []byte, number uint32) {
+func (t *Tree) Append(key []byte, id uint32) {
 	leaf := t.root
 	for leaf.epoch == t.epoch && leaf.children != nil {
 		leaf = leaf.children[len(leaf.children)-1].node
 	}
-	at := len(leaf.slots)
-	fits := leaf.epoch == t.epoch && at > 0 && at+1 < leafMax
-	if !fits || !strings.HasPrefix(text(key), leaf.prefix) {
-		t.Insert(key, number)
+	pos := len(leaf.slots)
+	fits := leaf.epoch == t.epoch && pos > 0 && pos+1 < maxLeafSlots
+	if !fits || !strings.HasPrefix(unsafeString(key), leaf.prefix) {
+		t.Insert(key, id)
 		return
 	}
-	leaf.slots = insertSlot(leaf.slots, at, slot{number, nextOf(key[len(leaf.prefix):])})
+	leaf.slots = insertSlot(leaf.slots, pos, slot{id, fragmentOf(key[len(leaf.prefix):])})
 	t.size++
 	for n := t.root; n != leaf; n = n.children[len(n.children)-1].node {
 		n.children[len(n.children)-1].size++
@@ -253,235 +253,235 @@ func (n *node) size() (sum int) {
 
 // insert enters a key below n. It returns n's successor and, where that was full, the new node to its right with its first. edge says that nothing is to the right of n: keys that
 // come in order then fill each node, instead of leaving all of them half full.
-func (t *Tree) insert(n *node, key []byte, number uint32, edge bool) (left, right *node, first string) {
-	n = t.own(n)
+func (t *Tree) insert(n *node, key []byte, id uint32, rightmost bool) (left, right *node, lowerBound string) {
+	n = t.mutable(n)
 	if n.children == nil {
 		if len(n.slots) == 0 {
 			n.prefix = string(key)
 		}
-		n.shorten(common(key, n.prefix))
-		at := t.slotOf(n, key)
-		n.slots = insertSlot(n.slots, at, slot{number, nextOf(key[len(n.prefix):])})
-		if len(n.slots) < leafMax {
+		n.truncatePrefix(commonPrefixLen(key, n.prefix))
+		pos := t.findSlot(n, key)
+		n.slots = insertSlot(n.slots, pos, slot{id, fragmentOf(key[len(n.prefix):])})
+		if len(n.slots) < maxLeafSlots {
 			return n, nil, ""
 		}
-		half := leafMax / 2
-		if edge && at == len(n.slots)-1 {
-			half = at
+		split := maxLeafSlots / 2
+		if rightmost && pos == len(n.slots)-1 {
+			split = pos
 		}
-		right = &node{epoch: t.epoch, prefix: n.prefix, slots: slices.Clone(n.slots[half:])}
-		n.slots = slices.Clone(n.slots[:half])
-		first = between(t.keyOf(n.slots[half-1].number), t.keyOf(right.slots[0].number))
-		t.lengthen(n, first)
-		t.lengthen(right, first)
-		return n, right, first
+		right = &node{epoch: t.epoch, prefix: n.prefix, slots: slices.Clone(n.slots[split:])}
+		n.slots = slices.Clone(n.slots[:split])
+		lowerBound = separator(t.keyOf(n.slots[split-1].id), t.keyOf(right.slots[0].id))
+		t.extendPrefix(n, lowerBound)
+		t.extendPrefix(right, lowerBound)
+		return n, right, lowerBound
 	}
-	at := n.childOf(key)
-	edge = edge && at == len(n.children)-1
-	l, r, rFirst := t.insert(n.children[at].node, key, number, edge)
-	n.children[at].node = l
-	n.children[at].size++
+	pos := n.findChild(key)
+	rightmost = rightmost && pos == len(n.children)-1
+	l, r, rBound := t.insert(n.children[pos].node, key, id, rightmost)
+	n.children[pos].node = l
+	n.children[pos].size++
 	if r == nil {
 		return n, nil, ""
 	}
 	size := r.size()
-	n.children[at].size -= size
-	n.children = slices.Insert(n.children, at+1, child{first: rFirst, size: size, node: r})
-	if len(n.children) < innerMax {
+	n.children[pos].size -= size
+	n.children = slices.Insert(n.children, pos+1, child{lowerBound: rBound, size: size, node: r})
+	if len(n.children) < maxChildren {
 		return n, nil, ""
 	}
-	half := innerMax / 2
-	if edge {
-		half = len(n.children) - 1
+	split := maxChildren / 2
+	if rightmost {
+		split = len(n.children) - 1
 	}
-	right = &node{epoch: t.epoch, children: slices.Clone(n.children[half:])}
-	first, right.children[0].first = right.children[0].first, ""
-	n.children = slices.Clone(n.children[:half])
-	return n, right, first
+	right = &node{epoch: t.epoch, children: slices.Clone(n.children[split:])}
+	lowerBound, right.children[0].lowerBound = right.children[0].lowerBound, ""
+	n.children = slices.Clone(n.children[:split])
+	return n, right, lowerBound
 }
 
 // insertSlot is slices.Insert that takes room for a few slots more at a time, not for twice as many.
-func insertSlot(slots []slot, at int, s slot) []slot {
+func insertSlot(slots []slot, pos int, s slot) []slot {
 	if len(slots) == cap(slots) {
-		slots = append(make([]slot, 0, min(len(slots)+8, leafMax)), slots...)
+		slots = append(make([]slot, 0, min(len(slots)+8, maxLeafSlots)), slots...)
 	}
-	return slices.Insert(slots, at, s)
+	return slices.Insert(slots, pos, s)
 }
 
-// between is the shortest string above low and not above high.
-func between(low, high []byte) string {
-	return string(high[:common(low, high)+1])
+// separator is the shortest string above low and not above high.
+func separator(low, high []byte) string {
+	return string(high[:commonPrefixLen(low, high)+1])
 }
 
 // Delete takes a key out, and returns its number. It returns false where the key is not there.
-func (t *Tree) Delete(key []byte) (number uint32, ok bool) {
-	number, ok = t.Get(key)
+func (t *Tree) Delete(key []byte) (id uint32, ok bool) {
+	id, ok = t.Get(key)
 	if !ok {
 		return 0, false
 	}
-	t.root = t.remove(t.root, key, number)
+	t.root = t.remove(t.root, key, id)
 	t.size--
 	for len(t.root.children) == 1 {
 		t.root = t.root.children[0].node
 	}
-	return number, true
+	return id, true
 }
 
 // remove takes out a key that is below n, and returns n's successor.
-func (t *Tree) remove(n *node, key []byte, number uint32) *node {
-	n = t.own(n)
+func (t *Tree) remove(n *node, key []byte, id uint32) *node {
+	n = t.mutable(n)
 	if n.children == nil {
-		at := slices.IndexFunc(n.slots, func(s slot) bool { return s.number == number })
-		n.slots = slices.Delete(n.slots, at, at+1)
+		pos := slices.IndexFunc(n.slots, func(s slot) bool { return s.id == id })
+		n.slots = slices.Delete(n.slots, pos, pos+1)
 		return n
 	}
-	at := n.childOf(key)
-	c := &n.children[at]
-	c.node = t.remove(c.node, key, number)
+	pos := n.findChild(key)
+	c := &n.children[pos]
+	c.node = t.remove(c.node, key, id)
 	c.size--
 	switch {
 	case c.size == 0:
-		n.children = slices.Delete(n.children, at, at+1)
-		if at == 0 && len(n.children) > 0 {
-			n.children[0].first = ""
+		n.children = slices.Delete(n.children, pos, pos+1)
+		if pos == 0 && len(n.children) > 0 {
+			n.children[0].lowerBound = ""
 		}
-	case len(c.node.slots) < leafMax/4 && len(c.node.children) < innerMax/4:
-		t.join(n, at)
+	case len(c.node.slots) < maxLeafSlots/4 && len(c.node.children) < maxChildren/4:
+		t.merge(n, pos)
 	}
 	return n
 }
 
-// join puts a child that has become small together with the one beside it, if both fit well into one node.
-func (t *Tree) join(n *node, at int) {
-	if at == len(n.children)-1 {
-		at--
+// merge puts a child that has become small together with the one beside it, if both fit well into one node.
+func (t *Tree) merge(n *node, pos int) {
+	if pos == len(n.children)-1 {
+		pos--
 	}
-	if at < 0 {
+	if pos < 0 {
 		return
 	}
-	l, r := &n.children[at], &n.children[at+1]
-	if len(l.node.slots)+len(r.node.slots) > leafMax*3/4 || len(l.node.children)+len(r.node.children) > innerMax*3/4 {
+	l, r := &n.children[pos], &n.children[pos+1]
+	if len(l.node.slots)+len(r.node.slots) > maxLeafSlots*3/4 || len(l.node.children)+len(r.node.children) > maxChildren*3/4 {
 		return
 	}
-	l.node = t.own(l.node)
+	l.node = t.mutable(l.node)
 	if len(r.node.slots) > 0 {
-		right := t.own(r.node)
-		same := common(l.node.prefix, right.prefix)
-		l.node.shorten(same)
-		right.shorten(same)
+		right := t.mutable(r.node)
+		shared := commonPrefixLen(l.node.prefix, right.prefix)
+		l.node.truncatePrefix(shared)
+		right.truncatePrefix(shared)
 		l.node.slots = append(l.node.slots, right.slots...)
 	}
-	if old := len(l.node.children); old > 0 {
+	if leftLen := len(l.node.children); leftLen > 0 {
 		l.node.children = append(l.node.children, r.node.children...)
-		l.node.children[old].first = r.first
+		l.node.children[leftLen].lowerBound = r.lowerBound
 	}
 	l.size += r.size
-	n.children = slices.Delete(n.children, at+1, at+2)
+	n.children = slices.Delete(n.children, pos+1, pos+2)
 }
 
 // Iterator goes over a tree in order. The tree must not change meanwhile.
 type Iterator struct {
-	path  [heightMax]step // from the root to the leaf's parent
-	depth int
-	leaf  *node
-	at    int // the next slot
-	ahead bool
+	path        [maxHeight]pathElem // from the root to the leaf's parent
+	depth       int
+	leaf        *node
+	pos         int // the next slot
+	prefetching bool
 }
 
-type step struct {
-	node *node
-	at   int
+type pathElem struct {
+	node  *node
+	index int
 }
 
 // From begins at the first key that is at or above key.
 func (t *Tree) From(key []byte) (it Iterator) {
 	n := t.root
 	for n.children != nil {
-		at := n.childOf(key)
-		it.path[it.depth] = step{n, at}
+		pos := n.findChild(key)
+		it.path[it.depth] = pathElem{n, pos}
 		it.depth++
-		n = n.children[at].node
+		n = n.children[pos].node
 	}
-	it.leaf, it.at = n, t.slotOf(n, key)
+	it.leaf, it.pos = n, t.findSlot(n, key)
 	return it
 }
 
 // Ahead says that very many keys will be gone over: then the memory of some leaves is fetched together,
 // as the processor waits long for each.
 func (it *Iterator) Ahead() {
-	it.ahead = true
-	it.fetch()
+	it.prefetching = true
+	it.prefetch()
 }
 
-// leafLine is how many slots a line of the processor's cache has.
-const leafLine = 8
+// slotsPerCacheLine is how many slots a line of the processor's cache has.
+const slotsPerCacheLine = 8
 
-// fetch touches the leaves that come next and have the same parent.
+// prefetch touches the leaves that come next and have the same parent.
 //
 //go:noinline
-func (it *Iterator) fetch() (sum int) {
+func (it *Iterator) prefetch() (sum int) {
 	if it.depth == 0 {
 		return 0
 	}
 	last := it.path[it.depth-1]
-	leaves := last.node.children[last.at:]
+	leaves := last.node.children[last.index:]
 	for i := range leaves {
 		sum += len(leaves[i].node.slots)
 	}
 	for i := range leaves {
 		slots := leaves[i].node.slots
-		for j := 0; j < len(slots); j += leafLine {
-			sum += int(slots[j].number)
+		for j := 0; j < len(slots); j += slotsPerCacheLine {
+			sum += int(slots[j].id)
 		}
 	}
 	return sum
 }
 
 // Next returns the number of the next key; false at the end.
-func (it *Iterator) Next() (number uint32, ok bool) {
-	for it.at == len(it.leaf.slots) {
+func (it *Iterator) Next() (id uint32, ok bool) {
+	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {
 			return 0, false
 		}
 	}
-	it.at++
-	return it.leaf.slots[it.at-1].number, true
+	it.pos++
+	return it.leaf.slots[it.pos-1].id, true
 }
 
 // Some is Next for several keys: it fills numbers from its beginning, and returns how many there are. It
 // is 0 at the end only.
-func (it *Iterator) Some(numbers []uint32) (n int) {
-	for it.at == len(it.leaf.slots) {
+func (it *Iterator) Some(ids []uint32) (n int) {
+	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {
 			return 0
 		}
 	}
-	slots := it.leaf.slots[it.at:]
-	for n < len(slots) && n < len(numbers) {
-		numbers[n] = slots[n].number
+	slots := it.leaf.slots[it.pos:]
+	for n < len(slots) && n < len(ids) {
+		ids[n] = slots[n].id
 		n++
 	}
-	it.at += n
+	it.pos += n
 	return n
 }
 
 func (it *Iterator) nextLeaf() bool {
-	up := it.depth - 1
-	for up >= 0 && it.path[up].at == len(it.path[up].node.children)-1 {
-		up--
+	level := it.depth - 1
+	for level >= 0 && it.path[level].index == len(it.path[level].node.children)-1 {
+		level--
 	}
-	if up < 0 {
+	if level < 0 {
 		return false
 	}
-	it.path[up].at++
-	n := it.path[up].node.children[it.path[up].at].node
-	for up++; up < it.depth; up++ {
-		it.path[up] = step{node: n}
+	it.path[level].index++
+	n := it.path[level].node.children[it.path[level].index].node
+	for level++; level < it.depth; level++ {
+		it.path[level] = pathElem{node: n}
 		n = n.children[0].node
 	}
-	it.leaf, it.at = n, 0
-	if it.ahead && it.path[it.depth-1].at == 0 {
-		it.fetch()
+	it.leaf, it.pos = n, 0
+	if it.prefetching && it.path[it.depth-1].index == 0 {
+		it.prefetch()
 	}
 	return true
 }

@@ -161,7 +161,7 @@ func TestTree_InOrderFillsItsLeaves(t *testing.T) {
 		}
 	}
 	visit(tree.root)
-	if most := 10_000/(leafMax-1) + 1; leaves > most {
+	if most := 10_000/(maxLeafSlots-1) + 1; leaves > most {
 		t.Errorf("%d leaves, want %d", leaves, most)
 	}
 }

@@ -80,7 +80,7 @@ type Reader struct {
 	Bad bool
 
 	message []byte
-	at      int
+	offset  int
 }
 
 // Read returns a reader that stands before the first field of a message.
@@ -88,33 +88,33 @@ func Read(message []byte) Reader { return Reader{message: message} }
 
 // Next goes to the next field. It returns false at the end, and where the message is malformed.
 func (r *Reader) Next() bool {
-	b := r.message[r.at:]
+	b := r.message[r.offset:]
 	if len(b) == 0 {
 		return false
 	}
-	tag, head := uint64(b[0]), 1
+	tag, tagSize := uint64(b[0]), 1
 	if tag >= 0x80 {
-		tag, head = protowire.ConsumeVarint(b)
+		tag, tagSize = protowire.ConsumeVarint(b)
 	}
-	if r.Field = tag >> 3; head < 0 || r.Field == 0 || r.Field > uint64(protowire.MaxValidNumber) {
+	if r.Field = tag >> 3; tagSize < 0 || r.Field == 0 || r.Field > uint64(protowire.MaxValidNumber) {
 		r.Bad = true
 		return false
 	}
 	var size int
-	switch kind := protowire.Type(tag & 7); kind {
+	switch wireType := protowire.Type(tag & 7); wireType {
 	case protowire.VarintType:
 		var v uint64
-		v, size = protowire.ConsumeVarint(b[head:])
+		v, size = protowire.ConsumeVarint(b[tagSize:])
 		r.Field, r.Int = r.Field|Int, int64(v)
 	case protowire.BytesType:
 		var v []byte
-		v, size = protowire.ConsumeBytes(b[head:])
+		v, size = protowire.ConsumeBytes(b[tagSize:])
 		r.Field, r.Bytes = r.Field|Bytes, v[:len(v):len(v)]
 	default:
-		size = protowire.ConsumeFieldValue(protowire.Number(r.Field), kind, b[head:])
+		size = protowire.ConsumeFieldValue(protowire.Number(r.Field), wireType, b[tagSize:])
 	}
 	if r.Bad = size < 0; !r.Bad {
-		r.at += head + size
+		r.offset += tagSize + size
 	}
 	return !r.Bad
 }

@@ -32,19 +32,19 @@ type Signature struct {
 }
 
 const (
-	plainBytes  = 8
-	fullHead    = 6    // bytes before the address
-	addressText = 0x80 // and the length
-	// textMost is how many bytes an address or a user has: as many as a certificate's common name may.
-	textMost = 64
-	// markPlain is what stands before a plain signature in a snapshot. Where there is none, a 0 does.
-	markPlain = 1
+	plainBytes      = 8
+	fullHeaderBytes = 6    // bytes before the address
+	kindText        = 0x80 // and the length
+	// maxTextBytes is how many bytes an address or a user has: as many as a certificate's common name may.
+	maxTextBytes = 64
+	// plainTag is what stands before a plain signature in a snapshot. Where there is none, a 0 does.
+	plainTag = 1
 )
 
 // Sign makes an author's signature. It uses the memory of b.
 func Sign(a *Author, b []byte) Signature {
 	seconds := uint32(min(max(a.UnixMs/1000, 0), math.MaxUint32))
-	ip, isIP := addressOf(a.Address)
+	ip, isIP := parseIPv4(a.Address)
 	if isIP && a.User == "" {
 		return Signature{append(binary.LittleEndian.AppendUint32(b[:0], seconds), ip[:]...), true}
 	}
@@ -54,14 +54,14 @@ func Sign(a *Author, b []byte) Signature {
 	} else {
 		b = appendAddress(b, a.Address)
 	}
-	b = append(b, a.User[:min(len(a.User), textMost)]...)
+	b = append(b, a.User[:min(len(a.User), maxTextBytes)]...)
 	b[0] = byte(len(b) - 1)
 	return Signature{bytes: b}
 }
 
-// addressOf reads an address of IPv4. It is called for each caller of an entry, and netip's errors take
+// parseIPv4 reads an address of IPv4. It is called for each caller of an entry, and netip's errors take
 // memory: so it asks only for what may be one.
-func addressOf(address string) (ip [4]byte, ok bool) {
+func parseIPv4(address string) (ip [4]byte, ok bool) {
 	if address == "" || strings.Contains(address, "/") {
 		return ip, false
 	}
@@ -76,12 +76,12 @@ func addressOf(address string) (ip [4]byte, ok bool) {
 func appendAddress(b []byte, address string) []byte {
 	if strings.HasSuffix(address, "::/64") {
 		if network, err := netip.ParsePrefix(address); err == nil && network.Addr().Is6() {
-			all := network.Masked().Addr().As16()
-			return append(append(b, 8), all[:8]...)
+			ip := network.Masked().Addr().As16()
+			return append(append(b, 8), ip[:8]...)
 		}
 	}
-	address = address[:min(len(address), textMost)]
-	return append(append(b, addressText|byte(len(address))), address...)
+	address = address[:min(len(address), maxTextBytes)]
+	return append(append(b, kindText|byte(len(address))), address...)
 }
 
 // Append appends the signature as snapshots have it.
@@ -90,7 +90,7 @@ func (s Signature) Append(b []byte) []byte {
 	case s.bytes == nil:
 		return append(b, 0)
 	case s.plain:
-		b = append(b, markPlain)
+		b = append(b, plainTag)
 	}
 	return append(b, s.bytes...)
 }
@@ -104,11 +104,11 @@ func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 	switch b[0] {
 	case 0:
 		return s, b[1:], true
-	case markPlain:
+	case plainTag:
 		b = b[1:]
 		s.plain, size = true, plainBytes
 	}
-	if size > len(b) || !s.plain && !isFull(b[:size]) {
+	if size > len(b) || !s.plain && !isValidFull(b[:size]) {
 		return Signature{}, nil, false
 	}
 	s.bytes = b[:size:size]
@@ -118,13 +118,13 @@ func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 // Bytes are the signature in one of its forms; nil: the author is not known.
 func (s Signature) Bytes() []byte { return s.bytes }
 
-// isFull says whether these bytes are a signature in its full form.
-func isFull(b []byte) bool {
-	if len(b) < fullHead {
+// isValidFull says whether these bytes are a signature in its full form.
+func isValidFull(b []byte) bool {
+	if len(b) < fullHeaderBytes {
 		return false
 	}
-	kind := b[fullHead-1]
-	return (kind >= addressText || kind == 4 || kind == 8) && int(kind&^addressText) <= len(b)-fullHead
+	kind := b[fullHeaderBytes-1]
+	return (kind >= kindText || kind == 4 || kind == 8) && int(kind&^kindText) <= len(b)-fullHeaderBytes
 }
 
 // Author returns nil where it is not known.
@@ -133,25 +133,25 @@ func (s Signature) Author() *Author {
 		return nil
 	}
 	if s.plain {
-		return &Author{UnixMs: unixMs(s.bytes), Address: netip.AddrFrom4([4]byte(s.bytes[4:])).String()}
+		return &Author{UnixMs: decodeUnixMs(s.bytes), Address: netip.AddrFrom4([4]byte(s.bytes[4:])).String()}
 	}
-	kind, rest := s.bytes[fullHead-1], s.bytes[fullHead:]
-	size := int(kind &^ addressText)
-	a := &Author{UnixMs: unixMs(s.bytes[1:]), User: text(rest[size:])}
+	kind, rest := s.bytes[fullHeaderBytes-1], s.bytes[fullHeaderBytes:]
+	size := int(kind &^ kindText)
+	a := &Author{UnixMs: decodeUnixMs(s.bytes[1:]), User: validUTF8(rest[size:])}
 	switch kind {
 	case 4:
 		a.Address = netip.AddrFrom4([4]byte(rest)).String()
 	case 8:
-		var all [16]byte
-		copy(all[:8], rest)
-		a.Address = netip.PrefixFrom(netip.AddrFrom16(all), 64).String()
+		var ip [16]byte
+		copy(ip[:8], rest)
+		a.Address = netip.PrefixFrom(netip.AddrFrom16(ip), 64).String()
 	default:
-		a.Address = text(rest[:size])
+		a.Address = validUTF8(rest[:size])
 	}
 	return a
 }
 
-func unixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000 }
+func decodeUnixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000 }
 
-// text is what answers can have: names come from certificates, too, and long ones were cut.
-func text(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
+// validUTF8 is what answers can have: names come from certificates, too, and long ones were cut.
+func validUTF8(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }

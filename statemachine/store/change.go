@@ -5,72 +5,72 @@ type Change struct {
 	KV        []byte // as Version.KV
 	Sub       int32
 	Signature Signature
-	// outline is what is known of a key-value whose value lies outside, and held says where it lies;
+	// handle is what is known of a key-value whose value lies outside, and held says where it lies;
 	// nil: KV is the whole.
-	outline *outline
-	held    *held
+	handle   *valueHandle
+	location *valueLocation
 }
 
 // Change returns the version as a Change. It shares the stored bytes.
 func (v *Version) Change() Change {
-	return Change{KV: v.KV(), Sub: v.Sub(), Signature: v.Signature(), outline: v.outline()}
+	return Change{KV: v.KV(), Sub: v.Sub(), Signature: v.Signature(), handle: v.handle()}
 }
 
 // WholeOf returns the whole key-value of a change of this store. It may wait for the disk.
 func (s *Store) WholeOf(c Change) ([]byte, error) {
-	if c.outline == nil {
+	if c.handle == nil {
 		return c.KV, nil
 	}
-	f := ReadKeyValue(c.KV)
-	return s.wholeOf(c.outline, f.Key, Revision{f.Mod, int64(c.Sub)})
+	fields := ReadKeyValue(c.KV)
+	return s.loadExternal(c.handle, fields.Key, Revision{fields.Mod, int64(c.Sub)})
 }
 
 // Outside says that KV lacks the value.
-func (c *Change) Outside() bool { return c.outline != nil }
+func (c *Change) Outside() bool { return c.handle != nil }
 
 // AddBase stores the first version of a chain, which is older than the event log. It is for a store
 // that is being built. f are the fields of c.KV.
-func (s *Store) AddBase(chain uint32, f *KeyValue, c Change, compacted int64) *Version {
-	p, v := s.keep(chain, f, c)
+func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
+	p, v := s.storeChange(chain, fields, c)
 	v.setChain(chain)
-	s.push(p, v, compacted)
+	s.pushVersion(p, v, compacted)
 	return v
 }
 
 // AddEvent is Put for a store that is being built. f are the fields of c.KV.
-func (s *Store) AddEvent(chain uint32, f *KeyValue, c Change, compacted int64) *Version {
-	p, v := s.keep(chain, f, c)
-	if s.values.BuildDeltas {
-		s.replacedBy(chain, v, f.Mod)
+func (s *Store) AddEvent(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
+	p, v := s.storeChange(chain, fields, c)
+	if s.external.BuildDeltas {
+		s.recordReplacement(chain, v, fields.Mod)
 	}
-	s.link(chain, p, v, compacted)
+	s.pushAndLog(chain, p, v, compacted)
 	return v
 }
 
-// keep stores a change that will be the newest of a chain.
-func (s *Store) keep(chain uint32, f *KeyValue, c Change) (p place, v *Version) {
-	waits := s.awaitsBase(chain)
-	if c.outline == nil {
-		p, v = s.enter(chain, c.Sub, c.Signature, f, c.KV, waits != nil)
+// storeChange stores a change that will be the newest of a chain.
+func (s *Store) storeChange(chain uint32, fields *KeyValue, c Change) (p versionPtr, v *Version) {
+	delta := s.unresolvedDelta(chain)
+	if c.handle == nil {
+		p, v = s.storeVersion(chain, c.Sub, c.Signature, fields, c.KV, delta != nil)
 	} else {
-		c.held.chain, c.held.main = chain, f.Mod
-		s.values.lastNamed = max(s.values.lastNamed, c.held.piece.File)
-		p, v = s.enterOutline(s.formOf(chain, c.Sub, c.Signature), f, *c.outline, *c.held)
+		c.location.chain, c.location.main = chain, fields.Mod
+		s.external.lastReferencedFile = max(s.external.lastReferencedFile, c.location.piece.File)
+		p, v = s.storeHandle(s.nextLayout(chain, c.Sub, c.Signature), fields, *c.handle, *c.location)
 	}
-	if waits != nil {
-		waits.base = v.outline().slot // nobody reads it yet
-		s.values.store(s.Newest(chain).outline().slot, waits)
+	if delta != nil {
+		delta.baseSlot = v.handle().slot // nobody reads it yet
+		s.external.store(s.Newest(chain).handle().slot, delta)
 	}
 	return p, v
 }
 
-// awaitsBase returns where the newest version of a chain lies, if that is the difference from a version
+// unresolvedDelta returns where the newest version of a chain lies, if that is the difference from a version
 // which is not there yet: the state is being built.
-func (s *Store) awaitsBase(chain uint32) *held {
-	if before := s.Newest(chain); before != nil && before.outline() != nil {
-		at := s.values.at(before.outline().slot)
-		if h := at.loadWith(new(held)); h.baseMain > 0 && h.base == 0 {
-			return at.Load()
+func (s *Store) unresolvedDelta(chain uint32) *valueLocation {
+	if prev := s.Newest(chain); prev != nil && prev.handle() != nil {
+		ref := s.external.slot(prev.handle().slot)
+		if loc := ref.loadInto(new(valueLocation)); loc.baseMain > 0 && loc.baseSlot == 0 {
+			return ref.Load()
 		}
 	}
 	return nil

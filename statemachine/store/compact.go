@@ -7,10 +7,10 @@ import "github.com/detcd/detcd/mark"
 // given up is retired, and Release gives it back once no view in use leads to it.
 
 // BeginPass begins a pass. No view in use may read below its target.
-func (s *Store) BeginPass(target int64) { s.oldest.Store(target) }
+func (s *Store) BeginPass(target int64) { s.compactTarget.Store(target) }
 
 // Evacuating says whether something is left for Evacuate.
-func (s *Store) Evacuating() bool { return len(s.sparse) > 0 }
+func (s *Store) Evacuating() bool { return len(s.evacuationQueue) > 0 }
 
 // Retired returns what waits for Release.
 func (s *Store) Retired() Retired { return s.retired }
@@ -23,19 +23,19 @@ var markDeletionAtCompaction = mark.New("a compaction keeps a deletion, made at 
 //
 // dropped is told of each version to which nothing leads any more. next is the first view that does
 // not lead to it. The result, unless nil, is a deleted key of which nothing is left.
-func (s *Store) CompactEvent(pos, target int64, next uint64, dropped func(*Version)) (gone []byte) {
-	drop := func(p place, v *Version) {
-		dropped(v)
-		s.drop(p, next)
+func (s *Store) CompactEvent(pos, target int64, nextView uint64, onDrop func(*Version)) (removedKey []byte) {
+	drop := func(p versionPtr, v *Version) {
+		onDrop(v)
+		s.drop(p, nextView)
 	}
-	p := s.log.placeOf(pos)
+	p := s.log.ptrAt(pos)
 	v := s.version(p)
-	if before := v.before(); before > 0 {
-		v.setBefore(0, v.sinceLinks())
-		if old := s.version(before); old.Main() < target {
-			drop(before, old) // its event was dropped before, so this was the last way to it
+	if prev := v.prevPtr(); prev > 0 {
+		v.setPrev(0, v.sinceLinks())
+		if old := s.version(prev); old.Main() < target {
+			drop(prev, old) // its event was dropped before, so this was the last way to it
 		} else {
-			s.forgetLinked(before, old) // a hidden version no longer names its chain
+			s.forgetLinked(prev, old) // a hidden version no longer names its chain
 			old.hide()
 		}
 	}
@@ -45,55 +45,55 @@ func (s *Store) CompactEvent(pos, target int64, next uint64, dropped func(*Versi
 	}
 	s.forgetLinked(p, v)
 	s.log.drop(pos)
-	s.unlogged(p)
+	s.releaseEvent(p)
 	switch {
-	case v.hidden():
+	case v.isHidden():
 		drop(p, v)
-	case v.Deleted() && s.endsChain(p, v):
-		s.retireChain(v.chain(), next)
+	case v.Deleted() && s.isNewestTombstone(p, v):
+		s.retireChain(v.chain(), nextView)
 		drop(p, v)
 		return v.Key()
 	}
 	return nil
 }
 
-var markDeadAgain = mark.New("a deleted key was created again before a compaction could remove it")
+var markRecreatedBeforeRemoval = mark.New("a deleted key was created again before a compaction could remove it")
 
-// endsChain says whether the deletion v, at p, is its key's newest version. If the key was created
+// isNewestTombstone says whether the deletion v, at p, is its key's newest version. If the key was created
 // again since, v stays beneath its newer versions, until a later pass.
-func (s *Store) endsChain(p place, v *Version) bool {
-	if s.newestAt(v.chain()) != p {
-		markDeadAgain.Hit()
+func (s *Store) isNewestTombstone(p versionPtr, v *Version) bool {
+	if s.newestPtr(v.chain()) != p {
+		markRecreatedBeforeRemoval.Hit()
 		return false
 	}
 	return true
 }
 
-// unlogged notes that the event log has given up the version at p.
-func (s *Store) unlogged(p place) {
-	s.kept[p.block()].events--
-	s.consider(p.block())
+// releaseEvent notes that the event log has given up the version at p.
+func (s *Store) releaseEvent(p versionPtr) {
+	s.blockStates[p.block()].events--
+	s.maybeQueueEvacuation(p.block())
 }
 
 // drop notes that nothing leads to the version at p any more, but for views in use. next is the
 // first view that does not.
-func (s *Store) drop(p place, next uint64) {
+func (s *Store) drop(p versionPtr, nextView uint64) {
 	v := s.version(p)
-	if o := v.outline(); o != nil {
-		s.retired = append(s.retired, retiree{view: next, slot: o.slot})
+	if handle := v.handle(); handle != nil {
+		s.retired = append(s.retired, retiredItem{view: nextView, slot: handle.slot})
 	}
 	v.hide()
-	s.kept[p.block()].live -= v.words()
-	s.consider(p.block())
+	s.blockStates[p.block()].live -= v.words()
+	s.maybeQueueEvacuation(p.block())
 }
 
-// consider queues a block that is worth evacuating.
-func (s *Store) consider(number uint32) {
-	b := &s.kept[number]
-	if number != s.open && b.events == 0 && !b.queued && (b.live*4 < len(b.words)*sparseAt || b.small && s.crowded()) {
-		b.queued = true
-		s.endAging(number)
-		s.sparse = append(s.sparse, number)
+// maybeQueueEvacuation queues a block that is worth evacuating.
+func (s *Store) maybeQueueEvacuation(blockID uint32) {
+	b := &s.blockStates[blockID]
+	if blockID != s.openBlock && b.events == 0 && !b.evacuating && (b.live*4 < len(b.words)*minLiveQuarters || b.hasMovableValues && s.overBudget()) {
+		b.evacuating = true
+		s.stopAging(blockID)
+		s.evacuationQueue = append(s.evacuationQueue, blockID)
 	}
 }
 
@@ -101,82 +101,82 @@ var markEvacuated = mark.New("versions move out of a block that is nearly empty"
 
 // Evacuate moves versions out of the blocks that are nearly empty, and retires these. It looks at budget versions at most, and returns what is left of that. next is the first view
 // that does not lead to what is retired now.
-func (s *Store) Evacuate(budget int, next uint64) int {
-	for ; budget > 0 && len(s.sparse) > 0; budget-- {
-		number := s.sparse[0]
-		b := s.kept[number]
+func (s *Store) Evacuate(budget int, nextView uint64) int {
+	for ; budget > 0 && len(s.evacuationQueue) > 0; budget-- {
+		blockID := s.evacuationQueue[0]
+		b := s.blockStates[blockID]
 		if b.live == 0 {
-			s.sparse, s.reached = s.sparse[1:], 0
+			s.evacuationQueue, s.evacuationCursor = s.evacuationQueue[1:], 0
 			markEvacuated.Hit()
-			s.retired = append(s.retired, retiree{view: next, block: number})
+			s.retired = append(s.retired, retiredItem{view: nextView, block: blockID})
 			continue
 		}
-		v, word, after := b.at(s.reached)
-		if !v.hidden() {
-			s.move(place(number)<<32|word, v)
+		v, word, next := b.at(s.evacuationCursor)
+		if !v.isHidden() {
+			s.move(versionPtr(blockID)<<32|word, v)
 		}
-		s.reached = after
+		s.evacuationCursor = next
 	}
 	return budget
 }
 
 // move copies a version, the oldest of its chain, to another place, and has its chain lead there. Who is on the way to the old place finds the same there.
-func (s *Store) move(from place, v *Version) {
-	after := s.Newest(v.chain())
-	if after != v {
-		for main := v.Main(); after.before() != from; {
-			after = s.towardsKept(after, main)
+func (s *Store) move(from versionPtr, v *Version) {
+	successor := s.Newest(v.chain())
+	if successor != v {
+		for main := v.Main(); successor.prevPtr() != from; {
+			successor = s.towardsRetained(successor, main)
 		}
 	}
-	to, copied := s.copyOf(v)
+	to, copied := s.copyVersion(v)
 	copied.setChain(v.chain())
-	if after == v {
+	if successor == v {
 		s.setNewest(v.chain(), to)
 	} else {
-		after.setBefore(to, after.sinceLinks())
-		s.replacedIn(to, copied)
+		successor.setPrev(to, successor.sinceLinks())
+		s.countReplaced(to, copied)
 	}
 	v.hide()
-	s.kept[from.block()].live -= v.words()
+	s.blockStates[from.block()].live -= v.words()
 }
 
-// copyOf stores a version once more, as the first of its chain: there is none before it any more.
-func (s *Store) copyOf(v *Version) (place, *Version) {
-	first := form{number: v.Sub(), signature: v.Signature()}
-	if o := v.outline(); o != nil {
-		first.outlined = true
-		p, copied := s.room(v.kvSize(), first)
+// copyVersion stores a version once more, as the first of its chain: there is none before it any more.
+func (s *Store) copyVersion(v *Version) (versionPtr, *Version) {
+	layout := versionLayout{sub: v.Sub(), signature: v.Signature()}
+	if handle := v.handle(); handle != nil {
+		layout.external = true
+		p, copied := s.allocate(v.kvSize(), layout)
 		copy(copied.KV(), v.KV())
-		*copied.outline() = *o
+		*copied.handle() = *handle
 		return p, copied
 	}
-	f := v.Fields()
-	if s.leaves(len(f.Value)) {
-		return s.enterOutside(v.chain(), first, &f, v.KV())
+	fields := v.Fields()
+	if s.shouldExternalize(len(fields.Value)) {
+		return s.storeExternal(v.chain(), layout, &fields, v.KV())
 	}
-	return s.enterInside(first, &f, v.KV())
+	return s.storeInline(layout, &fields, v.KV())
 }
 
 // retireChain gives up a chain. Views in use may still lead to it.
-func (s *Store) retireChain(chain uint32, next uint64) {
-	s.retired = append(s.retired, retiree{view: next, chain: chain})
+func (s *Store) retireChain(chain uint32, nextView uint64) {
+	s.retired = append(s.retired, retiredItem{view: nextView, chain: chain})
 }
 
 // Release gives back what was retired before the oldest view in use was published.
-func (s *Store) Release(oldest uint64) {
+func (s *Store) Release(oldestView uint64) {
 	n := 0
-	for ; n < len(s.retired) && s.retired[n].view <= oldest; n++ {
+	for ; n < len(s.retired) && s.retired[n].view <= oldestView; n++ {
 		switch r := s.retired[n]; {
 		case r.chain != 0:
-			s.spareChains = append(s.spareChains, r.chain)
+			s.freeChains = append(s.freeChains, r.chain)
 		case r.slot != 0:
-			s.values.release(r.slot)
+			s.external.release(r.slot)
 		default:
-			s.words -= len(s.kept[r.block].words)
-			s.kept[r.block] = blockUse{}
+			s.totalWords -= len(s.blockStates[r.block].words)
+			s.blockStates[r.block] = blockState{}
 			s.blocks.set(r.block, nil)
-			s.slims.set(r.block, nil)
-			s.spareBlocks = append(s.spareBlocks, r.block)
+			s.slimBlocks.set(r.block, nil)
+			s.freeBlocks = append(s.freeBlocks, r.block)
 		}
 	}
 	if s.retired = s.retired[n:]; len(s.retired) == 0 {

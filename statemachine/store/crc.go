@@ -6,37 +6,37 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // UpdateCRC is crc32.Update with the CRC-32C and the version's whole key-value. It reads no file.
 func (v *Version) UpdateCRC(crc uint32) uint32 {
-	if o := v.outline(); o != nil {
-		return crcOfBoth(crc, o.crc, int(o.size))
+	if handle := v.handle(); handle != nil {
+		return combineCRC(crc, handle.crc, int(handle.size))
 	}
 	return crc32.Update(crc, castagnoli, v.KV())
 }
 
-// crcOfBoth is the CRC-32C of two pieces of bytes, one after the other, by the CRC of each and the
+// combineCRC is the CRC-32C of two pieces of bytes, one after the other, by the CRC of each and the
 // length of the second. So nobody has to read a value to hash the history.
 //
 // A CRC is a polynomial over bits. To append n bytes to a piece is to multiply its polynomial by
 // x^(8n), modulo the CRC's own (see zlib's crc32_combine).
-func crcOfBoth(first, second uint32, secondBytes int) uint32 {
+func combineCRC(first, second uint32, secondBytes int) uint32 {
 	for k := 0; secondBytes > 0; k, secondBytes = k+1, secondBytes>>1 {
 		if secondBytes&1 != 0 {
-			first = multiply(first, shifts[k])
+			first = multiplyCRC(first, crcShifts[k])
 		}
 	}
 	return first ^ second
 }
 
-// shifts are x^(8·2^k) for each k.
-var shifts = func() (s [32]uint32) {
+// crcShifts are x^(8·2^k) for each k.
+var crcShifts = func() (s [32]uint32) {
 	s[0] = 1 << (31 - 8) // bits are reflected: the highest is x^0
 	for k := 1; k < len(s); k++ {
-		s[k] = multiply(s[k-1], s[k-1])
+		s[k] = multiplyCRC(s[k-1], s[k-1])
 	}
 	return s
 }()
 
-// multiply multiplies two polynomials modulo that of CRC-32C.
-func multiply(a, b uint32) (product uint32) {
+// multiplyCRC multiplies two polynomials modulo that of CRC-32C.
+func multiplyCRC(a, b uint32) (product uint32) {
 	for bit := uint32(1 << 31); bit != 0; bit >>= 1 {
 		if a&bit != 0 {
 			product ^= b

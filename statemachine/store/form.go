@@ -19,99 +19,99 @@ import (
 // chain, newest first. The struct is only what both forms begin with: the rest follows in memory.
 type Version struct{ size uint16 }
 
-type shortHead struct {
-	size   uint16 // of the key-value, and the bit shortPlain
-	number uint8  // and the bit shortSigned
-	chain  [4]byte
+type shortHeader struct {
+	size  uint16 // of the key-value, and the bit shortPlainBit
+	sub   uint8  // and the bit shortSignedBit
+	chain [4]byte
 }
 
-type longHead struct {
+type longHeader struct {
 	// size has the lower bits of the key-value's size and the bit long, highSize the other bits.
 	size, highSize uint16
 	chain          uint32
 	// prev has the place of the version before this one, and the bits sinceLinks.
-	prev   atomic.Int64
-	number uint32 // and the bits from longPlain on
+	prev atomic.Int64
+	sub  uint32 // and the bits from longPlainBit on
 }
 
 // Where the key-value begins, in bytes: before the padding that Go gives each head.
-const shortKVAt, longKVAt = 7, 20
+const shortKVOffset, longKVOffset = 7, 20
 
 // Bits in the heads. What shares a field with one of them has to stay below it.
 const (
 	sizeBits = 15
-	long     = 1 << sizeBits
+	longBit  = 1 << sizeBits
 
-	shortPlain  = 1 << 14 // the signature is a plain one
-	shortSigned = 1 << 7  // leaves room for as many changes as a transaction has by default
+	shortPlainBit  = 1 << 14 // the signature is a plain one
+	shortSignedBit = 1 << 7  // leaves room for as many changes as a transaction has by default
 
-	longPlain    = 1 << 28
-	longSigned   = 1 << 29
-	longOutlined = 1 << 30
-	longLinked   = 1 << 31
+	longPlainBit    = 1 << 28
+	longSignedBit   = 1 << 29
+	longExternalBit = 1 << 30
+	longLinkedBit   = 1 << 31
 )
 
 // SubsMost bounds Version.Sub.
-const SubsMost = longPlain
+const SubsMost = longPlainBit
 
-// form says what a version has beside its key-value.
-type form struct {
-	number    int32
-	later     bool // there are older versions of the key
+// versionLayout says what a version has beside its key-value.
+type versionLayout struct {
+	sub       int32
+	hasPrev   bool // there are older versions of the key
 	linked    bool
-	outlined  bool
+	external  bool
 	signature Signature
 }
 
-func (f *form) isShort(kvBytes int) bool {
-	return !f.later && !f.linked && !f.outlined && kvBytes < shortPlain && f.number < shortSigned
+func (layout *versionLayout) isShort(kvBytes int) bool {
+	return !layout.hasPrev && !layout.linked && !layout.external && kvBytes < shortPlainBit && layout.sub < shortSignedBit
 }
 
 // words is the room that a version takes whose key-value has so many bytes.
-func (f *form) words(kvBytes int) int {
-	if f.isShort(kvBytes) {
-		return wordsOf(shortKVAt + kvBytes + len(f.signature.bytes))
+func (layout *versionLayout) words(kvBytes int) int {
+	if layout.isShort(kvBytes) {
+		return wordsFor(shortKVOffset + kvBytes + len(layout.signature.bytes))
 	}
-	return wordsOf(longKVAt+kvBytes+len(f.signature.bytes)) + extraWords(f.outlined, f.linked)
+	return wordsFor(longKVOffset+kvBytes+len(layout.signature.bytes)) + extraWords(layout.external, layout.linked)
 }
 
-func wordsOf(bytes int) int { return (bytes + 7) / 8 }
+func wordsFor(bytes int) int { return (bytes + 7) / 8 }
 
-func extraWords(outlined, linked bool) (words int) {
-	if outlined {
-		words += int(unsafe.Sizeof(outline{}) / 8)
+func extraWords(external, linked bool) (words int) {
+	if external {
+		words += int(unsafe.Sizeof(valueHandle{}) / 8)
 	}
 	if linked {
-		words += int(unsafe.Sizeof(links{}) / 8)
+		words += int(unsafe.Sizeof(skipLinks{}) / 8)
 	}
 	return words
 }
 
-// outlineGrowth is how many words a version may grow by as an outline. A tiny value takes less.
-const outlineGrowth = int(unsafe.Sizeof(outline{})/8) + (longKVAt-shortKVAt+7)/8
+// maxExternalGrowth is how many words a version may grow by as an outline. A tiny value takes less.
+const maxExternalGrowth = int(unsafe.Sizeof(valueHandle{})/8) + (longKVOffset-shortKVOffset+7)/8
 
 // versionAt is the version that begins at a word of a block.
 func versionAt(block *uint64, word int) *Version {
 	return (*Version)(unsafe.Add(unsafe.Pointer(block), word*8))
 }
 
-// begin writes the head and the signature of a new version.
-func (v *Version) begin(kvBytes int, f *form) {
-	signed, plain := f.signature.bytes != nil, f.signature.plain
-	if f.isShort(kvBytes) {
-		h := v.short()
-		h.size = uint16(kvBytes) | bitIf[uint16](plain, shortPlain)
-		h.number = uint8(f.number) | bitIf[uint8](signed, shortSigned)
+// init writes the head and the signature of a new version.
+func (v *Version) init(kvBytes int, layout *versionLayout) {
+	signed, plain := layout.signature.bytes != nil, layout.signature.plain
+	if layout.isShort(kvBytes) {
+		header := v.short()
+		header.size = uint16(kvBytes) | bitIf[uint16](plain, shortPlainBit)
+		header.sub = uint8(layout.sub) | bitIf[uint8](signed, shortSignedBit)
 	} else {
-		h := v.long()
-		h.size, h.highSize = long|uint16(kvBytes%long), uint16(kvBytes>>sizeBits)
-		h.number = uint32(f.number) |
-			bitIf[uint32](plain, longPlain) | bitIf[uint32](signed, longSigned) |
-			bitIf[uint32](f.outlined, longOutlined) | bitIf[uint32](f.linked, longLinked)
-		h.prev.Store(oneSinceLinks)
+		header := v.long()
+		header.size, header.highSize = longBit|uint16(kvBytes%longBit), uint16(kvBytes>>sizeBits)
+		header.sub = uint32(layout.sub) |
+			bitIf[uint32](plain, longPlainBit) | bitIf[uint32](signed, longSignedBit) |
+			bitIf[uint32](layout.external, longExternalBit) | bitIf[uint32](layout.linked, longLinkedBit)
+		header.prev.Store(sinceLinksUnit)
 	}
 	if signed {
-		copy(v.behind(len(f.signature.bytes)), f.signature.bytes)
+		copy(v.afterKV(len(layout.signature.bytes)), layout.signature.bytes)
 	}
 }
 
@@ -122,100 +122,100 @@ func bitIf[T uint8 | uint16 | uint32](set bool, bit T) T {
 	return 0
 }
 
-func (v *Version) isLong() bool      { return v.size >= long }
-func (v *Version) short() *shortHead { return (*shortHead)(unsafe.Pointer(v)) }
-func (v *Version) long() *longHead   { return (*longHead)(unsafe.Pointer(v)) }
+func (v *Version) isLong() bool        { return v.size >= longBit }
+func (v *Version) short() *shortHeader { return (*shortHeader)(unsafe.Pointer(v)) }
+func (v *Version) long() *longHeader   { return (*longHeader)(unsafe.Pointer(v)) }
 
-func (v *Version) at(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
+func (v *Version) addr(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
 
 // Outside says that KV lacks the value. Store.Whole has it, and may wait for the disk.
-func (v *Version) Outside() bool { return v.isLong() && v.long().number&longOutlined != 0 }
+func (v *Version) Outside() bool { return v.isLong() && v.long().sub&longExternalBit != 0 }
 
 // Alone says at little cost that there is no older version of the key, and that v is not Outside.
 // That holds for most first versions. False says nothing.
 func (v *Version) Alone() bool { return !v.isLong() }
 
-func (v *Version) isLinked() bool { return v.isLong() && v.long().number&longLinked != 0 }
+func (v *Version) isLinked() bool { return v.isLong() && v.long().sub&longLinkedBit != 0 }
 
 // Sub is the version's place among the changes of its transaction, from 0.
 func (v *Version) Sub() int32 {
 	if v.isLong() {
-		return int32(v.long().number % SubsMost)
+		return int32(v.long().sub % SubsMost)
 	}
-	return int32(v.short().number &^ shortSigned)
+	return int32(v.short().sub &^ shortSignedBit)
 }
 
-// kvAt is where the key-value begins, and kvSize its size, in bytes.
-func (v *Version) kvAt() int {
+// kvOffset is where the key-value begins, and kvSize its size, in bytes.
+func (v *Version) kvOffset() int {
 	if v.isLong() {
-		return longKVAt
+		return longKVOffset
 	}
-	return shortKVAt
+	return shortKVOffset
 }
 
 func (v *Version) kvSize() int {
 	if v.isLong() {
-		return int(v.size&^long) | int(v.long().highSize)<<sizeBits
+		return int(v.size&^longBit) | int(v.long().highSize)<<sizeBits
 	}
-	return int(v.size &^ shortPlain)
+	return int(v.size &^ shortPlainBit)
 }
 
 // KV is the encoded mvccpb.KeyValue; of a deletion: the key and the revision of the deletion, as in
 // etcd's events. Where the value lies outside, it is missing here.
 func (v *Version) KV() []byte {
 	if v.isLong() {
-		return unsafe.Slice((*byte)(v.at(longKVAt)), v.kvSize())
+		return unsafe.Slice((*byte)(v.addr(longKVOffset)), v.kvSize())
 	}
-	return unsafe.Slice((*byte)(v.at(shortKVAt)), v.kvSize())
+	return unsafe.Slice((*byte)(v.addr(shortKVOffset)), v.kvSize())
 }
 
-// behind are the first bytes behind the key-value.
-func (v *Version) behind(bytes int) []byte {
-	return unsafe.Slice((*byte)(v.at(v.kvAt()+v.kvSize())), bytes)
+// afterKV are the first bytes behind the key-value.
+func (v *Version) afterKV(bytes int) []byte {
+	return unsafe.Slice((*byte)(v.addr(v.kvOffset()+v.kvSize())), bytes)
 }
 
 // Signature says who has made the version.
 func (v *Version) Signature() Signature {
 	var signed, plain bool
 	if v.isLong() {
-		signed, plain = v.long().number&longSigned != 0, v.long().number&longPlain != 0
+		signed, plain = v.long().sub&longSignedBit != 0, v.long().sub&longPlainBit != 0
 	} else {
-		signed, plain = v.short().number&shortSigned != 0, v.size&shortPlain != 0
+		signed, plain = v.short().sub&shortSignedBit != 0, v.size&shortPlainBit != 0
 	}
 	switch {
 	case !signed:
 		return Signature{}
 	case plain:
-		return Signature{v.behind(plainBytes), true}
+		return Signature{v.afterKV(plainBytes), true}
 	}
-	return Signature{bytes: v.behind(1 + int(v.behind(1)[0]))}
+	return Signature{bytes: v.afterKV(1 + int(v.afterKV(1)[0]))}
 }
 
-// plainWords is the room that the version takes without outline and links.
-func (v *Version) plainWords() int {
-	return wordsOf(v.kvAt() + v.kvSize() + len(v.Signature().bytes))
+// baseWords is the room that the version takes without outline and links.
+func (v *Version) baseWords() int {
+	return wordsFor(v.kvOffset() + v.kvSize() + len(v.Signature().bytes))
 }
 
 // words is the room that the version takes.
-func (v *Version) words() int { return v.plainWords() + extraWords(v.Outside(), v.isLinked()) }
+func (v *Version) words() int { return v.baseWords() + extraWords(v.Outside(), v.isLinked()) }
 
-// memory is all of the version.
-func (v *Version) memory() []uint64 { return unsafe.Slice((*uint64)(v.at(0)), v.words()) }
+// rawWords is all of the version.
+func (v *Version) rawWords() []uint64 { return unsafe.Slice((*uint64)(v.addr(0)), v.words()) }
 
-// outline returns nil where the whole key-value is in the block.
-func (v *Version) outline() *outline {
+// handle returns nil where the whole key-value is in the block.
+func (v *Version) handle() *valueHandle {
 	if !v.Outside() {
 		return nil
 	}
-	return (*outline)(v.at(8 * v.plainWords()))
+	return (*valueHandle)(v.addr(8 * v.baseWords()))
 }
 
 // links returns nil where v has none.
-func (v *Version) links() *links {
+func (v *Version) links() *skipLinks {
 	if !v.isLinked() {
 		return nil
 	}
-	return (*links)(v.at(8 * (v.plainWords() + extraWords(v.Outside(), false))))
+	return (*skipLinks)(v.addr(8 * (v.baseWords() + extraWords(v.Outside(), false))))
 }
 
 // chain is the number of the version's chain; 0: none leads here any more. It is the machine's
@@ -235,18 +235,18 @@ func (v *Version) setChain(chain uint32) {
 	}
 }
 
-// sinceLinks are the bits of longHead.prev that count, in steps of oneSinceLinks, the versions
+// sinceLinks are the bits of longHeader.prev that count, in steps of sinceLinksUnit, the versions
 // since the last one with links. A place has no use for them: its word, the lower half, is below
-// blockMax, as what has a block of its own begins at its word 0.
+// maxBlockWords, as what has a block of its own begins at its word 0.
 const (
-	oneSinceLinks = blockMax
-	sinceLinks    = (LinkEvery - 1) * oneSinceLinks
+	sinceLinksUnit = maxBlockWords
+	sinceLinksMask = (LinkEvery - 1) * sinceLinksUnit
 )
 
-// before is the place of the version before this one; 0: there is none.
-func (v *Version) before() place {
+// prevPtr is the place of the version before this one; 0: there is none.
+func (v *Version) prevPtr() versionPtr {
 	if v.isLong() {
-		return place(v.long().prev.Load() &^ sinceLinks)
+		return versionPtr(v.long().prev.Load() &^ sinceLinksMask)
 	}
 	return 0
 }
@@ -254,12 +254,12 @@ func (v *Version) before() place {
 // sinceLinks counts the versions since the last one with links, this one included.
 func (v *Version) sinceLinks() int {
 	if v.isLong() {
-		return int(v.long().prev.Load() & sinceLinks / oneSinceLinks)
+		return int(v.long().prev.Load() & sinceLinksMask / sinceLinksUnit)
 	}
 	return 1
 }
 
-// setBefore is for a version that is not the first of its key, or is an outline.
-func (v *Version) setBefore(p place, since int) {
-	v.long().prev.Store(int64(p) | int64(since)*oneSinceLinks)
+// setPrev is for a version that is not the first of its key, or is an outline.
+func (v *Version) setPrev(p versionPtr, since int) {
+	v.long().prev.Store(int64(p) | int64(since)*sinceLinksUnit)
 }

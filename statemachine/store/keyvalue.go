@@ -46,8 +46,8 @@ func (f *KeyValue) Message() *mvccpb.KeyValue {
 
 // fieldReader reads fields in the order in which Append writes them. What is not there is zero.
 type fieldReader struct {
-	b   []byte
-	bad bool
+	b         []byte
+	malformed bool
 }
 
 func (r *fieldReader) bytes(field byte) []byte {
@@ -56,7 +56,7 @@ func (r *fieldReader) bytes(field byte) []byte {
 	}
 	v, n := protowire.ConsumeBytes(r.b[1:])
 	if n < 0 {
-		r.bad, r.b = true, nil
+		r.malformed, r.b = true, nil
 		return nil
 	}
 	r.b = r.b[1+n:]
@@ -69,7 +69,7 @@ func (r *fieldReader) int(field byte) int64 {
 	}
 	v, n := protowire.ConsumeVarint(r.b[1:])
 	if n < 0 {
-		r.bad, r.b = true, nil
+		r.malformed, r.b = true, nil
 		return 0
 	}
 	r.b = r.b[1+n:]
@@ -88,14 +88,14 @@ func (r *fieldReader) keyValue() KeyValue {
 	}
 }
 
-var errKeyValue = errors.New("the key-value can't be read")
+var errMalformedKeyValue = errors.New("the key-value can't be read")
 
 // CheckKeyValue is ReadKeyValue for bytes from elsewhere. It refuses what Append would not have written.
 func CheckKeyValue(kv []byte) (KeyValue, error) {
 	r := fieldReader{b: kv}
-	f := r.keyValue()
-	if r.bad || len(r.b) > 0 || len(f.Key) == 0 || f.Mod < 1 || f.Size() != len(kv) {
-		return KeyValue{}, errKeyValue
+	fields := r.keyValue()
+	if r.malformed || len(r.b) > 0 || len(fields.Key) == 0 || fields.Mod < 1 || fields.Size() != len(kv) {
+		return KeyValue{}, errMalformedKeyValue
 	}
-	return f, nil
+	return fields, nil
 }

@@ -17,24 +17,24 @@ import (
 // gone, or its memory used for something else.
 const LinkEvery = 32
 
-// links are what a version has after its key-value.
-type links struct {
-	next link // the version with links before this one
-	// far is where next leads, or beyond. The linked versions of a key make trees, newest first.
+// skipLinks are what a version has after its key-value.
+type skipLinks struct {
+	next skipLink // the version with links before this one
+	// jump is where next leads, or beyond. The linked versions of a key make trees, newest first.
 	// Each version is the root of a tree, and far leads to the root of the tree after it. Of two
 	// trees of one size that come first, the next version makes one, with itself as the root (E. W.
 	// Myers, "An applicative random-access stack").
-	far  link
-	size int64 // of the tree, in versions
+	jump     skipLink
+	treeSize int64 // of the tree, in versions
 }
 
-type link struct {
-	at   place
+type skipLink struct {
+	ptr  versionPtr
 	main int64 // the revision that made the version there
 }
 
 // noLink is followed by nobody: no revision is looked for that is older than -1.
-var noLink = link{main: -1}
+var noLink = skipLink{main: -1}
 
 var markLinkFollowed = mark.Rare("an old version of a key is found by links that pass over newer ones")
 
@@ -44,42 +44,42 @@ var markLinkFollowed = mark.Rare("an old version of a key is found by links that
 // Invariant: no compaction has begun to remove what is visible at rev. That holds for each revision
 // from the reader's compacted one on.
 func (s *Store) Towards(v *Version, rev int64) *Version {
-	if oldest := s.oldest.Load(); rev < oldest {
+	if target := s.compactTarget.Load(); rev < target {
 		panic(fmt.Sprintf("statemachine: key %q is looked for at revision %d, and is compacted to %d",
-			v.Key(), rev, oldest))
+			v.Key(), rev, target))
 	}
-	return s.towardsKept(v, rev)
+	return s.towardsRetained(v, rev)
 }
 
-// towardsKept is Towards for a version of revision rev that the store is known to keep, even if it
+// towardsRetained is Towards for a version of revision rev that the store is known to keep, even if it
 // is compacted. Older versions go first, so all links on the way lead to versions that are kept.
-func (s *Store) towardsKept(v *Version, rev int64) *Version {
+func (s *Store) towardsRetained(v *Version, rev int64) *Version {
 	if l := v.links(); l != nil && l.next.main > rev {
 		markLinkFollowed.Hit()
-		if l.far.main > rev {
-			return s.version(l.far.at)
+		if l.jump.main > rev {
+			return s.version(l.jump.ptr)
 		}
-		return s.version(l.next.at)
+		return s.version(l.next.ptr)
 	}
 	return s.Before(v)
 }
 
-// connect fills the links of v at p, which will be the newest version of its chain. Nothing that
+// setLinks fills the links of v at p, which will be the newest version of its chain. Nothing that
 // was made at revision compacted or before is looked at through a link.
-func (s *Store) connect(p place, v *Version, compacted int64) {
+func (s *Store) setLinks(p versionPtr, v *Version, compacted int64) {
 	l := v.links()
-	*l = links{next: noLink, far: noLink, size: 1}
+	*l = skipLinks{next: noLink, jump: noLink, treeSize: 1}
 	last := s.lastLinked[v.chain()]
-	s.lastLinked[v.chain()] = link{p, v.Main()}
-	s.mostLinked = max(s.mostLinked, len(s.lastLinked))
+	s.lastLinked[v.chain()] = skipLink{p, v.Main()}
+	s.peakLinked = max(s.peakLinked, len(s.lastLinked))
 	if last.main <= max(compacted, 0) {
 		return
 	}
 	l.next = last
-	l.far = last
-	if next := s.version(last.at).links(); next.far.main > compacted {
-		if after := s.version(next.far.at).links(); after.size == next.size {
-			l.far, l.size = after.far, 1+next.size+after.size
+	l.jump = last
+	if next := s.version(last.ptr).links(); next.jump.main > compacted {
+		if jump := s.version(next.jump.ptr).links(); jump.treeSize == next.treeSize {
+			l.jump, l.treeSize = jump.jump, 1+next.treeSize+jump.treeSize
 		}
 	}
 }
@@ -88,13 +88,13 @@ func (s *Store) connect(p place, v *Version, compacted int64) {
 const lastLinkedBytes = 48
 
 // forgetLinked is called when a compaction hides the version v at p, or drops its event.
-func (s *Store) forgetLinked(p place, v *Version) {
-	if !v.isLinked() || s.lastLinked[v.chain()].at != p {
+func (s *Store) forgetLinked(p versionPtr, v *Version) {
+	if !v.isLinked() || s.lastLinked[v.chain()].ptr != p {
 		return
 	}
 	delete(s.lastLinked, v.chain())
-	if len(s.lastLinked) <= s.mostLinked/4 { // a map never shrinks by itself
+	if len(s.lastLinked) <= s.peakLinked/4 { // a map never shrinks by itself
 		s.lastLinked = maps.Collect(maps.All(s.lastLinked))
-		s.mostLinked = len(s.lastLinked)
+		s.peakLinked = len(s.lastLinked)
 	}
 }

@@ -32,14 +32,14 @@ func TestMemory_CountsLoadedDeltas(t *testing.T) {
 		var rev int64
 		for key := range 10_000 {
 			chain := s.NewChain()
-			for number := range int64(wholeEvery) {
+			for number := range int64(fullValueInterval) {
 				rev++
 				f := KeyValue{Key: fmt.Append(nil, "key/", key), Create: 1, Mod: rev, Number: number + 1}
-				h := &held{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * rev}}
-				if f.Number < wholeEvery {
+				h := &valueLocation{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * rev}}
+				if f.Number < fullValueInterval {
 					h.baseMain = rev + 1
 				}
-				s.AddEvent(chain, &f, Change{KV: f.Append(nil), outline: &outline{size: 2000}, held: h}, 0)
+				s.AddEvent(chain, &f, Change{KV: f.Append(nil), handle: &valueHandle{size: 2000}, location: h}, 0)
 			}
 		}
 	})
@@ -96,20 +96,20 @@ func TestLastLinked_ForgetsAHiddenVersion(t *testing.T) {
 	}
 }
 
-// A page of briefs gets a pageHelds as soon as one of its slots is freed or moved.
+// A page of briefs gets a pointerPage as soon as one of its slots is freed or moved.
 func TestMemory_CountsThePointersOfBriefPages(t *testing.T) {
 	s := New()
 	s.AllowFiles(true)
 	var slots []uint32
-	for i := range int64(1000 * valuesPerPage) {
+	for i := range int64(1000 * slotsPerPage) {
 		f := KeyValue{Key: fmt.Append(nil, i), Create: 1, Mod: i + 1, Number: 1}
-		h := &held{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * i}}
-		v := s.AddBase(s.NewChain(), &f, Change{outline: &outline{size: 2000}, held: h}, 0)
-		slots = append(slots, v.outline().slot)
+		h := &valueLocation{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * i}}
+		v := s.AddBase(s.NewChain(), &f, Change{handle: &valueHandle{size: 2000}, location: h}, 0)
+		slots = append(slots, v.handle().slot)
 	}
 	heap, counted := liveHeap(), s.Memory()
-	for i := 0; i < len(slots); i += valuesPerPage {
-		s.values.release(slots[i])
+	for i := 0; i < len(slots); i += slotsPerPage {
+		s.external.release(slots[i])
 	}
 	if heap, more := liveHeap()-heap, s.Memory()-counted; heap > more+counted/20 {
 		t.Errorf("the heap grows by %d bytes, and Memory by %d from %d", heap, more, counted)

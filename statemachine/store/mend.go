@@ -6,25 +6,25 @@ import "hash/crc32"
 // returns where to go on (0: all were read), and the error of the first one that is not as it was
 // written, a ValueError. Outside.Damaged is told of each. before is what was retired before a view
 // that the caller has pinned. Any goroutine may call it, and waits for the disk.
-func (s *Store) CheckValues(before Retired, from uint32, bytes int64) (next uint32, err error) {
-	end := uint32(s.values.pages.len() * valuesPerPage)
+func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (next uint32, err error) {
+	end := uint32(s.external.pages.len() * slotsPerPage)
 	// A retired slot leads to a chain and to blocks that the machine may give back at any moment.
 	retired := map[uint32]bool{}
-	for _, r := range before {
+	for _, r := range retiredBefore {
 		retired[r.slot] = true
 	}
 	for slot := max(from, FirstSlot); slot < end; slot++ {
-		if bytes <= 0 {
+		if budget <= 0 {
 			return slot, err
 		}
-		h := s.values.at(slot).loadWith(new(held))
-		if h == nil || h.piece == (Piece{}) || retired[slot] {
+		loc := s.external.slot(slot).loadInto(new(valueLocation))
+		if loc == nil || loc.piece == (Piece{}) || retired[slot] {
 			continue
 		}
-		bytes -= int64(h.piece.Bytes)
-		if ver := s.versionOf(h, slot); ver != nil {
-			if _, unread := s.Whole(ver); err == nil {
-				err = unread
+		budget -= int64(loc.piece.Bytes)
+		if v := s.versionOf(loc, slot); v != nil {
+			if _, readErr := s.Whole(v); err == nil {
+				err = readErr
 			}
 		}
 	}
@@ -33,13 +33,13 @@ func (s *Store) CheckValues(before Retired, from uint32, bytes int64) (next uint
 
 // versionOf returns the version whose value is in a slot; nil: it is gone. The slot must not
 // be given back meanwhile.
-func (s *Store) versionOf(h *held, slot uint32) *Version {
-	v := s.Newest(h.chain)
-	for v != nil && v.Main() > h.main {
-		v = s.towardsKept(v, h.main)
+func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
+	v := s.Newest(loc.chain)
+	for v != nil && v.Main() > loc.main {
+		v = s.towardsRetained(v, loc.main)
 	}
-	for ; v != nil && v.Main() == h.main; v = s.Before(v) {
-		if o := v.outline(); o != nil && o.slot == slot {
+	for ; v != nil && v.Main() == loc.main; v = s.Before(v) {
+		if handle := v.handle(); handle != nil && handle.slot == slot {
 			return v
 		}
 	}
@@ -49,13 +49,13 @@ func (s *Store) versionOf(h *held, slot uint32) *Version {
 // Mend takes kv for the key-value of a version that is not InMemory. It returns false where that is
 // another one.
 func (s *Store) Mend(v *Version, kv []byte) bool {
-	o := v.outline()
-	if len(kv) != int(o.size) || crc32.Checksum(kv, castagnoli) != o.crc {
+	handle := v.handle()
+	if len(kv) != int(handle.size) || crc32.Checksum(kv, castagnoli) != handle.crc {
 		return false
 	}
-	was := s.values.at(o.slot).Load()
-	now := *was
-	now.kv, now.piece, now.base, now.baseMain = kv, Piece{}, 0, 0
-	s.values.replace(o.slot, was, &now)
+	oldLoc := s.external.slot(handle.slot).Load()
+	newLoc := *oldLoc
+	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = kv, Piece{}, 0, 0
+	s.external.replace(handle.slot, oldLoc, &newLoc)
 	return true
 }

@@ -12,67 +12,67 @@ import "encoding/binary"
 // AppendNamed appends a change with the name of its value, and returns the number of the file. rev
 // is the snapshot's revision. Where the value can't be named it appends nothing, and returns 0.
 func (s *Store) AppendNamed(b []byte, c Change, rev int64) (_ []byte, file uint32) {
-	if c.outline == nil {
+	if c.handle == nil {
 		return b, 0
 	}
-	h := s.values.at(c.outline.slot).loadWith(new(held))
+	loc := s.external.slot(c.handle.slot).loadInto(new(valueLocation))
 	// What it differs from may be newer than the view.
-	if h.piece != (Piece{}) && h.baseMain <= rev {
-		return append(c.outline.append(b, h), c.KV...), h.piece.File
+	if loc.piece != (Piece{}) && loc.baseMain <= rev {
+		return append(c.handle.append(b, loc), c.KV...), loc.piece.File
 	}
 	return b, 0
 }
 
 // Carrier writes a key-value to other files. like is the one that it was stored as a difference
 // from (nil: none), and differs says that it is so again.
-type Carrier = func(kv, like []byte) (to Piece, differs bool, err error)
+type Carrier = func(kv, base []byte) (to Piece, isDelta bool, err error)
 
 // AppendCarried is AppendNamed for a change that is Outside, and is written to other files first.
 // It may wait for the disk.
 func (s *Store) AppendCarried(b []byte, c Change, rev int64, write Carrier) ([]byte, error) {
-	carried, err := s.carry(c, rev, write)
-	return append(c.outline.append(b, &carried), c.KV...), err
+	copied, err := s.copyValue(c, rev, write)
+	return append(c.handle.append(b, &copied), c.KV...), err
 }
 
-// carry hands the key-value of a change to write, and returns where it lies then.
+// copyValue hands the key-value of a change to write, and returns where it lies then.
 // rev is the view's revision.
-func (s *Store) carry(c Change, rev int64, write Carrier) (held, error) {
+func (s *Store) copyValue(c Change, rev int64, write Carrier) (valueLocation, error) {
 	kv, err := s.WholeOf(c)
 	if err != nil {
-		return held{}, err
+		return valueLocation{}, err
 	}
-	var like []byte
-	was := s.values.at(c.outline.slot).loadWith(new(held))
-	if was.base != 0 && was.baseMain <= rev {
-		if like, err = s.values.read(was.base); err != nil {
-			return held{}, err
+	var base []byte
+	loc := s.external.slot(c.handle.slot).loadInto(new(valueLocation))
+	if loc.baseSlot != 0 && loc.baseMain <= rev {
+		if base, err = s.external.read(loc.baseSlot); err != nil {
+			return valueLocation{}, err
 		}
 	}
-	piece, differs, err := write(kv, like)
-	if differs {
-		return held{piece: piece, baseMain: was.baseMain}, err
+	piece, isDelta, err := write(kv, base)
+	if isDelta {
+		return valueLocation{piece: piece, baseMain: loc.baseMain}, err
 	}
-	return held{piece: piece}, err
+	return valueLocation{piece: piece}, err
 }
 
 // append appends the outline, and where the key-value lies, for a snapshot.
-func (o *outline) append(b []byte, h *held) []byte {
-	b = binary.AppendUvarint(b, uint64(o.size))
-	b = binary.LittleEndian.AppendUint64(b, o.hash)
-	b = binary.LittleEndian.AppendUint32(b, o.crc)
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(h.piece.File)), uint64(h.piece.Bytes))
-	return binary.AppendVarint(binary.AppendUvarint(b, uint64(h.piece.Offset)), h.baseMain)
+func (handle *valueHandle) append(b []byte, loc *valueLocation) []byte {
+	b = binary.AppendUvarint(b, uint64(handle.size))
+	b = binary.LittleEndian.AppendUint64(b, handle.hash)
+	b = binary.LittleEndian.AppendUint32(b, handle.crc)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(loc.piece.File)), uint64(loc.piece.Bytes))
+	return binary.AppendVarint(binary.AppendUvarint(b, uint64(loc.piece.Offset)), loc.baseMain)
 }
 
 // ReadNamed reads what AppendNamed has written, and says whether it could. It shares b's memory.
 func (c *Change) ReadNamed(b []byte) (ok bool) {
-	const sumsBytes = 8 + 4
+	const checksumBytes = 8 + 4
 	size, n := binary.Uvarint(b)
-	if n <= 0 || len(b) < n+sumsBytes {
+	if n <= 0 || len(b) < n+checksumBytes {
 		return false
 	}
 	hash, crc := binary.LittleEndian.Uint64(b[n:]), binary.LittleEndian.Uint32(b[n+8:])
-	b = b[n+sumsBytes:]
+	b = b[n+checksumBytes:]
 	var numbers [3]uint64
 	for i := range numbers {
 		if numbers[i], n = binary.Uvarint(b); n <= 0 {
@@ -85,13 +85,13 @@ func (c *Change) ReadNamed(b []byte) (ok bool) {
 	if n <= 0 || piece.File == 0 || piece.Offset < 0 {
 		return false
 	}
-	c.outline = &outline{size: uint32(size), hash: hash, crc: crc}
-	c.held, c.KV = &held{size: uint32(size), piece: piece, baseMain: baseMain}, b[n:]
+	c.handle = &valueHandle{size: uint32(size), hash: hash, crc: crc}
+	c.location, c.KV = &valueLocation{size: uint32(size), piece: piece, baseMain: baseMain}, b[n:]
 	return true
 }
 
 // NamedFile is the number of the file that ReadNamed has found.
-func (c *Change) NamedFile() uint32 { return c.held.piece.File }
+func (c *Change) NamedFile() uint32 { return c.location.piece.File }
 
 // LastNamedFile is the highest NamedFile of the changes that the store was built of.
-func (s *Store) LastNamedFile() uint32 { return s.values.lastNamed }
+func (s *Store) LastNamedFile() uint32 { return s.external.lastReferencedFile }

@@ -20,8 +20,8 @@ func TestNamed_IsReadAsWritten(t *testing.T) {
 	if !got.ReadNamed(data) || file != piece.File {
 		t.Fatalf("%x, in file %d, can't be read", data, file)
 	}
-	if *got.outline != outlineOf(f.Append(nil)) || got.held.piece != piece || !bytes.Equal(got.KV, c.KV) {
-		t.Errorf("%x is read as %+v, %+v, %x", data, got.outline, got.held, got.KV)
+	if *got.handle != handleOf(f.Append(nil)) || got.location.piece != piece || !bytes.Equal(got.KV, c.KV) {
+		t.Errorf("%x is read as %+v, %+v, %x", data, got.handle, got.location, got.KV)
 	}
 	for cut := range len(data) - len(c.KV) {
 		if new(Change).ReadNamed(data[:cut]) {

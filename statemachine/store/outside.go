@@ -50,8 +50,8 @@ type Outside struct {
 	Fits func(bytes int64) error
 }
 
-// outline is what a version has of a key-value that lies outside.
-type outline struct {
+// valueHandle is what a version has of a key-value that lies outside.
+type valueHandle struct {
 	hash uint64 // its share of the state hash
 	size uint32 // in bytes
 	crc  uint32 // CRC-32C
@@ -59,329 +59,329 @@ type outline struct {
 	_    uint32
 }
 
-// outlineOf is the outline of a key-value, without a slot.
-func outlineOf(kv []byte) outline {
+// handleOf is the outline of a key-value, without a slot.
+func handleOf(kv []byte) valueHandle {
 	crc := crc32.Checksum(kv, castagnoli)
-	return outline{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
+	return valueHandle{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
 }
 
-// held is where a key-value lies. It never changes: where that changes, another one takes its place.
-type held struct {
+// valueLocation is where a key-value lies. It never changes: where that changes, another one takes its place.
+type valueLocation struct {
 	kv    []byte // nil: it is only in the files
 	piece Piece  // zero: it is only in memory
 	size  uint32 // of the key-value, in bytes
 	// chain and main lead to the version that has it: see Store.versionOf.
 	chain uint32
 	main  int64
-	// base is the slot of the next newer version of the key, where the piece is the difference from
+	// baseSlot is the slot of the next newer version of the key, where the piece is the difference from
 	// that one, and baseMain the revision that made it.
-	base     uint32
+	baseSlot uint32
 	baseMain int64
-	// number tells it from others that had the same slot.
-	number uint64
+	// seq tells it from others that had the same slot.
+	seq uint64
 }
 
-// outsiders are the key-values of a store that lie outside.
-type outsiders struct {
+// externalValues are the key-values of a store that lie outside.
+type externalValues struct {
 	Outside
-	pages shelf[valuePage]
-	large atomic.Bool // a key's newest version has lain outside
+	pages atomicArray[slotPage]
+	used  atomic.Bool // a key's newest version has lain outside
 
 	// What follows is the machine's alone.
-	filed   bool     // the cluster's format version allows files
-	spare   []uint32 // slots that can be given out again
-	numbers uint64   // of held, given out so far
-	// nextSlot and nextBrief are given out next, unless a page would begin with them.
-	nextSlot, nextBrief uint32
-	sparePages          []uint32 // numbers that can be given out again
-	briefPages          int      // how many pages have briefs
-	pointerPages        int      // how many pages have pointers
-	recordPages         int      // how many pages have records
-	helds               int      // how many slots point to a held
-	// fresh are the key-values that are not in the files yet, oldest first, and others that were.
-	// There are freshCount of them, with freshBytes.
-	fresh      []fresh
-	freshCount int
-	freshBytes int64
-	files      map[uint32]FileUse // those of which something is needed
-	inFiles    int64              // bytes that are needed of all files
-	bytes      int64              // of all key-values that lie outside
-	// absent counts those that are in the files only.
-	absent int
-	// lastNamed is the highest number of a file that the snapshot names of which the store was built.
-	lastNamed uint32
-	// replaced are the last key-values that got a newer version: see Replaced.
-	replaced []succession
+	filesAllowed bool     // the cluster's format version allows files
+	freeSlots    []uint32 // slots that can be given out again
+	lastSeq      uint64   // of held, given out so far
+	// nextSlot and nextShortSlot are given out next, unless a page would begin with them.
+	nextSlot, nextShortSlot uint32
+	freePages               []uint32 // numbers that can be given out again
+	shortRecordPages        int      // how many pages have briefs
+	pointerPages            int      // how many pages have pointers
+	recordPages             int      // how many pages have records
+	pointerCount            int      // how many slots point to a held
+	// unwritten are the key-values that are not in the files yet, oldest first, and others that were.
+	// There are unwrittenCount of them, with unwrittenBytes.
+	unwritten      []locationID
+	unwrittenCount int
+	unwrittenBytes int64
+	files          map[uint32]FileUse // those of which something is needed
+	fileBytes      int64              // bytes that are needed of all files
+	bytes          int64              // of all key-values that lie outside
+	// fileOnly counts those that are in the files only.
+	fileOnly int
+	// lastReferencedFile is the highest number of a file that the snapshot names of which the store was built.
+	lastReferencedFile uint32
+	// replacements are the last key-values that got a newer version: see Replaced.
+	replacements []replacement
 }
 
-// fresh names a key-value. It keeps no memory: the key-value may be gone when its turn comes.
-type fresh struct {
-	slot   uint32
-	number uint64
+// locationID names a key-value. It keeps no memory: the key-value may be gone when its turn comes.
+type locationID struct {
+	slot uint32
+	seq  uint64
 }
 
 // add takes a new key-value and returns its slot.
-func (o *outsiders) add(h held) uint32 {
-	if slot := o.addBrief(&h); slot != 0 {
-		o.bytes += int64(h.size)
-		o.absent++
-		o.use(h.piece, 1)
+func (ext *externalValues) add(loc valueLocation) uint32 {
+	if slot := ext.addShortRecord(&loc); slot != 0 {
+		ext.bytes += int64(loc.size)
+		ext.fileOnly++
+		ext.addFileUse(loc.piece, 1)
 		return slot
 	}
-	slot := o.newSlot()
-	o.enter(slot, new(h))
+	slot := ext.newSlot()
+	ext.register(slot, new(loc))
 	return slot
 }
 
-// enter says where the key-value of a slot lies from now on.
-func (o *outsiders) enter(slot uint32, h *held) {
-	o.numbers++
-	h.number = o.numbers
-	o.bytes += int64(h.size)
-	if h.kv == nil {
-		o.absent++
+// register says where the key-value of a slot lies from now on.
+func (ext *externalValues) register(slot uint32, loc *valueLocation) {
+	ext.lastSeq++
+	loc.seq = ext.lastSeq
+	ext.bytes += int64(loc.size)
+	if loc.kv == nil {
+		ext.fileOnly++
 	}
-	o.store(slot, h)
-	if h.piece != (Piece{}) {
-		o.use(h.piece, 1)
+	ext.store(slot, loc)
+	if loc.piece != (Piece{}) {
+		ext.addFileUse(loc.piece, 1)
 		return
 	}
-	if len(o.fresh) > 2*o.freshCount+64 {
-		o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return !o.current(f) })
+	if len(ext.unwritten) > 2*ext.unwrittenCount+64 {
+		ext.unwritten = slices.DeleteFunc(ext.unwritten, func(id locationID) bool { return !ext.isCurrent(id) })
 	}
-	o.fresh = append(o.fresh, fresh{slot, h.number})
-	o.freshCount++
-	o.freshBytes += int64(len(h.kv))
+	ext.unwritten = append(ext.unwritten, locationID{slot, loc.seq})
+	ext.unwrittenCount++
+	ext.unwrittenBytes += int64(len(loc.kv))
 }
 
-// still returns what f names, if that is where its key-value still lies.
-func (o *outsiders) still(f fresh) *held {
-	if h := o.at(f.slot).Load(); h != nil && h.number == f.number {
-		return h
+// lookup returns what f names, if that is where its key-value still lies.
+func (ext *externalValues) lookup(id locationID) *valueLocation {
+	if loc := ext.slot(id.slot).Load(); loc != nil && loc.seq == id.seq {
+		return loc
 	}
 	return nil
 }
 
-// current reports whether still would return a held.
-func (o *outsiders) current(f fresh) bool {
-	h := o.at(f.slot).loadWith(new(held))
-	return h != nil && h.number == f.number
+// isCurrent reports whether still would return a held.
+func (ext *externalValues) isCurrent(id locationID) bool {
+	loc := ext.slot(id.slot).loadInto(new(valueLocation))
+	return loc != nil && loc.seq == id.seq
 }
 
-// leave forgets what a slot has held.
-func (o *outsiders) leave(h *held) {
-	o.bytes -= int64(h.size)
-	if h.kv == nil {
-		o.absent--
+// unregister forgets what a slot has held.
+func (ext *externalValues) unregister(loc *valueLocation) {
+	ext.bytes -= int64(loc.size)
+	if loc.kv == nil {
+		ext.fileOnly--
 	}
-	if h.piece != (Piece{}) {
-		o.use(h.piece, -1)
+	if loc.piece != (Piece{}) {
+		ext.addFileUse(loc.piece, -1)
 		return
 	}
-	o.freshCount--
-	o.freshBytes -= int64(len(h.kv))
+	ext.unwrittenCount--
+	ext.unwrittenBytes -= int64(len(loc.kv))
 }
 
-// use counts how much of a file is needed.
-func (o *outsiders) use(p Piece, sign int64) {
-	if o.files == nil {
-		o.files = map[uint32]FileUse{}
+// addFileUse counts how much of a file is needed.
+func (ext *externalValues) addFileUse(p Piece, sign int64) {
+	if ext.files == nil {
+		ext.files = map[uint32]FileUse{}
 	}
-	u := o.files[p.File]
+	u := ext.files[p.File]
 	u.Bytes += sign * int64(p.Bytes)
-	o.inFiles += sign * int64(p.Bytes)
+	ext.fileBytes += sign * int64(p.Bytes)
 	u.End = max(u.End, p.Offset+int64(p.Bytes))
-	if o.files[p.File] = u; u.Bytes == 0 {
-		delete(o.files, p.File)
+	if ext.files[p.File] = u; u.Bytes == 0 {
+		delete(ext.files, p.File)
 	}
 }
 
 // replace has a slot hold something else.
-func (o *outsiders) replace(slot uint32, was, now *held) {
-	o.leave(was)
-	o.enter(slot, now)
+func (ext *externalValues) replace(slot uint32, oldLoc, newLoc *valueLocation) {
+	ext.unregister(oldLoc)
+	ext.register(slot, newLoc)
 }
 
 // release gives back a slot to which nothing leads any more.
-func (o *outsiders) release(slot uint32) {
-	o.leave(o.at(slot).loadWith(new(held)))
-	o.free(slot)
+func (ext *externalValues) release(slot uint32) {
+	ext.unregister(ext.slot(slot).loadInto(new(valueLocation)))
+	ext.free(slot)
 }
 
 var (
-	markReadBack  = mark.New("a value is read back from the files of values")
-	markReadMoved = mark.Staged("a value has moved while it was being read back")
+	markReadFromFile    = mark.New("a value is read back from the files of values")
+	markMovedDuringRead = mark.Staged("a value has moved while it was being read back")
 )
 
 // Whole returns a version's key-value, from wherever it lies. It may wait for the disk.
 func (s *Store) Whole(v *Version) ([]byte, error) {
-	if o := v.outline(); o != nil {
-		return s.wholeOf(o, v.Key(), v.Revision())
+	if handle := v.handle(); handle != nil {
+		return s.loadExternal(handle, v.Key(), v.Revision())
 	}
 	return v.KV(), nil
 }
 
-// wholeOf returns the key-value that an outline is of.
-func (s *Store) wholeOf(o *outline, key []byte, at Revision) ([]byte, error) {
-	if kv := s.values.at(o.slot).resident(); kv != nil {
+// loadExternal returns the key-value that an outline is of.
+func (s *Store) loadExternal(handle *valueHandle, key []byte, rev Revision) ([]byte, error) {
+	if kv := s.external.slot(handle.slot).resident(); kv != nil {
 		return kv, nil
 	}
-	markReadBack.Hit()
-	kv, err := s.values.read(o.slot)
-	if err == nil && crc32.Checksum(kv, castagnoli) != o.crc {
-		err = errOtherValue
+	markReadFromFile.Hit()
+	kv, err := s.external.read(handle.slot)
+	if err == nil && crc32.Checksum(kv, castagnoli) != handle.crc {
+		err = errValueMismatch
 	}
 	if err != nil {
-		return nil, s.unreadable(key, at, err)
+		return nil, s.reportUnreadable(key, rev, err)
 	}
 	return kv, nil
 }
 
 // read returns what a slot holds.
-func (o *outsiders) read(slot uint32) ([]byte, error) {
-	if kv := o.at(slot).resident(); kv != nil {
+func (ext *externalValues) read(slot uint32) ([]byte, error) {
+	if kv := ext.slot(slot).resident(); kv != nil {
 		return kv, nil
 	}
-	return o.readBy(o.Files.ReadPiece, slot)
+	return ext.readWith(ext.Files.ReadPiece, slot)
 }
 
 // pieceReader is ValueFiles.ReadPiece, or PackedFiles.ReadPacked.
 type pieceReader func(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
 
-// readBy is read by another way to the files.
-func (o *outsiders) readBy(readPiece pieceReader, slot uint32) ([]byte, error) {
+// readWith is read by another way to the files.
+func (ext *externalValues) readWith(readPiece pieceReader, slot uint32) ([]byte, error) {
 	for {
-		h := o.at(slot).Load()
-		if h.kv != nil {
-			return h.kv, nil
+		loc := ext.slot(slot).Load()
+		if loc.kv != nil {
+			return loc.kv, nil
 		}
 		base := func() ([]byte, error) {
-			if h.base == 0 {
-				return nil, errOtherValue
+			if loc.baseSlot == 0 {
+				return nil, errValueMismatch
 			}
-			return o.read(h.base)
+			return ext.read(loc.baseSlot)
 		}
-		kv, err := readPiece(h.piece, int(h.size), base)
-		if err == nil || o.holds(slot, h) {
+		kv, err := readPiece(loc.piece, int(loc.size), base)
+		if err == nil || ext.isAt(slot, loc) {
 			return kv, err
 		}
-		markReadMoved.Hit()
+		markMovedDuringRead.Hit()
 	}
 }
 
-// enter stores a key-value. Nothing leads there yet. kv is its encoded form where that is at hand.
+// storeVersion stores a key-value. Nothing leads there yet. kv is its encoded form where that is at hand.
 // A base lies outside, however small it is.
-func (s *Store) enter(chain uint32, number int32, by Signature, f *KeyValue, kv []byte, base bool) (place, *Version) {
-	form := s.formOf(chain, number, by)
-	if base || s.leaves(len(f.Value)) {
-		return s.enterOutside(chain, form, f, kv)
+func (s *Store) storeVersion(chain uint32, sub int32, signature Signature, fields *KeyValue, kv []byte, isDeltaBase bool) (versionPtr, *Version) {
+	layout := s.nextLayout(chain, sub, signature)
+	if isDeltaBase || s.shouldExternalize(len(fields.Value)) {
+		return s.storeExternal(chain, layout, fields, kv)
 	}
-	return s.enterInside(form, f, kv)
+	return s.storeInline(layout, fields, kv)
 }
 
-func (s *Store) enterInside(form form, f *KeyValue, kv []byte) (place, *Version) {
-	p, v := s.room(f.Size(), form)
+func (s *Store) storeInline(layout versionLayout, fields *KeyValue, kv []byte) (versionPtr, *Version) {
+	p, v := s.allocate(fields.Size(), layout)
 	if kv != nil {
 		copy(v.KV(), kv)
 	} else {
-		f.Append(v.KV()[:0])
+		fields.Append(v.KV()[:0])
 	}
-	if o := &s.values; o.Budget > 0 && len(f.Value) >= o.SmallFrom {
-		s.kept[p.block()].small = true
+	if ext := &s.external; ext.Budget > 0 && len(fields.Value) >= ext.SmallFrom {
+		s.blockStates[p.block()].hasMovableValues = true
 	}
 	return p, v
 }
 
-func (s *Store) enterOutside(chain uint32, form form, f *KeyValue, kv []byte) (place, *Version) {
-	whole := append(make([]byte, 0, f.Size()), kv...)
+func (s *Store) storeExternal(chain uint32, layout versionLayout, fields *KeyValue, kv []byte) (versionPtr, *Version) {
+	whole := append(make([]byte, 0, fields.Size()), kv...)
 	if kv == nil {
-		whole = f.Append(whole)
+		whole = fields.Append(whole)
 	}
-	o := outlineOf(whole)
-	return s.enterOutline(form, f, o, held{kv: whole, size: o.size, chain: chain, main: f.Mod})
+	handle := handleOf(whole)
+	return s.storeHandle(layout, fields, handle, valueLocation{kv: whole, size: handle.size, chain: chain, main: fields.Mod})
 }
 
-var markCrowded = mark.New("a small value leaves the blocks, as these take more memory than they may")
+var markOverBudget = mark.New("a small value leaves the blocks, as these take more memory than they may")
 
-// leaves says whether a value of so many bytes is to lie outside.
-func (s *Store) leaves(bytes int) bool {
-	o := &s.values
-	if o.From == 0 || bytes < o.From && (bytes < o.SmallFrom || !s.crowded()) {
+// shouldExternalize says whether a value of so many bytes is to lie outside.
+func (s *Store) shouldExternalize(valueSize int) bool {
+	ext := &s.external
+	if ext.From == 0 || valueSize < ext.From && (valueSize < ext.SmallFrom || !s.overBudget()) {
 		return false
 	}
-	markCrowded.HitIf(bytes < o.From)
+	markOverBudget.HitIf(valueSize < ext.From)
 	return true
 }
 
-// crowded says whether the blocks take more memory than they may.
-func (s *Store) crowded() bool {
-	o := &s.values
-	return o.mayFile() && o.From > 0 && o.Budget > 0 && int64(s.words)*8 > o.Budget
+// overBudget says whether the blocks take more memory than they may.
+func (s *Store) overBudget() bool {
+	ext := &s.external
+	return ext.canUseFiles() && ext.From > 0 && ext.Budget > 0 && int64(s.totalWords)*8 > ext.Budget
 }
 
-// enterOutline stores the outline of a key-value, and where that lies.
-func (s *Store) enterOutline(form form, f *KeyValue, o outline, h held) (place, *Version) {
-	short := *f
-	short.Value = nil
-	form.outlined = true
-	p, v := s.room(short.Size(), form)
-	short.Append(v.KV()[:0])
-	o.slot = s.values.add(h)
-	if !s.values.large.Load() {
-		s.values.large.Store(true)
+// storeHandle stores the outline of a key-value, and where that lies.
+func (s *Store) storeHandle(layout versionLayout, fields *KeyValue, handle valueHandle, loc valueLocation) (versionPtr, *Version) {
+	stripped := *fields
+	stripped.Value = nil
+	layout.external = true
+	p, v := s.allocate(stripped.Size(), layout)
+	stripped.Append(v.KV()[:0])
+	handle.slot = s.external.add(loc)
+	if !s.external.used.Load() {
+		s.external.used.Store(true)
 	}
-	*v.outline() = o
+	*v.handle() = handle
 	return p, v
 }
 
-// replacedBy notes that v, made at revision main, takes the place of the newest version of a chain.
-func (s *Store) replacedBy(chain uint32, v *Version, main int64) {
-	now := v.outline()
-	if now == nil || len(s.values.replaced) == replacedMost {
+// recordReplacement notes that v, made at revision main, takes the place of the newest version of a chain.
+func (s *Store) recordReplacement(chain uint32, v *Version, main int64) {
+	handle := v.handle()
+	if handle == nil || len(s.external.replacements) == maxReplacements {
 		return // as of most puts
 	}
-	before := s.Newest(chain)
-	if before == nil || before.outline() == nil || before.Fields().Number%wholeEvery == 0 {
+	prev := s.Newest(chain)
+	if prev == nil || prev.handle() == nil || prev.Fields().Number%fullValueInterval == 0 {
 		return
 	}
-	was := before.outline().slot
-	s.values.replaced = append(s.values.replaced, succession{
-		old: fresh{was, s.values.at(was).Load().number}, now: fresh{now.slot, s.values.at(now.slot).Load().number}, main: main,
+	prevSlot := prev.handle().slot
+	s.external.replacements = append(s.external.replacements, replacement{
+		older: locationID{prevSlot, s.external.slot(prevSlot).Load().seq}, newer: locationID{handle.slot, s.external.slot(handle.slot).Load().seq}, main: main,
 	})
 }
 
 // Size is the size of a version's key-value in bytes, wherever it lies.
 func (v *Version) Size() int {
-	if o := v.outline(); o != nil {
-		return int(o.size)
+	if handle := v.handle(); handle != nil {
+		return int(handle.size)
 	}
 	return v.kvSize()
 }
 
 // InMemory says whether a version can be read without waiting.
 func (s *Store) InMemory(v *Version) bool {
-	o := v.outline()
-	return o == nil || s.values.at(o.slot).resident() != nil
+	handle := v.handle()
+	return handle == nil || s.external.slot(handle.slot).resident() != nil
 }
 
 // LoadedBytes returns the memory that Whole, or LoadPacked if packed is set, allocates for v.
 func (s *Store) LoadedBytes(v *Version, packed bool) int {
-	o := v.outline()
-	if o == nil {
+	handle := v.handle()
+	if handle == nil {
 		return 0
 	}
-	switch h := s.values.at(o.slot).Load(); {
-	case h.kv != nil:
+	switch loc := s.external.slot(handle.slot).Load(); {
+	case loc.kv != nil:
 		return 0
-	case packed && h.base == 0:
-		return int(min(h.piece.Bytes, h.size))
+	case packed && loc.baseSlot == 0:
+		return int(min(loc.piece.Bytes, loc.size))
 	}
 	return v.Size()
 }
 
 // AllInMemory says whether every version is InMemory.
-func (s *Store) AllInMemory() bool { return s.values.absent == 0 }
+func (s *Store) AllInMemory() bool { return s.external.fileOnly == 0 }
 
 // HasLarge says whether the newest version of some key has ever been Outside. Any goroutine may
 // call it.
-func (s *Store) HasLarge() bool { return s.values.large.Load() }
+func (s *Store) HasLarge() bool { return s.external.used.Load() }

@@ -21,59 +21,59 @@ var markLeftPacked = mark.Rare("a value of a large answer stays compressed until
 
 // CanPack says whether the files of values are PackedFiles.
 func (s *Store) CanPack() bool {
-	_, can := s.values.Files.(PackedFiles)
-	return can
+	_, ok := s.external.Files.(PackedFiles)
+	return ok
 }
 
 // LoadPacked sets bodies[i] to the key-value of versions[i], for those that are Outside. It needs
 // CanPack, and may wait for the disk. packed says that some are left compressed: these have fewer
 // bytes than their version's Size. unread is the first ValueError.
-func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, unread error) {
-	files := s.values.Files.(PackedFiles)
+func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, firstErr error) {
+	files := s.external.Files.(PackedFiles)
 	for _, p := range s.inFileOrder(versions) {
 		v := versions[p.index]
-		o := v.outline()
-		if kv := s.values.at(o.slot).resident(); kv != nil {
+		handle := v.handle()
+		if kv := s.external.slot(handle.slot).resident(); kv != nil {
 			bodies[p.index] = kv
 			continue
 		}
-		body, err := s.values.readBy(files.ReadPacked, o.slot)
-		if err == nil && len(body) < int(o.size) {
+		body, err := s.external.readWith(files.ReadPacked, handle.slot)
+		if err == nil && len(body) < int(handle.size) {
 			markLeftPacked.Hit()
 			packed = true
 		} else {
-			unread = cmp.Or(unread, s.verify(v, body, err))
+			firstErr = cmp.Or(firstErr, s.verify(v, body, err))
 		}
 		bodies[p.index] = body
 	}
-	return packed, unread
+	return packed, firstErr
 }
 
-// placed is a key-value of an answer, and where it lay a moment ago.
-type placed struct {
+// indexedPiece is a key-value of an answer, and where it lay a moment ago.
+type indexedPiece struct {
 	Piece
 	index int
 }
 
 // inFileOrder lists the key-values that lie outside. In this order the system reads ahead, where
 // it does not have the files in memory. In the order of keys it would read each piece by itself.
-func (s *Store) inFileOrder(versions []*Version) (all []placed) {
+func (s *Store) inFileOrder(versions []*Version) (pieces []indexedPiece) {
 	for i, v := range versions {
-		if o := v.outline(); o != nil {
-			all = append(all, placed{s.values.at(o.slot).Load().piece, i})
+		if handle := v.handle(); handle != nil {
+			pieces = append(pieces, indexedPiece{s.external.slot(handle.slot).Load().piece, i})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b placed) int {
+	slices.SortStableFunc(pieces, func(a, b indexedPiece) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Offset, b.Offset))
 	})
-	return all
+	return pieces
 }
 
 // Unpack appends the key-value of v, which LoadPacked has left compressed. It needs no view, and
 // reads no file. Its error is a ValueError.
 func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 	start := len(dst)
-	dst, err := s.values.Files.(PackedFiles).Unpack(dst, packed, v.Size())
+	dst, err := s.external.Files.(PackedFiles).Unpack(dst, packed, v.Size())
 	if err != nil {
 		return nil, s.verify(v, nil, err)
 	}
@@ -82,11 +82,11 @@ func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 
 // verify returns a ValueError unless kv, which was read with the error err, is a version's own.
 func (s *Store) verify(v *Version, kv []byte, err error) error {
-	if err == nil && crc32.Checksum(kv, castagnoli) != v.outline().crc {
-		err = errOtherValue
+	if err == nil && crc32.Checksum(kv, castagnoli) != v.handle().crc {
+		err = errValueMismatch
 	}
 	if err != nil {
-		return s.unreadable(v.Key(), v.Revision(), err)
+		return s.reportUnreadable(v.Key(), v.Revision(), err)
 	}
 	return nil
 }

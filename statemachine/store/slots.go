@@ -12,236 +12,236 @@ import (
 // values. So a key-value that is in the files when it gets its slot has a brief of 20 bytes instead,
 // until something about it changes.
 
-// valuesPerPage is how many slots one page has.
-const valuesPerPage = 128
+// slotsPerPage is how many slots one page has.
+const slotsPerPage = 128
 
 // FirstSlot is the lowest number that a slot has. The first page stays empty, so that 0 is no slot.
-const FirstSlot = valuesPerPage
+const FirstSlot = slotsPerPage
 
-// valuePage has the slots of consecutive numbers.
-type valuePage struct {
-	helds  atomic.Pointer[pageHelds] // nil: no slot has one yet
-	briefs *pageBriefs               // nil: no slot has one
+// slotPage has the slots of consecutive numbers.
+type slotPage struct {
+	pointers     atomic.Pointer[pointerPage] // nil: no slot has one yet
+	shortRecords *shortRecordPage            // nil: no slot has one
 	// records is nil if the page has briefs, or if no slot has needed one since the page was empty.
-	records atomic.Pointer[pageRecords]
+	records atomic.Pointer[recordPage]
 	// used counts the slots in use of a page without briefs. It is the machine's alone.
 	used int
 }
 
-type pageHelds [valuesPerPage]atomic.Pointer[held]
+type pointerPage [slotsPerPage]atomic.Pointer[valueLocation]
 
-// pageBriefs count where a slot has no held. Such a slot is used once. The page is given back when
+// shortRecordPage count where a slot has no held. Such a slot is used once. The page is given back when
 // all of its slots are.
-type pageBriefs struct {
-	of     [valuesPerPage]brief
-	filled atomic.Uint32 // so many of them can be read
-	freed  uint32        // slots that were given back; the machine's alone
-	number uint64        // held.number of the first
-	main   int64         // of the first
+type shortRecordPage struct {
+	records   [slotsPerPage]shortRecord
+	filled    atomic.Uint32 // so many of them can be read
+	freed     uint32        // slots that were given back; the machine's alone
+	firstSeq  uint64        // held.number of the first
+	firstMain int64         // of the first
 }
 
-// brief is a held without a base and without a copy in memory, whose numbers are small.
-type brief struct {
+// shortRecord is a held without a base and without a copy in memory, whose numbers are small.
+type shortRecord struct {
 	file, offset, chain uint32
-	main                int32 // after pageBriefs.main
+	mainDelta           int32 // after shortRecordPage.main
 	bytes, size         uint16
 }
 
-// freedBrief is the held of a slot whose brief counts no more.
-var freedBrief = new(held)
+// freedShortRecord is the held of a slot whose brief counts no more.
+var freedShortRecord = new(valueLocation)
 
-// slotAt is a slot in its page.
-type slotAt struct {
-	page *valuePage
+// slotRef is a slot in its page.
+type slotRef struct {
+	page *slotPage
 	i    uint32
 }
 
-func (o *outsiders) at(slot uint32) slotAt {
-	return slotAt{o.pages.at(slot / valuesPerPage), slot % valuesPerPage}
+func (ext *externalValues) slot(slot uint32) slotRef {
+	return slotRef{ext.pages.at(slot / slotsPerPage), slot % slotsPerPage}
 }
 
 // Load returns nil where the slot is free. Of a record or a brief it makes a new held each time, so
 // compare numbers and not pointers: see outsiders.holds.
-func (s slotAt) Load() *held { return s.loadWith(new(held)) }
+func (s slotRef) Load() *valueLocation { return s.loadInto(new(valueLocation)) }
 
 // pointer returns the held that the slot points to, or nil.
-func (s slotAt) pointer() *held {
-	if helds := s.page.helds.Load(); helds != nil {
-		return helds[s.i].Load()
+func (s slotRef) pointer() *valueLocation {
+	if pointers := s.page.pointers.Load(); pointers != nil {
+		return pointers[s.i].Load()
 	}
 	return nil
 }
 
 // resident returns the key-value if it is in memory, or nil.
-func (s slotAt) resident() []byte {
-	if h := s.pointer(); h != nil {
-		return h.kv
+func (s slotRef) resident() []byte {
+	if loc := s.pointer(); loc != nil {
+		return loc.kv
 	}
 	return nil
 }
 
-// loadWith is Load without an allocation: it decodes a record or a brief into scratch.
-func (s slotAt) loadWith(scratch *held) *held {
+// loadInto is Load without an allocation: it decodes a record or a brief into scratch.
+func (s slotRef) loadInto(scratch *valueLocation) *valueLocation {
 	for {
-		switch h := s.pointer(); {
-		case h == freedBrief:
+		switch loc := s.pointer(); {
+		case loc == freedShortRecord:
 			return nil
-		case h != nil:
-			return h
-		case s.page.briefs != nil:
-			return s.loadBrief(scratch)
+		case loc != nil:
+			return loc
+		case s.page.shortRecords != nil:
+			return s.loadShortRecord(scratch)
 		}
 		records := s.page.records.Load()
 		if records == nil {
 			return nil
 		}
 		r := &records[s.i]
-		number := r.number.Load()
-		if number == noRecord {
+		seq := r.seq.Load()
+		if seq == noRecord {
 			return nil
 		}
-		if r.read(number, scratch) {
+		if r.read(seq, scratch) {
 			return scratch
 		}
 	}
 }
 
-func (s slotAt) loadBrief(scratch *held) *held {
-	all := s.page.briefs
-	if s.i >= all.filled.Load() {
+func (s slotRef) loadShortRecord(scratch *valueLocation) *valueLocation {
+	page := s.page.shortRecords
+	if s.i >= page.filled.Load() {
 		return nil
 	}
-	b := &all.of[s.i]
-	*scratch = held{
-		piece: Piece{File: b.file, Bytes: uint32(b.bytes), Offset: int64(b.offset)},
-		size:  uint32(b.size), chain: b.chain, main: all.main + int64(b.main),
-		number: all.number + uint64(s.i),
+	r := &page.records[s.i]
+	*scratch = valueLocation{
+		piece: Piece{File: r.file, Bytes: uint32(r.bytes), Offset: int64(r.offset)},
+		size:  uint32(r.size), chain: r.chain, main: page.firstMain + int64(r.mainDelta),
+		seq: page.firstSeq + uint64(s.i),
 	}
 	return scratch
 }
 
 // Store is the machine's alone.
-func (s slotAt) Store(h *held) {
-	if s.page.helds.Load() == nil {
-		s.page.helds.Store(new(pageHelds))
+func (s slotRef) Store(loc *valueLocation) {
+	if s.page.pointers.Load() == nil {
+		s.page.pointers.Store(new(pointerPage))
 	}
-	s.page.helds.Load()[s.i].Store(h)
+	s.page.pointers.Load()[s.i].Store(loc)
 }
 
 // store sets a slot to h, as a record if possible.
-func (o *outsiders) store(slot uint32, h *held) {
-	at := o.at(slot)
-	o.point(at, h)
-	if at.page.briefs != nil || !h.fitsRecord() {
+func (ext *externalValues) store(slot uint32, loc *valueLocation) {
+	ref := ext.slot(slot)
+	ext.setPointer(ref, loc)
+	if ref.page.shortRecords != nil || !loc.fitsRecord() {
 		return
 	}
-	if at.page.records.Load() == nil {
-		at.page.records.Store(new(pageRecords))
-		o.recordPages++
+	if ref.page.records.Load() == nil {
+		ref.page.records.Store(new(recordPage))
+		ext.recordPages++
 	}
-	at.page.records.Load()[at.i].write(h)
-	o.point(at, nil)
+	ref.page.records.Load()[ref.i].write(loc)
+	ext.setPointer(ref, nil)
 }
 
-// point sets the pointer of a slot, and counts the helds.
-func (o *outsiders) point(at slotAt, h *held) {
-	if at.pointer() != nil {
-		o.helds--
+// setPointer sets the pointer of a slot, and counts the helds.
+func (ext *externalValues) setPointer(ref slotRef, loc *valueLocation) {
+	if ref.pointer() != nil {
+		ext.pointerCount--
 	}
-	if at.page.helds.Load() == nil {
-		o.pointerPages++
+	if ref.page.pointers.Load() == nil {
+		ext.pointerPages++
 	}
-	if h != nil && h != freedBrief {
-		o.helds++
+	if loc != nil && loc != freedShortRecord {
+		ext.pointerCount++
 	}
-	at.Store(h)
+	ref.Store(loc)
 }
 
-// holds says whether a key-value still lies where h says.
-func (o *outsiders) holds(slot uint32, h *held) bool {
-	return o.current(fresh{slot, h.number})
+// isAt says whether a key-value still lies where h says.
+func (ext *externalValues) isAt(slot uint32, loc *valueLocation) bool {
+	return ext.isCurrent(locationID{slot, loc.seq})
 }
 
 // newPage returns the first slot of a new page.
-func (o *outsiders) newPage(briefs *pageBriefs) uint32 {
-	if o.pages.len() == 0 {
-		o.pages.set(0, new(valuePage)) // no slot has the number 0
+func (ext *externalValues) newPage(shortRecords *shortRecordPage) uint32 {
+	if ext.pages.len() == 0 {
+		ext.pages.set(0, new(slotPage)) // no slot has the number 0
 	}
-	number := uint32(o.pages.len())
-	if last := len(o.sparePages) - 1; last >= 0 {
-		number, o.sparePages = o.sparePages[last], o.sparePages[:last]
+	number := uint32(ext.pages.len())
+	if last := len(ext.freePages) - 1; last >= 0 {
+		number, ext.freePages = ext.freePages[last], ext.freePages[:last]
 	}
-	o.pages.set(number, &valuePage{briefs: briefs})
-	return number * valuesPerPage
+	ext.pages.set(number, &slotPage{shortRecords: shortRecords})
+	return number * slotsPerPage
 }
 
 // newSlot returns a free slot without a brief.
-func (o *outsiders) newSlot() (slot uint32) {
-	if last := len(o.spare) - 1; last >= 0 {
-		slot, o.spare = o.spare[last], o.spare[:last]
+func (ext *externalValues) newSlot() (slot uint32) {
+	if last := len(ext.freeSlots) - 1; last >= 0 {
+		slot, ext.freeSlots = ext.freeSlots[last], ext.freeSlots[:last]
 	} else {
-		if o.nextSlot%valuesPerPage == 0 {
-			o.nextSlot = o.newPage(nil)
+		if ext.nextSlot%slotsPerPage == 0 {
+			ext.nextSlot = ext.newPage(nil)
 		}
-		slot = o.nextSlot
-		o.nextSlot++
+		slot = ext.nextSlot
+		ext.nextSlot++
 	}
-	o.at(slot).page.used++
+	ext.slot(slot).page.used++
 	return slot
 }
 
-// addBrief returns a slot whose brief says what h does; 0: no brief can.
-func (o *outsiders) addBrief(h *held) uint32 {
-	p := h.piece
-	if h.kv != nil || h.baseMain != 0 || p.Offset > math.MaxUint32 ||
-		max(p.Bytes, h.size) > math.MaxUint16 {
+// addShortRecord returns a slot whose brief says what h does; 0: no brief can.
+func (ext *externalValues) addShortRecord(loc *valueLocation) uint32 {
+	p := loc.piece
+	if loc.kv != nil || loc.baseMain != 0 || p.Offset > math.MaxUint32 ||
+		max(p.Bytes, loc.size) > math.MaxUint16 {
 		return 0
 	}
-	if o.nextBrief%valuesPerPage == 0 {
-		o.nextBrief = o.newPage(&pageBriefs{number: o.numbers + 1, main: h.main})
-		o.numbers += valuesPerPage
-		o.briefPages++
+	if ext.nextShortSlot%slotsPerPage == 0 {
+		ext.nextShortSlot = ext.newPage(&shortRecordPage{firstSeq: ext.lastSeq + 1, firstMain: loc.main})
+		ext.lastSeq += slotsPerPage
+		ext.shortRecordPages++
 	}
-	at := o.at(o.nextBrief)
-	all := at.page.briefs
-	main := h.main - all.main
-	if main != int64(int32(main)) {
+	ref := ext.slot(ext.nextShortSlot)
+	page := ref.page.shortRecords
+	mainDelta := loc.main - page.firstMain
+	if mainDelta != int64(int32(mainDelta)) {
 		return 0
 	}
-	all.of[at.i] = brief{
-		file: p.File, offset: uint32(p.Offset), chain: h.chain, main: int32(main),
-		bytes: uint16(p.Bytes), size: uint16(h.size),
+	page.records[ref.i] = shortRecord{
+		file: p.File, offset: uint32(p.Offset), chain: loc.chain, mainDelta: int32(mainDelta),
+		bytes: uint16(p.Bytes), size: uint16(loc.size),
 	}
-	all.filled.Store(at.i + 1)
-	o.nextBrief++
-	return o.nextBrief - 1
+	page.filled.Store(ref.i + 1)
+	ext.nextShortSlot++
+	return ext.nextShortSlot - 1
 }
 
-var markBriefFreed = mark.Rare("a value is given up that got its slot when it was in a file")
+var markShortRecordFreed = mark.Rare("a value is given up that got its slot when it was in a file")
 
 // free gives back a slot.
-func (o *outsiders) free(slot uint32) {
-	at := o.at(slot)
-	all := at.page.briefs
-	if all == nil {
-		at.page.used--
-		if records := at.page.records.Load(); records != nil {
-			records[at.i].number.Store(noRecord)
-			if at.page.used == 0 {
-				at.page.records.Store(nil)
-				o.recordPages--
+func (ext *externalValues) free(slot uint32) {
+	ref := ext.slot(slot)
+	page := ref.page.shortRecords
+	if page == nil {
+		ref.page.used--
+		if records := ref.page.records.Load(); records != nil {
+			records[ref.i].seq.Store(noRecord)
+			if ref.page.used == 0 {
+				ref.page.records.Store(nil)
+				ext.recordPages--
 			}
 		}
-		o.point(at, nil)
-		o.spare = append(o.spare, slot)
+		ext.setPointer(ref, nil)
+		ext.freeSlots = append(ext.freeSlots, slot)
 		return
 	}
-	markBriefFreed.Hit()
-	o.point(at, freedBrief)
-	if all.freed++; all.freed == valuesPerPage {
-		o.pages.set(slot/valuesPerPage, new(valuePage))
-		o.briefPages--
-		o.pointerPages--
-		o.sparePages = append(o.sparePages, slot/valuesPerPage)
+	markShortRecordFreed.Hit()
+	ext.setPointer(ref, freedShortRecord)
+	if page.freed++; page.freed == slotsPerPage {
+		ext.pages.set(slot/slotsPerPage, new(slotPage))
+		ext.shortRecordPages--
+		ext.pointerPages--
+		ext.freePages = append(ext.freePages, slot/slotsPerPage)
 	}
 }

@@ -16,8 +16,8 @@ func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version)
 	var chains [TouchedMost]uint32
 	var versions [TouchedMost]*Version
 	it := t.From(from)
-	for most := 1; ; most = min(2*most, TouchedMost) {
-		n := it.Some(chains[:most])
+	for batch := 1; ; batch = min(2*batch, TouchedMost) {
+		n := it.Some(chains[:batch])
 		if n == 0 {
 			return
 		}
@@ -42,11 +42,11 @@ const SearchedMost = 64
 // NewestOf is Newest for several chains, and touches the versions. Each step has a short loop of
 // its own, so that the processor waits for the memory of many at a time.
 func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
-	var places [SearchedMost]place
+	var ptrs [SearchedMost]versionPtr
 	for i, chain := range chains {
-		places[i] = s.newestAt(chain)
+		ptrs[i] = s.newestPtr(chain)
 	}
-	for i, p := range places[:len(chains)] {
+	for i, p := range ptrs[:len(chains)] {
 		newest[i] = s.version(p)
 	}
 	Touch(newest[:len(chains)])
@@ -54,16 +54,16 @@ func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
 
 // TouchBefore touches the version before each of these, which are SearchedMost at most.
 func (s *Store) TouchBefore(versions []*Version) {
-	var before [SearchedMost]*Version
+	var prev [SearchedMost]*Version
 	n := 0
 	for _, v := range versions {
-		if p := v.before(); p != 0 {
-			before[n] = s.version(p)
+		if p := v.prevPtr(); p != 0 {
+			prev[n] = s.version(p)
 			n++
 		}
 	}
 	if n > 1 {
-		Touch(before[:n])
+		Touch(prev[:n])
 	}
 }
 
@@ -77,10 +77,10 @@ func Touch(versions []*Version) (sum int) {
 	}
 	for _, v := range versions {
 		kv := v.KV()
-		sum += int(kv[min(touchedBytes, len(kv)-1)])
+		sum += int(kv[min(prefetchOffset, len(kv)-1)])
 	}
 	return sum
 }
 
-// touchedBytes is how far into a key-value it is looked.
-const touchedBytes = 56
+// prefetchOffset is how far into a key-value it is looked.
+const prefetchOffset = 56

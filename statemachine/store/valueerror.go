@@ -33,13 +33,13 @@ func (e *ValueError) Repeats(earlier *ValueError) bool {
 	return earlier != nil && e.Revision == earlier.Revision && bytes.Equal(e.Key, earlier.Key)
 }
 
-var errOtherValue = errors.New("the files of values hold something else in its place")
+var errValueMismatch = errors.New("the files of values hold something else in its place")
 
-// unreadable reports a value that can't be read, and returns its ValueError.
-func (s *Store) unreadable(key []byte, at Revision, err error) error {
-	unread := &ValueError{Key: bytes.Clone(key), Revision: at, Err: err}
-	if s.values.Damaged != nil {
-		s.values.Damaged(unread)
+// reportUnreadable reports a value that can't be read, and returns its ValueError.
+func (s *Store) reportUnreadable(key []byte, rev Revision, err error) error {
+	valueErr := &ValueError{Key: bytes.Clone(key), Revision: rev, Err: err}
+	if s.external.Damaged != nil {
+		s.external.Damaged(valueErr)
 	}
-	return unread
+	return valueErr
 }

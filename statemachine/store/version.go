@@ -16,14 +16,14 @@ import (
 type Revision struct{ Main, Sub int64 }
 
 // Compare orders revisions.
-func (r Revision) Compare(o Revision) int {
-	return cmp.Or(cmp.Compare(r.Main, o.Main), cmp.Compare(r.Sub, o.Sub))
+func (r Revision) Compare(other Revision) int {
+	return cmp.Or(cmp.Compare(r.Main, other.Main), cmp.Compare(r.Sub, other.Sub))
 }
 
 // hide notes that no chain leads to the version any more.
 func (v *Version) hide() { v.setChain(0) }
 
-func (v *Version) hidden() bool { return v.chain() == 0 }
+func (v *Version) isHidden() bool { return v.chain() == 0 }
 
 // Fields are those of KV: all of the key-value, but a value that lies outside.
 func (v *Version) Fields() KeyValue { return ReadKeyValue(v.KV()) }
@@ -31,7 +31,7 @@ func (v *Version) Fields() KeyValue { return ReadKeyValue(v.KV()) }
 // Key is the key's bytes within KV: field 1 always comes first and is never empty.
 func (v *Version) Key() []byte {
 	b := v.KV()
-	from, to := keyIn(b)
+	from, to := keyBounds(b)
 	return b[from:to:to]
 }
 
@@ -42,8 +42,8 @@ func (v *Version) KeyString() string {
 	return unsafe.String(unsafe.SliceData(key), len(key))
 }
 
-// keyIn is where the key lies in a stored key-value.
-func keyIn(kv []byte) (from, to int) {
+// keyBounds is where the key lies in a stored key-value.
+func keyBounds(kv []byte) (from, to int) {
 	if n := int(kv[1]); n < 0x80 { // as nearly always
 		return 2, 2 + n
 	}
@@ -52,18 +52,18 @@ func keyIn(kv []byte) (from, to int) {
 }
 
 // Made is the revision that made the version, and whether that was a deletion: then there is no revision of a creation.
-func (v *Version) Made() (main int64, deletion bool) {
+func (v *Version) Made() (main int64, tombstone bool) {
 	b := v.KV()
-	_, at := keyIn(b)
-	if deletion = b[at] != createTag; !deletion {
-		for at++; b[at] >= 0x80; at++ {
+	_, i := keyBounds(b)
+	if tombstone = b[i] != createTag; !tombstone {
+		for i++; b[i] >= 0x80; i++ {
 		}
-		at++
+		i++
 	}
 	for shift := 0; ; shift += 7 {
-		at++
-		if main |= int64(b[at]&0x7f) << shift; b[at] < 0x80 {
-			return main, deletion
+		i++
+		if main |= int64(b[i]&0x7f) << shift; b[i] < 0x80 {
+			return main, tombstone
 		}
 	}
 }
@@ -77,8 +77,8 @@ func (v *Version) Main() int64 {
 // Deleted says that the version is the mark of a deletion.
 func (v *Version) Deleted() bool {
 	b := v.KV()
-	_, at := keyIn(b)
-	return b[at] != createTag
+	_, keyEnd := keyBounds(b)
+	return b[keyEnd] != createTag
 }
 
 // Revision is the version's place in the order of all changes.
@@ -86,8 +86,8 @@ func (v *Version) Revision() Revision { return Revision{Main: v.Main(), Sub: int
 
 // Hash is the version's share of the state hash while it is the live one.
 func (v *Version) Hash() uint64 {
-	if o := v.outline(); o != nil {
-		return o.hash
+	if handle := v.handle(); handle != nil {
+		return handle.hash
 	}
 	return xxhash.Sum64(v.KV())
 }
@@ -98,8 +98,8 @@ func (s *Store) KeyValue(v *Version) (*mvccpb.KeyValue, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := ReadKeyValue(kv)
-	return f.Message(), nil
+	fields := ReadKeyValue(kv)
+	return fields.Message(), nil
 }
 
 // Value returns a version's value. It shares the stored bytes. It may wait for the disk.
@@ -124,6 +124,6 @@ func (v *Version) ValueSize() int {
 // LongFrom is the size in bytes from which on a key's newest value may be in the files only;
 // 0: none may.
 func (s *Store) LongFrom() int {
-	o := &s.values
-	return min(o.From, cmp.Or(o.SmallFrom, o.From))
+	ext := &s.external
+	return min(ext.From, cmp.Or(ext.SmallFrom, ext.From))
 }

@@ -14,142 +14,142 @@ import (
 // takes notice of what was done. Meanwhile it goes on, and readers read.
 
 // KeepOutside says where values lie from now on. Those that are there already stay as they are.
-func (s *Store) KeepOutside(o Outside) { s.values.Outside = o }
+func (s *Store) KeepOutside(config Outside) { s.external.Outside = config }
 
 // Filed says whether values may go to files.
-func (s *Store) Filed() bool { return s.values.mayFile() }
+func (s *Store) Filed() bool { return s.external.canUseFiles() }
 
 // AllowFiles says whether the cluster's format version allows files of values.
-func (s *Store) AllowFiles(allowed bool) { s.values.filed = allowed }
+func (s *Store) AllowFiles(allowed bool) { s.external.filesAllowed = allowed }
 
-func (o *outsiders) mayFile() bool { return o.filed || o.Filed }
+func (ext *externalValues) canUseFiles() bool { return ext.filesAllowed || ext.Filed }
 
 // Unwritten is a key-value that is in memory only.
 type Unwritten struct {
 	KeyValue []byte
 	slot     uint32
-	held     *held
+	location *valueLocation
 }
 
 // ValuesOutside is how many bytes of key-values lie outside of the blocks, in memory or in files.
-func (s *Store) ValuesOutside() int64 { return s.values.bytes }
+func (s *Store) ValuesOutside() int64 { return s.external.bytes }
 
 // ValuesInMemory is how many bytes of values lie outside of the blocks and are in memory only.
-func (s *Store) ValuesInMemory() int64 { return s.values.freshBytes }
+func (s *Store) ValuesInMemory() int64 { return s.external.unwrittenBytes }
 
 // Unwritten returns the oldest key-values that are in memory only, until no more than keep bytes of
 // them are left, or most bytes are found. Call Written when they are in the files; else they will be
 // returned again.
-func (s *Store) Unwritten(keep, most int64) (found []Unwritten) {
-	return s.unwritten(keep, most, math.MaxUint64)
+func (s *Store) Unwritten(keepBytes, maxBytes int64) (found []Unwritten) {
+	return s.collectUnwritten(keepBytes, maxBytes, math.MaxUint64)
 }
 
 // LastValue tells the newest value outside of the blocks from those that will come later.
-func (s *Store) LastValue() uint64 { return s.values.numbers }
+func (s *Store) LastValue() uint64 { return s.external.lastSeq }
 
 // UnwrittenUpTo is Unwritten for all key-values that were there when LastValue returned last.
-func (s *Store) UnwrittenUpTo(last uint64, most int64) []Unwritten {
-	return s.unwritten(0, most, last)
+func (s *Store) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []Unwritten {
+	return s.collectUnwritten(0, maxBytes, lastSeq)
 }
 
-func (s *Store) unwritten(keep, most int64, last uint64) (found []Unwritten) {
-	o := &s.values
-	left := o.freshBytes
-	for i := 0; i < len(o.fresh) && left > keep && most > 0 && o.fresh[i].number <= last; i++ {
-		h := o.still(o.fresh[i])
-		if h == nil {
+func (s *Store) collectUnwritten(keepBytes, maxBytes int64, lastSeq uint64) (found []Unwritten) {
+	ext := &s.external
+	remaining := ext.unwrittenBytes
+	for i := 0; i < len(ext.unwritten) && remaining > keepBytes && maxBytes > 0 && ext.unwritten[i].seq <= lastSeq; i++ {
+		loc := ext.lookup(ext.unwritten[i])
+		if loc == nil {
 			continue
 		}
-		found = append(found, Unwritten{KeyValue: h.kv, slot: o.fresh[i].slot, held: h})
-		left -= int64(len(h.kv))
-		most -= int64(len(h.kv))
+		found = append(found, Unwritten{KeyValue: loc.kv, slot: ext.unwritten[i].slot, location: loc})
+		remaining -= int64(len(loc.kv))
+		maxBytes -= int64(len(loc.kv))
 	}
 	return found
 }
 
-var markWrittenInVain = mark.Rare("a value is not needed any more when it is in the files")
+var markWrittenObsolete = mark.Rare("a value is not needed any more when it is in the files")
 
 // Written takes notice of where key-values lie now. They leave the memory.
 func (s *Store) Written(values []Unwritten, pieces []Piece) {
-	o := &s.values
+	ext := &s.external
 	for i, u := range values {
-		if !o.holds(u.slot, u.held) {
-			markWrittenInVain.Hit()
+		if !ext.isAt(u.slot, u.location) {
+			markWrittenObsolete.Hit()
 			continue
 		}
-		now := *u.held
-		now.kv, now.piece = nil, pieces[i]
-		o.replace(u.slot, u.held, &now)
+		newLoc := *u.location
+		newLoc.kv, newLoc.piece = nil, pieces[i]
+		ext.replace(u.slot, u.location, &newLoc)
 	}
-	o.fresh = slices.DeleteFunc(o.fresh, func(f fresh) bool { return !o.current(f) })
+	ext.unwritten = slices.DeleteFunc(ext.unwritten, func(id locationID) bool { return !ext.isCurrent(id) })
 }
 
 // A new version of an object often differs from the last one in a few bytes. So the older one is kept
 // as its difference from the newer one: compaction removes the oldest first, and the newest is read
 // most. Every so many versions one is kept whole, so that an old one is read in a few steps.
-const wholeEvery = 8
+const fullValueInterval = 8
 
-// replacedMost is how many replaced key-values are noted at most between two looks. Others stay whole:
+// maxReplacements is how many replaced key-values are noted at most between two looks. Others stay whole:
 // where so many come, the processor has better things to do.
-const replacedMost = 64
+const maxReplacements = 64
 
-// succession is a key-value and the next newer one of the same key, made at revision main.
-type succession struct {
-	old, now fresh
-	main     int64
+// replacement is a key-value and the next newer one of the same key, made at revision main.
+type replacement struct {
+	older, newer locationID
+	main         int64
 }
 
 // Replaced is a key-value that may be stored as the difference from the one that has taken its place.
 type Replaced struct {
-	succession
-	files   ValueFiles
-	was, by *held
+	replacement
+	files              ValueFiles
+	olderLoc, newerLoc *valueLocation
 }
 
 // Replaced returns those that were replaced since the last call.
 func (s *Store) Replaced() (found []Replaced) {
-	o := &s.values
-	for _, r := range o.replaced {
-		was, by := o.still(r.old), o.still(r.now)
-		if was != nil && by != nil && was.base == 0 && by.base == 0 {
-			found = append(found, Replaced{r, o.Files, was, by})
+	ext := &s.external
+	for _, r := range ext.replacements {
+		older, newer := ext.lookup(r.older), ext.lookup(r.newer)
+		if older != nil && newer != nil && older.baseSlot == 0 && newer.baseSlot == 0 {
+			found = append(found, Replaced{r, ext.Files, older, newer})
 		}
 	}
-	o.replaced = o.replaced[:0]
+	ext.replacements = ext.replacements[:0]
 	return found
 }
 
 // Read returns the key-value and the one that has taken its place. It may wait for the disk. No file of
 // values may be removed between Store.Replaced and this call.
 func (r *Replaced) Read() (kv, newer []byte, err error) {
-	if kv, err = r.was.read(r.files); err == nil {
-		newer, err = r.by.read(r.files)
+	if kv, err = r.olderLoc.read(r.files); err == nil {
+		newer, err = r.newerLoc.read(r.files)
 	}
 	return kv, newer, err
 }
 
 // read returns a key-value that is no difference.
-func (h *held) read(files ValueFiles) ([]byte, error) {
-	if h.kv != nil {
-		return h.kv, nil
+func (loc *valueLocation) read(files ValueFiles) ([]byte, error) {
+	if loc.kv != nil {
+		return loc.kv, nil
 	}
-	return files.ReadPiece(h.piece, int(h.size), func() ([]byte, error) { return nil, errOtherValue })
+	return files.ReadPiece(loc.piece, int(loc.size), func() ([]byte, error) { return nil, errValueMismatch })
 }
 
 // Differ takes notice of a key-value that is stored as a difference now.
 func (s *Store) Differ(r Replaced, piece Piece) {
-	o := &s.values
-	if o.still(r.old) == nil {
+	ext := &s.external
+	if ext.lookup(r.older) == nil {
 		return
 	}
 	// The newer version is there, too: compaction removes the older one first.
-	now := *r.was
-	now.kv, now.piece, now.base, now.baseMain = nil, piece, r.now.slot, r.main
-	o.replace(r.old.slot, r.was, &now)
+	newLoc := *r.olderLoc
+	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = nil, piece, r.newer.slot, r.main
+	ext.replace(r.older.slot, r.olderLoc, &newLoc)
 }
 
 // ValuesInFiles is how many bytes of the files of values are needed.
-func (s *Store) ValuesInFiles() int64 { return s.values.inFiles }
+func (s *Store) ValuesInFiles() int64 { return s.external.fileBytes }
 
 // FileUse is how much of a file of values a machine needs.
 type FileUse struct {
@@ -158,26 +158,26 @@ type FileUse struct {
 }
 
 // FileUse returns how much of a file is needed.
-func (s *Store) FileUse(number uint32) FileUse { return s.values.files[number] }
+func (s *Store) FileUse(file uint32) FileUse { return s.external.files[file] }
 
 // Files are the numbers of those that have values of this machine, or of its views in use, in
 // order.
-func (s *Store) Files() []uint32 { return slices.Sorted(maps.Keys(s.values.files)) }
+func (s *Store) Files() []uint32 { return slices.Sorted(maps.Keys(s.external.files)) }
 
 // Moving is a piece that is to move to another file.
 type Moving struct {
 	Piece
-	slot uint32
-	held *held
+	slot     uint32
+	location *valueLocation
 }
 
 // Pieces returns what lies in some files. Any goroutine may call it: it looks at all values that
 // lie outside.
 func (s *Store) Pieces(files ...uint32) (found []Moving) {
-	o := &s.values
-	for slot := range uint32(o.pages.len() * valuesPerPage) {
-		if h := o.at(slot).loadWith(new(held)); h != nil && slices.Contains(files, h.piece.File) {
-			found = append(found, Moving{h.piece, slot, new(*h)})
+	ext := &s.external
+	for slot := range uint32(ext.pages.len() * slotsPerPage) {
+		if loc := ext.slot(slot).loadInto(new(valueLocation)); loc != nil && slices.Contains(files, loc.piece.File) {
+			found = append(found, Moving{loc.piece, slot, new(*loc)})
 		}
 	}
 	return found
@@ -185,26 +185,26 @@ func (s *Store) Pieces(files ...uint32) (found []Moving) {
 
 // Moved takes notice of where pieces lie now.
 func (s *Store) Moved(pieces []Moving, to []Piece) {
-	o := &s.values
+	ext := &s.external
 	for i, p := range pieces {
-		if !o.holds(p.slot, p.held) {
+		if !ext.isAt(p.slot, p.location) {
 			continue // it is not needed any more, or differs from another one now
 		}
-		now := *p.held
-		now.piece = to[i]
-		o.replace(p.slot, p.held, &now)
+		newLoc := *p.location
+		newLoc.piece = to[i]
+		ext.replace(p.slot, p.location, &newLoc)
 	}
 }
 
 // Unread takes notice of a piece that could not be moved, as it can't be read. Outside.Damaged is told
 // of its value.
 func (s *Store) Unread(p Moving, err error) {
-	o := &s.values
-	if o.Damaged == nil || !o.holds(p.slot, p.held) {
+	ext := &s.external
+	if ext.Damaged == nil || !ext.isAt(p.slot, p.location) {
 		return
 	}
-	if v := s.versionOf(p.held, p.slot); v != nil {
-		o.Damaged(&ValueError{Key: bytes.Clone(v.Key()), Revision: v.Revision(), Err: err})
+	if v := s.versionOf(p.location, p.slot); v != nil {
+		ext.Damaged(&ValueError{Key: bytes.Clone(v.Key()), Revision: v.Revision(), Err: err})
 	}
 }
 
@@ -217,20 +217,20 @@ func (e *WriteError) Unwrap() error { return e.error }
 
 // WriteOut makes room while a machine is built: see Outside.Write. Its error is a WriteError.
 func (s *Store) WriteOut() error {
-	if err := s.ageOut(); err != nil {
+	if err := s.writeOutAging(); err != nil {
 		return err
 	}
-	o := &s.values
-	if o.Write == nil || o.freshBytes <= o.Memory || !o.mayFile() {
+	ext := &s.external
+	if ext.Write == nil || ext.unwrittenBytes <= ext.Memory || !ext.canUseFiles() {
 		return nil
 	}
-	values := s.Unwritten(o.Memory/2, o.freshBytes)
-	pieces, err := o.Write(values)
+	values := s.Unwritten(ext.Memory/2, ext.unwrittenBytes)
+	pieces, err := ext.Write(values)
 	switch {
 	case err != nil:
 		return &WriteError{err}
 	case pieces == nil:
-		o.Write = nil
+		ext.Write = nil
 	default:
 		s.Written(values, pieces)
 	}

@@ -23,7 +23,7 @@ type agingMachine struct {
 func newAgingMachine(t rapid.TB) *agingMachine {
 	g := &agingMachine{grown: grown{t: t, m: New()}}
 	g.m.KeepOutside(g.outside())
-	g.m.raise(format.Newest)
+	g.m.setFormat(format.Newest)
 	return g
 }
 
@@ -177,7 +177,7 @@ func TestAging_ALoadedEventKeepsItsValues(t *testing.T) {
 func TestAging_ChangesNothingThatCanBeRead(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g, plain := newAgingMachine(t), &grown{t: t, m: New()}
-		plain.m.raise(format.Newest)
+		plain.m.setFormat(format.Newest)
 		both := func(r *pb.InternalRaftRequest) { g.apply(r); plain.apply(r) }
 		key := rapid.Map(rapid.IntRange(0, 5), func(i int) []byte { return fmt.Append(nil, i) })
 		var done func()

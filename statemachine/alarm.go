@@ -23,24 +23,24 @@ func (m *Machine) alarmRaised(kind pb.AlarmType) (raised bool) {
 	return raised
 }
 
-// alarm raises, ends or lists alarms. To raise an alarm that is raised changes nothing, and is answered with the alarm. To end one that is not
+// applyAlarm raises, ends or lists alarms. To raise an alarm that is raised changes nothing, and is answered with the alarm. To end one that is not
 // raised changes nothing, and is answered with none. Both are etcd's answers.
-func (m *Machine) alarm(r *pb.AlarmRequest) *pb.AlarmResponse {
+func (m *Machine) applyAlarm(r *pb.AlarmRequest) *pb.AlarmResponse {
 	resp := &pb.AlarmResponse{Header: m.header()}
-	one := alarm{kind: r.GetAlarm(), member: r.GetMemberID()}
+	a := alarm{kind: r.GetAlarm(), member: r.GetMemberID()}
 	switch r.GetAction() {
 	case pb.AlarmRequest_GET:
 		resp.Alarms = alarmMembers(m.alarms.Rows(), r.GetAlarm())
 	case pb.AlarmRequest_ACTIVATE:
-		if one.kind == pb.AlarmType_NONE {
+		if a.kind == pb.AlarmType_NONE {
 			return resp
 		}
-		m.raiseAlarm(one, reserveIn(r))
-		resp.Alarms = alarmMembers([]alarm{one}, one.kind)
+		m.raiseAlarm(a, requestedReserve(r))
+		resp.Alarms = alarmMembers([]alarm{a}, a.kind)
 	case pb.AlarmRequest_DEACTIVATE:
-		if m.alarms.Has(one) {
-			m.alarms.Delete(one)
-			resp.Alarms = alarmMembers([]alarm{one}, one.kind)
+		if m.alarms.Has(a) {
+			m.alarms.Delete(a)
+			resp.Alarms = alarmMembers([]alarm{a}, a.kind)
 		}
 	}
 	return resp
@@ -75,8 +75,8 @@ func (m *Machine) CorruptMembers() (members []MemberID) {
 	return members
 }
 
-// allCorrupt says whether the whole cluster's state counts as corrupt: an alarm says so that names no member. Before format version Comparison any alarm for corruption did.
-func (m *Machine) allCorrupt() bool {
+// clusterCorrupt says whether the whole cluster's state counts as corrupt: an alarm says so that names no member. Before format version Comparison any alarm for corruption did.
+func (m *Machine) clusterCorrupt() bool {
 	if m.format < format.Comparison {
 		return m.alarmRaised(pb.AlarmType_CORRUPT)
 	}
@@ -84,28 +84,28 @@ func (m *Machine) allCorrupt() bool {
 }
 
 // raiseAlarm raises an alarm, or does what a second raise changes of it.
-func (m *Machine) raiseAlarm(one alarm, reserve int64) {
-	if up, is := m.alarms.Get(one); is {
-		one = up
+func (m *Machine) raiseAlarm(a alarm, reserve int64) {
+	if existing, ok := m.alarms.Get(a); ok {
+		a = existing
 	}
-	if one.kind == pb.AlarmType_NOSPACE && m.format >= format.Reserve {
-		one.reserve.lend(reserve, m.Revision())
+	if a.kind == pb.AlarmType_NOSPACE && m.format >= format.Reserve {
+		a.reserve.grant(reserve, m.Revision())
 	}
-	m.alarms.Put(one)
+	m.alarms.Put(a)
 }
 
 var markNoSpace = mark.Rare("a request is refused at its place in the log, since the alarm for space is up")
 
-// refusedByAlarm is the error with which the raised alarms refuse r; nil if they do not. A corrupt store and a full one refuse what etcd's do. A full one
+// checkAlarms is the error with which the raised alarms refuse r; nil if they do not. A corrupt store and a full one refuse what etcd's do. A full one
 // whose alarms have reserves judges later, by what the request would store: see draw.
-func (m *Machine) refusedByAlarm(r *pb.InternalRaftRequest) error {
-	if m.allCorrupt() {
+func (m *Machine) checkAlarms(r *pb.InternalRaftRequest) error {
+	if m.clusterCorrupt() {
 		if r.Range != nil || r.Put != nil || r.DeleteRange != nil || r.Txn != nil || r.Compaction != nil ||
 			r.LeaseGrant != nil || r.LeaseRevoke != nil {
 			return rpctypes.ErrGRPCCorrupt
 		}
 	}
-	if m.refusesAll() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && TxnHasPut(r.Txn)) {
+	if m.noSpaceWithoutReserve() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && TxnHasPut(r.Txn)) {
 		markNoSpace.Hit()
 		return rpctypes.ErrGRPCNoSpace
 	}

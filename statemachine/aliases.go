@@ -46,8 +46,8 @@ func NewNotedBatch(
 }
 
 // NewChange returns the envelope of a membership change for a cluster's format version.
-func NewChange(o Origin, c *MemberChange, in format.Version) *Envelope {
-	return entry.NewChange(o, c, in)
+func NewChange(o Origin, c *MemberChange, version format.Version) *Envelope {
+	return entry.NewChange(o, c, version)
 }
 
 // Decode decodes an envelope. It returns a format.NewerError if the format version is above known.

@@ -23,60 +23,60 @@ var errUnknownRequest = status.Error(codes.Unimplemented, "etcdserver: unknown r
 // ApplyNothing applies an entry without content, such as raft writes at the beginning of a term.
 func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 
-var markFormat = mark.Staged("an envelope has no effect, since the cluster has not come to its format version, or is there already")
+var markFormatMismatch = mark.Staged("an envelope has no effect, since the cluster has not come to its format version, or is there already")
 
 // Apply applies a committed envelope: its requests, one after the other, or its change or raise. fresh is false, and nothing is changed, where it
 // was applied before, is of an older incarnation of its proposer, its proposer is no member, or its format version is not the cluster's (yet).
 // There is a result for each request, or one. Without want no results are made of requests; the effects are the same.
-func (m *Machine) Apply(index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
-	return m.applyEnvelope(math.MaxInt64, index, term, e, want)
+func (m *Machine) Apply(index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
+	return m.applyEnvelope(math.MaxInt64, index, term, e, wantResults)
 }
 
 // applyEnvelope is Apply, but leaves out the requests that come after the revision until.
-func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, want bool) (results []Result, fresh bool) {
+func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
 	m.advance(index, term)
-	m.undecided, m.wasPutOff, m.until, m.unixMs = nil, nil, until, e.UnixMs
-	if !m.admitsFormat(e) {
-		markFormat.Hit()
+	m.valueErr, m.conflicts, m.maxRevision, m.unixMs = nil, nil, maxRevision, e.UnixMs
+	if !m.formatAllows(e) {
+		markFormatMismatch.Hit()
 		return nil, false
 	}
 	if !m.admit(e) {
 		return nil, false
 	}
 	if e.Note != nil {
-		m.noteShipping(e.Note, e.UnixMs)
+		m.applyShipNote(e.Note, e.UnixMs)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	}
-	m.noteWritten(e.UnixMs)
+	m.recordWritten(e.UnixMs)
 	switch {
 	case e.Raise != 0:
-		m.raise(e.Raise)
+		m.setFormat(e.Raise)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	case e.Change != nil:
 		if err := m.access(entry.NewCallerCursor(e).Next()).Admin(); err != nil {
 			return []Result{{Err: err}}, true
 		}
-		return []Result{m.change(e.Change)}, true
+		return []Result{m.applyMemberChange(e.Change)}, true
 	}
-	if want {
+	if wantResults {
 		results = make([]Result, len(e.Requests))
 	}
 	callers := entry.NewCallerCursor(e)
 	for i, r := range e.Requests {
-		if m.Revision() >= until {
+		if m.Revision() >= maxRevision {
 			markWithinEntry.Hit()
 			break
 		}
 		if callers.AtRunStart() {
-			m.sign(e, callers)
+			m.setAuthor(e, callers)
 		}
-		resp, err := m.apply(r, entry.LocalReadSet(e, r), callers.Next(), want)
+		resp, err := m.apply(r, entry.LocalReadSet(e, r), callers.Next(), wantResults)
 		if err == ErrPutOff {
-			m.wasPutOff = append(m.wasPutOff, i)
+			m.conflicts = append(m.conflicts, i)
 		}
-		if want && err != nil {
+		if wantResults && err != nil {
 			results[i].Err = err
-		} else if want {
+		} else if wantResults {
 			results[i] = Result{Response: resp, Unread: m.takeUnread()}
 		}
 	}
@@ -84,33 +84,33 @@ func (m *Machine) applyEnvelope(until int64, index, term uint64, e *Envelope, wa
 }
 
 // PutOff returns the places of the last envelope's requests whose result is ErrPutOff.
-func (m *Machine) PutOff() []int { return m.wasPutOff }
+func (m *Machine) PutOff() []int { return m.conflicts }
 
 // Undecided returns the error of a value that can't be read, and by which a request of the last
 // envelope had to decide, as it has no findings. Nobody knows what that request does: the machine is
 // of no use any more. ReadAhead tells beforehand.
-func (m *Machine) Undecided() error { return m.undecided }
+func (m *Machine) Undecided() error { return m.valueErr }
 
-var markRefusedInLog = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
+var markDeniedAtApply = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
 
 // access is what a caller may do now.
-func (m *Machine) access(who Caller) Access { return accessBy(&m.head, &m.tables, who) }
+func (m *Machine) access(caller Caller) Access { return newAccess(&m.head, &m.tables, caller) }
 
 // apply does what one request asks for. If no response is wanted, it may return nil.
 func (m *Machine) apply(
-	r *pb.InternalRaftRequest, ahead *entry.ReadSet, who Caller, want bool,
+	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, caller Caller, wantResponse bool,
 ) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
 	}
 	if m.alarms.Len() > 0 {
-		if err := m.refusedByAlarm(r); err != nil {
+		if err := m.checkAlarms(r); err != nil {
 			return nil, err
 		}
 	}
 	if m.auth.enabled {
-		if err := m.access(who).Request(r); err != nil {
-			markRefusedInLog.Hit()
+		if err := m.access(caller).Request(r); err != nil {
+			markDeniedAtApply.Hit()
 			return nil, err
 		}
 	}
@@ -118,23 +118,23 @@ func (m *Machine) apply(
 	case m.following.Phase.Follows() && BelongsToSource(r):
 		return nil, m.following.RefusesWrites()
 	case r.Put != nil && !r.Put.IgnoreValue:
-		return m.applyPut(&decider{Reader: m.keys.Reader()}, r.Put, want)
+		return m.applyPut(&evaluator{Reader: m.keys.Reader()}, r.Put, wantResponse)
 	case r.Put != nil, r.Txn != nil:
-		return m.applyDependent(r, ahead, want)
+		return m.applyDependent(r, localReadSet, wantResponse)
 	case r.DeleteRange != nil:
-		resp := m.execDeleteRange(r.DeleteRange, want)
+		resp := m.execDeleteRange(r.DeleteRange, wantResponse)
 		m.commit()
 		return resp, nil
 	case r.Range != nil:
-		if !want {
+		if !wantResponse {
 			return nil, nil
 		}
 		rd := m.keys.Reader()
-		resp, part, err := rd.DeferRange(r.Range)
+		resp, pending, err := rd.DeferRange(r.Range)
 		if err != nil {
 			return nil, err
 		}
-		m.answerWith(part)
+		m.loadOrDefer(pending)
 		return resp, nil
 	case r.Compaction != nil:
 		return m.compact(r.Compaction)
@@ -145,34 +145,34 @@ func (m *Machine) apply(
 // applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
 // found for it, or nil.
 func (m *Machine) applyDependent(
-	r *pb.InternalRaftRequest, ahead *entry.ReadSet, want bool,
+	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, wantResponse bool,
 ) (resp proto.Message, err error) {
-	d := decider{Reader: m.keys.Reader(), copies: &m.copies}
-	if d.findings, err = entry.DecodeReadSet(r); err != nil {
+	eval := evaluator{Reader: m.keys.Reader(), copies: &m.copies}
+	if eval.readSet, err = entry.DecodeReadSet(r); err != nil {
 		return nil, errUnknownRequest
 	}
-	d.findings = cmp.Or(ahead, d.findings)
+	eval.readSet = cmp.Or(localReadSet, eval.readSet)
 	if r.Put != nil {
-		resp, err = m.applyPut(&d, r.Put, want)
+		resp, err = m.applyPut(&eval, r.Put, wantResponse)
 	} else {
-		resp, err = m.txn(d, r.Txn, want)
+		resp, err = m.txn(eval, r.Txn, wantResponse)
 	}
-	if _, unread := err.(*ValueError); unread {
-		m.undecided = err
+	if _, unreadable := err.(*ValueError); unreadable {
+		m.valueErr = err
 	} else if err == ErrPutOff {
-		m.putOff(r, d.findings)
+		m.markHotKeys(r, eval.readSet)
 	}
 	return resp, err
 }
 
-func (m *Machine) applyPut(d *decider, r *pb.PutRequest, want bool) (*pb.PutResponse, error) {
-	if err := m.checkPut(d, r); err != nil {
+func (m *Machine) applyPut(eval *evaluator, r *pb.PutRequest, wantResponse bool) (*pb.PutResponse, error) {
+	if err := m.checkPut(eval, r); err != nil {
 		return nil, err
 	}
-	if err := m.drawPut(r); err != nil {
+	if err := m.chargePut(r); err != nil {
 		return nil, err
 	}
-	resp := m.execPut(d, r, want)
+	resp := m.execPut(eval, r, wantResponse)
 	m.commit()
 	return resp, nil
 }
@@ -187,7 +187,7 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 	case r.LeaseCheckpoint != nil:
 		return m.leaseCheckpoint(r.LeaseCheckpoint), nil
 	case r.Alarm != nil:
-		return m.alarm(r.Alarm), nil
+		return m.applyAlarm(r.Alarm), nil
 	case r.ClusterVersionSet != nil:
 		m.clusterVersion = r.ClusterVersionSet.GetVer()
 		return &pb.EmptyResponse{}, nil
@@ -200,9 +200,9 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 		return &pb.EmptyResponse{}, nil
 	}
 	if f := FollowOf(r); f != nil && m.format >= format.Shadows {
-		return &pb.EmptyResponse{}, m.follow(f)
+		return &pb.EmptyResponse{}, m.applyFollow(f)
 	}
-	return m.changeAuth(r)
+	return m.applyAuth(r)
 }
 
 // header is a response's header at the revision that the running transaction has come to.
@@ -211,12 +211,12 @@ func (m *Machine) header() *pb.ResponseHeader {
 }
 
 var (
-	markPutLeaseGone    = mark.New("a put is refused at its place in the log, since its lease has ended")
-	markPutKeepsNothing = mark.New("a put is to keep the value or the lease of a key that does not exist")
+	markPutLeaseGone       = mark.New("a put is refused at its place in the log, since its lease has ended")
+	markIgnoreOnMissingKey = mark.New("a put is to keep the value or the lease of a key that does not exist")
 )
 
 // checkPut returns the error that refuses a put. Its lease must exist. If the put keeps the key's value or lease, the key must exist.
-func (m *Machine) checkPut(d *decider, r *pb.PutRequest) error {
+func (m *Machine) checkPut(eval *evaluator, r *pb.PutRequest) error {
 	if err := m.checkLease(r.GetLease()); err != nil {
 		markPutLeaseGone.Hit()
 		return err
@@ -224,64 +224,64 @@ func (m *Machine) checkPut(d *decider, r *pb.PutRequest) error {
 	if !r.GetIgnoreValue() && !r.GetIgnoreLease() {
 		return nil
 	}
-	old := d.Get(r.GetKey())
+	old := eval.Get(r.GetKey())
 	if old == nil {
-		markPutKeepsNothing.Hit()
+		markIgnoreOnMissingKey.Hit()
 		return rpctypes.ErrGRPCKeyNotFound
 	}
 	if r.GetIgnoreValue() {
-		_, err := d.value(old)
+		_, err := eval.value(old)
 		return err
 	}
 	return nil
 }
 
-var markPutKeepsDeleted = mark.Staged("a put keeps the value or the lease of a key that its own transaction has deleted")
+var markIgnoreOnDeletedKey = mark.Staged("a put keeps the value or the lease of a key that its own transaction has deleted")
 
 // execPut makes a put that checkPut let through. The value or lease that it keeps may be gone by now: the same transaction may have deleted the
 // key, by a range that CheckTxn does not see as overlapping. etcd panics then; here the value is empty.
-func (m *Machine) execPut(d *decider, r *pb.PutRequest, want bool) *pb.PutResponse {
+func (m *Machine) execPut(eval *evaluator, r *pb.PutRequest, wantResponse bool) *pb.PutResponse {
 	value, lease := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
 		if old := m.keys.Current(r.GetKey()); old != nil {
 			if r.GetIgnoreValue() {
 				var err error // checkPut had the value; only a disk may fail the second time
-				value, err = d.value(old)
-				m.undecided = cmp.Or(m.undecided, err)
+				value, err = eval.value(old)
+				m.valueErr = cmp.Or(m.valueErr, err)
 			}
 			if r.GetIgnoreLease() {
 				lease = old.Fields().Lease
 			}
 		} else {
-			markPutKeepsDeleted.Hit()
+			markIgnoreOnDeletedKey.Hit()
 		}
 	}
 	old := m.put(r.GetKey(), value, lease)
-	if !want {
+	if !wantResponse {
 		return nil
 	}
 	resp := &pb.PutResponse{Header: m.header()}
 	if r.GetPrevKv() && old != nil {
-		m.answerWith(m.keys.DeferPrevKV(resp, old))
+		m.loadOrDefer(m.keys.DeferPrevKV(resp, old))
 	}
 	return resp
 }
 
-func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, want bool) *pb.DeleteRangeResponse {
+func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, wantResponse bool) *pb.DeleteRangeResponse {
 	var deleted []*store.Version
 	s := mvcc.NewSpan(r.GetKey(), r.GetRangeEnd())
 	n := m.keys.DeleteRange(s, func(old *store.Version) {
 		m.afterDelete(old)
-		if want && r.GetPrevKv() {
+		if wantResponse && r.GetPrevKv() {
 			deleted = append(deleted, old)
 		}
 	})
-	if !want {
+	if !wantResponse {
 		return nil
 	}
 	resp := &pb.DeleteRangeResponse{Deleted: n}
 	if len(deleted) > 0 {
-		m.answerWith(m.keys.DeferPrevKVs(resp, deleted))
+		m.loadOrDefer(m.keys.DeferPrevKVs(resp, deleted))
 	}
 	resp.Header = m.header()
 	return resp
@@ -294,8 +294,8 @@ func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
 	m.applyEnvelope(revision, index, term, e, false)
 }
 
-// sign notes who makes what the machine is about to store: the next request of an envelope.
-func (m *Machine) sign(e *Envelope, callers *entry.CallerCursor) {
+// setAuthor notes who makes what the machine is about to store: the next request of an envelope.
+func (m *Machine) setAuthor(e *Envelope, callers *entry.CallerCursor) {
 	if e.UnixMs == 0 || m.format < format.Authors {
 		m.keys.SetAuthor(nil)
 		return

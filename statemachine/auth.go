@@ -25,8 +25,8 @@ type user struct {
 	// hash is the password's, by bcrypt; empty where the user has none. Such a user proves who it is by a certificate.
 	hash  []byte
 	roles []string // in order
-	// since is the revision of authentication at which the user was made, or had its password changed. What proved before that who it is proves nothing now.
-	since uint64
+	// minRevision is the revision of authentication at which the user was made, or had its password changed. What proved before that who it is proves nothing now.
+	minRevision uint64
 }
 
 // role is a set of permissions.
@@ -78,11 +78,11 @@ func newRole(name string, permissions []permission) role {
 
 func (u user) append(b []byte) []byte {
 	b = codec.AppendStrings(codec.AppendString(codec.AppendString(b, u.name), u.hash), u.roles)
-	return binary.AppendUvarint(b, u.since)
+	return binary.AppendUvarint(b, u.minRevision)
 }
 
 func decodeUser(d *codec.Decoder) user {
-	return user{name: d.Text(), hash: slices.Clone(d.Bytes()), roles: d.Texts(), since: d.Uvarint()}
+	return user{name: d.Text(), hash: slices.Clone(d.Bytes()), roles: d.Texts(), minRevision: d.Uvarint()}
 }
 
 func (r role) append(b []byte) []byte {
@@ -127,8 +127,8 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 
 var markAuthTooEarly = mark.Staged("a user or a role is to be changed before the cluster's format version has a place for them")
 
-// changeAuth applies a request about users and roles.
-func (m *Machine) changeAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
+// applyAuth applies a request about users and roles.
+func (m *Machine) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
 	if m.format < format.Users && IsAuth(r) {
 		markAuthTooEarly.Hit()
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
@@ -162,16 +162,16 @@ func (m *Machine) changeAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return nil, errUnknownRequest
 }
 
-// authChanged counts a change, and returns its revision.
-func (m *Machine) authChanged() uint64 {
+// bumpAuthRevision counts a change, and returns its revision.
+func (m *Machine) bumpAuthRevision() uint64 {
 	m.auth.revision++
 	return m.auth.revision
 }
 
 var (
-	markAuthOn    = mark.Rare("authentication is switched on")
-	markAuthOff   = mark.Rare("authentication is switched off")
-	markAuthAgain = mark.Rare("authentication is switched on while it is on")
+	markAuthEnabled        = mark.Rare("authentication is switched on")
+	markAuthDisabled       = mark.Rare("authentication is switched off")
+	markAuthAlreadyEnabled = mark.Rare("authentication is switched on while it is on")
 )
 
 // enableAuth switches authentication on. key is what tokens will be signed with.
@@ -179,14 +179,14 @@ func (m *Machine) enableAuth(key string) error {
 	root, exists := m.users.Get(user{name: RootName})
 	switch {
 	case m.auth.enabled:
-		markAuthAgain.Hit()
+		markAuthAlreadyEnabled.Hit()
 		return nil
 	case !exists:
 		return rpctypes.ErrGRPCRootUserNotExist
 	case !slices.Contains(root.roles, RootName):
 		return rpctypes.ErrGRPCRootRoleNotExist
 	}
-	markAuthOn.Hit()
+	markAuthEnabled.Hit()
 	m.auth.enabled, m.auth.tokenKey = true, []byte(key)
 	return nil
 }
@@ -195,9 +195,9 @@ func (m *Machine) disableAuth() {
 	if !m.auth.enabled {
 		return
 	}
-	markAuthOff.Hit()
+	markAuthDisabled.Hit()
 	m.auth.enabled, m.auth.tokenKey = false, nil
-	m.auth.since = m.authChanged()
+	m.auth.minRevision = m.bumpAuthRevision()
 }
 
 func (m *Machine) addUser(r *pb.AuthUserAddRequest) error {
@@ -208,13 +208,13 @@ func (m *Machine) addUser(r *pb.AuthUserAddRequest) error {
 	case m.users.Has(u):
 		return rpctypes.ErrGRPCUserAlreadyExist
 	}
-	u.since = m.authChanged()
+	u.minRevision = m.bumpAuthRevision()
 	m.users.Put(u)
 	return nil
 }
 
-// userToChange finds a user.
-func (m *Machine) userToChange(name string) (user, error) {
+// findUser finds a user.
+func (m *Machine) findUser(name string) (user, error) {
 	u, exists := m.users.Get(user{name: name})
 	if !exists {
 		return u, rpctypes.ErrGRPCUserNotFound
@@ -226,64 +226,64 @@ func (m *Machine) deleteUser(name string) error {
 	if m.auth.enabled && name == RootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	u, err := m.userToChange(name)
+	u, err := m.findUser(name)
 	if err != nil {
 		return err
 	}
 	m.users.Delete(u)
-	m.authChanged()
+	m.bumpAuthRevision()
 	return nil
 }
 
 // changePassword makes what proved so far who the user is void. A user without a password stays one.
 func (m *Machine) changePassword(r *pb.AuthUserChangePasswordRequest) error {
-	u, err := m.userToChange(r.GetName())
+	u, err := m.findUser(r.GetName())
 	if err != nil {
 		return err
 	}
 	if len(u.hash) > 0 {
 		u.hash = []byte(r.GetHashedPassword())
 	}
-	u.since = m.authChanged()
+	u.minRevision = m.bumpAuthRevision()
 	m.users.Put(u)
 	return nil
 }
 
-func (m *Machine) grantRole(name, one string) error {
-	u, err := m.userToChange(name)
+func (m *Machine) grantRole(userName, roleName string) error {
+	u, err := m.findUser(userName)
 	if err != nil {
 		return err
 	}
-	if one != RootName && !m.roles.Has(role{name: one}) {
+	if roleName != RootName && !m.roles.Has(role{name: roleName}) {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	at, has := slices.BinarySearch(u.roles, one)
-	if has {
+	i, found := slices.BinarySearch(u.roles, roleName)
+	if found {
 		return nil
 	}
-	u.roles = slices.Insert(slices.Clone(u.roles), at, one)
-	m.authChanged()
+	u.roles = slices.Insert(slices.Clone(u.roles), i, roleName)
+	m.bumpAuthRevision()
 	m.users.Put(u)
 	return nil
 }
 
-var markRightsLost = mark.Rare("a user loses a role, or a role a permission, while authentication is on")
+var markPermissionRevoked = mark.Rare("a user loses a role, or a role a permission, while authentication is on")
 
-func (m *Machine) revokeRole(name, one string) error {
-	if m.auth.enabled && name == RootName && one == RootName {
+func (m *Machine) revokeRole(userName, roleName string) error {
+	if m.auth.enabled && userName == RootName && roleName == RootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	u, err := m.userToChange(name)
+	u, err := m.findUser(userName)
 	if err != nil {
 		return err
 	}
-	at, has := slices.BinarySearch(u.roles, one)
-	if !has {
+	i, found := slices.BinarySearch(u.roles, roleName)
+	if !found {
 		return rpctypes.ErrGRPCRoleNotGranted
 	}
-	markRightsLost.HitIf(m.auth.enabled)
-	u.roles = slices.Delete(slices.Clone(u.roles), at, at+1)
-	m.authChanged()
+	markPermissionRevoked.HitIf(m.auth.enabled)
+	u.roles = slices.Delete(slices.Clone(u.roles), i, i+1)
+	m.bumpAuthRevision()
 	m.users.Put(u)
 	return nil
 }
@@ -295,13 +295,13 @@ func (m *Machine) addRole(name string) error {
 	case m.roles.Has(role{name: name}):
 		return rpctypes.ErrGRPCRoleAlreadyExist
 	}
-	m.authChanged()
+	m.bumpAuthRevision()
 	m.roles.Put(newRole(name, nil))
 	return nil
 }
 
-// roleToChange finds a role.
-func (m *Machine) roleToChange(name string) (role, error) {
+// findRole finds a role.
+func (m *Machine) findRole(name string) (role, error) {
 	r, exists := m.roles.Get(role{name: name})
 	if !exists {
 		return r, rpctypes.ErrGRPCRoleNotFound
@@ -314,15 +314,15 @@ func (m *Machine) deleteRole(name string) error {
 	if m.auth.enabled && name == RootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	r, err := m.roleToChange(name)
+	r, err := m.findRole(name)
 	if err != nil {
 		return err
 	}
 	m.roles.Delete(r)
-	m.authChanged()
+	m.bumpAuthRevision()
 	for _, u := range m.users.Rows() {
-		if at, has := slices.BinarySearch(u.roles, name); has {
-			u.roles = slices.Delete(slices.Clone(u.roles), at, at+1)
+		if i, found := slices.BinarySearch(u.roles, name); found {
+			u.roles = slices.Delete(slices.Clone(u.roles), i, i+1)
 			m.users.Put(u)
 		}
 	}
@@ -342,33 +342,33 @@ func (m *Machine) grantPermission(name string, perm *authpb.Permission) error {
 	case !known, p.key == "", p.end != "" && p.end != "\x00" && p.end <= p.key:
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	r, err := m.roleToChange(name)
+	r, err := m.findRole(name)
 	if err != nil {
 		return err
 	}
-	at, has := slices.BinarySearchFunc(r.permissions, p, permission.compare)
+	i, found := slices.BinarySearchFunc(r.permissions, p, permission.compare)
 	permissions := slices.Clone(r.permissions)
-	if has {
-		permissions[at] = p
+	if found {
+		permissions[i] = p
 	} else {
-		permissions = slices.Insert(permissions, at, p)
+		permissions = slices.Insert(permissions, i, p)
 	}
-	m.authChanged()
+	m.bumpAuthRevision()
 	m.roles.Put(newRole(r.name, permissions))
 	return nil
 }
 
 func (m *Machine) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
-	old, err := m.roleToChange(r.GetRole())
+	old, err := m.findRole(r.GetRole())
 	if err != nil {
 		return err
 	}
-	at, has := slices.BinarySearchFunc(old.permissions, permission{key: string(r.GetKey()), end: string(r.GetRangeEnd())}, permission.compare)
-	if !has {
+	i, found := slices.BinarySearchFunc(old.permissions, permission{key: string(r.GetKey()), end: string(r.GetRangeEnd())}, permission.compare)
+	if !found {
 		return rpctypes.ErrGRPCPermissionNotGranted
 	}
-	markRightsLost.HitIf(m.auth.enabled)
-	m.authChanged()
-	m.roles.Put(newRole(old.name, slices.Delete(slices.Clone(old.permissions), at, at+1)))
+	markPermissionRevoked.HitIf(m.auth.enabled)
+	m.bumpAuthRevision()
+	m.roles.Put(newRole(old.name, slices.Delete(slices.Clone(old.permissions), i, i+1)))
 	return nil
 }

@@ -29,7 +29,7 @@ func TestAuthor_StaysWithItsVersion(t *testing.T) {
 		if rapid.Bool().Draw(t, "values outside") {
 			g.m.KeepOutside(Outside{From: 700})
 		}
-		g.m.raise(format.Authors)
+		g.m.setFormat(format.Authors)
 		wrote := map[int64]*Author{}
 		look := func(m *Machine) {
 			t.Helper()
@@ -90,7 +90,7 @@ func TestAuthor_StaysWithItsVersion(t *testing.T) {
 // Members of a cluster whose format version has no place for authors store none.
 func TestAuthor_IsUnknownBeforeItsFormat(t *testing.T) {
 	g := &grown{t: t, m: New()}
-	g.m.raise(format.Reserve)
+	g.m.setFormat(format.Reserve)
 	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}, Author{User: "ann", UnixMs: 10})
 	if past, _, err := g.m.Publish().Past(PastQuery{Key: []byte("k"), Most: 1}); err != nil || len(past) != 1 || past[0].Author != nil {
 		t.Errorf("%+v, %v", past, err)
@@ -101,7 +101,7 @@ func TestAuthor_IsUnknownBeforeItsFormat(t *testing.T) {
 func TestSnapshot_FormatEightStays(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	g.put("pod", "1")
-	g.m.raise(format.Authors)
+	g.m.setFormat(format.Authors)
 	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("pod"), Value: []byte("2")}}, Author{User: "ann", Address: "192.0.2.1", UnixMs: 1_766_000_000_120})
 	g.signed(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("pod")}}, Author{Address: "fd00::/64", UnixMs: 1_766_000_000_990})
 	const file = "testdata/snapshot-8.bin"
@@ -129,7 +129,7 @@ func TestCost_BytesOfAnAuthor(t *testing.T) {
 	const keys = 8000
 	measure := func(a Author) (words int) {
 		g := &grown{t: t, m: New()}
-		g.m.raise(format.Authors)
+		g.m.setFormat(format.Authors)
 		for i := range keys {
 			g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: fmt.Appendf(nil, "/k/%06d", i), Value: make([]byte, 200+i%8)}}, a)
 		}

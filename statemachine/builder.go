@@ -28,7 +28,7 @@ func NewBuilderWith(o Outside) *Builder {
 
 // Add enters the next item. It copies what it keeps. An error says why the item does not fit; the machine can't be built then.
 func (b *Builder) Add(item Item) error {
-	if err := b.m.fits(); err != nil {
+	if err := b.m.checkMemory(); err != nil {
 		return err
 	}
 	switch {
@@ -61,7 +61,7 @@ func (b *Builder) addHead(h *stateHeader) error {
 		return fmt.Errorf("invalid header: revision %d, compact revision %d", h.rev, h.compacted)
 	}
 	b.m.head = *h.head
-	b.m.raise(h.format)
+	b.m.setFormat(h.format)
 	b.keys = b.m.keys.Load(h.rev, h.compacted)
 	return nil
 }

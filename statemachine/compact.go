@@ -70,7 +70,7 @@ func (m *Machine) Shrink() error {
 	if err := m.store.WriteOut(); err != nil {
 		return err
 	}
-	return m.fits()
+	return m.checkMemory()
 }
 
 // removeCompacted removes all that is compacted, where nobody waits.

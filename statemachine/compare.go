@@ -14,109 +14,109 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// decider answers what a request's effect depends on: whether a compare holds, and which value a put
+// evaluator answers what a request's effect depends on: whether a compare holds, and which value a put
 // keeps. With findings it reads no long value, and its error is ErrPutOff. Without, it reads them on
 // the spot, and its error is a ValueError.
-type decider struct {
+type evaluator struct {
 	mvcc.Reader
-	findings *entry.ReadSet
-	copies   *table.Table[valueCopy] // with findings
+	readSet *entry.ReadSet
+	copies  *table.Table[valueCopy] // with findings
 }
 
-// holdAll says whether all compares hold. One that fails decides, also where others can't be told.
-func (d *decider) holdAll(cs []*pb.Compare) (holds bool, unknown error) {
-	for _, c := range cs {
-		holds, err := d.holds(c)
+// evalCompares says whether all compares hold. One that fails decides, also where others can't be told.
+func (e *evaluator) evalCompares(compares []*pb.Compare) (holds bool, evalErr error) {
+	for _, c := range compares {
+		holds, err := e.evalCompare(c)
 		if !holds && err == nil {
 			return false, nil
 		}
-		unknown = cmp.Or(unknown, err)
+		evalErr = cmp.Or(evalErr, err)
 	}
-	return unknown == nil, unknown
+	return evalErr == nil, evalErr
 }
 
-// holds says whether every key in the compare's range passes. If there is no key, the compare looks
+// evalCompare says whether every key in the compare's range passes. If there is no key, the compare looks
 // at a version whose numbers are all zero; a compare of values fails then.
-func (d *decider) holds(c *pb.Compare) (holds bool, unknown error) {
+func (e *evaluator) evalCompare(c *pb.Compare) (holds bool, evalErr error) {
 	found, fails := false, false
-	d.Scan(mvcc.NewSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
-		passes, err := d.passes(c, v)
-		found, fails, unknown = true, !passes && err == nil, cmp.Or(unknown, err)
+	e.Scan(mvcc.NewSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
+		passes, err := e.evalVersion(c, v)
+		found, fails, evalErr = true, !passes && err == nil, cmp.Or(evalErr, err)
 		return !fails
 	})
 	switch {
 	case !found:
-		return c.GetTarget() != pb.Compare_VALUE && passes(c, store.KeyValue{}), nil
+		return c.GetTarget() != pb.Compare_VALUE && compareKV(c, store.KeyValue{}), nil
 	case fails:
 		return false, nil
 	}
-	return unknown == nil, unknown
+	return evalErr == nil, evalErr
 }
 
-// knows says whether all can be told that a transaction depends on in the branches that it takes.
-func (d *decider) knows(r *pb.TxnRequest) bool {
-	holds, unknown := d.holdAll(r.GetCompare())
+// canEvaluate says whether all can be told that a transaction depends on in the branches that it takes.
+func (e *evaluator) canEvaluate(r *pb.TxnRequest) bool {
+	holds, evalErr := e.evalCompares(r.GetCompare())
 	ops := r.GetFailure()
 	if holds {
 		ops = r.GetSuccess()
 	}
-	return unknown == nil && !slices.ContainsFunc(ops, func(op *pb.RequestOp) bool {
+	return evalErr == nil && !slices.ContainsFunc(ops, func(op *pb.RequestOp) bool {
 		if put := op.GetRequestPut(); put.GetIgnoreValue() {
-			if v := d.Get(put.Key); v != nil {
-				_, err := d.value(v)
+			if v := e.Get(put.Key); v != nil {
+				_, err := e.value(v)
 				return err != nil
 			}
 		}
-		return op.GetRequestTxn() != nil && !d.knows(op.GetRequestTxn())
+		return op.GetRequestTxn() != nil && !e.canEvaluate(op.GetRequestTxn())
 	})
 }
 
-var markByFindings = mark.New("a compare of a long value is decided by what the proposer has found")
+var markUsedReadSet = mark.New("a compare of a long value is decided by what the proposer has found")
 
-func (d *decider) passes(c *pb.Compare, v *store.Version) (bool, error) {
+func (e *evaluator) evalVersion(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
-		return passes(c, v.Fields()), nil
+		return compareKV(c, v.Fields()), nil
 	}
 	if entry.IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if found := d.findings.Verdict(c, v); found != entry.NotRead {
-		markByFindings.Hit()
-		return found == entry.Pass, nil
+	if verdict := e.readSet.Verdict(c, v); verdict != entry.NotRead {
+		markUsedReadSet.Hit()
+		return verdict == entry.Pass, nil
 	}
-	value, err := d.value(v)
-	return err == nil && passes(c, store.KeyValue{Value: value}), err
+	value, err := e.value(v)
+	return err == nil && compareKV(c, store.KeyValue{Value: value}), err
 }
 
-// mayNotRead says whether a version's value is long, in a request with findings. What the running
+// needsReadSet says whether a version's value is long, in a request with findings. What the running
 // request has written itself is in memory.
-func (d *decider) mayNotRead(v *store.Version) bool {
-	f := d.findings
-	return f != nil && !f.Local && v.ValueSize() >= f.LargeSize && v.Main() <= d.Revision()
+func (e *evaluator) needsReadSet(v *store.Version) bool {
+	readSet := e.readSet
+	return readSet != nil && !readSet.Local && v.ValueSize() >= readSet.LargeSize && v.Main() <= e.Revision()
 }
 
-var markByCopy = mark.New("a request is decided by the copy of a contested key's value")
+var markUsedHotCopy = mark.New("a request is decided by the copy of a contested key's value")
 
 // value returns a version's value.
-func (d *decider) value(v *store.Version) ([]byte, error) {
-	if !d.mayNotRead(v) {
-		return d.Value(v)
+func (e *evaluator) value(v *store.Version) ([]byte, error) {
+	if !e.needsReadSet(v) {
+		return e.Value(v)
 	}
-	for _, kept := range d.findings.Kept {
+	for _, kept := range e.readSet.Kept {
 		if kept.Matches(v) {
 			return kept.Value, nil
 		}
 	}
-	if c, ok := d.copies.Get(valueCopy{key: string(v.Key())}); ok && c.main == v.Main() {
-		markByCopy.Hit()
+	if c, ok := e.copies.Get(valueCopy{key: string(v.Key())}); ok && c.created == v.Main() {
+		markUsedHotCopy.Hit()
 		return c.value, nil
 	}
 	return nil, ErrPutOff
 }
 
-// passes compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
+// compareKV compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
 // unknown result, every comparison passes. So does etcd.
-func passes(c *pb.Compare, f store.KeyValue) bool {
+func compareKV(c *pb.Compare, f store.KeyValue) bool {
 	var result int
 	switch c.GetTarget() {
 	case pb.Compare_VALUE:

@@ -45,7 +45,7 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	files := &memoryFiles{}
 	g.m.KeepOutside(Outside{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: files})
-	g.m.raise(format.ValueFiles)
+	g.m.setFormat(format.ValueFiles)
 	const keys = 5000
 	value := strings.Repeat("v", 300)
 	for i := range keys {
@@ -85,7 +85,7 @@ func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
 	mark.Named("a value has moved while it was being read back").Expect(t)
 	g, files := &grown{t: t, m: New()}, &memoryFiles{}
 	g.m.KeepOutside(Outside{From: 1, Files: files})
-	g.m.raise(format.ValueFiles)
+	g.m.setFormat(format.ValueFiles)
 	g.put("k", "value")
 	files.writeOut(g.m)
 	files.reading = func() error {

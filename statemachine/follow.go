@@ -14,15 +14,17 @@ import (
 
 // This file applies requests to a shadow, except for changes of keys (followchanges.go).
 
-func refusal(text string) error { return status.Error(codes.FailedPrecondition, "detcd: "+text) }
+func failedPrecondition(text string) error {
+	return status.Error(codes.FailedPrecondition, "detcd: "+text)
+}
 
 var (
 	// ErrOvertaken refuses a Follow that was made for another state than the present one.
-	ErrOvertaken = refusal("the shadow's state has changed; check its status, and retry")
+	ErrOvertaken = failedPrecondition("the shadow's state has changed; check its status, and retry")
 	// ErrNotEmpty refuses to make a cluster a shadow that has data.
-	ErrNotEmpty = refusal("this cluster has data of its own, and only an empty one can follow")
-	errNoShadow = refusal("this cluster is not a shadow: its members were not started with --follow")
-	errPromoted = refusal("this cluster was promoted, and accepts writes; to roll back, use " +
+	ErrNotEmpty = failedPrecondition("this cluster has data of its own, and only an empty one can follow")
+	errNoShadow = failedPrecondition("this cluster is not a shadow: its members were not started with --follow")
+	errPromoted = failedPrecondition("this cluster was promoted, and accepts writes; to roll back, use " +
 		"`detcdutl export`")
 	// ErrCopying is the answer to reads of a shadow that is not whole yet.
 	ErrCopying = status.Error(codes.Unavailable,
@@ -37,10 +39,10 @@ func isEmpty(h stateHeader, t *tables) bool {
 	return h.rev == 1 && h.compacted < 0 && t.leases.Len()+t.users.Len()+t.roles.Len() == 0
 }
 
-var markOvertaken = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
+var markStaleStep = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
 
-// follow applies a request about a shadow.
-func (m *Machine) follow(r *Follow) error {
+// applyFollow applies a request about a shadow.
+func (m *Machine) applyFollow(r *Follow) error {
 	f := &m.following
 	switch {
 	case r.Kind == FollowBegin:
@@ -48,9 +50,9 @@ func (m *Machine) follow(r *Follow) error {
 	case f.Phase == NoShadow:
 		return errNoShadow
 	case r.Kind >= FollowRenew:
-		return m.steerPromotion(r)
+		return m.applyPromotionControl(r)
 	case r.Kind >= FollowPromote:
-		return m.command(r)
+		return m.applyOperatorCommand(r)
 	case f.Phase == Promoted, f.Stopped != "" && r.Kind != FollowTurn && r.Kind != FollowTrouble:
 		return ErrOvertaken
 	}
@@ -67,32 +69,32 @@ func (m *Machine) follow(r *Follow) error {
 	case FollowStop:
 		m.stopFollowing(r.Text)
 	default:
-		return m.followInStep(r)
+		return m.applyStepResult(r)
 	}
 	return nil
 }
 
-// followInStep applies what is true only as of the step in which it was found out.
-func (m *Machine) followInStep(r *Follow) error {
+// applyStepResult applies what is true only as of the step in which it was found out.
+func (m *Machine) applyStepResult(r *Follow) error {
 	f := &m.following
 	// That the source is not as it was frozen stays true, whatever has happened here since.
-	thawed := r.Kind == FollowTurn && r.To == Freezing && f.Phase > Freezing
-	if r.Step != f.Step && !thawed {
-		markOvertaken.Hit()
+	sourceThawed := r.Kind == FollowTurn && r.To == Freezing && f.Phase > Freezing
+	if r.Step != f.Step && !sourceThawed {
+		markStaleStep.Hit()
 		return ErrOvertaken
 	}
 	switch r.Kind {
 	case FollowLeases:
-		m.levelLeases(r.Leases)
+		m.syncLeases(r.Leases)
 	case FollowUsers:
-		return m.levelUsers(&r.Auth)
+		return m.syncUsers(&r.Auth)
 	case FollowEqual:
 		f.Equal, f.EqualUnixMs, f.Compared = r.Revision, m.unixMs, f.Phase == Freezing
 		if m.storesPromotion() {
 			f.Promotion.Dissent = r.Text
 		}
 	case FollowTurn:
-		return m.turn(r.To, r.Revision)
+		return m.transition(r.To, r.Revision)
 	}
 	return nil
 }
@@ -108,8 +110,8 @@ func (m *Machine) beginFollowing(source Source) error {
 	return nil
 }
 
-// turns are the phases to which the leader may go from each.
-var turns = [Promoted][]Phase{
+// leaderTransitions are the phases to which the leader may go from each.
+var leaderTransitions = [Promoted][]Phase{
 	Copying:   {Shadowing},
 	Thawing:   {Shadowing},
 	Freezing:  {Frozen},
@@ -118,12 +120,12 @@ var turns = [Promoted][]Phase{
 	Confirmed: {Promoted, Frozen, Freezing},
 }
 
-func (m *Machine) turn(to Phase, revision int64) error {
+func (m *Machine) transition(to Phase, revision int64) error {
 	f := &m.following
 	switch {
 	case to == f.Phase:
 		return nil
-	case !slices.Contains(turns[f.Phase], to):
+	case !slices.Contains(leaderTransitions[f.Phase], to):
 		return ErrOvertaken
 	case f.Phase == Freezing:
 		if revision != m.Revision() || m.staged.Len() > 0 {
@@ -133,7 +135,7 @@ func (m *Machine) turn(to Phase, revision int64) error {
 	case f.Phase == Thawing:
 		f.Source.Alarmed = false
 	case to == Promoted:
-		m.takeOver()
+		m.promote()
 		return nil
 	}
 	f.enter(to)
@@ -145,33 +147,33 @@ func (f *Following) enter(to Phase) { f.Phase, f.Step, f.Trouble = to, f.Step+1,
 var markShadowStops = mark.Rare("a shadow stops following")
 
 // stopFollowing leaves the data as it is. A source that may be frozen is thawed.
-func (m *Machine) stopFollowing(why string) {
+func (m *Machine) stopFollowing(reason string) {
 	markShadowStops.Hit()
-	m.unstage()
+	m.discardStaged()
 	f := &m.following
-	if f.Stopped, f.Trouble = why, ""; f.Phase.Promoting() {
+	if f.Stopped, f.Trouble = reason, ""; f.Phase.Promoting() {
 		f.enter(Thawing)
 	}
 }
 
-// command applies what an operator asks for. Each may be given again.
-func (m *Machine) command(r *Follow) error {
+// applyOperatorCommand applies what an operator asks for. Each may be given again.
+func (m *Machine) applyOperatorCommand(r *Follow) error {
 	f := &m.following
 	switch {
 	case f.Phase == Promoted && r.Kind == FollowAbort:
 		return errPromoted
 	case f.Phase == Promoted:
 	case f.Phase == Copying:
-		return refusal(f.Obstacles()[0])
+		return failedPrecondition(f.Obstacles()[0])
 	case r.Kind == FollowAbort:
 		f.enter(Thawing)
 	case r.Kind == FollowForce:
 		f.Final, f.Forced = m.Revision(), true
-		m.takeOver()
+		m.promote()
 		m.SkipRevisions(r.Revision)
 	case r.Kind == FollowPromote && !f.Phase.Promoting():
-		if why := f.Obstacles(); len(why) > 0 {
-			return refusal(strings.Join(why, "; "))
+		if obstacles := f.Obstacles(); len(obstacles) > 0 {
+			return failedPrecondition(strings.Join(obstacles, "; "))
 		}
 		m.beginPromotion(r.Revision)
 	case r.Kind == FollowPromote:
@@ -192,8 +194,8 @@ const (
 	UnknownTTL = 60
 )
 
-// takeOver makes the cluster take writes.
-func (m *Machine) takeOver() {
+// promote makes the cluster take writes.
+func (m *Machine) promote() {
 	f := &m.following
 	m.endFollowing()
 	*f = Following{Phase: Promoted, Step: f.Step + 1, Final: f.Final, Forced: f.Forced,
@@ -202,7 +204,7 @@ func (m *Machine) takeOver() {
 
 // endFollowing leaves nothing half done.
 func (m *Machine) endFollowing() {
-	m.unstage()
+	m.discardStaged()
 	for _, l := range m.leases.Rows() {
 		if l.TTL == 0 {
 			m.leases.Put(Lease{ID: l.ID, TTL: UnknownTTL})
@@ -210,8 +212,8 @@ func (m *Machine) endFollowing() {
 	}
 }
 
-// levelLeases keeps a lease that has keys: their deletions are still to come.
-func (m *Machine) levelLeases(leases []Lease) {
+// syncLeases keeps a lease that has keys: their deletions are still to come.
+func (m *Machine) syncLeases(leases []Lease) {
 	for _, l := range leases {
 		if l.TTL > 0 {
 			m.leases.Put(Lease{ID: l.ID, TTL: l.TTL})
@@ -228,16 +230,16 @@ func (m *Machine) levelLeases(leases []Lease) {
 	}
 }
 
-// levelUsers replaces users and roles. Tokens stay valid of those whose passwords are the same.
-func (m *Machine) levelUsers(a *ImportedAuth) error {
+// syncUsers replaces users and roles. Tokens stay valid of those whose passwords are the same.
+func (m *Machine) syncUsers(a *ImportedAuth) error {
 	revision := max(a.Revision, m.auth.revision+1)
 	users, roles, err := authRows(a, revision)
 	if err != nil {
-		return refusal(err.Error())
+		return failedPrecondition(err.Error())
 	}
 	for i, u := range users {
 		if old, known := m.users.Get(u); known && bytes.Equal(old.hash, u.hash) {
-			users[i].since = old.since
+			users[i].minRevision = old.minRevision
 		}
 	}
 	m.users.Replace(users)
@@ -246,7 +248,7 @@ func (m *Machine) levelUsers(a *ImportedAuth) error {
 	case a.Enabled && !m.auth.enabled:
 		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)
 	case !a.Enabled && m.auth.enabled:
-		m.auth.enabled, m.auth.tokenKey, m.auth.since = false, nil, revision
+		m.auth.enabled, m.auth.tokenKey, m.auth.minRevision = false, nil, revision
 	}
 	m.following.Users = UsersMark{Enabled: a.Enabled, Revision: a.Revision}
 	return nil

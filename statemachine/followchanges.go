@@ -13,19 +13,21 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// piece is a row of the table of pieces that wait: changes, encoded.
-type piece struct {
+// stagedPiece is a row of the table of pieces that wait: changes, encoded.
+type stagedPiece struct {
 	number  int64
 	changes []byte
 }
 
-func (p piece) append(b []byte) []byte {
+func (p stagedPiece) append(b []byte) []byte {
 	return codec.AppendString(binary.AppendVarint(b, p.number), p.changes)
 }
 
-func decodePiece(d *codec.Decoder) piece { return piece{d.Varint(), slices.Clone(d.Bytes())} }
+func decodeStagedPiece(d *codec.Decoder) stagedPiece {
+	return stagedPiece{d.Varint(), slices.Clone(d.Bytes())}
+}
 
-func (m *Machine) unstage() { m.staged.Replace(nil) }
+func (m *Machine) discardStaged() { m.staged.Replace(nil) }
 
 var (
 	markStaged   = mark.Rare("a revision comes to a shadow in pieces")
@@ -53,54 +55,54 @@ func (m *Machine) followChanges(c *Changes) error {
 	}
 	if c.Piece == 0 {
 		markRestaged.HitIf(m.staged.Len() > 0)
-		m.unstage()
+		m.discardStaged()
 	}
 	if c.More {
 		markStaged.Hit()
-		m.staged.Put(piece{c.Piece, entry.AppendFollowed(nil, c.List)})
+		m.staged.Put(stagedPiece{c.Piece, entry.AppendFollowed(nil, c.List)})
 		return nil
 	}
 	if c.Copied {
 		m.keys.SetAuthor(nil) // nobody knows when these were written
 	}
-	for list := m.withStaged(c.List); len(list) > 0 && m.Revision() < m.until; {
+	for list := m.takeStaged(c.List); len(list) > 0 && m.Revision() < m.maxRevision; {
 		n := 1
 		for n < len(list) && list[n].Mod == list[0].Mod {
 			n++
 		}
-		if why := m.misfit(list[:n], c); why != "" {
-			m.stopFollowing(why)
+		if reason := m.validateRevision(list[:n], c); reason != "" {
+			m.stopFollowing(reason)
 			return nil
 		}
 		m.followRevision(list[:n], c)
 		list = list[n:]
 	}
-	if c.Copied && c.Head >= m.Revision() && c.Head <= m.until {
+	if c.Copied && c.Head >= m.Revision() && c.Head <= m.maxRevision {
 		m.keys.AdvanceTo(c.Head) // the last changes may be compacted away
 		m.compactCopy(c.Compacted)
 	}
 	return nil
 }
 
-// withStaged takes the pieces that wait out of the state, and puts them before the last one.
-func (m *Machine) withStaged(last []Followed) (list []Followed) {
+// takeStaged takes the pieces that wait out of the state, and puts them before the last one.
+func (m *Machine) takeStaged(last []Followed) (list []Followed) {
 	if m.staged.Len() == 0 {
 		return last
 	}
 	for _, p := range m.staged.Rows() {
 		list = entry.DecodeFollowed(codec.NewDecoder(p.changes), list)
 	}
-	m.unstage()
+	m.discardStaged()
 	return append(list, last...)
 }
 
-// misfit says why the changes of one revision can't be the next; empty: they can.
-func (m *Machine) misfit(list []Followed, of *Changes) string {
+// validateRevision says why the changes of one revision can't be the next; empty: they can.
+func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 	main := list[0].Mod
-	sparse := of.Copied && main <= of.Compacted
+	sparse := changes.Copied && main <= changes.Compacted
 	// A snapshot may have nothing of the revision up to which it is compacted.
-	next := main == m.Revision()+1 || of.Copied && main > m.Revision() && main <= of.Compacted+1
-	if !next {
+	isNext := main == m.Revision()+1 || changes.Copied && main > m.Revision() && main <= changes.Compacted+1
+	if !isNext {
 		return fmt.Sprintf("after revision %d the source has sent revision %d", m.Revision(), main)
 	}
 	var changed map[string]*Followed // in this revision; looked up, never ranged
@@ -109,9 +111,9 @@ func (m *Machine) misfit(list []Followed, of *Changes) string {
 	}
 	for i := range list {
 		c := &list[i]
-		bad := len(c.Key) == 0 || c.Number < 0 || c.Sub < 0 || max(c.Sub, int64(i)) >= store.SubsMost ||
-			of.Copied && i > 0 && c.Sub <= list[i-1].Sub
-		if bad || !sparse && !succeeds(c, m.before(c.Key, changed)) {
+		malformed := len(c.Key) == 0 || c.Number < 0 || c.Sub < 0 || max(c.Sub, int64(i)) >= store.SubsMost ||
+			changes.Copied && i > 0 && c.Sub <= list[i-1].Sub
+		if malformed || !sparse && !isSuccessor(c, m.previousKV(c.Key, changed)) {
 			return fmt.Sprintf("change %d of the source's revision %d does not go on from the "+
 				"version of its key that the shadow has", i, main)
 		}
@@ -122,8 +124,8 @@ func (m *Machine) misfit(list []Followed, of *Changes) string {
 	return ""
 }
 
-// before is the version that a change of a key replaces; Number 0: the key does not exist.
-func (m *Machine) before(key []byte, changed map[string]*Followed) (old store.KeyValue) {
+// previousKV is the version that a change of a key replaces; Number 0: the key does not exist.
+func (m *Machine) previousKV(key []byte, changed map[string]*Followed) (old store.KeyValue) {
 	if c := changed[string(key)]; c != nil {
 		return c.KeyValue
 	}
@@ -133,7 +135,7 @@ func (m *Machine) before(key []byte, changed map[string]*Followed) (old store.Ke
 	return old
 }
 
-func succeeds(c *Followed, old store.KeyValue) bool {
+func isSuccessor(c *Followed, old store.KeyValue) bool {
 	switch {
 	case c.Number == 0:
 		return old.Number != 0
@@ -144,16 +146,16 @@ func succeeds(c *Followed, old store.KeyValue) bool {
 }
 
 // followRevision makes a revision of changes that fit.
-func (m *Machine) followRevision(list []Followed, of *Changes) {
+func (m *Machine) followRevision(list []Followed, changes *Changes) {
 	main := list[0].Mod
 	m.keys.AdvanceTo(main - 1)
-	if of.Copied {
-		m.compactCopy(of.Compacted)
+	if changes.Copied {
+		m.compactCopy(changes.Compacted)
 	}
 	for i := range list {
 		c := &list[i]
 		sub := int64(i)
-		if of.Copied {
+		if changes.Copied {
 			sub = c.Sub
 		}
 		m.keys.SetSubRevision(sub)
@@ -164,14 +166,14 @@ func (m *Machine) followRevision(list []Followed, of *Changes) {
 			m.putVersion(&c.KeyValue)
 		} else if m.keys.Current(c.Key) != nil {
 			m.delete(c.Key)
-		} else if of.Copied && main == of.Compacted {
-			m.deleteUnknown(c.Key)
+		} else if changes.Copied && main == changes.Compacted {
+			m.copyTombstone(c.Key)
 		}
 	}
 	m.keys.AdvanceTo(main)
 	m.following.LastHash = ChangesHash(0, list)
-	if of.Copied {
-		m.compactCopy(of.Compacted)
+	if changes.Copied {
+		m.compactCopy(changes.Compacted)
 	}
 }
 
@@ -182,11 +184,11 @@ func (m *Machine) compactCopy(to int64) {
 	}
 }
 
-var markDeletionCopied = mark.Rare("a shadow copies a deletion whose key is compacted away")
+var markTombstoneCopied = mark.Rare("a shadow copies a deletion whose key is compacted away")
 
-// deleteUnknown enters a deletion at the compacted revision. What it has deleted can't be read any
+// copyTombstone enters a deletion at the compacted revision. What it has deleted can't be read any
 // more, but a watch may begin there.
-func (m *Machine) deleteUnknown(key []byte) {
-	markDeletionCopied.Hit()
+func (m *Machine) copyTombstone(key []byte) {
+	markTombstoneCopied.Hit()
 	m.keys.PutTombstone(key)
 }

@@ -49,7 +49,7 @@ func (m *Machine) Following() *Following { return &m.following }
 func (v *View) Following() *Following { return &v.following }
 
 // Obstacles are what keeps a promotion from beginning, each with what to do.
-func (f *Following) Obstacles() (why []string) {
+func (f *Following) Obstacles() (reasons []string) {
 	switch {
 	case f.Stopped != "":
 		return []string{"the shadow has stopped following: " + f.Stopped}
@@ -58,13 +58,13 @@ func (f *Following) Obstacles() (why []string) {
 	case f.Phase == Thawing: // what lifts the alarm may still be on its way
 		return []string{"a promotion is being aborted: wait until the source is running and thawed"}
 	case f.Phase == Shadowing && f.Source.Alarmed:
-		why = append(why, "the source has a CORRUPT alarm: repair the source, or, if a "+
+		reasons = append(reasons, "the source has a CORRUPT alarm: repair the source, or, if a "+
 			"promotion left the alarm, run `detcdctl follow abort`")
 	}
 	if f.Phase == Shadowing && f.Promotion.Preflight != "" {
-		why = append(why, strings.Split(f.Promotion.Preflight, "\n")...)
+		reasons = append(reasons, strings.Split(f.Promotion.Preflight, "\n")...)
 	}
-	return append(why, f.Source.Unwatched()...)
+	return append(reasons, f.Source.Unwatched()...)
 }
 
 // RefusesWrites is the answer to a write while Phase.Follows. It has had no effect.
@@ -139,15 +139,15 @@ func decodePromotion(d *codec.Decoder) Promotion {
 func (h *head) storesPromotion() bool { return h.format.Parts().State >= format.FileNames }
 
 var (
-	errOldFormat = refusal("this needs format version 13: finish upgrading the shadow's members")
-	errNotFrozen = refusal("the source is not frozen: attest a stop only when the promotion " +
+	errOldFormat = failedPrecondition("this needs format version 13: finish upgrading the shadow's members")
+	errNotFrozen = failedPrecondition("the source is not frozen: attest a stop only when the promotion " +
 		"waits for it")
 
 	markCancelled = mark.Rare("a shadow cancels its promotion")
 )
 
-// steerPromotion applies the kinds that format version FileNames added.
-func (m *Machine) steerPromotion(r *Follow) error {
+// applyPromotionControl applies the kinds that format version FileNames added.
+func (m *Machine) applyPromotionControl(r *Follow) error {
 	f := &m.following
 	switch {
 	case !m.storesPromotion():
@@ -195,7 +195,7 @@ func (f *Following) attest(r *Follow) error {
 	ids := slices.Clone(f.Promotion.Attested)
 	for _, m := range r.Source.Members {
 		if !slices.ContainsFunc(f.Source.Members, func(o SourceMember) bool { return o.ID == m.ID }) {
-			return refusal("the source has no such member: the shadow's status lists them")
+			return failedPrecondition("the source has no such member: the shadow's status lists them")
 		}
 		ids = append(ids, m.ID)
 	}
@@ -205,9 +205,9 @@ func (f *Following) attest(r *Follow) error {
 }
 
 // cancel skips the thaw if the alarm cannot have been raised: any alarm is then the source's own.
-func (f *Following) cancel(why string) {
+func (f *Following) cancel(reason string) {
 	markCancelled.Hit()
-	f.Promotion.Cancelled = why
+	f.Promotion.Cancelled = reason
 	if f.Phase == Freezing && !f.Compared {
 		f.enter(Shadowing)
 		return

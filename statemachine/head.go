@@ -46,8 +46,8 @@ type authHead struct {
 	enabled bool
 	// revision counts the changes of users, roles and permissions. It is 1 before the first, as etcd's.
 	revision uint64
-	// since is the revision at which authentication was last switched off. Whoever proved before that who it is must do so again.
-	since uint64
+	// minRevision is the revision at which authentication was last switched off. Whoever proved before that who it is must do so again.
+	minRevision uint64
 	// tokenKey is what tokens are signed with: see node/token. Each time that authentication is switched on it is a new one.
 	tokenKey []byte
 }
@@ -87,7 +87,7 @@ func (h *head) appendAuth(b []byte) []byte {
 		return b
 	}
 	b = binary.AppendUvarint(codec.AppendBool(b, h.auth.enabled), h.auth.revision)
-	return codec.AppendString(binary.AppendUvarint(b, h.auth.since), h.auth.tokenKey)
+	return codec.AppendString(binary.AppendUvarint(b, h.auth.minRevision), h.auth.tokenKey)
 }
 
 // decodeHead reads what follows the format version. It keeps none of the decoder's memory.
@@ -100,7 +100,7 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	h.downgrade = Downgrade{Enabled: d.Bool(), Target: d.Text()}
 	h.auth.revision = 1
 	if version.Parts().State >= format.Users {
-		h.auth = authHead{enabled: d.Bool(), revision: d.Uvarint(), since: d.Uvarint(),
+		h.auth = authHead{enabled: d.Bool(), revision: d.Uvarint(), minRevision: d.Uvarint(),
 			tokenKey: append([]byte(nil), d.Bytes()...)}
 	}
 	if version.Parts().State >= format.Departures {

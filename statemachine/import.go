@@ -34,36 +34,36 @@ type Imported struct {
 // all others, and compacted as they come. So it takes no more memory than the machine does.
 type Importer struct {
 	builder *Builder
-	with    Imported
+	state   Imported
 	last    Revision
 	// uncompacted counts the changes since the last compaction.
 	uncompacted int
 }
 
-// importedAtOnce is after how many changes an Importer compacts what it may.
-const importedAtOnce = 4096
+// importCompactInterval is after how many changes an Importer compacts what it may.
+const importCompactInterval = 4096
 
 // NewImporter begins a machine. An error says what can't be true.
-func NewImporter(with Imported) (*Importer, error) {
-	if with.Compacted > max(with.Revision, 1) {
-		return nil, fmt.Errorf("invalid revision %d with compact revision %d", with.Revision, with.Compacted)
+func NewImporter(state Imported) (*Importer, error) {
+	if state.Compacted > max(state.Revision, 1) {
+		return nil, fmt.Errorf("invalid revision %d with compact revision %d", state.Revision, state.Compacted)
 	}
-	im := &Importer{builder: NewBuilderWith(with.Outside), with: with}
+	im := &Importer{builder: NewBuilderWith(state.Outside), state: state}
 	h := head{
-		format: format.Oldest, index: with.Index, term: with.Term,
-		confState: slices.Clone(with.ConfState), clusterVersion: with.ClusterVersion, downgrade: with.Downgrade, auth: authHead{revision: 1},
+		format: format.Oldest, index: state.Index, term: state.Term,
+		confState: slices.Clone(state.ConfState), clusterVersion: state.ClusterVersion, downgrade: state.Downgrade, auth: authHead{revision: 1},
 	}
-	if with.Auth.Enabled && len(with.Auth.TokenKey) == 0 {
+	if state.Auth.Enabled && len(state.Auth.TokenKey) == 0 {
 		return nil, errors.New("authentication is enabled, but there is no token signing key")
 	}
-	if a := with.Auth; a.Enabled || len(a.Users)+len(a.Roles) > 0 {
+	if a := state.Auth; a.Enabled || len(a.Users)+len(a.Roles) > 0 {
 		h.format = format.Users
-		h.auth = authHead{enabled: a.Enabled, revision: max(a.Revision, 1), since: max(a.Revision, 1)}
+		h.auth = authHead{enabled: a.Enabled, revision: max(a.Revision, 1), minRevision: max(a.Revision, 1)}
 		if a.Enabled {
 			h.auth.tokenKey = slices.Clone(a.TokenKey)
 		}
 	}
-	header := &stateHeader{head: &h, rev: max(with.Revision, 1), compacted: -1}
+	header := &stateHeader{head: &h, rev: max(state.Revision, 1), compacted: -1}
 	return im, im.builder.Add(Item{kind: headItem, head: header})
 }
 
@@ -77,11 +77,11 @@ func (im *Importer) Add(s Stored) error {
 	if err != nil {
 		return err
 	}
-	if s.Main > im.last.Main && (s.Main >= im.with.Compacted || im.uncompacted >= importedAtOnce) {
-		im.compact(min(s.Main, im.with.Compacted))
+	if s.Main > im.last.Main && (s.Main >= im.state.Compacted || im.uncompacted >= importCompactInterval) {
+		im.compact(min(s.Main, im.state.Compacted))
 	}
 	im.last = s.Revision
-	if s.KeyValue == nil && s.Main < im.with.Compacted {
+	if s.KeyValue == nil && s.Main < im.state.Compacted {
 		if im.builder.m.keys.Current(s.Key) == nil {
 			return nil // a compaction has removed what it deleted, and not yet the deletion
 		}
@@ -131,24 +131,24 @@ func (im *Importer) compact(revision int64) {
 
 // Build returns the machine, with a view published.
 func (im *Importer) Build() (*Machine, error) {
-	im.compact(im.with.Compacted)
-	if im.last.Main > im.with.Revision {
-		return nil, fmt.Errorf("the last change is at revision %d, but the state is at revision %d", im.last.Main, im.with.Revision)
+	im.compact(im.state.Compacted)
+	if im.last.Main > im.state.Revision {
+		return nil, fmt.Errorf("the last change is at revision %d, but the state is at revision %d", im.last.Main, im.state.Revision)
 	}
 	m := im.builder.m
-	for _, l := range im.with.Leases {
+	for _, l := range im.state.Leases {
 		if l.ID == 0 || m.leases.Has(l) {
 			return nil, fmt.Errorf("invalid or duplicate lease %x", l.ID)
 		}
 		m.leases.Put(l)
 	}
-	for _, o := range im.with.Members {
+	for _, o := range im.state.Members {
 		m.members.Put(o)
 	}
-	for _, id := range im.with.Removed {
+	for _, id := range im.state.Removed {
 		m.removed.Put(id)
 	}
-	for _, a := range im.with.Alarms {
+	for _, a := range im.state.Alarms {
 		m.alarms.Put(alarm{kind: a.GetAlarm(), member: a.GetMemberID()})
 	}
 	if err := im.addAuth(m); err != nil {
@@ -159,7 +159,7 @@ func (im *Importer) Build() (*Machine, error) {
 }
 
 func (im *Importer) addAuth(m *Machine) error {
-	users, roles, err := authRows(&im.with.Auth, m.auth.revision)
+	users, roles, err := authRows(&im.state.Auth, m.auth.revision)
 	m.users.Replace(users)
 	m.roles.Replace(roles)
 	return err
@@ -167,15 +167,15 @@ func (im *Importer) addAuth(m *Machine) error {
 
 // authRows returns the users, as made at a revision of authentication, and the roles.
 func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ error) {
-	administered := false
+	hasRoot := false
 	for _, u := range a.Users {
-		one := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())),
-			since: revision}
+		row := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())),
+			minRevision: revision}
 		if !u.GetOptions().GetNoPassword() {
-			one.hash = slices.Clone(u.GetPassword())
+			row.hash = slices.Clone(u.GetPassword())
 		}
-		administered = administered || one.name == RootName && slices.Contains(one.roles, RootName)
-		users = append(users, one)
+		hasRoot = hasRoot || row.name == RootName && slices.Contains(row.roles, RootName)
+		users = append(users, row)
 	}
 	for _, r := range a.Roles {
 		name := string(r.GetName())
@@ -189,7 +189,7 @@ func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ e
 		slices.SortFunc(permissions, permission.compare)
 		roles = append(roles, newRole(name, permissions))
 	}
-	if a.Enabled && !administered {
+	if a.Enabled && !hasRoot {
 		return nil, nil, errors.New("authentication is enabled, but there is no user root with " +
 			"the role root")
 	}

@@ -38,7 +38,7 @@ func TestImporter_RolesGrantAtOnce(t *testing.T) {
 // not grow with the history, and it comes to the state that one compaction at the end leads to.
 func TestImporter_HoldsNoMoreThanTheState(t *testing.T) {
 	g := &grown{t: t, m: New()}
-	for i := range 10 * importedAtOnce {
+	for i := range 10 * importCompactInterval {
 		if key := fmt.Sprint("k", i*7%101); i%11 == 0 {
 			g.remove(key)
 		} else {

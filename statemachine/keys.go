@@ -21,7 +21,7 @@ func (m *Machine) put(key, value []byte, lease int64) (old *store.Version) {
 // putVersion is put. It fills in Create and Number, unless the version has them from elsewhere.
 func (m *Machine) putVersion(f *store.KeyValue) (old *store.Version) {
 	old, oldLease := m.keys.Put(f)
-	m.copyIfContested(f.Key, f.Value, f.Mod)
+	m.copyIfHot(f.Key, f.Value, f.Mod)
 	if oldLease != f.Lease {
 		markLeaseToLease.HitIf(oldLease != 0 && f.Lease != 0)
 		m.detach(oldLease, old)
@@ -35,15 +35,15 @@ func (m *Machine) delete(key []byte) { m.afterDelete(m.keys.Delete(key)) }
 
 // afterDelete removes the rows that refer to a deleted version.
 func (m *Machine) afterDelete(old *store.Version) {
-	was := old.Fields()
-	m.detach(was.Lease, old)
-	m.copyIfContested(was.Key, nil, 0)
+	prev := old.Fields()
+	m.detach(prev.Lease, old)
+	m.copyIfHot(prev.Key, nil, 0)
 }
 
 // commit ends a transaction: what it changed becomes the next revision, all at once.
 func (m *Machine) commit() {
 	wrote := m.keys.Commit()
 	if wrote {
-		m.endContests()
+		m.expireHotKeys()
 	}
 }

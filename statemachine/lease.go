@@ -60,7 +60,7 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 		markLeaseExists.Hit()
 		return nil, rpctypes.ErrGRPCLeaseExist
 	}
-	if err := m.drawLease(); err != nil {
+	if err := m.chargeLease(); err != nil {
 		return nil, err
 	}
 	m.leases.Put(Lease{ID: r.GetID(), TTL: r.GetTTL()})
@@ -68,15 +68,15 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 }
 
 var (
-	markLeaseEndsTwice = mark.Rare("a lease is ended that has ended")
-	markLeaseKeys      = mark.New("a lease ends with several keys")
+	markLeaseRevokedTwice = mark.Rare("a lease is ended that has ended")
+	markLeaseKeys         = mark.New("a lease ends with several keys")
 )
 
 // leaseRevoke ends a lease and deletes its keys, in key order and in one revision.
 func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	l := Lease{ID: r.GetID()}
 	if !m.leases.Has(l) {
-		markLeaseEndsTwice.Hit()
+		markLeaseRevokedTwice.Hit()
 		return nil, rpctypes.ErrGRPCLeaseNotFound
 	}
 	var keys []string

@@ -31,19 +31,19 @@ type Machine struct {
 	tables
 	totals table.Totals // of the tables
 
-	published   *View
-	pinned      []*View // oldest first: the published view, and those in use at the last sweep
-	pinnedSwept int
-	changed     bool // anything, since the last Publish
+	published     *View
+	pinned        []*View // oldest first: the published view, and those in use at the last sweep
+	pinnedAtSweep int
+	changed       bool // anything, since the last Publish
 
 	usage *inspect.UsageCache // belong to the readers, of all views
 
-	decisions []bool // scratch of transactions
-	unread    Unread // of the running request's answer
-	undecided error  // see Undecided
-	wasPutOff []int  // see PutOff
-	// until is the last revision that the running envelope may make, and unixMs its time.
-	until, unixMs int64
+	outcomesBuf []bool // scratch of transactions
+	unread      Unread // of the running request's answer
+	valueErr    error  // see Undecided
+	conflicts   []int  // see PutOff
+	// maxRevision is the last revision that the running envelope may make, and unixMs its time.
+	maxRevision, unixMs int64
 
 	beforeCompaction func()
 }

@@ -20,9 +20,9 @@ import (
 // ErrNotEnoughStarted refuses a change of the membership after which too few members could vote. etcd has no code for it.
 var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")
 
-// change applies a membership change. An error in the result means that nothing has changed. The
+// applyMemberChange applies a membership change. An error in the result means that nothing has changed. The
 // response is the API's for the kind of change.
-func (m *Machine) change(c *MemberChange) Result {
+func (m *Machine) applyMemberChange(c *MemberChange) Result {
 	if c.Kind == Replace && m.isReplaced(c.Member.Replaces) {
 		markReplacedAgain.Hit()
 		return Result{Response: m.memberResponse(*c)}
@@ -89,18 +89,18 @@ func (m *Machine) checkAdd(c MemberChange) error {
 		return rpctypes.ErrGRPCPeerURLExist
 	case c.Kind == AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax:
 		return rpctypes.ErrGRPCTooManyLearners
-	case c.Kind == AddVoter && m.format < format.Admission && m.term > foundingTerm &&
-		m.voters() > 1 && m.awaited():
+	case c.Kind == AddVoter && m.format < format.Admission && m.term > bootstrapTerm &&
+		m.voters() > 1 && m.hasUnstartedVoter():
 		return ErrNotEnoughStarted
 	}
 	return nil
 }
 
 // peerURLTaken says whether a peer URL of one is also another member's.
-func (m *Machine) peerURLTaken(one MemberInfo) (taken bool) {
+func (m *Machine) peerURLTaken(member MemberInfo) (taken bool) {
 	m.members.Scan(func(o MemberInfo) bool {
-		taken = o.ID != one.ID && o.ID != one.Replaces &&
-			slices.ContainsFunc(one.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
+		taken = o.ID != member.ID && o.ID != member.Replaces &&
+			slices.ContainsFunc(member.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
 		return !taken
 	})
 	return taken
@@ -116,10 +116,10 @@ func (m *Machine) learners() (n uint64) {
 	return n
 }
 
-// awaited reports whether a voter has never proposed anything, as each member does when it starts.
+// hasUnstartedVoter reports whether a voter has never proposed anything, as each member does when it starts.
 // Before format.Admission it counts already, and only a quorum without it can admit it. With two
 // such voters there might be none.
-func (m *Machine) awaited() bool {
+func (m *Machine) hasUnstartedVoter() bool {
 	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
 		return o.Votes() && !m.HasProposed(o.ID)
 	})
@@ -138,36 +138,36 @@ func (m *Machine) voters() (n uint64) {
 
 // setMember makes a change that checkMember has allowed.
 func (m *Machine) setMember(c MemberChange) {
-	one, _ := m.members.Get(c.Member)
+	member, _ := m.members.Get(c.Member)
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one = m.newMember(c.Member, c.Kind == AddLearner)
+		member = m.newMember(c.Member, c.Kind == AddLearner)
 	case Replace:
 		old, _ := m.members.Get(MemberInfo{ID: c.Member.Replaces})
 		m.setMember(removalOf(old.ID))
-		one = m.newMember(c.Member, old.Learner)
-		one.Replaces = old.ID
+		member = m.newMember(c.Member, old.Learner)
+		member.Replaces = old.ID
 	case Bootstrap:
-		one.Disk = c.Member.Disk
-		one.Vacant = one.Disk == 0
-		one.Pending = one.Vacant
+		member.Disk = c.Member.Disk
+		member.Vacant = member.Disk == 0
+		member.Pending = member.Vacant
 	case Admit:
-		one.Disk = c.Member.Disk
-		one.Vacant = false
+		member.Disk = c.Member.Disk
+		member.Vacant = false
 	case Activate:
-		one.Pending = false
+		member.Pending = false
 	case Promote:
-		one.Learner = false
+		member.Learner = false
 	case UpdatePeerURLs:
-		one.PeerURLs = slices.Clone(c.Member.PeerURLs)
+		member.PeerURLs = slices.Clone(c.Member.PeerURLs)
 	case Remove:
-		m.members.Delete(one)
-		m.sessions.Delete(session{proposer: one.ID})
-		m.removed.Put(one.ID)
-		m.beginDeparture(one)
+		m.members.Delete(member)
+		m.sessions.Delete(session{proposer: member.ID})
+		m.removed.Put(member.ID)
+		m.beginDeparture(member)
 		return
 	}
-	m.members.Put(one)
+	m.members.Put(member)
 }
 
 // newMember returns the row of an added member.
@@ -188,8 +188,8 @@ func (m *Machine) memberResponse(c MemberChange) proto.Message {
 	list := pbMembers(m.members.Rows())
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one, _ := m.members.Get(c.Member)
-		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(one), Members: list}
+		member, _ := m.members.Get(c.Member)
+		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(member), Members: list}
 	case Promote:
 		return &pb.MemberPromoteResponse{Header: m.header(), Members: list}
 	case Remove:
@@ -212,14 +212,14 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 
 // publishMember notes what a member says of itself. If there is no such member, it is a farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
-	one, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
+	member, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
 		m.endDeparture(r.GetMember_ID())
 		return
 	}
-	one.Name = r.GetMemberAttributes().GetName()
-	one.ClientURLs = slices.Clone(r.GetMemberAttributes().GetClientUrls())
-	m.members.Put(one)
+	member.Name = r.GetMemberAttributes().GetName()
+	member.ClientURLs = slices.Clone(r.GetMemberAttributes().GetClientUrls())
+	m.members.Put(member)
 }
 
 // SetConfState keeps raft's membership, encoded, for snapshots. It is opaque here and not part of the state hash.
@@ -262,8 +262,8 @@ func Farewell(id MemberID) *pb.InternalRaftRequest {
 		Member_ID: id, MemberAttributes: &membershippb.Attributes{}}}
 }
 
-func (h *head) beginDeparture(one MemberInfo) {
-	h.departing = append(slices.Clip(h.departing), MemberInfo{ID: one.ID, PeerURLs: one.PeerURLs})
+func (h *head) beginDeparture(member MemberInfo) {
+	h.departing = append(slices.Clip(h.departing), MemberInfo{ID: member.ID, PeerURLs: member.PeerURLs})
 }
 
 func (h *head) endDeparture(id MemberID) {
@@ -276,8 +276,8 @@ func (h *head) appendDeparting(b []byte) []byte {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(len(h.departing)))
-	for _, one := range h.departing {
-		b = entry.AppendMember(b, one)
+	for _, member := range h.departing {
+		b = entry.AppendMember(b, member)
 	}
 	return b
 }

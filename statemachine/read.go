@@ -20,8 +20,8 @@ func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 
 // TxnIfRoom is Txn, but tells room how many bytes the answer takes at most, before any of it is read.
 // An error of room is returned.
-func (v *View) TxnIfRoom(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
-	return v.txn(r, room)
+func (v *View) TxnIfRoom(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
+	return v.txn(r, reserve)
 }
 
 // Keys is the number of keys that exist.
@@ -80,14 +80,14 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 }
 
 // Find searches the keys that the caller may read. It visits at least one key.
-func (v *View) Find(a Access, q *FindQuery, goOn GoOn) Findings {
-	return inspect.Find(&v.keys, a.readable, q, goOn)
+func (v *View) Find(a Access, q *FindQuery, proceed GoOn) Findings {
+	return inspect.Find(&v.keys, a.readable, q, proceed)
 }
 
 // Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
 // goOn cancelled it. The first call visits all versions, and later calls only the changes.
-func (v *View) Usage(a Access, q *UsageQuery, goOn GoOn) (Usage, bool) {
-	return v.usage.Usage(&v.keys, a.readable, q, goOn)
+func (v *View) Usage(a Access, q *UsageQuery, proceed GoOn) (Usage, bool) {
+	return v.usage.Usage(&v.keys, a.readable, q, proceed)
 }
 
 // UsageOutdated reports whether the next Usage with this UsageQuery.Since would be slow. A member

@@ -54,7 +54,7 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 }
 
 func TestFindings_DecideACompareOfARange(t *testing.T) {
-	const keys = 3 * failingLeast
+	const keys = 3 * minFailures
 	each := func(g *filedMachine, from, to int, value string) {
 		for i := from; i < to; i++ {
 			g.put(fmt.Sprintf("k%02d", i), value)
@@ -71,8 +71,8 @@ func TestFindings_DecideACompareOfARange(t *testing.T) {
 		{"a long one has changed", 0, func(g *filedMachine) { each(g, 5, 6, "long value") }, "put off"},
 		{"but another one fails", 1, func(g *filedMachine) { each(g, 5, 6, "long value") }, "false"},
 		{"a short one has come that fails", 0, func(g *filedMachine) { each(g, 5, 6, "a") }, "false"},
-		{"all that fail are mended", failingLeast - 1, func(g *filedMachine) { each(g, 0, failingLeast, "z") }, "true"},
-		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, failingLeast, "z") }, "put off"},
+		{"all that fail are mended", minFailures - 1, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "true"},
+		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "put off"},
 	} {
 		g := newFiledMachine(t, 5)
 		each(g, 0, keys, "long value")
@@ -115,10 +115,10 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		if value, _ := g.m.store.Value(rd.Get([]byte("k"))); string(value) != "third value" {
 			t.Errorf("k is %q", value)
 		}
-		for range 2*contestLeast + endEvery {
+		for range 2*minHotRevisions + expiryInterval {
 			g.put("other", "")
 		}
-		if n := g.m.contested.Len() + g.m.copies.Len(); n != 0 {
+		if n := g.m.hotRanges.Len() + g.m.copies.Len(); n != 0 {
 			t.Errorf("%d contests are left", n)
 		}
 	}
@@ -142,12 +142,12 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 	for i := range 20 {
 		g.put(fmt.Sprint("k", i), "tiny")
 	}
-	if n := g.m.contested.Len() + g.m.copies.Len(); n != 1 {
+	if n := g.m.hotRanges.Len() + g.m.copies.Len(); n != 1 {
 		t.Errorf("%d rows after puts of short values, want the contest alone", n)
 	}
 	for i := range 20 {
 		g.put(fmt.Sprint("k", i), strings.Repeat("v", size))
-		if n := copied(); n < min(i*size, weightKept-size) || n > weightMost ||
+		if n := copied(); n < min(i*size, evictToWeight-size) || n > maxTableWeight ||
 			!g.m.copies.Has(valueCopy{key: fmt.Sprint("k", i)}) {
 			t.Fatalf("after put %d the copies take %d bytes, or lack the newest", i, n)
 		}
@@ -162,7 +162,7 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 func TestFindings_ThatAreTooLargeAreLeftOut(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	var keys []string
-	for i := range findingsBytesMost>>20 + 1 {
+	for i := range maxReadSetBytes>>20 + 1 {
 		keys = append(keys, fmt.Sprint("k", i))
 		g.put(keys[i], strings.Repeat("v", 1<<20))
 	}
@@ -190,20 +190,20 @@ func TestFindings_EncodingStays(t *testing.T) {
 	if got := string(g.found(request).ProtoReflect().GetUnknown()); got != want {
 		t.Errorf("findings %q, want %q", got, want)
 	}
-	if got := string(contest{"k", "l", 5, period{3, 70}}.append(nil)); got != "\x01k\x01l\x05\x06\x8c\x01" {
+	if got := string(hotRange{"k", "l", 5, lifetime{3, 70}}.append(nil)); got != "\x01k\x01l\x05\x06\x8c\x01" {
 		t.Errorf("a contest is %q", got)
 	}
-	if got := string(valueCopy{"k", []byte("v"), period{3, 70}}.append(nil)); got != "\x01k\x01v\x06\x8c\x01" {
+	if got := string(valueCopy{"k", []byte("v"), lifetime{3, 70}}.append(nil)); got != "\x01k\x01v\x06\x8c\x01" {
 		t.Errorf("a copy is %q", got)
 	}
 }
 
 // Contests that nobody needs any more keep no new one out.
 func TestContested_TheOldestMakeRoom(t *testing.T) {
-	markContestsFull.Expect(t)
+	markHotRowsEvicted.Expect(t)
 	g := newFiledMachine(t, 5)
 	many := &pb.InternalRaftRequest{Txn: &pb.TxnRequest{}}
-	for i := range weightMost / rangeWeight {
+	for i := range maxTableWeight / rangeWeight {
 		c := compareAll(pb.Compare_LESS, "z").Txn.Compare[0]
 		c.Key = fmt.Append(nil, "k", i)
 		many.Txn.Compare = append(many.Txn.Compare, c)
@@ -215,8 +215,8 @@ func TestContested_TheOldestMakeRoom(t *testing.T) {
 		g.put("kz", "a long value")
 		g.answer(r)
 	}
-	if weight := g.m.contested.Weight(); weight > weightMost ||
-		!g.m.contested.Has(contest{key: "a"}) {
+	if weight := g.m.hotRanges.Weight(); weight > maxTableWeight ||
+		!g.m.hotRanges.Has(hotRange{key: "a"}) {
 		t.Errorf("the contests weigh %d, or lack the newest", weight)
 	}
 }
@@ -304,7 +304,7 @@ func TestFinder_OversizedFindingsCheckAllBranches(t *testing.T) {
 	g.put("other", "a long value")
 	g.files.writeOut(g.m)
 	var keys []string
-	for i := range findingsBytesMost>>20 + 1 {
+	for i := range maxReadSetBytes>>20 + 1 {
 		keys = append(keys, fmt.Sprint("k", i))
 		g.put(keys[i], strings.Repeat("v", 1<<20))
 	}

@@ -17,14 +17,14 @@ import (
 // the last call has returned as next: where to go on (0: all were read). err is that of the first
 // value that is not as it was written, a ValueError. Outside.Damaged is told of each. The view must
 // be pinned. Any goroutine may call it, and waits for the disk.
-func (v *View) CheckValues(from uint32, bytes int64) (next uint32, err error) {
-	return v.keys.CheckValues(from, bytes)
+func (v *View) CheckValues(from uint32, budget int64) (next uint32, err error) {
+	return v.keys.CheckValues(from, budget)
 }
 
 // ValueAt returns the encoded key-value of a key that was made at a revision; nil: it is not there. Any
 // goroutine may call it, and waits for the disk.
-func (v *View) ValueAt(key []byte, at Revision) ([]byte, error) {
-	ver := v.keys.VersionAt(key, at)
+func (v *View) ValueAt(key []byte, rev Revision) ([]byte, error) {
+	ver := v.keys.VersionAt(key, rev)
 	if ver == nil || ver.Deleted() {
 		return nil, nil
 	}
@@ -32,8 +32,8 @@ func (v *View) ValueAt(key []byte, at Revision) ([]byte, error) {
 }
 
 // Lacks returns the size of a version's key-value in bytes, if that is in the files only; else 0.
-func (m *Machine) Lacks(key []byte, at Revision) int {
-	if v := m.keys.VersionAt(key, at); v != nil && !m.store.InMemory(v) {
+func (m *Machine) Lacks(key []byte, rev Revision) int {
+	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.InMemory(v) {
 		return v.Size()
 	}
 	return 0
@@ -41,8 +41,8 @@ func (m *Machine) Lacks(key []byte, at Revision) int {
 
 // Mend takes a value from elsewhere for one that is damaged here. It returns false where it is another
 // one.
-func (m *Machine) Mend(key []byte, at Revision, kv []byte) bool {
-	v := m.keys.VersionAt(key, at)
+func (m *Machine) Mend(key []byte, rev Revision, kv []byte) bool {
+	v := m.keys.VersionAt(key, rev)
 	if v == nil || m.store.InMemory(v) {
 		return true // it is not needed any more
 	}
@@ -71,8 +71,8 @@ type LostValue struct {
 // Any says whether there is a loss.
 func (l *Loss) Any() bool { return len(l.Values) > 0 }
 
-// namedMost is how many keys Loss.String names, of present values and of older ones each.
-const namedMost = 20
+// maxListedKeys is how many keys Loss.String names, of present values and of older ones each.
+const maxListedKeys = 20
 
 func (l *Loss) String() string {
 	var parts []string
@@ -87,14 +87,14 @@ func (l *Loss) String() string {
 		if keys = slices.Compact(keys); len(keys) == 0 {
 			continue
 		}
-		if more := len(keys) - namedMost; more > 0 {
-			keys = append(keys[:namedMost], fmt.Sprintf("and %d more", more))
+		if more := len(keys) - maxListedKeys; more > 0 {
+			keys = append(keys[:maxListedKeys], fmt.Sprintf("and %d more", more))
 		}
-		what := "older values of these keys are lost: "
+		label := "older values of these keys are lost: "
 		if present {
-			what = "the values of these keys are lost: "
+			label = "the values of these keys are lost: "
 		}
-		parts = append(parts, what+strings.Join(keys, ", "))
+		parts = append(parts, label+strings.Join(keys, ", "))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -115,10 +115,10 @@ func (v *View) Loss() (l Loss) {
 			// The changes of the compacted revision itself can still be watched.
 			l.Compact = max(l.Compact, f.Mod, l.Values[i].Revision.Main+1)
 		}
-		var unread *ValueError
-		if _, err := v.store.WholeOf(c); errors.As(err, &unread) {
+		var valueErr *ValueError
+		if _, err := v.store.WholeOf(c); errors.As(err, &valueErr) {
 			newest[string(f.Key)] = len(l.Values)
-			l.Values = append(l.Values, LostValue{unread, true})
+			l.Values = append(l.Values, LostValue{valueErr, true})
 		}
 	}
 	if len(newest) > 0 {

@@ -21,7 +21,7 @@ type filedMachine struct {
 func newFiledMachine(t testing.TB, from int) *filedMachine {
 	g := &filedMachine{grown: grown{t: t, m: New()}}
 	g.m.KeepOutside(Outside{From: from, Files: &g.files})
-	g.m.raise(format.Newest)
+	g.m.setFormat(format.Newest)
 	return g
 }
 

@@ -32,35 +32,35 @@ import (
 type reserve struct {
 	// bytes is how many were lent; 0: none, and then the other fields are zero, too.
 	bytes int64
-	// grown is by how much updates and leases have made the newest revision larger, or smaller.
-	grown int64
+	// growth is by how much updates and leases have made the newest revision larger, or smaller.
+	growth int64
 	// older is what updates replaced up to revision turn, newer what they replaced since.
-	older, newer, turn int64
+	older, newer, splitRev int64
 }
 
-func (r *reserve) left() int64 { return r.bytes - r.grown - r.older - r.newer }
+func (r *reserve) remaining() int64 { return r.bytes - r.growth - r.older - r.newer }
 
-// lend has so many bytes be left, or fewer, where fewer are left already.
-func (r *reserve) lend(bytes, rev int64) {
-	if bytes > 0 && (r.bytes == 0 || r.left() > bytes) {
-		*r = reserve{bytes: bytes, turn: rev}
+// grant has so many bytes be left, or fewer, where fewer are left already.
+func (r *reserve) grant(bytes, rev int64) {
+	if bytes > 0 && (r.bytes == 0 || r.remaining() > bytes) {
+		*r = reserve{bytes: bytes, splitRev: rev}
 	}
 }
 
-func (r *reserve) spend(d *draft) {
-	r.grown += d.grown
-	r.newer += d.replaced
+func (r *reserve) spend(cost *reserveCost) {
+	r.growth += cost.growth
+	r.newer += cost.replaced
 }
 
 // refill gives back what a compaction frees, and never more than was lent. The head is at revision rev.
 func (r *reserve) refill(compacted, rev int64) {
 	switch {
 	case compacted == rev:
-		r.older, r.newer, r.turn = 0, 0, rev
-	case compacted >= r.turn:
-		r.older, r.newer, r.turn = r.newer, 0, rev
+		r.older, r.newer, r.splitRev = 0, 0, rev
+	case compacted >= r.splitRev:
+		r.older, r.newer, r.splitRev = r.newer, 0, rev
 	}
-	r.grown = max(r.grown, -r.older-r.newer)
+	r.growth = max(r.growth, -r.older-r.newer)
 }
 
 // append leaves out a reserve that there is not, as all format versions before Reserve do.
@@ -68,7 +68,7 @@ func (r *reserve) append(b []byte) []byte {
 	if r.bytes == 0 {
 		return b
 	}
-	for _, n := range [...]int64{r.bytes, r.grown, r.older, r.newer, r.turn} {
+	for _, n := range [...]int64{r.bytes, r.growth, r.older, r.newer, r.splitRev} {
 		b = binary.AppendVarint(b, n)
 	}
 	return b
@@ -79,8 +79,8 @@ func decodeReserve(d *codec.Decoder) (r reserve) {
 	if len(d.Rest()) == 0 {
 		return r
 	}
-	r = reserve{bytes: d.Varint(), grown: d.Varint(), older: d.Varint(), newer: d.Varint(),
-		turn: d.Varint()}
+	r = reserve{bytes: d.Varint(), growth: d.Varint(), older: d.Varint(), newer: d.Varint(),
+		splitRev: d.Varint()}
 	if r.bytes == 0 {
 		d.Fail()
 	}
@@ -93,9 +93,9 @@ const reserveField = 1000
 
 // RaiseNoSpace is the request by which a member raises the alarm for space in its own name. In a format
 // version without reserves the alarm has none.
-func RaiseNoSpace(member MemberID, in format.Version, reserve int64) *pb.InternalRaftRequest {
+func RaiseNoSpace(member MemberID, version format.Version, reserve int64) *pb.InternalRaftRequest {
 	a := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE}
-	if in >= format.Reserve {
+	if version >= format.Reserve {
 		field := protowire.AppendTag(nil, reserveField, protowire.VarintType)
 		a.ProtoReflect().SetUnknown(protowire.AppendVarint(field, uint64(max(1, reserve))))
 	}
@@ -104,8 +104,8 @@ func RaiseNoSpace(member MemberID, in format.Version, reserve int64) *pb.Interna
 	return r
 }
 
-// reserveIn is the reserve that a request names; 0: none.
-func reserveIn(a *pb.AlarmRequest) (bytes int64) {
+// requestedReserve is the reserve that a request names; 0: none.
+func requestedReserve(a *pb.AlarmRequest) (bytes int64) {
 	r := pbfield.Read(a.ProtoReflect().GetUnknown())
 	for r.Next() {
 		if r.Field == pbfield.Int|reserveField {
@@ -118,34 +118,34 @@ func reserveIn(a *pb.AlarmRequest) (bytes int64) {
 	return bytes
 }
 
-// updateGrowth is by how many bytes one update may make a key larger. A graceful deletion in Kubernetes
+// maxUpdateGrowth is by how many bytes one update may make a key larger. A graceful deletion in Kubernetes
 // adds some hundred: when, by whom, and how the containers have ended.
-const updateGrowth = 1 << 10
+const maxUpdateGrowth = 1 << 10
 
-// draft is what a request takes of a reserve, in bytes.
-type draft struct{ replaced, grown int64 }
+// reserveCost is what a request takes of a reserve, in bytes.
+type reserveCost struct{ replaced, growth int64 }
 
-// update counts a put. It says false for one that stores something new: a key that does not exist, or a
+// addPut counts a put. It says false for one that stores something new: a key that does not exist, or a
 // much larger value.
-func (d *draft) update(rd *mvcc.Reader, r *pb.PutRequest) bool {
+func (cost *reserveCost) addPut(rd *mvcc.Reader, r *pb.PutRequest) bool {
 	old := rd.Get(r.GetKey())
 	if old == nil {
 		return false
 	}
-	was := old.Fields() // without a value that lies outside
-	f := store.KeyValue{Key: was.Key, Value: r.GetValue(), Create: was.Create,
-		Mod: rd.Revision() + 1, Number: was.Number + 1, Lease: r.GetLease()}
+	prev := old.Fields() // without a value that lies outside
+	f := store.KeyValue{Key: prev.Key, Value: r.GetValue(), Create: prev.Create,
+		Mod: rd.Revision() + 1, Number: prev.Number + 1, Lease: r.GetLease()}
 	size, oldSize := 0, old.Size()
 	if r.GetIgnoreLease() {
-		f.Lease = was.Lease
+		f.Lease = prev.Lease
 	}
 	if r.GetIgnoreValue() {
-		f.Value = was.Value
-		size = oldSize - was.Size()
+		f.Value = prev.Value
+		size = oldSize - prev.Size()
 	}
-	grown := int64(size+f.Size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&was)
-	d.replaced, d.grown = d.replaced+mvcc.VersionBytes(old), d.grown+grown
-	return grown <= updateGrowth
+	growth := int64(size+f.Size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&prev)
+	cost.replaced, cost.growth = cost.replaced+mvcc.VersionBytes(old), cost.growth+growth
+	return growth <= maxUpdateGrowth
 }
 
 // leaseKeySize is what it takes that a key is on a lease.
@@ -156,22 +156,22 @@ func leaseKeySize(f *store.KeyValue) int64 {
 	return leaseKeyBytes + int64(len(f.Key))
 }
 
-// updates counts the puts of the branches that a transaction has chosen. The walk has to be at r.
-func (t *txnRun) updates(r *pb.TxnRequest, d *draft) bool {
-	all := true
+// addPutCosts counts the puts of the branches that a transaction has chosen. The walk has to be at r.
+func (t *txnRun) addPutCosts(r *pb.TxnRequest, cost *reserveCost) bool {
+	onlyUpdates := true
 	for _, op := range t.branch(r) {
 		switch o := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			all = d.update(&t.before.Reader, o.RequestPut) && all
+			onlyUpdates = cost.addPut(&t.before.Reader, o.RequestPut) && onlyUpdates
 		case *pb.RequestOp_RequestTxn:
-			all = t.updates(o.RequestTxn, d) && all // the walk has to go on
+			onlyUpdates = t.addPutCosts(o.RequestTxn, cost) && onlyUpdates // the walk has to go on
 		}
 	}
-	return all
+	return onlyUpdates
 }
 
-// noSpace calls f with each alarm for space, until it returns false.
-func (t *tables) noSpace(f func(alarm) bool) {
+// eachNoSpaceAlarm calls f with each alarm for space, until it returns false.
+func (t *tables) eachNoSpaceAlarm(f func(alarm) bool) {
 	if t.alarms.Len() == 0 { // as nearly always
 		return
 	}
@@ -180,86 +180,86 @@ func (t *tables) noSpace(f func(alarm) bool) {
 	})
 }
 
-// refusesAll says whether an alarm for space is up without a reserve.
-func (t *tables) refusesAll() (all bool) {
-	t.noSpace(func(a alarm) bool {
-		all = a.reserve.bytes == 0
-		return !all
+// noSpaceWithoutReserve says whether an alarm for space is up without a reserve.
+func (t *tables) noSpaceWithoutReserve() (found bool) {
+	t.eachNoSpaceAlarm(func(a alarm) bool {
+		found = a.reserve.bytes == 0
+		return !found
 	})
-	return all
+	return found
 }
 
-// lends says whether the reserves of all alarms for space have room.
-func (t *tables) lends(d *draft) bool {
-	room := true
-	t.noSpace(func(a alarm) bool {
-		room = a.reserve.left() >= d.replaced+d.grown
-		return room
+// reservesCover says whether the reserves of all alarms for space have room.
+func (t *tables) reservesCover(cost *reserveCost) bool {
+	covered := true
+	t.eachNoSpaceAlarm(func(a alarm) bool {
+		covered = a.reserve.remaining() >= cost.replaced+cost.growth
+		return covered
 	})
-	return room
+	return covered
 }
 
-var markSpared = mark.New("an update goes on while the alarm for space is up")
+var markReserveUsed = mark.New("an update goes on while the alarm for space is up")
 
-// draw takes what a request stores from the reserves of all alarms for space that are up. updates is false where it stores something new.
+// chargeReserves takes what a request stores from the reserves of all alarms for space that are up. updates is false where it stores something new.
 // Nothing has changed yet. Error: ErrGRPCNoSpace.
-func (m *Machine) draw(d *draft, updates bool) error {
-	if updates && *d == (draft{}) || !m.alarmRaised(pb.AlarmType_NOSPACE) {
+func (m *Machine) chargeReserves(cost *reserveCost, onlyUpdates bool) error {
+	if onlyUpdates && *cost == (reserveCost{}) || !m.alarmRaised(pb.AlarmType_NOSPACE) {
 		return nil
 	}
-	if !updates || !m.lends(d) {
+	if !onlyUpdates || !m.reservesCover(cost) {
 		markNoSpace.Hit()
 		return rpctypes.ErrGRPCNoSpace
 	}
-	markSpared.Hit()
-	m.changeReserves(func(r *reserve) { r.spend(d) })
+	markReserveUsed.Hit()
+	m.updateReserves(func(r *reserve) { r.spend(cost) })
 	return nil
 }
 
-// drawPut is draw for a put.
-func (m *Machine) drawPut(r *pb.PutRequest) error {
+// chargePut is draw for a put.
+func (m *Machine) chargePut(r *pb.PutRequest) error {
 	if m.alarms.Len() == 0 {
 		return nil
 	}
-	d, rd := &draft{}, m.keys.Reader()
-	updates := d.update(&rd, r)
-	return m.draw(d, updates)
+	cost, rd := &reserveCost{}, m.keys.Reader()
+	onlyUpdates := cost.addPut(&rd, r)
+	return m.chargeReserves(cost, onlyUpdates)
 }
 
-// drawLease is draw for a lease.
-func (m *Machine) drawLease() error {
+// chargeLease is draw for a lease.
+func (m *Machine) chargeLease() error {
 	if m.alarms.Len() == 0 {
 		return nil
 	}
-	return m.draw(&draft{grown: leaseOverhead}, true)
+	return m.chargeReserves(&reserveCost{growth: leaseOverhead}, true)
 }
 
-// drawTxn is draw for a transaction that is decided: only the branches count that it takes.
-func (m *Machine) drawTxn(t *txnRun, r *pb.TxnRequest) error {
+// chargeTxn is draw for a transaction that is decided: only the branches count that it takes.
+func (m *Machine) chargeTxn(t *txnRun, r *pb.TxnRequest) error {
 	if m.alarms.Len() == 0 {
 		return nil
 	}
 	t.next = 0
-	d := &draft{}
-	updates := t.updates(r, d)
-	return m.draw(d, updates)
+	cost := &reserveCost{}
+	onlyUpdates := t.addPutCosts(r, cost)
+	return m.chargeReserves(cost, onlyUpdates)
 }
 
 // refillReserves gives back what the compaction frees that was just made.
 func (m *Machine) refillReserves() {
-	m.changeReserves(func(r *reserve) { r.refill(m.CompactRevision(), m.Revision()) })
+	m.updateReserves(func(r *reserve) { r.refill(m.CompactRevision(), m.Revision()) })
 }
 
-// changeReserves changes the reserve of each alarm for space that has one.
-func (m *Machine) changeReserves(change func(*reserve)) {
-	var lent []alarm
-	m.noSpace(func(a alarm) bool {
+// updateReserves changes the reserve of each alarm for space that has one.
+func (m *Machine) updateReserves(change func(*reserve)) {
+	var withReserve []alarm
+	m.eachNoSpaceAlarm(func(a alarm) bool {
 		if a.reserve.bytes > 0 {
-			lent = append(lent, a)
+			withReserve = append(withReserve, a)
 		}
 		return true
 	})
-	for _, a := range lent {
+	for _, a := range withReserve {
 		change(&a.reserve)
 		m.alarms.Put(a)
 	}
@@ -268,39 +268,39 @@ func (m *Machine) changeReserves(change func(*reserve)) {
 // LacksAlarm says whether a member that has no space is to raise the alarm, with a reserve of so many
 // bytes: it is not up, or lets more be stored than that.
 func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
-	a, up := v.alarms.Get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
-	if !up || v.format < format.Reserve {
-		return !up
+	a, raised := v.alarms.Get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
+	if !raised || v.format < format.Reserve {
+		return !raised
 	}
-	return a.reserve.bytes == 0 || a.reserve.left() > reserve
+	return a.reserve.bytes == 0 || a.reserve.remaining() > reserve
 }
 
 // Spares says whether an alarm for space is up, and the state would carry out a request that stores
 // something all the same. It does not wait for the disk: a transaction that compares values is let
 // through, for the log to judge.
 func (v *View) Spares(r *pb.InternalRaftRequest) bool {
-	up := false
-	v.noSpace(func(alarm) bool {
-		up = true
+	raised := false
+	v.eachNoSpaceAlarm(func(alarm) bool {
+		raised = true
 		return false
 	})
-	if !up || v.refusesAll() {
+	if !raised || v.noSpaceWithoutReserve() {
 		return false
 	}
-	d, updates := &draft{}, true
+	cost, onlyUpdates := &reserveCost{}, true
 	switch {
 	case r.GetPut() != nil:
-		updates = d.update(&v.keys.Reader, r.Put)
+		onlyUpdates = cost.addPut(&v.keys.Reader, r.Put)
 	case r.GetTxn() != nil:
 		if entry.ComparesValues(r.Txn) {
 			return true
 		}
-		t := txnRun{before: decider{Reader: v.keys.Reader}}
+		t := txnRun{before: evaluator{Reader: v.keys.Reader}}
 		t.decide(r.Txn)
 		t.next = 0
-		updates = t.updates(r.Txn, d)
+		onlyUpdates = t.addPutCosts(r.Txn, cost)
 	case r.GetLeaseGrant() != nil:
-		d.grown = leaseOverhead
+		cost.growth = leaseOverhead
 	}
-	return updates && v.lends(d)
+	return onlyUpdates && v.reservesCover(cost)
 }

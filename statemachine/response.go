@@ -13,24 +13,24 @@ type Unread struct{ reads mvcc.PendingReads }
 // says whether there is more. It may wait for the disk, and any goroutine may call it. pinned is the
 // view that was the machine's published one during Apply. The error, a ValueError, comes with the
 // last step. Load may be called again after it.
-func (u *Unread) Load(pinned *View, bytes int) (more bool, err error) {
+func (u *Unread) Load(pinned *View, budget int) (more bool, err error) {
 	if !u.reads.BelongTo(&pinned.keys) {
 		panic("statemachine: an answer is read while a view of another machine is pinned")
 	}
-	return u.reads.Load(bytes)
+	return u.reads.Load(budget)
 }
 
-var markUnread = mark.New("an answer names values that are not in memory")
+var markDeferredRead = mark.New("an answer names values that are not in memory")
 
-// answerWith has versions come into the running request's answer: now, or by Unread.Load.
-func (m *Machine) answerWith(p mvcc.PendingRead) { m.unread.reads.LoadOrAdd(p) }
+// loadOrDefer has versions come into the running request's answer: now, or by Unread.Load.
+func (m *Machine) loadOrDefer(p mvcc.PendingRead) { m.unread.reads.LoadOrAdd(p) }
 
 // takeUnread returns what the last request's answer lacks; nil: nothing.
 func (m *Machine) takeUnread() *Unread {
 	if m.unread.reads.Len() == 0 {
 		return nil
 	}
-	markUnread.Hit()
+	markDeferredRead.Hit()
 	u := new(m.unread)
 	m.unread = Unread{}
 	return u

@@ -12,11 +12,11 @@ const sessionWindow = 1024
 // session is what is known of one proposer's batches. As a row of a table it is never changed: a batch gives it other sequences.
 type session struct {
 	proposer MemberID
-	*sequences
+	*dedupWindow
 }
 
-// sequences tell which batches of a proposer were applied: enough to apply each at most once, in bounded space.
-type sequences struct {
+// dedupWindow tell which batches of a proposer were applied: enough to apply each at most once, in bounded space.
+type dedupWindow struct {
 	incarnation uint64
 	// floor: every sequence up to it has been applied or is given up on.
 	floor uint64
@@ -25,72 +25,72 @@ type sequences struct {
 	applied [sessionWindow / 64]uint64
 }
 
-func (s *sequences) has(seq uint64) bool { return s.applied[seq%sessionWindow/64]>>(seq%64)&1 != 0 }
-func (s *sequences) set(seq uint64)      { s.applied[seq%sessionWindow/64] |= 1 << (seq % 64) }
-func (s *sequences) clear(seq uint64)    { s.applied[seq%sessionWindow/64] &^= 1 << (seq % 64) }
+func (w *dedupWindow) has(seq uint64) bool { return w.applied[seq%sessionWindow/64]>>(seq%64)&1 != 0 }
+func (w *dedupWindow) set(seq uint64)      { w.applied[seq%sessionWindow/64] |= 1 << (seq % 64) }
+func (w *dedupWindow) clear(seq uint64)    { w.applied[seq%sessionWindow/64] &^= 1 << (seq % 64) }
 
 // seen says that the batch was applied, or is given up on. Number 0, which nothing has, always is.
-func (s *sequences) seen(incarnation, seq uint64) bool {
-	if incarnation != s.incarnation {
-		return incarnation < s.incarnation || seq == 0
+func (w *dedupWindow) seen(incarnation, seq uint64) bool {
+	if incarnation != w.incarnation {
+		return incarnation < w.incarnation || seq == 0
 	}
-	return seq <= s.floor || seq-s.floor <= sessionWindow && s.has(seq)
+	return seq <= w.floor || seq-w.floor <= sessionWindow && w.has(seq)
 }
 
-// beyond says that a later batch of the same run was applied, or one of a later run. Those between may have
+// seenBeyond says that a later batch of the same run was applied, or one of a later run. Those between may have
 // been lost.
-func (s *sequences) beyond(incarnation, seq uint64) bool {
-	if incarnation != s.incarnation {
-		return incarnation < s.incarnation
+func (w *dedupWindow) seenBeyond(incarnation, seq uint64) bool {
+	if incarnation != w.incarnation {
+		return incarnation < w.incarnation
 	}
-	for n := max(seq, s.floor) + 1; n <= s.floor+sessionWindow; n++ {
-		if s.has(n) {
+	for n := max(seq, w.floor) + 1; n <= w.floor+sessionWindow; n++ {
+		if w.has(n) {
 			return true
 		}
 	}
-	return s.floor > seq
+	return w.floor > seq
 }
 
 var (
-	markBatchTwice     = mark.New("a batch is in the log twice: the second has no effect")
-	markFormerLife     = mark.Rare("a batch of a proposer's former life comes after its new life's first")
-	markBatchGivenUp   = mark.Rare("a session's window is full: a batch that never came is given up on")
-	markBatchOvertaken = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
+	markDuplicateBatch  = mark.New("a batch is in the log twice: the second has no effect")
+	markOldIncarnation  = mark.Rare("a batch of a proposer's former life comes after its new life's first")
+	markBatchAbandoned  = mark.Rare("a session's window is full: a batch that never came is given up on")
+	markBatchOutOfOrder = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
 )
 
 // admit says whether the batch is new, and notes it then. Sequences start at 1 in each incarnation. A batch whose sequence lies sessionWindow or more
 // below the highest one is given up on, as if it was lost: it is not applied, and its proposer is told so.
-func (s *sequences) admit(incarnation, seq uint64) bool {
-	if s.seen(incarnation, seq) {
-		markBatchTwice.Hit()
-		markFormerLife.HitIf(incarnation < s.incarnation)
+func (w *dedupWindow) admit(incarnation, seq uint64) bool {
+	if w.seen(incarnation, seq) {
+		markDuplicateBatch.Hit()
+		markOldIncarnation.HitIf(incarnation < w.incarnation)
 		return false
 	}
-	if incarnation > s.incarnation {
-		*s = sequences{incarnation: incarnation}
+	if incarnation > w.incarnation {
+		*w = dedupWindow{incarnation: incarnation}
 	}
-	if seq-s.floor > 2*sessionWindow { // nothing in the window stays in it
-		s.applied = [sessionWindow / 64]uint64{}
-		s.floor = seq - sessionWindow
+	if seq-w.floor > 2*sessionWindow { // nothing in the window stays in it
+		w.applied = [sessionWindow / 64]uint64{}
+		w.floor = seq - sessionWindow
 	}
-	for seq-s.floor > sessionWindow {
-		markBatchGivenUp.Hit()
-		s.floor++
-		s.clear(s.floor)
+	for seq-w.floor > sessionWindow {
+		markBatchAbandoned.Hit()
+		w.floor++
+		w.clear(w.floor)
 	}
-	s.set(seq)
-	markBatchOvertaken.HitIf(s.has(seq + 1))
-	for s.has(s.floor + 1) {
-		s.floor++
-		s.clear(s.floor)
+	w.set(seq)
+	markBatchOutOfOrder.HitIf(w.has(seq + 1))
+	for w.has(w.floor + 1) {
+		w.floor++
+		w.clear(w.floor)
 	}
 	return true
 }
 
-// foundingTerm is raft's term of the entries that found a cluster; all others have a higher one.
-const foundingTerm = 1
+// bootstrapTerm is raft's term of the entries that found a cluster; all others have a higher one.
+const bootstrapTerm = 1
 
-var markNoMember = mark.Rare("a batch comes of one who is no member any more")
+var markProposerRemoved = mark.Rare("a batch comes of one who is no member any more")
 
 // admit says whether an envelope may take effect: from a member, of its newest incarnation, not seen before. What founds a cluster has no origin,
 // and in format version 1 no change of the membership has one; nothing else is without.
@@ -98,18 +98,18 @@ func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
 		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
-			return m.term <= foundingTerm+2 // they may follow a restored state, in the term between
+			return m.term <= bootstrapTerm+2 // they may follow a restored state, in the term between
 		}
-		return e.Change != nil && (m.term == foundingTerm || m.format == format.Batches)
+		return e.Change != nil && (m.term == bootstrapTerm || m.format == format.Batches)
 	}
 	if m.members.Len() > 0 && !m.members.Has(MemberInfo{ID: o.Proposer}) {
-		markNoMember.Hit()
+		markProposerRemoved.Hit()
 		return false
 	}
 	old, known := m.sessions.Get(session{proposer: o.Proposer})
-	next := sequences{}
+	next := dedupWindow{}
 	if known {
-		next = *old.sequences
+		next = *old.dedupWindow
 	}
 	fresh := next.admit(o.Incarnation, o.Sequence)
 	if fresh || !known {
@@ -131,7 +131,7 @@ func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
 // SeenBeyond says whether a later batch of the proposer's was applied, of this run or of a later one.
 func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
-	return known && s.beyond(incarnation, sequence)
+	return known && s.seenBeyond(incarnation, sequence)
 }
 
 // HasProposed says whether a batch of that proposer was ever applied.

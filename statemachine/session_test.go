@@ -4,7 +4,7 @@ import "testing"
 
 // Of the batches of a run, some may have been lost, and later ones applied.
 func TestSequences_Beyond(t *testing.T) {
-	s := sequences{}
+	s := dedupWindow{}
 	for _, n := range []uint64{1, 2, 8, 9} {
 		s.admit(3, n)
 	}
@@ -14,7 +14,7 @@ func TestSequences_Beyond(t *testing.T) {
 	}{
 		{3, 0, true}, {3, 2, true}, {3, 7, true}, {3, 8, true}, {3, 9, false}, {3, 10, false}, {2, 9, true}, {4, 0, false},
 	} {
-		if got := s.beyond(c.incarnation, c.sequence); got != c.want {
+		if got := s.seenBeyond(c.incarnation, c.sequence); got != c.want {
 			t.Errorf("beyond batch %d of run %d: %v", c.sequence, c.incarnation, got)
 		}
 	}

@@ -31,16 +31,16 @@ func (m *Machine) Shipping() Shipping { return m.shipping }
 // Shipping is the machine's as of this view.
 func (v *View) Shipping() Shipping { return v.shipping }
 
-var markOtherHistory = mark.Staged("a note of shipping is about another history than the cluster's")
+var markOtherSeries = mark.Staged("a note of shipping is about another history than the cluster's")
 
-// noteShipping applies a note.
-func (m *Machine) noteShipping(n *ShipNote, unixMs int64) {
+// applyShipNote applies a note.
+func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 	s := &m.shipping
 	switch {
 	case s.History == "" && !n.Ends && n.Shipped == 0:
 		*s = Shipping{History: n.History, Written: m.index, SinceUnixMs: unixMs}
 	case s.History != n.History:
-		markOtherHistory.Hit()
+		markOtherSeries.Hit()
 	case n.Ends:
 		*s = Shipping{}
 	default:
@@ -53,8 +53,8 @@ func (m *Machine) noteShipping(n *ShipNote, unixMs int64) {
 	}
 }
 
-// noteWritten takes notice of an entry that is worth shipping.
-func (m *Machine) noteWritten(unixMs int64) {
+// recordWritten takes notice of an entry that is worth shipping.
+func (m *Machine) recordWritten(unixMs int64) {
 	if s := &m.shipping; s.History != "" {
 		if s.Written = m.index; s.SinceUnixMs == 0 {
 			s.SinceUnixMs = unixMs

@@ -12,7 +12,7 @@ import (
 )
 
 func TestShipping_FollowsTheNotes(t *testing.T) {
-	markOtherHistory.Expect(t)
+	markOtherSeries.Expect(t)
 	write := []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}}}
 	m := New()
 	for i, step := range []struct {

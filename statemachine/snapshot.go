@@ -47,8 +47,8 @@ const (
 	trailerRecord = 'T'
 	// trailerHashBytes is the size of the hash that ends the trailer, and the stream.
 	trailerHashBytes = 8
-	// snapshotFill is the default of SnapshotReader.FillBytes.
-	snapshotFill = 16 << 10
+	// defaultFillBytes is the default of SnapshotReader.FillBytes.
+	defaultFillBytes = 16 << 10
 	// fillSlack is room for the record that ends a refill, and for the rows of a small state.
 	fillSlack = 2 << 10
 )
@@ -64,7 +64,7 @@ type SnapshotReader struct {
 	// Carry, unless nil, is given each key-value that lies outside of the blocks, and writes it to
 	// other files. The snapshot names it there. like is the one that it was stored as a difference
 	// from (nil: none), and differs says that it is so again.
-	Carry func(kv, like []byte) (to Piece, differs bool, err error)
+	Carry func(kv, base []byte) (to Piece, isDelta bool, err error)
 
 	view    *View
 	walk    *Walk
@@ -74,7 +74,7 @@ type SnapshotReader struct {
 	digest  *xxhash.Digest
 	records uint64
 	files   map[uint32]bool // that were named
-	ended   bool            // the trailer is in buf
+	done    bool            // the trailer is in buf
 	err     error
 	closed  bool
 }
@@ -86,7 +86,7 @@ func (v *View) Snapshot() *SnapshotReader {
 	if !v.Acquire() {
 		panic("statemachine: a snapshot was asked of a view that is not pinned")
 	}
-	return &SnapshotReader{FillBytes: snapshotFill, view: v, walk: v.Walk(), digest: xxhash.New(),
+	return &SnapshotReader{FillBytes: defaultFillBytes, view: v, walk: v.Walk(), digest: xxhash.New(),
 		files: map[uint32]bool{}}
 }
 
@@ -106,7 +106,7 @@ func (s *SnapshotReader) Close() error {
 // which can't be read (ValueError). It may wait for the disk.
 func (s *SnapshotReader) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
-		if s.closed || s.ended {
+		if s.closed || s.done {
 			return 0, io.EOF
 		}
 		if s.fill(); s.err != nil {
@@ -120,7 +120,7 @@ func (s *SnapshotReader) Read(p []byte) (int, error) {
 
 // WriteTo implements io.WriterTo, handing on each buffer without copying it.
 func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
-	for !s.closed && (len(s.unread) > 0 || !s.ended) {
+	for !s.closed && (len(s.unread) > 0 || !s.done) {
 		if len(s.unread) == 0 {
 			if s.fill(); s.err != nil {
 				return total, s.err
@@ -140,34 +140,34 @@ func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 func (s *SnapshotReader) fill() {
 	s.buf = s.buf[:0]
 	if s.records == 0 {
-		room := min(int64(s.FillBytes), s.view.size()) + fillSlack
-		s.buf = append(make([]byte, 0, room), snapshotMagic...)
+		capacity := min(int64(s.FillBytes), s.view.size()) + fillSlack
+		s.buf = append(make([]byte, 0, capacity), snapshotMagic...)
 	}
 	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic by itself is no refill
 		item, more := s.walk.Next()
 		if !more {
-			s.trailer()
-			s.ended = true
+			s.writeTrailer()
+			s.done = true
 			break
 		}
-		if s.item(item); s.err != nil {
+		if s.writeItem(item); s.err != nil {
 			return
 		}
 	}
-	if !s.ended {
+	if !s.done {
 		_, _ = s.digest.Write(s.buf) // never fails
 	}
 	s.unread = s.buf
 }
 
-// item writes the record of one item.
-func (s *SnapshotReader) item(item Item) {
+// writeItem writes the record of one item.
+func (s *SnapshotReader) writeItem(item Item) {
 	body := append(s.scratch[:0], item.kind)
 	switch item.kind {
 	case headItem:
 		body = item.head.append(body)
 	case baseItem, eventItem:
-		body = s.change(body, item.change)
+		body = s.appendChange(body, item.change)
 	default:
 		body = append(body[:0], item.row...)
 	}
@@ -176,29 +176,29 @@ func (s *SnapshotReader) item(item Item) {
 	s.records++
 }
 
-// change appends the record of a change, whose kind is the only byte of body.
-func (s *SnapshotReader) change(body []byte, c store.Change) []byte {
-	from, rev := s.view.store, s.view.Revision()
-	body = s.place(body, c)
+// appendChange appends the record of a change, whose kind is the only byte of body.
+func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
+	st, rev := s.view.store, s.view.Revision()
+	body = s.appendChangePrefix(body, c)
 	if c.Outside() && s.Carry != nil {
-		body[0] += named
-		body, s.err = from.AppendCarried(body, c, rev, s.Carry)
+		body[0] += referenceKindOffset
+		body, s.err = st.AppendCarried(body, c, rev, s.Carry)
 		return body
 	}
 	if s.Naming {
-		if body, file := from.AppendNamed(body, c, rev); file != 0 {
-			body[0] += named
+		if body, file := st.AppendNamed(body, c, rev); file != 0 {
+			body[0] += referenceKindOffset
 			s.files[file] = true
 			return body
 		}
 	}
 	var kv []byte
-	kv, s.err = from.WholeOf(c)
+	kv, s.err = st.WholeOf(c)
 	return append(body, kv...)
 }
 
-// place appends what a change's record has before its key-value, and before an outline.
-func (s *SnapshotReader) place(body []byte, c store.Change) []byte {
+// appendChangePrefix appends what a change's record has before its key-value, and before an outline.
+func (s *SnapshotReader) appendChangePrefix(body []byte, c store.Change) []byte {
 	body = binary.AppendUvarint(body, uint64(c.Sub))
 	if s.view.format.Parts().State < format.Authors {
 		return body
@@ -206,7 +206,7 @@ func (s *SnapshotReader) place(body []byte, c store.Change) []byte {
 	return c.Signature.Append(body)
 }
 
-func (s *SnapshotReader) trailer() {
+func (s *SnapshotReader) writeTrailer() {
 	body := binary.AppendUvarint(append(s.scratch[:0], trailerRecord), s.records)
 	body = binary.LittleEndian.AppendUint64(body, s.view.StateHash())
 	s.buf = binary.AppendUvarint(s.buf, uint64(len(body)+trailerHashBytes))

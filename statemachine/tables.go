@@ -19,12 +19,12 @@ type tables struct {
 	sessions  table.Table[session]    // by proposer
 	members   table.Table[MemberInfo] // by id
 	removed   table.Table[MemberID]
-	alarms    table.Table[alarm]     // by type, then member
-	users     table.Table[user]      // by name
-	roles     table.Table[role]      // by name
-	contested table.Table[contest]   // single keys, then ranges
-	copies    table.Table[valueCopy] // by key
-	staged    table.Table[piece]     // by number
+	alarms    table.Table[alarm]       // by type, then member
+	users     table.Table[user]        // by name
+	roles     table.Table[role]        // by name
+	hotRanges table.Table[hotRange]    // single keys, then ranges
+	copies    table.Table[valueCopy]   // by key
+	staged    table.Table[stagedPiece] // by number
 }
 
 func newTables(totals *table.Totals) tables {
@@ -80,28 +80,28 @@ func newTables(totals *table.Totals) tables {
 			Append: role.append,
 			Decode: decodeRole,
 		}),
-		contested: table.New(totals, table.Schema[contest]{
+		hotRanges: table.New(totals, table.Schema[hotRange]{
 			Kind:   'C',
-			Less:   contest.before,
-			Append: contest.append,
-			Decode: decodeContest,
-			Size:   func(contest) int64 { return 0 }, // clients can't store or delete it
-			Weight: contest.weight,
+			Less:   hotRange.less,
+			Append: hotRange.append,
+			Decode: decodeHotRange,
+			Size:   func(hotRange) int64 { return 0 }, // clients can't store or delete it
+			Weight: hotRange.weight,
 		}),
 		copies: table.New(totals, table.Schema[valueCopy]{
 			Kind:   'V',
-			Less:   valueCopy.before,
+			Less:   valueCopy.less,
 			Append: valueCopy.append,
 			Decode: decodeValueCopy,
 			Size:   func(valueCopy) int64 { return 0 },
 			Weight: valueCopy.weight,
 		}),
-		staged: table.New(totals, table.Schema[piece]{
+		staged: table.New(totals, table.Schema[stagedPiece]{
 			Kind:   'F',
-			Less:   func(a, b piece) bool { return a.number < b.number },
-			Append: piece.append,
-			Decode: decodePiece,
-			Size:   func(piece) int64 { return 0 },
+			Less:   func(a, b stagedPiece) bool { return a.number < b.number },
+			Append: stagedPiece.append,
+			Decode: decodeStagedPiece,
+			Size:   func(stagedPiece) int64 { return 0 },
 		}),
 	}
 }
@@ -109,7 +109,7 @@ func newTables(totals *table.Totals) tables {
 // all lists the tables in the order in which snapshots hold them. A new one comes last.
 func (t *tables) all() []table.Any {
 	return []table.Any{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
-		&t.users, &t.roles, &t.contested,
+		&t.users, &t.roles, &t.hotRanges,
 		&t.copies, &t.staged}
 }
 
@@ -124,7 +124,7 @@ func (s session) append(b []byte) []byte {
 }
 
 func decodeSession(d *codec.Decoder) session {
-	s := session{d.Uint64(), &sequences{incarnation: d.Uint64(), floor: d.Uint64()}}
+	s := session{d.Uint64(), &dedupWindow{incarnation: d.Uint64(), floor: d.Uint64()}}
 	for i := range s.applied {
 		s.applied[i] = d.Uint64()
 	}

@@ -18,33 +18,33 @@ import (
 
 // txnRun is one transaction under way. before is the store before it. m is nil if it only reads, on a view.
 type txnRun struct {
-	m      *Machine
-	before decider
-	want   bool
-	// took says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
-	took []bool
-	next int
-	// unread is what the answer of a transaction on a view lacks, and weight how much memory that
+	m            *Machine
+	before       evaluator
+	wantResponse bool
+	// outcomes says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
+	outcomes []bool
+	next     int
+	// pendingReads is what the answer of a transaction on a view lacks, and weight how much memory that
 	// takes. unread keeps nothing more once that is above room.
-	unread       mvcc.PendingReads
-	weight, room int64
+	pendingReads            mvcc.PendingReads
+	responseBytes, maxBytes int64
 }
 
-// unaskedBytes is up to what weight a transaction keeps its lists of versions before it has asked
+// maxUnreservedBytes is up to what weight a transaction keeps its lists of versions before it has asked
 // for room. One that is heavier gathers them twice.
-const unaskedBytes = 4 << 20
+const maxUnreservedBytes = 4 << 20
 
 // txn applies a transaction: one revision for all its changes, none if it changes nothing.
-func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
-	t := txnRun{m: m, before: before, want: want, took: m.decisions[:0]}
+func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*pb.TxnResponse, error) {
+	t := txnRun{m: m, before: before, wantResponse: wantResponse, outcomes: m.outcomesBuf[:0]}
 	err := t.decide(r)
-	if m.decisions = t.took; err != nil {
+	if m.outcomesBuf = t.outcomes; err != nil {
 		return nil, err
 	}
 	if err := t.check(r); err != nil {
 		return nil, err
 	}
-	if err := m.drawTxn(&t, r); err != nil {
+	if err := m.chargeTxn(&t, r); err != nil {
 		return nil, err
 	}
 	t.next = 0
@@ -58,11 +58,11 @@ func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnRespo
 
 // txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
 // told how many bytes the answer takes at most, before any of it is read, and may refuse it.
-func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
+func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
 		panic("statemachine: a transaction that writes was asked of a view")
 	}
-	t := txnRun{before: decider{Reader: v.keys.Reader}, want: true, room: unaskedBytes}
+	t := txnRun{before: evaluator{Reader: v.keys.Reader}, wantResponse: true, maxBytes: maxUnreservedBytes}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}
@@ -71,14 +71,14 @@ func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRespo
 	}
 	t.next = 0
 	resp := t.exec(r)
-	if err := room(t.weight); err != nil {
+	if err := reserve(t.responseBytes); err != nil {
 		return nil, err
 	}
-	if t.weight > t.room {
-		t.next, t.unread, t.weight, t.room = 0, mvcc.PendingReads{}, 0, t.weight
+	if t.responseBytes > t.maxBytes {
+		t.next, t.pendingReads, t.responseBytes, t.maxBytes = 0, mvcc.PendingReads{}, 0, t.responseBytes
 		resp = t.exec(r)
 	}
-	if _, err := t.unread.Load(math.MaxInt); err != nil {
+	if _, err := t.pendingReads.Load(math.MaxInt); err != nil {
 		return nil, err
 	}
 	resp.Header.Revision = v.Revision()
@@ -87,20 +87,20 @@ func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRespo
 
 // branch returns the operations that the next transaction of the walk chose.
 func (t *txnRun) branch(r *pb.TxnRequest) []*pb.RequestOp {
-	took := t.took[t.next]
+	succeeded := t.outcomes[t.next]
 	t.next++
-	if took {
+	if succeeded {
 		return r.GetSuccess()
 	}
 	return r.GetFailure()
 }
 
 func (t *txnRun) decide(r *pb.TxnRequest) error {
-	holds, err := t.before.holdAll(r.GetCompare())
+	holds, err := t.before.evalCompares(r.GetCompare())
 	if err != nil {
 		return err
 	}
-	t.took = append(t.took, holds)
+	t.outcomes = append(t.outcomes, holds)
 	for _, op := range t.branch(r) {
 		if nested, ok := op.GetRequest().(*pb.RequestOp_RequestTxn); ok {
 			if err := t.decide(nested.RequestTxn); err != nil {
@@ -140,17 +140,17 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 // exec makes the operations of the chosen branch, in order. The header of a nested answer stays empty, as in etcd. The caller fills in that of the
 // outermost.
 func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
-	succeeded := t.took[t.next]
+	succeeded := t.outcomes[t.next]
 	ops := t.branch(r)
-	if t.want {
+	if t.wantResponse {
 		resp = &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: succeeded}
 		if len(ops) > 0 {
 			resp.Responses = make([]*pb.ResponseOp, len(ops))
 		}
 	}
 	for i, op := range ops {
-		if answer := t.execOp(op); t.want {
-			resp.Responses[i] = answer
+		if opResp := t.execOp(op); t.wantResponse {
+			resp.Responses[i] = opResp
 		}
 	}
 	return resp
@@ -158,26 +158,26 @@ func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
 
 // execOp makes one operation; its answer is nil where none is wanted.
 func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
-	answer := &pb.ResponseOp{}
+	resp := &pb.ResponseOp{}
 	switch o := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
-		if t.want {
-			answer.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
+		if t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
 		}
 	case *pb.RequestOp_RequestPut:
-		if put := t.m.execPut(&t.before, o.RequestPut, t.want); t.want {
-			answer.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
+		if put := t.m.execPut(&t.before, o.RequestPut, t.wantResponse); t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
 		}
 	case *pb.RequestOp_RequestDeleteRange:
-		if del := t.m.execDeleteRange(o.RequestDeleteRange, t.want); t.want {
-			answer.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: del}
+		if del := t.m.execDeleteRange(o.RequestDeleteRange, t.wantResponse); t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: del}
 		}
 	case *pb.RequestOp_RequestTxn:
-		if nested := t.exec(o.RequestTxn); t.want {
-			answer.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: nested}
+		if nested := t.exec(o.RequestTxn); t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: nested}
 		}
 	}
-	return answer
+	return resp
 }
 
 func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
@@ -185,14 +185,14 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 	if t.m != nil {
 		rd = t.m.keys.Reader() // sees the transaction's own changes
 	}
-	resp, part, err := rd.DeferRange(r)
+	resp, pending, err := rd.DeferRange(r)
 	if err != nil {
 		panic("statemachine: a range that was checked before the transaction failed in it: " + err.Error())
 	}
 	if t.m != nil {
-		t.m.answerWith(part)
-	} else if t.weight += part.ResponseBytes(); t.weight <= t.room {
-		t.unread.Add(part)
+		t.m.loadOrDefer(pending)
+	} else if t.responseBytes += pending.ResponseBytes(); t.responseBytes <= t.maxBytes {
+		t.pendingReads.Add(pending)
 	}
 	return resp
 }

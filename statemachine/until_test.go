@@ -23,7 +23,7 @@ func TestApplyUntil_KeepsAuthors(t *testing.T) {
 	}
 	for last := 1; last < writers; last++ {
 		m := New()
-		m.raise(format.Authors)
+		m.setFormat(format.Authors)
 		m.Apply(1, 1, batch(1, 0, 1), false)
 		until := m.Revision() + int64(last)
 		m.ApplyUntil(until, 2, 1, batch(2, 1, writers))

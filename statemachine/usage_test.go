@@ -16,7 +16,7 @@ func TestUsage_LooksAtLittleOnceItIsUpToDate(t *testing.T) {
 	put := func(i int) { g.put(fmt.Sprintf("/k/%06d", i*7919%keys), "value") }
 	ask := func(prefix string, since int64) (looked int) {
 		q := &UsageQuery{Prefix: []byte(prefix), Separator: []byte("/"), Parts: 10, Largest: 10, Since: since}
-		u, _ := g.m.Publish().Usage(Access{free: true}, q, func() bool { looked += searchStep; return true })
+		u, _ := g.m.Publish().Usage(Access{unrestricted: true}, q, func() bool { looked += searchStep; return true })
 		if u.Total.Keys != keys || u.Total.Recent != g.m.Revision()-since {
 			t.Errorf("below %q: %+v", prefix, u.Total)
 		}

@@ -19,14 +19,16 @@ func (m *Machine) ValuesInMemory() int64 { return m.store.ValuesInMemory() }
 func (m *Machine) ValuesInFiles() int64 { return m.store.ValuesInFiles() }
 
 // Unwritten returns the oldest key-values that are in memory only, for Written.
-func (m *Machine) Unwritten(keep, most int64) []Unwritten { return m.store.Unwritten(keep, most) }
+func (m *Machine) Unwritten(keepBytes, maxBytes int64) []Unwritten {
+	return m.store.Unwritten(keepBytes, maxBytes)
+}
 
 // LastValue tells the newest value outside of the blocks from those that will come later.
 func (m *Machine) LastValue() uint64 { return m.store.LastValue() }
 
 // UnwrittenUpTo is Unwritten for all key-values that were there when LastValue returned last.
-func (m *Machine) UnwrittenUpTo(last uint64, most int64) []Unwritten {
-	return m.store.UnwrittenUpTo(last, most)
+func (m *Machine) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []Unwritten {
+	return m.store.UnwrittenUpTo(lastSeq, maxBytes)
 }
 
 // Written takes notice of where key-values lie now. They leave the memory.
@@ -39,7 +41,7 @@ func (m *Machine) Replaced() []Replaced { return m.store.Replaced() }
 func (m *Machine) Differ(r Replaced, piece Piece) { m.store.Differ(r, piece) }
 
 // Aging returns the oldest replaced values, for Aged. Nil: there are none.
-func (m *Machine) Aging(keep, most int64) *Aging { return m.store.Aging(keep, most) }
+func (m *Machine) Aging(keepBytes, maxBytes int64) *Aging { return m.store.Aging(keepBytes, maxBytes) }
 
 // Aged takes notice of where replaced values lie now. They leave the memory.
 func (m *Machine) Aged(a *Aging, pieces []Piece) { m.store.Aged(a, pieces) }
@@ -54,7 +56,7 @@ func (m *Machine) RecountAging() int64 { return m.store.RecountAging() }
 func (m *Machine) Files() []uint32 { return m.store.Files() }
 
 // FileUse returns how much of a file is needed.
-func (m *Machine) FileUse(number uint32) FileUse { return m.store.FileUse(number) }
+func (m *Machine) FileUse(file uint32) FileUse { return m.store.FileUse(file) }
 
 // Pieces returns what lies in some files, for Moved. Any goroutine may call it.
 func (v *View) Pieces(files ...uint32) []Moving { return v.store.Pieces(files...) }
@@ -102,5 +104,5 @@ func (m *Machine) Memory() int64 {
 // SetBudget changes Outside.Budget. Values that are there already follow at the next compaction.
 func (m *Machine) SetBudget(bytes int64) { m.store.SetBudget(bytes) }
 
-// fits asks Outside.Fits.
-func (m *Machine) fits() error { return m.store.Fits(m.Memory) }
+// checkMemory asks Outside.Fits.
+func (m *Machine) checkMemory() error { return m.store.Fits(m.Memory) }

@@ -50,7 +50,7 @@ func (m *Machine) Publish() *View {
 		}
 	}
 	m.pinned = append(m.pinned, v)
-	if len(m.pinned) > 2*m.pinnedSwept+16 {
+	if len(m.pinned) > 2*m.pinnedAtSweep+16 {
 		m.sweepViews()
 	}
 	return v
@@ -65,7 +65,7 @@ func (m *Machine) Published() *View { return m.published }
 // sweepViews forgets the views that nobody holds any more. A view without a pin is never pinned again.
 func (m *Machine) sweepViews() {
 	m.pinned = slices.DeleteFunc(m.pinned, func(v *View) bool { return v.pins.Load() == 0 })
-	m.pinnedSwept = len(m.pinned)
+	m.pinnedAtSweep = len(m.pinned)
 }
 
 // PinnedViews is the number of views in use besides the published one, and the applied index of the oldest view in use.
@@ -76,7 +76,7 @@ func (m *Machine) PinnedViews() (others int, oldest uint64) {
 
 // Retire is for a machine that another one has replaced. It gives up the published view, so that nobody
 // new can acquire that, and says whether all who read from the machine have ended. Apply nothing after it.
-func (m *Machine) Retire() (unread bool) {
+func (m *Machine) Retire() (drained bool) {
 	if m.published != nil {
 		m.published.Release()
 		m.published = nil

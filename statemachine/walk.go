@@ -14,8 +14,8 @@ const (
 	baseItem  = 'B'
 	eventItem = 'E'
 
-	// named is what the kind of a snapshot's record has more where the value is named, and not there.
-	named = 'b' - 'B'
+	// referenceKindOffset is what the kind of a snapshot's record has more where the value is named, and not there.
+	referenceKindOffset = 'b' - 'B'
 )
 
 // Item is one thing that is replicated, as a Walk finds it and a Builder takes it.
@@ -108,11 +108,11 @@ type StoredCursor struct {
 	versions mvcc.Cursor
 	// OnlySizes has each Stored.KeyValue be of the right size, and have no meaning: values that are not
 	// in memory need not be read.
-	OnlySizes bool
-	blank     []byte
+	OnlySizes   bool
+	placeholder []byte
 	// last is what Next has visited last; again says that it is to do so once more.
-	last  *store.Version
-	again bool
+	last   *store.Version
+	repeat bool
 }
 
 // Stored begins a visit.
@@ -124,21 +124,21 @@ func (c *StoredCursor) Rewind() { c.versions.Rewind() }
 // Next returns the next version or deletion; false after the last. Its bytes are not to be changed. It
 // may wait for the disk; its error is a ValueError.
 func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
-	if !c.again {
+	if !c.repeat {
 		c.last = c.versions.Next()
 	}
 	v := c.last
-	if c.again = false; v == nil {
+	if c.repeat = false; v == nil {
 		return Stored{}, false, nil
 	}
-	main, deletion := v.Made()
+	main, tombstone := v.Made()
 	s = Stored{Revision: Revision{Main: main, Sub: int64(v.Sub())}, Key: v.Key()}
-	if deletion {
+	if tombstone {
 		return s, true, nil
 	}
 	if c.OnlySizes && v.Outside() {
-		c.blank = slices.Grow(c.blank[:0], v.Size())[:v.Size()]
-		s.KeyValue = c.blank
+		c.placeholder = slices.Grow(c.placeholder[:0], v.Size())[:v.Size()]
+		s.KeyValue = c.placeholder
 		return s, true, nil
 	}
 	s.KeyValue, err = c.view.store.Whole(v)
@@ -146,4 +146,4 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 }
 
 // Again has Next read the same version once more, as after an error.
-func (c *StoredCursor) Again() { c.again = true }
+func (c *StoredCursor) Again() { c.repeat = true }

@@ -23,8 +23,8 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 // Reach says how many stored values a write may bring into memory: for its answer, or as it keeps
 // them. It tells by the request's shape alone. ranged: they may be any number.
 func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
-	values = brought(r, func(one *pb.RangeRequest) int64 {
-		ranged = ranged || len(one.GetRangeEnd()) > 0 && one.GetLimit() != 1
+	values = sumValueReads(r, func(rng *pb.RangeRequest) int64 {
+		ranged = ranged || len(rng.GetRangeEnd()) > 0 && rng.GetLimit() != 1
 		return 1
 	})
 	return values, ranged
@@ -32,109 +32,109 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 
 // Weigh is about how much memory these take, in bytes, if the write is applied to this view.
 func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
-	own := ownPutsOf(r.Txn)
-	return brought(r, func(one *pb.RangeRequest) int64 {
-		size, err := v.keys.ResponseBytes(one)
+	puts := newTxnPuts(r.Txn)
+	return sumValueReads(r, func(rng *pb.RangeRequest) int64 {
+		size, err := v.keys.ResponseBytes(rng)
 		if err != nil {
 			return 0
 		}
-		return size + own.weigh(one)
+		return size + puts.responseBytes(rng)
 	})
 }
 
-// ownPuts are those of all branches of a transaction, by key. Its ranges may read them.
-type ownPuts struct {
+// txnPuts are those of all branches of a transaction, by key. Its ranges may read them.
+type txnPuts struct {
 	puts []*pb.PutRequest
-	// keys and values are the bytes of the puts before each one, and of all.
-	keys, values []int64
-	largest      int64 // of the values
+	// keySums and values are the bytes of the puts before each one, and of all.
+	keySums, valueSums []int64
+	maxValue           int64 // of the values
 }
 
-func ownPutsOf(r *pb.TxnRequest) (o ownPuts) {
-	if o.add(r); len(o.puts) == 0 {
-		return o
+func newTxnPuts(r *pb.TxnRequest) (p txnPuts) {
+	if p.add(r); len(p.puts) == 0 {
+		return p
 	}
-	slices.SortFunc(o.puts, func(a, b *pb.PutRequest) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
-	o.keys, o.values = make([]int64, len(o.puts)+1), make([]int64, len(o.puts)+1)
-	for i, put := range o.puts {
+	slices.SortFunc(p.puts, func(a, b *pb.PutRequest) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
+	p.keySums, p.valueSums = make([]int64, len(p.puts)+1), make([]int64, len(p.puts)+1)
+	for i, put := range p.puts {
 		value := int64(len(put.GetValue()))
-		o.keys[i+1] = o.keys[i] + int64(len(put.GetKey())) + mvcc.MessageOverhead
-		o.values[i+1], o.largest = o.values[i]+value, max(o.largest, value)
+		p.keySums[i+1] = p.keySums[i] + int64(len(put.GetKey())) + mvcc.MessageOverhead
+		p.valueSums[i+1], p.maxValue = p.valueSums[i]+value, max(p.maxValue, value)
 	}
-	return o
+	return p
 }
 
-func (o *ownPuts) add(r *pb.TxnRequest) {
+func (p *txnPuts) add(r *pb.TxnRequest) {
 	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
 			if put := op.GetRequestPut(); put != nil {
-				o.puts = append(o.puts, put)
+				p.puts = append(p.puts, put)
 			} else if nested := op.GetRequestTxn(); nested != nil {
-				o.add(nested)
+				p.add(nested)
 			}
 		}
 	}
 }
 
-// weigh is how much they add to the answer of a range, at most.
-func (o *ownPuts) weigh(r *pb.RangeRequest) int64 {
+// responseBytes is how much they add to the answer of a range, at most.
+func (p *txnPuts) responseBytes(r *pb.RangeRequest) int64 {
 	s := mvcc.NewSpan(r.GetKey(), r.GetRangeEnd())
-	from := sort.Search(len(o.puts), func(i int) bool {
-		return bytes.Compare(o.puts[i].GetKey(), r.GetKey()) >= 0
+	from := sort.Search(len(p.puts), func(i int) bool {
+		return bytes.Compare(p.puts[i].GetKey(), r.GetKey()) >= 0
 	})
-	n := sort.Search(len(o.puts)-from, func(i int) bool {
-		return !s.Contains(o.puts[from+i].GetKey())
+	n := sort.Search(len(p.puts)-from, func(i int) bool {
+		return !s.Contains(p.puts[from+i].GetKey())
 	})
 	if n == 0 || r.GetRevision() > 0 {
 		return 0
 	}
-	keys, values := o.keys[from+n]-o.keys[from], o.values[from+n]-o.values[from]
+	keys, values := p.keySums[from+n]-p.keySums[from], p.valueSums[from+n]-p.valueSums[from]
 	if r.GetKeysOnly() {
 		return keys
 	}
 	if limit := r.GetLimit(); limit > 0 && limit < int64(n) {
-		values = min(values, limit*o.largest)
+		values = min(values, limit*p.maxValue)
 	}
 	return keys + values
 }
 
-// brought adds up what a write brings into memory. Of two branches the heavier one counts.
-func brought(r *pb.InternalRaftRequest, weigh func(*pb.RangeRequest) int64) int64 {
-	return broughtByPut(r.Put, weigh) + broughtByDelete(r.DeleteRange, weigh) + broughtByTxn(r.Txn, weigh)
+// sumValueReads adds up what a write brings into memory. Of two branches the heavier one counts.
+func sumValueReads(r *pb.InternalRaftRequest, cost func(*pb.RangeRequest) int64) int64 {
+	return sumPutReads(r.Put, cost) + sumDeleteReads(r.DeleteRange, cost) + sumTxnReads(r.Txn, cost)
 }
 
-func broughtByPut(r *pb.PutRequest, weigh func(*pb.RangeRequest) int64) int64 {
+func sumPutReads(r *pb.PutRequest, cost func(*pb.RangeRequest) int64) int64 {
 	if !r.GetPrevKv() && !r.GetIgnoreValue() {
 		return 0
 	}
-	return weigh(&pb.RangeRequest{Key: r.Key})
+	return cost(&pb.RangeRequest{Key: r.Key})
 }
 
-func broughtByDelete(r *pb.DeleteRangeRequest, weigh func(*pb.RangeRequest) int64) int64 {
+func sumDeleteReads(r *pb.DeleteRangeRequest, cost func(*pb.RangeRequest) int64) int64 {
 	if !r.GetPrevKv() {
 		return 0
 	}
-	return weigh(&pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd})
+	return cost(&pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd})
 }
 
-func broughtByTxn(r *pb.TxnRequest, weigh func(*pb.RangeRequest) int64) (most int64) {
+func sumTxnReads(r *pb.TxnRequest, cost func(*pb.RangeRequest) int64) (largest int64) {
 	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		var sum int64
 		for _, op := range ops {
 			switch o := op.GetRequest().(type) {
 			case *pb.RequestOp_RequestPut:
-				sum += broughtByPut(o.RequestPut, weigh)
+				sum += sumPutReads(o.RequestPut, cost)
 			case *pb.RequestOp_RequestDeleteRange:
-				sum += broughtByDelete(o.RequestDeleteRange, weigh)
+				sum += sumDeleteReads(o.RequestDeleteRange, cost)
 			case *pb.RequestOp_RequestTxn:
-				sum += broughtByTxn(o.RequestTxn, weigh)
+				sum += sumTxnReads(o.RequestTxn, cost)
 			case *pb.RequestOp_RequestRange:
 				if !o.RequestRange.GetCountOnly() {
-					sum += weigh(o.RequestRange)
+					sum += cost(o.RequestRange)
 				}
 			}
 		}
-		most = max(most, sum)
+		largest = max(largest, sum)
 	}
-	return most
+	return largest
 }

@@ -11,23 +11,25 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// Certified is the AuthRevision of a caller whose proof does not depend on users and roles, such as a certificate.
+// Certified is the AuthRevision of a caller whose credentials, such as a certificate, do not expire
+// with a change of users or roles.
 const Certified = math.MaxUint64
 
-// Itself is a member that acts by itself, as when it ends a lease. It may do everything.
+// Itself is the caller of a member's own requests, such as a lease expiry. It has all permissions.
 var Itself = Caller{AuthRevision: Certified}
 
-// Access is what a caller may do by one state. Its errors are etcd's: ErrGRPCUserEmpty for nobody, ErrGRPCInvalidAuthToken where the proof is void, and ErrGRPCPermissionDenied.
-// While authentication is off there are none. It is a value, so that to judge a request takes no memory.
+// Access checks a caller's permissions in one state. Its errors are etcd's: ErrGRPCUserEmpty for an
+// anonymous caller, ErrGRPCInvalidAuthToken for stale credentials, and ErrGRPCPermissionDenied. All
+// checks pass while authentication is disabled. It is a value type, so checks do not allocate.
 type Access struct {
 	tables       *tables
 	user         string
-	roles        []string // the user's; with free and err there are none
-	unrestricted bool     // nobody is asked, or this caller need not be
-	err          error    // why the caller is no user
+	roles        []string // nil if unrestricted or err is set
+	unrestricted bool     // authentication is disabled, or the caller is Itself
+	err          error    // the authentication failure
 }
 
-// Access is what a caller may do by this view. The view must stay pinned.
+// Access returns a caller's permissions in this view, which must stay pinned.
 func (v *View) Access(caller Caller) Access { return newAccess(&v.head, &v.tables, caller) }
 
 var markStaleCredentials = mark.Rare("a caller's proof is void by now: it was made before a change of the password, or by one who is no user any more")
@@ -54,13 +56,13 @@ func newAccess(h *head, t *tables, caller Caller) Access {
 	return a
 }
 
-// isAdmin says that the caller may do everything.
+// isAdmin reports whether the caller has all permissions.
 func (a Access) isAdmin() bool { return a.unrestricted || slices.Contains(a.roles, RootName) }
 
-// Known refuses who is no user.
+// Known checks that the caller is authenticated.
 func (a Access) Known() error { return a.err }
 
-// denyUnless is the error for who may do something only if allowed.
+// denyUnless returns the authentication failure, if any, or else denies permission unless allowed.
 func (a Access) denyUnless(allowed bool) error {
 	if a.err != nil || allowed {
 		return a.err
@@ -68,20 +70,19 @@ func (a Access) denyUnless(allowed bool) error {
 	return rpctypes.ErrGRPCPermissionDenied
 }
 
-// Admin refuses who has not the role root.
+// Admin checks that the caller has the root role.
 func (a Access) Admin() error { return a.denyUnless(a.isAdmin()) }
 
-// rangeSelector is one of the two lists of a role's grants.
+// rangeSelector selects a role's read or write ranges.
 type rangeSelector func(*grants) auth.Ranges
 
-// coveredEnd finds the range that a key is in, of those of all the caller's roles, and returns its end:
-// the one that lies farthest. It takes time in proportion to the caller's roles, and logarithmic in
-// what each of them grants. To join the ranges of all roles beforehand would be faster here. But it
-// would be done anew for each user whenever a role changes.
+// coveredEnd returns the farthest end of any range of the caller's roles that contains key. Its
+// cost is linear in the roles, and logarithmic in each role's ranges. Merging the ranges per user
+// would be faster here, but would have to be redone for every user when a role changes.
 func coveredEnd[K string | []byte](a Access, ranges rangeSelector, key K) (end string, covered bool) {
 	for _, name := range a.roles {
 		r, exists := a.tables.roles.Get(role{name: name})
-		if !exists { // as root may be
+		if !exists { // the root role need not exist
 			continue
 		}
 		switch rangeEnd, ok := auth.Reach(ranges(r.grants), key); {
@@ -94,43 +95,44 @@ func coveredEnd[K string | []byte](a Access, ranges rangeSelector, key K) (end s
 	return end, covered
 }
 
-// covers says whether every key of a range, which is as the API has it, is in the ranges of the
-// caller's roles together. Of a range without any key, its start must be in them. The range is
-// judged as the client has sent it. To rewrite a range before it is judged has been a hole in etcd
-// (CVE-2026-73499).
+// covers reports whether the caller's roles together cover an API range. For an empty range they
+// must cover its start. The range is checked as the client sent it: rewriting it first was a
+// vulnerability in etcd (CVE-2026-73499).
 func (a Access) covers(ranges rangeSelector, key, end []byte) bool {
 	coveredTo, covered := coveredEnd(a, ranges, key)
-	if len(end) == 0 { // a single key is held as its start is
+	if len(end) == 0 { // a single key
 		return covered
 	}
 	unbounded := len(end) == 1 && end[0] == 0
-	for covered && coveredTo != "" && (unbounded || coveredTo < string(end)) { // where one role's range ends, another's may go on
+	// another role's range may continue
+	for covered && coveredTo != "" && (unbounded || coveredTo < string(end)) {
 		coveredTo, covered = coveredEnd(a, ranges, coveredTo)
 	}
 	return covered
 }
 
-// Read refuses who may not read a range of keys, which is as the API has it.
+// Read checks read permission for an API range.
 func (a Access) Read(key, end []byte) error {
 	return a.denyUnless(a.isAdmin() || a.err == nil && a.covers((*grants).reads, key, end))
 }
 
-// Write refuses who may not write a range of keys.
+// Write checks write permission for an API range.
 func (a Access) Write(key, end []byte) error {
 	return a.denyUnless(a.isAdmin() || a.err == nil && a.covers((*grants).writes, key, end))
 }
 
-// Renew refuses who may not write each key of a lease: to renew it, to end it, or to give it another key decides about them. A lease without keys is anybody's.
+// Renew checks write permission for all keys of a lease. Renewing, revoking or attaching to the
+// lease affects them. Any user may use a lease without keys.
 func (a Access) Renew(lease int64) error {
 	return a.denyUnless(a.isAdmin() || a.err == nil && a.coversLeaseKeys((*grants).writes, lease))
 }
 
-// SeeLease refuses who may not read each key of a lease.
+// SeeLease checks read permission for all keys of a lease.
 func (a Access) SeeLease(lease int64) error {
 	return a.denyUnless(a.isAdmin() || a.err == nil && a.coversLeaseKeys((*grants).reads, lease))
 }
 
-// SeeLeases refuses who may not read each key of every lease.
+// SeeLeases checks read permission for all keys of all leases.
 func (a Access) SeeLeases() error {
 	if a.err != nil || a.isAdmin() {
 		return a.err
@@ -143,8 +145,8 @@ func (a Access) SeeLeases() error {
 	return a.denyUnless(covered)
 }
 
-// coversLeaseKeys says whether each key of a lease is in the ranges. All members do this for each put with a lease, one after the other. So it looks at one key for each range at most,
-// however many keys the lease has.
+// coversLeaseKeys reports whether the ranges cover all keys of a lease. Every member runs it
+// serially for each put with a lease, so it visits at most one key per range.
 func (a Access) coversLeaseKeys(ranges rangeSelector, lease int64) bool {
 	covered := true
 	for next, more := (leaseKey{lease: lease}), true; more && covered; {
@@ -160,17 +162,17 @@ func (a Access) coversLeaseKeys(ranges rangeSelector, lease int64) bool {
 	return covered
 }
 
-// SeeUser refuses who asks for another user, unless it has the role root.
+// SeeUser checks that the caller is this user, or has the root role.
 func (a Access) SeeUser(name string) error {
 	return a.denyUnless(a.isAdmin() || a.user == name)
 }
 
-// SeeRole refuses who asks for a role that it has not, unless it has the role root.
+// SeeRole checks that the caller has this role, or the root role.
 func (a Access) SeeRole(name string) error {
 	return a.denyUnless(a.isAdmin() || slices.Contains(a.roles, name))
 }
 
-// Put refuses a put, by all that it touches: its key, its lease's other keys, and the former value, where that is asked for.
+// Put checks a put: its key, the other keys of its lease, and the previous value if requested.
 func (a Access) Put(r *pb.PutRequest) error {
 	err := a.Write(r.GetKey(), nil)
 	if err == nil && r.GetLease() != 0 {
@@ -182,7 +184,7 @@ func (a Access) Put(r *pb.PutRequest) error {
 	return err
 }
 
-// DeleteRange refuses a deletion.
+// DeleteRange checks a delete request.
 func (a Access) DeleteRange(r *pb.DeleteRangeRequest) error {
 	err := a.Write(r.GetKey(), r.GetRangeEnd())
 	if err == nil && r.GetPrevKv() {
@@ -191,7 +193,8 @@ func (a Access) DeleteRange(r *pb.DeleteRangeRequest) error {
 	return err
 }
 
-// Txn refuses a transaction for anything that it might do: what is compared, and the operations of both branches, nested ones included. One that does nothing is anybody's.
+// Txn checks a transaction's compares, and the operations of both branches, including nested ones.
+// An empty transaction needs no permission.
 func (a Access) Txn(r *pb.TxnRequest) error {
 	for _, c := range r.GetCompare() {
 		if err := a.Read(c.GetKey(), c.GetRangeEnd()); err != nil {
@@ -222,13 +225,16 @@ func (a Access) checkOp(op *pb.RequestOp) error {
 	return a.Admin()
 }
 
-// Request refuses a request at its place in the log. What is not listed needs the role root: so a new request is nobody's until somebody says whose it is.
+// Request checks a request when it is applied. Unlisted request types need the root role, so a new
+// type is denied by default.
 func (a Access) Request(r *pb.InternalRaftRequest) error {
 	switch {
 	case a.unrestricted:
 		return nil
 	case r.ClusterMemberAttrSet != nil, r.ClusterVersionSet != nil:
-		return nil // only members ask for these; one that has just begun may write them in an older format, which has no place for who asks
+		// Only members propose these. One that has just started may use an older format, without
+		// callers.
+		return nil
 	case r.Put != nil:
 		return a.Put(r.Put)
 	case r.DeleteRange != nil:
@@ -247,8 +253,8 @@ func (a Access) Request(r *pb.InternalRaftRequest) error {
 	return a.Admin()
 }
 
-// readable are the keys of a range that the caller may read: of others it is not even told how many
-// there are. To skip them is cheaper than to judge each key.
+// readable returns the parts of a range that the caller may read. Other keys are not even counted.
+// Skipping them is cheaper than checking each key.
 func (a Access) readable(requested auth.Range) auth.Ranges {
 	if a.err != nil {
 		return nil
@@ -259,7 +265,7 @@ func (a Access) readable(requested auth.Range) auth.Ranges {
 	var parts []auth.Range
 	for _, name := range a.roles {
 		r, exists := a.tables.roles.Get(role{name: name})
-		if !exists { // as root may be
+		if !exists { // the root role need not exist
 			continue
 		}
 		for _, g := range r.read {

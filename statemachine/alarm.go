@@ -23,8 +23,8 @@ func (m *Machine) alarmRaised(kind pb.AlarmType) (raised bool) {
 	return raised
 }
 
-// applyAlarm raises, ends or lists alarms. To raise an alarm that is raised changes nothing, and is answered with the alarm. To end one that is not
-// raised changes nothing, and is answered with none. Both are etcd's answers.
+// applyAlarm raises, clears or lists alarms. As in etcd, raising an active alarm returns that
+// alarm, and clearing an inactive one returns none.
 func (m *Machine) applyAlarm(r *pb.AlarmRequest) *pb.AlarmResponse {
 	resp := &pb.AlarmResponse{Header: m.header()}
 	a := alarm{kind: r.GetAlarm(), member: r.GetMemberID()}
@@ -56,12 +56,12 @@ func alarmMembers(alarms []alarm, kind pb.AlarmType) (list []*pb.AlarmMember) {
 	return list
 }
 
-// Corrupt says whether an alarm says that the state of that member is corrupt.
+// Corrupt reports whether a CORRUPT alarm names this member.
 func (m *Machine) Corrupt(member MemberID) bool {
 	return m.alarms.Len() > 0 && m.alarms.Has(alarm{kind: pb.AlarmType_CORRUPT, member: member})
 }
 
-// CorruptMembers lists the members whose state is corrupt, as alarms say; 0 stands for the whole cluster.
+// CorruptMembers returns the members that CORRUPT alarms name; 0 means the whole cluster.
 func (m *Machine) CorruptMembers() (members []MemberID) {
 	if m.alarms.Len() == 0 {
 		return nil
@@ -75,7 +75,8 @@ func (m *Machine) CorruptMembers() (members []MemberID) {
 	return members
 }
 
-// clusterCorrupt says whether the whole cluster's state counts as corrupt: an alarm says so that names no member. Before format version Comparison any alarm for corruption did.
+// clusterCorrupt reports whether a CORRUPT alarm applies to the whole cluster, because it names no
+// member. Before format.Comparison every CORRUPT alarm did.
 func (m *Machine) clusterCorrupt() bool {
 	if m.format < format.Comparison {
 		return m.alarmRaised(pb.AlarmType_CORRUPT)
@@ -83,7 +84,7 @@ func (m *Machine) clusterCorrupt() bool {
 	return m.Corrupt(0)
 }
 
-// raiseAlarm raises an alarm, or does what a second raise changes of it.
+// raiseAlarm raises an alarm, or updates the reserve of an active one.
 func (m *Machine) raiseAlarm(a alarm, reserve int64) {
 	if existing, ok := m.alarms.Get(a); ok {
 		a = existing
@@ -96,8 +97,8 @@ func (m *Machine) raiseAlarm(a alarm, reserve int64) {
 
 var markNoSpace = mark.Rare("a request is refused at its place in the log, since the alarm for space is up")
 
-// checkAlarms is the error with which the raised alarms refuse r; nil if they do not. A corrupt store and a full one refuse what etcd's do. A full one
-// whose alarms have reserves judges later, by what the request would store: see draw.
+// checkAlarms returns the error with which the active alarms reject r, or nil. They reject the same
+// requests as in etcd. If all NOSPACE alarms have reserves, chargeReserves decides later.
 func (m *Machine) checkAlarms(r *pb.InternalRaftRequest) error {
 	if m.clusterCorrupt() {
 		if r.Range != nil || r.Put != nil || r.DeleteRange != nil || r.Txn != nil || r.Compaction != nil ||

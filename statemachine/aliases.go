@@ -252,29 +252,29 @@ type (
 	KeyValue = store.KeyValue
 	// Revision orders every change of the keys.
 	Revision = store.Revision
-	// Author is who has made a version of a key, and when.
+	// Author records which client wrote a version, and when.
 	Author = store.Author
-	// Outside says which values a machine keeps outside of its blocks of memory, and where.
+	// Outside configures external values: which values are stored outside the blocks, and where.
 	Outside = store.Outside
-	// ValueFiles are where the values lie that are not in memory.
+	// ValueFiles hold the key-values that are not in memory.
 	ValueFiles = store.ValueFiles
-	// PackedFiles are ValueFiles that can give out pieces as they are stored.
+	// PackedFiles are ValueFiles that can return pieces without decompressing them.
 	PackedFiles = store.PackedFiles
-	// Piece says where a key-value lies in the files of values.
+	// Piece is the extent of a key-value in a value file.
 	Piece = store.Piece
-	// ValueError is about a value that is not in memory, and can't be read.
+	// ValueError reports a value that cannot be read from the value files.
 	ValueError = store.ValueError
-	// Unwritten is a key-value that is in memory only.
+	// Unwritten is an external key-value that is not in a file yet.
 	Unwritten = store.Unwritten
-	// Replaced is a key-value that may be stored as the difference from the next newer one.
+	// Replaced is a superseded key-value that may be stored as a delta against its successor.
 	Replaced = store.Replaced
-	// Aging are replaced values that are to leave the memory.
+	// Aging is a batch of superseded values to move from memory to the value files.
 	Aging = store.Aging
-	// Moving is a piece that is to move to another file.
+	// Moving is a piece to move to another file.
 	Moving = store.Moving
-	// FileUse is how much of a file of values a machine needs.
+	// FileUse describes the live part of a value file.
 	FileUse = store.FileUse
 )
 
-// AgingAtOnce is how many bytes of history are written in one go.
+// AgingAtOnce is the size in bytes of an aging batch.
 const AgingAtOnce = store.AgingAtOnce

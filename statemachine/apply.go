@@ -17,22 +17,25 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// errUnknownRequest answers a request in which this version finds nothing that it knows.
+// errUnknownRequest is the result of a request that this build does not recognize.
 var errUnknownRequest = status.Error(codes.Unimplemented, "etcdserver: unknown request")
 
-// ApplyNothing applies an entry without content, such as raft writes at the beginning of a term.
+// ApplyNothing applies an empty entry, such as Raft appends at the start of a term.
 func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 
 var markFormatMismatch = mark.Staged("an envelope has no effect, since the cluster has not come to its format version, or is there already")
 
-// Apply applies a committed envelope: its requests, one after the other, or its change or raise. fresh is false, and nothing is changed, where it
-// was applied before, is of an older incarnation of its proposer, its proposer is no member, or its format version is not the cluster's (yet).
-// There is a result for each request, or one. Without want no results are made of requests; the effects are the same.
+// Apply applies a committed envelope: its requests in order, or its single change. It returns one
+// result per request, or one for the change. Without wantResults, requests have no results, but the
+// same effects.
+//
+// fresh is false, and the envelope has no effect, if it is a duplicate, comes from an old
+// incarnation or a non-member, or the cluster's format version does not allow it.
 func (m *Machine) Apply(index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
 	return m.applyEnvelope(math.MaxInt64, index, term, e, wantResults)
 }
 
-// applyEnvelope is Apply, but leaves out the requests that come after the revision until.
+// applyEnvelope is like Apply, but skips the remaining requests once maxRevision is reached.
 func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
 	m.advance(index, term)
 	m.valueErr, m.conflicts, m.maxRevision, m.unixMs = nil, nil, maxRevision, e.UnixMs
@@ -83,20 +86,20 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 	return results, true
 }
 
-// PutOff returns the places of the last envelope's requests whose result is ErrPutOff.
+// PutOff returns the indexes of the last envelope's requests that were aborted with ErrPutOff.
 func (m *Machine) PutOff() []int { return m.conflicts }
 
-// Undecided returns the error of a value that can't be read, and by which a request of the last
-// envelope had to decide, as it has no findings. Nobody knows what that request does: the machine is
-// of no use any more. ReadAhead tells beforehand.
+// Undecided returns the error of an unreadable value that a request of the last envelope, without a
+// read set, depended on. That request's effect is unknown, so the machine is unusable. ReadAhead
+// detects this in advance.
 func (m *Machine) Undecided() error { return m.valueErr }
 
 var markDeniedAtApply = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
 
-// access is what a caller may do now.
+// access returns a caller's permissions in the current state.
 func (m *Machine) access(caller Caller) Access { return newAccess(&m.head, &m.tables, caller) }
 
-// apply does what one request asks for. If no response is wanted, it may return nil.
+// apply applies one request. Without wantResponse it may return nil.
 func (m *Machine) apply(
 	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, caller Caller, wantResponse bool,
 ) (proto.Message, error) {
@@ -142,8 +145,8 @@ func (m *Machine) apply(
 	return m.applyOther(r)
 }
 
-// applyDependent applies a request whose effect may depend on values. ahead is what ReadAhead has
-// found for it, or nil.
+// applyDependent applies a request whose effect may depend on values. localReadSet is the result of
+// ReadAhead, or nil.
 func (m *Machine) applyDependent(
 	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, wantResponse bool,
 ) (resp proto.Message, err error) {
@@ -205,7 +208,7 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return m.applyAuth(r)
 }
 
-// header is a response's header at the revision that the running transaction has come to.
+// header returns a response header with the open transaction's revision.
 func (m *Machine) header() *pb.ResponseHeader {
 	return &pb.ResponseHeader{Revision: m.keys.TxnRevision()}
 }
@@ -215,7 +218,7 @@ var (
 	markIgnoreOnMissingKey = mark.New("a put is to keep the value or the lease of a key that does not exist")
 )
 
-// checkPut returns the error that refuses a put. Its lease must exist. If the put keeps the key's value or lease, the key must exist.
+// checkPut checks that a put's lease exists and, with ignore_value or ignore_lease, its key.
 func (m *Machine) checkPut(eval *evaluator, r *pb.PutRequest) error {
 	if err := m.checkLease(r.GetLease()); err != nil {
 		markPutLeaseGone.Hit()
@@ -238,14 +241,15 @@ func (m *Machine) checkPut(eval *evaluator, r *pb.PutRequest) error {
 
 var markIgnoreOnDeletedKey = mark.Staged("a put keeps the value or the lease of a key that its own transaction has deleted")
 
-// execPut makes a put that checkPut let through. The value or lease that it keeps may be gone by now: the same transaction may have deleted the
-// key, by a range that CheckTxn does not see as overlapping. etcd panics then; here the value is empty.
+// execPut executes a put that passed checkPut. The same transaction may have deleted the key since,
+// by a range that CheckTxn does not see as overlapping. With ignore_value or ignore_lease, etcd
+// then panics; here the kept value or lease is empty.
 func (m *Machine) execPut(eval *evaluator, r *pb.PutRequest, wantResponse bool) *pb.PutResponse {
 	value, lease := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
 		if old := m.keys.Current(r.GetKey()); old != nil {
 			if r.GetIgnoreValue() {
-				var err error // checkPut had the value; only a disk may fail the second time
+				var err error // checkPut read the value, so only a disk can fail now
 				value, err = eval.value(old)
 				m.valueErr = cmp.Or(m.valueErr, err)
 			}
@@ -289,12 +293,13 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, wantResponse bool) *
 
 var markWithinEntry = mark.Rare("a state is wound back to a revision in the midst of an entry")
 
-// ApplyUntil is Apply for a state that is to end at a revision. Requests of the envelope that come after it are left out. It needs Revision() <= revision.
+// ApplyUntil is like Apply, but skips the remaining requests once the state reaches revision. It
+// requires Revision() <= revision.
 func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
 	m.applyEnvelope(revision, index, term, e, false)
 }
 
-// setAuthor notes who makes what the machine is about to store: the next request of an envelope.
+// setAuthor sets the author of the writes of the envelope's next request.
 func (m *Machine) setAuthor(e *Envelope, callers *entry.CallerCursor) {
 	if e.UnixMs == 0 || m.format < format.Authors {
 		m.keys.SetAuthor(nil)

@@ -16,16 +16,18 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// RootName is the name of the user that must exist for authentication to be on, and of the role that may do everything.
+// RootName names the user that must exist to enable authentication, and the role with all
+// permissions.
 const RootName = "root"
 
-// user is somebody who can prove who it is.
 type user struct {
 	name string
-	// hash is the password's, by bcrypt; empty where the user has none. Such a user proves who it is by a certificate.
+	// hash is the bcrypt hash of the password. It is empty for a user that authenticates by
+	// certificate only.
 	hash  []byte
-	roles []string // in order
-	// minRevision is the revision of authentication at which the user was made, or had its password changed. What proved before that who it is proves nothing now.
+	roles []string // sorted
+	// minRevision is the auth revision of the user's creation or last password change. Older
+	// credentials are invalid.
 	minRevision uint64
 }
 
@@ -33,16 +35,15 @@ type user struct {
 type role struct {
 	name        string
 	permissions []permission // by key, then range end
-	// grants follows from permissions. It is kept with the role, not with its users: a role may
-	// have thousands of them, and a change of it holds up everybody's writes for as long as it
-	// takes.
+	// grants is derived from permissions. It is stored per role, not per user: a role may have
+	// thousands of users, and changing it blocks all writes meanwhile.
 	*grants
 }
 
 // permission lets a role read or write a range of keys, or both.
 type permission struct {
 	kind     authpb.Permission_Type
-	key, end string // as RangeOf has them
+	key, end string // as in the API
 }
 
 func (p permission) reads() bool {
@@ -53,15 +54,13 @@ func (p permission) writes() bool {
 	return p.kind == authpb.Permission_WRITE || p.kind == authpb.Permission_READWRITE
 }
 
-// grants are the keys that a role lets its users read and write. They are never changed: others
-// take their place.
+// grants are the ranges that a role may read and write. They are immutable.
 type grants struct{ read, write auth.Ranges }
 
 func (g *grants) reads() auth.Ranges  { return g.read }
 func (g *grants) writes() auth.Ranges { return g.write }
 
-// newRole joins the permissions of a role, so that a request is judged in a time logarithmic in
-// their number.
+// newRole merges a role's permissions, so that a check takes logarithmic time.
 func newRole(name string, permissions []permission) role {
 	var read, write []auth.Range
 	for _, p := range permissions {
@@ -95,7 +94,7 @@ func (r role) append(b []byte) []byte {
 
 func decodeRole(d *codec.Decoder) role {
 	name, n := d.Text(), d.Uvarint()
-	if n > uint64(len(d.Rest())) { // each takes a byte at least
+	if n > uint64(len(d.Rest())) { // each takes at least a byte
 		d.Fail()
 		return role{}
 	}
@@ -110,7 +109,8 @@ func decodeRole(d *codec.Decoder) role {
 	return newRole(name, permissions)
 }
 
-// PasswordHashAfter is the hash of the first user after a name who has a password, in the order of names; after the last one it begins anew. It is empty where nobody has a password.
+// PasswordHashAfter returns the hash of the first user with a password from name on, in name order,
+// wrapping around. It is empty if no user has a password.
 func (v *View) PasswordHashAfter(name string) (hash []byte) {
 	find := func(u user) bool {
 		hash = u.hash
@@ -122,8 +122,7 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 	return hash
 }
 
-// The rest of this file changes users, roles, and whether authentication is on.
-// Responses and revisions are etcd's.
+// The rest of this file applies auth requests. Responses and revisions match etcd's.
 
 var markAuthTooEarly = mark.Staged("a user or a role is to be changed before the cluster's format version has a place for them")
 
@@ -162,7 +161,7 @@ func (m *Machine) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return nil, errUnknownRequest
 }
 
-// bumpAuthRevision counts a change, and returns its revision.
+// bumpAuthRevision increments and returns the auth revision.
 func (m *Machine) bumpAuthRevision() uint64 {
 	m.auth.revision++
 	return m.auth.revision
@@ -174,7 +173,7 @@ var (
 	markAuthAlreadyEnabled = mark.Rare("authentication is switched on while it is on")
 )
 
-// enableAuth switches authentication on. key is what tokens will be signed with.
+// enableAuth enables authentication. key will sign the tokens.
 func (m *Machine) enableAuth(key string) error {
 	root, exists := m.users.Get(user{name: RootName})
 	switch {
@@ -213,7 +212,6 @@ func (m *Machine) addUser(r *pb.AuthUserAddRequest) error {
 	return nil
 }
 
-// findUser finds a user.
 func (m *Machine) findUser(name string) (user, error) {
 	u, exists := m.users.Get(user{name: name})
 	if !exists {
@@ -235,7 +233,7 @@ func (m *Machine) deleteUser(name string) error {
 	return nil
 }
 
-// changePassword makes what proved so far who the user is void. A user without a password stays one.
+// changePassword also invalidates the user's tokens. A user without a password stays without one.
 func (m *Machine) changePassword(r *pb.AuthUserChangePasswordRequest) error {
 	u, err := m.findUser(r.GetName())
 	if err != nil {
@@ -300,7 +298,6 @@ func (m *Machine) addRole(name string) error {
 	return nil
 }
 
-// findRole finds a role.
 func (m *Machine) findRole(name string) (role, error) {
 	r, exists := m.roles.Get(role{name: name})
 	if !exists {
@@ -309,7 +306,7 @@ func (m *Machine) findRole(name string) (role, error) {
 	return r, nil
 }
 
-// deleteRole deletes a role, and takes it from those who have it.
+// deleteRole deletes a role, and revokes it from all users.
 func (m *Machine) deleteRole(name string) error {
 	if m.auth.enabled && name == RootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt

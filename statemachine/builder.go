@@ -9,24 +9,24 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Builder makes a machine of the items of a walk: of a view's, or of what was read from a snapshot. It checks that each item fits to those before
-// it. Nobody sees the machine before Build returns it.
+// Builder builds a machine from the items of a Walk or a snapshot. It validates each item against
+// the previous ones. The machine is private until Build returns it.
 type Builder struct {
 	m    *Machine
-	keys *mvcc.Loader // nil until the head is there
+	keys *mvcc.Loader // nil until the header is added
 }
 
-// NewBuilder begins a machine, with all values inside.
+// NewBuilder returns a builder that keeps all values inline.
 func NewBuilder() *Builder { return NewBuilderWith(Outside{}) }
 
-// NewBuilderWith begins a machine that may have values outside.
+// NewBuilderWith returns a builder that stores external values as o configures.
 func NewBuilderWith(o Outside) *Builder {
 	b := &Builder{m: newMachine()}
 	b.m.KeepOutside(o)
 	return b
 }
 
-// Add enters the next item. It copies what it keeps. An error says why the item does not fit; the machine can't be built then.
+// Add adds a copy of the next item. After an error the builder is unusable.
 func (b *Builder) Add(item Item) error {
 	if err := b.m.checkMemory(); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (b *Builder) addHead(h *stateHeader) error {
 	return nil
 }
 
-// addBase enters a version from before the compacted revision: the only one of its key so far.
+// addBase adds a key's first version, which is older than the compact revision.
 func (b *Builder) addBase(c store.Change) error {
 	f, err := b.keys.AddBase(c)
 	if err != nil {
@@ -76,7 +76,7 @@ func (b *Builder) addBase(c store.Change) error {
 	return b.m.store.WriteOut()
 }
 
-// addEvent enters a change from the compacted revision on.
+// addEvent adds a change at or after the compact revision.
 func (b *Builder) addEvent(c store.Change) error {
 	f, old, err := b.keys.AddEvent(c)
 	if err != nil {

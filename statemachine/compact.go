@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// compact makes revisions below the requested one unreadable, at once. CompactStep removes what they held, later. Each member does that at its own
-// pace: no reader can tell how far it is.
+// compact immediately makes the revisions below the requested one unreadable. CompactStep removes
+// their versions later. Each member does that at its own pace, which no reader can observe.
 func (m *Machine) compact(r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	if err := m.keys.CheckCompact(r.GetRevision()); err != nil {
 		return nil, err
@@ -21,12 +21,14 @@ func (m *Machine) compact(r *pb.CompactionRequest) (*pb.CompactionResponse, erro
 	return &pb.CompactionResponse{Header: m.header()}, nil
 }
 
-// CompactStep removes versions that were compacted away and that no view in use can see, and gives back the memory where most is gone. It looks at budget events and versions at most,
-// and says whether there is more to do now. What a view in use still needs is not counted as more: call again once in a while, also when nothing else happens. A step that has removed
-// something makes Unpublished true: the sizes have changed, and only a new view lets the memory go.
+// CompactStep removes compacted versions that no view in use can read, and frees blocks that are
+// mostly garbage. It visits at most budget events and versions, and reports whether another call
+// can make progress now. Work that waits for a view does not count, so call it periodically, even
+// when idle. A step that removes anything sets Unpublished: the sizes have changed, and only a new
+// view releases the memory.
 func (m *Machine) CompactStep(budget int) (more bool) {
 	if !m.Compacting() {
-		return false // as in most turns
+		return false // the common case
 	}
 	m.sweepViews()
 	more, changed := m.keys.CompactStep(budget, &m.pinned[0].keys, m.removable)
@@ -34,13 +36,13 @@ func (m *Machine) CompactStep(budget int) (more bool) {
 	return more
 }
 
-// Compacting says whether something is left for CompactStep, be it now or once views in use are let go.
+// Compacting reports whether CompactStep has work to do, now or after views are released.
 func (m *Machine) Compacting() bool { return m.keys.Compacting() }
 
-// CompactedTo is the revision below which everything has been removed; -1 at first.
+// CompactedTo returns the revision below which all compacted versions are removed, or -1.
 func (m *Machine) CompactedTo() int64 { return m.keys.CompactedTo() }
 
-// removable is the revision below which no view in use can read.
+// removable returns the revision below which no view in use can read.
 func (m *Machine) removable() int64 {
 	m.sweepViews()
 	low := m.CompactRevision()
@@ -50,7 +52,7 @@ func (m *Machine) removable() int64 {
 	return low
 }
 
-// compactTo compacts without an entry. The revision must be one that can be compacted.
+// compactTo compacts without an entry. It panics if the revision cannot be compacted.
 func (m *Machine) compactTo(revision int64) {
 	if _, err := m.compact(&pb.CompactionRequest{Revision: revision}); err != nil {
 		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v",
@@ -59,10 +61,9 @@ func (m *Machine) compactTo(revision int64) {
 	m.changed = true
 }
 
-// Shrink does at once what a running member does in steps and in lanes: it removes what is compacted,
-// and has Outside.Write take the values that are too many. It is for a machine that a tool applies
-// entries to. Views of before it must not be used any more. Its error is that of the write,
-// or of Outside.Fits.
+// Shrink synchronously does a member's background work, for a tool that applies entries. It removes
+// compacted versions, and passes excess values to Outside.Write. It invalidates earlier views. Its
+// error is that of Outside.Write or Outside.Fits.
 func (m *Machine) Shrink() error {
 	if m.Compacting() {
 		m.removeCompacted()
@@ -73,10 +74,10 @@ func (m *Machine) Shrink() error {
 	return m.checkMemory()
 }
 
-// removeCompacted removes all that is compacted, where nobody waits.
+// removeCompacted synchronously removes all compacted versions.
 func (m *Machine) removeCompacted() {
-	for range 2 { // the second time gives back what the first has retired
-		m.Publish() // the view before it holds on to all
+	for range 2 { // the second round frees the retired items
+		m.Publish() // the previous view retains everything
 		for m.CompactStep(math.MaxInt) {
 			continue
 		}

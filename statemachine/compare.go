@@ -14,16 +14,17 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// evaluator answers what a request's effect depends on: whether a compare holds, and which value a put
-// keeps. With findings it reads no long value, and its error is ErrPutOff. Without, it reads them on
-// the spot, and its error is a ValueError.
+// evaluator evaluates a request's compares, and finds the values that its puts keep. With a read
+// set it reads no large value, and its error is ErrPutOff. Without one it reads them synchronously,
+// and its error is a ValueError.
 type evaluator struct {
 	mvcc.Reader
 	readSet *entry.ReadSet
-	copies  *table.Table[valueCopy] // with findings
+	copies  *table.Table[valueCopy] // used with readSet
 }
 
-// evalCompares says whether all compares hold. One that fails decides, also where others can't be told.
+// evalCompares reports whether all compares hold. One that fails decides the result, even if others
+// cannot be evaluated.
 func (e *evaluator) evalCompares(compares []*pb.Compare) (holds bool, evalErr error) {
 	for _, c := range compares {
 		holds, err := e.evalCompare(c)
@@ -35,8 +36,8 @@ func (e *evaluator) evalCompares(compares []*pb.Compare) (holds bool, evalErr er
 	return evalErr == nil, evalErr
 }
 
-// evalCompare says whether every key in the compare's range passes. If there is no key, the compare looks
-// at a version whose numbers are all zero; a compare of values fails then.
+// evalCompare reports whether every key in the compare's range passes. An empty range is compared
+// as a zero key-value, except that a value compare fails.
 func (e *evaluator) evalCompare(c *pb.Compare) (holds bool, evalErr error) {
 	found, fails := false, false
 	e.Scan(mvcc.NewSpan(c.GetKey(), c.GetRangeEnd()), func(v *store.Version) bool {
@@ -53,7 +54,7 @@ func (e *evaluator) evalCompare(c *pb.Compare) (holds bool, evalErr error) {
 	return evalErr == nil, evalErr
 }
 
-// canEvaluate says whether all can be told that a transaction depends on in the branches that it takes.
+// canEvaluate reports whether all compares and kept values of the branches taken are available.
 func (e *evaluator) canEvaluate(r *pb.TxnRequest) bool {
 	holds, evalErr := e.evalCompares(r.GetCompare())
 	ops := r.GetFailure()
@@ -88,8 +89,8 @@ func (e *evaluator) evalVersion(c *pb.Compare, v *store.Version) (bool, error) {
 	return err == nil && compareKV(c, store.KeyValue{Value: value}), err
 }
 
-// needsReadSet says whether a version's value is long, in a request with findings. What the running
-// request has written itself is in memory.
+// needsReadSet reports whether v's value must not be read from the store: it is large, and the
+// entry has a read set. The running request's own writes are always in memory.
 func (e *evaluator) needsReadSet(v *store.Version) bool {
 	readSet := e.readSet
 	return readSet != nil && !readSet.Local && v.ValueSize() >= readSet.LargeSize && v.Main() <= e.Revision()
@@ -114,8 +115,8 @@ func (e *evaluator) value(v *store.Version) ([]byte, error) {
 	return nil, ErrPutOff
 }
 
-// compareKV compares one version. If target_union is of another kind than the target, it counts as zero. With an unknown target, all are equal. With an
-// unknown result, every comparison passes. So does etcd.
+// compareKV evaluates c for one version. As in etcd, a target_union of the wrong kind counts as
+// zero, an unknown target compares as equal, and an unknown result always passes.
 func compareKV(c *pb.Compare, f store.KeyValue) bool {
 	var result int
 	switch c.GetTarget() {

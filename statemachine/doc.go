@@ -1,21 +1,22 @@
-// Package statemachine is what the replicated log means: etcd's key-value store with its revisions,
-// transactions and compaction, leases, alarms, users and roles, cluster members, and the record of
-// which proposals were applied already. DESIGN.md describes the packages and files.
+// Package statemachine applies the Raft log. The state is etcd's MVCC key-value store, leases,
+// alarms, users and roles, cluster members, and the record of applied proposals. DESIGN.md
+// describes the packages and files.
 //
-// A Machine is a pure function of the log. What an entry does depends on the entries before it and on nothing else: no time, no
-// randomness, no order of a map. Two machines that applied the same entries have the same StateHash and write the same snapshot.
+// A Machine is a pure function of the log: it uses no clock, randomness or map order. Two machines
+// that applied the same entries have the same StateHash, and write the same snapshot.
 //
-// Others do the rest:
+// Other packages do the rest:
+//
 //   - the packages under internal implement log entries, tables, MVCC and searches;
-//   - statemachine/store keeps the versions of keys, and knows where their values lie;
-//   - node sees to agreement and durability, and proposes the alarm of a full store;
-//   - node/call calls the Check functions here before it proposes: they need no state;
-//   - node/lessor knows when a lease ends, and node proposes a LeaseRevoke then;
-//   - node/watch walks a view's Events for the watchers.
+//   - statemachine/store holds the versions of keys, and the locations of their values;
+//   - node provides consensus and durability, and proposes NOSPACE alarms;
+//   - node/call validates requests with this package's Check functions before it proposes them;
+//   - node/lessor tracks lease deadlines, and node proposes a LeaseRevoke at expiry;
+//   - node/watch reads a view's Events for the watchers.
 //
 // # Concurrency
 //
-// One goroutine at a time calls the methods of a Machine. Any number of goroutines may read a View while the machine goes on; a reader holds a
-// pin on it (View.Acquire, View.Release). Nothing here locks or starts a goroutine. The byte slices of views and results are shared: nobody
-// may change them.
+// One goroutine at a time may use a Machine. Any number of goroutines may concurrently read a View
+// that they have pinned (View.Acquire, View.Release). The package has no locks or goroutines. The
+// byte slices of views and results are shared, and must not be modified.
 package statemachine

@@ -19,20 +19,20 @@ func failedPrecondition(text string) error {
 }
 
 var (
-	// ErrOvertaken refuses a Follow that was made for another state than the present one.
+	// ErrOvertaken rejects a stale Follow, which was made for an earlier state.
 	ErrOvertaken = failedPrecondition("the shadow's state has changed; check its status, and retry")
-	// ErrNotEmpty refuses to make a cluster a shadow that has data.
+	// ErrNotEmpty rejects making a cluster with data a shadow.
 	ErrNotEmpty = failedPrecondition("this cluster has data of its own, and only an empty one can follow")
 	errNoShadow = failedPrecondition("this cluster is not a shadow: its members were not started with --follow")
 	errPromoted = failedPrecondition("this cluster was promoted, and accepts writes; to roll back, use " +
 		"`detcdutl export`")
-	// ErrCopying is the answer to reads of a shadow that is not whole yet.
+	// ErrCopying rejects reads on a shadow whose initial copy is incomplete.
 	ErrCopying = status.Error(codes.Unavailable,
 		"detcd: this shadow is still copying its source; `detcdctl follow status` shows the "+
 			"progress")
 )
 
-// Empty says that no client has stored anything.
+// Empty reports whether no client has stored anything.
 func (v *View) Empty() bool { return isEmpty(v.stateHeader(), &v.tables) }
 
 func isEmpty(h stateHeader, t *tables) bool {
@@ -41,7 +41,7 @@ func isEmpty(h stateHeader, t *tables) bool {
 
 var markStaleStep = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
 
-// applyFollow applies a request about a shadow.
+// applyFollow applies a request to a shadow.
 func (m *Machine) applyFollow(r *Follow) error {
 	f := &m.following
 	switch {
@@ -74,10 +74,10 @@ func (m *Machine) applyFollow(r *Follow) error {
 	return nil
 }
 
-// applyStepResult applies what is true only as of the step in which it was found out.
+// applyStepResult applies a request that is valid only in the step in which it was made.
 func (m *Machine) applyStepResult(r *Follow) error {
 	f := &m.following
-	// That the source is not as it was frozen stays true, whatever has happened here since.
+	// A report that the source has changed since the freeze is valid in any later step.
 	sourceThawed := r.Kind == FollowTurn && r.To == Freezing && f.Phase > Freezing
 	if r.Step != f.Step && !sourceThawed {
 		markStaleStep.Hit()
@@ -110,7 +110,7 @@ func (m *Machine) beginFollowing(source Source) error {
 	return nil
 }
 
-// leaderTransitions are the phases to which the leader may go from each.
+// leaderTransitions lists the phases that the leader may enter from each phase.
 var leaderTransitions = [Promoted][]Phase{
 	Copying:   {Shadowing},
 	Thawing:   {Shadowing},
@@ -146,7 +146,7 @@ func (f *Following) enter(to Phase) { f.Phase, f.Step, f.Trouble = to, f.Step+1,
 
 var markShadowStops = mark.Rare("a shadow stops following")
 
-// stopFollowing leaves the data as it is. A source that may be frozen is thawed.
+// stopFollowing stops replication, and keeps the data. It thaws a source that may be frozen.
 func (m *Machine) stopFollowing(reason string) {
 	markShadowStops.Hit()
 	m.discardStaged()
@@ -156,7 +156,7 @@ func (m *Machine) stopFollowing(reason string) {
 	}
 }
 
-// applyOperatorCommand applies what an operator asks for. Each may be given again.
+// applyOperatorCommand applies an operator's request. Each may be repeated.
 func (m *Machine) applyOperatorCommand(r *Follow) error {
 	f := &m.following
 	switch {
@@ -188,13 +188,13 @@ func (m *Machine) applyOperatorCommand(r *Follow) error {
 }
 
 const (
-	// termMargin is for the elections that the source has held since its last survey.
+	// termMargin allows for elections at the source since the last poll.
 	termMargin = 1000
-	// UnknownTTL is given to a lease of which only keys have come, in seconds.
+	// UnknownTTL is the TTL in seconds of a lease that is known only from its keys.
 	UnknownTTL = 60
 )
 
-// promote makes the cluster take writes.
+// promote makes the cluster accept writes.
 func (m *Machine) promote() {
 	f := &m.following
 	m.endFollowing()
@@ -202,7 +202,7 @@ func (m *Machine) promote() {
 		Equal: f.Equal, EqualUnixMs: f.EqualUnixMs, TermOffset: f.Source.Term + termMargin}
 }
 
-// endFollowing leaves nothing half done.
+// endFollowing discards staged pieces, and gives every lease a TTL.
 func (m *Machine) endFollowing() {
 	m.discardStaged()
 	for _, l := range m.leases.Rows() {
@@ -212,7 +212,8 @@ func (m *Machine) endFollowing() {
 	}
 }
 
-// syncLeases keeps a lease that has keys: their deletions are still to come.
+// syncLeases stores leases, and removes those without a TTL. It keeps a lease that has keys, as
+// their deletions are still to come.
 func (m *Machine) syncLeases(leases []Lease) {
 	for _, l := range leases {
 		if l.TTL > 0 {
@@ -230,7 +231,7 @@ func (m *Machine) syncLeases(leases []Lease) {
 	}
 }
 
-// syncUsers replaces users and roles. Tokens stay valid of those whose passwords are the same.
+// syncUsers replaces all users and roles. Tokens stay valid if the password is unchanged.
 func (m *Machine) syncUsers(a *ImportedAuth) error {
 	revision := max(a.Revision, m.auth.revision+1)
 	users, roles, err := authRows(a, revision)

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// stagedPiece is a row of the table of pieces that wait: changes, encoded.
+// stagedPiece is an encoded part of a revision that has not fully arrived.
 type stagedPiece struct {
 	number  int64
 	changes []byte
@@ -35,7 +35,8 @@ var (
 	markUnfrozen = mark.Rare("a source that was frozen makes a revision")
 )
 
-// followChanges applies changes. Where they do not go on from the state, the shadow stops.
+// followChanges applies the source's changes. If they do not follow from the state, the shadow
+// stops.
 func (m *Machine) followChanges(c *Changes) error {
 	f := &m.following
 	if c.After != m.Revision() || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
@@ -51,7 +52,7 @@ func (m *Machine) followChanges(c *Changes) error {
 		}
 	}
 	if c.Copied {
-		f.Users = UsersMark{} // they are copied last, and say that a copy is whole
+		f.Users = UsersMark{} // users are copied last, and mark the copy as complete
 	}
 	if c.Piece == 0 {
 		markRestaged.HitIf(m.staged.Len() > 0)
@@ -63,7 +64,7 @@ func (m *Machine) followChanges(c *Changes) error {
 		return nil
 	}
 	if c.Copied {
-		m.keys.SetAuthor(nil) // nobody knows when these were written
+		m.keys.SetAuthor(nil) // the time of these writes is unknown
 	}
 	for list := m.takeStaged(c.List); len(list) > 0 && m.Revision() < m.maxRevision; {
 		n := 1
@@ -84,7 +85,7 @@ func (m *Machine) followChanges(c *Changes) error {
 	return nil
 }
 
-// takeStaged takes the pieces that wait out of the state, and puts them before the last one.
+// takeStaged removes the staged pieces, and returns their changes followed by last.
 func (m *Machine) takeStaged(last []Followed) (list []Followed) {
 	if m.staged.Len() == 0 {
 		return last
@@ -96,16 +97,16 @@ func (m *Machine) takeStaged(last []Followed) (list []Followed) {
 	return append(list, last...)
 }
 
-// validateRevision says why the changes of one revision can't be the next; empty: they can.
+// validateRevision returns the reason why list cannot be the next revision, or "" if it can.
 func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 	main := list[0].Mod
 	sparse := changes.Copied && main <= changes.Compacted
-	// A snapshot may have nothing of the revision up to which it is compacted.
+	// A snapshot may have no change at its compact revision.
 	isNext := main == m.Revision()+1 || changes.Copied && main > m.Revision() && main <= changes.Compacted+1
 	if !isNext {
 		return fmt.Sprintf("after revision %d the source has sent revision %d", m.Revision(), main)
 	}
-	var changed map[string]*Followed // in this revision; looked up, never ranged
+	var changed map[string]*Followed // in this revision; never iterated
 	if len(list) > 1 && slices.ContainsFunc(list, func(c Followed) bool { return c.Number != 0 }) {
 		changed = map[string]*Followed{}
 	}
@@ -124,7 +125,7 @@ func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 	return ""
 }
 
-// previousKV is the version that a change of a key replaces; Number 0: the key does not exist.
+// previousKV returns the version that a change of key replaces. Its Number is 0 if there is none.
 func (m *Machine) previousKV(key []byte, changed map[string]*Followed) (old store.KeyValue) {
 	if c := changed[string(key)]; c != nil {
 		return c.KeyValue
@@ -145,7 +146,7 @@ func isSuccessor(c *Followed, old store.KeyValue) bool {
 	return c.Number == old.Number+1 && c.Create == old.Create
 }
 
-// followRevision makes a revision of changes that fit.
+// followRevision applies the validated changes of one revision.
 func (m *Machine) followRevision(list []Followed, changes *Changes) {
 	main := list[0].Mod
 	m.keys.AdvanceTo(main - 1)
@@ -161,7 +162,7 @@ func (m *Machine) followRevision(list []Followed, changes *Changes) {
 		m.keys.SetSubRevision(sub)
 		if c.Number != 0 {
 			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
-				m.leases.Put(l) // its TTL follows
+				m.leases.Put(l) // its TTL arrives later
 			}
 			m.putVersion(&c.KeyValue)
 		} else if m.keys.Current(c.Key) != nil {
@@ -177,17 +178,17 @@ func (m *Machine) followRevision(list []Followed, changes *Changes) {
 	}
 }
 
-// compactCopy compacts as the snapshot is, once the state has come so far.
+// compactCopy compacts to the snapshot's compact revision, once the state has reached it.
 func (m *Machine) compactCopy(to int64) {
 	if to > m.CompactRevision() && to <= m.Revision() {
-		_, _ = m.compact(&pb.CompactionRequest{Revision: to}) // it refuses nothing else
+		_, _ = m.compact(&pb.CompactionRequest{Revision: to}) // cannot fail for this revision
 	}
 }
 
 var markTombstoneCopied = mark.Rare("a shadow copies a deletion whose key is compacted away")
 
-// copyTombstone enters a deletion at the compacted revision. What it has deleted can't be read any
-// more, but a watch may begin there.
+// copyTombstone stores a tombstone at the compact revision. The deleted version is unreadable, but
+// a watch may start there.
 func (m *Machine) copyTombstone(key []byte) {
 	markTombstoneCopied.Hit()
 	m.keys.PutTombstone(key)

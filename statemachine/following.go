@@ -14,48 +14,48 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
-// Following is what a shadow knows of its source and of its promotion. Its lists are never changed
-// in place. It is zero for a cluster that is no shadow.
+// Following is the replication and promotion state of a shadow, and zero for any other cluster. Its
+// slices are never modified in place.
 type Following struct {
 	Phase Phase
-	// Step counts the changes of the phase. What was found out in one step is void in the next.
+	// Step counts phase changes. A result from one step is invalid in the next.
 	Step   uint64
 	Source Source
-	// Stopped says why the shadow follows no more; empty: it does.
+	// Stopped is the reason why replication has stopped, or empty.
 	Stopped string
-	// Trouble is what keeps the leader from going on, and may pass.
+	// Trouble is the leader's current error, which may be transient.
 	Trouble string
-	// Equal is the last revision at which the hashes were equal, and EqualUnixMs when that was
-	// found. Compared says that this was during the present promotion.
+	// Equal is the last revision at which the hashes matched, and EqualUnixMs the time of that
+	// check. Compared is set if it was during the current promotion.
 	Equal, EqualUnixMs int64
 	Compared           bool
-	// Users is how the source's users and roles stood when they were copied.
+	// Users identifies the state of the source's users and roles that was copied.
 	Users UsersMark
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64
-	// Final is the source's last revision, from Frozen on; after a forced promotion, the last one
-	// that has come.
+	// Final is the source's last revision, from Frozen on. After a forced promotion it is the last
+	// replicated one.
 	Final  int64
 	Forced bool
-	// TermOffset is what clients are shown more than raft's term, after a promotion.
+	// TermOffset is added to the Raft term that clients see, after a promotion.
 	TermOffset uint64
 	Promotion  Promotion
 }
 
-// Following is how the cluster follows another one.
+// Following returns the cluster's state as a shadow.
 func (m *Machine) Following() *Following { return &m.following }
 
-// Following is the machine's as of this view. The caller must not change it.
+// Following is like Machine.Following. The caller must not modify the result.
 func (v *View) Following() *Following { return &v.following }
 
-// Obstacles are what keeps a promotion from beginning, each with what to do.
+// Obstacles returns the reasons why a promotion cannot start, each with its remedy.
 func (f *Following) Obstacles() (reasons []string) {
 	switch {
 	case f.Stopped != "":
 		return []string{"the shadow has stopped following: " + f.Stopped}
 	case f.Phase == Copying:
 		return []string{"the source's data is still being copied: wait"}
-	case f.Phase == Thawing: // what lifts the alarm may still be on its way
+	case f.Phase == Thawing: // the request that clears the alarm may be in flight
 		return []string{"a promotion is being aborted: wait until the source is running and thawed"}
 	case f.Phase == Shadowing && f.Source.Alarmed:
 		reasons = append(reasons, "the source has a CORRUPT alarm: repair the source, or, if a "+
@@ -67,7 +67,7 @@ func (f *Following) Obstacles() (reasons []string) {
 	return append(reasons, f.Source.Unwatched()...)
 }
 
-// RefusesWrites is the answer to a write while Phase.Follows. It has had no effect.
+// RefusesWrites returns the error for a write while Phase.Follows. The write has had no effect.
 func (f *Following) RefusesWrites() error {
 	return status.Errorf(codes.FailedPrecondition, "detcd: this cluster is a shadow, and does "+
 		"not accept writes: send them to %s", strings.Join(f.Source.Endpoints, ","))

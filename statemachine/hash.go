@@ -8,22 +8,23 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// The state hash is a sum over all items of the state, so that a change costs only the items it touches. A key counts by its version at the head, a
-// row by its letter and encoding. What is in the head is mixed in at the end. An encoded key-value begins with a protobuf tag, which is no row's
-// letter. Where members differ in older versions only, ScanHistoryHash tells.
+// The state hash is a sum over all items, so a change costs only the items that it touches. A key
+// contributes its current version, and a row its kind byte and encoding. The head is mixed in last.
+// An encoded key-value starts with a protobuf tag, which differs from every kind byte. Only
+// ScanHistoryHash detects differences in older versions.
 
-// StateHash is equal on all machines that applied the same entries. It costs O(1).
+// StateHash returns a hash that is equal on all machines that applied the same entries, in O(1).
 func (m *Machine) StateHash() uint64 {
 	return m.stateHeader().stateHash(m.keys.Hash() + m.totals.Hash())
 }
 
-// StateHash is the machine's as of this view.
+// StateHash is like Machine.StateHash.
 func (v *View) StateHash() uint64 {
 	return v.stateHeader().stateHash(v.keys.Hash() + v.totals.Hash())
 }
 
-// DataHash is StateHash of what a backup holds. It leaves out the members, whom each may call by
-// other names, and the versions, which depend on the build that has read the backup.
+// DataHash returns a hash of the state that a backup holds. It omits the members, whose names may
+// differ, and the cluster and format versions, which depend on the build that read the backup.
 func (v *View) DataHash() uint64 {
 	content := v.keys.Hash() + v.totals.Hash()
 	v.members.Scan(func(m MemberInfo) bool {
@@ -35,8 +36,8 @@ func (v *View) DataHash() uint64 {
 	return xxhash.Sum64(v.head.appendAuth(b))
 }
 
-// ScanStateHash computes StateHash anew from everything stored: they differ if memory or the
-// bookkeeping went wrong, or a value can't be read. It may wait for the disk.
+// ScanStateHash recomputes StateHash from all stored items. The two differ after memory corruption,
+// an accounting bug or an unreadable value. It may wait for the disk.
 func (v *View) ScanStateHash() uint64 {
 	var content uint64
 	walk := v.Walk()
@@ -44,22 +45,22 @@ func (v *View) ScanStateHash() uint64 {
 		if item.row != nil {
 			content += xxhash.Sum64(item.row)
 		} else if kv := item.change.KV; kv != nil && v.isNewest(item.change) {
-			whole, _ := v.store.WholeOf(item.change) // without it the hash is another one
+			whole, _ := v.store.WholeOf(item.change) // an unreadable value changes the hash
 			content += xxhash.Sum64(whole)
 		}
 	}
 	return v.stateHeader().stateHash(content)
 }
 
-// isNewest says whether a change has made what its key is at the head.
+// isNewest reports whether a change is its key's current version.
 func (v *View) isNewest(c store.Change) bool {
 	f := store.ReadKeyValue(c.KV)
 	newest := v.keys.Get(f.Key)
 	return newest != nil && newest.Revision() == Revision{Main: f.Mod, Sub: int64(c.Sub)}
 }
 
-// ScanHistoryHash hashes every version that can be read at any revision from the compacted one on, more than HashKV looks at: what a test compares
-// where members must not differ in anything, authors included. It visits all of them. Its error is a ValueError.
+// ScanHistoryHash hashes every readable version and its author, which is more than HashKV covers.
+// Tests compare members with it. Its error is a ValueError.
 func (v *View) ScanHistoryHash() (uint64, error) {
 	digest := xxhash.New()
 	var buf []byte
@@ -79,8 +80,8 @@ func (v *View) ScanHistoryHash() (uint64, error) {
 	return digest.Sum64(), nil
 }
 
-// Recount is what View.Sizes says of the machine's present state, added up anew from what is in memory. It walks all of that: it is for
-// tests and the simulator, which hold the running sum to it.
+// Recount computes the current state's View.Sizes by visiting all items. Tests and the simulator
+// compare it with the running sum.
 func (m *Machine) Recount() (sum int64) {
 	sum = m.keys.Recount()
 	for _, t := range m.tables.all() {

@@ -9,17 +9,17 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// head is what is replicated and is no key and no row of a table: single numbers and names.
+// head is the replicated state other than keys and tables.
 type head struct {
 	format      format.Version // the cluster's; see version.go
 	index, term uint64         // of the last applied entry; not part of the state hash
 
-	confState      []byte // raft's membership, opaque here; not part of the state hash
+	confState      []byte // Raft's membership, opaque here; not part of the state hash
 	clusterVersion string
 	downgrade      Downgrade
 	auth           authHead
-	// departing are the removed members without a farewell: see members.go. The list is never
-	// changed in place. It is not part of the state hash, as older snapshots lack it.
+	// departing are the removed members without a farewell; see members.go. The slice is never
+	// modified in place. It is not part of the state hash, as older snapshots lack it.
 	departing []MemberInfo
 	shipping  Shipping
 	following Following
@@ -30,7 +30,7 @@ type head struct {
 type stateHeader struct {
 	*head
 	rev       int64 // the newest main revision
-	compacted int64 // the oldest revision that can be read; -1 before the first compaction
+	compacted int64 // the oldest readable revision; -1 before the first compaction
 }
 
 func (m *Machine) stateHeader() stateHeader {
@@ -41,14 +41,15 @@ func (v *View) stateHeader() stateHeader {
 	return stateHeader{head: &v.head, rev: v.Revision(), compacted: v.CompactRevision()}
 }
 
-// authHead is what there is of authentication beside users and roles.
+// authHead is the authentication state other than users and roles.
 type authHead struct {
 	enabled bool
-	// revision counts the changes of users, roles and permissions. It is 1 before the first, as etcd's.
+	// revision counts the changes of users, roles and permissions. It starts at 1, as in etcd.
 	revision uint64
-	// minRevision is the revision at which authentication was last switched off. Whoever proved before that who it is must do so again.
+	// minRevision is the revision at which authentication was last disabled. Older credentials are
+	// invalid.
 	minRevision uint64
-	// tokenKey is what tokens are signed with: see node/token. Each time that authentication is switched on it is a new one.
+	// tokenKey signs tokens (node/token). It is new each time authentication is enabled.
 	tokenKey []byte
 }
 
@@ -61,7 +62,7 @@ func (h stateHeader) append(b []byte) []byte {
 	return h.appendFollowing(h.appendShipping(h.appendDeparting(h.appendAuth(b))))
 }
 
-// appendFollowing appends what format versions before Shadows have no place for.
+// appendFollowing appends the fields that exist from format.Shadows on.
 func (h *head) appendFollowing(b []byte) []byte {
 	if h.format.Parts().State < format.Shadows {
 		return b
@@ -73,7 +74,7 @@ func (h *head) appendFollowing(b []byte) []byte {
 	return b
 }
 
-// appendShipping appends what format versions before Backups have no place for.
+// appendShipping appends the fields that exist from format.Backups on.
 func (h *head) appendShipping(b []byte) []byte {
 	if h.format.Parts().State < format.Backups {
 		return b
@@ -81,7 +82,7 @@ func (h *head) appendShipping(b []byte) []byte {
 	return h.shipping.append(b)
 }
 
-// appendAuth appends what format versions before Users have no place for.
+// appendAuth appends the fields that exist from format.Users on.
 func (h *head) appendAuth(b []byte) []byte {
 	if h.format.Parts().State < format.Users {
 		return b
@@ -90,7 +91,7 @@ func (h *head) appendAuth(b []byte) []byte {
 	return codec.AppendString(binary.AppendUvarint(b, h.auth.minRevision), h.auth.tokenKey)
 }
 
-// decodeHead reads what follows the format version. It keeps none of the decoder's memory.
+// decodeHead decodes the fields after the format version. It retains none of the decoder's memory.
 func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	h.head = &head{format: version}
 	h.index, h.term = d.Uvarint(), d.Uvarint()
@@ -118,8 +119,8 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	return h
 }
 
-// stateHash mixes the sum of the items' hashes with the numbers that are no items. In format version 1, which has no place for it, the version itself
-// does not count.
+// stateHash mixes the sum of the items' hashes with the header's fields. Format version 1 does not
+// hash the version itself.
 func (h stateHeader) stateHash(content uint64) uint64 {
 	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 256), 'T'), content)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)

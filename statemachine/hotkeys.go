@@ -14,34 +14,34 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
-// A key that is written often would have changed again each time that a request comes with new
-// findings. So the keys of a request that is put off are contested for a while: the state keeps a
-// copy of each long value that is put there. The next findings cover all that is older, and the
-// copies all that is newer. Nobody who writes has to wait.
+// A frequently written key could invalidate every retry's read set. So the keys of an aborted
+// request become hot for a while: the state keeps a copy of each large value that is written to
+// them. The retry's read set covers the older versions, and the copies cover the newer ones.
+// Writers never wait.
 //
-// A copy is of use only to tries that have begun before it was made, and a contest only to the try
-// that follows it. So where there are too many, the oldest go.
+// A copy serves only attempts that began before it was made, and a hot range only the next attempt.
+// So the oldest rows are evicted first.
 
-// hotRange is a contested range, or one contested key.
+// hotRange is a hot range, or a single hot key.
 type hotRange struct {
-	key, end  string // as in a request
-	largeSize int    // as in findings
+	key, end  string // as in the API
+	largeSize int    // as in entry.ReadSet
 	lifetime
 }
 
-// valueCopy is the value of a contested key's newest version.
+// valueCopy is the value of a hot key's newest version.
 type valueCopy struct {
 	key   string
 	value []byte
 	lifetime
 }
 
-// lifetime is the revision at which a row was made, and the one after which it is over.
+// lifetime is the revision that created a row, and the last one at which it is valid.
 type lifetime struct{ created, expires int64 }
 
 func (l lifetime) rowLifetime() lifetime { return l }
 
-// Single keys come first, so that the few ranges are found together.
+// less sorts single keys first, so that the few ranges are adjacent.
 func (r hotRange) less(o hotRange) bool {
 	return cmp.Or(cmp.Compare(r.end, o.end), cmp.Compare(r.key, o.key)) < 0
 }
@@ -69,16 +69,16 @@ func decodeValueCopy(d *codec.Decoder) valueCopy {
 	return valueCopy{d.Text(), bytes.Clone(d.Bytes()), lifetime{d.Varint(), d.Varint()}}
 }
 
-// These decide what an entry does, so they are the same on all members: no options.
+// These limits affect the result of an entry, so they cannot be configurable.
 const (
-	// Where the contests, or the copies, weigh more than maxTableWeight, the newest evictToWeight stay.
+	// A table that exceeds maxTableWeight evicts its oldest rows, down to evictToWeight.
 	maxTableWeight, evictToWeight = 12 << 20, 8 << 20
-	// keyWeight and rangeWeight bound how many there are. Each put looks at all ranges.
+	// keyWeight and rangeWeight bound the number of rows. Each put visits all ranges.
 	keyWeight, rangeWeight = 1 << 10, 16 << 10
-	// A contest lasts hotLagFactor times as many revisions as the request's way has taken, within
-	// these bounds. So a next try that is slower gets more time.
+	// A range stays hot for minHotRevisions plus hotLagFactor times the read set's age in
+	// revisions, up to maxHotRevisions. So a slower request gets more time.
 	hotLagFactor, minHotRevisions, maxHotRevisions = 4, 64, 1 << 20
-	// expiryInterval is how many revisions share the cost of one look at all rows.
+	// expiryInterval is the number of revisions between scans for expired rows.
 	expiryInterval = 32
 )
 
@@ -93,7 +93,7 @@ func (c valueCopy) weight() int { return keyWeight + len(c.key) + len(c.value) }
 
 var markReadSetConflict = mark.New("a request is put off, as a long value has changed since it was read")
 
-// markHotKeys has the keys be contested that a request depends on.
+// markHotKeys makes the keys hot that an aborted request depends on.
 func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *entry.ReadSet) {
 	markReadSetConflict.Hit()
 	lag := max(0, m.Revision()-readSet.Revision)
@@ -109,7 +109,7 @@ func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *entry.ReadSet)
 	})
 }
 
-// copyIfHot is told of each put, and with main 0 of each deletion.
+// copyIfHot updates a key's copy. It is called for each put and, with main 0, each deletion.
 func (m *Machine) copyIfHot(key, value []byte, main int64) {
 	if m.hotRanges.Len()+m.copies.Len() == 0 {
 		return
@@ -133,12 +133,12 @@ func (m *Machine) copyIfHot(key, value []byte, main int64) {
 	}
 }
 
-// expiringRow is a contest or a copy.
+// expiringRow is a hotRange or a valueCopy.
 type expiringRow interface{ rowLifetime() lifetime }
 
 var markHotRowsEvicted = mark.Staged("the oldest contests, or copies of values, make room for newer ones")
 
-// putAndEvict enters a row, and has the oldest ones make room. One stays, whatever it weighs.
+// putAndEvict stores a row, and evicts the oldest ones if the table is full. At least one stays.
 func putAndEvict[T expiringRow](t *table.Table[T], row T) {
 	if t.Put(row); t.Weight() <= maxTableWeight {
 		return
@@ -151,7 +151,7 @@ func putAndEvict[T expiringRow](t *table.Table[T], row T) {
 	}
 }
 
-// expireHotKeys is told of each new revision.
+// expireHotKeys is called after each new revision.
 func (m *Machine) expireHotKeys() {
 	if m.Revision()%expiryInterval == 0 && m.hotRanges.Len()+m.copies.Len() > 0 {
 		removeExpired(&m.hotRanges, m.Revision())

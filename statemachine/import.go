@@ -12,11 +12,11 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Imported is what a state has beside its keys, as another software has kept it. Keys and their history follow with Importer.Add.
+// Imported is the state of another implementation, except for the keys, which Importer.Add adds.
 type Imported struct {
-	// Index and Term are those of the entry that the state is as of.
+	// Index and Term identify the last applied entry.
 	Index, Term uint64
-	// Revision is the head's, and Compacted the oldest one that can be read; -1 where nothing was compacted.
+	// Revision is the current revision, and Compacted the oldest readable one, or -1.
 	Revision, Compacted int64
 	ClusterVersion      string
 	Downgrade           Downgrade
@@ -26,12 +26,12 @@ type Imported struct {
 	Alarms              []*pb.AlarmMember
 	Leases              []Lease
 	Auth                ImportedAuth
-	// Outside says where the machine keeps its large values.
+	// Outside configures the machine's external values.
 	Outside Outside
 }
 
-// Importer makes a machine of such a state. Versions up to the compacted revision are entered like
-// all others, and compacted as they come. So it takes no more memory than the machine does.
+// Importer builds a machine from an imported state. It adds versions up to the compact revision
+// like all others, and compacts as it goes. So it takes no more memory than the machine.
 type Importer struct {
 	builder *Builder
 	state   Imported
@@ -40,10 +40,10 @@ type Importer struct {
 	uncompacted int
 }
 
-// importCompactInterval is after how many changes an Importer compacts what it may.
+// importCompactInterval is the number of changes between an Importer's compactions.
 const importCompactInterval = 4096
 
-// NewImporter begins a machine. An error says what can't be true.
+// NewImporter returns an importer, or an error if the state is inconsistent.
 func NewImporter(state Imported) (*Importer, error) {
 	if state.Compacted > max(state.Revision, 1) {
 		return nil, fmt.Errorf("invalid revision %d with compact revision %d", state.Revision, state.Compacted)
@@ -67,8 +67,8 @@ func NewImporter(state Imported) (*Importer, error) {
 	return im, im.builder.Add(Item{kind: headItem, head: header})
 }
 
-// Add enters the next version or deletion, in the order of revisions. Those up to the compacted revision may be more than can be read: they are as a compaction
-// that was not finished has left them. The importer copies what it keeps. An error says why it does not fit; no machine can be made then.
+// Add adds a copy of the next version or tombstone, in revision order. The input may include
+// versions that an unfinished compaction left behind. After an error the importer is unusable.
 func (im *Importer) Add(s Stored) error {
 	if s.Compare(im.last) <= 0 {
 		return fmt.Errorf("revision %d.%d is out of order", s.Main, s.Sub)
@@ -83,18 +83,18 @@ func (im *Importer) Add(s Stored) error {
 	im.last = s.Revision
 	if s.KeyValue == nil && s.Main < im.state.Compacted {
 		if im.builder.m.keys.Current(s.Key) == nil {
-			return nil // a compaction has removed what it deleted, and not yet the deletion
+			return nil // a compaction has removed the deleted version, but not yet the tombstone
 		}
 	}
 	im.uncompacted++
 	return im.builder.Add(Item{kind: eventItem, change: c})
 }
 
-// Unwritable says whether the error of an Importer is that of Outside.Write. Then nothing is wrong
-// with what was read.
+// Unwritable reports whether an Importer's error came from Outside.Write or Outside.Fits, and not
+// from invalid input.
 func Unwritable(err error) bool { return errors.As(err, new(*store.WriteError)) }
 
-// change checks what is stored. It shares the bytes.
+// change validates s and converts it. The result shares its bytes.
 func (s *Stored) change() (store.Change, error) {
 	if s.Sub < 0 || s.Sub >= store.SubsMost || s.Main < 1 {
 		return store.Change{}, fmt.Errorf("invalid revision %d.%d", s.Main, s.Sub)
@@ -118,7 +118,7 @@ func (s *Stored) change() (store.Change, error) {
 	return store.Change{KV: s.KeyValue, Sub: int32(s.Sub)}, nil
 }
 
-// compact compacts up to a revision, if that is still to be done.
+// compact compacts to a revision, if that is possible and not done yet.
 func (im *Importer) compact(revision int64) {
 	m := im.builder.m
 	if revision <= m.CompactRevision() || revision > m.Revision() {
@@ -165,7 +165,7 @@ func (im *Importer) addAuth(m *Machine) error {
 	return err
 }
 
-// authRows returns the users, as made at a revision of authentication, and the roles.
+// authRows converts imported users and roles. The users are created at the given auth revision.
 func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ error) {
 	hasRoot := false
 	for _, u := range a.Users {
@@ -196,7 +196,7 @@ func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ e
 	return users, roles, nil
 }
 
-// Followed is what is stored, as a shadow takes it. It has its own bytes.
+// Followed converts s to a change for a shadow. It copies the bytes.
 func (s *Stored) Followed() (Followed, error) {
 	c, err := s.change()
 	if err != nil {

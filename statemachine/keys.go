@@ -5,7 +5,7 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// What each item counts in View.Sizes beside its encoded form, in bytes: about what it takes.
+// The bytes that a lease and an attached key add to View.Sizes. These approximate their memory use.
 const (
 	leaseOverhead = 64
 	leaseKeyBytes = 40
@@ -13,12 +13,12 @@ const (
 
 var markLeaseToLease = mark.New("a key goes from one lease to another")
 
-// put stores a version of key in the running transaction and returns the version that it replaces, if any.
+// put writes a version in the open transaction, and returns the replaced version, or nil.
 func (m *Machine) put(key, value []byte, lease int64) (old *store.Version) {
 	return m.putVersion(&store.KeyValue{Key: key, Value: value, Mod: m.Revision() + 1, Lease: lease})
 }
 
-// putVersion is put. It fills in Create and Number, unless the version has them from elsewhere.
+// putVersion is like put. It sets Create and Number, unless Number is already set.
 func (m *Machine) putVersion(f *store.KeyValue) (old *store.Version) {
 	old, oldLease := m.keys.Put(f)
 	m.copyIfHot(f.Key, f.Value, f.Mod)
@@ -30,7 +30,7 @@ func (m *Machine) putVersion(f *store.KeyValue) (old *store.Version) {
 	return old
 }
 
-// delete deletes a key, which must exist, in the running transaction.
+// delete deletes a key, which must exist, in the open transaction.
 func (m *Machine) delete(key []byte) { m.afterDelete(m.keys.Delete(key)) }
 
 // afterDelete removes the rows that refer to a deleted version.
@@ -40,7 +40,7 @@ func (m *Machine) afterDelete(old *store.Version) {
 	m.copyIfHot(prev.Key, nil, 0)
 }
 
-// commit ends a transaction: what it changed becomes the next revision, all at once.
+// commit ends the open transaction. Its writes become the next revision atomically.
 func (m *Machine) commit() {
 	wrote := m.keys.Commit()
 	if wrote {

@@ -8,19 +8,19 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// LeaseTTLMax is the longest TTL that may be granted, in seconds; etcd's limit.
+// LeaseTTLMax is the maximum TTL in seconds, as in etcd.
 const LeaseTTLMax = 9_000_000_000
 
 // Lease returns a granted lease.
 func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.Get(Lease{ID: id}) }
 
-// leaseKey attaches a key to a lease. Ordered by lease, then key, so that a lease's keys come in key order.
+// leaseKey attaches a key to a lease. Rows are sorted by lease, then key.
 type leaseKey struct {
 	lease int64
 	key   string
 }
 
-// checkLease answers ErrGRPCLeaseNotFound unless id is no lease at all or a granted one.
+// checkLease returns ErrGRPCLeaseNotFound unless id is 0 or a granted lease.
 func (m *Machine) checkLease(id int64) error {
 	if id == 0 {
 		return nil
@@ -31,14 +31,14 @@ func (m *Machine) checkLease(id int64) error {
 	return nil
 }
 
-// attach notes that key, at the head, belongs to a lease; 0 is none.
+// attach attaches a key to a lease; 0 means none.
 func (m *Machine) attach(id int64, key []byte) {
 	if id != 0 {
 		m.leaseKeys.Put(leaseKey{id, string(key)})
 	}
 }
 
-// detach takes back what attach noted of the key of v.
+// detach undoes attach for v's key.
 func (m *Machine) detach(id int64, v *store.Version) {
 	if id != 0 {
 		m.leaseKeys.Delete(leaseKey{id, v.KeyString()})
@@ -47,8 +47,8 @@ func (m *Machine) detach(id int64, v *store.Version) {
 
 var markLeaseExists = mark.Rare("a lease is granted whose id is taken")
 
-// leaseGrant enters a lease. Its id was chosen by the proposer. The least TTL depends on a member's flags, so the proposer raises a TTL that is too
-// short, before it proposes.
+// leaseGrant adds a lease. The proposer has chosen its id, and raised its TTL to the minimum, which
+// depends on a member's flags.
 func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	switch {
 	case r.GetID() == 0:
@@ -72,7 +72,7 @@ var (
 	markLeaseKeys         = mark.New("a lease ends with several keys")
 )
 
-// leaseRevoke ends a lease and deletes its keys, in key order and in one revision.
+// leaseRevoke removes a lease, and deletes its keys in key order in one revision.
 func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	l := Lease{ID: r.GetID()}
 	if !m.leases.Has(l) {
@@ -98,7 +98,7 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 
 var markCheckpointLate = mark.Rare("a checkpoint comes for a lease that has ended")
 
-// leaseCheckpoint notes what remains of leases' TTLs. A lease that is gone by now is skipped, as in etcd.
+// leaseCheckpoint records the remaining TTLs. It skips a revoked lease, as etcd does.
 func (m *Machine) leaseCheckpoint(r *pb.LeaseCheckpointRequest) *pb.LeaseCheckpointResponse {
 	for _, c := range r.GetCheckpoints() {
 		if l, ok := m.leases.Get(Lease{ID: c.GetID()}); ok {

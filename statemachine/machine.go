@@ -12,16 +12,16 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Result is the outcome of a request: either Response, which is etcd's response message with only the revision in its header, or Err, which is the
-// error for the client, a gRPC status from rpctypes.
+// Result is the outcome of a request: either etcd's response message, with only the revision in its
+// header, or a gRPC status error for the client.
 type Result struct {
 	Response proto.Message
 	Err      error
-	// Unread, unless nil, is what Response still lacks.
+	// Unread, if not nil, loads the values that Response still lacks.
 	Unread *Unread
 }
 
-// Machine is the replicated state and everything needed to change it. See the package comment.
+// Machine is the mutable replicated state. See the package comment.
 type Machine struct {
 	head
 	keys *mvcc.Keyspace
@@ -34,25 +34,25 @@ type Machine struct {
 	published     *View
 	pinned        []*View // oldest first: the published view, and those in use at the last sweep
 	pinnedAtSweep int
-	changed       bool // anything, since the last Publish
+	changed       bool // since the last Publish
 
-	usage *inspect.UsageCache // belong to the readers, of all views
+	usage *inspect.UsageCache // shared by the readers of all views
 
-	outcomesBuf []bool // scratch of transactions
-	unread      Unread // of the running request's answer
+	outcomesBuf []bool // reused for txnRun.outcomes
+	unread      Unread // of the running request's response
 	valueErr    error  // see Undecided
 	conflicts   []int  // see PutOff
-	// maxRevision is the last revision that the running envelope may make, and unixMs its time.
+	// maxRevision is the last revision that the running envelope may write, and unixMs its time.
 	maxRevision, unixMs int64
 
 	beforeCompaction func()
 }
 
-// BeforeCompaction has f called before each compaction that will be carried out. What the compaction hides can still be read with Changes then. f must
-// not change the machine.
+// BeforeCompaction sets a function to call before each successful compaction. It can still read the
+// revisions to be compacted with Changes. It must not change the machine.
 func (m *Machine) BeforeCompaction(f func()) { m.beforeCompaction = f }
 
-// New is the state before the first entry: no key, no member, revision 1, the oldest format version.
+// New returns the initial state: no keys or members, revision 1, and the oldest format version.
 func New() *Machine {
 	m := newMachine()
 	m.Publish()
@@ -73,17 +73,17 @@ func newMachine() *Machine {
 	return m
 }
 
-// Applied is the last applied entry; 0, 0 before the first.
+// Applied returns the last applied entry, or 0, 0 before the first.
 func (m *Machine) Applied() (index, term uint64) { return m.index, m.term }
 
-// Revision is the main revision of the head.
+// Revision returns the current revision.
 func (m *Machine) Revision() int64 { return m.keys.Revision() }
 
-// CompactRevision is the oldest revision that can be read; -1 (as etcd reports it) before the first compaction.
+// CompactRevision returns the oldest readable revision or, as in etcd, -1 before any compaction.
 func (m *Machine) CompactRevision() int64 { return m.keys.CompactRevision() }
 
-// advance notes that the entry at index is being applied. Entries come one by one, in order. Anything else is a bug of the caller, by which
-// replicas would come to differ.
+// advance sets the applied index. It panics on an entry out of order, which would make replicas
+// diverge.
 func (m *Machine) advance(index, term uint64) {
 	if index != m.index+1 || term < m.term {
 		panic(fmt.Sprintf("statemachine: entry %d of term %d applied after entry %d of term %d", index, term, m.index, m.term))

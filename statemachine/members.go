@@ -17,11 +17,12 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
-// ErrNotEnoughStarted refuses a change of the membership after which too few members could vote. etcd has no code for it.
+// ErrNotEnoughStarted rejects a membership change that would leave too few voters. etcd assigns it
+// no status code.
 var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")
 
-// applyMemberChange applies a membership change. An error in the result means that nothing has changed. The
-// response is the API's for the kind of change.
+// applyMemberChange applies a membership change, and returns the API's response for its kind. After
+// an error nothing has changed.
 func (m *Machine) applyMemberChange(c *MemberChange) Result {
 	if c.Kind == Replace && m.isReplaced(c.Member.Replaces) {
 		markReplacedAgain.Hit()
@@ -72,7 +73,7 @@ func (m *Machine) checkMember(c MemberChange) error {
 	case c.Kind == UpdatePeerURLs && m.peerURLTaken(c.Member):
 		return rpctypes.ErrGRPCPeerURLExist
 	case c.Kind == Remove && old.Votes() && m.voters() == 1:
-		return ErrNotEnoughStarted // nobody could ever change anything again
+		return ErrNotEnoughStarted // no further change could commit
 	}
 	return nil
 }
@@ -96,7 +97,7 @@ func (m *Machine) checkAdd(c MemberChange) error {
 	return nil
 }
 
-// peerURLTaken says whether a peer URL of one is also another member's.
+// peerURLTaken reports whether another member has one of member's peer URLs.
 func (m *Machine) peerURLTaken(member MemberInfo) (taken bool) {
 	m.members.Scan(func(o MemberInfo) bool {
 		taken = o.ID != member.ID && o.ID != member.Replaces &&
@@ -116,9 +117,9 @@ func (m *Machine) learners() (n uint64) {
 	return n
 }
 
-// hasUnstartedVoter reports whether a voter has never proposed anything, as each member does when it starts.
-// Before format.Admission it counts already, and only a quorum without it can admit it. With two
-// such voters there might be none.
+// hasUnstartedVoter reports whether a voter has never proposed, as each member does at startup.
+// Before format.Admission such a voter already counts, and only a quorum without it can admit it.
+// With two such voters there might be none.
 func (m *Machine) hasUnstartedVoter() bool {
 	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
 		return o.Votes() && !m.HasProposed(o.ID)
@@ -136,7 +137,7 @@ func (m *Machine) voters() (n uint64) {
 	return n
 }
 
-// setMember makes a change that checkMember has allowed.
+// setMember applies a change that passed checkMember.
 func (m *Machine) setMember(c MemberChange) {
 	member, _ := m.members.Get(c.Member)
 	switch c.Kind {
@@ -210,7 +211,7 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 	return list
 }
 
-// publishMember notes what a member says of itself. If there is no such member, it is a farewell.
+// publishMember stores a member's attributes. For an unknown member, the request is a farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
 	member, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
@@ -222,22 +223,23 @@ func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
 	m.members.Put(member)
 }
 
-// SetConfState keeps raft's membership, encoded, for snapshots. It is opaque here and not part of the state hash.
+// SetConfState stores Raft's encoded membership for snapshots. It is opaque here, and not part of
+// the state hash.
 func (m *Machine) SetConfState(encoded []byte) {
 	m.confState = slices.Clone(encoded)
 	m.changed = true
 }
 
-// ConfState is what SetConfState was given last.
+// ConfState returns the last value given to SetConfState.
 func (m *Machine) ConfState() []byte { return m.confState }
 
 // Members returns the members of the cluster, ordered by id.
 func (m *Machine) Members() []MemberInfo { return m.members.Rows() }
 
-// RemovedMembers returns the ids of all members that have been removed, in order. They are never used again.
+// RemovedMembers returns the sorted ids of all removed members. They are never reused.
 func (m *Machine) RemovedMembers() []MemberID { return m.removed.Rows() }
 
-// Removed says that a member with this id has been removed.
+// Removed reports whether the member with this id was removed.
 func (m *Machine) Removed(id MemberID) bool { return m.removed.Has(id) }
 
 // Member returns one member.
@@ -245,15 +247,16 @@ func (m *Machine) Member(id MemberID) (MemberInfo, bool) {
 	return m.members.Get(MemberInfo{ID: id})
 }
 
-// Voters is how many members vote.
+// Voters returns the number of voting members.
 func (m *Machine) Voters() int { return int(m.voters()) }
 
 // A removed member is departing until its farewell is applied: a request that publishes its
-// attributes, and changes nothing else. Until then its vote may be needed (node/internal/membership/departures.go). That
-// is part of the state, so that a member knows it from a snapshot as it does from the log.
+// attributes, and changes nothing else. Until then its vote may be needed
+// (node/internal/membership/departures.go). The list is replicated, so that a snapshot conveys it
+// as the log does.
 
-// Departing returns the members that are departing, in the order of their removals. The caller must
-// not change the list.
+// Departing returns the departing members in order of removal. The caller must not modify the
+// slice.
 func (m *Machine) Departing() []MemberInfo { return m.departing }
 
 // Farewell returns the request that ends a member's departure.
@@ -270,7 +273,7 @@ func (h *head) endDeparture(id MemberID) {
 	h.departing = slices.DeleteFunc(slices.Clone(h.departing), func(o MemberInfo) bool { return o.ID == id })
 }
 
-// appendDeparting appends what format versions before Departures have no place for.
+// appendDeparting appends the fields that exist from format.Departures on.
 func (h *head) appendDeparting(b []byte) []byte {
 	if h.format.Parts().State < format.Departures {
 		return b

@@ -10,27 +10,28 @@ import (
 
 // This file has the queries on keys. Packages mvcc and inspect implement and document them.
 
-// Range answers a range request that CheckRange has passed; its errors are ErrGRPCCompacted and ErrGRPCFutureRev.
+// Range serves a request that passed CheckRange. Its errors are ErrGRPCCompacted and
+// ErrGRPCFutureRev.
 func (v *View) Range(r *pb.RangeRequest) (*RangeResult, error) { return v.keys.Range(r) }
 
-// Txn answers a transaction for which IsReadOnly holds; it panics on another. Errors are as those of Range.
+// Txn serves a read-only transaction, and panics on any other. Its errors are those of Range.
 func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	return v.txn(r, func(int64) error { return nil })
 }
 
-// TxnIfRoom is Txn, but tells room how many bytes the answer takes at most, before any of it is read.
-// An error of room is returned.
+// TxnIfRoom is like Txn, but calls reserve with an upper bound of the response's size before it
+// loads the response. It returns reserve's error.
 func (v *View) TxnIfRoom(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	return v.txn(r, reserve)
 }
 
-// Keys is the number of keys that exist.
+// Keys returns the number of live keys.
 func (v *View) Keys() int { return v.keys.Len(mvcc.Live) }
 
-// EventCount is the number of changes in the event log that can be read.
+// EventCount returns the number of readable events.
 func (v *View) EventCount() int64 { return v.keys.EventCount() }
 
-// EachKey calls f with each key that exists, in order.
+// EachKey calls f with each live key, in order.
 func (v *View) EachKey(f func(key []byte)) {
 	v.keys.Scan(mvcc.AllKeys(), func(ver *store.Version) bool {
 		f(ver.Key())
@@ -85,7 +86,7 @@ func (v *View) Find(a Access, q *FindQuery, proceed GoOn) Findings {
 }
 
 // Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
-// goOn cancelled it. The first call visits all versions, and later calls only the changes.
+// proceed cancelled it. The first call visits all versions, and later calls only the changes.
 func (v *View) Usage(a Access, q *UsageQuery, proceed GoOn) (Usage, bool) {
 	return v.usage.Usage(&v.keys, a.readable, q, proceed)
 }

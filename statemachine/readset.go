@@ -16,39 +16,38 @@ import (
 )
 
 const (
-	// minFailures is after how many versions that fail a compare a first try stops reading. One is
-	// enough, as long as it is not changed before the entry is applied. Each further try names
-	// failureGrowth times as many, so that writers who remove them are outrun.
+	// A first attempt stops reading a compare's range after minFailures failing versions. One
+	// suffices, unless it changes before the entry is applied. Each retry collects failureGrowth
+	// times as many, to outrun writers that remove them.
 	minFailures, failureGrowth = 8, 64
-	// maxReadSetBytes bounds what findings add to an entry. A request that needs more has
-	// findings by which no value is long.
+	// maxReadSetBytes bounds a read set. A request that needs more gets one that covers no value.
 	maxReadSetBytes = 16 << 20
-	// versionCost is what the look at a version counts in a step, beside the bytes that are read.
+	// versionCost is the charge against a step's budget for visiting a version, in bytes.
 	versionCost = 64
 )
 
-// Finder makes the findings of one request. It reads the long values that a put or a transaction
-// depends on, one at a time, and in steps: there may be any number of them.
+// Finder builds the read set of one request. It reads the large values that a put or a transaction
+// depends on, one at a time and in steps, as their number is unbounded.
 type Finder struct {
-	eval      evaluator // without findings
+	eval      evaluator // without a read set
 	view      *View     // nil in ReadAhead
 	request   *pb.InternalRaftRequest
 	readSet   entry.ReadSet
-	bytes     int // about what the findings add to the entry
+	bytes     int // estimated size of the encoded read set
 	valueErrs []*ValueError
 
-	// compares and keeps are left to do. Of the first compare, the keys from its key on are left, and
-	// failed versions have failed it so far. It is done when they are enough.
+	// compares and keptPuts are the remaining work. The first compare resumes at its Key. It has
+	// had failures failing versions so far, and stops at maxFailures.
 	compares, keptPuts    []entry.Dependency
 	failures, maxFailures int
-	// predict: once the compares are done, keeps is narrowed to the branches that they select.
-	// skipped are the keeps of the other branches.
+	// If predict is set, keptPuts is narrowed to the branches that the compares select. skipped
+	// holds the puts of the other branches.
 	predict bool
 	skipped []entry.Dependency
 }
 
-// NewFinder begins the findings of a request that was put off so many times. The view must stay pinned
-// until the last call of the Finder.
+// NewFinder returns a Finder for a request that has been aborted conflicts times. The view must
+// stay pinned until the Finder's last call.
 func (v *View) NewFinder(r *pb.InternalRaftRequest, conflicts int) *Finder {
 	maxFailures := minFailures
 	for range min(conflicts, 4) {
@@ -60,7 +59,7 @@ func (v *View) NewFinder(r *pb.InternalRaftRequest, conflicts int) *Finder {
 	return f
 }
 
-// WithFindings is a first try of a Finder, with all its steps.
+// WithFindings returns r with its read set. It runs all steps of a first attempt.
 func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
 	f := v.NewFinder(r, 0)
 	for f.Step(math.MaxInt) {
@@ -68,9 +67,9 @@ func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest,
 	return f.Request()
 }
 
-// ReadAhead reads what the requests of an envelope may depend on that have no findings, and returns
-// the values that can't be read. When Apply meets one, it is too late to wait for another member's
-// copy. The envelope keeps the verdicts, so that Apply does not read for them again.
+// ReadAhead reads the values that an envelope's requests without a read set may depend on, and
+// returns the errors. In Apply it would be too late to wait for a peer's copy. The envelope keeps
+// the verdicts, so that Apply does not read those values again.
 func (m *Machine) ReadAhead(e *Envelope) (valueErrs []*ValueError) {
 	if m.store.AllInMemory() {
 		return nil
@@ -84,7 +83,7 @@ func (m *Machine) ReadAhead(e *Envelope) (valueErrs []*ValueError) {
 		}
 		maxFailures := 1
 		if i > 0 {
-			maxFailures = math.MaxInt // the requests before it may remove any that fail
+			maxFailures = math.MaxInt // earlier requests may remove any failing version
 		}
 		f := newFinder(m.keys.Reader(), largeValueSize(m.store), r, maxFailures)
 		f.Step(math.MaxInt)
@@ -118,7 +117,7 @@ func newFinder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFail
 
 var markReadSetInSteps = mark.New("the findings of a request take more than one step")
 
-// Step reads about so many bytes, and says whether there is more to read. It may wait for the disk.
+// Step reads about budget bytes, and reports whether more remain. It may wait for the disk.
 func (f *Finder) Step(budget int) (more bool) {
 	for budget > 0 && len(f.compares) > 0 {
 		budget = f.stepCompare(budget)
@@ -126,14 +125,14 @@ func (f *Finder) Step(budget int) (more bool) {
 	if f.predict && len(f.compares) == 0 {
 		f.skipUntaken()
 	}
-	// Kept values are read in one step as far as they fit: finders that wait don't hold them.
+	// Kept values that fit the read set are read in one step, so that waiting finders hold none.
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
 		if read := f.readKeptValue(f.keptPuts[0].Key); f.tooLarge() {
 			budget, f.readSet.Kept = budget-read, nil
 		}
 	}
 	if f.tooLarge() && len(f.skipped) > 0 {
-		// Such an entry is never put off, so the values of all branches must be readable.
+		// Such an entry is never aborted, so the values of all branches must be readable.
 		f.keptPuts = append(f.keptPuts, f.skipped...)
 		f.skipped = nil
 	}
@@ -144,9 +143,9 @@ func (f *Finder) Step(budget int) (more bool) {
 
 var markUntaken = mark.Rare("findings leave out the kept values of a branch that is not taken")
 
-// skipUntaken leaves out the values that only untaken branches keep. If the transaction takes such a
-// branch after all, it is put off, as for any value that its findings lack. The retry carries all
-// branches, so a compare that keeps changing can't starve it.
+// skipUntaken omits the values that only untaken branches keep. If the transaction takes such a
+// branch after all, it is aborted, as for any value that its read set lacks. The retry carries all
+// branches, so a compare that keeps changing cannot starve it.
 func (f *Finder) skipUntaken() {
 	eval := evaluator{Reader: f.eval.Reader, readSet: &f.readSet, copies: &f.view.copies}
 	taken := map[string]bool{}
@@ -164,8 +163,8 @@ func (f *Finder) skipUntaken() {
 	f.predict = false
 }
 
-// collectKeptKeys adds the keys of the ignore_value puts that a transaction would execute. If its compares
-// can't be decided, both branches count.
+// collectKeptKeys adds the keys of the ignore_value puts that a transaction would execute. If its
+// compares cannot be evaluated, both branches count.
 func (e *evaluator) collectKeptKeys(r *pb.TxnRequest, keys map[string]bool) {
 	ops := r.GetFailure()
 	if holds, evalErr := e.evalCompares(r.GetCompare()); evalErr != nil {
@@ -184,7 +183,7 @@ func (e *evaluator) collectKeptKeys(r *pb.TxnRequest, keys map[string]bool) {
 
 func (f *Finder) tooLarge() bool { return f.bytes > maxReadSetBytes }
 
-// stepCompare goes on with the first compare, and returns what is left of a step's bytes.
+// stepCompare continues the first compare, and returns the remaining budget.
 func (f *Finder) stepCompare(budget int) int {
 	d, done := &f.compares[0], true
 	f.eval.Scan(mvcc.NewSpan(d.Key, d.End), func(v *store.Version) bool {
@@ -214,7 +213,7 @@ func (f *Finder) stepCompare(budget int) int {
 	return budget
 }
 
-// recordVerdict begins a run, unless the last one has the same verdict.
+// recordVerdict starts a run, unless the last one has the same verdict.
 func (f *Finder) recordVerdict(c *pb.Compare, v *store.Version, verdict entry.Verdict) {
 	runs, last := f.readSet.Runs[c], entry.Pass
 	if len(runs) > 0 {
@@ -226,7 +225,7 @@ func (f *Finder) recordVerdict(c *pb.Compare, v *store.Version, verdict entry.Ve
 	}
 }
 
-// readKeptValue returns how many bytes it has read.
+// readKeptValue adds key's value to the read set if it is large, and returns the bytes read.
 func (f *Finder) readKeptValue(key []byte) int {
 	v := f.eval.Get(key)
 	if v == nil || v.ValueSize() < f.readSet.LargeSize {
@@ -241,7 +240,8 @@ func (f *Finder) readKeptValue(key []byte) int {
 	return v.ValueSize()
 }
 
-// recordRead says whether a value was read, and notes it if not. All damage is to be found in one go.
+// recordRead reports whether a read succeeded, and records its error if not. One pass must find all
+// corrupt values.
 func (f *Finder) recordRead(err error) bool {
 	if err != nil {
 		f.valueErrs = append(f.valueErrs, err.(*ValueError))
@@ -249,12 +249,12 @@ func (f *Finder) recordRead(err error) bool {
 	return err == nil
 }
 
-// Request returns the request to propose, after the last step. Its error is a ValueError, where the
-// request needs a value that can't be read.
+// Request returns the request to propose, after the last step. Its error is a ValueError if the
+// request needs an unreadable value.
 //
-// Older format versions have no place for findings, and no entry has for those that are too large.
-// Then all members read on the spot, and would end at a lost value. So such a request is refused
-// for any value that it may come to need.
+// An entry cannot carry a read set in older format versions, or if it is too large. All members
+// then read while applying, and would exit at a lost value. So such a request is rejected if any
+// value that it might need is unreadable.
 func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 	r, hasReadSets := f.request, f.view.format >= format.Findings
 	if len(f.valueErrs) > 0 && (!hasReadSets || f.tooLarge() || !f.isSufficient()) {
@@ -270,18 +270,18 @@ func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 	return out, nil
 }
 
-// isSufficient says whether the findings are all that the request needs, if nothing changes meanwhile.
+// isSufficient reports whether the read set decides the request, provided that nothing changes.
 func (f *Finder) isSufficient() bool {
 	eval := evaluator{Reader: f.eval.Reader, readSet: &f.readSet, copies: &f.view.copies}
 	return f.request.Put == nil && eval.canEvaluate(f.request.Txn)
 }
 
-// ErrPutOff is the result of a request that depends on a long value which has changed since its
-// findings were made. It has had no effect, and is to be proposed again with new ones.
+// ErrPutOff aborts a request on a read set conflict: a large value that it depends on has changed.
+// The request has had no effect, and should be proposed again with a new read set.
 var ErrPutOff = errors.New("statemachine: a value has changed since the proposer read it")
 
-// NeedsFindings says whether a request must go through a Finder before it is proposed, and
-// whether that may wait for the disk or take long.
+// NeedsFindings reports whether a request needs a read set before it is proposed, and whether
+// building it may wait for the disk or take long.
 func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	entry.VisitDependencies(r, func(d entry.Dependency) {
 		if !d.MayReadLarge(largeValueSize(m.store)) {
@@ -294,11 +294,11 @@ func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	return needs, slow
 }
 
-// LacksFindings says whether a request needs findings, and has none.
+// LacksFindings reports whether a request needs a read set, and has none.
 func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
 	needs, _ := m.NeedsFindings(r)
 	return needs && len(r.ProtoReflect().GetUnknown()) == 0
 }
 
-// largeValueSize is the size in bytes from which on this member calls a value long.
+// largeValueSize returns the size in bytes from which a value is large on this member.
 func largeValueSize(s *store.Store) int { return cmp.Or(s.LongFrom(), entry.NoLargeValues) }

@@ -2,8 +2,9 @@ package statemachine
 
 import "slices"
 
-// Refound makes the state the beginning of a new cluster with these members, where the old one is lost for good. Keys, leases and all else that clients have stored stay. What is
-// forgotten is who belonged to the old cluster, and which batches its members have proposed: nothing of theirs ever comes to the new one. confState is SetConfState's.
+// Refound makes the state the start of a new cluster with these members, for disaster recovery. It
+// keeps all client data. It drops the old members and their sessions, as none of their proposals
+// can reach the new cluster. confState is as for SetConfState.
 func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 	for _, s := range m.sessions.Rows() {
 		m.sessions.Delete(s)
@@ -18,23 +19,23 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 		o.PeerURLs, o.ClientURLs = slices.Clone(o.PeerURLs), slices.Clone(o.ClientURLs)
 		m.members.Put(o)
 	}
-	m.departing, m.shipping = nil, Shipping{} // its backups are another history
-	// The old cluster may have called its promotion off since, or carried it through.
+	m.departing, m.shipping = nil, Shipping{} // the new cluster starts its own backup series
+	// The old cluster may have aborted or completed its promotion since.
 	if m.following.Phase.Promoting() {
 		m.following.enter(Thawing)
 	}
 	m.SetConfState(confState)
 }
 
-// Rebase makes the state that of another entry, as it becomes the beginning of another log.
+// Rebase sets the applied index and term, for a state that starts another Raft log.
 func (m *Machine) Rebase(index, term uint64) {
 	m.index, m.term = index, term
 	m.changed = true
 }
 
-// Disown forgets what else belongs to the old cluster, where none of its members is in the new one:
-// its alarms, the version that it had agreed on, whom it followed, and its key for tokens. tokenKey
-// takes the place of that key, if authentication is on.
+// Disown drops the rest of the old cluster's identity, for a new cluster with none of its members:
+// alarms, cluster version, downgrade and shadow state. tokenKey replaces the token signing key, if
+// authentication is enabled.
 func (m *Machine) Disown(tokenKey []byte) {
 	for _, a := range m.alarms.Rows() {
 		m.alarms.Delete(a)
@@ -49,8 +50,9 @@ func (m *Machine) Disown(tokenKey []byte) {
 	m.clusterVersion, m.downgrade, m.changed = "", Downgrade{}, true
 }
 
-// SkipRevisions has the state go on that many revisions later, as the beginning of a new cluster. All before is compacted. So clients that remember revisions of what came after this state find none of
-// them again, and are told to start over. Keys keep the revisions that they have.
+// SkipRevisions bumps the revision by n for a new cluster, and compacts everything before it. A
+// client that remembers a lost revision then gets a compaction error, and starts over. Keys keep
+// their revisions.
 func (m *Machine) SkipRevisions(n int64) {
 	if n <= 0 {
 		return

@@ -10,19 +10,18 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Values in files may be damaged there. Whoever finds one says so (Outside.Damaged). Members that have
-// the same version have the same value, so another one can help out.
+// A value in a file can be corrupt. The reader that detects this calls Outside.Damaged. A version
+// has the same value on all members, so a peer can supply a copy.
 
-// CheckValues reads values that are in the files, about so many bytes of them. from is 0, or what
-// the last call has returned as next: where to go on (0: all were read). err is that of the first
-// value that is not as it was written, a ValueError. Outside.Damaged is told of each. The view must
-// be pinned. Any goroutine may call it, and waits for the disk.
+// CheckValues scrubs about budget bytes of values in files. from is 0 or the previous call's next,
+// which is 0 at the end. err is the ValueError of the first corrupt value; each one is reported to
+// Outside.Damaged. The view must be pinned. Any goroutine may call it. It waits for the disk.
 func (v *View) CheckValues(from uint32, budget int64) (next uint32, err error) {
 	return v.keys.CheckValues(from, budget)
 }
 
-// ValueAt returns the encoded key-value of a key that was made at a revision; nil: it is not there. Any
-// goroutine may call it, and waits for the disk.
+// ValueAt returns the encoded key-value that was written at rev, or nil. Any goroutine may call it.
+// It waits for the disk.
 func (v *View) ValueAt(key []byte, rev Revision) ([]byte, error) {
 	ver := v.keys.VersionAt(key, rev)
 	if ver == nil || ver.Deleted() {
@@ -31,7 +30,7 @@ func (v *View) ValueAt(key []byte, rev Revision) ([]byte, error) {
 	return v.store.Whole(ver)
 }
 
-// Lacks returns the size of a version's key-value in bytes, if that is in the files only; else 0.
+// Lacks returns the size in bytes of a version's key-value if it is only in a file, or else 0.
 func (m *Machine) Lacks(key []byte, rev Revision) int {
 	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.InMemory(v) {
 		return v.Size()
@@ -39,39 +38,38 @@ func (m *Machine) Lacks(key []byte, rev Revision) int {
 	return 0
 }
 
-// Mend takes a value from elsewhere for one that is damaged here. It returns false where it is another
-// one.
+// Mend repairs a corrupt value with a copy. It returns false if the copy does not match.
 func (m *Machine) Mend(key []byte, rev Revision, kv []byte) bool {
 	v := m.keys.VersionAt(key, rev)
 	if v == nil || m.store.InMemory(v) {
-		return true // it is not needed any more
+		return true // no repair is needed any more
 	}
 	return m.store.Mend(v, kv)
 }
 
-// LastNamedFile is the highest number of a file of values in the snapshot that the machine was
-// built of. That file may be missing.
+// LastNamedFile returns the highest value file number that the restored snapshot references. That
+// file may be missing.
 func (m *Machine) LastNamedFile() uint32 { return m.store.LastNamedFile() }
 
-// Loss are the values of a state that can't be read.
+// Loss lists the unreadable values of a state.
 type Loss struct {
 	Values []LostValue // oldest first
-	// Compact is the first revision from which on none of them can be seen, once the keys are
-	// deleted whose present values are among them.
+	// Compact is the first revision at which none of them is visible, once the keys with a lost
+	// current value are deleted.
 	Compact int64
 }
 
-// LostValue is one of them.
+// LostValue is an unreadable value.
 type LostValue struct {
 	*ValueError
-	// Present says that the key still has this value. Else it is history.
+	// Present is set if this is the key's current value.
 	Present bool
 }
 
-// Any says whether there is a loss.
+// Any reports whether any value is lost.
 func (l *Loss) Any() bool { return len(l.Values) > 0 }
 
-// maxListedKeys is how many keys Loss.String names, of present values and of older ones each.
+// maxListedKeys limits the keys that Loss.String lists, for current and for older values each.
 const maxListedKeys = 20
 
 func (l *Loss) String() string {
@@ -99,9 +97,9 @@ func (l *Loss) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// Loss reads all values that lie in files, and returns those that can't be read.
+// Loss reads all values in files, and returns the unreadable ones.
 func (v *View) Loss() (l Loss) {
-	newest := map[string]int{} // of keys whose last version so far is lost: its place in l.Values
+	newest := map[string]int{} // index in l.Values, for keys whose latest version so far is lost
 	walk := v.Walk()
 	for item, ok := walk.Next(); ok; item, ok = walk.Next() {
 		c := item.change
@@ -112,7 +110,7 @@ func (v *View) Loss() (l Loss) {
 		if i, replaced := newest[string(f.Key)]; replaced {
 			delete(newest, string(f.Key))
 			l.Values[i].Present = false
-			// The changes of the compacted revision itself can still be watched.
+			// The changes of the compact revision itself can still be watched.
 			l.Compact = max(l.Compact, f.Mod, l.Values[i].Revision.Main+1)
 		}
 		var valueErr *ValueError
@@ -128,9 +126,8 @@ func (v *View) Loss() (l Loss) {
 	return l
 }
 
-// Drop makes the state do without what it has lost, as the beginning of a new cluster. It does what
-// a client could: one revision deletes the keys, and a compaction removes the history up to the
-// last lost value. So nobody reads or watches a history with holes.
+// Drop removes lost values, for the start of a new cluster. As a client could, it deletes the keys
+// in one revision, and compacts past the last lost value. So reads and watches see no gaps.
 func (m *Machine) Drop(l Loss) {
 	if !l.Any() {
 		return

@@ -16,31 +16,30 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// While an alarm for space is up nothing new is stored. But who could not even change what is there
-// could not clean it up either: Kubernetes updates an object before it deletes it, and gives up a node
-// whose heartbeat, an update, fails. So whoever raises the alarm lends it a reserve, for updates that
-// hardly grow what they update, and for leases.
+// During a NOSPACE alarm nothing new is stored. But cleanup needs updates: Kubernetes updates an
+// object before it deletes it, and gives up on a node whose heartbeat, an update, fails. So the
+// member that raises the alarm grants a reserve, for leases and for updates that barely grow a key.
 //
-// How much there is to lend is a matter of the member's quota, memory and disk. What an entry does may
-// not depend on these, so the request that raises the alarm names the bytes. A raise without them is
-// that of a person, or of an older format version: then nothing at all is stored, as in etcd.
+// The reserve's size depends on that member's quota, memory and disk. An entry's effect must not
+// depend on these, so the alarm request carries the size. An alarm from an operator or an older
+// format version has no reserve, and rejects all puts and lease grants, as in etcd.
 
-// reserve is what is left to store while one alarm for space is up. The sizes are those of View.Sizes.
+// reserve is the write budget of one NOSPACE alarm, in the units of View.Sizes.
 //
-// An update adds a version, and the one before it stays until a compaction. What members have removed
-// of those by now differs. So the bytes that updates have replaced count until a compaction that is sure to free them.
+// A replaced version stays until a compaction, and members remove versions at different times. So
+// replaced bytes count until a compaction that is certain to free them.
 type reserve struct {
-	// bytes is how many were lent; 0: none, and then the other fields are zero, too.
+	// bytes is the granted size. If it is 0 there is no reserve, and all fields are zero.
 	bytes int64
-	// growth is by how much updates and leases have made the newest revision larger, or smaller.
+	// growth is the net size that updates and leases have added to the current revision.
 	growth int64
-	// older is what updates replaced up to revision turn, newer what they replaced since.
+	// older is the bytes that updates replaced up to splitRev, and newer those replaced since.
 	older, newer, splitRev int64
 }
 
 func (r *reserve) remaining() int64 { return r.bytes - r.growth - r.older - r.newer }
 
-// grant has so many bytes be left, or fewer, where fewer are left already.
+// grant starts a reserve of the given size, unless an existing one has no more than that left.
 func (r *reserve) grant(bytes, rev int64) {
 	if bytes > 0 && (r.bytes == 0 || r.remaining() > bytes) {
 		*r = reserve{bytes: bytes, splitRev: rev}
@@ -52,7 +51,8 @@ func (r *reserve) spend(cost *reserveCost) {
 	r.newer += cost.replaced
 }
 
-// refill gives back what a compaction frees, and never more than was lent. The head is at revision rev.
+// refill credits the bytes that a compaction frees, up to the granted size. rev is the current
+// revision.
 func (r *reserve) refill(compacted, rev int64) {
 	switch {
 	case compacted == rev:
@@ -63,7 +63,7 @@ func (r *reserve) refill(compacted, rev int64) {
 	r.growth = max(r.growth, -r.older-r.newer)
 }
 
-// append leaves out a reserve that there is not, as all format versions before Reserve do.
+// append encodes nothing for an empty reserve, which matches the formats before Reserve.
 func (r *reserve) append(b []byte) []byte {
 	if r.bytes == 0 {
 		return b
@@ -74,7 +74,7 @@ func (r *reserve) append(b []byte) []byte {
 	return b
 }
 
-// decodeReserve reads what is left of a row.
+// decodeReserve decodes the rest of an alarm's row.
 func decodeReserve(d *codec.Decoder) (r reserve) {
 	if len(d.Rest()) == 0 {
 		return r
@@ -87,12 +87,12 @@ func decodeReserve(d *codec.Decoder) (r reserve) {
 	return r
 }
 
-// reserveField is the number of a field that detcd adds to etcd's AlarmRequest: the reserve in bytes, a
-// varint. Builds that do not know it pass over it.
+// reserveField is a varint field that detcd adds to etcd's AlarmRequest: the reserve in bytes.
+// Older builds ignore it.
 const reserveField = 1000
 
-// RaiseNoSpace is the request by which a member raises the alarm for space in its own name. In a format
-// version without reserves the alarm has none.
+// RaiseNoSpace returns the request that raises a member's NOSPACE alarm. Before format.Reserve the
+// alarm has no reserve.
 func RaiseNoSpace(member MemberID, version format.Version, reserve int64) *pb.InternalRaftRequest {
 	a := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE}
 	if version >= format.Reserve {
@@ -104,7 +104,7 @@ func RaiseNoSpace(member MemberID, version format.Version, reserve int64) *pb.In
 	return r
 }
 
-// requestedReserve is the reserve that a request names; 0: none.
+// requestedReserve returns the reserve that a request carries, or 0.
 func requestedReserve(a *pb.AlarmRequest) (bytes int64) {
 	r := pbfield.Read(a.ProtoReflect().GetUnknown())
 	for r.Next() {
@@ -118,21 +118,21 @@ func requestedReserve(a *pb.AlarmRequest) (bytes int64) {
 	return bytes
 }
 
-// maxUpdateGrowth is by how many bytes one update may make a key larger. A graceful deletion in Kubernetes
-// adds some hundred: when, by whom, and how the containers have ended.
+// maxUpdateGrowth limits the bytes that one update may add to a key. A graceful deletion in
+// Kubernetes adds a few hundred, for timestamps, managers and container statuses.
 const maxUpdateGrowth = 1 << 10
 
-// reserveCost is what a request takes of a reserve, in bytes.
+// reserveCost is a request's charge against a reserve, in bytes.
 type reserveCost struct{ replaced, growth int64 }
 
-// addPut counts a put. It says false for one that stores something new: a key that does not exist, or a
-// much larger value.
+// addPut adds a put's cost, and reports whether it is an update: the key exists, and grows by at
+// most maxUpdateGrowth.
 func (cost *reserveCost) addPut(rd *mvcc.Reader, r *pb.PutRequest) bool {
 	old := rd.Get(r.GetKey())
 	if old == nil {
 		return false
 	}
-	prev := old.Fields() // without a value that lies outside
+	prev := old.Fields() // without an external value
 	f := store.KeyValue{Key: prev.Key, Value: r.GetValue(), Create: prev.Create,
 		Mod: rd.Revision() + 1, Number: prev.Number + 1, Lease: r.GetLease()}
 	size, oldSize := 0, old.Size()
@@ -148,7 +148,7 @@ func (cost *reserveCost) addPut(rd *mvcc.Reader, r *pb.PutRequest) bool {
 	return growth <= maxUpdateGrowth
 }
 
-// leaseKeySize is what it takes that a key is on a lease.
+// leaseKeySize returns the size of a key's attachment to its lease.
 func leaseKeySize(f *store.KeyValue) int64 {
 	if f.Lease == 0 {
 		return 0
@@ -156,7 +156,8 @@ func leaseKeySize(f *store.KeyValue) int64 {
 	return leaseKeyBytes + int64(len(f.Key))
 }
 
-// addPutCosts counts the puts of the branches that a transaction has chosen. The walk has to be at r.
+// addPutCosts adds the costs of the puts in the branches taken, and reports whether all are
+// updates. t.next must be at r.
 func (t *txnRun) addPutCosts(r *pb.TxnRequest, cost *reserveCost) bool {
 	onlyUpdates := true
 	for _, op := range t.branch(r) {
@@ -164,15 +165,16 @@ func (t *txnRun) addPutCosts(r *pb.TxnRequest, cost *reserveCost) bool {
 		case *pb.RequestOp_RequestPut:
 			onlyUpdates = cost.addPut(&t.before.Reader, o.RequestPut) && onlyUpdates
 		case *pb.RequestOp_RequestTxn:
-			onlyUpdates = t.addPutCosts(o.RequestTxn, cost) && onlyUpdates // the walk has to go on
+			// the traversal must continue
+			onlyUpdates = t.addPutCosts(o.RequestTxn, cost) && onlyUpdates
 		}
 	}
 	return onlyUpdates
 }
 
-// eachNoSpaceAlarm calls f with each alarm for space, until it returns false.
+// eachNoSpaceAlarm calls f with each NOSPACE alarm, until it returns false.
 func (t *tables) eachNoSpaceAlarm(f func(alarm) bool) {
-	if t.alarms.Len() == 0 { // as nearly always
+	if t.alarms.Len() == 0 { // the common case
 		return
 	}
 	t.alarms.Ascend(alarm{kind: pb.AlarmType_NOSPACE}, func(a alarm) bool {
@@ -180,7 +182,7 @@ func (t *tables) eachNoSpaceAlarm(f func(alarm) bool) {
 	})
 }
 
-// noSpaceWithoutReserve says whether an alarm for space is up without a reserve.
+// noSpaceWithoutReserve reports whether a NOSPACE alarm has no reserve.
 func (t *tables) noSpaceWithoutReserve() (found bool) {
 	t.eachNoSpaceAlarm(func(a alarm) bool {
 		found = a.reserve.bytes == 0
@@ -189,7 +191,7 @@ func (t *tables) noSpaceWithoutReserve() (found bool) {
 	return found
 }
 
-// reservesCover says whether the reserves of all alarms for space have room.
+// reservesCover reports whether every NOSPACE alarm's reserve covers cost.
 func (t *tables) reservesCover(cost *reserveCost) bool {
 	covered := true
 	t.eachNoSpaceAlarm(func(a alarm) bool {
@@ -201,8 +203,8 @@ func (t *tables) reservesCover(cost *reserveCost) bool {
 
 var markReserveUsed = mark.New("an update goes on while the alarm for space is up")
 
-// chargeReserves takes what a request stores from the reserves of all alarms for space that are up. updates is false where it stores something new.
-// Nothing has changed yet. Error: ErrGRPCNoSpace.
+// chargeReserves charges a request to the reserves of all NOSPACE alarms, before it changes
+// anything. It returns ErrGRPCNoSpace if the request stores new data, or exceeds a reserve.
 func (m *Machine) chargeReserves(cost *reserveCost, onlyUpdates bool) error {
 	if onlyUpdates && *cost == (reserveCost{}) || !m.alarmRaised(pb.AlarmType_NOSPACE) {
 		return nil
@@ -216,7 +218,6 @@ func (m *Machine) chargeReserves(cost *reserveCost, onlyUpdates bool) error {
 	return nil
 }
 
-// chargePut is draw for a put.
 func (m *Machine) chargePut(r *pb.PutRequest) error {
 	if m.alarms.Len() == 0 {
 		return nil
@@ -226,7 +227,6 @@ func (m *Machine) chargePut(r *pb.PutRequest) error {
 	return m.chargeReserves(cost, onlyUpdates)
 }
 
-// chargeLease is draw for a lease.
 func (m *Machine) chargeLease() error {
 	if m.alarms.Len() == 0 {
 		return nil
@@ -234,7 +234,7 @@ func (m *Machine) chargeLease() error {
 	return m.chargeReserves(&reserveCost{growth: leaseOverhead}, true)
 }
 
-// chargeTxn is draw for a transaction that is decided: only the branches count that it takes.
+// chargeTxn charges only the branches that a decided transaction takes.
 func (m *Machine) chargeTxn(t *txnRun, r *pb.TxnRequest) error {
 	if m.alarms.Len() == 0 {
 		return nil
@@ -245,12 +245,12 @@ func (m *Machine) chargeTxn(t *txnRun, r *pb.TxnRequest) error {
 	return m.chargeReserves(cost, onlyUpdates)
 }
 
-// refillReserves gives back what the compaction frees that was just made.
+// refillReserves is called after each compaction.
 func (m *Machine) refillReserves() {
 	m.updateReserves(func(r *reserve) { r.refill(m.CompactRevision(), m.Revision()) })
 }
 
-// updateReserves changes the reserve of each alarm for space that has one.
+// updateReserves calls change on the reserve of each NOSPACE alarm that has one.
 func (m *Machine) updateReserves(change func(*reserve)) {
 	var withReserve []alarm
 	m.eachNoSpaceAlarm(func(a alarm) bool {
@@ -265,8 +265,8 @@ func (m *Machine) updateReserves(change func(*reserve)) {
 	}
 }
 
-// LacksAlarm says whether a member that has no space is to raise the alarm, with a reserve of so many
-// bytes: it is not up, or lets more be stored than that.
+// LacksAlarm reports whether a member without free space should raise its alarm with this reserve:
+// the alarm is not active, has no reserve, or has a larger one left.
 func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
 	a, raised := v.alarms.Get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
 	if !raised || v.format < format.Reserve {
@@ -275,9 +275,9 @@ func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
 	return a.reserve.bytes == 0 || a.reserve.remaining() > reserve
 }
 
-// Spares says whether an alarm for space is up, and the state would carry out a request that stores
-// something all the same. It does not wait for the disk: a transaction that compares values is let
-// through, for the log to judge.
+// Spares reports whether a NOSPACE alarm is active, and its reserve would still allow a write. It
+// does not wait for the disk: a transaction that compares values passes, and is checked when
+// applied.
 func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 	raised := false
 	v.eachNoSpaceAlarm(func(alarm) bool {

@@ -5,14 +5,14 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// Unread are the key-values that an answer lacks, as they are not in memory. Applying names their
-// versions. Whoever gives the answer reads them later, outside of the turn.
+// Unread holds a response's pending reads of values that are not in memory. Apply selects the
+// versions, and the responder loads them later, outside the event loop.
 type Unread struct{ reads mvcc.PendingReads }
 
-// Load completes the answer in steps: each reads whole ranges until it has about so many bytes, and
-// says whether there is more. It may wait for the disk, and any goroutine may call it. pinned is the
-// view that was the machine's published one during Apply. The error, a ValueError, comes with the
-// last step. Load may be called again after it.
+// Load completes whole ranges of the response until it has loaded about budget bytes, and reports
+// whether more remain. It may wait for the disk, and any goroutine may call it. pinned is the view
+// that was published during Apply. The last step returns the error, a ValueError; Load may then be
+// retried.
 func (u *Unread) Load(pinned *View, budget int) (more bool, err error) {
 	if !u.reads.BelongTo(&pinned.keys) {
 		panic("statemachine: an answer is read while a view of another machine is pinned")
@@ -22,10 +22,10 @@ func (u *Unread) Load(pinned *View, budget int) (more bool, err error) {
 
 var markDeferredRead = mark.New("an answer names values that are not in memory")
 
-// loadOrDefer has versions come into the running request's answer: now, or by Unread.Load.
+// loadOrDefer completes a read for the running request's response now, or leaves it to Unread.Load.
 func (m *Machine) loadOrDefer(p mvcc.PendingRead) { m.unread.reads.LoadOrAdd(p) }
 
-// takeUnread returns what the last request's answer lacks; nil: nothing.
+// takeUnread returns and clears the last request's pending reads, or nil.
 func (m *Machine) takeUnread() *Unread {
 	if m.unread.reads.Len() == 0 {
 		return nil

@@ -16,20 +16,19 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// ErrSnapshot is what errors.Is finds where a snapshot can't be what a SnapshotReader wrote.
+// ErrSnapshot is wrapped by the errors for a corrupt snapshot.
 var ErrSnapshot = errors.New("statemachine: the snapshot is damaged")
 
 func snapshotError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrSnapshot, fmt.Sprintf(format, args...))
 }
 
-// Restore reads a snapshot to its end and returns the machine whose view it was taken of. Everything is checked: order, counts, a hash of
-// the bytes, and the state hash computed anew. Its errors are ErrSnapshot, a format.NewerError, or the reader's.
+// Restore reads a snapshot, and returns its machine. It verifies the order, the record count, the
+// checksum and the state hash. Its errors are ErrSnapshot, a format.NewerError, or the reader's.
 func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newest, Outside{}) }
 
-// RestoreWith is Restore for a build that reads no newer format version than known, and
-// for a machine that may have values outside. A snapshot that names such values is read with
-// Outside.Files only.
+// RestoreWith is like Restore for a build that reads format versions up to known, and stores
+// external values as o configures. A snapshot that references value files requires Outside.Files.
 func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error) {
 	s := NewRestorer(known, o)
 	if _, err := io.Copy(s, r); err != nil {
@@ -38,29 +37,29 @@ func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error)
 	return s.Finish()
 }
 
-// Restorer is RestoreWith for a snapshot that comes in pieces. It hands the records to a Builder.
+// Restorer is like RestoreWith for a snapshot that arrives in chunks.
 type Restorer struct {
-	// AfterRecord, unless nil, may move the values of the unfinished machine between its files.
+	// AfterRecord, if not nil, may move the values of the unfinished machine between its files.
 	AfterRecord func(*Machine) error
 
 	recordDecoder
 	splitter      *recordSplitter
 	builder       *Builder
-	hasValueFiles bool // there are files of values, which the snapshot may name
+	hasValueFiles bool // the snapshot may reference them
 }
 
-// NewRestorer begins a machine.
+// NewRestorer returns a Restorer. Its arguments are those of RestoreWith.
 func NewRestorer(known format.Version, o Outside) *Restorer {
 	s := &Restorer{recordDecoder: recordDecoder{known: known}, builder: NewBuilderWith(o), hasValueFiles: o.Files != nil}
 	s.splitter = newRecordSplitter(s.handleRecord)
 	return s
 }
 
-// Write takes the next piece, and keeps no reference to it. It may wait for the disk. Its errors
-// are those of Restore and of Outside.Write. After one the restorer is of no use.
+// Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
+// those of Restore and Outside.Write. After an error the restorer is unusable.
 func (s *Restorer) Write(p []byte) (int, error) { return s.splitter.Write(p) }
 
-// Finish returns the machine, when all pieces have come.
+// Finish returns the machine, after the last chunk.
 func (s *Restorer) Finish() (*Machine, error) {
 	if err := s.splitter.finish(); err != nil {
 		return nil, err
@@ -75,7 +74,7 @@ func (s *Restorer) Finish() (*Machine, error) {
 	return m, nil
 }
 
-// handleRecord hands a record to the builder.
+// handleRecord decodes a record, and adds it to the builder.
 func (s *Restorer) handleRecord(body []byte) error {
 	item := Item{kind: body[0]}
 	var err error
@@ -112,8 +111,8 @@ func (s *Restorer) handleRecord(body []byte) error {
 	return snapshotError("record %d: %v", s.splitter.count, err)
 }
 
-// SnapshotFiles reads a snapshot to its end, and returns the numbers of the files of values that it
-// names, in order. It makes no machine.
+// SnapshotFiles reads a snapshot, and returns the sorted numbers of the value files that it
+// references. It builds no machine.
 func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
 	s, files := recordDecoder{known: known}, map[uint32]bool{}
 	err := newRecordSplitter(func(body []byte) (err error) {
@@ -131,13 +130,13 @@ func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
 	return slices.Sorted(maps.Keys(files)), err
 }
 
-// recordDecoder reads the records of one snapshot.
+// recordDecoder decodes the records of one snapshot.
 type recordDecoder struct {
 	known  format.Version
 	signed bool // changes have signatures
 }
 
-// decodeHeader reads the head of a state, whose first number says how the rest is to be read.
+// decodeHeader decodes the header, whose first field is the format version.
 func (s *recordDecoder) decodeHeader(body []byte) (*stateHeader, error) {
 	d := codec.NewDecoder(body)
 	version := d.Uvarint()
@@ -152,14 +151,14 @@ func (s *recordDecoder) decodeHeader(body []byte) (*stateHeader, error) {
 	return &h, d.Err()
 }
 
-// decodeChange reads a change as SnapshotReader.item writes it.
+// decodeChange decodes a change with a complete key-value.
 func (s *recordDecoder) decodeChange(body []byte) (store.Change, error) {
 	c, rest, err := s.decodeChangePrefix(body)
 	c.KV = rest
 	return c, err
 }
 
-// decodeReference reads a change whose value lies in the files of values.
+// decodeReference decodes a change that references a value file.
 func (s *recordDecoder) decodeReference(body []byte) (store.Change, error) {
 	c, rest, err := s.decodeChangePrefix(body)
 	if err != nil {
@@ -171,7 +170,7 @@ func (s *recordDecoder) decodeReference(body []byte) (store.Change, error) {
 	return c, nil
 }
 
-// decodeChangePrefix reads what SnapshotReader.place has written, and returns what follows it.
+// decodeChangePrefix decodes the output of appendChangePrefix, and returns the rest.
 func (s *recordDecoder) decodeChangePrefix(body []byte) (c store.Change, rest []byte, err error) {
 	d := codec.NewDecoder(body)
 	sub := d.Uvarint()
@@ -186,7 +185,7 @@ func (s *recordDecoder) decodeChangePrefix(body []byte) (c store.Change, rest []
 	return c, rest, nil
 }
 
-// SnapshotRevision reads the beginning of a snapshot, and returns the revision of its state. Only Restore finds out whether the snapshot is intact.
+// SnapshotRevision returns a snapshot's revision from its header. It does not verify the snapshot.
 func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
 	var h *stateHeader
 	err := newRecordSplitter(func(body []byte) (err error) {
@@ -206,19 +205,19 @@ func SnapshotRevision(r io.Reader, known format.Version) (int64, error) {
 
 var errStopReading = errors.New("the rest of the snapshot is not wanted")
 
-// maxSnapshotRecord is the size in bytes above which a record can only be damage.
+// maxSnapshotRecord is the size in bytes above which a record must be corrupt.
 const maxSnapshotRecord = 1 << 30
 
-// recordSplitter cuts a snapshot into its records (snapshot.go), however it is cut as it comes. It checks
-// the magic, and the trailer's count and hash of the bytes. It holds one record and one piece at
-// most, and only as much of a record as has come: a length may be damage.
+// recordSplitter splits a stream of arbitrary chunks into records (snapshot.go). It verifies the
+// magic, and the trailer's count and checksum. It buffers at most one record and one chunk, and
+// never allocates by a record's length, which may be corrupt.
 type recordSplitter struct {
-	// handle is given each record but the trailer. The bytes are overwritten afterwards.
+	// handle is called with each record except the trailer. It must not retain body.
 	handle  func(body []byte) error
 	digest  *xxhash.Digest
-	pending []byte // has come, and is no whole record
+	pending []byte // an incomplete record
 	count   uint64
-	// sawMagic: the magic has come. ended: the trailer has, with the stateHash.
+	// stateHash comes from the trailer.
 	sawMagic, sawTrailer bool
 	stateHash            uint64
 }
@@ -247,7 +246,7 @@ func (r *recordSplitter) Write(p []byte) (int, error) {
 	}
 }
 
-// next takes what b begins with, and returns its size; 0: more has to come first.
+// next consumes the magic or record at the start of b, and returns its size, or 0 if incomplete.
 func (r *recordSplitter) next(b []byte) (int, error) {
 	switch {
 	case len(b) == 0 || !r.sawMagic && len(b) < len(snapshotMagic):
@@ -279,7 +278,7 @@ func (r *recordSplitter) next(b []byte) (int, error) {
 	return len(record), err
 }
 
-// verifyTrailer checks the last record, which has these fields, against what has come.
+// verifyTrailer checks the trailer's fields against the preceding stream.
 func (r *recordSplitter) verifyTrailer(record, fields []byte) error {
 	d := codec.NewDecoder(fields)
 	count, stateHash, sum := d.Uvarint(), d.Uint64(), d.Uint64()
@@ -297,7 +296,7 @@ func (r *recordSplitter) verifyTrailer(record, fields []byte) error {
 	return nil
 }
 
-// finish is called when nothing more comes.
+// finish is called at the end of the input.
 func (r *recordSplitter) finish() error {
 	if !r.sawTrailer {
 		return snapshotError("it is truncated")
@@ -305,7 +304,7 @@ func (r *recordSplitter) finish() error {
 	return nil
 }
 
-// readAll takes a snapshot to its end.
+// readAll consumes a whole snapshot.
 func (r *recordSplitter) readAll(from io.Reader) error {
 	if _, err := io.Copy(r, from); err != nil {
 		return err

@@ -5,23 +5,23 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// sessionWindow is how far, in sequence numbers, a proposer's batches may overtake each other and still be applied. It decides what an entry does, so it is
-// the same on all members: no option.
+// sessionWindow is how far a proposer's batches may be reordered, in sequence numbers, and still be
+// applied. It affects the result of an entry, so it cannot be configurable.
 const sessionWindow = 1024
 
-// session is what is known of one proposer's batches. As a row of a table it is never changed: a batch gives it other sequences.
+// session is a proposer's deduplication state. Rows are immutable, so each batch copies the window.
 type session struct {
 	proposer MemberID
 	*dedupWindow
 }
 
-// dedupWindow tell which batches of a proposer were applied: enough to apply each at most once, in bounded space.
+// dedupWindow records a proposer's applied batches in bounded space, to apply each at most once.
 type dedupWindow struct {
 	incarnation uint64
-	// floor: every sequence up to it has been applied or is given up on.
+	// Every sequence up to floor is applied or abandoned.
 	floor uint64
-	// applied holds a bit for each applied sequence in (floor, floor+sessionWindow], at sequence mod sessionWindow.
-	// Invariant: all other bits are zero, and so is the one of floor+1.
+	// applied has a bit for each applied sequence in (floor, floor+sessionWindow], at sequence mod
+	// sessionWindow. All other bits are zero, and so is that of floor+1.
 	applied [sessionWindow / 64]uint64
 }
 
@@ -29,7 +29,7 @@ func (w *dedupWindow) has(seq uint64) bool { return w.applied[seq%sessionWindow/
 func (w *dedupWindow) set(seq uint64)      { w.applied[seq%sessionWindow/64] |= 1 << (seq % 64) }
 func (w *dedupWindow) clear(seq uint64)    { w.applied[seq%sessionWindow/64] &^= 1 << (seq % 64) }
 
-// seen says that the batch was applied, or is given up on. Number 0, which nothing has, always is.
+// seen reports whether a batch is applied or abandoned. The unused sequence 0 always is.
 func (w *dedupWindow) seen(incarnation, seq uint64) bool {
 	if incarnation != w.incarnation {
 		return incarnation < w.incarnation || seq == 0
@@ -37,8 +37,8 @@ func (w *dedupWindow) seen(incarnation, seq uint64) bool {
 	return seq <= w.floor || seq-w.floor <= sessionWindow && w.has(seq)
 }
 
-// seenBeyond says that a later batch of the same run was applied, or one of a later run. Those between may have
-// been lost.
+// seenBeyond reports whether a later batch of this or a later incarnation was applied. Batches in
+// between may be lost.
 func (w *dedupWindow) seenBeyond(incarnation, seq uint64) bool {
 	if incarnation != w.incarnation {
 		return incarnation < w.incarnation
@@ -58,8 +58,9 @@ var (
 	markBatchOutOfOrder = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
 )
 
-// admit says whether the batch is new, and notes it then. Sequences start at 1 in each incarnation. A batch whose sequence lies sessionWindow or more
-// below the highest one is given up on, as if it was lost: it is not applied, and its proposer is told so.
+// admit reports whether a batch is new, and if so records it. Sequences start at 1 in each
+// incarnation. A batch that is sessionWindow or more below the highest one is abandoned as lost: it
+// is not applied, and its proposer learns that.
 func (w *dedupWindow) admit(incarnation, seq uint64) bool {
 	if w.seen(incarnation, seq) {
 		markDuplicateBatch.Hit()
@@ -69,7 +70,7 @@ func (w *dedupWindow) admit(incarnation, seq uint64) bool {
 	if incarnation > w.incarnation {
 		*w = dedupWindow{incarnation: incarnation}
 	}
-	if seq-w.floor > 2*sessionWindow { // nothing in the window stays in it
+	if seq-w.floor > 2*sessionWindow { // the whole window is replaced
 		w.applied = [sessionWindow / 64]uint64{}
 		w.floor = seq - sessionWindow
 	}
@@ -87,13 +88,13 @@ func (w *dedupWindow) admit(incarnation, seq uint64) bool {
 	return true
 }
 
-// bootstrapTerm is raft's term of the entries that found a cluster; all others have a higher one.
+// bootstrapTerm is the Raft term of the bootstrap entries. All other entries have a higher one.
 const bootstrapTerm = 1
 
 var markProposerRemoved = mark.Rare("a batch comes of one who is no member any more")
 
-// admit says whether an envelope may take effect: from a member, of its newest incarnation, not seen before. What founds a cluster has no origin,
-// and in format version 1 no change of the membership has one; nothing else is without.
+// admit reports whether an envelope may take effect: it is new, and from a member's newest
+// incarnation. Only bootstrap entries, and membership changes of format version 1, have no origin.
 func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
@@ -118,28 +119,28 @@ func (m *Machine) admit(e *Envelope) bool {
 	return fresh
 }
 
-// SessionWindow is how many of a proposer's newest batches are told apart. An older batch counts as applied already. So a proposer keeps the
-// sequences of all batches that it waits for within so many.
+// SessionWindow is the size of a proposer's deduplication window. An older batch counts as applied,
+// so a proposer must keep all its pending sequences within the window.
 const SessionWindow = sessionWindow
 
-// Seen says whether the batch of that sequence was applied, or is given up on.
+// Seen reports whether a batch is applied or abandoned.
 func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seen(incarnation, sequence)
 }
 
-// SeenBeyond says whether a later batch of the proposer's was applied, of this run or of a later one.
+// SeenBeyond reports whether a later batch of this or a later incarnation was applied.
 func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seenBeyond(incarnation, sequence)
 }
 
-// HasProposed says whether a batch of that proposer was ever applied.
+// HasProposed reports whether any batch of the proposer was applied.
 func (m *Machine) HasProposed(proposer MemberID) bool {
 	return m.sessions.Has(session{proposer: proposer})
 }
 
-// LastIncarnation is the newest run of a proposer of which a batch was applied; 0: none.
+// LastIncarnation returns the proposer's newest incarnation with an applied batch, or 0.
 func (m *Machine) LastIncarnation(proposer MemberID) uint64 {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	if !known {

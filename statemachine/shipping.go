@@ -7,33 +7,31 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
-// Shipping says how far the backups in a bucket have come. It is replicated, so that each member
-// keeps the log that is not shipped and can tell how old that is, without asking the bucket.
+// Shipping is the progress of continuous backup. It is replicated, so that each member can retain
+// the entries that are not uploaded yet, and report their age, without contacting the bucket.
 type Shipping struct {
-	// History is the random name under which this cluster's backups are kept. Empty: there is none,
-	// and all other fields are zero.
+	// History is the random name of the backup series. If it is empty, all fields are zero.
 	History string
-	// Shipped is the last entry that can be restored, as a leader has noted it.
+	// Shipped is the last restorable entry, as a leader reported it.
 	Shipped uint64
-	// Written is the last entry that is worth shipping. Notes of shipping and raft's own entries
-	// are not: else a cluster would never be idle.
+	// Written is the last entry that needs uploading. ShipNotes and Raft's own entries do not, or
+	// the cluster would never be idle.
 	Written uint64
-	// SinceUnixMs is since when entries wait to be shipped. 0: none does, or none has a time.
+	// SinceUnixMs is the time since which entries await upload, or 0 if none does or has a time.
 	SinceUnixMs int64
 }
 
-// Behind says whether entries wait to be shipped.
+// Behind reports whether entries await upload.
 func (s Shipping) Behind() bool { return s.Written > s.Shipped }
 
-// Shipping is how far the backups have come.
+// Shipping returns the progress of continuous backup.
 func (m *Machine) Shipping() Shipping { return m.shipping }
 
-// Shipping is the machine's as of this view.
+// Shipping is like Machine.Shipping.
 func (v *View) Shipping() Shipping { return v.shipping }
 
 var markOtherSeries = mark.Staged("a note of shipping is about another history than the cluster's")
 
-// applyShipNote applies a note.
 func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 	s := &m.shipping
 	switch {
@@ -53,7 +51,7 @@ func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 	}
 }
 
-// recordWritten takes notice of an entry that is worth shipping.
+// recordWritten records that the current entry needs uploading.
 func (m *Machine) recordWritten(unixMs int64) {
 	if s := &m.shipping; s.History != "" {
 		if s.Written = m.index; s.SinceUnixMs == 0 {

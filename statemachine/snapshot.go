@@ -13,57 +13,58 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// A snapshot is the whole replicated state as a stream of records, each a varint length and that many bytes, of which the
-// first says the kind:
+// A snapshot is the whole replicated state as a stream of records. Each is a varint length and that
+// many bytes, of which the first is the kind:
 //
-//	H  cluster's format version, applied index and term, revision, compacted revision, configuration state, cluster version, downgrade,
-//	   and from format version 3 on: whether authentication is on, its revision, that of when it was last switched off, the key of tokens;
-//	   from format version 9 on: the number of departing members, and each of them;
-//	   from format version 11 on: the history of backups, and how far it is shipped (shipping.go);
-//	   from format version 12 on: how the cluster follows another one (following.go)
-//	   from format version 13 on, while it follows: its promotion (following.go)
-//	B  a version from before the compacted revision, visible at it: sub, encoded key-value; in key order
-//	E  a change from the compacted revision on: sub, encoded key-value (of a deletion: key and revision); in order
-//	      From format version 8 on the author's signature (store/author.go) stands before each encoded key-value
-//	b, e  B and E of a key-value whose value lies in the member's files of values: sub, and then as in store/named.go.
-//	      Only snapshots that stay on a member's disk have them
-//	L  lease; by id           (which keys a lease has is in their versions)
+//	H  header: format version, applied index and term, revision, compact revision, ConfState,
+//	   cluster version, downgrade; and from format version
+//	      3: auth enabled, auth revision, revision at which it was last disabled, token key
+//	      9: the number of departing members, and each of them
+//	     11: the backup series and its progress (backup.go)
+//	     12: the shadow state (following.go)
+//	     13: the promotion, while following (following.go)
+//	B  a version older than the compact revision and visible at it: sub, key-value; by key
+//	E  a change from the compact revision on: sub, key-value or tombstone; by revision
+//	   From format version 8, the signature (store/author.go) precedes the key-value of B and E.
+//	b, e  B and E with a reference to a value file (store/reference.go); only in local snapshots
+//	L  lease; by id (its keys follow from their versions)
 //	S  session; by proposer
 //	M  member; by id
-//	R  id of a removed member; in order
-//	A  alarm; by type and member. From format version 7 on also its reserve, if it has one (reserve.go)
+//	R  id of a removed member; sorted
+//	A  alarm; by type and member. From format version 7 with its reserve, if any (reserve.go)
 //	U  user; by name
 //	P  role, with its permissions; by name
-//	C  contested key or range, from format version 10 on (hotkeys.go)
-//	V  copy of a contested key's value; by key
-//	F  piece of a revision that a shadow has not got whole, from format version 12 on; in order
-//	T  number of records before this one, state hash, xxhash64 of all bytes before this record's hash field
+//	C  hot key or range, from format version 10 (hotkeys.go)
+//	V  copy of a hot key's value; by key
+//	F  staged piece of a shadow's revision, from format version 12; by number
+//	T  trailer: number of earlier records, state hash, xxhash64 of all bytes before this field
 //
-// All but the last are the items of a Walk, in its order. What the records look like depends on the cluster's format version. (Version 2 differs from 1
-// in nothing but that number, and in that the state hash counts it. Versions before 3 have no users and roles.)
+// All records but the trailer are the items of a Walk, in its order. Format version 2 differs from
+// 1 only in that number, which its state hash includes. Versions before 3 have no users or roles.
 
 const (
 	snapshotMagic = "detcdkv\n"
 	trailerRecord = 'T'
 	// trailerHashBytes is the size of the hash that ends the trailer, and the stream.
 	trailerHashBytes = 8
-	// defaultFillBytes is the default of SnapshotReader.FillBytes.
 	defaultFillBytes = 16 << 10
-	// fillSlack is room for the record that ends a refill, and for the rows of a small state.
+	// fillSlack is extra capacity for the last record of a refill, and for the rows of a small
+	// state.
 	fillSlack = 2 << 10
 )
 
-// SnapshotReader produces a view's snapshot as it is read: its memory is bounded by FillBytes and the largest value. It
-// pins the view until Close. Only one goroutine at a time may use it.
+// SnapshotReader encodes a view's snapshot as it is read. Its memory is bounded by FillBytes and
+// the largest value. It pins the view until Close. One goroutine at a time may use it.
 type SnapshotReader struct {
-	// FillBytes is how many bytes a refill of the buffer aims at (16 KiB, if nobody sets it before the first Read). It ends at a record's end.
+	// FillBytes is the target size of a buffer refill, which ends at a record boundary. The default
+	// is 16 KiB. Set it before the first Read.
 	FillBytes int
-	// Naming has values that lie in the member's files of values be named, and not repeated. Such a
-	// snapshot is of use only beside those files, and only once they are synced.
+	// Naming makes the snapshot reference values in the member's value files instead of containing
+	// them. Such a snapshot is valid only with those files, and only once they are synced.
 	Naming bool
-	// Carry, unless nil, is given each key-value that lies outside of the blocks, and writes it to
-	// other files. The snapshot names it there. like is the one that it was stored as a difference
-	// from (nil: none), and differs says that it is so again.
+	// Carry, if not nil, copies each external key-value to other value files, which the snapshot
+	// then references. base is the base of its current delta, or nil. isDelta reports whether the
+	// copy is a delta too.
 	Carry func(kv, base []byte) (to Piece, isDelta bool, err error)
 
 	view    *View
@@ -73,7 +74,7 @@ type SnapshotReader struct {
 	scratch []byte
 	digest  *xxhash.Digest
 	records uint64
-	files   map[uint32]bool // that were named
+	files   map[uint32]bool // referenced so far
 	done    bool            // the trailer is in buf
 	err     error
 	closed  bool
@@ -81,7 +82,7 @@ type SnapshotReader struct {
 
 var _ io.ReadCloser = (*SnapshotReader)(nil)
 
-// Snapshot starts a snapshot of the view, in O(1). The caller must hold a pin on the view while it calls this.
+// Snapshot starts a snapshot of the view, in O(1). The view must be pinned during the call.
 func (v *View) Snapshot() *SnapshotReader {
 	if !v.Acquire() {
 		panic("statemachine: a snapshot was asked of a view that is not pinned")
@@ -90,10 +91,10 @@ func (v *View) Snapshot() *SnapshotReader {
 		files: map[uint32]bool{}}
 }
 
-// Files are the numbers of the files of values that were named so far, in order.
+// Files returns the sorted numbers of the value files referenced so far.
 func (s *SnapshotReader) Files() []uint32 { return slices.Sorted(maps.Keys(s.files)) }
 
-// Close releases the view. It never fails; calling it again does nothing.
+// Close releases the view. It never fails, and is idempotent.
 func (s *SnapshotReader) Close() error {
 	if !s.closed {
 		s.closed = true
@@ -102,8 +103,8 @@ func (s *SnapshotReader) Close() error {
 	return nil
 }
 
-// Read implements io.Reader. Its errors are io.EOF, at the end or after Close, and that of a value
-// which can't be read (ValueError). It may wait for the disk.
+// Read implements io.Reader. Its errors are io.EOF, at the end or after Close, and a ValueError. It
+// may wait for the disk.
 func (s *SnapshotReader) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
 		if s.closed || s.done {
@@ -118,7 +119,7 @@ func (s *SnapshotReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo implements io.WriterTo, handing on each buffer without copying it.
+// WriteTo implements io.WriterTo, without copying the buffers.
 func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 	for !s.closed && (len(s.unread) > 0 || !s.done) {
 		if len(s.unread) == 0 {
@@ -143,7 +144,7 @@ func (s *SnapshotReader) fill() {
 		capacity := min(int64(s.FillBytes), s.view.size()) + fillSlack
 		s.buf = append(make([]byte, 0, capacity), snapshotMagic...)
 	}
-	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic by itself is no refill
+	for s.records == 0 || len(s.buf) < s.FillBytes { // the magic alone is not a refill
 		item, more := s.walk.Next()
 		if !more {
 			s.writeTrailer()
@@ -176,7 +177,7 @@ func (s *SnapshotReader) writeItem(item Item) {
 	s.records++
 }
 
-// appendChange appends the record of a change, whose kind is the only byte of body.
+// appendChange appends the record of a change. body holds only its kind.
 func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 	st, rev := s.view.store, s.view.Revision()
 	body = s.appendChangePrefix(body, c)
@@ -197,7 +198,7 @@ func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 	return append(body, kv...)
 }
 
-// appendChangePrefix appends what a change's record has before its key-value, and before an outline.
+// appendChangePrefix appends the fields that precede a change's key-value or reference.
 func (s *SnapshotReader) appendChangePrefix(body []byte, c store.Change) []byte {
 	body = binary.AppendUvarint(body, uint64(c.Sub))
 	if s.view.format.Parts().State < format.Authors {

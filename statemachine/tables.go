@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/table"
 )
 
-// tables are the replicated sets beside the keys. A new set is a field here, its declaration in newTables and its place in all: it is then
-// part of views, of the state hash, of snapshots and of the sizes.
+// tables are the replicated sets other than the keys. A new set needs a field here, a schema in
+// newTables and an element in all. Views, the state hash, snapshots and sizes then include it.
 type tables struct {
 	leases    table.Table[Lease]      // by id
 	leaseKeys table.Table[leaseKey]   // by lease, then key
@@ -85,7 +85,7 @@ func newTables(totals *table.Totals) tables {
 			Less:   hotRange.less,
 			Append: hotRange.append,
 			Decode: decodeHotRange,
-			Size:   func(hotRange) int64 { return 0 }, // clients can't store or delete it
+			Size:   func(hotRange) int64 { return 0 }, // clients cannot store or delete it
 			Weight: hotRange.weight,
 		}),
 		copies: table.New(totals, table.Schema[valueCopy]{
@@ -106,7 +106,7 @@ func newTables(totals *table.Totals) tables {
 	}
 }
 
-// all lists the tables in the order in which snapshots hold them. A new one comes last.
+// all returns the tables in snapshot order. A new one comes last.
 func (t *tables) all() []table.Any {
 	return []table.Any{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
 		&t.users, &t.roles, &t.hotRanges,

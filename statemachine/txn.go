@@ -9,32 +9,34 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// A transaction is a tree of requests. It is walked three times:
-//   - decide evaluates all compares, also nested ones, on the store as it was before the transaction;
-//   - check looks for an operation of the chosen branches that must be refused. Nothing has changed yet, and every member finds the same;
-//   - exec makes the changes and the reads.
+// A transaction is a tree of requests, which is traversed three times:
 //
-// While an alarm for space is up, what the chosen branches store is counted before exec (reserve.go).
+//   - decide evaluates all compares, including nested ones, on the state before the transaction;
+//   - check validates the operations of the branches taken, before anything changes;
+//   - exec executes them.
+//
+// During a NOSPACE alarm, their puts are also charged before exec (reserve.go).
 
-// txnRun is one transaction under way. before is the store before it. m is nil if it only reads, on a view.
+// txnRun is a running transaction. before reads the state before it. m is nil on a view.
 type txnRun struct {
 	m            *Machine
 	before       evaluator
 	wantResponse bool
-	// outcomes says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
+	// outcomes holds the result of each transaction's compares, in traversal order. next is the
+	// traversal's index in it.
 	outcomes []bool
 	next     int
-	// pendingReads is what the answer of a transaction on a view lacks, and weight how much memory that
-	// takes. unread keeps nothing more once that is above room.
+	// On a view, pendingReads complete the response, and responseBytes is their memory. Reads
+	// beyond maxBytes are counted, but not queued.
 	pendingReads            mvcc.PendingReads
 	responseBytes, maxBytes int64
 }
 
-// maxUnreservedBytes is up to what weight a transaction keeps its lists of versions before it has asked
-// for room. One that is heavier gathers them twice.
+// maxUnreservedBytes is the largest response whose versions a transaction keeps before it has a
+// reservation. A larger one collects them twice.
 const maxUnreservedBytes = 4 << 20
 
-// txn applies a transaction: one revision for all its changes, none if it changes nothing.
+// txn applies a transaction. All its changes, if any, share one revision.
 func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*pb.TxnResponse, error) {
 	t := txnRun{m: m, before: before, wantResponse: wantResponse, outcomes: m.outcomesBuf[:0]}
 	err := t.decide(r)
@@ -56,8 +58,7 @@ func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*p
 	return resp, nil
 }
 
-// txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
-// told how many bytes the answer takes at most, before any of it is read, and may refuse it.
+// txn serves a read-only transaction, and panics on any other. reserve is as for TxnIfRoom.
 func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
 		panic("statemachine: a transaction that writes was asked of a view")
@@ -85,7 +86,7 @@ func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnRe
 	return resp, nil
 }
 
-// branch returns the operations that the next transaction of the walk chose.
+// branch returns the operations that the next transaction of the traversal chose.
 func (t *txnRun) branch(r *pb.TxnRequest) []*pb.RequestOp {
 	succeeded := t.outcomes[t.next]
 	t.next++
@@ -111,7 +112,7 @@ func (t *txnRun) decide(r *pb.TxnRequest) error {
 	return nil
 }
 
-// check walks from the beginning, like exec: callers reset next between the two.
+// check starts a new traversal. Callers must reset next before exec.
 func (t *txnRun) check(r *pb.TxnRequest) error {
 	t.next = 0
 	return t.checkOps(r)
@@ -137,8 +138,8 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 	return nil
 }
 
-// exec makes the operations of the chosen branch, in order. The header of a nested answer stays empty, as in etcd. The caller fills in that of the
-// outermost.
+// exec executes the branch taken, in order. A nested response's header stays empty, as in etcd. The
+// caller fills in the outermost one.
 func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
 	succeeded := t.outcomes[t.next]
 	ops := t.branch(r)
@@ -156,7 +157,7 @@ func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
 	return resp
 }
 
-// execOp makes one operation; its answer is nil where none is wanted.
+// execOp executes one operation. Its response is empty if none is wanted.
 func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
 	resp := &pb.ResponseOp{}
 	switch o := op.GetRequest().(type) {

@@ -13,8 +13,9 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// View is the whole state as of one applied entry. It never changes. Any goroutine may read it while it is pinned: compaction takes nothing away from
-// a pinned view. What a view returns shares memory with it and must not be changed. Keys and values stay valid after Release.
+// View is an immutable snapshot of the state at one applied entry. Any goroutine may read it while
+// it is pinned, and compaction removes nothing from a pinned view. Results share its memory, and
+// must not be modified. Keys and values stay valid after Release.
 type View struct {
 	pins atomic.Int64
 
@@ -26,8 +27,8 @@ type View struct {
 	usage  *inspect.UsageCache // the machine's
 }
 
-// Publish returns a view of everything applied so far. The machine itself keeps it pinned until the next Publish. What it costs does not depend on
-// the size of the state. If nothing has changed since the last view, that one is returned.
+// Publish returns a view of everything applied so far, in O(1). The machine keeps it pinned until
+// the next view is published. If nothing has changed, it returns the previous view.
 func (m *Machine) Publish() *View {
 	old := m.published
 	if old != nil && !m.changed {
@@ -56,26 +57,27 @@ func (m *Machine) Publish() *View {
 	return v
 }
 
-// Unpublished says that something has changed since the last Publish: an entry was applied, or CompactStep has removed something.
+// Unpublished reports whether an entry or CompactStep has changed the state since the last Publish.
 func (m *Machine) Unpublished() bool { return m.changed }
 
-// Published is the view that the last Publish returned.
+// Published returns the view of the last Publish.
 func (m *Machine) Published() *View { return m.published }
 
-// sweepViews forgets the views that nobody holds any more. A view without a pin is never pinned again.
+// sweepViews forgets the unpinned views, which can never be pinned again.
 func (m *Machine) sweepViews() {
 	m.pinned = slices.DeleteFunc(m.pinned, func(v *View) bool { return v.pins.Load() == 0 })
 	m.pinnedAtSweep = len(m.pinned)
 }
 
-// PinnedViews is the number of views in use besides the published one, and the applied index of the oldest view in use.
+// PinnedViews returns the number of views in use besides the published one, and the applied index
+// of the oldest view in use.
 func (m *Machine) PinnedViews() (others int, oldest uint64) {
 	m.sweepViews()
 	return len(m.pinned) - 1, m.pinned[0].index
 }
 
-// Retire is for a machine that another one has replaced. It gives up the published view, so that nobody
-// new can acquire that, and says whether all who read from the machine have ended. Apply nothing after it.
+// Retire releases the published view of a machine that has been replaced, and reports whether all
+// readers have finished. No entry may be applied afterwards.
 func (m *Machine) Retire() (drained bool) {
 	if m.published != nil {
 		m.published.Release()
@@ -85,7 +87,7 @@ func (m *Machine) Retire() (drained bool) {
 	return len(m.pinned) == 0
 }
 
-// Acquire pins the view. It fails if nobody has the view pinned any more: a newer one has been published then; take that.
+// Acquire pins the view. It fails if the last pin was released; use the newer view then.
 func (v *View) Acquire() bool {
 	for {
 		n := v.pins.Load()
@@ -98,65 +100,65 @@ func (v *View) Acquire() bool {
 	}
 }
 
-// Release gives back one pin, after which the caller must not read the view.
+// Release releases one pin. The caller must not read the view afterwards.
 func (v *View) Release() {
 	if v.pins.Add(-1) < 0 {
 		panic("statemachine: a view was released more often than acquired")
 	}
 }
 
-// Applied is the entry up to which the view has applied the log.
+// Applied returns the view's last applied entry.
 func (v *View) Applied() (index, term uint64) { return v.index, v.term }
 
-// Revision is the main revision of the head.
+// Revision returns the view's current revision.
 func (v *View) Revision() int64 { return v.keys.Revision() }
 
-// CompactRevision is the oldest revision that can be read; -1, as etcd reports it, before the first compaction.
+// CompactRevision returns the oldest readable revision or, as in etcd, -1 before any compaction.
 func (v *View) CompactRevision() int64 { return v.keys.CompactRevision() }
 
-// Sizes are bytes. total is all that is kept: versions as encoded, keys and leases, with a fixed overhead for each. inUse is the part that does not
-// wait to be used again. Nothing waits here, so the two are equal; what compaction removes is in neither.
+// Sizes returns the bytes of the encoded versions, keys and table rows, with a fixed overhead for
+// each. total and inUse are equal: versions that compaction removes leave no free space behind.
 func (v *View) Sizes() (total, inUse int64) { return v.size(), v.size() }
 
 func (v *View) size() int64 { return v.keys.Bytes() + v.totals.Bytes() }
 
-// Dropped is how many versions of keys compactions have removed since this machine was made. It is
-// no part of the state: members remove them at their own pace.
+// Dropped returns the number of versions that compaction has removed from this machine. It is not
+// replicated, as members remove them at their own pace.
 func (v *View) Dropped() uint64 { return v.keys.Dropped() }
 
-// Members are the cluster's members by id.
+// Members returns the cluster's members, sorted by id.
 func (v *View) Members() []MemberInfo { return v.members.Rows() }
 
 // Member returns one member.
 func (v *View) Member(id MemberID) (MemberInfo, bool) { return v.members.Get(MemberInfo{ID: id}) }
 
-// Removed says that a member with this id has been removed; its id is never used again.
+// Removed reports whether the member with this id was removed. Its id is never reused.
 func (v *View) Removed(id MemberID) bool { return v.removed.Has(id) }
 
-// RemovedMembers are the ids of all members that have been removed.
+// RemovedMembers returns the ids of all removed members.
 func (v *View) RemovedMembers() []MemberID { return v.removed.Rows() }
 
-// PBMembers are the members as the Cluster service lists them.
+// PBMembers returns the members as the Cluster service lists them.
 func (v *View) PBMembers() []*pb.Member { return pbMembers(v.members.Rows()) }
 
-// Alarms are the raised alarms by type and member.
+// Alarms returns the active alarms, sorted by type and member.
 func (v *View) Alarms() []*pb.AlarmMember {
 	return alarmMembers(v.alarms.Rows(), pb.AlarmType_NONE)
 }
 
-// ConfState is raft's membership, as the last SetConfState before the view gave it.
+// ConfState is like Machine.ConfState.
 func (v *View) ConfState() []byte { return v.confState }
 
-// ClusterVersion is the version that the cluster has agreed on; empty before the first.
+// ClusterVersion is like Machine.ClusterVersion.
 func (v *View) ClusterVersion() string { return v.clusterVersion }
 
-// Downgrade is the cluster's downgrade, if one is under way.
+// Downgrade returns the cluster's downgrade state.
 func (v *View) Downgrade() Downgrade { return v.downgrade }
 
 // Lease returns a granted lease.
 func (v *View) Lease(id int64) (Lease, bool) { return v.leases.Get(Lease{ID: id}) }
 
-// LeaseCount is the number of granted leases.
+// LeaseCount returns the number of granted leases.
 func (v *View) LeaseCount() int { return v.leases.Len() }
 
 // Leases calls f with each lease in order of ids until it returns false.
@@ -165,7 +167,7 @@ func (v *View) Leases(f func(Lease) bool) { v.leases.Scan(f) }
 // LeasesFrom calls f with each lease whose id is from or more, in order, until it returns false.
 func (v *View) LeasesFrom(from int64, f func(Lease) bool) { v.leases.Ascend(Lease{ID: from}, f) }
 
-// LeaseKeys are the keys attached to a lease, in order.
+// LeaseKeys returns the sorted keys attached to a lease.
 func (v *View) LeaseKeys(id int64) (keys [][]byte) {
 	v.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
 		if k.lease == id {
@@ -176,13 +178,13 @@ func (v *View) LeaseKeys(id int64) (keys [][]byte) {
 	return keys
 }
 
-// Auth says whether authentication is on, and how many changes of users and roles there were, counted from 1.
+// Auth returns whether authentication is enabled, and the auth revision, which starts at 1.
 func (v *View) Auth() (enabled bool, revision uint64) { return v.auth.enabled, v.auth.revision }
 
-// TokenKey is what tokens are signed with; empty while authentication is off.
+// TokenKey returns the token signing key. It is empty while authentication is disabled.
 func (v *View) TokenKey() []byte { return v.auth.tokenKey }
 
-// Users are the names of all users, in order.
+// Users returns the sorted names of all users.
 func (v *View) Users() (names []string) {
 	v.users.Scan(func(u user) bool {
 		names = append(names, u.name)
@@ -191,19 +193,19 @@ func (v *View) Users() (names []string) {
 	return names
 }
 
-// UserRoles are the roles of a user, in order.
+// UserRoles returns a user's sorted roles.
 func (v *View) UserRoles(name string) (roles []string, exists bool) {
 	u, exists := v.users.Get(user{name: name})
 	return u.roles, exists
 }
 
-// PasswordHash is a user's, by bcrypt; empty where the user has no password.
+// PasswordHash returns a user's bcrypt hash. It is empty if the user has no password.
 func (v *View) PasswordHash(name string) (hash []byte, exists bool) {
 	u, exists := v.users.Get(user{name: name})
 	return u.hash, exists
 }
 
-// Roles are the names of all roles, in order.
+// Roles returns the sorted names of all roles.
 func (v *View) Roles() (names []string) {
 	v.roles.Scan(func(r role) bool {
 		names = append(names, r.name)
@@ -212,7 +214,7 @@ func (v *View) Roles() (names []string) {
 	return names
 }
 
-// RolePermissions are what a role may do, by key. That root may do everything is not among them.
+// RolePermissions returns a role's permissions by key, without the implicit ones of root.
 func (v *View) RolePermissions(name string) (permissions []*authpb.Permission, exists bool) {
 	r, exists := v.roles.Get(role{name: name})
 	for _, p := range r.permissions {

@@ -8,51 +8,51 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Kinds of items of a walk, which are also those of a snapshot's records. The rows of a table have its letter; see tables.go.
+// The kinds of a walk's items, and of snapshot records. Each table has its own; see tables.go.
 const (
 	headItem  = 'H'
 	baseItem  = 'B'
 	eventItem = 'E'
 
-	// referenceKindOffset is what the kind of a snapshot's record has more where the value is named, and not there.
+	// referenceKindOffset is added to the kind of a record that references a value file.
 	referenceKindOffset = 'b' - 'B'
 )
 
-// Item is one thing that is replicated, as a Walk finds it and a Builder takes it.
+// Item is one element of the replicated state. A Walk produces it, and a Builder consumes it.
 type Item struct {
 	kind   byte
 	head   *stateHeader // of a headItem
 	change store.Change // of a baseItem or an eventItem
-	row    []byte       // of a row: its letter and its encoding
+	row    []byte       // of a table row: its kind and encoding
 }
 
-// Walk goes over everything that is replicated, each thing once, in one order:
+// Walk iterates over the whole replicated state in a fixed order:
 //
 //  1. the head;
-//  2. the base: of each key the version from before the compacted revision that is visible at it, in the order of keys;
-//  3. the changes from the compacted revision on, as they happened;
-//  4. the rows of each table in its order, the tables in the order of tables.all.
+//  2. the base: the versions older than the compact revision and visible at it, by key;
+//  3. the changes from the compact revision on, by revision;
+//  4. the rows of each table, in the order of tables.all.
 //
-// The order and the items depend on the log alone, not on how far compaction has got in this member's memory. Whoever walks
-// keeps the view pinned.
+// The items and their order depend only on the Raft log, not on this member's progress in removing
+// compacted versions. The caller keeps the view pinned.
 type Walk struct {
 	view     *View
-	stage    byte // the kind of the items that come next; 0: rows
+	stage    byte // the kind of the next items; 0 for rows
 	base     mvcc.BaseIterator
 	pos, end int64       // in the event log
-	tables   []table.Any // not begun yet
+	tables   []table.Any // not started yet
 	rows     table.Cursor
 	scratch  []byte
 }
 
-// Walk begins a walk, in O(1).
+// Walk starts a walk, in O(1).
 func (v *View) Walk() *Walk {
 	w := &Walk{view: v, stage: headItem, base: v.keys.Base(), tables: v.tables.all()}
 	w.pos, w.end = v.keys.LogBounds()
 	return w
 }
 
-// Next returns the next item; false after the last. A row is valid until the following call.
+// Next returns the next item, or false after the last. A row is valid until the following call.
 func (w *Walk) Next() (Item, bool) {
 	switch w.stage {
 	case headItem:
@@ -93,36 +93,37 @@ func (w *Walk) nextRow() (Item, bool) {
 	}
 }
 
-// Stored is one version of a key, or the deletion of a key, as a backup has it.
+// Stored is a version or a tombstone, as an etcd snapshot file holds it.
 type Stored struct {
 	Revision
 	Key []byte
-	// KeyValue is the encoded mvccpb.KeyValue. Nil: the key was deleted.
+	// KeyValue is the encoded mvccpb.KeyValue, or nil for a tombstone.
 	KeyValue []byte
 }
 
-// StoredCursor visits everything of the keys that can be read in a view, in the order of revisions: first the base (see Walk), then all changes since. It keeps no more
-// than a bounded number of words, however many keys there are. The view stays pinned while the cursor is in use.
+// StoredCursor visits a view's readable versions in revision order: first the base (see Walk), then
+// all later changes. Its memory is bounded, however many keys there are. The caller keeps the view
+// pinned.
 type StoredCursor struct {
 	view     *View
 	versions mvcc.Cursor
-	// OnlySizes has each Stored.KeyValue be of the right size, and have no meaning: values that are not
-	// in memory need not be read.
+	// OnlySizes avoids reading external values. Their Stored.KeyValue has the right size, but
+	// arbitrary contents.
 	OnlySizes   bool
 	placeholder []byte
-	// last is what Next has visited last; again says that it is to do so once more.
+	// last is the last version visited. If repeat is set, Next returns it again.
 	last   *store.Version
 	repeat bool
 }
 
-// Stored begins a visit.
+// Stored returns a cursor at the first version.
 func (v *View) Stored() *StoredCursor { return &StoredCursor{view: v, versions: v.keys.Cursor()} }
 
-// Rewind begins again. That may be cheaper than a new cursor.
+// Rewind restarts the cursor, which may be cheaper than a new one.
 func (c *StoredCursor) Rewind() { c.versions.Rewind() }
 
-// Next returns the next version or deletion; false after the last. Its bytes are not to be changed. It
-// may wait for the disk; its error is a ValueError.
+// Next returns the next version or tombstone, or false after the last. The caller must not modify
+// its bytes. It may wait for the disk; its error is a ValueError.
 func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	if !c.repeat {
 		c.last = c.versions.Next()
@@ -145,5 +146,5 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	return s, err == nil, err
 }
 
-// Again has Next read the same version once more, as after an error.
+// Again makes Next return the same version again, for a retry.
 func (c *StoredCursor) Again() { c.repeat = true }

@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// RangeWeight is about how many bytes Range looks at to answer r. It is known at once, by the number
-// of keys that there are now and their mean size: so who asks for much can be made to wait first.
+// RangeWeight estimates the bytes that Range visits for r, from the current number of keys and
+// their mean size. It is cheap, so an expensive request can be queued first.
 func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	keys := v.keys.ScanCost(r)
 	if keys == 0 {
@@ -20,8 +20,8 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	return v.size() / int64(v.Keys()) * keys
 }
 
-// Reach says how many stored values a write may bring into memory: for its answer, or as it keeps
-// them. It tells by the request's shape alone. ranged: they may be any number.
+// Reach returns the number of stored values that a write may load, for its response or for
+// ignore_value. It uses only the request. If ranged is set, the number is unbounded.
 func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 	values = sumValueReads(r, func(rng *pb.RangeRequest) int64 {
 		ranged = ranged || len(rng.GetRangeEnd()) > 0 && rng.GetLimit() != 1
@@ -30,7 +30,7 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 	return values, ranged
 }
 
-// Weigh is about how much memory these take, in bytes, if the write is applied to this view.
+// Weigh estimates the bytes of memory that a write loads if it is applied to this view.
 func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
 	puts := newTxnPuts(r.Txn)
 	return sumValueReads(r, func(rng *pb.RangeRequest) int64 {
@@ -42,12 +42,12 @@ func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
 	})
 }
 
-// txnPuts are those of all branches of a transaction, by key. Its ranges may read them.
+// txnPuts are the puts of all branches of a transaction, sorted by key. Its ranges may read them.
 type txnPuts struct {
 	puts []*pb.PutRequest
-	// keySums and values are the bytes of the puts before each one, and of all.
+	// keySums and valueSums are prefix sums of the puts' sizes.
 	keySums, valueSums []int64
-	maxValue           int64 // of the values
+	maxValue           int64
 }
 
 func newTxnPuts(r *pb.TxnRequest) (p txnPuts) {
@@ -76,7 +76,7 @@ func (p *txnPuts) add(r *pb.TxnRequest) {
 	}
 }
 
-// responseBytes is how much they add to the answer of a range, at most.
+// responseBytes returns an upper bound of the bytes that the puts add to a range's response.
 func (p *txnPuts) responseBytes(r *pb.RangeRequest) int64 {
 	s := mvcc.NewSpan(r.GetKey(), r.GetRangeEnd())
 	from := sort.Search(len(p.puts), func(i int) bool {
@@ -98,7 +98,7 @@ func (p *txnPuts) responseBytes(r *pb.RangeRequest) int64 {
 	return keys + values
 }
 
-// sumValueReads adds up what a write brings into memory. Of two branches the heavier one counts.
+// sumValueReads sums the cost of a write's reads. Of two branches, the costlier one counts.
 func sumValueReads(r *pb.InternalRaftRequest, cost func(*pb.RangeRequest) int64) int64 {
 	return sumPutReads(r.Put, cost) + sumDeleteReads(r.DeleteRange, cost) + sumTxnReads(r.Txn, cost)
 }

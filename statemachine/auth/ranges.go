@@ -1,5 +1,5 @@
-// Package auth keeps the ranges of keys that permissions name: joined, and in order. It also
-// decodes password hashes. It is pure, and knows no users.
+// Package auth merges and searches the key ranges of permissions, and decodes password hashes. It
+// has no state.
 package auth
 
 import (
@@ -8,10 +8,10 @@ import (
 	"sort"
 )
 
-// Range is a range of keys: those from Start on and before End. An empty End means that there is none.
+// Range is the key range [Start, End). An empty End means no upper bound.
 type Range struct{ Start, End string }
 
-// RangeOf reads a range as the API writes it: end is empty for a single key, and "\0" for all keys from key on.
+// RangeOf converts an API range: end is empty for a single key, and "\0" for all keys from key on.
 func RangeOf(key, end string) Range {
 	switch end {
 	case "":
@@ -22,10 +22,10 @@ func RangeOf(key, end string) Range {
 	return Range{key, end}
 }
 
-// Ranges are ranges in the order of their starts. No two of them have a key in common, or touch.
+// Ranges are sorted ranges that neither overlap nor touch.
 type Ranges []Range
 
-// Join joins ranges, in any order, into Ranges that hold the same keys. Those without a key are left out.
+// Join merges ranges, in any order, into Ranges with the same keys. It drops empty ranges.
 func Join(list []Range) Ranges {
 	sorted := slices.Clone(list)
 	slices.SortFunc(sorted, func(a, b Range) int { return cmp.Compare(a.Start, b.Start) })
@@ -46,8 +46,8 @@ func Join(list []Range) Ranges {
 	return merged
 }
 
-// Reach finds the range that a key is in, and returns its End. It takes time logarithmic in the
-// number of ranges, and no memory.
+// Reach returns the End of the range that contains key. It takes logarithmic time, and does not
+// allocate.
 func Reach[K string | []byte](s Ranges, key K) (end string, ok bool) {
 	after := sort.Search(len(s), func(i int) bool { return s[i].Start > string(key) })
 	if after == 0 {

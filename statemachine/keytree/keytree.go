@@ -1,10 +1,12 @@
-// Package keytree holds keys in order, and not the keys themselves: of each key it has a number, and asks its owner for the bytes. A key takes some ten bytes here, however
-// long it is, and nearly no pointers, so that the garbage collector passes by.
+// Package keytree orders keys without storing them. It stores an id for each key, and calls its
+// owner for the bytes. A key of any length takes about ten bytes and almost no pointers, so the
+// garbage collector has little to scan. (In github.com/tidwall/btree, which holds the other sets, a
+// key of 36 bytes takes 82.)
 //
-// It is a B-tree whose leaves hold the numbers. The inner nodes hold the beginnings of some keys, just long enough to tell left from right, and how many keys are below each
-// child. A leaf holds what all its keys begin with, and the next four bytes of each. So a search asks for the bytes of one key, as a rule: each time it does, it waits for
-// memory that is far away. Nodes are copied on write, so that a frozen copy costs O(1). (github.com/tidwall/btree, which holds every other set, keeps each key in its items. There a key of
-// 36 bytes takes 82.)
+// The tree is a B-tree with the ids in its leaves. An inner node holds the shortest separator and
+// the key count of each child. A leaf holds its keys' common prefix, and the next four bytes of
+// each. So a search usually fetches only one key, which costs a cache miss. Nodes are copied on
+// write, so a frozen copy costs O(1).
 package keytree
 
 import (
@@ -16,53 +18,55 @@ import (
 )
 
 const (
-	maxLeafSlots = 64 // slots of a leaf
-	maxChildren  = 32 // children of an inner node
-	// maxHeight bounds the way from the root to a leaf. A tree grows in height only when its root is full, so 2^32 keys take at most 8 levels.
+	maxLeafSlots = 64
+	maxChildren  = 32
+	// maxHeight bounds the path from the root to a leaf. The tree grows only when its root is full,
+	// so 2^32 keys take at most 8 levels.
 	maxHeight = 16
 )
 
-// Tree is a set of keys, each with its number. One goroutine at a time may use it; see Freeze for others.
+// Tree is an ordered set of keys with ids. One goroutine at a time may use it; see Freeze.
 type Tree struct {
 	keyOf func(id uint32) []byte
 	root  *node
 	size  int
-	epoch uint64 // nodes of this epoch are the tree's own, and may be changed in place
+	epoch uint64 // nodes of this epoch are unshared, and may be changed in place
 }
 
 // node is a leaf if it has no children.
 type node struct {
 	epoch    uint64
-	prefix   string // all keys of a leaf begin with it
+	prefix   string // common to all keys of a leaf
 	slots    []slot
 	children []child
 }
 
-// slot is one key. next are the four bytes after the prefix, as a number that has their order. A key that ends before that has zeros there.
+// slot is one key. fragment is the four bytes after the prefix, big-endian and padded with zeros.
 type slot struct{ id, fragment uint32 }
 
-// child is a part of the tree. All its keys are at or above first, and below the next child's first. The first of a node's first child is empty.
+// child is a subtree. Its keys are at or above lowerBound, and below the next child's. The first
+// child's lowerBound is empty.
 type child struct {
 	lowerBound string
 	size       int
 	node       *node
 }
 
-// New makes an empty tree. keyOf returns the bytes of the key with a number. It must answer for each number that is in the tree, or in a frozen copy that is in use, and
-// always the same.
+// New returns an empty tree. keyOf returns the key with an id. Its result must not change while the
+// id is in the tree, or in a frozen copy in use.
 func New(keyOf func(id uint32) []byte) *Tree { return &Tree{keyOf: keyOf, root: &node{}} }
 
-// Freeze returns a copy, which never changes, in O(1). Any number of goroutines may read it.
+// Freeze returns an immutable copy in O(1). Any number of goroutines may read it.
 func (t *Tree) Freeze() *Tree {
 	frozen := *t
 	t.epoch++
 	return &frozen
 }
 
-// Len is the number of keys.
+// Len returns the number of keys.
 func (t *Tree) Len() int { return t.size }
 
-// fragmentOf is slot.next of a key without its prefix.
+// fragmentOf returns the slot.fragment of a key, given the bytes after the prefix.
 func fragmentOf(rest []byte) (fragment uint32) {
 	if len(rest) >= 4 {
 		return binary.BigEndian.Uint32(rest)
@@ -75,7 +79,6 @@ func fragmentOf(rest []byte) (fragment uint32) {
 	return fragment
 }
 
-// commonPrefixLen is how many bytes two keys have in common at their beginning.
 func commonPrefixLen[A, B string | []byte](a A, b B) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
@@ -83,7 +86,7 @@ func commonPrefixLen[A, B string | []byte](a A, b B) (n int) {
 	return n
 }
 
-// Get returns the number of key.
+// Get returns the id of key.
 func (t *Tree) Get(key []byte) (id uint32, ok bool) {
 	n := t.root
 	for n.children != nil {
@@ -101,12 +104,12 @@ func (t *Tree) Get(key []byte) (id uint32, ok bool) {
 	return 0, false
 }
 
-// unsafeString is b as a string, without copying it.
+// unsafeString returns b as a string without copying it.
 func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// findChild is the child that key belongs to.
+// findChild returns the index of the child that covers key.
 func (n *node) findChild(key []byte) int {
-	low, high := 1, len(n.children) // the first child at or after low whose first is above key
+	low, high := 1, len(n.children) // search for the first lowerBound above key
 	for low < high {
 		if mid := int(uint(low+high) >> 1); n.children[mid].lowerBound <= string(key) {
 			low = mid + 1
@@ -117,7 +120,7 @@ func (n *node) findChild(key []byte) int {
 	return low - 1
 }
 
-// findSlot is the place of the first slot of a leaf whose key is at or above key.
+// findSlot returns the index of a leaf's first slot whose key is at or above key.
 func (t *Tree) findSlot(n *node, key []byte) int {
 	if !strings.HasPrefix(unsafeString(key), n.prefix) {
 		if unsafeString(key) < n.prefix {
@@ -139,7 +142,7 @@ func (t *Tree) findSlot(n *node, key []byte) int {
 	return low
 }
 
-// truncatePrefix leaves a leaf with the first n bytes of its prefix.
+// truncatePrefix shortens a leaf's prefix, and updates its fragments.
 func (n *node) truncatePrefix(length int) {
 	cut := n.prefix[length:]
 	if cut == "" {
@@ -152,8 +155,8 @@ func (n *node) truncatePrefix(length int) {
 	}
 }
 
-// extendPrefix gives a leaf the longest prefix that its keys have. Where the string near begins so,
-// the two share their memory.
+// extendPrefix sets a leaf's prefix to the longest common one. It shares candidate's memory if
+// possible.
 func (t *Tree) extendPrefix(n *node, candidate string) {
 	firstKey := t.keyOf(n.slots[0].id)
 	length := commonPrefixLen(firstKey, t.keyOf(n.slots[len(n.slots)-1].id))
@@ -170,7 +173,7 @@ func (t *Tree) extendPrefix(n *node, candidate string) {
 	}
 }
 
-// Rank is the number of keys below key.
+// Rank returns the number of keys below key.
 func (t *Tree) Rank(key []byte) (rank int) {
 	n := t.root
 	for n.children != nil {
@@ -183,7 +186,7 @@ func (t *Tree) Rank(key []byte) (rank int) {
 	return rank + t.findSlot(n, key)
 }
 
-// At returns the number of the key that has a rank; false where there are not so many.
+// At returns the id of the key with a rank, or false if there are too few keys.
 func (t *Tree) At(rank int) (id uint32, ok bool) {
 	if rank >= t.size {
 		return 0, false
@@ -199,7 +202,7 @@ func (t *Tree) At(rank int) (id uint32, ok bool) {
 	return n.slots[rank].id, true
 }
 
-// mutable returns a node that may be changed: n itself, or a copy of it.
+// mutable returns n, or a copy if n is shared with a frozen tree.
 func (t *Tree) mutable(n *node) *node {
 	if n.epoch == t.epoch {
 		return n
@@ -213,7 +216,7 @@ func (t *Tree) mutable(n *node) *node {
 	return c
 }
 
-// Insert enters a key, which must not be there.
+// Insert adds a key, which must not be in the tree.
 func (t *Tree) Insert(key []byte, id uint32) {
 	root, right, lowerBound := t.insert(t.root, key, id, true)
 	t.size++
@@ -223,8 +226,8 @@ func (t *Tree) Insert(key []byte, id uint32) {
 	t.root = root
 }
 
-// Append is Insert for a key that is greater than all others. Mostly it needs no search, which
-// shortens the start of a member with many keys.
+// Append is like Insert for a key above all others. It usually needs no search, which speeds up the
+// start of a member with many keys.
 func (t *Tree) Append(key []byte, id uint32) {
 	leaf := t.root
 	for leaf.epoch == t.epoch && leaf.children != nil {
@@ -243,7 +246,7 @@ func (t *Tree) Append(key []byte, id uint32) {
 	}
 }
 
-// size is the number of keys below the node.
+// size returns the number of keys in the subtree.
 func (n *node) size() (sum int) {
 	for _, c := range n.children {
 		sum += c.size
@@ -251,8 +254,9 @@ func (n *node) size() (sum int) {
 	return sum + len(n.slots)
 }
 
-// insert enters a key below n. It returns n's successor and, where that was full, the new node to its right with its first. edge says that nothing is to the right of n: keys that
-// come in order then fill each node, instead of leaving all of them half full.
+// insert adds a key below n, and returns n's replacement. If that splits, it also returns the new
+// right sibling and its lower bound. rightmost is set on the tree's right edge, where a split
+// leaves the left node full, so that ascending inserts waste no space.
 func (t *Tree) insert(n *node, key []byte, id uint32, rightmost bool) (left, right *node, lowerBound string) {
 	n = t.mutable(n)
 	if n.children == nil {
@@ -300,7 +304,7 @@ func (t *Tree) insert(n *node, key []byte, id uint32, rightmost bool) (left, rig
 	return n, right, lowerBound
 }
 
-// insertSlot is slices.Insert that takes room for a few slots more at a time, not for twice as many.
+// insertSlot is like slices.Insert, but grows by a few slots instead of doubling.
 func insertSlot(slots []slot, pos int, s slot) []slot {
 	if len(slots) == cap(slots) {
 		slots = append(make([]slot, 0, min(len(slots)+8, maxLeafSlots)), slots...)
@@ -308,12 +312,12 @@ func insertSlot(slots []slot, pos int, s slot) []slot {
 	return slices.Insert(slots, pos, s)
 }
 
-// separator is the shortest string above low and not above high.
+// separator returns the shortest string above low and not above high.
 func separator(low, high []byte) string {
 	return string(high[:commonPrefixLen(low, high)+1])
 }
 
-// Delete takes a key out, and returns its number. It returns false where the key is not there.
+// Delete removes a key and returns its id, or false if the key is not in the tree.
 func (t *Tree) Delete(key []byte) (id uint32, ok bool) {
 	id, ok = t.Get(key)
 	if !ok {
@@ -327,7 +331,7 @@ func (t *Tree) Delete(key []byte) (id uint32, ok bool) {
 	return id, true
 }
 
-// remove takes out a key that is below n, and returns n's successor.
+// remove removes a key that is below n, and returns n's replacement.
 func (t *Tree) remove(n *node, key []byte, id uint32) *node {
 	n = t.mutable(n)
 	if n.children == nil {
@@ -351,7 +355,7 @@ func (t *Tree) remove(n *node, key []byte, id uint32) *node {
 	return n
 }
 
-// merge puts a child that has become small together with the one beside it, if both fit well into one node.
+// merge merges a small child with a sibling, if the result is at most three quarters full.
 func (t *Tree) merge(n *node, pos int) {
 	if pos == len(n.children)-1 {
 		pos--
@@ -379,7 +383,7 @@ func (t *Tree) merge(n *node, pos int) {
 	n.children = slices.Delete(n.children, pos+1, pos+2)
 }
 
-// Iterator goes over a tree in order. The tree must not change meanwhile.
+// Iterator visits a tree's keys in order. The tree must not change meanwhile.
 type Iterator struct {
 	path        [maxHeight]pathElem // from the root to the leaf's parent
 	depth       int
@@ -393,7 +397,7 @@ type pathElem struct {
 	index int
 }
 
-// From begins at the first key that is at or above key.
+// From returns an iterator at the first key at or above key.
 func (t *Tree) From(key []byte) (it Iterator) {
 	n := t.root
 	for n.children != nil {
@@ -406,17 +410,15 @@ func (t *Tree) From(key []byte) (it Iterator) {
 	return it
 }
 
-// Ahead says that very many keys will be gone over: then the memory of some leaves is fetched together,
-// as the processor waits long for each.
+// Ahead enables prefetching of leaves for a long scan, so that their cache misses overlap.
 func (it *Iterator) Ahead() {
 	it.prefetching = true
 	it.prefetch()
 }
 
-// slotsPerCacheLine is how many slots a line of the processor's cache has.
 const slotsPerCacheLine = 8
 
-// prefetch touches the leaves that come next and have the same parent.
+// prefetch touches the following leaves of the same parent.
 //
 //go:noinline
 func (it *Iterator) prefetch() (sum int) {
@@ -437,7 +439,7 @@ func (it *Iterator) prefetch() (sum int) {
 	return sum
 }
 
-// Next returns the number of the next key; false at the end.
+// Next returns the id of the next key, or false at the end.
 func (it *Iterator) Next() (id uint32, ok bool) {
 	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {
@@ -448,8 +450,7 @@ func (it *Iterator) Next() (id uint32, ok bool) {
 	return it.leaf.slots[it.pos-1].id, true
 }
 
-// Some is Next for several keys: it fills numbers from its beginning, and returns how many there are. It
-// is 0 at the end only.
+// Some fills ids with those of the next keys, and returns their count, which is 0 only at the end.
 func (it *Iterator) Some(ids []uint32) (n int) {
 	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {

@@ -1,18 +1,18 @@
-// Package pbfield reads and writes the fields of protobuf messages one by one, for the paths on
-// which the library costs too much. Nothing here allocates, unless a buffer must grow.
+// Package pbfield reads and writes single protobuf fields, for paths on which the protobuf library
+// is too slow. It allocates only to grow a buffer.
 //
-// It writes as proto.Marshal does: a field that has its zero value is left out. The number of a
-// field that is written must be below 16, so that its tag takes one byte.
+// Like proto.Marshal, it omits a field with a zero value. The number of a written field must be
+// below 16, so that its tag takes one byte.
 //
 // Concurrency: a Reader is for one goroutine.
 package pbfield
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// MessageSize is the size of a field that holds a message of n bytes. An empty one is written, too.
+// MessageSize returns the size of a field with a message of n bytes, even an empty one.
 func MessageSize(n int) int { return 1 + protowire.SizeBytes(n) }
 
-// BytesSize is the size of a field that holds n bytes.
+// BytesSize returns the size of a field with n bytes.
 func BytesSize(n int) int {
 	if n == 0 {
 		return 0
@@ -20,7 +20,7 @@ func BytesSize(n int) int {
 	return MessageSize(n)
 }
 
-// IntSize is the size of a field that holds the number n.
+// IntSize returns the size of a field with the value n.
 func IntSize(n int64) int {
 	if n == 0 {
 		return 0
@@ -28,12 +28,12 @@ func IntSize(n int64) int {
 	return 1 + protowire.SizeVarint(uint64(n))
 }
 
-// BeginMessage appends what stands before a message of so many bytes: its tag and its length.
+// BeginMessage appends the tag and length of a message of size bytes.
 func BeginMessage(b []byte, field byte, size int) []byte {
 	return protowire.AppendVarint(append(b, field<<3|byte(protowire.BytesType)), uint64(size))
 }
 
-// AppendMessage appends a field that holds an encoded message, also an empty one.
+// AppendMessage appends a field with an encoded message, even an empty one.
 func AppendMessage(b []byte, field byte, m []byte) []byte {
 	return append(BeginMessage(b, field, len(m)), m...)
 }
@@ -62,31 +62,32 @@ func AppendBool(b []byte, field byte, v bool) []byte {
 	return append(b, field<<3, 1)
 }
 
-// A Reader's Field is the number of a field together with its type, such as Bytes|3. So a field
-// of a known number and a wrong type is an unknown one, as it is to the library.
+// Reader.Field combines a field's number and type, as in Bytes|3. A known number with a wrong type
+// is therefore an unknown field, as in the library.
 const (
 	Int   = 1 << 32 // a varint: integer, bool or enum
 	Bytes = 2 << 32 // bytes, string or message
 )
 
-// Reader walks over the fields of an encoded message.
+// Reader iterates over the fields of an encoded message.
 type Reader struct {
-	// Field is the one that Next has found. One of any other type has only its number.
+	// Field identifies the current field. Types other than Int and Bytes have only the number.
 	Field uint64
-	// Int or Bytes is what it holds. Bytes shares the message's memory, and has no spare capacity.
+	// Int or Bytes is the field's value. Bytes shares the message's memory, and has no spare
+	// capacity.
 	Int   int64
 	Bytes []byte
-	// Bad says that Next has stopped at bytes that are no field.
+	// Bad is set if Next stopped at malformed input.
 	Bad bool
 
 	message []byte
 	offset  int
 }
 
-// Read returns a reader that stands before the first field of a message.
+// Read returns a reader positioned before a message's first field.
 func Read(message []byte) Reader { return Reader{message: message} }
 
-// Next goes to the next field. It returns false at the end, and where the message is malformed.
+// Next advances to the next field. It returns false at the end, or on malformed input.
 func (r *Reader) Next() bool {
 	b := r.message[r.offset:]
 	if len(b) == 0 {

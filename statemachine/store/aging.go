@@ -8,14 +8,14 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// History is seldom read once watchers have it. So only the newest history keeps its small values
-// in memory. A block ages when half of it is replaced versions with such values. Where the aging
-// blocks take too much, the oldest is written to the files of values, and a slim block (slim.go)
-// takes its place. A key's newest version never leaves in this way.
+// Superseded versions are rarely read once watchers have received them, so their small values age
+// out of memory. A block starts aging when half of it is superseded versions with such values. When
+// the aging blocks exceed their limit, the oldest one's values are written to the value files, and
+// a slim block (slim.go) replaces it. A key's newest version never ages out.
 //
-//	turn  Store.Aging ──> lane  Aging.KeyValues, and the write ──> turn  Store.Aged
+//	turn: Store.Aging ──> lane: Aging.KeyValues, write ──> turn: Store.Aged
 
-// countReplaced notes that the version at p is not the newest of its key any more.
+// countReplaced records that the version at p is no longer its key's newest.
 func (s *Store) countReplaced(p versionPtr, v *Version) {
 	if s.canAge(v) {
 		s.blockStates[p.block()].replaced += v.words()
@@ -23,7 +23,7 @@ func (s *Store) countReplaced(p versionPtr, v *Version) {
 	}
 }
 
-// maybeStartAging has a block age if half of it is replaced.
+// maybeStartAging queues a block for aging if half of it is superseded.
 func (s *Store) maybeStartAging(blockID uint32) {
 	if b := &s.blockStates[blockID]; !b.aging && !b.evacuating && b.mostlyReplaced() {
 		b.aging = true
@@ -32,7 +32,7 @@ func (s *Store) maybeStartAging(blockID uint32) {
 	}
 }
 
-// canAge says whether a version has a value that leaves the memory some time after it is replaced.
+// canAge reports whether v's value is inline, and large enough to age out once superseded.
 func (s *Store) canAge(v *Version) bool {
 	from := s.external.AgingFrom
 	return from > 0 && v.kvSize() > from && len(v.Fields().Value) >= from
@@ -40,7 +40,7 @@ func (s *Store) canAge(v *Version) bool {
 
 func (b *blockState) mostlyReplaced() bool { return 2*b.replaced >= b.filled }
 
-// stopAging takes a block out of those that age, if it is among them.
+// stopAging removes a block from the aging queue, if it is there.
 func (s *Store) stopAging(blockID uint32) {
 	if b := &s.blockStates[blockID]; b.aging {
 		b.aging = false
@@ -50,10 +50,10 @@ func (s *Store) stopAging(blockID uint32) {
 	}
 }
 
-// AgingAtOnce is how many bytes of history are written in one go. A turn lets go of them all.
+// AgingAtOnce is the size in bytes of an aging batch. One turn frees a whole batch.
 const AgingAtOnce = 1 << 20
 
-// Aging are replaced values that are to leave the memory.
+// Aging is a batch of superseded values to move from memory to the value files.
 type Aging struct {
 	blocks []agingBlock
 	values []agingValue // of all blocks, in order
@@ -61,21 +61,21 @@ type Aging struct {
 
 type agingBlock struct {
 	id         uint32
-	firstWord  *uint64 // tells the block from a later one of that number
+	firstWord  *uint64 // detects reuse of the id
 	valueCount int
 }
 
 type agingValue struct {
 	version  *Version
-	external []uint64 // the version as the slim block will have it
+	external []uint64 // the version as encoded in the slim block
 }
 
-// Aging returns the oldest replaced values, until the aging blocks take no more than keep bytes, or
-// the blocks of the values take most bytes. Nil: there are none. Call Aged when they are in the
-// files; else they will be returned again.
+// Aging returns the oldest superseded values, or nil. It collects blocks until the remaining aging
+// blocks fit in keepBytes, or the batch reaches maxBytes. Call Aged once the values are written;
+// until then they are returned again.
 func (s *Store) Aging(keepBytes, maxBytes int64) *Aging {
 	if int64(s.agingWords)*8 <= keepBytes {
-		return nil // as in most turns
+		return nil // the common case
 	}
 	a, collectedBytes := &Aging{values: make([]agingValue, 0, s.lastAgingCount+s.lastAgingCount/8)}, int64(0)
 	for i := 0; i < len(s.agingQueue) && int64(s.agingWords)*8-collectedBytes > keepBytes && collectedBytes < maxBytes; {
@@ -93,13 +93,13 @@ func (s *Store) Aging(keepBytes, maxBytes int64) *Aging {
 	return a
 }
 
-// collectAging adds the replaced values of a block to a. It says false where that is not worth it.
+// collectAging adds a block's superseded values to a. It reports false if the block has too few.
 func (s *Store) collectAging(blockID uint32, a *Aging) bool {
 	b, start := &s.blockStates[blockID], len(a.values)
 	if !b.mostlyReplaced() {
-		return false // it was still being filled as it began to age
+		return false // it was still being filled when it was queued
 	}
-	maxValues := (math.MaxUint16 - len(b.words)) / maxExternalGrowth // see shifted
+	maxValues := (math.MaxUint16 - len(b.words)) / maxExternalGrowth // see slimIndexEntry
 	for v, word, next := b.at(0); v != nil; v, word, next = b.at(next) {
 		if len(a.values)-start < maxValues && s.canAgeOut(versionPtr(blockID)<<32|word, v) {
 			a.values = append(a.values, agingValue{version: v})
@@ -113,15 +113,15 @@ func (s *Store) collectAging(blockID uint32, a *Aging) bool {
 	return true
 }
 
-// canAgeOut says whether the version at p is replaced, and has a value that ages.
+// canAgeOut reports whether the version at p is superseded, and its value can age.
 func (s *Store) canAgeOut(p versionPtr, v *Version) bool {
 	return !v.isHidden() && s.newestPtr(v.chain()) != p && s.canAge(v)
 }
 
-// typicalExternalWords is about how many words a version takes as an outline.
+// typicalExternalWords estimates the size of a version with a handle.
 const typicalExternalWords = 16
 
-// KeyValues returns what is to be written. It makes their outlines, so it is work for a lane.
+// KeyValues returns the key-values to write. It also computes their handles, so call it on a lane.
 func (a *Aging) KeyValues() [][]byte {
 	kvs := make([][]byte, len(a.values))
 	words := make([]uint64, 0, len(a.values)*typicalExternalWords)
@@ -139,7 +139,7 @@ var (
 	markEvacuatedWhileAging = mark.Rare("a block is evacuated while its replaced values are being written")
 )
 
-// Aged takes notice of where the key-values lie now. They leave the memory.
+// Aged records the pieces that a's key-values were written to, and drops them from memory.
 func (s *Store) Aged(a *Aging, pieces []Piece) {
 	values := a.values
 	for _, block := range a.blocks {
@@ -157,7 +157,7 @@ func (s *Store) Aged(a *Aging, pieces []Piece) {
 
 var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapshot is read")
 
-// writeOutAging makes room while a machine is built. Another member's snapshot has all values whole, and
+// writeOutAging frees memory during a restore. A peer's snapshot contains all values in full, and
 // may be much larger than the memory that its sender needs.
 func (s *Store) writeOutAging() error {
 	ext := &s.external
@@ -181,11 +181,11 @@ func (s *Store) writeOutAging() error {
 	return nil
 }
 
-// AgedUpTo is the newest revision that has made a value which has aged out of the memory; 0: none.
+// AgedUpTo returns the highest revision whose value has aged out of memory, or 0.
 func (s *Store) AgedUpTo() int64 { return s.agedUpTo }
 
-// makeSlim replaces a block by a slim one without these values. A version that a compaction has
-// hidden meanwhile keeps its value: views in use may read it, and nobody would give back its slot.
+// makeSlim replaces a block with a slim block without these values. A version that a compaction has
+// hidden meanwhile keeps its value: views in use may read it, and its slot would never be freed.
 func (s *Store) makeSlim(blockID uint32, values []agingValue, pieces []Piece) {
 	s.stopAging(blockID)
 	if s.openBlock == blockID {
@@ -226,8 +226,8 @@ func (s *Store) makeSlim(blockID uint32, values []agingValue, pieces []Piece) {
 	s.installSlim(blockID, slim, b.live+growth)
 }
 
-// RecountAging is how many bytes the blocks take that are mostly replaced values which may leave.
-// It looks at all versions, and relies on no running sum.
+// RecountAging returns the bytes of the blocks that qualify for aging. It visits all versions, and
+// uses no running sum.
 func (s *Store) RecountAging() (bytes int64) {
 	for blockID := range s.blockStates {
 		b, replaced := &s.blockStates[blockID], 0

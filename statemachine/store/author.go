@@ -7,41 +7,42 @@ import (
 	"strings"
 )
 
-// Author is who has made a version of a key, and when. It is for people: nothing depends on it.
+// Author records which client wrote a version, and when. It is informational only.
 type Author struct {
-	User    string // or the name in the client's certificate; empty: nobody has said
-	Address string // where the client was, without its port; empty: it was a member itself
-	// UnixMs is the proposing member's time of day, in milliseconds since 1970.
+	User    string // or the name in the client's certificate; empty if anonymous
+	Address string // the client's address without its port; empty for a member's own write
+	// UnixMs is the proposing member's wall clock time, in Unix milliseconds.
 	UnixMs int64
 }
 
-// Signature is an author as versions and snapshots have it. It lies behind the key-value, so it lives as
-// long as that does. It has one of two forms:
+// Signature is an encoded Author. It is stored after the key-value, in versions and in snapshots.
+// It has two encodings:
 //
 //	plain: time 4 | address 4
 //	full:  size 1 | time 4 | kind 1 | address | user
 //
-// The time is in seconds since 1970, and a plain address is one of IPv4. So most take a single word of a
-// block. The size is that of what follows. The kind is 4 for an address of IPv4, 8 for a network of IPv6,
-// and 0x80 and more for so many bytes of text.
+// The time is in Unix seconds. A plain address is IPv4, so most signatures take one word of a
+// block. size counts the bytes that follow it. kind is 4 for an IPv4 address, 8 for an IPv6 /64
+// network, or 0x80 plus the length of a text.
 //
-// No quota counts a signature, so it is small: longer texts are cut.
+// Signatures do not count towards the quota, so long texts are truncated.
 type Signature struct {
-	bytes []byte // nil: the author is not known
+	bytes []byte // nil if the author is unknown
 	plain bool
 }
 
 const (
 	plainBytes      = 8
 	fullHeaderBytes = 6    // bytes before the address
-	kindText        = 0x80 // and the length
-	// maxTextBytes is how many bytes an address or a user has: as many as a certificate's common name may.
+	kindText        = 0x80 // plus the length
+	// maxTextBytes limits an address or a user name. It is the limit of a certificate's common
+	// name.
 	maxTextBytes = 64
-	// plainTag is what stands before a plain signature in a snapshot. Where there is none, a 0 does.
+	// plainTag precedes a plain signature in a snapshot. A 0 byte stands for no signature.
 	plainTag = 1
 )
 
-// Sign makes an author's signature. It uses the memory of b.
+// Sign encodes an author. It reuses b's memory.
 func Sign(a *Author, b []byte) Signature {
 	seconds := uint32(min(max(a.UnixMs/1000, 0), math.MaxUint32))
 	ip, isIP := parseIPv4(a.Address)
@@ -59,8 +60,8 @@ func Sign(a *Author, b []byte) Signature {
 	return Signature{bytes: b}
 }
 
-// parseIPv4 reads an address of IPv4. It is called for each caller of an entry, and netip's errors take
-// memory: so it asks only for what may be one.
+// parseIPv4 parses an IPv4 address. It runs for each caller of an entry, and netip's errors
+// allocate, so it filters out the common other inputs first.
 func parseIPv4(address string) (ip [4]byte, ok bool) {
 	if address == "" || strings.Contains(address, "/") {
 		return ip, false
@@ -72,7 +73,7 @@ func parseIPv4(address string) (ip [4]byte, ok bool) {
 	return a.Unmap().As4(), true
 }
 
-// appendAddress appends the kind and the address, which is none of IPv4.
+// appendAddress appends the kind and an address that is not IPv4.
 func appendAddress(b []byte, address string) []byte {
 	if strings.HasSuffix(address, "::/64") {
 		if network, err := netip.ParsePrefix(address); err == nil && network.Addr().Is6() {
@@ -84,7 +85,7 @@ func appendAddress(b []byte, address string) []byte {
 	return append(append(b, kindText|byte(len(address))), address...)
 }
 
-// Append appends the signature as snapshots have it.
+// Append appends the signature's snapshot encoding.
 func (s Signature) Append(b []byte) []byte {
 	switch {
 	case s.bytes == nil:
@@ -95,7 +96,7 @@ func (s Signature) Append(b []byte) []byte {
 	return append(b, s.bytes...)
 }
 
-// ReadSignature reads what Signature.Append has written, and returns the rest. It shares memory.
+// ReadSignature decodes the output of Signature.Append, and returns the rest. It shares b's memory.
 func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return s, nil, false
@@ -115,10 +116,10 @@ func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 	return s, b[size:], true
 }
 
-// Bytes are the signature in one of its forms; nil: the author is not known.
+// Bytes returns the encoded signature, or nil if the author is unknown.
 func (s Signature) Bytes() []byte { return s.bytes }
 
-// isValidFull says whether these bytes are a signature in its full form.
+// isValidFull reports whether b is a well-formed full signature.
 func isValidFull(b []byte) bool {
 	if len(b) < fullHeaderBytes {
 		return false
@@ -127,7 +128,7 @@ func isValidFull(b []byte) bool {
 	return (kind >= kindText || kind == 4 || kind == 8) && int(kind&^kindText) <= len(b)-fullHeaderBytes
 }
 
-// Author returns nil where it is not known.
+// Author decodes the signature. It returns nil if the author is unknown.
 func (s Signature) Author() *Author {
 	if s.bytes == nil {
 		return nil
@@ -153,5 +154,5 @@ func (s Signature) Author() *Author {
 
 func decodeUnixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000 }
 
-// validUTF8 is what answers can have: names come from certificates, too, and long ones were cut.
+// validUTF8 makes b safe for a response. Names may come from certificates, or be truncated.
 func validUTF8(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }

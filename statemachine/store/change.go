@@ -1,12 +1,11 @@
 package store
 
-// Change is a version or a deletion, wherever it is kept: in a store, or in a snapshot.
+// Change is a version or a tombstone, from a store or from a snapshot.
 type Change struct {
 	KV        []byte // as Version.KV
 	Sub       int32
 	Signature Signature
-	// handle is what is known of a key-value whose value lies outside, and held says where it lies;
-	// nil: KV is the whole.
+	// handle and location describe an external value. handle is nil if KV is complete.
 	handle   *valueHandle
 	location *valueLocation
 }
@@ -16,7 +15,7 @@ func (v *Version) Change() Change {
 	return Change{KV: v.KV(), Sub: v.Sub(), Signature: v.Signature(), handle: v.handle()}
 }
 
-// WholeOf returns the whole key-value of a change of this store. It may wait for the disk.
+// WholeOf returns the complete key-value of a change from this store. It may wait for the disk.
 func (s *Store) WholeOf(c Change) ([]byte, error) {
 	if c.handle == nil {
 		return c.KV, nil
@@ -25,11 +24,11 @@ func (s *Store) WholeOf(c Change) ([]byte, error) {
 	return s.loadExternal(c.handle, fields.Key, Revision{fields.Mod, int64(c.Sub)})
 }
 
-// Outside says that KV lacks the value.
+// Outside reports whether the value is external, so that KV lacks it.
 func (c *Change) Outside() bool { return c.handle != nil }
 
-// AddBase stores the first version of a chain, which is older than the event log. It is for a store
-// that is being built. f are the fields of c.KV.
+// AddBase stores a chain's first version, which is older than the event log, during a restore.
+// fields is the decoded c.KV.
 func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
 	p, v := s.storeChange(chain, fields, c)
 	v.setChain(chain)
@@ -37,7 +36,7 @@ func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int6
 	return v
 }
 
-// AddEvent is Put for a store that is being built. f are the fields of c.KV.
+// AddEvent is like Put, during a restore. fields is the decoded c.KV.
 func (s *Store) AddEvent(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
 	p, v := s.storeChange(chain, fields, c)
 	if s.external.BuildDeltas {
@@ -47,7 +46,7 @@ func (s *Store) AddEvent(chain uint32, fields *KeyValue, c Change, compacted int
 	return v
 }
 
-// storeChange stores a change that will be the newest of a chain.
+// storeChange stores a change that will become a chain's newest version.
 func (s *Store) storeChange(chain uint32, fields *KeyValue, c Change) (p versionPtr, v *Version) {
 	delta := s.unresolvedDelta(chain)
 	if c.handle == nil {
@@ -58,14 +57,14 @@ func (s *Store) storeChange(chain uint32, fields *KeyValue, c Change) (p version
 		p, v = s.storeHandle(s.nextLayout(chain, c.Sub, c.Signature), fields, *c.handle, *c.location)
 	}
 	if delta != nil {
-		delta.baseSlot = v.handle().slot // nobody reads it yet
+		delta.baseSlot = v.handle().slot // there are no readers yet
 		s.external.store(s.Newest(chain).handle().slot, delta)
 	}
 	return p, v
 }
 
-// unresolvedDelta returns where the newest version of a chain lies, if that is the difference from a version
-// which is not there yet: the state is being built.
+// unresolvedDelta returns the location of a chain's newest version if that is a delta whose base
+// has not been restored yet, and otherwise nil.
 func (s *Store) unresolvedDelta(chain uint32) *valueLocation {
 	if prev := s.Newest(chain); prev != nil && prev.handle() != nil {
 		ref := s.external.slot(prev.handle().slot)

@@ -2,27 +2,26 @@ package store
 
 import "github.com/detcd/detcd/mark"
 
-// A compaction pass removes what can't be read any more from a target revision on. The machine
-// calls BeginPass, and then CompactEvent for each event up to the target, oldest first. What is
-// given up is retired, and Release gives it back once no view in use leads to it.
+// A compaction pass removes the versions that are unreadable from a target revision on. The writer
+// calls BeginPass, and then CompactEvent for each event up to the target, oldest first. Unused
+// blocks, chains and slots are retired, and Release frees them once no view in use references them.
 
-// BeginPass begins a pass. No view in use may read below its target.
+// BeginPass starts a pass. No view in use may read below target.
 func (s *Store) BeginPass(target int64) { s.compactTarget.Store(target) }
 
-// Evacuating says whether something is left for Evacuate.
+// Evacuating reports whether Evacuate has work to do.
 func (s *Store) Evacuating() bool { return len(s.evacuationQueue) > 0 }
 
-// Retired returns what waits for Release.
+// Retired returns the items that await Release.
 func (s *Store) Retired() Retired { return s.retired }
 
 var markDeletionAtCompaction = mark.New("a compaction keeps a deletion, made at the very revision that it compacts to")
 
-// CompactEvent deals with the event at pos. From the target on, that hides the version before it,
-// which therefore goes. If it lies below the target, nobody can ask for the event any more, and its
-// place in the log goes too.
+// CompactEvent processes the event at pos. It removes the previous version of the key, which the
+// event hides from the target on. An event below the target is also dropped from the event log.
 //
-// dropped is told of each version to which nothing leads any more. next is the first view that does
-// not lead to it. The result, unless nil, is a deleted key of which nothing is left.
+// onDrop is called for each version that becomes unreachable. nextView is the first view that
+// cannot reach it. The result is a deleted key that has no versions left, or nil.
 func (s *Store) CompactEvent(pos, target int64, nextView uint64, onDrop func(*Version)) (removedKey []byte) {
 	drop := func(p versionPtr, v *Version) {
 		onDrop(v)
@@ -33,7 +32,7 @@ func (s *Store) CompactEvent(pos, target int64, nextView uint64, onDrop func(*Ve
 	if prev := v.prevPtr(); prev > 0 {
 		v.setPrev(0, v.sinceLinks())
 		if old := s.version(prev); old.Main() < target {
-			drop(prev, old) // its event was dropped before, so this was the last way to it
+			drop(prev, old) // its event is already dropped, so this was the last reference
 		} else {
 			s.forgetLinked(prev, old) // a hidden version no longer names its chain
 			old.hide()
@@ -59,8 +58,8 @@ func (s *Store) CompactEvent(pos, target int64, nextView uint64, onDrop func(*Ve
 
 var markRecreatedBeforeRemoval = mark.New("a deleted key was created again before a compaction could remove it")
 
-// isNewestTombstone says whether the deletion v, at p, is its key's newest version. If the key was created
-// again since, v stays beneath its newer versions, until a later pass.
+// isNewestTombstone reports whether the tombstone v at p is its key's newest version. If the key
+// was recreated, v stays in the chain until a later pass.
 func (s *Store) isNewestTombstone(p versionPtr, v *Version) bool {
 	if s.newestPtr(v.chain()) != p {
 		markRecreatedBeforeRemoval.Hit()
@@ -69,14 +68,13 @@ func (s *Store) isNewestTombstone(p versionPtr, v *Version) bool {
 	return true
 }
 
-// releaseEvent notes that the event log has given up the version at p.
+// releaseEvent records that the event log no longer references the version at p.
 func (s *Store) releaseEvent(p versionPtr) {
 	s.blockStates[p.block()].events--
 	s.maybeQueueEvacuation(p.block())
 }
 
-// drop notes that nothing leads to the version at p any more, but for views in use. next is the
-// first view that does not.
+// drop records that the version at p is unreachable from nextView on.
 func (s *Store) drop(p versionPtr, nextView uint64) {
 	v := s.version(p)
 	if handle := v.handle(); handle != nil {
@@ -99,8 +97,9 @@ func (s *Store) maybeQueueEvacuation(blockID uint32) {
 
 var markEvacuated = mark.New("versions move out of a block that is nearly empty")
 
-// Evacuate moves versions out of the blocks that are nearly empty, and retires these. It looks at budget versions at most, and returns what is left of that. next is the first view
-// that does not lead to what is retired now.
+// Evacuate moves live versions out of the queued blocks, and retires the emptied blocks. It visits
+// at most budget versions, and returns the remaining budget. nextView is the first view that cannot
+// reach those blocks.
 func (s *Store) Evacuate(budget int, nextView uint64) int {
 	for ; budget > 0 && len(s.evacuationQueue) > 0; budget-- {
 		blockID := s.evacuationQueue[0]
@@ -120,7 +119,8 @@ func (s *Store) Evacuate(budget int, nextView uint64) int {
 	return budget
 }
 
-// move copies a version, the oldest of its chain, to another place, and has its chain lead there. Who is on the way to the old place finds the same there.
+// move copies the oldest version of a chain, and points the chain at the copy. Concurrent readers
+// can still use the original.
 func (s *Store) move(from versionPtr, v *Version) {
 	successor := s.Newest(v.chain())
 	if successor != v {
@@ -140,7 +140,7 @@ func (s *Store) move(from versionPtr, v *Version) {
 	s.blockStates[from.block()].live -= v.words()
 }
 
-// copyVersion stores a version once more, as the first of its chain: there is none before it any more.
+// copyVersion stores a copy of v that has no predecessor.
 func (s *Store) copyVersion(v *Version) (versionPtr, *Version) {
 	layout := versionLayout{sub: v.Sub(), signature: v.Signature()}
 	if handle := v.handle(); handle != nil {
@@ -157,12 +157,12 @@ func (s *Store) copyVersion(v *Version) (versionPtr, *Version) {
 	return s.storeInline(layout, &fields, v.KV())
 }
 
-// retireChain gives up a chain. Views in use may still lead to it.
+// retireChain retires a chain, which views in use may still reference.
 func (s *Store) retireChain(chain uint32, nextView uint64) {
 	s.retired = append(s.retired, retiredItem{view: nextView, chain: chain})
 }
 
-// Release gives back what was retired before the oldest view in use was published.
+// Release frees the items that were retired before oldestView, the oldest view in use.
 func (s *Store) Release(oldestView uint64) {
 	n := 0
 	for ; n < len(s.retired) && s.retired[n].view <= oldestView; n++ {

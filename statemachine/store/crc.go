@@ -4,7 +4,7 @@ import "hash/crc32"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// UpdateCRC is crc32.Update with the CRC-32C and the version's whole key-value. It reads no file.
+// UpdateCRC is crc32.Update with CRC-32C over the version's complete key-value. It reads no file.
 func (v *Version) UpdateCRC(crc uint32) uint32 {
 	if handle := v.handle(); handle != nil {
 		return combineCRC(crc, handle.crc, int(handle.size))
@@ -12,11 +12,11 @@ func (v *Version) UpdateCRC(crc uint32) uint32 {
 	return crc32.Update(crc, castagnoli, v.KV())
 }
 
-// combineCRC is the CRC-32C of two pieces of bytes, one after the other, by the CRC of each and the
-// length of the second. So nobody has to read a value to hash the history.
+// combineCRC returns the CRC-32C of the concatenation of two byte strings, given their CRCs and the
+// length of the second. HashKV therefore needs to read no external value.
 //
-// A CRC is a polynomial over bits. To append n bytes to a piece is to multiply its polynomial by
-// x^(8n), modulo the CRC's own (see zlib's crc32_combine).
+// A CRC is a polynomial over GF(2). Appending n bytes multiplies it by x^(8n), modulo the CRC's
+// polynomial (see zlib's crc32_combine).
 func combineCRC(first, second uint32, secondBytes int) uint32 {
 	for k := 0; secondBytes > 0; k, secondBytes = k+1, secondBytes>>1 {
 		if secondBytes&1 != 0 {
@@ -26,7 +26,7 @@ func combineCRC(first, second uint32, secondBytes int) uint32 {
 	return first ^ second
 }
 
-// crcShifts are x^(8·2^k) for each k.
+// crcShifts[k] is x^(8·2^k).
 var crcShifts = func() (s [32]uint32) {
 	s[0] = 1 << (31 - 8) // bits are reflected: the highest is x^0
 	for k := 1; k < len(s); k++ {

@@ -1,14 +1,14 @@
-// Package store keeps the versions of keys, and is alone in knowing where a value lies: in a block
-// of memory, in memory of its own, or in a file. DESIGN.md shows how.
+// Package store holds the versions of keys, and hides where each value is stored: inline in a
+// block, in its own allocation, or in a value file. The last two kinds are external values, which
+// the API calls Outside; reading one may wait for the disk. DESIGN.md describes the layout.
 //
-// Its user, package statemachine, gives versions their meaning. It names a key by the number of
-// its chain, and sees a Version, a Log of them in order, and a Change for snapshots. Of a version's
-// value it learns one thing: whether that is Outside, so that reading it may wait for the disk.
-// Places, blocks, outlines, slots and the forms of a version never leave this package.
+// The state machine gives versions their meaning. It identifies a key by the id of its chain, and
+// sees Versions, their Log, and Changes for snapshots. Version pointers, blocks, handles and
+// layouts are private.
 //
 // # Concurrency
 //
-// One goroutine at a time, the machine, changes a Store. Others may read meanwhile: chains and
-// versions that their pinned view leads to, and their copy of the Log. Nothing here locks or starts
-// a goroutine. The bytes that a version hands out are shared, and are never written again.
+// One goroutine at a time, the writer, changes a Store. Others may concurrently read the chains and
+// versions that their pinned view references, and their copy of the Log. The package has no locks
+// or goroutines. Returned bytes are shared, and are never overwritten.
 package store

@@ -6,27 +6,26 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// eventsPerChunk is how many events share one allocation of the log. With inlineBlocksPerChunk, and the word that Go
-// adds, that has the size of one of Go's classes.
+// eventsPerChunk is the number of events in one allocation. With inlineBlocksPerChunk and Go's
+// allocation header, a chunk fills a size class.
 const (
 	eventsPerChunk       = 256
 	inlineBlocksPerChunk = 28
 )
 
-// eventChunk has the places of eventsPerChunk events. Most of them lie one after the other in a few
-// blocks. So an event has the word in its block, and a number that says which of blocks that is: three
-// bytes, and not eight.
+// eventChunk holds the version pointers of eventsPerChunk events. Most are consecutive in a few
+// blocks, so an event stores a word offset and an index into blocks: three bytes instead of eight.
 //
-// Others read the events that are there while the machine appends the next ones. So what belongs to
-// an event is written before that is published, and never again.
+// Readers access published events while the writer appends. An event's fields are written once,
+// before it is published.
 type eventChunk struct {
 	offsets      [eventsPerChunk]uint16
 	blockIndexes [eventsPerChunk]uint8
 	blocks       [inlineBlocksPerChunk]uint32
-	overflow     *[eventsPerChunk - inlineBlocksPerChunk]uint32 // further blocks; nil: there are none
+	overflow     *[eventsPerChunk - inlineBlocksPerChunk]uint32 // further blocks, or nil
 }
 
-const _ = uint16(maxBlockWords - 1) // words of a block; what has a block of its own begins at word 0
+const _ = uint16(maxBlockWords - 1) // offsets fit; a version with its own block is at offset 0
 
 func (c *eventChunk) block(n uint8) *uint32 {
 	if int(n) < len(c.blocks) {
@@ -39,7 +38,7 @@ func (c *eventChunk) at(i int64) versionPtr {
 	return versionPtr(*c.block(c.blockIndexes[i]))<<32 | versionPtr(c.offsets[i])
 }
 
-// set enters the place of event i, after those of the events before it.
+// set stores the pointer of event i. Events must be set in order.
 func (c *eventChunk) set(i int64, p versionPtr) {
 	n := uint8(0)
 	if i > 0 {
@@ -56,32 +55,32 @@ func (c *eventChunk) set(i int64, p versionPtr) {
 	c.offsets[i], c.blockIndexes[i] = uint16(p), n
 }
 
-// Log is every change that can still be read, in revision order. A position counts events from the machine's beginning, so it never changes its
-// meaning. A log with a store and no more is empty.
+// Log is the event log: all readable changes in revision order. Positions count events since the
+// store was created, so they are stable. A Log with only its store set is empty.
 //
-// A copy of the struct is an immutable view of the log up to the copy's end. For the machine writes in two places only: at or after the end of
-// all copies (append), and before the beginning of all copies in use (drop).
+// A copy of the struct is an immutable view up to the copy's end. The writer only appends after the
+// end of all copies, and drops before the beginning of all copies in use.
 type Log struct {
 	store    *Store
 	chunks   []*eventChunk
 	base     int64 // position of the first event of chunks[0]; a multiple of eventsPerChunk
 	retained int64 // the first position that no compaction has dropped
-	begin    int64 // first position that a reader of this copy may look at: nothing before the compacted revision
+	begin    int64 // the first readable position, at the compact revision
 	end      int64 // one past the newest
-	// droppedChunks counts the slots of chunks' array that lie before chunks[0].
+	// droppedChunks counts the elements of the backing array before chunks[0].
 	droppedChunks int
 }
 
-// Log returns the event log. It goes on growing: a view takes a copy.
+// Log returns the live event log. A view takes a copy.
 func (s *Store) Log() *Log { return &s.log }
 
-// Begin is the position of the first event that can be read.
+// Begin returns the position of the first readable event.
 func (l *Log) Begin() int64 { return l.begin }
 
-// End is the position after the newest event.
+// End returns the position after the newest event.
 func (l *Log) End() int64 { return l.end }
 
-// Held is the position of the oldest event that is still in memory. It may be compacted.
+// Held returns the position of the oldest event still in memory, which may be compacted.
 func (l *Log) Held() int64 { return l.retained }
 
 // BeginAt hides the events before a main revision from later copies of the log.
@@ -104,9 +103,9 @@ func (l *Log) append(p versionPtr) {
 	l.end++
 }
 
-// Find returns the position of the first event at or after begin whose main revision is at least main.
+// Find returns the first readable position whose main revision is at least main.
 func (l *Log) Find(main int64) int64 {
-	// Watchers mostly ask for the last few events. Each step further back waits for the memory.
+	// Watchers usually want the last few events. Each probe further back is a cache miss.
 	const recentEvents = 16
 	from := l.end - recentEvents
 	if from < l.begin || l.At(from).Main() >= main {
@@ -118,13 +117,13 @@ func (l *Log) Find(main int64) int64 {
 
 var markChunkDropped = mark.Rare("a compaction drops a whole chunk of the event log")
 
-// drop forgets the event at pos, the oldest still held, and its chunk when that was the chunk's last.
+// drop drops the oldest retained event, at pos, and its chunk if that is then empty.
 func (l *Log) drop(pos int64) {
 	l.retained++
 	if i := pos - l.base; i%eventsPerChunk == eventsPerChunk-1 {
 		markChunkDropped.Hit()
-		// Older copies share the array of chunks, so its dropped slots are not cleared. But they keep their chunks in memory: once most slots
-		// are dropped, the rest goes to a new array.
+		// Older copies share the backing array, so dropped elements cannot be cleared, and keep
+		// their chunks alive. Reallocate once most elements are dropped.
 		l.chunks = l.chunks[1:]
 		l.base += eventsPerChunk
 		if l.droppedChunks++; l.droppedChunks > len(l.chunks) {

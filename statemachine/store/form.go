@@ -7,43 +7,43 @@ import (
 	"github.com/detcd/detcd/interleave/atomic"
 )
 
-// A version has one of two forms in memory, which only this file knows. The numbers are bytes.
+// A version has one of two memory layouts, which only this file knows. Sizes are in bytes.
 //
-//	short: shortHead 7 | key-value | [signature]
-//	long:  longHead 20 | key-value | [signature] | [outline] | [links]
+//	short: shortHeader 7 | key-value | [signature]
+//	long:  longHeader 20 | key-value | [signature] | [handle] | [links]
 //
-// The first version of a key is short, unless it is large. Most keys have no other one. Once a
+// A key's first version is short, unless it is large. Most keys have no other version. Once a
 // version is published, only its chain and prev change.
 
-// Version is one stored version of a key, or the mark of its deletion. All versions of a key are a
-// chain, newest first. The struct is only what both forms begin with: the rest follows in memory.
+// Version is one stored version of a key, or a tombstone. A key's versions form a chain, newest
+// first. The struct is only the common prefix of both layouts; the rest follows in memory.
 type Version struct{ size uint16 }
 
 type shortHeader struct {
-	size  uint16 // of the key-value, and the bit shortPlainBit
-	sub   uint8  // and the bit shortSignedBit
+	size  uint16 // of the key-value, plus shortPlainBit
+	sub   uint8  // plus shortSignedBit
 	chain [4]byte
 }
 
 type longHeader struct {
-	// size has the lower bits of the key-value's size and the bit long, highSize the other bits.
+	// size holds longBit and the low bits of the key-value's size. highSize holds the others.
 	size, highSize uint16
 	chain          uint32
-	// prev has the place of the version before this one, and the bits sinceLinks.
+	// prev holds the pointer to the previous version, and the bits of sinceLinksMask.
 	prev atomic.Int64
-	sub  uint32 // and the bits from longPlainBit on
+	sub  uint32 // plus the flags from longPlainBit up
 }
 
-// Where the key-value begins, in bytes: before the padding that Go gives each head.
+// Byte offsets of the key-value, which overlaps the padding that Go adds to each header.
 const shortKVOffset, longKVOffset = 7, 20
 
-// Bits in the heads. What shares a field with one of them has to stay below it.
+// Header flags. A number that shares a field with a flag must stay below it.
 const (
 	sizeBits = 15
 	longBit  = 1 << sizeBits
 
-	shortPlainBit  = 1 << 14 // the signature is a plain one
-	shortSignedBit = 1 << 7  // leaves room for as many changes as a transaction has by default
+	shortPlainBit  = 1 << 14 // the signature is plain
+	shortSignedBit = 1 << 7  // the lower bits fit the default limit of operations in a transaction
 
 	longPlainBit    = 1 << 28
 	longSignedBit   = 1 << 29
@@ -51,13 +51,13 @@ const (
 	longLinkedBit   = 1 << 31
 )
 
-// SubsMost bounds Version.Sub.
+// SubsMost is the exclusive upper bound of Version.Sub.
 const SubsMost = longPlainBit
 
-// versionLayout says what a version has beside its key-value.
+// versionLayout describes the parts of a version other than its key-value.
 type versionLayout struct {
 	sub       int32
-	hasPrev   bool // there are older versions of the key
+	hasPrev   bool // the key has older versions
 	linked    bool
 	external  bool
 	signature Signature
@@ -67,7 +67,7 @@ func (layout *versionLayout) isShort(kvBytes int) bool {
 	return !layout.hasPrev && !layout.linked && !layout.external && kvBytes < shortPlainBit && layout.sub < shortSignedBit
 }
 
-// words is the room that a version takes whose key-value has so many bytes.
+// words returns the size in words of a version with a key-value of kvBytes.
 func (layout *versionLayout) words(kvBytes int) int {
 	if layout.isShort(kvBytes) {
 		return wordsFor(shortKVOffset + kvBytes + len(layout.signature.bytes))
@@ -87,15 +87,15 @@ func extraWords(external, linked bool) (words int) {
 	return words
 }
 
-// maxExternalGrowth is how many words a version may grow by as an outline. A tiny value takes less.
+// maxExternalGrowth bounds the words that a version gains when a handle replaces a tiny value.
 const maxExternalGrowth = int(unsafe.Sizeof(valueHandle{})/8) + (longKVOffset-shortKVOffset+7)/8
 
-// versionAt is the version that begins at a word of a block.
+// versionAt returns the version at a word offset of a block.
 func versionAt(block *uint64, word int) *Version {
 	return (*Version)(unsafe.Add(unsafe.Pointer(block), word*8))
 }
 
-// init writes the head and the signature of a new version.
+// init writes the header and the signature of a new version.
 func (v *Version) init(kvBytes int, layout *versionLayout) {
 	signed, plain := layout.signature.bytes != nil, layout.signature.plain
 	if layout.isShort(kvBytes) {
@@ -128,16 +128,17 @@ func (v *Version) long() *longHeader   { return (*longHeader)(unsafe.Pointer(v))
 
 func (v *Version) addr(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
 
-// Outside says that KV lacks the value. Store.Whole has it, and may wait for the disk.
+// Outside reports whether the value is external, so that KV lacks it. Store.Whole reads it, and may
+// wait for the disk.
 func (v *Version) Outside() bool { return v.isLong() && v.long().sub&longExternalBit != 0 }
 
-// Alone says at little cost that there is no older version of the key, and that v is not Outside.
-// That holds for most first versions. False says nothing.
+// Alone is a cheap test that v is inline and has no older version, as for most first versions.
+// False is inconclusive.
 func (v *Version) Alone() bool { return !v.isLong() }
 
 func (v *Version) isLinked() bool { return v.isLong() && v.long().sub&longLinkedBit != 0 }
 
-// Sub is the version's place among the changes of its transaction, from 0.
+// Sub returns the sub revision: the version's index among the changes of its transaction.
 func (v *Version) Sub() int32 {
 	if v.isLong() {
 		return int32(v.long().sub % SubsMost)
@@ -145,7 +146,7 @@ func (v *Version) Sub() int32 {
 	return int32(v.short().sub &^ shortSignedBit)
 }
 
-// kvOffset is where the key-value begins, and kvSize its size, in bytes.
+// kvOffset returns the byte offset of the key-value.
 func (v *Version) kvOffset() int {
 	if v.isLong() {
 		return longKVOffset
@@ -160,8 +161,8 @@ func (v *Version) kvSize() int {
 	return int(v.size &^ shortPlainBit)
 }
 
-// KV is the encoded mvccpb.KeyValue; of a deletion: the key and the revision of the deletion, as in
-// etcd's events. Where the value lies outside, it is missing here.
+// KV returns the encoded mvccpb.KeyValue, without the value if that is external. A tombstone has
+// only the key and the revision of the deletion, as in etcd's events.
 func (v *Version) KV() []byte {
 	if v.isLong() {
 		return unsafe.Slice((*byte)(v.addr(longKVOffset)), v.kvSize())
@@ -169,12 +170,12 @@ func (v *Version) KV() []byte {
 	return unsafe.Slice((*byte)(v.addr(shortKVOffset)), v.kvSize())
 }
 
-// afterKV are the first bytes behind the key-value.
+// afterKV returns the bytes that follow the key-value.
 func (v *Version) afterKV(bytes int) []byte {
 	return unsafe.Slice((*byte)(v.addr(v.kvOffset()+v.kvSize())), bytes)
 }
 
-// Signature says who has made the version.
+// Signature returns the version's encoded author.
 func (v *Version) Signature() Signature {
 	var signed, plain bool
 	if v.isLong() {
@@ -191,18 +192,18 @@ func (v *Version) Signature() Signature {
 	return Signature{bytes: v.afterKV(1 + int(v.afterKV(1)[0]))}
 }
 
-// baseWords is the room that the version takes without outline and links.
+// baseWords returns the version's size without its handle and links.
 func (v *Version) baseWords() int {
 	return wordsFor(v.kvOffset() + v.kvSize() + len(v.Signature().bytes))
 }
 
-// words is the room that the version takes.
+// words returns the version's size in words.
 func (v *Version) words() int { return v.baseWords() + extraWords(v.Outside(), v.isLinked()) }
 
-// rawWords is all of the version.
+// rawWords returns the version's memory.
 func (v *Version) rawWords() []uint64 { return unsafe.Slice((*uint64)(v.addr(0)), v.words()) }
 
-// handle returns nil where the whole key-value is in the block.
+// handle returns nil if the value is inline.
 func (v *Version) handle() *valueHandle {
 	if !v.Outside() {
 		return nil
@@ -210,7 +211,7 @@ func (v *Version) handle() *valueHandle {
 	return (*valueHandle)(v.addr(8 * v.baseWords()))
 }
 
-// links returns nil where v has none.
+// links returns nil if v has none.
 func (v *Version) links() *skipLinks {
 	if !v.isLinked() {
 		return nil
@@ -218,8 +219,8 @@ func (v *Version) links() *skipLinks {
 	return (*skipLinks)(v.addr(8 * (v.baseWords() + extraWords(v.Outside(), false))))
 }
 
-// chain is the number of the version's chain; 0: none leads here any more. It is the machine's
-// alone: readers never look at it.
+// chain returns the id of the version's chain, or 0 if the version is hidden. Only the writer may
+// call it.
 func (v *Version) chain() uint32 {
 	if v.isLong() {
 		return v.long().chain
@@ -235,15 +236,15 @@ func (v *Version) setChain(chain uint32) {
 	}
 }
 
-// sinceLinks are the bits of longHeader.prev that count, in steps of sinceLinksUnit, the versions
-// since the last one with links. A place has no use for them: its word, the lower half, is below
-// maxBlockWords, as what has a block of its own begins at its word 0.
+// sinceLinksMask selects the bits of longHeader.prev that count the versions since the last one
+// with links, in units of sinceLinksUnit. A versionPtr does not use them: its offset is below
+// maxBlockWords, as a version with its own block is at offset 0.
 const (
 	sinceLinksUnit = maxBlockWords
 	sinceLinksMask = (LinkEvery - 1) * sinceLinksUnit
 )
 
-// prevPtr is the place of the version before this one; 0: there is none.
+// prevPtr returns the pointer to the previous version, or 0.
 func (v *Version) prevPtr() versionPtr {
 	if v.isLong() {
 		return versionPtr(v.long().prev.Load() &^ sinceLinksMask)
@@ -259,7 +260,7 @@ func (v *Version) sinceLinks() int {
 	return 1
 }
 
-// setPrev is for a version that is not the first of its key, or is an outline.
+// setPrev requires the long layout: v must be external, or not its key's first version.
 func (v *Version) setPrev(p versionPtr, since int) {
 	v.long().prev.Store(int64(p) | int64(since)*sinceLinksUnit)
 }

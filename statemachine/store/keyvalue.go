@@ -9,19 +9,20 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Numbers of mvccpb.KeyValue's fields.
+// Field numbers of mvccpb.KeyValue.
 const keyField, createField, modField, versionField, valueField, leaseField = 1, 2, 3, 4, 5, 6
 
-// createTag is the byte that follows the key, except in a deletion.
+// createTag is the byte that follows the key, except in a tombstone.
 const createTag = createField<<3 | byte(protowire.VarintType)
 
-// KeyValue is what an mvccpb.KeyValue holds. Of a deletion, as in etcd's events, it has the key and the revision of the deletion alone.
+// KeyValue has the fields of an mvccpb.KeyValue. A tombstone has only Key and Mod, as in etcd's
+// events.
 type KeyValue struct {
 	Key, Value                 []byte
-	Create, Mod, Number, Lease int64 // number is etcd's "version": 1 at creation; 0 means deleted
+	Create, Mod, Number, Lease int64 // Number is etcd's "version": 1 at creation; 0 means deleted
 }
 
-// Size is how many bytes Append appends.
+// Size returns the size of the encoding.
 func (f *KeyValue) Size() int {
 	return pbfield.BytesSize(len(f.Key)) + pbfield.IntSize(f.Create) + pbfield.IntSize(f.Mod) + pbfield.IntSize(f.Number) +
 		pbfield.BytesSize(len(f.Value)) + pbfield.IntSize(f.Lease)
@@ -37,14 +38,14 @@ func (f *KeyValue) Append(b []byte) []byte {
 	return pbfield.AppendInt(b, leaseField, f.Lease)
 }
 
-// Message is the key-value as a message. It shares the bytes.
+// Message returns the key-value as a protobuf message, which shares its bytes.
 func (f *KeyValue) Message() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key: f.Key, CreateRevision: f.Create, ModRevision: f.Mod, Version: f.Number, Value: f.Value, Lease: f.Lease,
 	}
 }
 
-// fieldReader reads fields in the order in which Append writes them. What is not there is zero.
+// fieldReader reads fields in the order of Append. A missing field is zero.
 type fieldReader struct {
 	b         []byte
 	malformed bool
@@ -76,7 +77,7 @@ func (r *fieldReader) int(field byte) int64 {
 	return int64(v)
 }
 
-// ReadKeyValue reads what Append has written. It shares kv's memory.
+// ReadKeyValue decodes the output of Append. It shares kv's memory.
 func ReadKeyValue(kv []byte) KeyValue {
 	r := fieldReader{b: kv}
 	return r.keyValue()
@@ -90,7 +91,8 @@ func (r *fieldReader) keyValue() KeyValue {
 
 var errMalformedKeyValue = errors.New("the key-value can't be read")
 
-// CheckKeyValue is ReadKeyValue for bytes from elsewhere. It refuses what Append would not have written.
+// CheckKeyValue is like ReadKeyValue for untrusted input. It rejects bytes that Append would not
+// have written.
 func CheckKeyValue(kv []byte) (KeyValue, error) {
 	r := fieldReader{b: kv}
 	fields := r.keyValue()

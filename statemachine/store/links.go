@@ -7,42 +7,41 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// One version in LinkEvery of its key has links beside the key-value: ways to much older versions.
-// With them a version is found in a number of steps that is logarithmic in the number of the newer
-// ones, as in a skip list. A key with few versions has none, so links cost it nothing.
+// LinkEvery is the interval at which a key's versions have skip links to much older versions. As in
+// a skip list, a search takes steps logarithmic in the number of newer versions. A key with few
+// versions has no links.
 //
-// A link says of which revision the version is that it leads to. Who looks for an older revision
-// than that follows it, and nobody else: so a link is never cut. All that may be read by a view in
-// use, or was made later than that, is still in its place. What a link leads to otherwise may be
-// gone, or its memory used for something else.
+// Links are never cleared. A link stores its target's revision, and only a search for an older
+// revision follows it. A version that a view in use can read, or any later one, is still at its
+// address. Any other target may have been freed or reused.
 const LinkEvery = 32
 
-// skipLinks are what a version has after its key-value.
+// skipLinks are stored after a version's key-value.
 type skipLinks struct {
-	next skipLink // the version with links before this one
-	// jump is where next leads, or beyond. The linked versions of a key make trees, newest first.
-	// Each version is the root of a tree, and far leads to the root of the tree after it. Of two
-	// trees of one size that come first, the next version makes one, with itself as the root (E. W.
-	// Myers, "An applicative random-access stack").
+	next skipLink // the previous version with links
+	// jump points to next's target, or further. A key's linked versions form a list of trees,
+	// newest first. Each version is a root, and jump points to the root of the following tree. If
+	// the first two trees have equal size, the next version joins them as their root (E. W. Myers,
+	// "An applicative random-access stack").
 	jump     skipLink
-	treeSize int64 // of the tree, in versions
+	treeSize int64 // in versions
 }
 
 type skipLink struct {
 	ptr  versionPtr
-	main int64 // the revision that made the version there
+	main int64 // the target's revision
 }
 
-// noLink is followed by nobody: no revision is looked for that is older than -1.
+// noLink is never followed, as no search is for a revision below -1.
 var noLink = skipLink{main: -1}
 
 var markLinkFollowed = mark.Rare("an old version of a key is found by links that pass over newer ones")
 
-// Towards returns a version before v, on the way to the one that a reader at revision rev sees; v
-// is newer than that. It is nil at the end of the chain.
+// Towards returns a predecessor of v on the way to the version visible at rev, or nil at the end of
+// the chain. v must be newer than rev.
 //
-// Invariant: no compaction has begun to remove what is visible at rev. That holds for each revision
-// from the reader's compacted one on.
+// It panics if a compaction has begun to remove versions visible at rev. That cannot happen from
+// the reader's compact revision on.
 func (s *Store) Towards(v *Version, rev int64) *Version {
 	if target := s.compactTarget.Load(); rev < target {
 		panic(fmt.Sprintf("statemachine: key %q is looked for at revision %d, and is compacted to %d",
@@ -51,8 +50,8 @@ func (s *Store) Towards(v *Version, rev int64) *Version {
 	return s.towardsRetained(v, rev)
 }
 
-// towardsRetained is Towards for a version of revision rev that the store is known to keep, even if it
-// is compacted. Older versions go first, so all links on the way lead to versions that are kept.
+// towardsRetained is like Towards for a version at rev that is known to be retained, even if
+// compacted. Older versions are removed first, so all links on the way are valid.
 func (s *Store) towardsRetained(v *Version, rev int64) *Version {
 	if l := v.links(); l != nil && l.next.main > rev {
 		markLinkFollowed.Hit()
@@ -64,8 +63,8 @@ func (s *Store) towardsRetained(v *Version, rev int64) *Version {
 	return s.Before(v)
 }
 
-// setLinks fills the links of v at p, which will be the newest version of its chain. Nothing that
-// was made at revision compacted or before is looked at through a link.
+// setLinks fills the links of v at p, which will become its chain's newest version. It follows no
+// link to a revision at or below compacted.
 func (s *Store) setLinks(p versionPtr, v *Version, compacted int64) {
 	l := v.links()
 	*l = skipLinks{next: noLink, jump: noLink, treeSize: 1}
@@ -84,7 +83,7 @@ func (s *Store) setLinks(p versionPtr, v *Version, compacted int64) {
 	}
 }
 
-// lastLinkedBytes is about what an entry of Store.lastLinked takes, with the map's spare capacity.
+// lastLinkedBytes estimates the size of an entry of Store.lastLinked, including spare capacity.
 const lastLinkedBytes = 48
 
 // forgetLinked is called when a compaction hides the version v at p, or drops its event.
@@ -93,7 +92,7 @@ func (s *Store) forgetLinked(p versionPtr, v *Version) {
 		return
 	}
 	delete(s.lastLinked, v.chain())
-	if len(s.lastLinked) <= s.peakLinked/4 { // a map never shrinks by itself
+	if len(s.lastLinked) <= s.peakLinked/4 { // Go maps never shrink
 		s.lastLinked = maps.Collect(maps.All(s.lastLinked))
 		s.peakLinked = len(s.lastLinked)
 	}

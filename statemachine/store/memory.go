@@ -2,8 +2,8 @@ package store
 
 import "unsafe"
 
-// Memory is about how many bytes of memory the store takes, in O(1). Values on their way to a file
-// are left out.
+// Memory estimates the bytes of memory that the store takes, in O(1). It excludes values that are
+// waiting to be written to a file.
 func (s *Store) Memory() int64 {
 	ext := &s.external
 	bytes := int64(s.totalWords)*8 +
@@ -15,16 +15,16 @@ func (s *Store) Memory() int64 {
 		int64(ext.pointerCount)*int64(unsafe.Sizeof(valueLocation{})) +
 		int64(s.peakLinked)*lastLinkedBytes
 	if !ext.canUseFiles() {
-		bytes += ext.unwrittenBytes + ext.unwrittenBytes/8 // Go rounds each of them up
+		bytes += ext.unwrittenBytes + ext.unwrittenBytes/8 // Go rounds each allocation up
 	}
 	return bytes
 }
 
-// SetBudget changes Outside.Budget. Values that are there already follow at the next compaction.
+// SetBudget changes Outside.Budget. It affects existing values at the next compaction.
 func (s *Store) SetBudget(bytes int64) { s.external.Budget = bytes }
 
-// Fits asks Outside.Fits, if there is one, whether the whole state may take the memory that it
-// does. Its error is a WriteError.
+// Fits calls Outside.Fits, if set, with the memory use of the whole state. Its error is a
+// WriteError.
 func (s *Store) Fits(memory func() int64) error {
 	if check := s.external.Fits; check != nil {
 		if err := check(memory()); err != nil {
@@ -34,18 +34,18 @@ func (s *Store) Fits(memory func() int64) error {
 	return nil
 }
 
-// Stats says how a store uses its memory. Tests hold it to bounds.
+// Stats describes a store's memory use, for tests.
 type Stats struct {
-	Blocks, RetiredBlocks int // the first includes the second
-	// BlockBytes is what all blocks take, LiveBytes the versions in them that are still needed, and
-	// AgingBytes the blocks that age.
+	Blocks, RetiredBlocks int // Blocks includes RetiredBlocks
+	// BlockBytes is the size of all blocks, LiveBytes of their reachable versions, and AgingBytes
+	// of the aging blocks.
 	BlockBytes, LiveBytes, AgingBytes int64
-	// Slots is how many values outside of the blocks there is room for. FullSlots of these have more
-	// than the brief form.
+	// Slots is the capacity for external values. FullSlots counts the slots in pages that have
+	// pointers, and not only short records.
 	Slots, FullSlots int
 }
 
-// Stats looks at all blocks and pages of slots.
+// Stats visits all blocks and slot pages.
 func (s *Store) Stats() Stats {
 	st := Stats{
 		Blocks: len(s.blockStates) - 1 - len(s.freeBlocks), BlockBytes: int64(s.totalWords) * 8,

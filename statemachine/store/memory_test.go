@@ -96,7 +96,7 @@ func TestLastLinked_ForgetsAHiddenVersion(t *testing.T) {
 	}
 }
 
-// A page of briefs gets a pointerPage as soon as one of its slots is freed or moved.
+// A shortRecordPage gets a pointerPage as soon as one of its slots is freed or moved.
 func TestMemory_CountsThePointersOfBriefPages(t *testing.T) {
 	s := New()
 	s.AllowFiles(true)

@@ -2,13 +2,13 @@ package store
 
 import "hash/crc32"
 
-// CheckValues reads values that are in the files, from a slot on, about so many bytes of them. It
-// returns where to go on (0: all were read), and the error of the first one that is not as it was
-// written, a ValueError. Outside.Damaged is told of each. before is what was retired before a view
-// that the caller has pinned. Any goroutine may call it, and waits for the disk.
+// CheckValues scrubs about budget bytes of values in files, starting at slot from. It returns the
+// next slot, or 0 at the end, and the ValueError of the first corrupt value. It reports each one to
+// Outside.Damaged. retiredBefore must come from a view that the caller has pinned. Any goroutine
+// may call it. It waits for the disk.
 func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (next uint32, err error) {
 	end := uint32(s.external.pages.len() * slotsPerPage)
-	// A retired slot leads to a chain and to blocks that the machine may give back at any moment.
+	// The writer may free the chain and blocks of a retired slot at any moment.
 	retired := map[uint32]bool{}
 	for _, r := range retiredBefore {
 		retired[r.slot] = true
@@ -31,8 +31,8 @@ func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (n
 	return 0, err
 }
 
-// versionOf returns the version whose value is in a slot; nil: it is gone. The slot must not
-// be given back meanwhile.
+// versionOf returns the version whose value is in a slot, or nil if it was removed. The slot must
+// not be freed during the call.
 func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	v := s.Newest(loc.chain)
 	for v != nil && v.Main() > loc.main {
@@ -46,8 +46,8 @@ func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	return nil
 }
 
-// Mend takes kv for the key-value of a version that is not InMemory. It returns false where that is
-// another one.
+// Mend repairs a version that is not InMemory with a copy of its key-value. It returns false if
+// kv's size or checksum differs.
 func (s *Store) Mend(v *Version, kv []byte) bool {
 	handle := v.handle()
 	if len(kv) != int(handle.size) || crc32.Checksum(kv, castagnoli) != handle.crc {

@@ -2,40 +2,40 @@ package store
 
 import "encoding/binary"
 
-// A snapshot that stays on a member's disk may name a value, and not repeat it:
+// A local snapshot may reference a value in a value file instead of containing it:
 //
 //	size | hash 8 | CRC 4 | file | bytes | offset | base | key-value without its value
 //
-// The first three are the outline, the next three the piece. base is the revision from which the
-// piece is a difference (0: none). Numbers without a size are varints.
+// The first three fields are the handle, and the next three the piece. base is the revision of the
+// delta's base, or 0. Fields without a size are varints.
 
-// AppendNamed appends a change with the name of its value, and returns the number of the file. rev
-// is the snapshot's revision. Where the value can't be named it appends nothing, and returns 0.
+// AppendNamed appends a change with a reference to its value, and returns the file's number. rev is
+// the snapshot's revision. If the value cannot be referenced, it appends nothing and returns 0.
 func (s *Store) AppendNamed(b []byte, c Change, rev int64) (_ []byte, file uint32) {
 	if c.handle == nil {
 		return b, 0
 	}
 	loc := s.external.slot(c.handle.slot).loadInto(new(valueLocation))
-	// What it differs from may be newer than the view.
+	// A delta's base may be newer than the view.
 	if loc.piece != (Piece{}) && loc.baseMain <= rev {
 		return append(c.handle.append(b, loc), c.KV...), loc.piece.File
 	}
 	return b, 0
 }
 
-// Carrier writes a key-value to other files. like is the one that it was stored as a difference
-// from (nil: none), and differs says that it is so again.
+// Carrier copies a key-value to another set of value files. base is the base of its current delta,
+// or nil. isDelta reports whether the copy is a delta too.
 type Carrier = func(kv, base []byte) (to Piece, isDelta bool, err error)
 
-// AppendCarried is AppendNamed for a change that is Outside, and is written to other files first.
-// It may wait for the disk.
+// AppendCarried is like AppendNamed, but first copies the value, which must be external, to other
+// files. It may wait for the disk.
 func (s *Store) AppendCarried(b []byte, c Change, rev int64, write Carrier) ([]byte, error) {
 	copied, err := s.copyValue(c, rev, write)
 	return append(c.handle.append(b, &copied), c.KV...), err
 }
 
-// copyValue hands the key-value of a change to write, and returns where it lies then.
-// rev is the view's revision.
+// copyValue passes a change's key-value to write, and returns the copy's location. rev is the
+// view's revision.
 func (s *Store) copyValue(c Change, rev int64, write Carrier) (valueLocation, error) {
 	kv, err := s.WholeOf(c)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Store) copyValue(c Change, rev int64, write Carrier) (valueLocation, er
 	return valueLocation{piece: piece}, err
 }
 
-// append appends the outline, and where the key-value lies, for a snapshot.
+// append appends the handle and the location for a snapshot.
 func (handle *valueHandle) append(b []byte, loc *valueLocation) []byte {
 	b = binary.AppendUvarint(b, uint64(handle.size))
 	b = binary.LittleEndian.AppendUint64(b, handle.hash)
@@ -64,7 +64,8 @@ func (handle *valueHandle) append(b []byte, loc *valueLocation) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(b, uint64(loc.piece.Offset)), loc.baseMain)
 }
 
-// ReadNamed reads what AppendNamed has written, and says whether it could. It shares b's memory.
+// ReadNamed decodes the output of AppendNamed, and reports whether it is valid. c shares b's
+// memory.
 func (c *Change) ReadNamed(b []byte) (ok bool) {
 	const checksumBytes = 8 + 4
 	size, n := binary.Uvarint(b)
@@ -90,8 +91,8 @@ func (c *Change) ReadNamed(b []byte) (ok bool) {
 	return true
 }
 
-// NamedFile is the number of the file that ReadNamed has found.
+// NamedFile returns the number of the value file that ReadNamed decoded.
 func (c *Change) NamedFile() uint32 { return c.location.piece.File }
 
-// LastNamedFile is the highest NamedFile of the changes that the store was built of.
+// LastNamedFile returns the highest NamedFile of the changes that the store was restored from.
 func (s *Store) LastNamedFile() uint32 { return s.external.lastReferencedFile }

@@ -10,117 +10,114 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// Large values lie outside of the blocks. In its block, a version then has the key-value without
-// its value, and behind that an outline of the whole. The key-value itself is in memory of its own
-// while it is new. Later it is only in the files of values, and whoever reads it waits for the disk.
+// Large values are external: the block holds the key-value without its value, followed by a handle.
+// The complete key-value starts in its own allocation, and later moves to a value file. Reading it
+// then waits for the disk.
 
-// Outside says which values a machine keeps outside of the blocks, and where. The zero Outside keeps
-// all of them inside. It is a matter of each member: no member can tell how another one keeps its
-// values.
+// Outside configures external values: which values are stored outside the blocks, and where. The
+// zero value keeps all values inline. The setting is local, and other members cannot observe it.
 type Outside struct {
-	// From is the size in bytes from which on a value lies outside; 0: none does.
+	// From is the size in bytes from which a value is external; 0 means never.
 	From int
-	// Budget is how many bytes the blocks may take. As long as they take more, values of SmallFrom bytes
-	// lie outside, too. 0: there is no bound.
+	// Budget limits the bytes of the blocks; 0 means no limit. While it is exceeded, values from
+	// SmallFrom bytes are external too.
 	Budget    int64
 	SmallFrom int
-	// AgingFrom is the size in bytes from which on a value in the blocks may leave them once it is
-	// replaced (see Store.Aging); 0: none does.
+	// AgingFrom is the size in bytes from which a superseded inline value may age out of memory
+	// (see Store.Aging); 0 means never.
 	AgingFrom int
-	// Files has those values that are not in memory.
+	// Files holds the values that are not in memory.
 	Files ValueFiles
-	// Filed says that values may go to the files whatever the cluster's format version is.
+	// Filed allows value files regardless of the cluster's format version.
 	Filed bool
-	// Damaged is told of each value that can't be read. Whoever reads calls it, in any goroutine. Nil:
-	// nobody is told.
+	// Damaged, if not nil, is called for each unreadable value, on the reader's goroutine.
 	Damaged func(*ValueError)
-	// Write writes key-values to the files while a machine is built, as soon as more than Memory
-	// bytes of them are in memory. Nil: they stay in memory. Where it returns neither pieces nor an
-	// error, they stay, too, and so do later ones.
+	// Write, if not nil, writes key-values to the files during a restore, whenever more than Memory
+	// bytes are unwritten. If it returns neither pieces nor an error, these and all later values
+	// stay in memory.
 	Write  func(values []Unwritten) ([]Piece, error)
 	Memory int64
-	// WriteAging does so with replaced values, as soon as the aging blocks take more than History
-	// bytes.
+	// WriteAging is like Write for superseded values, when the aging blocks exceed History bytes.
 	WriteAging func(*Aging) ([]Piece, error)
 	History    int64
-	// BuildDeltas makes Store.Replaced report versions while a machine is built, too.
+	// BuildDeltas makes Store.Replaced also report versions during a restore.
 	BuildDeltas bool
-	// Fits, unless nil, is told Machine.Memory again and again while a machine is built. Its error
-	// ends that.
+	// Fits, if not nil, is called repeatedly with Machine.Memory during a restore. An error aborts
+	// the restore.
 	Fits func(bytes int64) error
 }
 
-// valueHandle is what a version has of a key-value that lies outside.
+// valueHandle describes an external key-value. It is stored in the version.
 type valueHandle struct {
-	hash uint64 // its share of the state hash
+	hash uint64 // its term of the state hash
 	size uint32 // in bytes
 	crc  uint32 // CRC-32C
-	slot uint32 // where Store.values says where it is
+	slot uint32 // in Store.external
 	_    uint32
 }
 
-// handleOf is the outline of a key-value, without a slot.
+// handleOf returns the handle of a key-value, without a slot.
 func handleOf(kv []byte) valueHandle {
 	crc := crc32.Checksum(kv, castagnoli)
 	return valueHandle{hash: xxhash.Sum64(kv), size: uint32(len(kv)), crc: crc}
 }
 
-// valueLocation is where a key-value lies. It never changes: where that changes, another one takes its place.
+// valueLocation is the location of an external key-value. It is immutable: a move replaces it.
 type valueLocation struct {
-	kv    []byte // nil: it is only in the files
-	piece Piece  // zero: it is only in memory
+	kv    []byte // nil if only in a file
+	piece Piece  // zero if only in memory
 	size  uint32 // of the key-value, in bytes
-	// chain and main lead to the version that has it: see Store.versionOf.
+	// chain and main identify the version; see Store.versionOf.
 	chain uint32
 	main  int64
-	// baseSlot is the slot of the next newer version of the key, where the piece is the difference from
-	// that one, and baseMain the revision that made it.
+	// If the piece is a delta, baseSlot and baseMain are the slot and revision of its base, the
+	// key's next newer version.
 	baseSlot uint32
 	baseMain int64
-	// seq tells it from others that had the same slot.
+	// seq distinguishes successive locations in one slot.
 	seq uint64
 }
 
-// externalValues are the key-values of a store that lie outside.
+// externalValues tracks the external key-values of a store.
 type externalValues struct {
 	Outside
 	pages atomicArray[slotPage]
-	used  atomic.Bool // a key's newest version has lain outside
+	used  atomic.Bool // some key's newest version has been external
 
-	// What follows is the machine's alone.
-	filesAllowed bool     // the cluster's format version allows files
-	freeSlots    []uint32 // slots that can be given out again
-	lastSeq      uint64   // of held, given out so far
-	// nextSlot and nextShortSlot are given out next, unless a page would begin with them.
+	// Only the writer uses the remaining fields.
+	filesAllowed bool // by the cluster's format version
+	freeSlots    []uint32
+	lastSeq      uint64 // the last valueLocation.seq assigned
+	// nextSlot and nextShortSlot are allocated next, unless they are at a page boundary.
 	nextSlot, nextShortSlot uint32
-	freePages               []uint32 // numbers that can be given out again
-	shortRecordPages        int      // how many pages have briefs
-	pointerPages            int      // how many pages have pointers
-	recordPages             int      // how many pages have records
-	pointerCount            int      // how many slots point to a held
-	// unwritten are the key-values that are not in the files yet, oldest first, and others that were.
-	// There are unwrittenCount of them, with unwrittenBytes.
+	freePages               []uint32
+	shortRecordPages        int // pages with short records
+	pointerPages            int // pages with pointers
+	recordPages             int // pages with records
+	pointerCount            int // slots that point to a valueLocation
+	// unwritten lists the key-values that are not in a file yet, oldest first. It may have stale
+	// elements, which unwrittenCount and unwrittenBytes exclude.
 	unwritten      []locationID
 	unwrittenCount int
 	unwrittenBytes int64
-	files          map[uint32]FileUse // those of which something is needed
-	fileBytes      int64              // bytes that are needed of all files
-	bytes          int64              // of all key-values that lie outside
-	// fileOnly counts those that are in the files only.
+	files          map[uint32]FileUse // files with live values
+	fileBytes      int64              // live bytes in all files
+	bytes          int64              // of all external key-values
+	// fileOnly counts the key-values that are not in memory.
 	fileOnly int
-	// lastReferencedFile is the highest number of a file that the snapshot names of which the store was built.
+	// lastReferencedFile is the highest file number in the restored snapshot.
 	lastReferencedFile uint32
-	// replacements are the last key-values that got a newer version: see Replaced.
+	// replacements are the recently superseded key-values; see Store.Replaced.
 	replacements []replacement
 }
 
-// locationID names a key-value. It keeps no memory: the key-value may be gone when its turn comes.
+// locationID is a weak reference to a valueLocation: it keeps no key-value alive.
 type locationID struct {
 	slot uint32
 	seq  uint64
 }
 
-// add takes a new key-value and returns its slot.
+// add registers a new key-value, and returns its slot.
 func (ext *externalValues) add(loc valueLocation) uint32 {
 	if slot := ext.addShortRecord(&loc); slot != 0 {
 		ext.bytes += int64(loc.size)
@@ -133,7 +130,7 @@ func (ext *externalValues) add(loc valueLocation) uint32 {
 	return slot
 }
 
-// register says where the key-value of a slot lies from now on.
+// register sets a slot's location, and adds it to the accounting.
 func (ext *externalValues) register(slot uint32, loc *valueLocation) {
 	ext.lastSeq++
 	loc.seq = ext.lastSeq
@@ -154,7 +151,7 @@ func (ext *externalValues) register(slot uint32, loc *valueLocation) {
 	ext.unwrittenBytes += int64(len(loc.kv))
 }
 
-// lookup returns what f names, if that is where its key-value still lies.
+// lookup returns the location that id identifies, or nil if it was replaced or freed.
 func (ext *externalValues) lookup(id locationID) *valueLocation {
 	if loc := ext.slot(id.slot).Load(); loc != nil && loc.seq == id.seq {
 		return loc
@@ -162,13 +159,13 @@ func (ext *externalValues) lookup(id locationID) *valueLocation {
 	return nil
 }
 
-// isCurrent reports whether still would return a held.
+// isCurrent reports whether lookup would return a location.
 func (ext *externalValues) isCurrent(id locationID) bool {
 	loc := ext.slot(id.slot).loadInto(new(valueLocation))
 	return loc != nil && loc.seq == id.seq
 }
 
-// unregister forgets what a slot has held.
+// unregister removes a location from the accounting.
 func (ext *externalValues) unregister(loc *valueLocation) {
 	ext.bytes -= int64(loc.size)
 	if loc.kv == nil {
@@ -182,7 +179,7 @@ func (ext *externalValues) unregister(loc *valueLocation) {
 	ext.unwrittenBytes -= int64(len(loc.kv))
 }
 
-// addFileUse counts how much of a file is needed.
+// addFileUse adds a piece to its file's live bytes, or subtracts it if sign is -1.
 func (ext *externalValues) addFileUse(p Piece, sign int64) {
 	if ext.files == nil {
 		ext.files = map[uint32]FileUse{}
@@ -196,13 +193,13 @@ func (ext *externalValues) addFileUse(p Piece, sign int64) {
 	}
 }
 
-// replace has a slot hold something else.
+// replace changes a slot's location.
 func (ext *externalValues) replace(slot uint32, oldLoc, newLoc *valueLocation) {
 	ext.unregister(oldLoc)
 	ext.register(slot, newLoc)
 }
 
-// release gives back a slot to which nothing leads any more.
+// release frees an unreachable slot.
 func (ext *externalValues) release(slot uint32) {
 	ext.unregister(ext.slot(slot).loadInto(new(valueLocation)))
 	ext.free(slot)
@@ -213,7 +210,7 @@ var (
 	markMovedDuringRead = mark.Staged("a value has moved while it was being read back")
 )
 
-// Whole returns a version's key-value, from wherever it lies. It may wait for the disk.
+// Whole returns a version's complete key-value. It may wait for the disk.
 func (s *Store) Whole(v *Version) ([]byte, error) {
 	if handle := v.handle(); handle != nil {
 		return s.loadExternal(handle, v.Key(), v.Revision())
@@ -221,7 +218,7 @@ func (s *Store) Whole(v *Version) ([]byte, error) {
 	return v.KV(), nil
 }
 
-// loadExternal returns the key-value that an outline is of.
+// loadExternal returns a handle's key-value. It verifies the checksum of one read from a file.
 func (s *Store) loadExternal(handle *valueHandle, key []byte, rev Revision) ([]byte, error) {
 	if kv := s.external.slot(handle.slot).resident(); kv != nil {
 		return kv, nil
@@ -237,7 +234,7 @@ func (s *Store) loadExternal(handle *valueHandle, key []byte, rev Revision) ([]b
 	return kv, nil
 }
 
-// read returns what a slot holds.
+// read returns the key-value in a slot.
 func (ext *externalValues) read(slot uint32) ([]byte, error) {
 	if kv := ext.slot(slot).resident(); kv != nil {
 		return kv, nil
@@ -248,7 +245,7 @@ func (ext *externalValues) read(slot uint32) ([]byte, error) {
 // pieceReader is ValueFiles.ReadPiece, or PackedFiles.ReadPacked.
 type pieceReader func(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
 
-// readWith is read by another way to the files.
+// readWith is like read, but uses readPiece. It retries if the value moves during a failed read.
 func (ext *externalValues) readWith(readPiece pieceReader, slot uint32) ([]byte, error) {
 	for {
 		loc := ext.slot(slot).Load()
@@ -269,8 +266,8 @@ func (ext *externalValues) readWith(readPiece pieceReader, slot uint32) ([]byte,
 	}
 }
 
-// storeVersion stores a key-value. Nothing leads there yet. kv is its encoded form where that is at hand.
-// A base lies outside, however small it is.
+// storeVersion stores a version that is not linked yet. kv is the encoding of fields, or nil. The
+// base of a delta is always external.
 func (s *Store) storeVersion(chain uint32, sub int32, signature Signature, fields *KeyValue, kv []byte, isDeltaBase bool) (versionPtr, *Version) {
 	layout := s.nextLayout(chain, sub, signature)
 	if isDeltaBase || s.shouldExternalize(len(fields.Value)) {
@@ -303,7 +300,7 @@ func (s *Store) storeExternal(chain uint32, layout versionLayout, fields *KeyVal
 
 var markOverBudget = mark.New("a small value leaves the blocks, as these take more memory than they may")
 
-// shouldExternalize says whether a value of so many bytes is to lie outside.
+// shouldExternalize reports whether a value of this size belongs outside the blocks.
 func (s *Store) shouldExternalize(valueSize int) bool {
 	ext := &s.external
 	if ext.From == 0 || valueSize < ext.From && (valueSize < ext.SmallFrom || !s.overBudget()) {
@@ -313,13 +310,13 @@ func (s *Store) shouldExternalize(valueSize int) bool {
 	return true
 }
 
-// overBudget says whether the blocks take more memory than they may.
+// overBudget reports whether the blocks exceed Outside.Budget, and values can move to files.
 func (s *Store) overBudget() bool {
 	ext := &s.external
 	return ext.canUseFiles() && ext.From > 0 && ext.Budget > 0 && int64(s.totalWords)*8 > ext.Budget
 }
 
-// storeHandle stores the outline of a key-value, and where that lies.
+// storeHandle stores a version without its value, and registers the value's location.
 func (s *Store) storeHandle(layout versionLayout, fields *KeyValue, handle valueHandle, loc valueLocation) (versionPtr, *Version) {
 	stripped := *fields
 	stripped.Value = nil
@@ -334,11 +331,11 @@ func (s *Store) storeHandle(layout versionLayout, fields *KeyValue, handle value
 	return p, v
 }
 
-// recordReplacement notes that v, made at revision main, takes the place of the newest version of a chain.
+// recordReplacement records that v, at revision main, supersedes a chain's newest version.
 func (s *Store) recordReplacement(chain uint32, v *Version, main int64) {
 	handle := v.handle()
 	if handle == nil || len(s.external.replacements) == maxReplacements {
-		return // as of most puts
+		return // the common case
 	}
 	prev := s.Newest(chain)
 	if prev == nil || prev.handle() == nil || prev.Fields().Number%fullValueInterval == 0 {
@@ -350,7 +347,7 @@ func (s *Store) recordReplacement(chain uint32, v *Version, main int64) {
 	})
 }
 
-// Size is the size of a version's key-value in bytes, wherever it lies.
+// Size returns the size in bytes of the complete key-value.
 func (v *Version) Size() int {
 	if handle := v.handle(); handle != nil {
 		return int(handle.size)
@@ -358,7 +355,7 @@ func (v *Version) Size() int {
 	return v.kvSize()
 }
 
-// InMemory says whether a version can be read without waiting.
+// InMemory reports whether a version can be read without disk I/O.
 func (s *Store) InMemory(v *Version) bool {
 	handle := v.handle()
 	return handle == nil || s.external.slot(handle.slot).resident() != nil
@@ -379,9 +376,9 @@ func (s *Store) LoadedBytes(v *Version, packed bool) int {
 	return v.Size()
 }
 
-// AllInMemory says whether every version is InMemory.
+// AllInMemory reports whether every version is InMemory.
 func (s *Store) AllInMemory() bool { return s.external.fileOnly == 0 }
 
-// HasLarge says whether the newest version of some key has ever been Outside. Any goroutine may
-// call it.
+// HasLarge reports whether any key's newest version has ever been external. Any goroutine may call
+// it.
 func (s *Store) HasLarge() bool { return s.external.used.Load() }

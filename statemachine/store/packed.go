@@ -8,26 +8,26 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// PackedFiles are ValueFiles that can give out pieces as they are stored.
+// PackedFiles are ValueFiles that can return pieces without decompressing them.
 type PackedFiles interface {
-	// ReadPacked is ReadPiece, but leaves a compressed piece as it is. Only such a one has fewer
-	// bytes than size. Its checksum was compared.
+	// ReadPacked is like ReadPiece, but verifies and returns a compressed piece as it is stored.
+	// Only such a result is shorter than size.
 	ReadPacked(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
-	// Unpack appends the key-value of size bytes that such a piece holds. It reads no file.
+	// Unpack appends the decompressed key-value, of size bytes. It reads no file.
 	Unpack(to, packed []byte, size int) ([]byte, error)
 }
 
 var markLeftPacked = mark.Rare("a value of a large answer stays compressed until it is sent")
 
-// CanPack says whether the files of values are PackedFiles.
+// CanPack reports whether the value files implement PackedFiles.
 func (s *Store) CanPack() bool {
 	_, ok := s.external.Files.(PackedFiles)
 	return ok
 }
 
-// LoadPacked sets bodies[i] to the key-value of versions[i], for those that are Outside. It needs
-// CanPack, and may wait for the disk. packed says that some are left compressed: these have fewer
-// bytes than their version's Size. unread is the first ValueError.
+// LoadPacked sets bodies[i] to the key-value of each external versions[i]. It requires CanPack, and
+// may wait for the disk. packed reports whether some are still compressed; those are shorter than
+// their version's Size. firstErr is a ValueError.
 func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, firstErr error) {
 	files := s.external.Files.(PackedFiles)
 	for _, p := range s.inFileOrder(versions) {
@@ -49,14 +49,14 @@ func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, f
 	return packed, firstErr
 }
 
-// indexedPiece is a key-value of an answer, and where it lay a moment ago.
+// indexedPiece is a version's index in a result, and its last known piece.
 type indexedPiece struct {
 	Piece
 	index int
 }
 
-// inFileOrder lists the key-values that lie outside. In this order the system reads ahead, where
-// it does not have the files in memory. In the order of keys it would read each piece by itself.
+// inFileOrder lists the external versions by file and offset. In that order the OS reads ahead on a
+// cold cache; key order would cause random reads.
 func (s *Store) inFileOrder(versions []*Version) (pieces []indexedPiece) {
 	for i, v := range versions {
 		if handle := v.handle(); handle != nil {
@@ -69,8 +69,8 @@ func (s *Store) inFileOrder(versions []*Version) (pieces []indexedPiece) {
 	return pieces
 }
 
-// Unpack appends the key-value of v, which LoadPacked has left compressed. It needs no view, and
-// reads no file. Its error is a ValueError.
+// Unpack appends v's key-value, which LoadPacked left compressed. It needs no view, and reads no
+// file. Its error is a ValueError.
 func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 	start := len(dst)
 	dst, err := s.external.Files.(PackedFiles).Unpack(dst, packed, v.Size())
@@ -80,7 +80,7 @@ func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 	return dst, s.verify(v, dst[start:], nil)
 }
 
-// verify returns a ValueError unless kv, which was read with the error err, is a version's own.
+// verify returns a ValueError if the read failed with err, or kv does not match v's checksum.
 func (s *Store) verify(v *Version, kv []byte, err error) error {
 	if err == nil && crc32.Checksum(kv, castagnoli) != v.handle().crc {
 		err = errValueMismatch

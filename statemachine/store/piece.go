@@ -1,17 +1,16 @@
 package store
 
-// Piece says where a key-value lies in the files of values. The zero Piece is nowhere.
+// Piece is the extent of a key-value in a value file. The zero Piece means none.
 type Piece struct {
-	File   uint32 // its number, from 1
-	Bytes  uint32 // that the piece takes there
+	File   uint32 // the file's number, from 1
+	Bytes  uint32 // the stored size
 	Offset int64
 }
 
-// ValueFiles are where large key-values lie that are not in memory. Any goroutine may call them,
-// and waits for the disk.
+// ValueFiles hold the key-values that are not in memory. Any goroutine may read them. Reads wait
+// for the disk.
 type ValueFiles interface {
-	// ReadPiece returns an encoded mvccpb.KeyValue of size bytes, in memory that is the caller's. A
-	// piece may hold no more than the difference from another key-value. Then base is called, which
-	// returns that one.
+	// ReadPiece returns an encoded mvccpb.KeyValue of size bytes, which the caller owns. If the
+	// piece is a delta, it calls base for the key-value to apply it to.
 	ReadPiece(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
 }

@@ -9,31 +9,31 @@ import (
 // recordPage has a record for each slot of a page.
 type recordPage [slotsPerPage]record
 
-// record is the form of a held without pointers, for a value that is only in a file. The garbage
+// record is a valueLocation without pointers, for a value that is only in a file. The garbage
 // collector would otherwise follow one pointer per stored value in every cycle.
 //
-// A record is valid while its slot has no pointer to a held. The machine rewrites it only behind
-// such a pointer, so a reader that meets a rewrite retries, and never has to wait for the machine.
+// A record is valid while its slot has no pointer. The writer sets the pointer before it rewrites
+// the record, so a reader that meets a rewrite retries, and never waits.
 type record struct {
-	// seq is held.number, which never repeats. It is noRecord or rewriting if the other fields
-	// are invalid.
+	// seq is valueLocation.seq, which never repeats. It is noRecord or rewriting if the other
+	// fields are invalid.
 	seq          atomic.Int64
 	fileAndBytes atomic.Int64
 	offset       atomic.Int64
 	sizeAndChain atomic.Int64
 	main         atomic.Int64
-	// baseAndAge is held.base, and held.baseMain relative to main.
+	// baseAndAge holds baseSlot, and baseMain relative to main.
 	baseAndAge atomic.Int64
 }
 
-// The values of record.number that no held has.
+// Reserved values of record.seq.
 const (
 	noRecord  = 0
 	rewriting = -1
 )
 
-// fitsRecord reports whether a record can stand for h. A delta whose base is still unknown keeps
-// its held, which Store.keep completes in place.
+// fitsRecord reports whether a record can represent loc. A delta whose base is still unknown keeps
+// its pointer, as Store.storeChange completes it in place.
 func (loc *valueLocation) fitsRecord() bool {
 	if loc.baseSlot == 0 {
 		return loc.kv == nil && loc.baseMain == 0
@@ -41,7 +41,7 @@ func (loc *valueLocation) fitsRecord() bool {
 	return loc.kv == nil && loc.baseMain >= loc.main && loc.baseMain-loc.main <= math.MaxUint32
 }
 
-// write sets the record to h.
+// write sets the record to loc.
 func (r *record) write(loc *valueLocation) {
 	r.seq.Store(rewriting)
 	r.fileAndBytes.Store(joinHalves(loc.piece.File, loc.piece.Bytes))
@@ -52,8 +52,8 @@ func (r *record) write(loc *valueLocation) {
 	r.seq.Store(int64(loc.seq))
 }
 
-// read sets h to the record, whose number the caller has loaded. It reports false if the record
-// was rewritten meanwhile.
+// read sets loc to the record, whose seq the caller has loaded. It reports false if the record was
+// rewritten meanwhile.
 func (r *record) read(seq int64, loc *valueLocation) bool {
 	*loc = valueLocation{seq: uint64(seq), main: r.main.Load()}
 	loc.piece.File, loc.piece.Bytes = splitHalves(r.fileAndBytes.Load())

@@ -2,26 +2,27 @@ package store
 
 import "slices"
 
-// A slim block takes the place of a block when values have left that (see aging.go). It has the
-// same versions in the same order, some of them as outlines. They keep their places, so that the
-// event log, chains and links stay as they are. An index says where each one lies now.
+// A slim block replaces a block whose values have aged out (aging.go). It has the same versions in
+// the same order, some now with handles. An index maps their original offsets to the new ones, so
+// the pointers in the event log, chains and links stay valid.
 //
-// A reader may meet a version in both blocks. So two pointers can differ and mean the same version,
-// and a version that had its value can be an outline at the next look.
+// A reader may see a version in both blocks. So two different *Version can be the same version, and
+// an inline version can be external at the next lookup.
 
-// slimBlock never changes, but for what changes in any version.
+// slimBlock is immutable, except for the mutable fields of its versions.
 type slimBlock struct {
 	words []uint64
-	index []slimIndexEntry // in order
+	index []slimIndexEntry // sorted
 }
 
-// slimIndexEntry has the word of a version's place, and the word where it lies.
+// slimIndexEntry maps the word offset in a versionPtr to the offset in the slim block.
 type slimIndexEntry struct{ original, actual uint16 }
 
-// version returns what has a place with this word.
+// version returns the version with this original offset.
 func (b *slimBlock) version(word uint16) *Version {
 	last := len(b.index) - 1
-	i := int(word) * last / max(1, int(b.index[last].original)) // right where versions are of one size
+	// exact if versions have equal sizes
+	i := int(word) * last / max(1, int(b.index[last].original))
 	if b.index[i].original != word {
 		i, _ = slices.BinarySearchFunc(b.index, word, func(s slimIndexEntry, word uint16) int {
 			return int(s.original) - int(word)
@@ -30,12 +31,12 @@ func (b *slimBlock) version(word uint16) *Version {
 	return versionAt(&b.words[0], int(b.index[i].actual))
 }
 
-// blockCursor stands at a version of a block, or at its end: it is a word, or in a slim block a
-// position in the index. 0 is the first version.
+// blockCursor is a position in a block: a word offset, or in a slim block an index. 0 is the first
+// version.
 type blockCursor int
 
-// at returns the version at a cursor, the word of its place, and the cursor of the next one. At the
-// end the version is nil.
+// at returns the version at a cursor, its original offset, and the next cursor. The version is nil
+// at the end.
 func (b *blockState) at(c blockCursor) (v *Version, word versionPtr, next blockCursor) {
 	switch {
 	case b.slim == nil && int(c) < b.filled:
@@ -48,8 +49,8 @@ func (b *blockState) at(c blockCursor) (v *Version, word versionPtr, next blockC
 	return nil, 0, c
 }
 
-// appendExternal appends v with an outline in place of its value. Any goroutine may call it, as it
-// leaves out what the machine may change: see follow.
+// appendExternal appends a copy of v with a handle instead of its value. Any goroutine may call it,
+// as it omits the mutable fields; see copyChainFrom.
 func (v *Version) appendExternal(words []uint64) []uint64 {
 	fields := v.Fields()
 	fields.Value = nil
@@ -66,19 +67,19 @@ func (v *Version) appendExternal(words []uint64) []uint64 {
 	return words
 }
 
-// copyChainFrom gives a long copy of a version its chain, and the way to the version before it.
+// copyChainFrom copies the chain id and the previous pointer to v, which must be long.
 func (v *Version) copyChainFrom(original *Version) {
 	v.setPrev(original.prevPtr(), original.sinceLinks())
 	v.setChain(original.chain())
 }
 
-// installSlim has a slim block take the place of a block.
+// installSlim replaces a block with a slim block.
 func (s *Store) installSlim(blockID uint32, slim *slimBlock, live int) {
 	b := &s.blockStates[blockID]
 	s.totalWords += len(slim.words) - len(b.words)
 	b.words, b.slim, b.filled, b.live = slim.words, slim, len(slim.words), live
-	s.slimBlocks.set(blockID, slim) // first: readers look there when the block is gone
+	s.slimBlocks.set(blockID, slim) // first: readers look here once blocks has nil
 	s.blocks.set(blockID, nil)
 	s.maybeQueueEvacuation(blockID)
-	s.maybeStartAging(blockID) // more may have been replaced meanwhile
+	s.maybeStartAging(blockID) // more may have been superseded meanwhile
 }

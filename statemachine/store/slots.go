@@ -7,50 +7,50 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// A slot says where a key-value lies. While the value is in memory, the slot points to a held. Once
-// it is only in a file, the slot has a record of 48 bytes (record.go). That is too much for small
-// values. So a key-value that is in the files when it gets its slot has a brief of 20 bytes instead,
-// until something about it changes.
+// A slot holds the location of an external key-value. While the value is in memory, the slot points
+// to a valueLocation. Once it is only in a file, the slot has a record of 48 bytes (record.go).
+// That is too much for small values. So a key-value that is already in a file when it gets its slot
+// has a shortRecord of 20 bytes instead, until its location changes.
 
-// slotsPerPage is how many slots one page has.
 const slotsPerPage = 128
 
-// FirstSlot is the lowest number that a slot has. The first page stays empty, so that 0 is no slot.
+// FirstSlot is the lowest slot number. The first page stays empty, so that 0 means no slot.
 const FirstSlot = slotsPerPage
 
-// slotPage has the slots of consecutive numbers.
+// slotPage holds consecutive slots.
 type slotPage struct {
-	pointers     atomic.Pointer[pointerPage] // nil: no slot has one yet
-	shortRecords *shortRecordPage            // nil: no slot has one
-	// records is nil if the page has briefs, or if no slot has needed one since the page was empty.
+	pointers     atomic.Pointer[pointerPage] // nil until a slot needs one
+	shortRecords *shortRecordPage            // nil in a regular page
+	// records is nil if the page has short records, or no slot has needed a record since it was
+	// empty.
 	records atomic.Pointer[recordPage]
-	// used counts the slots in use of a page without briefs. It is the machine's alone.
+	// used counts the allocated slots of a regular page. Only the writer uses it.
 	used int
 }
 
 type pointerPage [slotsPerPage]atomic.Pointer[valueLocation]
 
-// shortRecordPage count where a slot has no held. Such a slot is used once. The page is given back when
-// all of its slots are.
+// shortRecordPage has the locations of a page's slots that have no pointer. These slots are not
+// reused; the page is freed with the last one.
 type shortRecordPage struct {
 	records   [slotsPerPage]shortRecord
-	filled    atomic.Uint32 // so many of them can be read
-	freed     uint32        // slots that were given back; the machine's alone
-	firstSeq  uint64        // held.number of the first
-	firstMain int64         // of the first
+	filled    atomic.Uint32 // the number of readable records
+	freed     uint32        // only for the writer
+	firstSeq  uint64
+	firstMain int64
 }
 
-// shortRecord is a held without a base and without a copy in memory, whose numbers are small.
+// shortRecord is a valueLocation with small numbers, for a file-only value that is not a delta.
 type shortRecord struct {
 	file, offset, chain uint32
-	mainDelta           int32 // after shortRecordPage.main
+	mainDelta           int32 // relative to firstMain
 	bytes, size         uint16
 }
 
-// freedShortRecord is the held of a slot whose brief counts no more.
+// freedShortRecord is the pointer of a freed slot in a page with short records.
 var freedShortRecord = new(valueLocation)
 
-// slotRef is a slot in its page.
+// slotRef refers to a slot in its page.
 type slotRef struct {
 	page *slotPage
 	i    uint32
@@ -60,11 +60,11 @@ func (ext *externalValues) slot(slot uint32) slotRef {
 	return slotRef{ext.pages.at(slot / slotsPerPage), slot % slotsPerPage}
 }
 
-// Load returns nil where the slot is free. Of a record or a brief it makes a new held each time, so
-// compare numbers and not pointers: see outsiders.holds.
+// Load returns the slot's location, or nil if it is free. It allocates a new one for each decoded
+// record, so compare seq and not pointers; see externalValues.isAt.
 func (s slotRef) Load() *valueLocation { return s.loadInto(new(valueLocation)) }
 
-// pointer returns the held that the slot points to, or nil.
+// pointer returns the location that the slot points to, or nil.
 func (s slotRef) pointer() *valueLocation {
 	if pointers := s.page.pointers.Load(); pointers != nil {
 		return pointers[s.i].Load()
@@ -80,7 +80,7 @@ func (s slotRef) resident() []byte {
 	return nil
 }
 
-// loadInto is Load without an allocation: it decodes a record or a brief into scratch.
+// loadInto is like Load without an allocation: it decodes a record into scratch.
 func (s slotRef) loadInto(scratch *valueLocation) *valueLocation {
 	for {
 		switch loc := s.pointer(); {
@@ -120,7 +120,7 @@ func (s slotRef) loadShortRecord(scratch *valueLocation) *valueLocation {
 	return scratch
 }
 
-// Store is the machine's alone.
+// Store sets the slot's pointer. Only the writer may call it.
 func (s slotRef) Store(loc *valueLocation) {
 	if s.page.pointers.Load() == nil {
 		s.page.pointers.Store(new(pointerPage))
@@ -128,7 +128,7 @@ func (s slotRef) Store(loc *valueLocation) {
 	s.page.pointers.Load()[s.i].Store(loc)
 }
 
-// store sets a slot to h, as a record if possible.
+// store sets a slot to loc, as a record if possible.
 func (ext *externalValues) store(slot uint32, loc *valueLocation) {
 	ref := ext.slot(slot)
 	ext.setPointer(ref, loc)
@@ -143,7 +143,7 @@ func (ext *externalValues) store(slot uint32, loc *valueLocation) {
 	ext.setPointer(ref, nil)
 }
 
-// setPointer sets the pointer of a slot, and counts the helds.
+// setPointer sets a slot's pointer, and updates the counters.
 func (ext *externalValues) setPointer(ref slotRef, loc *valueLocation) {
 	if ref.pointer() != nil {
 		ext.pointerCount--
@@ -157,7 +157,7 @@ func (ext *externalValues) setPointer(ref slotRef, loc *valueLocation) {
 	ref.Store(loc)
 }
 
-// isAt says whether a key-value still lies where h says.
+// isAt reports whether loc is still the slot's location.
 func (ext *externalValues) isAt(slot uint32, loc *valueLocation) bool {
 	return ext.isCurrent(locationID{slot, loc.seq})
 }
@@ -165,7 +165,7 @@ func (ext *externalValues) isAt(slot uint32, loc *valueLocation) bool {
 // newPage returns the first slot of a new page.
 func (ext *externalValues) newPage(shortRecords *shortRecordPage) uint32 {
 	if ext.pages.len() == 0 {
-		ext.pages.set(0, new(slotPage)) // no slot has the number 0
+		ext.pages.set(0, new(slotPage)) // reserves slot 0
 	}
 	number := uint32(ext.pages.len())
 	if last := len(ext.freePages) - 1; last >= 0 {
@@ -175,7 +175,7 @@ func (ext *externalValues) newPage(shortRecords *shortRecordPage) uint32 {
 	return number * slotsPerPage
 }
 
-// newSlot returns a free slot without a brief.
+// newSlot allocates a slot in a regular page.
 func (ext *externalValues) newSlot() (slot uint32) {
 	if last := len(ext.freeSlots) - 1; last >= 0 {
 		slot, ext.freeSlots = ext.freeSlots[last], ext.freeSlots[:last]
@@ -190,7 +190,7 @@ func (ext *externalValues) newSlot() (slot uint32) {
 	return slot
 }
 
-// addShortRecord returns a slot whose brief says what h does; 0: no brief can.
+// addShortRecord stores loc as a short record, and returns its slot, or 0 if loc does not fit.
 func (ext *externalValues) addShortRecord(loc *valueLocation) uint32 {
 	p := loc.piece
 	if loc.kv != nil || loc.baseMain != 0 || p.Offset > math.MaxUint32 ||
@@ -219,7 +219,7 @@ func (ext *externalValues) addShortRecord(loc *valueLocation) uint32 {
 
 var markShortRecordFreed = mark.Rare("a value is given up that got its slot when it was in a file")
 
-// free gives back a slot.
+// free frees a slot.
 func (ext *externalValues) free(slot uint32) {
 	ref := ext.slot(slot)
 	page := ref.page.shortRecords

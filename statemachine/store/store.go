@@ -4,90 +4,90 @@ import (
 	"github.com/detcd/detcd/interleave/atomic"
 )
 
-// versionPtr says where a version is kept: the number of its block in the upper half, the word of 8 bytes in the block where it begins in the lower. 0 is no place, as no block has the
-// number 0. A place stands where a pointer would have to be looked at by the garbage collector.
+// versionPtr is a pointer to a version that the garbage collector need not scan. The upper half is
+// the block's id, and the lower half the offset in 8-byte words. 0 is nil, as no block has id 0.
 type versionPtr int64
 
 func (p versionPtr) block() uint32 { return uint32(p >> 32) }
 
-// Sizes of blocks, in words. A block is a part of what there is already, so that a small store stays small. What takes more than a part of a block has one of its own.
+// Block sizes, in words. A new block is a fraction of the store's size, so a small store stays
+// small. A version above 1/ownBlockDivisor of that gets its own block, unless it fits the open one.
 const (
 	minBlockWords    = 4 << 10 / 8
 	maxBlockWords    = 256 << 10 / 8
-	blockSizeDivisor = 16 // a block is this part of the store
+	blockSizeDivisor = 16
 	ownBlockDivisor  = 8
 )
 
-// minLiveQuarters is how many quarters of a block must be in use. If it is less, what is left moves to another block.
+// A block is evacuated when fewer than minLiveQuarters quarters of it are live.
 const minLiveQuarters = 3
 
-// chainsPerPage is how many chains one headPage has.
 const chainsPerPage = 256
 
-// headPage has, for each chain, the place of its newest version.
+// headPage holds the pointer to each chain's newest version.
 type headPage [chainsPerPage]atomic.Int64
 
-// Store holds all versions. They lie in blocks of memory without pointers: the garbage collector
-// frees a block as a whole, and never looks into one. A version never moves while the event log has
-// it, and otherwise only as compaction makes room (see Evacuate). The blocks are Go's, and not
-// memory outside its heap: there, a view that is read too late would crash.
+// Store holds all versions, in pointer-free blocks that the garbage collector never scans, and
+// frees as a whole. A version moves only in Evacuate, and never while it is in the event log.
+// Blocks are on Go's heap: with off-heap memory, a late read of a view would crash.
 //
-// Views read the store while the machine changes it. Whatever a view leads to stays where it is until that view is let go: see Retired.
+// Views read the store while the writer changes it. Everything that a view references stays in
+// place until the view is released; see Retired.
 type Store struct {
-	blocks     atomicArray[uint64]    // the first word of each block, by its number; nil where it is slim
-	slimBlocks atomicArray[slimBlock] // by the same numbers
-	heads      atomicArray[headPage]  // the place of the newest version of each chain
+	blocks     atomicArray[uint64]    // each block's first word, by id; nil if slim
+	slimBlocks atomicArray[slimBlock] // by id
+	heads      atomicArray[headPage]
 	external   externalValues
-	// compactTarget is the target of the last compaction pass that has begun: see Towards.
+	// compactTarget is the target of the last compaction pass that has begun; see Towards.
 	compactTarget atomic.Int64
 
-	// What follows is the machine's alone.
+	// Only the writer uses the remaining fields.
 	log         Log
-	blockStates []blockState // by number
-	openBlock   uint32       // the block that new versions go to; 0: none yet
+	blockStates []blockState // by id
+	openBlock   uint32       // receives new versions; 0 if none yet
 	totalWords  int          // of all blocks
-	lastChain   uint32       // numbers given out so far; 0 is none
-	// freeBlocks and freeChains are numbers that can be given out again.
+	lastChain   uint32       // the highest id so far; ids start at 1
+	// freeBlocks and freeChains are reusable ids.
 	freeBlocks, freeChains []uint32
-	evacuationQueue        []uint32    // blocks to be evacuated
-	evacuationCursor       blockCursor // up to where the first of sparse is evacuated
+	evacuationQueue        []uint32    // block ids
+	evacuationCursor       blockCursor // in evacuationQueue[0]
 	retired                Retired
-	agingQueue             []uint32 // blocks whose replaced values may leave, oldest first
-	agingWords             int      // of these
-	lastAgingCount         int      // how many values were found last time: as many are expected
-	agedUpTo               int64    // the newest revision whose value has left so
-	// lastLinked has each chain's newest version with links, while the event log has that. Finding it
-	// through the chain would take LinkEvery cache misses.
+	agingQueue             []uint32 // block ids, oldest first
+	agingWords             int      // of the blocks in agingQueue
+	lastAgingCount         int      // values in the last Aging, as a capacity hint
+	agedUpTo               int64    // see AgedUpTo
+	// lastLinked holds each chain's newest version with links, while that is in the event log.
+	// Finding it through the chain would take LinkEvery cache misses.
 	lastLinked map[uint32]skipLink
-	// peakLinked is the largest size that this map has had.
+	// peakLinked is the largest size of lastLinked since it was allocated.
 	peakLinked int
 }
 
-// blockState is what the machine knows of a block, in words.
+// blockState is the writer's bookkeeping for a block. Sizes are in words.
 type blockState struct {
 	words            []uint64
 	filled           int
-	live             int // of versions to which a chain or the event log leads
-	events           int // versions that the event log has
+	live             int // size of the versions that a chain or the event log references
+	events           int // number of versions in the event log
 	evacuating       bool
-	hasMovableValues bool // there are values that leave once the store is crowded
-	// replaced is the part of the block that is replaced versions whose values may leave.
+	hasMovableValues bool // values that become external when over budget
+	// replaced is the size of the superseded versions whose values can age.
 	replaced int
 	aging    bool
-	slim     *slimBlock // nil: versions lie at the words of their places
+	slim     *slimBlock // nil if versions are at their original offsets
 }
 
-// Retired is what the store has given up, and keeps for views in use. A view holds what was retired
+// Retired lists the items that are kept only for views in use. A view holds those that were retired
 // before it, for CheckValues.
 type Retired []retiredItem
 
-// retiredItem is a block, a chain or a slot of a value that views in use may still lead to.
+// retiredItem is a block, a chain or a slot that views in use may still reference.
 type retiredItem struct {
 	view               uint64 // the first view that does not
 	block, chain, slot uint32
 }
 
-// New returns an empty store that keeps all values in its blocks.
+// New returns an empty store that keeps all values inline.
 func New() *Store {
 	s := &Store{blockStates: make([]blockState, 1), lastLinked: map[uint32]skipLink{}}
 	s.log.store = s
@@ -96,7 +96,7 @@ func New() *Store {
 	return s
 }
 
-// atomicArray is a growing array that other goroutines read while the machine fills it.
+// atomicArray is a growing array with one writer and concurrent readers.
 type atomicArray[T any] struct {
 	elems atomic.Pointer[[]atomic.Pointer[T]]
 }
@@ -110,7 +110,7 @@ func (s *atomicArray[T]) len() int {
 	return 0
 }
 
-// set fills the next place, or one that is there.
+// set sets element i, or appends it if i is the length.
 func (s *atomicArray[T]) set(i uint32, elem *T) {
 	var elems []atomic.Pointer[T]
 	if loaded := s.elems.Load(); loaded != nil {
@@ -125,7 +125,7 @@ func (s *atomicArray[T]) set(i uint32, elem *T) {
 	s.elems.Store(&grown)
 }
 
-// version returns what is kept at a place; nil at none.
+// version dereferences p. It returns nil for 0.
 func (s *Store) version(p versionPtr) *Version {
 	if p <= 0 {
 		return nil
@@ -147,8 +147,8 @@ func (s *Store) setNewest(chain uint32, p versionPtr) {
 	s.heads.at(chain / chainsPerPage)[chain%chainsPerPage].Store(int64(p))
 }
 
-// Put stores the newest version of a chain, and makes it the next event of the log. sub is its
-// number among the changes of its transaction. compacted is the machine's compacted revision.
+// Put stores a chain's newest version, and appends it to the event log. sub is its sub revision,
+// and compacted the current compact revision.
 func (s *Store) Put(chain uint32, sub int32, signature Signature, fields *KeyValue, compacted int64) *Version {
 	p, v := s.storeVersion(chain, sub, signature, fields, nil, false)
 	s.recordReplacement(chain, v, fields.Mod)
@@ -156,7 +156,7 @@ func (s *Store) Put(chain uint32, sub int32, signature Signature, fields *KeyVal
 	return v
 }
 
-// pushAndLog makes what lies at p the newest version of a chain, and an event of the log.
+// pushAndLog makes v at p the newest version of a chain, and appends it to the event log.
 func (s *Store) pushAndLog(chain uint32, p versionPtr, v *Version, compacted int64) {
 	v.setChain(chain)
 	s.pushVersion(p, v, compacted)
@@ -164,8 +164,8 @@ func (s *Store) pushAndLog(chain uint32, p versionPtr, v *Version, compacted int
 	s.retainEvent(p)
 }
 
-// pushVersion makes the version at p, which is not read by anybody yet, the newest of its chain. Nothing
-// that was made at revision compacted or before is read any more by who will see it.
+// pushVersion makes the unpublished version at p its chain's newest. No reader that can see it
+// follows a link to a revision at or below compacted.
 func (s *Store) pushVersion(p versionPtr, v *Version, compacted int64) {
 	chain := v.chain()
 	if prevPtr := s.newestPtr(chain); prevPtr != 0 {
@@ -181,19 +181,19 @@ func (s *Store) pushVersion(p versionPtr, v *Version, compacted int64) {
 	s.setNewest(chain, p)
 }
 
-// Before returns the version before v; nil if there is none, or none that can be read any more.
+// Before returns v's predecessor, or nil if it has no readable one.
 func (s *Store) Before(v *Version) *Version { return s.version(v.prevPtr()) }
 
-// KeyOf is a chain's key.
+// KeyOf returns a chain's key.
 func (s *Store) KeyOf(chain uint32) []byte { return s.Newest(chain).Key() }
 
-// At returns the version that a reader at revision rev sees, or nil where the key did not exist.
+// At returns the version visible at rev, or nil if the key did not exist.
 func (s *Store) At(chain uint32, rev int64) *Version {
 	v, _ := s.Seen(s.Newest(chain), rev)
 	return v
 }
 
-// Seen is At for a chain whose newest version is at hand. It says also how many versions it has passed.
+// Seen is like At, given the chain's newest version. It also counts the newer versions visited.
 func (s *Store) Seen(newest *Version, rev int64) (v *Version, skipped int) {
 	for v = newest; v != nil; v = s.Towards(v, rev) {
 		if main, tombstone := v.Made(); main <= rev {
@@ -207,7 +207,7 @@ func (s *Store) Seen(newest *Version, rev int64) (v *Version, skipped int) {
 	return nil, skipped
 }
 
-// AsOf returns what a chain has at a revision, also a deletion, and the revision that made it.
+// AsOf returns a chain's version or tombstone at rev, and its main revision.
 func (s *Store) AsOf(newest *Version, rev int64) (v *Version, main int64, tombstone bool) {
 	for v = newest; ; v = s.Towards(v, rev) {
 		if main, tombstone = v.Made(); main <= rev {
@@ -216,7 +216,7 @@ func (s *Store) AsOf(newest *Version, rev int64) (v *Version, main int64, tombst
 	}
 }
 
-// NewChain returns the number of a chain that is empty.
+// NewChain returns the id of an empty chain.
 func (s *Store) NewChain() uint32 {
 	if last := len(s.freeChains) - 1; last >= 0 {
 		chain := s.freeChains[last]
@@ -231,7 +231,7 @@ func (s *Store) NewChain() uint32 {
 	return s.lastChain
 }
 
-// nextLayout is the form of the next version of a chain.
+// nextLayout returns the layout of a chain's next version.
 func (s *Store) nextLayout(chain uint32, sub int32, signature Signature) versionLayout {
 	layout := versionLayout{sub: sub, signature: signature}
 	if newest := s.Newest(chain); newest != nil {
@@ -240,7 +240,7 @@ func (s *Store) nextLayout(chain uint32, sub int32, signature Signature) version
 	return layout
 }
 
-// allocate finds a place for a version with an encoded key-value of so many bytes. Nothing leads there yet.
+// allocate reserves and initializes an unlinked version with a key-value of kvBytes.
 func (s *Store) allocate(kvBytes int, layout versionLayout) (versionPtr, *Version) {
 	words := layout.words(kvBytes)
 	blockID := s.openBlock
@@ -280,5 +280,5 @@ func (s *Store) newBlock(words int) uint32 {
 	return blockID
 }
 
-// retainEvent notes that the event log has the version at p.
+// retainEvent records that the event log references the version at p.
 func (s *Store) retainEvent(p versionPtr) { s.blockStates[p.block()].events++ }

@@ -2,16 +2,16 @@ package store
 
 import "github.com/detcd/detcd/statemachine/keytree"
 
-// The versions of a range lie far apart in memory, and the processor waits long for each. It can wait
-// for several at a time, but looks ahead over a few hundred instructions only: too few to come to the
-// next version while it deals with one. So the next versions are touched together first.
+// The versions of a range are scattered in memory, so each costs a cache miss. The CPU can overlap
+// misses, but only within a few hundred instructions, which is less than the work for one version.
+// So versions are prefetched ("touched") in batches.
 
-// TouchedMost is how many versions are touched together. The first times there are fewer: most ranges
-// are short.
+// TouchedMost is the maximum prefetch batch. The first batches are smaller, as most ranges are
+// short.
 const TouchedMost = 16
 
-// NewestFrom calls f with the newest version of each key from key from on, in order, until f returns
-// false.
+// NewestFrom calls f with the newest version of each key at or above from, in order, until f
+// returns false.
 func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version) bool) {
 	var chains [TouchedMost]uint32
 	var versions [TouchedMost]*Version
@@ -35,12 +35,12 @@ func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version)
 	}
 }
 
-// SearchedMost is how many keys' memory a search fetches together. More than TouchedMost are worth
-// it there, as all keys are looked at.
+// SearchedMost is the prefetch batch of a search. It exceeds TouchedMost, as a search visits all
+// keys.
 const SearchedMost = 64
 
-// NewestOf is Newest for several chains, and touches the versions. Each step has a short loop of
-// its own, so that the processor waits for the memory of many at a time.
+// NewestOf is Newest for several chains, and prefetches the versions. Each step is a short loop, so
+// that its cache misses overlap.
 func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
 	var ptrs [SearchedMost]versionPtr
 	for i, chain := range chains {
@@ -52,7 +52,7 @@ func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
 	Touch(newest[:len(chains)])
 }
 
-// TouchBefore touches the version before each of these, which are SearchedMost at most.
+// TouchBefore prefetches the predecessors of at most SearchedMost versions.
 func (s *Store) TouchBefore(versions []*Version) {
 	var prev [SearchedMost]*Version
 	n := 0
@@ -67,8 +67,7 @@ func (s *Store) TouchBefore(versions []*Version) {
 	}
 }
 
-// Touch has the processor fetch the beginnings of versions, up to their revisions: in most cases they
-// take one or two lines of its cache.
+// Touch prefetches the start of each version, up to its revisions: usually one or two cache lines.
 //
 //go:noinline
 func Touch(versions []*Version) (sum int) {
@@ -82,5 +81,5 @@ func Touch(versions []*Version) (sum int) {
 	return sum
 }
 
-// prefetchOffset is how far into a key-value it is looked.
+// prefetchOffset is the offset of the byte of a key-value that Touch reads.
 const prefetchOffset = 56

@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Revision orders every change of the store: Main counts transactions that changed something, Sub the changes within
-// one, from 0. The empty store is at Main 1, as etcd's is.
+// Revision orders all changes. Main counts the transactions that wrote, and Sub the changes within
+// one, from 0. An empty store is at Main 1, as in etcd.
 type Revision struct{ Main, Sub int64 }
 
 // Compare orders revisions.
@@ -20,38 +20,39 @@ func (r Revision) Compare(other Revision) int {
 	return cmp.Or(cmp.Compare(r.Main, other.Main), cmp.Compare(r.Sub, other.Sub))
 }
 
-// hide notes that no chain leads to the version any more.
+// hide records that the version is no longer in a chain.
 func (v *Version) hide() { v.setChain(0) }
 
 func (v *Version) isHidden() bool { return v.chain() == 0 }
 
-// Fields are those of KV: all of the key-value, but a value that lies outside.
+// Fields decodes KV. An external value is missing.
 func (v *Version) Fields() KeyValue { return ReadKeyValue(v.KV()) }
 
-// Key is the key's bytes within KV: field 1 always comes first and is never empty.
+// Key returns the key's bytes within KV. Field 1 always comes first, and is never empty.
 func (v *Version) Key() []byte {
 	b := v.KV()
 	from, to := keyBounds(b)
 	return b[from:to:to]
 }
 
-// KeyString is Key without a copy. It keeps the version's whole block in memory, so it is for
-// looking something up.
+// KeyString returns Key as a string without copying. It keeps the whole block alive, so use it only
+// for lookups.
 func (v *Version) KeyString() string {
 	key := v.Key()
 	return unsafe.String(unsafe.SliceData(key), len(key))
 }
 
-// keyBounds is where the key lies in a stored key-value.
+// keyBounds returns the key's offsets in an encoded key-value.
 func keyBounds(kv []byte) (from, to int) {
-	if n := int(kv[1]); n < 0x80 { // as nearly always
+	if n := int(kv[1]); n < 0x80 { // the common case
 		return 2, 2 + n
 	}
 	n, size := protowire.ConsumeVarint(kv[1:])
 	return 1 + size, 1 + size + int(n)
 }
 
-// Made is the revision that made the version, and whether that was a deletion: then there is no revision of a creation.
+// Made returns the version's mod revision, and whether it is a tombstone, which has no create
+// revision.
 func (v *Version) Made() (main int64, tombstone bool) {
 	b := v.KV()
 	_, i := keyBounds(b)
@@ -68,23 +69,23 @@ func (v *Version) Made() (main int64, tombstone bool) {
 	}
 }
 
-// Main is the main revision that made the version.
+// Main returns the version's mod revision.
 func (v *Version) Main() int64 {
 	main, _ := v.Made()
 	return main
 }
 
-// Deleted says that the version is the mark of a deletion.
+// Deleted reports whether the version is a tombstone.
 func (v *Version) Deleted() bool {
 	b := v.KV()
 	_, keyEnd := keyBounds(b)
 	return b[keyEnd] != createTag
 }
 
-// Revision is the version's place in the order of all changes.
+// Revision returns the version's main and sub revision.
 func (v *Version) Revision() Revision { return Revision{Main: v.Main(), Sub: int64(v.Sub())} }
 
-// Hash is the version's share of the state hash while it is the live one.
+// Hash returns the version's term of the state hash, which counts while it is current.
 func (v *Version) Hash() uint64 {
 	if handle := v.handle(); handle != nil {
 		return handle.hash
@@ -92,7 +93,7 @@ func (v *Version) Hash() uint64 {
 	return xxhash.Sum64(v.KV())
 }
 
-// KeyValue is a version as a message. It shares the stored bytes. It may wait for the disk.
+// KeyValue returns a version as a message that shares the stored bytes. It may wait for the disk.
 func (s *Store) KeyValue(v *Version) (*mvccpb.KeyValue, error) {
 	kv, err := s.Whole(v)
 	if err != nil {
@@ -108,9 +109,9 @@ func (s *Store) Value(v *Version) ([]byte, error) {
 	return ReadKeyValue(kv).Value, err
 }
 
-// ValueSize is the size of a version's value in bytes, wherever it lies.
+// ValueSize returns the value's size in bytes, whether inline or external.
 func (v *Version) ValueSize() int {
-	field := v.Size() - v.kvSize() // tag, length and value, where the value lies outside
+	field := v.Size() - v.kvSize() // tag, length and value, if the value is external
 	if field == 0 {
 		return len(v.Fields().Value)
 	}
@@ -121,8 +122,8 @@ func (v *Version) ValueSize() int {
 	return size
 }
 
-// LongFrom is the size in bytes from which on a key's newest value may be in the files only;
-// 0: none may.
+// LongFrom returns the size in bytes from which a key's newest value is large, so that it may be
+// only in a file; 0 means never.
 func (s *Store) LongFrom() int {
 	ext := &s.external
 	return min(ext.From, cmp.Or(ext.SmallFrom, ext.From))

@@ -9,45 +9,44 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// What follows moves values that lie outside of the blocks from the memory to the files of values,
-// and there from one file to another. A lane does the work. The machine says what there is to do, and
-// takes notice of what was done. Meanwhile it goes on, and readers read.
+// This file moves external values from memory to the value files, and between files. The writer
+// selects the values, a lane does the I/O, and the writer records the result. Reads and writes
+// continue meanwhile.
 
-// KeepOutside says where values lie from now on. Those that are there already stay as they are.
+// KeepOutside configures external values. Existing values stay where they are.
 func (s *Store) KeepOutside(config Outside) { s.external.Outside = config }
 
-// Filed says whether values may go to files.
+// Filed reports whether values may be written to files.
 func (s *Store) Filed() bool { return s.external.canUseFiles() }
 
-// AllowFiles says whether the cluster's format version allows files of values.
+// AllowFiles sets whether the cluster's format version allows value files.
 func (s *Store) AllowFiles(allowed bool) { s.external.filesAllowed = allowed }
 
 func (ext *externalValues) canUseFiles() bool { return ext.filesAllowed || ext.Filed }
 
-// Unwritten is a key-value that is in memory only.
+// Unwritten is an external key-value that is not in a file yet.
 type Unwritten struct {
 	KeyValue []byte
 	slot     uint32
 	location *valueLocation
 }
 
-// ValuesOutside is how many bytes of key-values lie outside of the blocks, in memory or in files.
+// ValuesOutside returns the bytes of all external key-values, in memory or in files.
 func (s *Store) ValuesOutside() int64 { return s.external.bytes }
 
-// ValuesInMemory is how many bytes of values lie outside of the blocks and are in memory only.
+// ValuesInMemory returns the bytes of the external key-values that are not in a file yet.
 func (s *Store) ValuesInMemory() int64 { return s.external.unwrittenBytes }
 
-// Unwritten returns the oldest key-values that are in memory only, until no more than keep bytes of
-// them are left, or most bytes are found. Call Written when they are in the files; else they will be
-// returned again.
+// Unwritten returns the oldest unwritten key-values, until at most keepBytes remain or the result
+// reaches maxBytes. Call Written once they are in a file; until then they are returned again.
 func (s *Store) Unwritten(keepBytes, maxBytes int64) (found []Unwritten) {
 	return s.collectUnwritten(keepBytes, maxBytes, math.MaxUint64)
 }
 
-// LastValue tells the newest value outside of the blocks from those that will come later.
+// LastValue returns a sequence number that separates existing external values from later ones.
 func (s *Store) LastValue() uint64 { return s.external.lastSeq }
 
-// UnwrittenUpTo is Unwritten for all key-values that were there when LastValue returned last.
+// UnwrittenUpTo is like Unwritten, for all key-values that existed when LastValue returned lastSeq.
 func (s *Store) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []Unwritten {
 	return s.collectUnwritten(0, maxBytes, lastSeq)
 }
@@ -69,7 +68,7 @@ func (s *Store) collectUnwritten(keepBytes, maxBytes int64, lastSeq uint64) (fou
 
 var markWrittenObsolete = mark.Rare("a value is not needed any more when it is in the files")
 
-// Written takes notice of where key-values lie now. They leave the memory.
+// Written records the pieces that key-values were written to, and drops them from memory.
 func (s *Store) Written(values []Unwritten, pieces []Piece) {
 	ext := &s.external
 	for i, u := range values {
@@ -84,29 +83,29 @@ func (s *Store) Written(values []Unwritten, pieces []Piece) {
 	ext.unwritten = slices.DeleteFunc(ext.unwritten, func(id locationID) bool { return !ext.isCurrent(id) })
 }
 
-// A new version of an object often differs from the last one in a few bytes. So the older one is kept
-// as its difference from the newer one: compaction removes the oldest first, and the newest is read
-// most. Every so many versions one is kept whole, so that an old one is read in a few steps.
+// Successive versions often differ in a few bytes. The older one is stored as a delta against the
+// newer one, because compaction removes the oldest first, and the newest is read most. One version
+// in fullValueInterval stays complete, which bounds the steps of a read.
 const fullValueInterval = 8
 
-// maxReplacements is how many replaced key-values are noted at most between two looks. Others stay whole:
-// where so many come, the processor has better things to do.
+// maxReplacements limits the candidates for deltas between two calls of Replaced. Further values
+// stay complete, which saves CPU under load.
 const maxReplacements = 64
 
-// replacement is a key-value and the next newer one of the same key, made at revision main.
+// replacement is a key-value and its successor, which was written at revision main.
 type replacement struct {
 	older, newer locationID
 	main         int64
 }
 
-// Replaced is a key-value that may be stored as the difference from the one that has taken its place.
+// Replaced is a superseded key-value that may be stored as a delta against its successor.
 type Replaced struct {
 	replacement
 	files              ValueFiles
 	olderLoc, newerLoc *valueLocation
 }
 
-// Replaced returns those that were replaced since the last call.
+// Replaced returns the key-values that were superseded since the last call.
 func (s *Store) Replaced() (found []Replaced) {
 	ext := &s.external
 	for _, r := range ext.replacements {
@@ -119,8 +118,8 @@ func (s *Store) Replaced() (found []Replaced) {
 	return found
 }
 
-// Read returns the key-value and the one that has taken its place. It may wait for the disk. No file of
-// values may be removed between Store.Replaced and this call.
+// Read returns the key-value and its successor. It may wait for the disk. No value file may be
+// removed between Store.Replaced and this call.
 func (r *Replaced) Read() (kv, newer []byte, err error) {
 	if kv, err = r.olderLoc.read(r.files); err == nil {
 		newer, err = r.newerLoc.read(r.files)
@@ -128,7 +127,7 @@ func (r *Replaced) Read() (kv, newer []byte, err error) {
 	return kv, newer, err
 }
 
-// read returns a key-value that is no difference.
+// read returns a key-value that is not a delta.
 func (loc *valueLocation) read(files ValueFiles) ([]byte, error) {
 	if loc.kv != nil {
 		return loc.kv, nil
@@ -136,43 +135,42 @@ func (loc *valueLocation) read(files ValueFiles) ([]byte, error) {
 	return files.ReadPiece(loc.piece, int(loc.size), func() ([]byte, error) { return nil, errValueMismatch })
 }
 
-// Differ takes notice of a key-value that is stored as a difference now.
+// Differ records that a key-value is now stored as a delta.
 func (s *Store) Differ(r Replaced, piece Piece) {
 	ext := &s.external
 	if ext.lookup(r.older) == nil {
 		return
 	}
-	// The newer version is there, too: compaction removes the older one first.
+	// The newer version exists too, as compaction removes the older one first.
 	newLoc := *r.olderLoc
 	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = nil, piece, r.newer.slot, r.main
 	ext.replace(r.older.slot, r.olderLoc, &newLoc)
 }
 
-// ValuesInFiles is how many bytes of the files of values are needed.
+// ValuesInFiles returns the live bytes of all value files.
 func (s *Store) ValuesInFiles() int64 { return s.external.fileBytes }
 
-// FileUse is how much of a file of values a machine needs.
+// FileUse describes the live part of a value file.
 type FileUse struct {
 	Bytes int64
-	End   int64 // of all that it ever needed there, as an offset
+	End   int64 // the highest end offset of any piece so far
 }
 
-// FileUse returns how much of a file is needed.
+// FileUse returns the live part of a file.
 func (s *Store) FileUse(file uint32) FileUse { return s.external.files[file] }
 
-// Files are the numbers of those that have values of this machine, or of its views in use, in
-// order.
+// Files returns the sorted numbers of the files that the store or its views in use reference.
 func (s *Store) Files() []uint32 { return slices.Sorted(maps.Keys(s.external.files)) }
 
-// Moving is a piece that is to move to another file.
+// Moving is a piece to move to another file.
 type Moving struct {
 	Piece
 	slot     uint32
 	location *valueLocation
 }
 
-// Pieces returns what lies in some files. Any goroutine may call it: it looks at all values that
-// lie outside.
+// Pieces returns the live pieces of some files. It visits all external values. Any goroutine may
+// call it.
 func (s *Store) Pieces(files ...uint32) (found []Moving) {
 	ext := &s.external
 	for slot := range uint32(ext.pages.len() * slotsPerPage) {
@@ -183,12 +181,12 @@ func (s *Store) Pieces(files ...uint32) (found []Moving) {
 	return found
 }
 
-// Moved takes notice of where pieces lie now.
+// Moved records the new locations of pieces.
 func (s *Store) Moved(pieces []Moving, to []Piece) {
 	ext := &s.external
 	for i, p := range pieces {
 		if !ext.isAt(p.slot, p.location) {
-			continue // it is not needed any more, or differs from another one now
+			continue // it was removed, or has become a delta
 		}
 		newLoc := *p.location
 		newLoc.piece = to[i]
@@ -196,8 +194,7 @@ func (s *Store) Moved(pieces []Moving, to []Piece) {
 	}
 }
 
-// Unread takes notice of a piece that could not be moved, as it can't be read. Outside.Damaged is told
-// of its value.
+// Unread reports to Outside.Damaged a piece that could not be read for a move.
 func (s *Store) Unread(p Moving, err error) {
 	ext := &s.external
 	if ext.Damaged == nil || !ext.isAt(p.slot, p.location) {
@@ -208,14 +205,14 @@ func (s *Store) Unread(p Moving, err error) {
 	}
 }
 
-// WriteError is that of Outside.Write or Outside.Fits: what was read is intact, but there is no
-// room for it.
+// WriteError wraps an error of Outside.Write or Outside.Fits: the input is intact, but could not be
+// stored.
 type WriteError struct{ error }
 
-// Unwrap returns the reason.
+// Unwrap returns the cause.
 func (e *WriteError) Unwrap() error { return e.error }
 
-// WriteOut makes room while a machine is built: see Outside.Write. Its error is a WriteError.
+// WriteOut frees memory during a restore; see Outside.Write. Its error is a WriteError.
 func (s *Store) WriteOut() error {
 	if err := s.writeOutAging(); err != nil {
 		return err

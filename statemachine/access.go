@@ -32,7 +32,8 @@ type Access struct {
 // Access returns a caller's permissions in this view, which must stay pinned.
 func (v *View) Access(caller Caller) Access { return newAccess(&v.head, &v.tables, caller) }
 
-var markStaleCredentials = mark.Rare("a caller's proof is void by now: it was made before a change of the password, or by one who is no user any more")
+var markStaleCredentials = mark.Rare(
+	"a caller's credentials predate a password change, or its user is deleted")
 
 func newAccess(h *head, t *tables, caller Caller) Access {
 	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled || caller == Itself}

@@ -95,7 +95,7 @@ func (m *Machine) raiseAlarm(a alarm, reserve int64) {
 	m.alarms.Put(a)
 }
 
-var markNoSpace = mark.Rare("a request is refused at its place in the log, since the alarm for space is up")
+var markNoSpace = mark.Rare("a request is rejected at apply time by a NOSPACE alarm")
 
 // checkAlarms returns the error with which the active alarms reject r, or nil. They reject the same
 // requests as in etcd. If all NOSPACE alarms have reserves, chargeReserves decides later.

@@ -23,7 +23,8 @@ var errUnknownRequest = status.Error(codes.Unimplemented, "etcdserver: unknown r
 // ApplyNothing applies an empty entry, such as Raft appends at the start of a term.
 func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 
-var markFormatMismatch = mark.Staged("an envelope has no effect, since the cluster has not come to its format version, or is there already")
+var markFormatMismatch = mark.Staged(
+	"an envelope has no effect: its format version is too new, or its upgrade is a repeat")
 
 // Apply applies a committed envelope: its requests in order, or its single change. It returns one
 // result per request, or one for the change. Without wantResults, requests have no results, but the
@@ -94,7 +95,7 @@ func (m *Machine) PutOff() []int { return m.conflicts }
 // detects this in advance.
 func (m *Machine) Undecided() error { return m.valueErr }
 
-var markDeniedAtApply = mark.Rare("a request is refused at its place in the log, since its caller may not make it")
+var markDeniedAtApply = mark.Rare("a request is denied permission at apply time")
 
 // access returns a caller's permissions in the current state.
 func (m *Machine) access(caller Caller) Access { return newAccess(&m.head, &m.tables, caller) }
@@ -214,8 +215,9 @@ func (m *Machine) header() *pb.ResponseHeader {
 }
 
 var (
-	markPutLeaseGone       = mark.New("a put is refused at its place in the log, since its lease has ended")
-	markIgnoreOnMissingKey = mark.New("a put is to keep the value or the lease of a key that does not exist")
+	markPutLeaseGone = mark.New(
+		"a put is rejected at apply time, as its lease no longer exists")
+	markIgnoreOnMissingKey = mark.New("a put with ignore_value or ignore_lease finds no key")
 )
 
 // checkPut checks that a put's lease exists and, with ignore_value or ignore_lease, its key.
@@ -239,7 +241,8 @@ func (m *Machine) checkPut(eval *evaluator, r *pb.PutRequest) error {
 	return nil
 }
 
-var markIgnoreOnDeletedKey = mark.Staged("a put keeps the value or the lease of a key that its own transaction has deleted")
+var markIgnoreOnDeletedKey = mark.Staged(
+	"a put with ignore_value or ignore_lease finds its key deleted by its own transaction")
 
 // execPut executes a put that passed checkPut. The same transaction may have deleted the key since,
 // by a range that CheckTxn does not see as overlapping. With ignore_value or ignore_lease, etcd
@@ -291,7 +294,7 @@ func (m *Machine) execDeleteRange(r *pb.DeleteRangeRequest, wantResponse bool) *
 	return resp
 }
 
-var markWithinEntry = mark.Rare("a state is wound back to a revision in the midst of an entry")
+var markWithinEntry = mark.Rare("replay to a revision stops in the middle of an entry")
 
 // ApplyUntil is like Apply, but skips the remaining requests once the state reaches revision. It
 // requires Revision() <= revision.

@@ -124,7 +124,8 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 
 // The rest of this file applies auth requests. Responses and revisions match etcd's.
 
-var markAuthTooEarly = mark.Staged("a user or a role is to be changed before the cluster's format version has a place for them")
+var markAuthTooEarly = mark.Staged(
+	"an auth request is applied before the format version supports users")
 
 // applyAuth applies a request about users and roles.
 func (m *Machine) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
@@ -168,9 +169,9 @@ func (m *Machine) bumpAuthRevision() uint64 {
 }
 
 var (
-	markAuthEnabled        = mark.Rare("authentication is switched on")
-	markAuthDisabled       = mark.Rare("authentication is switched off")
-	markAuthAlreadyEnabled = mark.Rare("authentication is switched on while it is on")
+	markAuthEnabled        = mark.Rare("authentication is enabled")
+	markAuthDisabled       = mark.Rare("authentication is disabled")
+	markAuthAlreadyEnabled = mark.Rare("AuthEnable is applied while authentication is enabled")
 )
 
 // enableAuth enables authentication. key will sign the tokens.
@@ -265,7 +266,8 @@ func (m *Machine) grantRole(userName, roleName string) error {
 	return nil
 }
 
-var markPermissionRevoked = mark.Rare("a user loses a role, or a role a permission, while authentication is on")
+var markPermissionRevoked = mark.Rare(
+	"a role or a permission is revoked while authentication is enabled")
 
 func (m *Machine) revokeRole(userName, roleName string) error {
 	if m.auth.enabled && userName == RootName && roleName == RootName {

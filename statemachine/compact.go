@@ -55,7 +55,7 @@ func (m *Machine) removable() int64 {
 // compactTo compacts without an entry. It panics if the revision cannot be compacted.
 func (m *Machine) compactTo(revision int64) {
 	if _, err := m.compact(&pb.CompactionRequest{Revision: revision}); err != nil {
-		panic(fmt.Sprintf("statemachine: revision %d can't be compacted, compacted is %d: %v",
+		panic(fmt.Sprintf("statemachine: cannot compact to %d (compact revision %d): %v",
 			revision, m.CompactRevision(), err))
 	}
 	m.changed = true

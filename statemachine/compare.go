@@ -72,7 +72,7 @@ func (e *evaluator) canEvaluate(r *pb.TxnRequest) bool {
 	})
 }
 
-var markUsedReadSet = mark.New("a compare of a long value is decided by what the proposer has found")
+var markUsedReadSet = mark.New("a compare of a large value is decided by the read set")
 
 func (e *evaluator) evalVersion(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
@@ -96,7 +96,7 @@ func (e *evaluator) needsReadSet(v *store.Version) bool {
 	return readSet != nil && !readSet.Local && v.ValueSize() >= readSet.LargeSize && v.Main() <= e.Revision()
 }
 
-var markUsedHotCopy = mark.New("a request is decided by the copy of a contested key's value")
+var markUsedHotCopy = mark.New("a request is decided by the copy of a hot key's value")
 
 // value returns a version's value.
 func (e *evaluator) value(v *store.Version) ([]byte, error) {

@@ -82,7 +82,7 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 
 // The collector moves a value and removes its file while a reader is on its way there.
 func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
-	mark.Named("a value has moved while it was being read back").Expect(t)
+	mark.Named("a value moves while it is being read from a value file").Expect(t)
 	g, files := &grown{t: t, m: New()}, &memoryFiles{}
 	g.m.KeepOutside(Outside{From: 1, Files: files})
 	g.m.setFormat(format.ValueFiles)

@@ -39,7 +39,7 @@ func isEmpty(h stateHeader, t *tables) bool {
 	return h.rev == 1 && h.compacted < 0 && t.leases.Len()+t.users.Len()+t.roles.Len() == 0
 }
 
-var markStaleStep = mark.Rare("what a shadow's leader has found out is void, as the phase has changed")
+var markStaleStep = mark.Rare("a request of a shadow's leader is stale, as the phase has changed")
 
 // applyFollow applies a request to a shadow.
 func (m *Machine) applyFollow(r *Follow) error {

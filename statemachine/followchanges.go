@@ -30,9 +30,9 @@ func decodeStagedPiece(d *codec.Decoder) stagedPiece {
 func (m *Machine) discardStaged() { m.staged.Replace(nil) }
 
 var (
-	markStaged   = mark.Rare("a revision comes to a shadow in pieces")
-	markRestaged = mark.Rare("a revision in pieces begins again")
-	markUnfrozen = mark.Rare("a source that was frozen makes a revision")
+	markStaged   = mark.Rare("a shadow stages a piece of a large revision")
+	markRestaged = mark.Rare("a shadow discards the staged pieces of a revision, and starts over")
+	markUnfrozen = mark.Rare("a frozen source writes a revision")
 )
 
 // followChanges applies the source's changes. If they do not follow from the state, the shadow
@@ -185,7 +185,8 @@ func (m *Machine) compactCopy(to int64) {
 	}
 }
 
-var markTombstoneCopied = mark.Rare("a shadow copies a deletion whose key is compacted away")
+var markTombstoneCopied = mark.Rare(
+	"a shadow copies a tombstone whose deleted version is compacted")
 
 // copyTombstone stores a tombstone at the compact revision. The deleted version is unreadable, but
 // a watch may start there.

@@ -91,7 +91,8 @@ func (r hotRange) weight() int {
 
 func (c valueCopy) weight() int { return keyWeight + len(c.key) + len(c.value) }
 
-var markReadSetConflict = mark.New("a request is put off, as a long value has changed since it was read")
+var markReadSetConflict = mark.New(
+	"a request is aborted, as a large value has changed since it was read")
 
 // markHotKeys makes the keys hot that an aborted request depends on.
 func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *entry.ReadSet) {
@@ -136,7 +137,7 @@ func (m *Machine) copyIfHot(key, value []byte, main int64) {
 // expiringRow is a hotRange or a valueCopy.
 type expiringRow interface{ rowLifetime() lifetime }
 
-var markHotRowsEvicted = mark.Staged("the oldest contests, or copies of values, make room for newer ones")
+var markHotRowsEvicted = mark.Staged("the oldest hot ranges or value copies are evicted")
 
 // putAndEvict stores a row, and evicts the oldest ones if the table is full. At least one stays.
 func putAndEvict[T expiringRow](t *table.Table[T], row T) {
@@ -159,7 +160,7 @@ func (m *Machine) expireHotKeys() {
 	}
 }
 
-var markHotRowExpired = mark.New("a key is contested no more")
+var markHotRowExpired = mark.New("a hot range or a value copy expires")
 
 func removeExpired[T expiringRow](t *table.Table[T], rev int64) {
 	var expired []T

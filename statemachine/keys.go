@@ -11,7 +11,7 @@ const (
 	leaseKeyBytes = 40
 )
 
-var markLeaseToLease = mark.New("a key goes from one lease to another")
+var markLeaseToLease = mark.New("a key moves from one lease to another")
 
 // put writes a version in the open transaction, and returns the replaced version, or nil.
 func (m *Machine) put(key, value []byte, lease int64) (old *store.Version) {

@@ -45,7 +45,7 @@ func (m *Machine) detach(id int64, v *store.Version) {
 	}
 }
 
-var markLeaseExists = mark.Rare("a lease is granted whose id is taken")
+var markLeaseExists = mark.Rare("a lease grant is rejected, as its id is in use")
 
 // leaseGrant adds a lease. The proposer has chosen its id, and raised its TTL to the minimum, which
 // depends on a member's flags.
@@ -68,8 +68,8 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 }
 
 var (
-	markLeaseRevokedTwice = mark.Rare("a lease is ended that has ended")
-	markLeaseKeys         = mark.New("a lease ends with several keys")
+	markLeaseRevokedTwice = mark.Rare("a revoke is applied for a lease that does not exist")
+	markLeaseKeys         = mark.New("a lease with several keys is revoked")
 )
 
 // leaseRevoke removes a lease, and deletes its keys in key order in one revision.
@@ -96,7 +96,7 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 	return &pb.LeaseRevokeResponse{Header: m.header()}, nil
 }
 
-var markCheckpointLate = mark.Rare("a checkpoint comes for a lease that has ended")
+var markCheckpointLate = mark.Rare("a checkpoint is applied for a revoked lease")
 
 // leaseCheckpoint records the remaining TTLs. It skips a revoked lease, as etcd does.
 func (m *Machine) leaseCheckpoint(r *pb.LeaseCheckpointRequest) *pb.LeaseCheckpointResponse {

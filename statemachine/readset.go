@@ -115,7 +115,7 @@ func newFinder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFail
 	return f
 }
 
-var markReadSetInSteps = mark.New("the findings of a request take more than one step")
+var markReadSetInSteps = mark.New("building a read set takes more than one step")
 
 // Step reads about budget bytes, and reports whether more remain. It may wait for the disk.
 func (f *Finder) Step(budget int) (more bool) {
@@ -141,7 +141,7 @@ func (f *Finder) Step(budget int) (more bool) {
 	return more
 }
 
-var markUntaken = mark.Rare("findings leave out the kept values of a branch that is not taken")
+var markUntaken = mark.Rare("a read set omits the kept values of an untaken branch")
 
 // skipUntaken omits the values that only untaken branches keep. If the transaction takes such a
 // branch after all, it is aborted, as for any value that its read set lacks. The retry carries all

@@ -201,7 +201,7 @@ func (t *tables) reservesCover(cost *reserveCost) bool {
 	return covered
 }
 
-var markReserveUsed = mark.New("an update goes on while the alarm for space is up")
+var markReserveUsed = mark.New("an update is charged to the reserve of a NOSPACE alarm")
 
 // chargeReserves charges a request to the reserves of all NOSPACE alarms, before it changes
 // anything. It returns ErrGRPCNoSpace if the request stores new data, or exceeds a reserve.

@@ -15,12 +15,12 @@ type Unread struct{ reads mvcc.PendingReads }
 // retried.
 func (u *Unread) Load(pinned *View, budget int) (more bool, err error) {
 	if !u.reads.BelongTo(&pinned.keys) {
-		panic("statemachine: an answer is read while a view of another machine is pinned")
+		panic("statemachine: Unread.Load called with a view of another machine")
 	}
 	return u.reads.Load(budget)
 }
 
-var markDeferredRead = mark.New("an answer names values that are not in memory")
+var markDeferredRead = mark.New("a response references values that are not in memory")
 
 // loadOrDefer completes a read for the running request's response now, or leaves it to Unread.Load.
 func (m *Machine) loadOrDefer(p mvcc.PendingRead) { m.unread.reads.LoadOrAdd(p) }

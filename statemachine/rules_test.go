@@ -339,7 +339,7 @@ func TestLease_GrantedCheckpointedRevoked(t *testing.T) {
 }
 
 func TestApply_RequestsWithoutMeaningHere(t *testing.T) {
-	mark.Named("a user or a role is to be changed before the cluster's format version has a place for them").Expect(t)
+	mark.Named("an auth request is applied before the format version supports users").Expect(t)
 	m := newMember()
 	for name, r := range map[string]*pb.InternalRaftRequest{"none": {}, "nil": nil} {
 		if got := m.do(t, r); status.Convert(got.Err).Message() != "etcdserver: unknown request" {

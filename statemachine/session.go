@@ -52,9 +52,11 @@ func (w *dedupWindow) seenBeyond(incarnation, seq uint64) bool {
 }
 
 var (
-	markDuplicateBatch  = mark.New("a batch is in the log twice: the second has no effect")
-	markOldIncarnation  = mark.Rare("a batch of a proposer's former life comes after its new life's first")
-	markBatchAbandoned  = mark.Rare("a session's window is full: a batch that never came is given up on")
+	markDuplicateBatch = mark.New("a batch is in the log twice: the second has no effect")
+	markOldIncarnation = mark.Rare(
+		"a batch of an old incarnation follows one of a newer incarnation")
+	markBatchAbandoned = mark.Rare(
+		"a deduplication window is full, and a missing batch is abandoned")
 	markBatchOutOfOrder = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
 )
 
@@ -91,7 +93,7 @@ func (w *dedupWindow) admit(incarnation, seq uint64) bool {
 // bootstrapTerm is the Raft term of the bootstrap entries. All other entries have a higher one.
 const bootstrapTerm = 1
 
-var markProposerRemoved = mark.Rare("a batch comes of one who is no member any more")
+var markProposerRemoved = mark.Rare("a batch is ignored, as its proposer is no longer a member")
 
 // admit reports whether an envelope may take effect: it is new, and from a member's newest
 // incarnation. Only bootstrap entries, and membership changes of format version 1, have no origin.

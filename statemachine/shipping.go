@@ -30,7 +30,8 @@ func (m *Machine) Shipping() Shipping { return m.shipping }
 // Shipping is like Machine.Shipping.
 func (v *View) Shipping() Shipping { return v.shipping }
 
-var markOtherSeries = mark.Staged("a note of shipping is about another history than the cluster's")
+var markOtherSeries = mark.Staged(
+	"a backup progress entry names another backup series than the cluster's")
 
 func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 	s := &m.shipping

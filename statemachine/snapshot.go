@@ -85,7 +85,7 @@ var _ io.ReadCloser = (*SnapshotReader)(nil)
 // Snapshot starts a snapshot of the view, in O(1). The view must be pinned during the call.
 func (v *View) Snapshot() *SnapshotReader {
 	if !v.Acquire() {
-		panic("statemachine: a snapshot was asked of a view that is not pinned")
+		panic("statemachine: Snapshot called on a view that is not pinned")
 	}
 	return &SnapshotReader{FillBytes: defaultFillBytes, view: v, walk: v.Walk(), digest: xxhash.New(),
 		files: map[uint32]bool{}}

@@ -61,7 +61,7 @@ func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*p
 // txn serves a read-only transaction, and panics on any other. reserve is as for TxnIfRoom.
 func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
-		panic("statemachine: a transaction that writes was asked of a view")
+		panic("statemachine: View.Txn called with a transaction that writes")
 	}
 	t := txnRun{before: evaluator{Reader: v.keys.Reader}, wantResponse: true, maxBytes: maxUnreservedBytes}
 	if err := t.decide(r); err != nil {
@@ -118,7 +118,7 @@ func (t *txnRun) check(r *pb.TxnRequest) error {
 	return t.checkOps(r)
 }
 
-var markNestedRefused = mark.Rare("a transaction is refused for what a nested one asks for")
+var markNestedRefused = mark.Rare("a transaction is rejected for an operation of a nested one")
 
 func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 	for _, op := range t.branch(r) {
@@ -188,7 +188,7 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 	}
 	resp, pending, err := rd.DeferRange(r)
 	if err != nil {
-		panic("statemachine: a range that was checked before the transaction failed in it: " + err.Error())
+		panic("statemachine: a validated range failed in its transaction: " + err.Error())
 	}
 	if t.m != nil {
 		t.m.loadOrDefer(pending)

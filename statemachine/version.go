@@ -39,7 +39,8 @@ type Downgrade struct {
 	Target  string // empty unless Enabled
 }
 
-var markSecondDowngrade = mark.Rare("a downgrade is refused at its place in the log, since one is enabled")
+var markSecondDowngrade = mark.Rare(
+	"a downgrade is rejected at apply time, as one is already enabled")
 
 // setDowngrade enables or cancels a downgrade. Only one may be enabled. detcd 0.1.0 overwrites the
 // first with a second one, which gives the same state, as there is only one possible target.

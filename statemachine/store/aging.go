@@ -134,9 +134,10 @@ func (a *Aging) KeyValues() [][]byte {
 }
 
 var (
-	markAged                = mark.New("replaced values leave the memory")
-	markAgedAgain           = mark.Rare("more replaced values leave a block that is slim already")
-	markEvacuatedWhileAging = mark.Rare("a block is evacuated while its replaced values are being written")
+	markAged                = mark.New("superseded values age out of memory")
+	markAgedAgain           = mark.Rare("more superseded values age out of a slim block")
+	markEvacuatedWhileAging = mark.Rare(
+		"a block is evacuated while its superseded values are being written")
 )
 
 // Aged records the pieces that a's key-values were written to, and drops them from memory.
@@ -155,7 +156,7 @@ func (s *Store) Aged(a *Aging, pieces []Piece) {
 	}
 }
 
-var markAgedInBuild = mark.Rare("replaced values leave the memory while a snapshot is read")
+var markAgedInBuild = mark.Rare("superseded values age out of memory during a restore")
 
 // writeOutAging frees memory during a restore. A peer's snapshot contains all values in full, and
 // may be much larger than the memory that its sender needs.

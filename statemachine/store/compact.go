@@ -15,7 +15,7 @@ func (s *Store) Evacuating() bool { return len(s.evacuationQueue) > 0 }
 // Retired returns the items that await Release.
 func (s *Store) Retired() Retired { return s.retired }
 
-var markDeletionAtCompaction = mark.New("a compaction keeps a deletion, made at the very revision that it compacts to")
+var markDeletionAtCompaction = mark.New("a compaction keeps a tombstone at the compact revision")
 
 // CompactEvent processes the event at pos. It removes the previous version of the key, which the
 // event hides from the target on. An event below the target is also dropped from the event log.

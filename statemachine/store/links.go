@@ -35,7 +35,7 @@ type skipLink struct {
 // noLink is never followed, as no search is for a revision below -1.
 var noLink = skipLink{main: -1}
 
-var markLinkFollowed = mark.Rare("an old version of a key is found by links that pass over newer ones")
+var markLinkFollowed = mark.Rare("a search for an old version follows a skip link")
 
 // Towards returns a predecessor of v on the way to the version visible at rev, or nil at the end of
 // the chain. v must be newer than rev.
@@ -44,7 +44,7 @@ var markLinkFollowed = mark.Rare("an old version of a key is found by links that
 // the reader's compact revision on.
 func (s *Store) Towards(v *Version, rev int64) *Version {
 	if target := s.compactTarget.Load(); rev < target {
-		panic(fmt.Sprintf("statemachine: key %q is looked for at revision %d, and is compacted to %d",
+		panic(fmt.Sprintf("statemachine: lookup of key %q at revision %d, below compact revision %d",
 			v.Key(), rev, target))
 	}
 	return s.towardsRetained(v, rev)

@@ -206,8 +206,8 @@ func (ext *externalValues) release(slot uint32) {
 }
 
 var (
-	markReadFromFile    = mark.New("a value is read back from the files of values")
-	markMovedDuringRead = mark.Staged("a value has moved while it was being read back")
+	markReadFromFile    = mark.New("a value is read from a value file")
+	markMovedDuringRead = mark.Staged("a value moves while it is being read from a value file")
 )
 
 // Whole returns a version's complete key-value. It may wait for the disk.
@@ -298,7 +298,7 @@ func (s *Store) storeExternal(chain uint32, layout versionLayout, fields *KeyVal
 	return s.storeHandle(layout, fields, handle, valueLocation{kv: whole, size: handle.size, chain: chain, main: fields.Mod})
 }
 
-var markOverBudget = mark.New("a small value leaves the blocks, as these take more memory than they may")
+var markOverBudget = mark.New("a small value becomes external, as the blocks exceed their budget")
 
 // shouldExternalize reports whether a value of this size belongs outside the blocks.
 func (s *Store) shouldExternalize(valueSize int) bool {

@@ -17,7 +17,7 @@ type PackedFiles interface {
 	Unpack(to, packed []byte, size int) ([]byte, error)
 }
 
-var markLeftPacked = mark.Rare("a value of a large answer stays compressed until it is sent")
+var markLeftPacked = mark.Rare("a value of a large response stays compressed until it is sent")
 
 // CanPack reports whether the value files implement PackedFiles.
 func (s *Store) CanPack() bool {

@@ -217,7 +217,7 @@ func (ext *externalValues) addShortRecord(loc *valueLocation) uint32 {
 	return ext.nextShortSlot - 1
 }
 
-var markShortRecordFreed = mark.Rare("a value is given up that got its slot when it was in a file")
+var markShortRecordFreed = mark.Rare("a value's slot with a short record is freed")
 
 // free frees a slot.
 func (ext *externalValues) free(slot uint32) {

@@ -66,7 +66,7 @@ func (s *Store) collectUnwritten(keepBytes, maxBytes int64, lastSeq uint64) (fou
 	return found
 }
 
-var markWrittenObsolete = mark.Rare("a value is not needed any more when it is in the files")
+var markWrittenObsolete = mark.Rare("a value is obsolete by the time it is written to a value file")
 
 // Written records the pieces that key-values were written to, and drops them from memory.
 func (s *Store) Written(values []Unwritten, pieces []Piece) {

@@ -9,7 +9,7 @@ import (
 )
 
 // KeyScanner visits the keys of a range in one KeySet, in key order. It prefetches versions in
-// batches; see store/touch.go. The zero value is an exhausted scanner.
+// batches; see store/prefetch.go. The zero value is an exhausted scanner.
 type KeyScanner struct {
 	store     *store.Store
 	it        keytree.Iterator

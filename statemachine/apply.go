@@ -74,7 +74,8 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 		if callers.AtRunStart() {
 			m.setAuthor(e, callers)
 		}
-		resp, err := m.apply(r, entry.LocalReadSet(e, r), callers.Next(), wantResults)
+		caller := callers.Next()
+		resp, err := m.apply(r, entry.LocalReadSet(e, r), caller, wantResults)
 		if err == ErrPutOff {
 			m.conflicts = append(m.conflicts, i)
 		}

@@ -116,7 +116,8 @@ func (v *View) PasswordHashAfter(name string) (hash []byte) {
 		hash = u.hash
 		return len(hash) == 0
 	}
-	if v.users.Ascend(user{name: name}, find); len(hash) == 0 {
+	v.users.Ascend(user{name: name}, find)
+	if len(hash) == 0 {
 		v.users.Scan(find)
 	}
 	return hash

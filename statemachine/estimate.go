@@ -51,7 +51,8 @@ type txnPuts struct {
 }
 
 func newTxnPuts(r *pb.TxnRequest) (p txnPuts) {
-	if p.add(r); len(p.puts) == 0 {
+	p.add(r)
+	if len(p.puts) == 0 {
 		return p
 	}
 	slices.SortFunc(p.puts, func(a, b *pb.PutRequest) int { return bytes.Compare(a.GetKey(), b.GetKey()) })

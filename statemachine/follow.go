@@ -245,7 +245,8 @@ func (m *Machine) syncUsers(a *ImportedAuth) error {
 	}
 	m.users.Replace(users)
 	m.roles.Replace(roles)
-	switch m.auth.revision = revision; {
+	m.auth.revision = revision
+	switch {
 	case a.Enabled && !m.auth.enabled:
 		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)
 	case !a.Enabled && m.auth.enabled:

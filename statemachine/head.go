@@ -59,7 +59,10 @@ func (h stateHeader) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = codec.AppendString(codec.AppendString(b, h.confState), h.clusterVersion)
 	b = codec.AppendString(codec.AppendBool(b, h.downgrade.Enabled), h.downgrade.Target)
-	return h.appendFollowing(h.appendShipping(h.appendDeparting(h.appendAuth(b))))
+	b = h.appendAuth(b)
+	b = h.appendDeparting(b)
+	b = h.appendShipping(b)
+	return h.appendFollowing(b)
 }
 
 // appendFollowing appends the fields that exist from format.Shadows on.
@@ -129,6 +132,8 @@ func (h stateHeader) stateHash(content uint64) uint64 {
 	if h.format.Parts().State != format.Batches {
 		b = append(b, byte(h.format))
 	}
-	b = h.appendFollowing(h.appendShipping(h.appendAuth(b)))
+	b = h.appendAuth(b)
+	b = h.appendShipping(b)
+	b = h.appendFollowing(b)
 	return xxhash.Sum64(b)
 }

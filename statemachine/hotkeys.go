@@ -116,7 +116,8 @@ func (m *Machine) copyIfHot(key, value []byte, main int64) {
 		return
 	}
 	row := valueCopy{key: string(key), lifetime: lifetime{created: main}}
-	if m.copies.Delete(row); main == 0 {
+	m.copies.Delete(row)
+	if main == 0 {
 		return
 	}
 	if hot, ok := m.hotRanges.Get(hotRange{key: row.key}); ok && len(value) >= hot.largeSize {
@@ -141,7 +142,8 @@ var markHotRowsEvicted = mark.Staged("the oldest hot ranges or value copies are 
 
 // putAndEvict stores a row, and evicts the oldest ones if the table is full. At least one stays.
 func putAndEvict[T expiringRow](t *table.Table[T], row T) {
-	if t.Put(row); t.Weight() <= maxTableWeight {
+	t.Put(row)
+	if t.Weight() <= maxTableWeight {
 		return
 	}
 	markHotRowsEvicted.Hit()

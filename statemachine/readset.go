@@ -127,7 +127,8 @@ func (f *Finder) Step(budget int) (more bool) {
 	}
 	// Kept values that fit the read set are read in one step, so that waiting finders hold none.
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
-		if read := f.readKeptValue(f.keptPuts[0].Key); f.tooLarge() {
+		read := f.readKeptValue(f.keptPuts[0].Key)
+		if f.tooLarge() {
 			budget, f.readSet.Kept = budget-read, nil
 		}
 	}
@@ -196,8 +197,10 @@ func (f *Finder) stepCompare(budget int) int {
 			return false
 		}
 		budget -= versionCost + v.ValueSize()
-		switch passes, err := f.eval.evalVersion(d.Compare, v); {
-		case !f.recordRead(err):
+		passes, err := f.eval.evalVersion(d.Compare, v)
+		f.recordError(err)
+		switch {
+		case err != nil:
 			f.recordVerdict(d.Compare, v, entry.NotRead)
 		case passes:
 			f.recordVerdict(d.Compare, v, entry.Pass)
@@ -231,7 +234,9 @@ func (f *Finder) readKeptValue(key []byte) int {
 	if v == nil || v.ValueSize() < f.readSet.LargeSize {
 		return 0
 	}
-	if value, err := f.eval.Value(v); f.recordRead(err) {
+	value, err := f.eval.Value(v)
+	f.recordError(err)
+	if err == nil {
 		f.readSet.Kept = append(f.readSet.Kept, entry.KeptValue{
 			Key: key, Value: value, ModRevision: v.Main(),
 		})
@@ -240,13 +245,11 @@ func (f *Finder) readKeptValue(key []byte) int {
 	return v.ValueSize()
 }
 
-// recordRead reports whether a read succeeded, and records its error if not. One pass must find all
-// corrupt values.
-func (f *Finder) recordRead(err error) bool {
+// recordError records a failed read. Reading continues, so that one pass finds all corrupt values.
+func (f *Finder) recordError(err error) {
 	if err != nil {
 		f.valueErrs = append(f.valueErrs, err.(*ValueError))
 	}
-	return err == nil
 }
 
 // Request returns the request to propose, after the last step. Its error is a ValueError if the

@@ -163,10 +163,11 @@ func (t *txnRun) addPutCosts(r *pb.TxnRequest, cost *reserveCost) bool {
 	for _, op := range t.branch(r) {
 		switch o := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			onlyUpdates = cost.addPut(&t.before.Reader, o.RequestPut) && onlyUpdates
+			isUpdate := cost.addPut(&t.before.Reader, o.RequestPut)
+			onlyUpdates = onlyUpdates && isUpdate
 		case *pb.RequestOp_RequestTxn:
-			// the traversal must continue
-			onlyUpdates = t.addPutCosts(o.RequestTxn, cost) && onlyUpdates
+			nestedUpdates := t.addPutCosts(o.RequestTxn, cost) // also advances the traversal
+			onlyUpdates = onlyUpdates && nestedUpdates
 		}
 	}
 	return onlyUpdates

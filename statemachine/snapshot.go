@@ -110,7 +110,8 @@ func (s *SnapshotReader) Read(p []byte) (int, error) {
 		if s.closed || s.done {
 			return 0, io.EOF
 		}
-		if s.fill(); s.err != nil {
+		s.fill()
+		if s.err != nil {
 			return 0, s.err
 		}
 	}
@@ -123,7 +124,8 @@ func (s *SnapshotReader) Read(p []byte) (int, error) {
 func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 	for !s.closed && (len(s.unread) > 0 || !s.done) {
 		if len(s.unread) == 0 {
-			if s.fill(); s.err != nil {
+			s.fill()
+			if s.err != nil {
 				return total, s.err
 			}
 		}
@@ -151,7 +153,8 @@ func (s *SnapshotReader) fill() {
 			s.done = true
 			break
 		}
-		if s.writeItem(item); s.err != nil {
+		s.writeItem(item)
+		if s.err != nil {
 			return
 		}
 	}

@@ -150,7 +150,8 @@ func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
 		}
 	}
 	for i, op := range ops {
-		if opResp := t.execOp(op); t.wantResponse {
+		opResp := t.execOp(op)
+		if t.wantResponse {
 			resp.Responses[i] = opResp
 		}
 	}
@@ -166,15 +167,18 @@ func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
 			resp.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
 		}
 	case *pb.RequestOp_RequestPut:
-		if put := t.m.execPut(&t.before, o.RequestPut, t.wantResponse); t.wantResponse {
+		put := t.m.execPut(&t.before, o.RequestPut, t.wantResponse)
+		if t.wantResponse {
 			resp.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
 		}
 	case *pb.RequestOp_RequestDeleteRange:
-		if del := t.m.execDeleteRange(o.RequestDeleteRange, t.wantResponse); t.wantResponse {
+		del := t.m.execDeleteRange(o.RequestDeleteRange, t.wantResponse)
+		if t.wantResponse {
 			resp.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: del}
 		}
 	case *pb.RequestOp_RequestTxn:
-		if nested := t.exec(o.RequestTxn); t.wantResponse {
+		nested := t.exec(o.RequestTxn)
+		if t.wantResponse {
 			resp.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: nested}
 		}
 	}
@@ -192,7 +196,10 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 	}
 	if t.m != nil {
 		t.m.loadOrDefer(pending)
-	} else if t.responseBytes += pending.ResponseBytes(); t.responseBytes <= t.maxBytes {
+		return resp
+	}
+	t.responseBytes += pending.ResponseBytes()
+	if t.responseBytes <= t.maxBytes {
 		t.pendingReads.Add(pending)
 	}
 	return resp

@@ -126,7 +126,8 @@ func (l *Log) drop(pos int64) {
 		// their chunks alive. Reallocate once most elements are dropped.
 		l.chunks = l.chunks[1:]
 		l.base += eventsPerChunk
-		if l.droppedChunks++; l.droppedChunks > len(l.chunks) {
+		l.droppedChunks++
+		if l.droppedChunks > len(l.chunks) {
 			l.chunks = append(make([]*eventChunk, 0, len(l.chunks)+4), l.chunks...)
 			l.droppedChunks = 0
 		}

@@ -23,7 +23,8 @@ func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (n
 		}
 		budget -= int64(loc.piece.Bytes)
 		if v := s.versionOf(loc, slot); v != nil {
-			if _, readErr := s.Whole(v); err == nil {
+			_, readErr := s.Whole(v)
+			if err == nil {
 				err = readErr
 			}
 		}

@@ -238,7 +238,8 @@ func (ext *externalValues) free(slot uint32) {
 	}
 	markShortRecordFreed.Hit()
 	ext.setPointer(ref, freedShortRecord)
-	if page.freed++; page.freed == slotsPerPage {
+	page.freed++
+	if page.freed == slotsPerPage {
 		ext.pages.set(slot/slotsPerPage, new(slotPage))
 		ext.shortRecordPages--
 		ext.pointerPages--

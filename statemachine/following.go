@@ -14,60 +14,60 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
-// Following is what a shadow knows of its source and of its promotion. Its lists are never changed
-// in place. It is zero for a cluster that is no shadow.
+// Following is the replication and promotion state of a shadow, and zero for any other cluster. Its
+// slices are never modified in place.
 type Following struct {
 	Phase Phase
-	// Step counts the changes of the phase. What was found out in one step is void in the next.
+	// Step counts phase changes. A result from one step is invalid in the next.
 	Step   uint64
 	Source Source
-	// Stopped says why the shadow follows no more; empty: it does.
+	// Stopped is the reason why replication has stopped, or empty.
 	Stopped string
-	// Trouble is what keeps the leader from going on, and may pass.
+	// Trouble is the leader's current error, which may be transient.
 	Trouble string
-	// Equal is the last revision at which the hashes were equal, and EqualUnixMs when that was
-	// found. Compared says that this was during the present promotion.
+	// Equal is the last revision at which the hashes matched, and EqualUnixMs the time of that
+	// check. Compared is set if it was during the current promotion.
 	Equal, EqualUnixMs int64
 	Compared           bool
-	// Users is how the source's users and roles stood when they were copied.
+	// Users identifies the state of the source's users and roles that was copied.
 	Users UsersMark
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64
-	// Final is the source's last revision, from Frozen on; after a forced promotion, the last one
-	// that has come.
+	// Final is the source's last revision, from Frozen on. After a forced promotion it is the last
+	// replicated one.
 	Final  int64
 	Forced bool
-	// TermOffset is what clients are shown more than raft's term, after a promotion.
+	// TermOffset is added to the Raft term that clients see, after a promotion.
 	TermOffset uint64
 	Promotion  Promotion
 }
 
-// Following is how the cluster follows another one.
+// Following returns the cluster's state as a shadow.
 func (m *Machine) Following() *Following { return &m.following }
 
-// Following is the machine's as of this view. The caller must not change it.
+// Following is like Machine.Following. The caller must not modify the result.
 func (v *View) Following() *Following { return &v.following }
 
-// Obstacles are what keeps a promotion from beginning, each with what to do.
-func (f *Following) Obstacles() (why []string) {
+// Obstacles returns the reasons why a promotion cannot start, each with its remedy.
+func (f *Following) Obstacles() (reasons []string) {
 	switch {
 	case f.Stopped != "":
 		return []string{"the shadow has stopped following: " + f.Stopped}
 	case f.Phase == Copying:
 		return []string{"the source's data is still being copied: wait"}
-	case f.Phase == Thawing: // what lifts the alarm may still be on its way
+	case f.Phase == Thawing: // the request that clears the alarm may be in flight
 		return []string{"a promotion is being aborted: wait until the source is running and thawed"}
 	case f.Phase == Shadowing && f.Source.Alarmed:
-		why = append(why, "the source has a CORRUPT alarm: repair the source, or, if a "+
+		reasons = append(reasons, "the source has a CORRUPT alarm: repair the source, or, if a "+
 			"promotion left the alarm, run `detcdctl follow abort`")
 	}
 	if f.Phase == Shadowing && f.Promotion.Preflight != "" {
-		why = append(why, strings.Split(f.Promotion.Preflight, "\n")...)
+		reasons = append(reasons, strings.Split(f.Promotion.Preflight, "\n")...)
 	}
-	return append(why, f.Source.Unwatched()...)
+	return append(reasons, f.Source.Unwatched()...)
 }
 
-// RefusesWrites is the answer to a write while Phase.Follows. It has had no effect.
+// RefusesWrites returns the error for a write while Phase.Follows. The write has had no effect.
 func (f *Following) RefusesWrites() error {
 	return status.Errorf(codes.FailedPrecondition, "detcd: this cluster is a shadow, and does "+
 		"not accept writes: send them to %s", strings.Join(f.Source.Endpoints, ","))
@@ -139,15 +139,15 @@ func decodePromotion(d *codec.Decoder) Promotion {
 func (h *head) storesPromotion() bool { return h.format.Parts().State >= format.FileNames }
 
 var (
-	errOldFormat = refusal("this needs format version 13: finish upgrading the shadow's members")
-	errNotFrozen = refusal("the source is not frozen: attest a stop only when the promotion " +
+	errOldFormat = failedPrecondition("this needs format version 13: finish upgrading the shadow's members")
+	errNotFrozen = failedPrecondition("the source is not frozen: attest a stop only when the promotion " +
 		"waits for it")
 
 	markCancelled = mark.Rare("a shadow cancels its promotion")
 )
 
-// steerPromotion applies the kinds that format version FileNames added.
-func (m *Machine) steerPromotion(r *Follow) error {
+// applyPromotionControl applies the kinds that format version FileNames added.
+func (m *Machine) applyPromotionControl(r *Follow) error {
 	f := &m.following
 	switch {
 	case !m.storesPromotion():
@@ -195,7 +195,7 @@ func (f *Following) attest(r *Follow) error {
 	ids := slices.Clone(f.Promotion.Attested)
 	for _, m := range r.Source.Members {
 		if !slices.ContainsFunc(f.Source.Members, func(o SourceMember) bool { return o.ID == m.ID }) {
-			return refusal("the source has no such member: the shadow's status lists them")
+			return failedPrecondition("the source has no such member: the shadow's status lists them")
 		}
 		ids = append(ids, m.ID)
 	}
@@ -205,9 +205,9 @@ func (f *Following) attest(r *Follow) error {
 }
 
 // cancel skips the thaw if the alarm cannot have been raised: any alarm is then the source's own.
-func (f *Following) cancel(why string) {
+func (f *Following) cancel(reason string) {
 	markCancelled.Hit()
-	f.Promotion.Cancelled = why
+	f.Promotion.Cancelled = reason
 	if f.Phase == Freezing && !f.Compared {
 		f.enter(Shadowing)
 		return

@@ -8,19 +8,19 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// LeaseTTLMax is the longest TTL that may be granted, in seconds; etcd's limit.
+// LeaseTTLMax is the maximum TTL in seconds, as in etcd.
 const LeaseTTLMax = 9_000_000_000
 
 // Lease returns a granted lease.
 func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.Get(Lease{ID: id}) }
 
-// leaseKey attaches a key to a lease. Ordered by lease, then key, so that a lease's keys come in key order.
+// leaseKey attaches a key to a lease. Rows are sorted by lease, then key.
 type leaseKey struct {
 	lease int64
 	key   string
 }
 
-// checkLease answers ErrGRPCLeaseNotFound unless id is no lease at all or a granted one.
+// checkLease returns ErrGRPCLeaseNotFound unless id is 0 or a granted lease.
 func (m *Machine) checkLease(id int64) error {
 	if id == 0 {
 		return nil
@@ -31,24 +31,24 @@ func (m *Machine) checkLease(id int64) error {
 	return nil
 }
 
-// attach notes that key, at the head, belongs to a lease; 0 is none.
+// attach attaches a key to a lease; 0 means none.
 func (m *Machine) attach(id int64, key []byte) {
 	if id != 0 {
 		m.leaseKeys.Put(leaseKey{id, string(key)})
 	}
 }
 
-// detach takes back what attach noted of the key of v.
+// detach undoes attach for v's key.
 func (m *Machine) detach(id int64, v *store.Version) {
 	if id != 0 {
 		m.leaseKeys.Delete(leaseKey{id, v.KeyString()})
 	}
 }
 
-var markLeaseExists = mark.Rare("a lease is granted whose id is taken")
+var markLeaseExists = mark.Rare("a lease grant is rejected, as its id is in use")
 
-// leaseGrant enters a lease. Its id was chosen by the proposer. The least TTL depends on a member's flags, so the proposer raises a TTL that is too
-// short, before it proposes.
+// leaseGrant adds a lease. The proposer has chosen its id, and raised its TTL to the minimum, which
+// depends on a member's flags.
 func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	switch {
 	case r.GetID() == 0:
@@ -60,7 +60,7 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 		markLeaseExists.Hit()
 		return nil, rpctypes.ErrGRPCLeaseExist
 	}
-	if err := m.drawLease(); err != nil {
+	if err := m.chargeLease(); err != nil {
 		return nil, err
 	}
 	m.leases.Put(Lease{ID: r.GetID(), TTL: r.GetTTL()})
@@ -68,15 +68,15 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 }
 
 var (
-	markLeaseEndsTwice = mark.Rare("a lease is ended that has ended")
-	markLeaseKeys      = mark.New("a lease ends with several keys")
+	markLeaseRevokedTwice = mark.Rare("a revoke is applied for a lease that does not exist")
+	markLeaseKeys         = mark.New("a lease with several keys is revoked")
 )
 
-// leaseRevoke ends a lease and deletes its keys, in key order and in one revision.
+// leaseRevoke removes a lease, and deletes its keys in key order in one revision.
 func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	l := Lease{ID: r.GetID()}
 	if !m.leases.Has(l) {
-		markLeaseEndsTwice.Hit()
+		markLeaseRevokedTwice.Hit()
 		return nil, rpctypes.ErrGRPCLeaseNotFound
 	}
 	var keys []string
@@ -96,9 +96,9 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 	return &pb.LeaseRevokeResponse{Header: m.header()}, nil
 }
 
-var markCheckpointLate = mark.Rare("a checkpoint comes for a lease that has ended")
+var markCheckpointLate = mark.Rare("a checkpoint is applied for a revoked lease")
 
-// leaseCheckpoint notes what remains of leases' TTLs. A lease that is gone by now is skipped, as in etcd.
+// leaseCheckpoint records the remaining TTLs. It skips a revoked lease, as etcd does.
 func (m *Machine) leaseCheckpoint(r *pb.LeaseCheckpointRequest) *pb.LeaseCheckpointResponse {
 	for _, c := range r.GetCheckpoints() {
 		if l, ok := m.leases.Get(Lease{ID: c.GetID()}); ok {

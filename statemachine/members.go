@@ -17,12 +17,13 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
-// ErrNotEnoughStarted refuses a change of the membership after which too few members could vote. etcd has no code for it.
+// ErrNotEnoughStarted rejects a membership change that would leave too few voters. etcd assigns it
+// no status code.
 var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")
 
-// change applies a membership change. An error in the result means that nothing has changed. The
-// response is the API's for the kind of change.
-func (m *Machine) change(c *MemberChange) Result {
+// applyMemberChange applies a membership change, and returns the API's response for its kind. After
+// an error nothing has changed.
+func (m *Machine) applyMemberChange(c *MemberChange) Result {
 	if c.Kind == Replace && m.isReplaced(c.Member.Replaces) {
 		markReplacedAgain.Hit()
 		return Result{Response: m.memberResponse(*c)}
@@ -72,7 +73,7 @@ func (m *Machine) checkMember(c MemberChange) error {
 	case c.Kind == UpdatePeerURLs && m.peerURLTaken(c.Member):
 		return rpctypes.ErrGRPCPeerURLExist
 	case c.Kind == Remove && old.Votes() && m.voters() == 1:
-		return ErrNotEnoughStarted // nobody could ever change anything again
+		return ErrNotEnoughStarted // no further change could commit
 	}
 	return nil
 }
@@ -89,18 +90,18 @@ func (m *Machine) checkAdd(c MemberChange) error {
 		return rpctypes.ErrGRPCPeerURLExist
 	case c.Kind == AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax:
 		return rpctypes.ErrGRPCTooManyLearners
-	case c.Kind == AddVoter && m.format < format.Admission && m.term > foundingTerm &&
-		m.voters() > 1 && m.awaited():
+	case c.Kind == AddVoter && m.format < format.Admission && m.term > bootstrapTerm &&
+		m.voters() > 1 && m.hasUnstartedVoter():
 		return ErrNotEnoughStarted
 	}
 	return nil
 }
 
-// peerURLTaken says whether a peer URL of one is also another member's.
-func (m *Machine) peerURLTaken(one MemberInfo) (taken bool) {
+// peerURLTaken reports whether another member has one of member's peer URLs.
+func (m *Machine) peerURLTaken(member MemberInfo) (taken bool) {
 	m.members.Scan(func(o MemberInfo) bool {
-		taken = o.ID != one.ID && o.ID != one.Replaces &&
-			slices.ContainsFunc(one.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
+		taken = o.ID != member.ID && o.ID != member.Replaces &&
+			slices.ContainsFunc(member.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
 		return !taken
 	})
 	return taken
@@ -116,10 +117,10 @@ func (m *Machine) learners() (n uint64) {
 	return n
 }
 
-// awaited reports whether a voter has never proposed anything, as each member does when it starts.
-// Before format.Admission it counts already, and only a quorum without it can admit it. With two
-// such voters there might be none.
-func (m *Machine) awaited() bool {
+// hasUnstartedVoter reports whether a voter has never proposed, as each member does at startup.
+// Before format.Admission such a voter already counts, and only a quorum without it can admit it.
+// With two such voters there might be none.
+func (m *Machine) hasUnstartedVoter() bool {
 	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
 		return o.Votes() && !m.HasProposed(o.ID)
 	})
@@ -136,38 +137,38 @@ func (m *Machine) voters() (n uint64) {
 	return n
 }
 
-// setMember makes a change that checkMember has allowed.
+// setMember applies a change that passed checkMember.
 func (m *Machine) setMember(c MemberChange) {
-	one, _ := m.members.Get(c.Member)
+	member, _ := m.members.Get(c.Member)
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one = m.newMember(c.Member, c.Kind == AddLearner)
+		member = m.newMember(c.Member, c.Kind == AddLearner)
 	case Replace:
 		old, _ := m.members.Get(MemberInfo{ID: c.Member.Replaces})
 		m.setMember(removalOf(old.ID))
-		one = m.newMember(c.Member, old.Learner)
-		one.Replaces = old.ID
+		member = m.newMember(c.Member, old.Learner)
+		member.Replaces = old.ID
 	case Bootstrap:
-		one.Disk = c.Member.Disk
-		one.Vacant = one.Disk == 0
-		one.Pending = one.Vacant
+		member.Disk = c.Member.Disk
+		member.Vacant = member.Disk == 0
+		member.Pending = member.Vacant
 	case Admit:
-		one.Disk = c.Member.Disk
-		one.Vacant = false
+		member.Disk = c.Member.Disk
+		member.Vacant = false
 	case Activate:
-		one.Pending = false
+		member.Pending = false
 	case Promote:
-		one.Learner = false
+		member.Learner = false
 	case UpdatePeerURLs:
-		one.PeerURLs = slices.Clone(c.Member.PeerURLs)
+		member.PeerURLs = slices.Clone(c.Member.PeerURLs)
 	case Remove:
-		m.members.Delete(one)
-		m.sessions.Delete(session{proposer: one.ID})
-		m.removed.Put(one.ID)
-		m.beginDeparture(one)
+		m.members.Delete(member)
+		m.sessions.Delete(session{proposer: member.ID})
+		m.removed.Put(member.ID)
+		m.beginDeparture(member)
 		return
 	}
-	m.members.Put(one)
+	m.members.Put(member)
 }
 
 // newMember returns the row of an added member.
@@ -188,8 +189,8 @@ func (m *Machine) memberResponse(c MemberChange) proto.Message {
 	list := pbMembers(m.members.Rows())
 	switch c.Kind {
 	case AddVoter, AddLearner:
-		one, _ := m.members.Get(c.Member)
-		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(one), Members: list}
+		member, _ := m.members.Get(c.Member)
+		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(member), Members: list}
 	case Promote:
 		return &pb.MemberPromoteResponse{Header: m.header(), Members: list}
 	case Remove:
@@ -210,34 +211,35 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 	return list
 }
 
-// publishMember notes what a member says of itself. If there is no such member, it is a farewell.
+// publishMember stores a member's attributes. For an unknown member, the request is a farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
-	one, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
+	member, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
 		m.endDeparture(r.GetMember_ID())
 		return
 	}
-	one.Name = r.GetMemberAttributes().GetName()
-	one.ClientURLs = slices.Clone(r.GetMemberAttributes().GetClientUrls())
-	m.members.Put(one)
+	member.Name = r.GetMemberAttributes().GetName()
+	member.ClientURLs = slices.Clone(r.GetMemberAttributes().GetClientUrls())
+	m.members.Put(member)
 }
 
-// SetConfState keeps raft's membership, encoded, for snapshots. It is opaque here and not part of the state hash.
+// SetConfState stores Raft's encoded membership for snapshots. It is opaque here, and not part of
+// the state hash.
 func (m *Machine) SetConfState(encoded []byte) {
 	m.confState = slices.Clone(encoded)
 	m.changed = true
 }
 
-// ConfState is what SetConfState was given last.
+// ConfState returns the last value given to SetConfState.
 func (m *Machine) ConfState() []byte { return m.confState }
 
 // Members returns the members of the cluster, ordered by id.
 func (m *Machine) Members() []MemberInfo { return m.members.Rows() }
 
-// RemovedMembers returns the ids of all members that have been removed, in order. They are never used again.
+// RemovedMembers returns the sorted ids of all removed members. They are never reused.
 func (m *Machine) RemovedMembers() []MemberID { return m.removed.Rows() }
 
-// Removed says that a member with this id has been removed.
+// Removed reports whether the member with this id was removed.
 func (m *Machine) Removed(id MemberID) bool { return m.removed.Has(id) }
 
 // Member returns one member.
@@ -245,15 +247,16 @@ func (m *Machine) Member(id MemberID) (MemberInfo, bool) {
 	return m.members.Get(MemberInfo{ID: id})
 }
 
-// Voters is how many members vote.
+// Voters returns the number of voting members.
 func (m *Machine) Voters() int { return int(m.voters()) }
 
 // A removed member is departing until its farewell is applied: a request that publishes its
-// attributes, and changes nothing else. Until then its vote may be needed (node/internal/membership/departures.go). That
-// is part of the state, so that a member knows it from a snapshot as it does from the log.
+// attributes, and changes nothing else. Until then its vote may be needed
+// (node/internal/membership/departures.go). The list is replicated, so that a snapshot conveys it
+// as the log does.
 
-// Departing returns the members that are departing, in the order of their removals. The caller must
-// not change the list.
+// Departing returns the departing members in order of removal. The caller must not modify the
+// slice.
 func (m *Machine) Departing() []MemberInfo { return m.departing }
 
 // Farewell returns the request that ends a member's departure.
@@ -262,22 +265,22 @@ func Farewell(id MemberID) *pb.InternalRaftRequest {
 		Member_ID: id, MemberAttributes: &membershippb.Attributes{}}}
 }
 
-func (h *head) beginDeparture(one MemberInfo) {
-	h.departing = append(slices.Clip(h.departing), MemberInfo{ID: one.ID, PeerURLs: one.PeerURLs})
+func (h *head) beginDeparture(member MemberInfo) {
+	h.departing = append(slices.Clip(h.departing), MemberInfo{ID: member.ID, PeerURLs: member.PeerURLs})
 }
 
 func (h *head) endDeparture(id MemberID) {
 	h.departing = slices.DeleteFunc(slices.Clone(h.departing), func(o MemberInfo) bool { return o.ID == id })
 }
 
-// appendDeparting appends what format versions before Departures have no place for.
+// appendDeparting appends the fields that exist from format.Departures on.
 func (h *head) appendDeparting(b []byte) []byte {
 	if h.format.Parts().State < format.Departures {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(len(h.departing)))
-	for _, one := range h.departing {
-		b = entry.AppendMember(b, one)
+	for _, member := range h.departing {
+		b = entry.AppendMember(b, member)
 	}
 	return b
 }

@@ -5,111 +5,114 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// sessionWindow is how far, in sequence numbers, a proposer's batches may overtake each other and still be applied. It decides what an entry does, so it is
-// the same on all members: no option.
+// sessionWindow is how far a proposer's batches may be reordered, in sequence numbers, and still be
+// applied. It affects the result of an entry, so it cannot be configurable.
 const sessionWindow = 1024
 
-// session is what is known of one proposer's batches. As a row of a table it is never changed: a batch gives it other sequences.
+// session is a proposer's deduplication state. Rows are immutable, so each batch copies the window.
 type session struct {
 	proposer MemberID
-	*sequences
+	*dedupWindow
 }
 
-// sequences tell which batches of a proposer were applied: enough to apply each at most once, in bounded space.
-type sequences struct {
+// dedupWindow records a proposer's applied batches in bounded space, to apply each at most once.
+type dedupWindow struct {
 	incarnation uint64
-	// floor: every sequence up to it has been applied or is given up on.
+	// Every sequence up to floor is applied or abandoned.
 	floor uint64
-	// applied holds a bit for each applied sequence in (floor, floor+sessionWindow], at sequence mod sessionWindow.
-	// Invariant: all other bits are zero, and so is the one of floor+1.
+	// applied has a bit for each applied sequence in (floor, floor+sessionWindow], at sequence mod
+	// sessionWindow. All other bits are zero, and so is that of floor+1.
 	applied [sessionWindow / 64]uint64
 }
 
-func (s *sequences) has(seq uint64) bool { return s.applied[seq%sessionWindow/64]>>(seq%64)&1 != 0 }
-func (s *sequences) set(seq uint64)      { s.applied[seq%sessionWindow/64] |= 1 << (seq % 64) }
-func (s *sequences) clear(seq uint64)    { s.applied[seq%sessionWindow/64] &^= 1 << (seq % 64) }
+func (w *dedupWindow) has(seq uint64) bool { return w.applied[seq%sessionWindow/64]>>(seq%64)&1 != 0 }
+func (w *dedupWindow) set(seq uint64)      { w.applied[seq%sessionWindow/64] |= 1 << (seq % 64) }
+func (w *dedupWindow) clear(seq uint64)    { w.applied[seq%sessionWindow/64] &^= 1 << (seq % 64) }
 
-// seen says that the batch was applied, or is given up on. Number 0, which nothing has, always is.
-func (s *sequences) seen(incarnation, seq uint64) bool {
-	if incarnation != s.incarnation {
-		return incarnation < s.incarnation || seq == 0
+// seen reports whether a batch is applied or abandoned. The unused sequence 0 always is.
+func (w *dedupWindow) seen(incarnation, seq uint64) bool {
+	if incarnation != w.incarnation {
+		return incarnation < w.incarnation || seq == 0
 	}
-	return seq <= s.floor || seq-s.floor <= sessionWindow && s.has(seq)
+	return seq <= w.floor || seq-w.floor <= sessionWindow && w.has(seq)
 }
 
-// beyond says that a later batch of the same run was applied, or one of a later run. Those between may have
-// been lost.
-func (s *sequences) beyond(incarnation, seq uint64) bool {
-	if incarnation != s.incarnation {
-		return incarnation < s.incarnation
+// seenBeyond reports whether a later batch of this or a later incarnation was applied. Batches in
+// between may be lost.
+func (w *dedupWindow) seenBeyond(incarnation, seq uint64) bool {
+	if incarnation != w.incarnation {
+		return incarnation < w.incarnation
 	}
-	for n := max(seq, s.floor) + 1; n <= s.floor+sessionWindow; n++ {
-		if s.has(n) {
+	for n := max(seq, w.floor) + 1; n <= w.floor+sessionWindow; n++ {
+		if w.has(n) {
 			return true
 		}
 	}
-	return s.floor > seq
+	return w.floor > seq
 }
 
 var (
-	markBatchTwice     = mark.New("a batch is in the log twice: the second has no effect")
-	markFormerLife     = mark.Rare("a batch of a proposer's former life comes after its new life's first")
-	markBatchGivenUp   = mark.Rare("a session's window is full: a batch that never came is given up on")
-	markBatchOvertaken = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
+	markDuplicateBatch = mark.New("a batch is in the log twice: the second has no effect")
+	markOldIncarnation = mark.Rare(
+		"a batch of an old incarnation follows one of a newer incarnation")
+	markBatchAbandoned = mark.Rare(
+		"a deduplication window is full, and a missing batch is abandoned")
+	markBatchOutOfOrder = mark.New("a batch fills a gap: later ones of its proposer were applied before it")
 )
 
-// admit says whether the batch is new, and notes it then. Sequences start at 1 in each incarnation. A batch whose sequence lies sessionWindow or more
-// below the highest one is given up on, as if it was lost: it is not applied, and its proposer is told so.
-func (s *sequences) admit(incarnation, seq uint64) bool {
-	if s.seen(incarnation, seq) {
-		markBatchTwice.Hit()
-		markFormerLife.HitIf(incarnation < s.incarnation)
+// admit reports whether a batch is new, and if so records it. Sequences start at 1 in each
+// incarnation. A batch that is sessionWindow or more below the highest one is abandoned as lost: it
+// is not applied, and its proposer learns that.
+func (w *dedupWindow) admit(incarnation, seq uint64) bool {
+	if w.seen(incarnation, seq) {
+		markDuplicateBatch.Hit()
+		markOldIncarnation.HitIf(incarnation < w.incarnation)
 		return false
 	}
-	if incarnation > s.incarnation {
-		*s = sequences{incarnation: incarnation}
+	if incarnation > w.incarnation {
+		*w = dedupWindow{incarnation: incarnation}
 	}
-	if seq-s.floor > 2*sessionWindow { // nothing in the window stays in it
-		s.applied = [sessionWindow / 64]uint64{}
-		s.floor = seq - sessionWindow
+	if seq-w.floor > 2*sessionWindow { // the whole window is replaced
+		w.applied = [sessionWindow / 64]uint64{}
+		w.floor = seq - sessionWindow
 	}
-	for seq-s.floor > sessionWindow {
-		markBatchGivenUp.Hit()
-		s.floor++
-		s.clear(s.floor)
+	for seq-w.floor > sessionWindow {
+		markBatchAbandoned.Hit()
+		w.floor++
+		w.clear(w.floor)
 	}
-	s.set(seq)
-	markBatchOvertaken.HitIf(s.has(seq + 1))
-	for s.has(s.floor + 1) {
-		s.floor++
-		s.clear(s.floor)
+	w.set(seq)
+	markBatchOutOfOrder.HitIf(w.has(seq + 1))
+	for w.has(w.floor + 1) {
+		w.floor++
+		w.clear(w.floor)
 	}
 	return true
 }
 
-// foundingTerm is raft's term of the entries that found a cluster; all others have a higher one.
-const foundingTerm = 1
+// bootstrapTerm is the Raft term of the bootstrap entries. All other entries have a higher one.
+const bootstrapTerm = 1
 
-var markNoMember = mark.Rare("a batch comes of one who is no member any more")
+var markProposerRemoved = mark.Rare("a batch is ignored, as its proposer is no longer a member")
 
-// admit says whether an envelope may take effect: from a member, of its newest incarnation, not seen before. What founds a cluster has no origin,
-// and in format version 1 no change of the membership has one; nothing else is without.
+// admit reports whether an envelope may take effect: it is new, and from a member's newest
+// incarnation. Only bootstrap entries, and membership changes of format version 1, have no origin.
 func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
 		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
-			return m.term <= foundingTerm+2 // they may follow a restored state, in the term between
+			return m.term <= bootstrapTerm+2 // they may follow a restored state, in the term between
 		}
-		return e.Change != nil && (m.term == foundingTerm || m.format == format.Batches)
+		return e.Change != nil && (m.term == bootstrapTerm || m.format == format.Batches)
 	}
 	if m.members.Len() > 0 && !m.members.Has(MemberInfo{ID: o.Proposer}) {
-		markNoMember.Hit()
+		markProposerRemoved.Hit()
 		return false
 	}
 	old, known := m.sessions.Get(session{proposer: o.Proposer})
-	next := sequences{}
+	next := dedupWindow{}
 	if known {
-		next = *old.sequences
+		next = *old.dedupWindow
 	}
 	fresh := next.admit(o.Incarnation, o.Sequence)
 	if fresh || !known {
@@ -118,28 +121,28 @@ func (m *Machine) admit(e *Envelope) bool {
 	return fresh
 }
 
-// SessionWindow is how many of a proposer's newest batches are told apart. An older batch counts as applied already. So a proposer keeps the
-// sequences of all batches that it waits for within so many.
+// SessionWindow is the size of a proposer's deduplication window. An older batch counts as applied,
+// so a proposer must keep all its pending sequences within the window.
 const SessionWindow = sessionWindow
 
-// Seen says whether the batch of that sequence was applied, or is given up on.
+// Seen reports whether a batch is applied or abandoned.
 func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seen(incarnation, sequence)
 }
 
-// SeenBeyond says whether a later batch of the proposer's was applied, of this run or of a later one.
+// SeenBeyond reports whether a later batch of this or a later incarnation was applied.
 func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
-	return known && s.beyond(incarnation, sequence)
+	return known && s.seenBeyond(incarnation, sequence)
 }
 
-// HasProposed says whether a batch of that proposer was ever applied.
+// HasProposed reports whether any batch of the proposer was applied.
 func (m *Machine) HasProposed(proposer MemberID) bool {
 	return m.sessions.Has(session{proposer: proposer})
 }
 
-// LastIncarnation is the newest run of a proposer of which a batch was applied; 0: none.
+// LastIncarnation returns the proposer's newest incarnation with an applied batch, or 0.
 func (m *Machine) LastIncarnation(proposer MemberID) uint64 {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	if !known {

@@ -9,42 +9,44 @@ import (
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
-// A transaction is a tree of requests. It is walked three times:
-//   - decide evaluates all compares, also nested ones, on the store as it was before the transaction;
-//   - check looks for an operation of the chosen branches that must be refused. Nothing has changed yet, and every member finds the same;
-//   - exec makes the changes and the reads.
+// A transaction is a tree of requests, which is traversed three times:
 //
-// While an alarm for space is up, what the chosen branches store is counted before exec (reserve.go).
+//   - decide evaluates all compares, including nested ones, on the state before the transaction;
+//   - check validates the operations of the branches taken, before anything changes;
+//   - exec executes them.
+//
+// During a NOSPACE alarm, their puts are also charged before exec (reserve.go).
 
-// txnRun is one transaction under way. before is the store before it. m is nil if it only reads, on a view.
+// txnRun is a running transaction. before reads the state before it. m is nil on a view.
 type txnRun struct {
-	m      *Machine
-	before decider
-	want   bool
-	// took says of each transaction whether its compares held, in the order in which a walk meets the nested ones. next is the walk's place.
-	took []bool
-	next int
-	// unread is what the answer of a transaction on a view lacks, and weight how much memory that
-	// takes. unread keeps nothing more once that is above room.
-	unread       mvcc.PendingReads
-	weight, room int64
+	m            *Machine
+	before       evaluator
+	wantResponse bool
+	// outcomes holds the result of each transaction's compares, in traversal order. next is the
+	// traversal's index in it.
+	outcomes []bool
+	next     int
+	// On a view, pendingReads complete the response, and responseBytes is their memory. Reads
+	// beyond maxBytes are counted, but not queued.
+	pendingReads            mvcc.PendingReads
+	responseBytes, maxBytes int64
 }
 
-// unaskedBytes is up to what weight a transaction keeps its lists of versions before it has asked
-// for room. One that is heavier gathers them twice.
-const unaskedBytes = 4 << 20
+// maxUnreservedBytes is the largest response whose versions a transaction keeps before it has a
+// reservation. A larger one collects them twice.
+const maxUnreservedBytes = 4 << 20
 
-// txn applies a transaction: one revision for all its changes, none if it changes nothing.
-func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnResponse, error) {
-	t := txnRun{m: m, before: before, want: want, took: m.decisions[:0]}
+// txn applies a transaction. All its changes, if any, share one revision.
+func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*pb.TxnResponse, error) {
+	t := txnRun{m: m, before: before, wantResponse: wantResponse, outcomes: m.outcomesBuf[:0]}
 	err := t.decide(r)
-	if m.decisions = t.took; err != nil {
+	if m.outcomesBuf = t.outcomes; err != nil {
 		return nil, err
 	}
 	if err := t.check(r); err != nil {
 		return nil, err
 	}
-	if err := m.drawTxn(&t, r); err != nil {
+	if err := m.chargeTxn(&t, r); err != nil {
 		return nil, err
 	}
 	t.next = 0
@@ -56,13 +58,12 @@ func (m *Machine) txn(before decider, r *pb.TxnRequest, want bool) (*pb.TxnRespo
 	return resp, nil
 }
 
-// txn answers a transaction that only reads; see IsReadOnly. It panics on one that writes. room is
-// told how many bytes the answer takes at most, before any of it is read, and may refuse it.
-func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnResponse, error) {
+// txn serves a read-only transaction, and panics on any other. reserve is as for TxnIfRoom.
+func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
-		panic("statemachine: a transaction that writes was asked of a view")
+		panic("statemachine: View.Txn called with a transaction that writes")
 	}
-	t := txnRun{before: decider{Reader: v.keys.Reader}, want: true, room: unaskedBytes}
+	t := txnRun{before: evaluator{Reader: v.keys.Reader}, wantResponse: true, maxBytes: maxUnreservedBytes}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}
@@ -71,36 +72,36 @@ func (v *View) txn(r *pb.TxnRequest, room func(bytes int64) error) (*pb.TxnRespo
 	}
 	t.next = 0
 	resp := t.exec(r)
-	if err := room(t.weight); err != nil {
+	if err := reserve(t.responseBytes); err != nil {
 		return nil, err
 	}
-	if t.weight > t.room {
-		t.next, t.unread, t.weight, t.room = 0, mvcc.PendingReads{}, 0, t.weight
+	if t.responseBytes > t.maxBytes {
+		t.next, t.pendingReads, t.responseBytes, t.maxBytes = 0, mvcc.PendingReads{}, 0, t.responseBytes
 		resp = t.exec(r)
 	}
-	if _, err := t.unread.Load(math.MaxInt); err != nil {
+	if _, err := t.pendingReads.Load(math.MaxInt); err != nil {
 		return nil, err
 	}
 	resp.Header.Revision = v.Revision()
 	return resp, nil
 }
 
-// branch returns the operations that the next transaction of the walk chose.
+// branch returns the operations that the next transaction of the traversal chose.
 func (t *txnRun) branch(r *pb.TxnRequest) []*pb.RequestOp {
-	took := t.took[t.next]
+	succeeded := t.outcomes[t.next]
 	t.next++
-	if took {
+	if succeeded {
 		return r.GetSuccess()
 	}
 	return r.GetFailure()
 }
 
 func (t *txnRun) decide(r *pb.TxnRequest) error {
-	holds, err := t.before.holdAll(r.GetCompare())
+	holds, err := t.before.evalCompares(r.GetCompare())
 	if err != nil {
 		return err
 	}
-	t.took = append(t.took, holds)
+	t.outcomes = append(t.outcomes, holds)
 	for _, op := range t.branch(r) {
 		if nested, ok := op.GetRequest().(*pb.RequestOp_RequestTxn); ok {
 			if err := t.decide(nested.RequestTxn); err != nil {
@@ -111,13 +112,13 @@ func (t *txnRun) decide(r *pb.TxnRequest) error {
 	return nil
 }
 
-// check walks from the beginning, like exec: callers reset next between the two.
+// check starts a new traversal. Callers must reset next before exec.
 func (t *txnRun) check(r *pb.TxnRequest) error {
 	t.next = 0
 	return t.checkOps(r)
 }
 
-var markNestedRefused = mark.Rare("a transaction is refused for what a nested one asks for")
+var markNestedRefused = mark.Rare("a transaction is rejected for an operation of a nested one")
 
 func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 	for _, op := range t.branch(r) {
@@ -137,47 +138,51 @@ func (t *txnRun) checkOps(r *pb.TxnRequest) (err error) {
 	return nil
 }
 
-// exec makes the operations of the chosen branch, in order. The header of a nested answer stays empty, as in etcd. The caller fills in that of the
-// outermost.
+// exec executes the branch taken, in order. A nested response's header stays empty, as in etcd. The
+// caller fills in the outermost one.
 func (t *txnRun) exec(r *pb.TxnRequest) (resp *pb.TxnResponse) {
-	succeeded := t.took[t.next]
+	succeeded := t.outcomes[t.next]
 	ops := t.branch(r)
-	if t.want {
+	if t.wantResponse {
 		resp = &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: succeeded}
 		if len(ops) > 0 {
 			resp.Responses = make([]*pb.ResponseOp, len(ops))
 		}
 	}
 	for i, op := range ops {
-		if answer := t.execOp(op); t.want {
-			resp.Responses[i] = answer
+		opResp := t.execOp(op)
+		if t.wantResponse {
+			resp.Responses[i] = opResp
 		}
 	}
 	return resp
 }
 
-// execOp makes one operation; its answer is nil where none is wanted.
+// execOp executes one operation. Its response is empty if none is wanted.
 func (t *txnRun) execOp(op *pb.RequestOp) *pb.ResponseOp {
-	answer := &pb.ResponseOp{}
+	resp := &pb.ResponseOp{}
 	switch o := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
-		if t.want {
-			answer.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
+		if t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseRange{ResponseRange: t.execRange(o.RequestRange)}
 		}
 	case *pb.RequestOp_RequestPut:
-		if put := t.m.execPut(&t.before, o.RequestPut, t.want); t.want {
-			answer.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
+		put := t.m.execPut(&t.before, o.RequestPut, t.wantResponse)
+		if t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
 		}
 	case *pb.RequestOp_RequestDeleteRange:
-		if del := t.m.execDeleteRange(o.RequestDeleteRange, t.want); t.want {
-			answer.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: del}
+		del := t.m.execDeleteRange(o.RequestDeleteRange, t.wantResponse)
+		if t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: del}
 		}
 	case *pb.RequestOp_RequestTxn:
-		if nested := t.exec(o.RequestTxn); t.want {
-			answer.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: nested}
+		nested := t.exec(o.RequestTxn)
+		if t.wantResponse {
+			resp.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: nested}
 		}
 	}
-	return answer
+	return resp
 }
 
 func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
@@ -185,14 +190,17 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 	if t.m != nil {
 		rd = t.m.keys.Reader() // sees the transaction's own changes
 	}
-	resp, part, err := rd.DeferRange(r)
+	resp, pending, err := rd.DeferRange(r)
 	if err != nil {
-		panic("statemachine: a range that was checked before the transaction failed in it: " + err.Error())
+		panic("statemachine: a validated range failed in its transaction: " + err.Error())
 	}
 	if t.m != nil {
-		t.m.answerWith(part)
-	} else if t.weight += part.ResponseBytes(); t.weight <= t.room {
-		t.unread.Add(part)
+		t.m.loadOrDefer(pending)
+		return resp
+	}
+	t.responseBytes += pending.ResponseBytes()
+	if t.responseBytes <= t.maxBytes {
+		t.pendingReads.Add(pending)
 	}
 	return resp
 }

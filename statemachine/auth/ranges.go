@@ -1,5 +1,5 @@
-// Package auth keeps the ranges of keys that permissions name: joined, and in order. It also
-// decodes password hashes. It is pure, and knows no users.
+// Package auth merges and searches the key ranges of permissions, and decodes password hashes. It
+// has no state.
 package auth
 
 import (
@@ -8,10 +8,10 @@ import (
 	"sort"
 )
 
-// Range is a range of keys: those from Start on and before End. An empty End means that there is none.
+// Range is the key range [Start, End). An empty End means no upper bound.
 type Range struct{ Start, End string }
 
-// RangeOf reads a range as the API writes it: end is empty for a single key, and "\0" for all keys from key on.
+// RangeOf converts an API range: end is empty for a single key, and "\0" for all keys from key on.
 func RangeOf(key, end string) Range {
 	switch end {
 	case "":
@@ -22,33 +22,33 @@ func RangeOf(key, end string) Range {
 	return Range{key, end}
 }
 
-// Ranges are ranges in the order of their starts. No two of them have a key in common, or touch.
+// Ranges are sorted ranges that neither overlap nor touch.
 type Ranges []Range
 
-// Join joins ranges, in any order, into Ranges that hold the same keys. Those without a key are left out.
+// Join merges ranges, in any order, into Ranges with the same keys. It drops empty ranges.
 func Join(list []Range) Ranges {
 	sorted := slices.Clone(list)
 	slices.SortFunc(sorted, func(a, b Range) int { return cmp.Compare(a.Start, b.Start) })
-	joined := Ranges{}
+	merged := Ranges{}
 	for _, r := range sorted {
 		if r.End != "" && r.End <= r.Start {
 			continue
 		}
-		last := len(joined) - 1
-		if last < 0 || joined[last].End != "" && joined[last].End < r.Start {
-			joined = append(joined, r)
+		last := len(merged) - 1
+		if last < 0 || merged[last].End != "" && merged[last].End < r.Start {
+			merged = append(merged, r)
 			continue
 		}
-		if end := &joined[last].End; *end != "" && (r.End == "" || r.End > *end) {
+		if end := &merged[last].End; *end != "" && (r.End == "" || r.End > *end) {
 			*end = r.End
 		}
 	}
-	return joined
+	return merged
 }
 
-// Reach finds the range that a key is in, and returns its End. It takes time logarithmic in the
-// number of ranges, and no memory.
-func Reach[K string | []byte](s Ranges, key K) (end string, holds bool) {
+// Reach returns the End of the range that contains key. It takes logarithmic time, and does not
+// allocate.
+func Reach[K string | []byte](s Ranges, key K) (end string, ok bool) {
 	after := sort.Search(len(s), func(i int) bool { return s[i].Start > string(key) })
 	if after == 0 {
 		return "", false

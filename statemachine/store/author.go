@@ -7,44 +7,45 @@ import (
 	"strings"
 )
 
-// Author is who has made a version of a key, and when. It is for people: nothing depends on it.
+// Author records which client wrote a version, and when. It is informational only.
 type Author struct {
-	User    string // or the name in the client's certificate; empty: nobody has said
-	Address string // where the client was, without its port; empty: it was a member itself
-	// UnixMs is the proposing member's time of day, in milliseconds since 1970.
+	User    string // or the name in the client's certificate; empty if anonymous
+	Address string // the client's address without its port; empty for a member's own write
+	// UnixMs is the proposing member's wall clock time, in Unix milliseconds.
 	UnixMs int64
 }
 
-// Signature is an author as versions and snapshots have it. It lies behind the key-value, so it lives as
-// long as that does. It has one of two forms:
+// Signature is an encoded Author. It is stored after the key-value, in versions and in snapshots.
+// It has two encodings:
 //
 //	plain: time 4 | address 4
 //	full:  size 1 | time 4 | kind 1 | address | user
 //
-// The time is in seconds since 1970, and a plain address is one of IPv4. So most take a single word of a
-// block. The size is that of what follows. The kind is 4 for an address of IPv4, 8 for a network of IPv6,
-// and 0x80 and more for so many bytes of text.
+// The time is in Unix seconds. A plain address is IPv4, so most signatures take one word of a
+// block. size counts the bytes that follow it. kind is 4 for an IPv4 address, 8 for an IPv6 /64
+// network, or 0x80 plus the length of a text.
 //
-// No quota counts a signature, so it is small: longer texts are cut.
+// Signatures do not count towards the quota, so long texts are truncated.
 type Signature struct {
-	bytes []byte // nil: the author is not known
+	bytes []byte // nil if the author is unknown
 	plain bool
 }
 
 const (
-	plainBytes  = 8
-	fullHead    = 6    // bytes before the address
-	addressText = 0x80 // and the length
-	// textMost is how many bytes an address or a user has: as many as a certificate's common name may.
-	textMost = 64
-	// markPlain is what stands before a plain signature in a snapshot. Where there is none, a 0 does.
-	markPlain = 1
+	plainBytes      = 8
+	fullHeaderBytes = 6    // bytes before the address
+	kindText        = 0x80 // plus the length
+	// maxTextBytes limits an address or a user name. It is the limit of a certificate's common
+	// name.
+	maxTextBytes = 64
+	// plainTag precedes a plain signature in a snapshot. A 0 byte stands for no signature.
+	plainTag = 1
 )
 
-// Sign makes an author's signature. It uses the memory of b.
+// Sign encodes an author. It reuses b's memory.
 func Sign(a *Author, b []byte) Signature {
 	seconds := uint32(min(max(a.UnixMs/1000, 0), math.MaxUint32))
-	ip, isIP := addressOf(a.Address)
+	ip, isIP := parseIPv4(a.Address)
 	if isIP && a.User == "" {
 		return Signature{append(binary.LittleEndian.AppendUint32(b[:0], seconds), ip[:]...), true}
 	}
@@ -54,14 +55,14 @@ func Sign(a *Author, b []byte) Signature {
 	} else {
 		b = appendAddress(b, a.Address)
 	}
-	b = append(b, a.User[:min(len(a.User), textMost)]...)
+	b = append(b, a.User[:min(len(a.User), maxTextBytes)]...)
 	b[0] = byte(len(b) - 1)
 	return Signature{bytes: b}
 }
 
-// addressOf reads an address of IPv4. It is called for each caller of an entry, and netip's errors take
-// memory: so it asks only for what may be one.
-func addressOf(address string) (ip [4]byte, ok bool) {
+// parseIPv4 parses an IPv4 address. It runs for each caller of an entry, and netip's errors
+// allocate, so it filters out the common other inputs first.
+func parseIPv4(address string) (ip [4]byte, ok bool) {
 	if address == "" || strings.Contains(address, "/") {
 		return ip, false
 	}
@@ -72,30 +73,30 @@ func addressOf(address string) (ip [4]byte, ok bool) {
 	return a.Unmap().As4(), true
 }
 
-// appendAddress appends the kind and the address, which is none of IPv4.
+// appendAddress appends the kind and an address that is not IPv4.
 func appendAddress(b []byte, address string) []byte {
 	if strings.HasSuffix(address, "::/64") {
 		if network, err := netip.ParsePrefix(address); err == nil && network.Addr().Is6() {
-			all := network.Masked().Addr().As16()
-			return append(append(b, 8), all[:8]...)
+			ip := network.Masked().Addr().As16()
+			return append(append(b, 8), ip[:8]...)
 		}
 	}
-	address = address[:min(len(address), textMost)]
-	return append(append(b, addressText|byte(len(address))), address...)
+	address = address[:min(len(address), maxTextBytes)]
+	return append(append(b, kindText|byte(len(address))), address...)
 }
 
-// Append appends the signature as snapshots have it.
+// Append appends the signature's snapshot encoding.
 func (s Signature) Append(b []byte) []byte {
 	switch {
 	case s.bytes == nil:
 		return append(b, 0)
 	case s.plain:
-		b = append(b, markPlain)
+		b = append(b, plainTag)
 	}
 	return append(b, s.bytes...)
 }
 
-// ReadSignature reads what Signature.Append has written, and returns the rest. It shares memory.
+// ReadSignature decodes the output of Signature.Append, and returns the rest. It shares b's memory.
 func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 	if len(b) == 0 {
 		return s, nil, false
@@ -104,54 +105,54 @@ func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 	switch b[0] {
 	case 0:
 		return s, b[1:], true
-	case markPlain:
+	case plainTag:
 		b = b[1:]
 		s.plain, size = true, plainBytes
 	}
-	if size > len(b) || !s.plain && !isFull(b[:size]) {
+	if size > len(b) || !s.plain && !isValidFull(b[:size]) {
 		return Signature{}, nil, false
 	}
 	s.bytes = b[:size:size]
 	return s, b[size:], true
 }
 
-// Bytes are the signature in one of its forms; nil: the author is not known.
+// Bytes returns the encoded signature, or nil if the author is unknown.
 func (s Signature) Bytes() []byte { return s.bytes }
 
-// isFull says whether these bytes are a signature in its full form.
-func isFull(b []byte) bool {
-	if len(b) < fullHead {
+// isValidFull reports whether b is a well-formed full signature.
+func isValidFull(b []byte) bool {
+	if len(b) < fullHeaderBytes {
 		return false
 	}
-	kind := b[fullHead-1]
-	return (kind >= addressText || kind == 4 || kind == 8) && int(kind&^addressText) <= len(b)-fullHead
+	kind := b[fullHeaderBytes-1]
+	return (kind >= kindText || kind == 4 || kind == 8) && int(kind&^kindText) <= len(b)-fullHeaderBytes
 }
 
-// Author returns nil where it is not known.
+// Author decodes the signature. It returns nil if the author is unknown.
 func (s Signature) Author() *Author {
 	if s.bytes == nil {
 		return nil
 	}
 	if s.plain {
-		return &Author{UnixMs: unixMs(s.bytes), Address: netip.AddrFrom4([4]byte(s.bytes[4:])).String()}
+		return &Author{UnixMs: decodeUnixMs(s.bytes), Address: netip.AddrFrom4([4]byte(s.bytes[4:])).String()}
 	}
-	kind, rest := s.bytes[fullHead-1], s.bytes[fullHead:]
-	size := int(kind &^ addressText)
-	a := &Author{UnixMs: unixMs(s.bytes[1:]), User: text(rest[size:])}
+	kind, rest := s.bytes[fullHeaderBytes-1], s.bytes[fullHeaderBytes:]
+	size := int(kind &^ kindText)
+	a := &Author{UnixMs: decodeUnixMs(s.bytes[1:]), User: validUTF8(rest[size:])}
 	switch kind {
 	case 4:
 		a.Address = netip.AddrFrom4([4]byte(rest)).String()
 	case 8:
-		var all [16]byte
-		copy(all[:8], rest)
-		a.Address = netip.PrefixFrom(netip.AddrFrom16(all), 64).String()
+		var ip [16]byte
+		copy(ip[:8], rest)
+		a.Address = netip.PrefixFrom(netip.AddrFrom16(ip), 64).String()
 	default:
-		a.Address = text(rest[:size])
+		a.Address = validUTF8(rest[:size])
 	}
 	return a
 }
 
-func unixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000 }
+func decodeUnixMs(b []byte) int64 { return int64(binary.LittleEndian.Uint32(b)) * 1000 }
 
-// text is what answers can have: names come from certificates, too, and long ones were cut.
-func text(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
+// validUTF8 makes b safe for a response. Names may come from certificates, or be truncated.
+func validUTF8(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }

@@ -9,19 +9,20 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Numbers of mvccpb.KeyValue's fields.
+// Field numbers of mvccpb.KeyValue.
 const keyField, createField, modField, versionField, valueField, leaseField = 1, 2, 3, 4, 5, 6
 
-// createTag is the byte that follows the key, except in a deletion.
+// createTag is the byte that follows the key, except in a tombstone.
 const createTag = createField<<3 | byte(protowire.VarintType)
 
-// KeyValue is what an mvccpb.KeyValue holds. Of a deletion, as in etcd's events, it has the key and the revision of the deletion alone.
+// KeyValue has the fields of an mvccpb.KeyValue. A tombstone has only Key and Mod, as in etcd's
+// events.
 type KeyValue struct {
 	Key, Value                 []byte
-	Create, Mod, Number, Lease int64 // number is etcd's "version": 1 at creation; 0 means deleted
+	Create, Mod, Number, Lease int64 // Number is etcd's "version": 1 at creation; 0 means deleted
 }
 
-// Size is how many bytes Append appends.
+// Size returns the size of the encoding.
 func (f *KeyValue) Size() int {
 	return pbfield.BytesSize(len(f.Key)) + pbfield.IntSize(f.Create) + pbfield.IntSize(f.Mod) + pbfield.IntSize(f.Number) +
 		pbfield.BytesSize(len(f.Value)) + pbfield.IntSize(f.Lease)
@@ -37,17 +38,17 @@ func (f *KeyValue) Append(b []byte) []byte {
 	return pbfield.AppendInt(b, leaseField, f.Lease)
 }
 
-// Message is the key-value as a message. It shares the bytes.
+// Message returns the key-value as a protobuf message, which shares its bytes.
 func (f *KeyValue) Message() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key: f.Key, CreateRevision: f.Create, ModRevision: f.Mod, Version: f.Number, Value: f.Value, Lease: f.Lease,
 	}
 }
 
-// fieldReader reads fields in the order in which Append writes them. What is not there is zero.
+// fieldReader reads fields in the order of Append. A missing field is zero.
 type fieldReader struct {
-	b   []byte
-	bad bool
+	b         []byte
+	malformed bool
 }
 
 func (r *fieldReader) bytes(field byte) []byte {
@@ -56,7 +57,7 @@ func (r *fieldReader) bytes(field byte) []byte {
 	}
 	v, n := protowire.ConsumeBytes(r.b[1:])
 	if n < 0 {
-		r.bad, r.b = true, nil
+		r.malformed, r.b = true, nil
 		return nil
 	}
 	r.b = r.b[1+n:]
@@ -69,14 +70,14 @@ func (r *fieldReader) int(field byte) int64 {
 	}
 	v, n := protowire.ConsumeVarint(r.b[1:])
 	if n < 0 {
-		r.bad, r.b = true, nil
+		r.malformed, r.b = true, nil
 		return 0
 	}
 	r.b = r.b[1+n:]
 	return int64(v)
 }
 
-// ReadKeyValue reads what Append has written. It shares kv's memory.
+// ReadKeyValue decodes the output of Append. It shares kv's memory.
 func ReadKeyValue(kv []byte) KeyValue {
 	r := fieldReader{b: kv}
 	return r.keyValue()
@@ -88,14 +89,15 @@ func (r *fieldReader) keyValue() KeyValue {
 	}
 }
 
-var errKeyValue = errors.New("the key-value can't be read")
+var errMalformedKeyValue = errors.New("the key-value can't be read")
 
-// CheckKeyValue is ReadKeyValue for bytes from elsewhere. It refuses what Append would not have written.
+// CheckKeyValue is like ReadKeyValue for untrusted input. It rejects bytes that Append would not
+// have written.
 func CheckKeyValue(kv []byte) (KeyValue, error) {
 	r := fieldReader{b: kv}
-	f := r.keyValue()
-	if r.bad || len(r.b) > 0 || len(f.Key) == 0 || f.Mod < 1 || f.Size() != len(kv) {
-		return KeyValue{}, errKeyValue
+	fields := r.keyValue()
+	if r.malformed || len(r.b) > 0 || len(fields.Key) == 0 || fields.Mod < 1 || fields.Size() != len(kv) {
+		return KeyValue{}, errMalformedKeyValue
 	}
-	return f, nil
+	return fields, nil
 }

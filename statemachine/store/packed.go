@@ -8,85 +8,85 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// PackedFiles are ValueFiles that can give out pieces as they are stored.
+// PackedFiles are ValueFiles that can return pieces without decompressing them.
 type PackedFiles interface {
-	// ReadPacked is ReadPiece, but leaves a compressed piece as it is. Only such a one has fewer
-	// bytes than size. Its checksum was compared.
+	// ReadPacked is like ReadPiece, but verifies and returns a compressed piece as it is stored.
+	// Only such a result is shorter than size.
 	ReadPacked(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
-	// Unpack appends the key-value of size bytes that such a piece holds. It reads no file.
+	// Unpack appends the decompressed key-value, of size bytes. It reads no file.
 	Unpack(to, packed []byte, size int) ([]byte, error)
 }
 
-var markLeftPacked = mark.Rare("a value of a large answer stays compressed until it is sent")
+var markLeftPacked = mark.Rare("a value of a large response stays compressed until it is sent")
 
-// CanPack says whether the files of values are PackedFiles.
+// CanPack reports whether the value files implement PackedFiles.
 func (s *Store) CanPack() bool {
-	_, can := s.values.Files.(PackedFiles)
-	return can
+	_, ok := s.external.Files.(PackedFiles)
+	return ok
 }
 
-// LoadPacked sets bodies[i] to the key-value of versions[i], for those that are Outside. It needs
-// CanPack, and may wait for the disk. packed says that some are left compressed: these have fewer
-// bytes than their version's Size. unread is the first ValueError.
-func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, unread error) {
-	files := s.values.Files.(PackedFiles)
+// LoadPacked sets bodies[i] to the key-value of each external versions[i]. It requires CanPack, and
+// may wait for the disk. packed reports whether some are still compressed; those are shorter than
+// their version's Size. firstErr is a ValueError.
+func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, firstErr error) {
+	files := s.external.Files.(PackedFiles)
 	for _, p := range s.inFileOrder(versions) {
 		v := versions[p.index]
-		o := v.outline()
-		if kv := s.values.at(o.slot).resident(); kv != nil {
+		handle := v.handle()
+		if kv := s.external.slot(handle.slot).resident(); kv != nil {
 			bodies[p.index] = kv
 			continue
 		}
-		body, err := s.values.readBy(files.ReadPacked, o.slot)
-		if err == nil && len(body) < int(o.size) {
+		body, err := s.external.readWith(files.ReadPacked, handle.slot)
+		if err == nil && len(body) < int(handle.size) {
 			markLeftPacked.Hit()
 			packed = true
 		} else {
-			unread = cmp.Or(unread, s.verify(v, body, err))
+			firstErr = cmp.Or(firstErr, s.verify(v, body, err))
 		}
 		bodies[p.index] = body
 	}
-	return packed, unread
+	return packed, firstErr
 }
 
-// placed is a key-value of an answer, and where it lay a moment ago.
-type placed struct {
+// indexedPiece is a version's index in a result, and its last known piece.
+type indexedPiece struct {
 	Piece
 	index int
 }
 
-// inFileOrder lists the key-values that lie outside. In this order the system reads ahead, where
-// it does not have the files in memory. In the order of keys it would read each piece by itself.
-func (s *Store) inFileOrder(versions []*Version) (all []placed) {
+// inFileOrder lists the external versions by file and offset. In that order the OS reads ahead on a
+// cold cache; key order would cause random reads.
+func (s *Store) inFileOrder(versions []*Version) (pieces []indexedPiece) {
 	for i, v := range versions {
-		if o := v.outline(); o != nil {
-			all = append(all, placed{s.values.at(o.slot).Load().piece, i})
+		if handle := v.handle(); handle != nil {
+			pieces = append(pieces, indexedPiece{s.external.slot(handle.slot).Load().piece, i})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b placed) int {
+	slices.SortStableFunc(pieces, func(a, b indexedPiece) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Offset, b.Offset))
 	})
-	return all
+	return pieces
 }
 
-// Unpack appends the key-value of v, which LoadPacked has left compressed. It needs no view, and
-// reads no file. Its error is a ValueError.
+// Unpack appends v's key-value, which LoadPacked left compressed. It needs no view, and reads no
+// file. Its error is a ValueError.
 func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 	start := len(dst)
-	dst, err := s.values.Files.(PackedFiles).Unpack(dst, packed, v.Size())
+	dst, err := s.external.Files.(PackedFiles).Unpack(dst, packed, v.Size())
 	if err != nil {
 		return nil, s.verify(v, nil, err)
 	}
 	return dst, s.verify(v, dst[start:], nil)
 }
 
-// verify returns a ValueError unless kv, which was read with the error err, is a version's own.
+// verify returns a ValueError if the read failed with err, or kv does not match v's checksum.
 func (s *Store) verify(v *Version, kv []byte, err error) error {
-	if err == nil && crc32.Checksum(kv, castagnoli) != v.outline().crc {
-		err = errOtherValue
+	if err == nil && crc32.Checksum(kv, castagnoli) != v.handle().crc {
+		err = errValueMismatch
 	}
 	if err != nil {
-		return s.unreadable(v.Key(), v.Revision(), err)
+		return s.reportUnreadable(v.Key(), v.Revision(), err)
 	}
 	return nil
 }

@@ -1,0 +1,85 @@
+package store
+
+import "github.com/detcd/detcd/statemachine/keytree"
+
+// The versions of a range are scattered in memory, so each costs a cache miss. The CPU can overlap
+// misses, but only within a few hundred instructions, which is less than the work for one version.
+// So versions are prefetched ("touched") in batches.
+
+// TouchedMost is the maximum prefetch batch. The first batches are smaller, as most ranges are
+// short.
+const TouchedMost = 16
+
+// NewestFrom calls f with the newest version of each key at or above from, in order, until f
+// returns false.
+func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version) bool) {
+	var chains [TouchedMost]uint32
+	var versions [TouchedMost]*Version
+	it := t.From(from)
+	for batch := 1; ; batch = min(2*batch, TouchedMost) {
+		n := it.Some(chains[:batch])
+		if n == 0 {
+			return
+		}
+		for i, chain := range chains[:n] {
+			versions[i] = s.Newest(chain)
+		}
+		if n > 1 {
+			Touch(versions[:n])
+		}
+		for _, v := range versions[:n] {
+			if !f(v) {
+				return
+			}
+		}
+	}
+}
+
+// SearchedMost is the prefetch batch of a search. It exceeds TouchedMost, as a search visits all
+// keys.
+const SearchedMost = 64
+
+// NewestOf is Newest for several chains, and prefetches the versions. Each step is a short loop, so
+// that its cache misses overlap.
+func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
+	var ptrs [SearchedMost]versionPtr
+	for i, chain := range chains {
+		ptrs[i] = s.newestPtr(chain)
+	}
+	for i, p := range ptrs[:len(chains)] {
+		newest[i] = s.version(p)
+	}
+	Touch(newest[:len(chains)])
+}
+
+// TouchBefore prefetches the predecessors of at most SearchedMost versions.
+func (s *Store) TouchBefore(versions []*Version) {
+	var prev [SearchedMost]*Version
+	n := 0
+	for _, v := range versions {
+		if p := v.prevPtr(); p != 0 {
+			prev[n] = s.version(p)
+			n++
+		}
+	}
+	if n > 1 {
+		Touch(prev[:n])
+	}
+}
+
+// Touch prefetches the start of each version, up to its revisions: usually one or two cache lines.
+//
+//go:noinline
+func Touch(versions []*Version) (sum int) {
+	for _, v := range versions {
+		sum += int(v.size)
+	}
+	for _, v := range versions {
+		kv := v.KV()
+		sum += int(kv[min(prefetchOffset, len(kv)-1)])
+	}
+	return sum
+}
+
+// prefetchOffset is the offset of the byte of a key-value that Touch reads.
+const prefetchOffset = 56

@@ -1,0 +1,62 @@
+package store
+
+import "hash/crc32"
+
+// CheckValues scrubs about budget bytes of values in files, starting at slot from. It returns the
+// next slot, or 0 at the end, and the ValueError of the first corrupt value. It reports each one to
+// Outside.Damaged. retiredBefore must come from a view that the caller has pinned. Any goroutine
+// may call it. It waits for the disk.
+func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (next uint32, err error) {
+	end := uint32(s.external.pages.len() * slotsPerPage)
+	// The writer may free the chain and blocks of a retired slot at any moment.
+	retired := map[uint32]bool{}
+	for _, r := range retiredBefore {
+		retired[r.slot] = true
+	}
+	for slot := max(from, FirstSlot); slot < end; slot++ {
+		if budget <= 0 {
+			return slot, err
+		}
+		loc := s.external.slot(slot).loadInto(new(valueLocation))
+		if loc == nil || loc.piece == (Piece{}) || retired[slot] {
+			continue
+		}
+		budget -= int64(loc.piece.Bytes)
+		if v := s.versionOf(loc, slot); v != nil {
+			_, readErr := s.Whole(v)
+			if err == nil {
+				err = readErr
+			}
+		}
+	}
+	return 0, err
+}
+
+// versionOf returns the version whose value is in a slot, or nil if it was removed. The slot must
+// not be freed during the call.
+func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
+	v := s.Newest(loc.chain)
+	for v != nil && v.Main() > loc.main {
+		v = s.towardsRetained(v, loc.main)
+	}
+	for ; v != nil && v.Main() == loc.main; v = s.Before(v) {
+		if handle := v.handle(); handle != nil && handle.slot == slot {
+			return v
+		}
+	}
+	return nil
+}
+
+// Mend repairs a version that is not InMemory with a copy of its key-value. It returns false if
+// kv's size or checksum differs.
+func (s *Store) Mend(v *Version, kv []byte) bool {
+	handle := v.handle()
+	if len(kv) != int(handle.size) || crc32.Checksum(kv, castagnoli) != handle.crc {
+		return false
+	}
+	oldLoc := s.external.slot(handle.slot).Load()
+	newLoc := *oldLoc
+	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = kv, Piece{}, 0, 0
+	s.external.replace(handle.slot, oldLoc, &newLoc)
+	return true
+}

@@ -12,9 +12,9 @@ type Calm struct {
 }
 
 // Due says by when something has to have come that is owed since a time. It can't be said where the calm ends too early.
-func (c Calm) Due(since int64) (by int64, known bool) {
-	if by = max(since, c.From) + c.Within; since <= c.Stalled {
-		by = max(by, c.Stalled+c.Within)
+func (c Calm) Due(since int64) (deadline int64, ok bool) {
+	if deadline = max(since, c.From) + c.Within; since <= c.Stalled {
+		deadline = max(deadline, c.Stalled+c.Within)
 	}
-	return by, c.From < c.To && by <= c.To
+	return deadline, c.From < c.To && deadline <= c.To
 }

@@ -17,7 +17,7 @@ import (
 // (Protobuf's own text is long, and made to vary from build to build.)
 func Text(m proto.Message) string {
 	var b strings.Builder
-	tell(&b, m)
+	writeMessage(&b, m)
 	return b.String()
 }
 
@@ -29,44 +29,44 @@ func Clock[T uint64 | int64](at T) string {
 	return fmt.Sprintf("%d.%04ds", at/1_000_000_000, at/100_000%10_000)
 }
 
-func tell(b *strings.Builder, m proto.Message) {
+func writeMessage(b *strings.Builder, m proto.Message) {
 	switch r := m.(type) {
 	case *pb.PutRequest:
 		fmt.Fprintf(b, "put %s=%s", Key(r.GetKey()), Value(r.GetValue()))
-		flag(b, r.GetPrevKv(), "prev")
-		flag(b, r.GetIgnoreValue(), "ignore-value")
-		flag(b, r.GetIgnoreLease(), "ignore-lease")
-		lease(b, r.GetLease())
+		writeFlag(b, r.GetPrevKv(), "prev")
+		writeFlag(b, r.GetIgnoreValue(), "ignore-value")
+		writeFlag(b, r.GetIgnoreLease(), "ignore-lease")
+		writeLease(b, r.GetLease())
 	case *pb.RangeRequest:
 		fmt.Fprintf(b, "range %s", Span(r.GetKey(), r.GetRangeEnd()))
-		flag(b, r.GetSerializable(), "serializable")
-		flag(b, r.GetKeysOnly(), "keys-only")
-		flag(b, r.GetCountOnly(), "count-only")
-		number(b, "limit", r.GetLimit())
-		number(b, "revision", r.GetRevision())
-		number(b, "min-mod", r.GetMinModRevision())
-		number(b, "max-mod", r.GetMaxModRevision())
-		number(b, "min-create", r.GetMinCreateRevision())
-		number(b, "max-create", r.GetMaxCreateRevision())
+		writeFlag(b, r.GetSerializable(), "serializable")
+		writeFlag(b, r.GetKeysOnly(), "keys-only")
+		writeFlag(b, r.GetCountOnly(), "count-only")
+		writeNumber(b, "limit", r.GetLimit())
+		writeNumber(b, "revision", r.GetRevision())
+		writeNumber(b, "min-mod", r.GetMinModRevision())
+		writeNumber(b, "max-mod", r.GetMaxModRevision())
+		writeNumber(b, "min-create", r.GetMinCreateRevision())
+		writeNumber(b, "max-create", r.GetMaxCreateRevision())
 		if r.GetSortOrder() != 0 || r.GetSortTarget() != 0 {
 			fmt.Fprintf(b, " sort %v %v", r.GetSortTarget(), r.GetSortOrder())
 		}
 	case *pb.DeleteRangeRequest:
 		fmt.Fprintf(b, "delete %s", Span(r.GetKey(), r.GetRangeEnd()))
-		flag(b, r.GetPrevKv(), "prev")
+		writeFlag(b, r.GetPrevKv(), "prev")
 	case *pb.CompactionRequest:
 		fmt.Fprintf(b, "compact %d", r.GetRevision())
-		flag(b, r.GetPhysical(), "physical")
+		writeFlag(b, r.GetPhysical(), "physical")
 	case *pb.TxnRequest:
 		b.WriteString("txn if [")
 		for i, c := range r.GetCompare() {
-			separate(b, i)
-			tellCompare(b, c)
+			writeSeparator(b, i)
+			writeCompare(b, c)
 		}
 		b.WriteString("] then [")
-		tellOps(b, r.GetSuccess())
+		writeOps(b, r.GetSuccess())
 		b.WriteString("] else [")
-		tellOps(b, r.GetFailure())
+		writeOps(b, r.GetFailure())
 		b.WriteString("]")
 	case *pb.LeaseGrantRequest:
 		fmt.Fprintf(b, "grant lease %x for %d s", r.GetID(), r.GetTTL())
@@ -83,15 +83,15 @@ func tell(b *strings.Builder, m proto.Message) {
 		}
 	case *pb.WatchCreateRequest:
 		fmt.Fprintf(b, "watch %s", Span(r.GetKey(), r.GetRangeEnd()))
-		number(b, "from", r.GetStartRevision())
+		writeNumber(b, "from", r.GetStartRevision())
 		for _, f := range r.GetFilters() {
 			fmt.Fprintf(b, " %v", f)
 		}
-		flag(b, r.GetPrevKv(), "prev")
-		flag(b, r.GetProgressNotify(), "progress")
-		flag(b, r.GetFragment(), "fragment")
+		writeFlag(b, r.GetPrevKv(), "prev")
+		writeFlag(b, r.GetProgressNotify(), "progress")
+		writeFlag(b, r.GetFragment(), "fragment")
 	case *pb.InternalRaftRequest:
-		tellInLog(b, r)
+		writeInternalRequest(b, r)
 	case *mvccpb.KeyValue:
 		fmt.Fprintf(b, "%s=%s(v%d,c%d,m%d", Key(r.GetKey()), Value(r.GetValue()), r.GetVersion(), r.GetCreateRevision(), r.GetModRevision())
 		if r.GetLease() != 0 {
@@ -101,18 +101,18 @@ func tell(b *strings.Builder, m proto.Message) {
 	case *mvccpb.Event:
 		fmt.Fprintf(b, "%v %s@%d", r.GetType(), Key(r.GetKv().GetKey()), r.GetKv().GetModRevision())
 	default:
-		tellAnswer(b, m)
+		writeResponse(b, m)
 	}
 }
 
-func tellAnswer(b *strings.Builder, m proto.Message) {
+func writeResponse(b *strings.Builder, m proto.Message) {
 	switch r := m.(type) {
 	case *pb.PutResponse:
 		fmt.Fprintf(b, "ok revision %d", r.GetHeader().GetRevision())
 	case *pb.RangeResponse:
 		fmt.Fprintf(b, "revision %d count %d", r.GetHeader().GetRevision(), r.GetCount())
-		tellSome(b, r.GetKvs())
-		flag(b, r.GetMore(), "more")
+		writeList(b, r.GetKvs())
+		writeFlag(b, r.GetMore(), "more")
 	case *pb.DeleteRangeResponse:
 		fmt.Fprintf(b, "revision %d deleted %d", r.GetHeader().GetRevision(), r.GetDeleted())
 	case *pb.CompactionResponse:
@@ -124,43 +124,43 @@ func tellAnswer(b *strings.Builder, m proto.Message) {
 	case *pb.TxnResponse:
 		fmt.Fprintf(b, "revision %d succeeded %v [", r.GetHeader().GetRevision(), r.GetSucceeded())
 		for i, op := range r.GetResponses() {
-			separate(b, i)
-			if one := inUnion(op); one != nil {
-				tell(b, one)
+			writeSeparator(b, i)
+			if inner := oneofMessage(op); inner != nil {
+				writeMessage(b, inner)
 			}
 		}
 		b.WriteString("]")
 	case *pb.WatchResponse:
 		fmt.Fprintf(b, "watch %d revision %d", r.GetWatchId(), r.GetHeader().GetRevision())
-		flag(b, r.GetCreated(), "created")
-		flag(b, r.GetCanceled(), "canceled")
-		flag(b, r.GetFragment(), "fragment")
-		number(b, "compacted", r.GetCompactRevision())
-		tellSome(b, r.GetEvents())
+		writeFlag(b, r.GetCreated(), "created")
+		writeFlag(b, r.GetCanceled(), "canceled")
+		writeFlag(b, r.GetFragment(), "fragment")
+		writeNumber(b, "compacted", r.GetCompactRevision())
+		writeList(b, r.GetEvents())
 	case nil:
 		b.WriteString("nothing")
 	default:
-		tellFields(b, m)
+		writeFields(b, m)
 	}
 }
 
-// tellInLog writes a request of the log as the request that it is, without the log's wrapping.
-func tellInLog(b *strings.Builder, r *pb.InternalRaftRequest) {
-	told := false
+// writeInternalRequest writes a request of the log as the request that it is, without the log's wrapping.
+func writeInternalRequest(b *strings.Builder, r *pb.InternalRaftRequest) {
+	written := false
 	r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if f.Message() != nil && !f.IsList() && f.Name() != "header" && !told {
-			told = true
-			tell(b, v.Message().Interface())
+		if f.Message() != nil && !f.IsList() && f.Name() != "header" && !written {
+			written = true
+			writeMessage(b, v.Message().Interface())
 		}
 		return true
 	})
-	if !told {
+	if !written {
 		b.WriteString("nothing")
 	}
 }
 
-// tellFields writes any message: its name and the fields that are set.
-func tellFields(b *strings.Builder, m proto.Message) {
+// writeFields writes any message: its name and the fields that are set.
+func writeFields(b *strings.Builder, m proto.Message) {
 	r := m.ProtoReflect()
 	if !r.IsValid() {
 		b.WriteString("nothing")
@@ -189,20 +189,20 @@ func fieldText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	case f.IsMap():
 		return fmt.Sprintf("%d entries", v.Map().Len())
 	case f.IsList():
-		texts := make([]string, 0, listedMost)
+		texts := make([]string, 0, maxListed)
 		for i := range v.List().Len() {
-			if i == listedMost {
+			if i == maxListed {
 				texts = append(texts, fmt.Sprintf("… %d more", v.List().Len()-i))
 				break
 			}
-			texts = append(texts, oneText(f, v.List().Get(i)))
+			texts = append(texts, elementText(f, v.List().Get(i)))
 		}
 		return "[" + strings.Join(texts, "; ") + "]"
 	}
-	return oneText(f, v)
+	return elementText(f, v)
 }
 
-func oneText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
+func elementText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
 		return Text(v.Message().Interface())
@@ -212,8 +212,8 @@ func oneText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		}
 		return Value(v.Bytes())
 	case protoreflect.EnumKind:
-		if one := f.Enum().Values().ByNumber(v.Enum()); one != nil {
-			return string(one.Name())
+		if value := f.Enum().Values().ByNumber(v.Enum()); value != nil {
+			return string(value.Name())
 		}
 	case protoreflect.Int64Kind:
 		if NamesLease(f) {
@@ -229,57 +229,57 @@ func NamesLease(f protoreflect.FieldDescriptor) bool {
 		(f.Name() == "lease" || f.Name() == "ID" && strings.HasPrefix(string(f.Parent().Name()), "Lease"))
 }
 
-// listedMost is how many keys, events or other parts of an answer are told. The rest is counted.
-const listedMost = 12
+// maxListed is how many keys, events or other parts of an answer are told. The rest is counted.
+const maxListed = 12
 
-func tellSome[M proto.Message](b *strings.Builder, parts []M) {
-	for i, one := range parts {
-		if i == listedMost {
+func writeList[M proto.Message](b *strings.Builder, parts []M) {
+	for i, part := range parts {
+		if i == maxListed {
 			fmt.Fprintf(b, " … %d more", len(parts)-i)
 			return
 		}
 		b.WriteByte(' ')
-		tell(b, one)
+		writeMessage(b, part)
 	}
 }
 
-// inUnion returns the one message that a RequestOp or a ResponseOp holds, nil if it holds none.
-func inUnion(m proto.Message) (one proto.Message) {
+// oneofMessage returns the one message that a RequestOp or a ResponseOp holds, nil if it holds none.
+func oneofMessage(m proto.Message) (inner proto.Message) {
 	m.ProtoReflect().Range(func(_ protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		one = v.Message().Interface()
+		inner = v.Message().Interface()
 		return false
 	})
-	return one
+	return inner
 }
 
-func tellOps(b *strings.Builder, ops []*pb.RequestOp) {
+func writeOps(b *strings.Builder, ops []*pb.RequestOp) {
 	for i, op := range ops {
-		separate(b, i)
-		if one := inUnion(op); one != nil {
-			tell(b, one)
+		writeSeparator(b, i)
+		if inner := oneofMessage(op); inner != nil {
+			writeMessage(b, inner)
 		}
 	}
 }
 
-func tellCompare(b *strings.Builder, c *pb.Compare) {
+func writeCompare(b *strings.Builder, c *pb.Compare) {
 	sign := c.GetResult().String()
-	if known := [...]string{"=", ">", "<", "!="}; int(c.GetResult()) < len(known) && c.GetResult() >= 0 {
-		sign = known[c.GetResult()]
+	if signs := [...]string{"=", ">", "<", "!="}; int(c.GetResult()) < len(signs) && c.GetResult() >= 0 {
+		sign = signs[c.GetResult()]
 	}
-	what := Span(c.GetKey(), c.GetRangeEnd())
+	keys := Span(c.GetKey(), c.GetRangeEnd())
 	switch u := c.GetTargetUnion().(type) {
 	case *pb.Compare_Version:
-		fmt.Fprintf(b, "version(%s)%s%d", what, sign, u.Version)
+		fmt.Fprintf(b, "version(%s)%s%d", keys, sign, u.Version)
 	case *pb.Compare_CreateRevision:
-		fmt.Fprintf(b, "create(%s)%s%d", what, sign, u.CreateRevision)
+		fmt.Fprintf(b, "create(%s)%s%d", keys, sign, u.CreateRevision)
 	case *pb.Compare_ModRevision:
-		fmt.Fprintf(b, "mod(%s)%s%d", what, sign, u.ModRevision)
+		fmt.Fprintf(b, "mod(%s)%s%d", keys, sign, u.ModRevision)
 	case *pb.Compare_Value:
-		fmt.Fprintf(b, "value(%s)%s%s", what, sign, Value(u.Value))
+		fmt.Fprintf(b, "value(%s)%s%s", keys, sign, Value(u.Value))
 	case *pb.Compare_Lease:
-		fmt.Fprintf(b, "lease(%s)%s%x", what, sign, u.Lease)
+		fmt.Fprintf(b, "lease(%s)%s%x", keys, sign, u.Lease)
 	default:
-		fmt.Fprintf(b, "%v(%s)%s0", c.GetTarget(), what, sign)
+		fmt.Fprintf(b, "%v(%s)%s0", c.GetTarget(), keys, sign)
 	}
 }
 
@@ -295,8 +295,8 @@ func Span(key, end []byte) string {
 }
 
 const (
-	keyShown   = 40 // bytes of a key
-	valueShown = 24 // bytes of a value
+	maxKeyBytes   = 40 // bytes of a key
+	maxValueBytes = 24 // bytes of a value
 )
 
 // Key writes a key: as it is where a person can read it, else quoted.
@@ -304,43 +304,43 @@ func Key(k []byte) string {
 	if len(k) == 0 {
 		return `""`
 	}
-	return cut(k, keyShown)
+	return formatBytes(k, maxKeyBytes)
 }
 
 // Value writes a value, cut short.
-func Value(v []byte) string { return cut(v, valueShown) }
+func Value(v []byte) string { return formatBytes(v, maxValueBytes) }
 
-func cut(v []byte, most int) string {
-	shown := v[:min(len(v), most)]
-	text := string(shown)
-	if bytes.ContainsFunc(shown, func(c rune) bool { return c > unicode.MaxASCII || !unicode.IsPrint(c) }) {
-		text = fmt.Sprintf("%q", shown)
+func formatBytes(v []byte, limit int) string {
+	prefix := v[:min(len(v), limit)]
+	text := string(prefix)
+	if bytes.ContainsFunc(prefix, func(c rune) bool { return c > unicode.MaxASCII || !unicode.IsPrint(c) }) {
+		text = fmt.Sprintf("%q", prefix)
 	}
-	if len(v) > most {
+	if len(v) > limit {
 		return fmt.Sprintf("%s…(%d bytes)", text, len(v))
 	}
 	return text
 }
 
-func separate(b *strings.Builder, i int) {
+func writeSeparator(b *strings.Builder, i int) {
 	if i > 0 {
 		b.WriteString("; ")
 	}
 }
 
-func flag(b *strings.Builder, set bool, name string) {
+func writeFlag(b *strings.Builder, set bool, name string) {
 	if set {
 		b.WriteString(" " + name)
 	}
 }
 
-func number(b *strings.Builder, name string, n int64) {
+func writeNumber(b *strings.Builder, name string, n int64) {
 	if n != 0 {
 		fmt.Fprintf(b, " %s=%d", name, n)
 	}
 }
 
-func lease(b *strings.Builder, id int64) {
+func writeLease(b *strings.Builder, id int64) {
 	if id != 0 {
 		fmt.Fprintf(b, " lease=%x", id)
 	}

@@ -26,19 +26,19 @@ type Moment struct {
 //
 // It is not changed once made. What it returns must not be changed either.
 type Truth struct {
-	log         []Applied
-	after       []outcome       // of each request in the log
-	when        []Moment        // the first member applied it
-	events      []*mvccpb.Event // all that ever happened, in order
-	named       map[EventName][]*mvccpb.Event
-	compactions []Compaction
+	log          []Applied
+	results      []applyResult   // of each request in the log
+	appliedAt    []Moment        // the first member applied it
+	events       []*mvccpb.Event // all that ever happened, in order
+	eventsByName map[EventName][]*mvccpb.Event
+	compactions  []Compaction
 }
 
-// outcome is what came of a request, and how the state stands after it.
-type outcome struct {
-	changes  int // how many events there have been
-	revision int64
-	answer   proto.Message // nil: it was refused
+// applyResult is what came of a request, and how the state stands after it.
+type applyResult struct {
+	eventCount int // how many events there have been
+	revision   int64
+	response   proto.Message // nil: it was refused
 }
 
 // Compaction is a compaction in the log.
@@ -61,25 +61,25 @@ func NameEvent(e *mvccpb.Event) EventName {
 
 // NewTruth replays the log, which must be in order. first says when the first member applied an entry; it must grow with the index.
 // What a request changed may be seen by anyone from then on, and by no one before.
-func NewTruth(log []Applied, first func(index uint64) Moment) *Truth {
+func NewTruth(log []Applied, firstApplied func(index uint64) Moment) *Truth {
 	t := &Truth{log: log}
 	state := model.New()
-	for place, a := range log {
+	for pos, a := range log {
 		state.SkipTo(a.After)
-		answer, err := state.Apply(a.Request)
+		resp, err := state.Apply(a.Request)
 		if err != nil {
-			answer = nil
+			resp = nil
 		}
-		t.after = append(t.after, outcome{state.Changes(), state.Revision(), answer})
-		t.when = append(t.when, first(a.Index))
+		t.results = append(t.results, applyResult{state.Changes(), state.Revision(), resp})
+		t.appliedAt = append(t.appliedAt, firstApplied(a.Index))
 		if err == nil && a.Request.GetCompaction() != nil {
-			t.compactions = append(t.compactions, Compaction{place, state.CompactRevision()})
+			t.compactions = append(t.compactions, Compaction{pos, state.CompactRevision()})
 		}
 	}
 	t.events = state.Events()
-	t.named = make(map[EventName][]*mvccpb.Event, len(t.events))
+	t.eventsByName = make(map[EventName][]*mvccpb.Event, len(t.events))
 	for _, e := range t.events {
-		t.named[NameEvent(e)] = append(t.named[NameEvent(e)], e)
+		t.eventsByName[NameEvent(e)] = append(t.eventsByName[NameEvent(e)], e)
 	}
 	return t
 }
@@ -89,8 +89,8 @@ func (t *Truth) Log() []Applied { return t.log }
 
 // Effective is the log without what was refused.
 func (t *Truth) Effective() (log []Applied) {
-	for place, a := range t.log {
-		if t.after[place].answer != nil {
+	for pos, a := range t.log {
+		if t.results[pos].response != nil {
 			log = append(log, a)
 		}
 	}
@@ -98,10 +98,10 @@ func (t *Truth) Effective() (log []Applied) {
 }
 
 // When says when the first member applied the request at a place.
-func (t *Truth) When(place int) Moment { return t.when[place] }
+func (t *Truth) When(pos int) Moment { return t.appliedAt[pos] }
 
 // Answer is what the request at a place is answered; nil: it is refused.
-func (t *Truth) Answer(place int) proto.Message { return t.after[place].answer }
+func (t *Truth) Answer(pos int) proto.Message { return t.results[pos].response }
 
 // Compactions are those in the log, in order.
 func (t *Truth) Compactions() []Compaction { return t.compactions }
@@ -111,24 +111,24 @@ const Nowhere = int(^uint(0) >> 1)
 
 // Revision is the newest revision.
 func (t *Truth) Revision() int64 {
-	if len(t.after) == 0 {
+	if len(t.results) == 0 {
 		return model.New().Revision()
 	}
-	return t.after[len(t.after)-1].revision
+	return t.results[len(t.results)-1].revision
 }
 
 // PlaceOf returns the place of the request that made a revision; Nowhere if none did.
 func (t *Truth) PlaceOf(revision int64) int {
-	place := sort.Search(len(t.after), func(i int) bool { return t.after[i].revision >= revision })
-	if place == len(t.after) || revision <= model.New().Revision() {
+	pos := sort.Search(len(t.results), func(i int) bool { return t.results[i].revision >= revision })
+	if pos == len(t.results) || revision <= model.New().Revision() {
 		return Nowhere
 	}
-	return place
+	return pos
 }
 
 // Known returns how many requests of the log had been applied by some member by a stamp: the newest state that anyone can have seen.
 func (t *Truth) Known(stamp uint64) int {
-	return sort.Search(len(t.when), func(i int) bool { return t.when[i].Stamp > stamp })
+	return sort.Search(len(t.appliedAt), func(i int) bool { return t.appliedAt[i].Stamp > stamp })
 }
 
 // RevisionAt is the newest revision that anyone can have seen by a stamp.
@@ -137,7 +137,7 @@ func (t *Truth) RevisionAt(stamp uint64) int64 { return t.RevisionOf(t.Known(sta
 // RevisionOf is the revision of a state. State n is what the first n requests of the log made.
 func (t *Truth) RevisionOf(state int) int64 {
 	if state > 0 {
-		return t.after[state-1].revision
+		return t.results[state-1].revision
 	}
 	return model.New().Revision()
 }
@@ -147,22 +147,22 @@ func (t *Truth) RevisionBy(time int64) int64 { return t.RevisionOf(t.KnownBy(tim
 
 // KnownBy is Known for a true time.
 func (t *Truth) KnownBy(time int64) int {
-	return sort.Search(len(t.when), func(i int) bool { return t.when[i].Time > time })
+	return sort.Search(len(t.appliedAt), func(i int) bool { return t.appliedAt[i].Time > time })
 }
 
 // Made says when the first member applied what made a revision of the log.
-func (t *Truth) Made(revision int64) Moment { return t.when[t.PlaceOf(revision)] }
+func (t *Truth) Made(revision int64) Moment { return t.appliedAt[t.PlaceOf(revision)] }
 
 // CompactedBy says whether the log had been compacted to at least a revision by a stamp.
 func (t *Truth) CompactedBy(revision int64, stamp uint64) bool {
-	return slices.ContainsFunc(t.compactions, func(c Compaction) bool { return c.Revision >= revision && t.when[c.Place].Stamp <= stamp })
+	return slices.ContainsFunc(t.compactions, func(c Compaction) bool { return c.Revision >= revision && t.appliedAt[c.Place].Stamp <= stamp })
 }
 
 // CompactedAt is the revision to which the log had been compacted when a revision was made. Whoever has seen that revision has seen the compaction.
 func (t *Truth) CompactedAt(revision int64) (compacted int64) {
-	place := t.PlaceOf(revision)
+	pos := t.PlaceOf(revision)
 	for _, c := range t.compactions {
-		if place != Nowhere && c.Place < place {
+		if pos != Nowhere && c.Place < pos {
 			compacted = c.Revision
 		}
 	}
@@ -170,9 +170,9 @@ func (t *Truth) CompactedAt(revision int64) (compacted int64) {
 }
 
 // Find returns the event that a told one can be, but for its prev_kv; nil if there is none.
-func (t *Truth) Find(told *mvccpb.Event) *mvccpb.Event {
-	for _, e := range t.named[NameEvent(told)] {
-		if proto.Equal(e.GetKv(), told.GetKv()) {
+func (t *Truth) Find(received *mvccpb.Event) *mvccpb.Event {
+	for _, e := range t.eventsByName[NameEvent(received)] {
+		if proto.Equal(e.GetKv(), received.GetKv()) {
 			return e
 		}
 	}
@@ -181,7 +181,7 @@ func (t *Truth) Find(told *mvccpb.Event) *mvccpb.Event {
 
 // Named returns the events of a name. There can be several: one transaction can change a key more than once where it deletes all keys from
 // some key on.
-func (t *Truth) Named(name EventName) []*mvccpb.Event { return t.named[name] }
+func (t *Truth) Named(name EventName) []*mvccpb.Event { return t.eventsByName[name] }
 
 // Since returns the events from a revision on.
 func (t *Truth) Since(revision int64) []*mvccpb.Event {
@@ -189,18 +189,18 @@ func (t *Truth) Since(revision int64) []*mvccpb.Event {
 }
 
 // ChangesOf are the events of one request of the log.
-func (t *Truth) ChangesOf(place int) []*mvccpb.Event {
+func (t *Truth) ChangesOf(pos int) []*mvccpb.Event {
 	from := 0
-	if place > 0 {
-		from = t.after[place-1].changes
+	if pos > 0 {
+		from = t.results[pos-1].eventCount
 	}
-	return t.events[from:t.after[place].changes]
+	return t.events[from:t.results[pos].eventCount]
 }
 
 // At names a place in the log as people look for it.
-func (t *Truth) At(place int) string {
-	if place == Nowhere {
+func (t *Truth) At(pos int) string {
+	if pos == Nowhere {
 		return "never"
 	}
-	return fmt.Sprintf("entry %d.%d (%s)", t.log[place].Index, t.log[place].Position, Clock(t.when[place].Time))
+	return fmt.Sprintf("entry %d.%d (%s)", t.log[pos].Index, t.log[pos].Position, Clock(t.appliedAt[pos].Time))
 }

@@ -35,8 +35,8 @@ type Subject struct {
 type Range struct{ Key, End []byte }
 
 // Broken makes a Violation.
-func Broken(promise string, ops []int, format string, args ...any) *Violation {
-	return &Violation{Promise: promise, Story: fmt.Sprintf(format, args...), Subject: Subject{Ops: ops}}
+func Broken(invariant string, ops []int, format string, args ...any) *Violation {
+	return &Violation{Promise: invariant, Story: fmt.Sprintf(format, args...), Subject: Subject{Ops: ops}}
 }
 
 // About adds to what a violation is about, and returns it.

@@ -32,13 +32,13 @@ type Mark struct {
 	// Staged says that no seed need reach it, as a test does.
 	Staged bool
 
-	declared uintptr // where, as a program counter
-	hit      bool
+	declaredPC uintptr // where, as a program counter
+	hit        bool
 }
 
 var (
-	noting bool    // between Begin and End
-	all    []*Mark // in the order of their making
+	recording bool    // between Begin and End
+	all       []*Mark // in the order of their making
 )
 
 // New makes a mark that the fixed set of seeds has to reach (see sim/sim_test.go). It is for what at least one seed in five reaches.
@@ -53,20 +53,20 @@ func Staged(name string) *Mark { return declare(&Mark{Name: name, Rare: true, St
 func declare(m *Mark) *Mark {
 	var caller [1]uintptr
 	runtime.Callers(3, caller[:])
-	m.declared, all = caller[0], append(all, m)
+	m.declaredPC, all = caller[0], append(all, m)
 	return m
 }
 
 // Hit says that the situation is there.
 func (m *Mark) Hit() {
-	if noting {
+	if recording {
 		m.hit = true
 	}
 }
 
 // HitIf is Hit where a condition holds that the code does not ask for itself. The condition is looked at in production, too: it must be cheap.
-func (m *Mark) HitIf(holds bool) {
-	if noting && holds {
+func (m *Mark) HitIf(cond bool) {
+	if recording && cond {
 		m.hit = true
 	}
 }
@@ -79,9 +79,9 @@ type Test interface {
 
 // Expect fails a test unless the mark is hit between now and the test's end.
 func (m *Mark) Expect(t Test) {
-	m.hit, noting = false, true
+	m.hit, recording = false, true
 	t.Cleanup(func() {
-		if noting = false; !m.hit {
+		if recording = false; !m.hit {
 			t.Errorf("the test no longer reaches this mark: %s", m.Name)
 		}
 	})
@@ -94,11 +94,11 @@ func Named(name string) *Mark {
 
 // Where is the file and the line in which the mark is declared, as seen from the module's root.
 func (m *Mark) Where() (file string, line int) {
-	frame, _ := runtime.CallersFrames([]uintptr{m.declared}).Next()
+	frame, _ := runtime.CallersFrames([]uintptr{m.declaredPC}).Next()
 	// The function is that which initialises the package, such as github.com/detcd/detcd/node/wal.init.
-	folder, pkg := path.Split(strings.TrimPrefix(frame.Function, "github.com/detcd/detcd/"))
+	dir, pkg := path.Split(strings.TrimPrefix(frame.Function, "github.com/detcd/detcd/"))
 	pkg, _, _ = strings.Cut(pkg, ".")
-	return path.Join(folder, pkg, path.Base(filepath.ToSlash(frame.File))), frame.Line
+	return path.Join(dir, pkg, path.Base(filepath.ToSlash(frame.File))), frame.Line
 }
 
 // All returns every mark of the program. The slice is not to be changed.
@@ -109,12 +109,12 @@ func Begin() {
 	for _, m := range all {
 		m.hit = false
 	}
-	noting = true
+	recording = true
 }
 
 // End returns the names of the marks that were hit since Begin, and notes no more.
 func End() (names []string) {
-	noting = false
+	recording = false
 	for _, m := range all {
 		if m.hit {
 			names = append(names, m.Name)
@@ -125,7 +125,7 @@ func End() (names []string) {
 
 // Aside calls fn, and does not note the marks that it hits: what it runs is no part of the run.
 func Aside(fn func()) {
-	defer func(was bool) { noting = was }(noting)
-	noting = false
+	defer func(saved bool) { recording = saved }(recording)
+	recording = false
 	fn()
 }

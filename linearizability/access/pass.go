@@ -11,58 +11,58 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// question asks for a state between two that says the same as a member did: that a caller may make all requests, or that it may not make one of them. State n is what the first n
+// decision asks for a state between two that says the same as a member did: that a caller may make all requests, or that it may not make one of them. State n is what the first n
 // requests of the log made.
-type question struct {
-	from, to int
-	by       model.Caller
-	parts    []proto.Message
-	err      error // nil: the member allowed it
-	wrong    func() *linearizability.Violation
+type decision struct {
+	from, to  int
+	caller    model.Caller
+	requests  []proto.Message
+	err       error // nil: the member allowed it
+	violation func() *linearizability.Violation
 }
 
-// pass goes over the log once, and answers all questions on its way.
-type pass struct {
-	truth *linearizability.Truth
-	all   []*question
-	on    []bool // by state: authentication
+// replay goes over the log once, and answers all questions on its way.
+type replay struct {
+	truth       *linearizability.Truth
+	pending     []*decision
+	authEnabled []bool // by state: authentication
 }
 
-func newPass(t *linearizability.Truth) *pass { return &pass{truth: t} }
+func newReplay(t *linearizability.Truth) *replay { return &replay{truth: t} }
 
-func (p *pass) ask(q *question) { p.all = append(p.all, q) }
+func (p *replay) add(d *decision) { p.pending = append(p.pending, d) }
 
-// after is the state after an entry.
-func (p *pass) after(index uint64) int {
+// stateAfter is the state after an entry.
+func (p *replay) stateAfter(index uint64) int {
 	log := p.truth.Log()
 	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
 }
 
-func (p *pass) run() *linearizability.Violation {
-	slices.SortStableFunc(p.all, func(a, b *question) int { return cmp.Compare(a.from, b.from) })
-	var open []*question
+func (p *replay) run() *linearizability.Violation {
+	slices.SortStableFunc(p.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
+	var active []*decision
 	state, log, revision := model.New(), p.truth.Log(), uint64(0)
 	for n := 0; ; n++ {
-		on, now := state.Auth()
-		p.on = append(p.on, on)
-		changed := now != revision || n > 0 && on != p.on[n-1]
-		revision = now
-		fresh := len(open)
-		for len(p.all) > 0 && p.all[0].from <= n {
-			open, p.all = append(open, p.all[0]), p.all[1:]
+		enabled, current := state.Auth()
+		p.authEnabled = append(p.authEnabled, enabled)
+		changed := current != revision || n > 0 && enabled != p.authEnabled[n-1]
+		revision = current
+		firstNew := len(active)
+		for len(p.pending) > 0 && p.pending[0].from <= n {
+			active, p.pending = append(active, p.pending[0]), p.pending[1:]
 		}
-		left := open[:0]
-		for i, q := range open {
+		unmatched := active[:0]
+		for i, d := range active {
 			// Who somebody is depends on users alone.
-			if (changed || i >= fresh || !ofIdentity(q.err)) && q.agrees(state) {
+			if (changed || i >= firstNew || !isIdentityError(d.err)) && d.matches(state) {
 				continue
 			}
-			if q.to <= n {
-				return q.wrong()
+			if d.to <= n {
+				return d.violation()
 			}
-			left = append(left, q)
+			unmatched = append(unmatched, d)
 		}
-		open = left
+		active = unmatched
 		if n == len(log) {
 			return nil
 		}
@@ -70,19 +70,19 @@ func (p *pass) run() *linearizability.Violation {
 	}
 }
 
-// agrees says whether a state says the same as the member did.
-func (q *question) agrees(s *model.State) bool {
-	if ofIdentity(q.err) { // members look at a token before they look at what is asked for
-		return ofIdentity(s.Proved(q.by)) && (q.by.User != "" || same(q.err, s.Proved(q.by)))
+// matches says whether a state says the same as the member did.
+func (d *decision) matches(s *model.State) bool {
+	if isIdentityError(d.err) { // members look at a token before they look at what is asked for
+		return isIdentityError(s.Proved(d.caller)) && (d.caller.User != "" || sameError(d.err, s.Proved(d.caller)))
 	}
-	for _, m := range q.parts {
-		err := s.May(q.by, m)
+	for _, m := range d.requests {
+		err := s.May(d.caller, m)
 		switch {
-		case q.err == nil && err != nil:
+		case d.err == nil && err != nil:
 			return false
-		case q.err != nil && same(q.err, err):
+		case d.err != nil && sameError(d.err, err):
 			return true
 		}
 	}
-	return q.err == nil
+	return d.err == nil
 }

@@ -19,13 +19,13 @@ type Count struct{ Allowed, Refused uint64 }
 // Add adds another tally.
 func (t *Tally) Add(o Tally) {
 	for kind, n := range o {
-		c := t.of(kind)
+		c := t.countFor(kind)
 		c.Allowed += n.Allowed
 		c.Refused += n.Refused
 	}
 }
 
-func (t *Tally) of(kind string) *Count {
+func (t *Tally) countFor(kind string) *Count {
 	if *t == nil {
 		*t = make(Tally)
 	}
@@ -37,17 +37,17 @@ func (t *Tally) of(kind string) *Count {
 
 // String lists all kinds, by name.
 func (t Tally) String() string {
-	var all []string
+	var parts []string
 	for kind, n := range t {
-		all = append(all, fmt.Sprintf("%s %d/%d", kind, n.Allowed, n.Refused))
+		parts = append(parts, fmt.Sprintf("%s %d/%d", kind, n.Allowed, n.Refused))
 	}
-	slices.Sort(all)
-	return strings.Join(all, ", ")
+	slices.Sort(parts)
+	return strings.Join(parts, ", ")
 }
 
-func (t *Tally) note(m proto.Message, err error) {
-	c := t.of(strings.TrimSuffix(string(m.ProtoReflect().Descriptor().Name()), "Request"))
-	if refuses(err) {
+func (t *Tally) record(m proto.Message, err error) {
+	c := t.countFor(strings.TrimSuffix(string(m.ProtoReflect().Descriptor().Name()), "Request"))
+	if isAuthError(err) {
 		c.Refused++
 	} else if err == nil {
 		c.Allowed++
@@ -55,26 +55,26 @@ func (t *Tally) note(m proto.Message, err error) {
 }
 
 // tally counts what was judged.
-func (r *Run) tally(p *pass) (t Tally) {
+func (r *Run) tally(p *replay) (t Tally) {
 	for i := range r.History {
 		switch o := &r.History[i]; {
 		case o.Outcome == linearizability.Unknown:
-		case o.Index > 0 && (p.on[p.after(o.Index)] || p.on[p.after(o.Index-1)]), o.Index == 0 && refuses(o.Err):
-			t.note(o.Request, o.Err)
+		case o.Index > 0 && (p.authEnabled[p.stateAfter(o.Index)] || p.authEnabled[p.stateAfter(o.Index-1)]), o.Index == 0 && isAuthError(o.Err):
+			t.record(o.Request, o.Err)
 		}
 	}
 	for _, c := range r.Calls {
-		if c.At > 0 && p.on[p.after(c.To)] {
-			t.note(c.Request, c.Err)
+		if c.At > 0 && p.authEnabled[p.stateAfter(c.To)] {
+			t.record(c.Request, c.Err)
 		}
 	}
 	for _, w := range r.Watches {
-		if len(w.Told) > 0 && p.on[p.after(w.Told[0].Applied)] {
+		if len(w.Told) > 0 && p.authEnabled[p.stateAfter(w.Told[0].Applied)] {
 			var err error
 			if last := w.Told[len(w.Told)-1].Response; last.GetCanceled() && last.GetCancelReason() != "" && last.GetCompactRevision() == 0 {
-				err = reasonOf(last.GetCancelReason())
+				err = cancelReasonError(last.GetCancelReason())
 			}
-			t.note(w.Request, err)
+			t.record(w.Request, err)
 		}
 	}
 	return t

@@ -2,9 +2,9 @@ package leases
 
 import "github.com/detcd/detcd/linearizability"
 
-// grantedAsAsked holds the promise that a lease has the TTL that was asked for, or the least that there is, and the id. Where the client left that to the
+// checkGrant holds the promise that a lease has the TTL that was asked for, or the least that there is, and the id. Where the client left that to the
 // server, the id is positive, and no other lease ever had it.
-func (l *ledger) grantedAsAsked(r *Record) *linearizability.Violation {
+func (l *checker) checkGrant(r *Record) *linearizability.Violation {
 	if r.Asked == nil || r.Grant.Outcome != linearizability.Answered {
 		return nil
 	}
@@ -16,14 +16,14 @@ func (l *ledger) grantedAsAsked(r *Record) *linearizability.Violation {
 	} else if id != 0 {
 		return nil
 	}
-	lives := 0
-	for _, one := range l.lives {
-		if one.id == r.ID && l.truth.When(one.granted).Time <= r.Grant.Until {
-			lives++
+	grants := 0
+	for _, lt := range l.lifetimes {
+		if lt.id == r.ID && l.truth.When(lt.grantPos).Time <= r.Grant.Until {
+			grants++
 		}
 	}
-	if r.ID <= 0 || lives > 1 {
-		return linearizability.Broken("a lease is granted as asked", nil, "the server chose the id %x, which %d leases have had", r.ID, lives)
+	if r.ID <= 0 || grants > 1 {
+		return linearizability.Broken("a lease is granted as asked", nil, "the server chose the id %x, which %d leases have had", r.ID, grants)
 	}
 	return nil
 }

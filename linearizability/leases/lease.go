@@ -89,102 +89,102 @@ type Tenure struct{ From, To int64 }
 // Check holds leases to their promises: no lease ends early, no answer says otherwise, and every lease ends. When a lease ends, all its
 // keys go with it, in the same revision. What is told of leases is so.
 func Check(t *linearizability.Truth, records []*Record, lists []List, b Bounds) *linearizability.Violation {
-	l := &ledger{truth: t, bounds: b, of: make(map[int64][]*Record)}
-	if v := l.read(); v != nil {
+	l := &checker{truth: t, bounds: b, recordsByID: make(map[int64][]*Record)}
+	if v := l.scanLog(); v != nil {
 		return v
 	}
 	for _, r := range records {
-		l.of[r.ID] = append(l.of[r.ID], r)
+		l.recordsByID[r.ID] = append(l.recordsByID[r.ID], r)
 	}
 	for _, r := range records {
-		for _, promise := range []func(*Record) *linearizability.Violation{l.grantedAsAsked, l.renewalsHold, l.looksAreTrue, l.timeRunsOut} {
-			if v := promise(r); v != nil {
+		for _, check := range []func(*Record) *linearizability.Violation{l.checkGrant, l.checkRenewals, l.checkTimeToLive, l.checkTTLDecreases} {
+			if v := check(r); v != nil {
 				return v
 			}
 		}
 	}
-	if v := l.toldTruly(records, lists); v != nil {
+	if v := l.checkReportedState(records, lists); v != nil {
 		return v
 	}
-	for _, one := range l.lives {
-		if v := l.notEarly(one); v != nil {
+	for _, lt := range l.lifetimes {
+		if v := l.checkNoEarlyExpiry(lt); v != nil {
 			return v
 		}
-		if v := l.inTime(one); v != nil {
+		if v := l.checkExpiresInTime(lt); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-// life is one life of a lease in the log: an id that was given can be given again when it is over.
-type life struct {
-	id, ttl        int64
-	granted, ended int // places in the log
+// lifetime is one life of a lease in the log: an id that was given can be given again when it is over.
+type lifetime struct {
+	id, ttl          int64
+	grantPos, endPos int // places in the log
 }
 
-// ledger is what the log says of leases, beside what clients saw of them.
-type ledger struct {
-	truth  *linearizability.Truth
-	lives  []life              // in the order of their grants
-	of     map[int64][]*Record // by id
-	bounds Bounds
+// checker is what the log says of leases, beside what clients saw of them.
+type checker struct {
+	truth       *linearizability.Truth
+	lifetimes   []lifetime          // in the order of their grants
+	recordsByID map[int64][]*Record // by id
+	bounds      Bounds
 }
 
-// read finds the lives in the log. It wants the keys of a lease to be gone once it has ended.
-func (l *ledger) read() *linearizability.Violation {
-	leaseOf, held := make(map[string]int64), make(map[int64]int) // of the keys that are there; how many keys each lease holds
-	for place, a := range l.truth.Log() {
-		for _, e := range l.truth.ChangesOf(place) {
+// scanLog finds the lives in the log. It wants the keys of a lease to be gone once it has ended.
+func (l *checker) scanLog() *linearizability.Violation {
+	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of the keys that are there; how many keys each lease holds
+	for pos, a := range l.truth.Log() {
+		for _, e := range l.truth.ChangesOf(pos) {
 			key := string(e.GetKv().GetKey())
-			if was, there := leaseOf[key]; there {
-				held[was]--
+			if oldLease, exists := leaseOf[key]; exists {
+				keyCount[oldLease]--
 				delete(leaseOf, key)
 			}
 			if e.GetType() == mvccpb.Event_PUT {
 				leaseOf[key] = e.GetKv().GetLease()
-				held[e.GetKv().GetLease()]++
+				keyCount[e.GetKv().GetLease()]++
 			}
 		}
 		grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke()
 		switch {
-		case l.truth.Answer(place) == nil:
+		case l.truth.Answer(pos) == nil:
 		case grant != nil:
-			l.lives = append(l.lives, life{id: grant.GetID(), ttl: grant.GetTTL(), granted: place, ended: linearizability.Nowhere})
+			l.lifetimes = append(l.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.Nowhere})
 		case revoke != nil:
-			l.end(place, revoke.GetID())
-			if n := held[revoke.GetID()]; n > 0 {
+			l.recordEnd(pos, revoke.GetID())
+			if n := keyCount[revoke.GetID()]; n > 0 {
 				return linearizability.Broken("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
-					revoke.GetID(), l.truth.At(place), n).About(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
+					revoke.GetID(), l.truth.At(pos), n).About(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
 			}
 		}
 	}
 	return nil
 }
 
-func (l *ledger) end(place int, id int64) {
-	for i := len(l.lives) - 1; i >= 0; i-- {
-		if l.lives[i].id == id {
-			l.lives[i].ended = place
+func (l *checker) recordEnd(pos int, id int64) {
+	for i := len(l.lifetimes) - 1; i >= 0; i-- {
+		if l.lifetimes[i].id == id {
+			l.lifetimes[i].endPos = pos
 			return
 		}
 	}
 }
 
-// endOf is when a life was first seen to be over.
-func (l *ledger) endOf(one life) int64 {
-	if one.ended == linearizability.Nowhere {
+// endTime is when a life was first seen to be over.
+func (l *checker) endTime(lt lifetime) int64 {
+	if lt.endPos == linearizability.Nowhere {
 		return Forever
 	}
-	return l.truth.When(one.ended).Time
+	return l.truth.When(lt.endPos).Time
 }
 
-// revoked says whether a client may have ended this life of a lease, which ended at a time.
-func (l *ledger) revoked(one life, by int64) bool {
-	for _, r := range l.of[one.id] {
+// mayBeRevoked says whether a client may have ended this life of a lease, which ended at a time.
+func (l *checker) mayBeRevoked(lt lifetime, by int64) bool {
+	for _, r := range l.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
-			another := a.Index > 0 && one.ended != linearizability.Nowhere && !l.isAt(one.ended, a.Index, a.Position)
-			if a.Outcome != linearizability.Refused && !another && a.Asked <= by && by <= a.Until {
+			revokedOther := a.Index > 0 && lt.endPos != linearizability.Nowhere && !l.isAt(lt.endPos, a.Index, a.Position)
+			if a.Outcome != linearizability.Refused && !revokedOther && a.Asked <= by && by <= a.Until {
 				return true
 			}
 		}
@@ -193,30 +193,30 @@ func (l *ledger) revoked(one life, by int64) bool {
 }
 
 // isAt says whether a place in the log is the one that an answer named.
-func (l *ledger) isAt(place int, index uint64, position uint32) bool {
-	at := &l.truth.Log()[place]
+func (l *checker) isAt(pos int, index uint64, position uint32) bool {
+	at := &l.truth.Log()[pos]
 	return at.Index == index && at.Position == position
 }
 
-// ttlMost bounds TTLs in seconds, some years, so that no sum overflows.
-const ttlMost = 100_000_000
+// maxTTL bounds TTLs in seconds, some years, so that no sum overflows.
+const maxTTL = 100_000_000
 
 // AtLeast is the least true time in which any member's clock shows that a number of seconds has passed.
 func (b *Bounds) AtLeast(seconds int64) int64 {
-	return min(seconds, ttlMost) * (1_000_000 - b.Drift) * 1000
+	return min(seconds, maxTTL) * (1_000_000 - b.Drift) * 1000
 }
 
-// atMost is the longest true time in which a member's clock shows d nanoseconds.
-func (b *Bounds) atMost(d int64) int64 {
-	slow := 1_000_000 - b.Drift
-	return d/slow*1_000_000 + (d%slow*1_000_000+slow-1)/slow
+// maxTrueDuration is the longest true time in which a member's clock shows d nanoseconds.
+func (b *Bounds) maxTrueDuration(d int64) int64 {
+	slowestRate := 1_000_000 - b.Drift
+	return d/slowestRate*1_000_000 + (d%slowestRate*1_000_000+slowestRate-1)/slowestRate
 }
 
-// broken is the violation of a promise by one life of a lease.
-func (l *ledger) broken(one life, promise, format string, args ...any) *linearizability.Violation {
-	end := min(l.endOf(one), l.bounds.Now)
-	return linearizability.Broken(promise, nil, "%s: %s", l.tell(one), fmt.Sprintf(format, args...)).
-		About(subject(one.id, l.truth.When(one.granted).Time, end))
+// violation is the violation of a promise by one life of a lease.
+func (l *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
+	end := min(l.endTime(lt), l.bounds.Now)
+	return linearizability.Broken(invariant, nil, "%s: %s", l.describe(lt), fmt.Sprintf(format, args...)).
+		About(subject(lt.id, l.truth.When(lt.grantPos).Time, end))
 }
 
 // subject is what is wrong with a lease between two times.
@@ -224,10 +224,10 @@ func subject(id, from, until int64) linearizability.Subject {
 	return linearizability.Subject{Leases: []int64{id}, From: uint64(from), Until: uint64(until)}
 }
 
-func (l *ledger) tell(one life) string {
+func (l *checker) describe(lt lifetime) string {
 	end := "is still there"
-	if one.ended != linearizability.Nowhere {
-		end = "ended in " + l.truth.At(one.ended)
+	if lt.endPos != linearizability.Nowhere {
+		end = "ended in " + l.truth.At(lt.endPos)
 	}
-	return fmt.Sprintf("lease %x of %d s, granted in %s, %s", one.id, one.ttl, l.truth.At(one.granted), end)
+	return fmt.Sprintf("lease %x of %d s, granted in %s, %s", lt.id, lt.ttl, l.truth.At(lt.grantPos), end)
 }

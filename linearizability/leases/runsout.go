@@ -2,34 +2,34 @@ package leases
 
 import "github.com/detcd/detcd/linearizability"
 
-// led is when a leader last applied the request at a place of the log: from then on it counted.
-func (l *ledger) led(place int) int64 {
+// leaderAppliedAt is when a leader last applied the request at a place of the log: from then on it counted.
+func (l *checker) leaderAppliedAt(pos int) int64 {
 	if l.bounds.Led == nil {
 		return 0
 	}
-	return l.bounds.Led(l.truth.Log()[place].Index)
+	return l.bounds.Led(l.truth.Log()[pos].Index)
 }
 
-// timeRunsOut holds the promise that what is said to be left of a lease grows less with time: it is no more than the TTL without the time that has gone by
+// checkTTLDecreases holds the promise that what is said to be left of a lease grows less with time: it is no more than the TTL without the time that has gone by
 // since the lease was granted or may have been renewed. A new leader may have begun anew with the full TTL, and some more. Seconds may be rounded up.
 // That nothing is left is true of each lease whose time is over: it is there until its end is committed.
-func (l *ledger) timeRunsOut(r *Record) *linearizability.Violation {
+func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 	const second = 1_000_000_000
 	if l.bounds.Begun == nil {
 		return nil
 	}
 	for _, a := range r.Looks {
-		if a.Outcome != linearizability.Answered || a.TTL >= ttlMost || a.Remaining == 0 {
+		if a.Outcome != linearizability.Answered || a.TTL >= maxTTL || a.Remaining == 0 {
 			continue
 		}
-		base, more := int64(0), int64(0)
-		for _, one := range l.lives {
-			if at := l.truth.When(one.granted).Time; one.id == r.ID && at <= a.Until {
-				base = max(base, at, min(l.led(one.granted), a.Until))
+		base, extension := int64(0), int64(0)
+		for _, lt := range l.lifetimes {
+			if at := l.truth.When(lt.grantPos).Time; lt.id == r.ID && at <= a.Until {
+				base = max(base, at, min(l.leaderAppliedAt(lt.grantPos), a.Until))
 			}
 		}
-		for _, same := range l.of[r.ID] {
-			for _, renewal := range same.Renewals {
+		for _, record := range l.recordsByID[r.ID] {
+			for _, renewal := range record.Renewals {
 				if renewal.Outcome != linearizability.Refused && renewal.Asked <= a.Until {
 					base = max(base, min(renewal.Until, a.Until))
 				}
@@ -37,11 +37,11 @@ func (l *ledger) timeRunsOut(r *Record) *linearizability.Violation {
 		}
 		for _, at := range l.bounds.Begun {
 			if at >= base && at <= a.Until { // also in the very turn in which it applied the grant
-				base, more = at, l.bounds.Promotion
+				base, extension = at, l.bounds.Promotion
 			}
 		}
-		gone := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - l.bounds.Drift)
-		if most := a.TTL*second + more - gone; (a.Remaining-1)*second > most {
+		elapsed := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - l.bounds.Drift)
+		if maxRemaining := a.TTL*second + extension - elapsed; (a.Remaining-1)*second > maxRemaining {
 			return linearizability.Broken("a lease's time runs out", nil, "lease %x of %d s was said between %s and %s to have %d s left, and nothing had prolonged it since %s",
 				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(base)).About(subject(r.ID, base, a.Until))
 		}

@@ -22,37 +22,37 @@ type claim struct {
 	from, to int // states: state n is what the first n requests of the log made
 	revision int64
 	// orLater: the state may also be a newer one than that of the revision.
-	orLater bool
-	so      func(*holdings) bool
-	wrong   func() *linearizability.Violation
+	orLater   bool
+	holds     func(*leaseState) bool
+	violation func() *linearizability.Violation
 }
 
-// holdings are the leases of one state, and their keys.
-type holdings struct {
-	keys map[int64]map[string]bool // by lease
-	of   map[string]int64          // the lease of each key that has one
+// leaseState are the leases of one state, and their keys.
+type leaseState struct {
+	keys       map[int64]map[string]bool // by lease
+	leaseByKey map[string]int64          // the lease of each key that has one
 }
 
-// toldTruly holds two promises. A list of leases names all that there were at a time between call and answer, each once, and no other. The keys that are said
+// checkReportedState holds two promises. A list of leases names all that there were at a time between call and answer, each once, and no other. The keys that are said
 // to be a lease's are all that were attached to it then. The header's revision is of that same time.
-func (l *ledger) toldTruly(records []*Record, lists []List) *linearizability.Violation {
+func (l *checker) checkReportedState(records []*Record, lists []List) *linearizability.Violation {
 	var claims []*claim
-	for _, one := range lists {
-		ids := slices.Sorted(slices.Values(one.IDs))
-		claims = append(claims, &claim{from: l.truth.Known(one.Call), to: l.truth.Known(one.Return), revision: one.Revision,
-			so: func(h *holdings) bool {
-				return len(ids) == len(h.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(h.keys)))
+	for _, list := range lists {
+		ids := slices.Sorted(slices.Values(list.IDs))
+		claims = append(claims, &claim{from: l.truth.Known(list.Call), to: l.truth.Known(list.Return), revision: list.Revision,
+			holds: func(ls *leaseState) bool {
+				return len(ids) == len(ls.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(ls.keys)))
 			},
-			wrong: func() *linearizability.Violation {
+			violation: func() *linearizability.Violation {
 				return linearizability.Broken("all leases are listed", nil, "client %d was told at %s, as of revision %d, that there are the leases %x; that was so at no time since %s",
-					one.Client, linearizability.Clock(one.Return), one.Revision, ids, linearizability.Clock(one.Call)).
-					About(linearizability.Subject{Clients: []int{one.Client}, From: one.Call, Until: one.Return})
+					list.Client, linearizability.Clock(list.Return), list.Revision, ids, linearizability.Clock(list.Call)).
+					About(linearizability.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
 			}})
 	}
 	for _, r := range records {
 		for _, a := range slices.Concat(r.Renewals, r.Looks) {
 			if a.Outcome == linearizability.Answered {
-				claims = append(claims, l.alive(r.ID, a))
+				claims = append(claims, l.aliveClaim(r.ID, a))
 			}
 		}
 		for _, a := range r.Looks {
@@ -60,80 +60,80 @@ func (l *ledger) toldTruly(records []*Record, lists []List) *linearizability.Vio
 				continue
 			}
 			claims = append(claims, &claim{from: l.truth.Known(a.Call), to: l.truth.Known(a.Return), revision: a.Revision,
-				so: func(h *holdings) bool {
-					own, there := h.keys[r.ID]
-					return there && slices.Equal(slices.Sorted(maps.Keys(own)), slices.Sorted(slices.Values(a.Keys)))
+				holds: func(ls *leaseState) bool {
+					attached, exists := ls.keys[r.ID]
+					return exists && slices.Equal(slices.Sorted(maps.Keys(attached)), slices.Sorted(slices.Values(a.Keys)))
 				},
-				wrong: func() *linearizability.Violation {
+				violation: func() *linearizability.Violation {
 					return linearizability.Broken("a lease's keys are told", nil, "it was said at %s, as of revision %d, that lease %x holds the keys %q; that was so at no time since %s",
 						linearizability.Clock(a.Return), a.Revision, r.ID, a.Keys, linearizability.Clock(a.Call)).About(subject(r.ID, a.Asked, a.Until))
 				}})
 		}
 	}
-	return l.hold(claims)
+	return l.checkClaims(claims)
 }
 
-// alive is what an answer claims that says that a lease lives: it did so when its header's revision was the newest, or later. A client that finds the lease's keys gone as of an
+// aliveClaim is what an answer claims that says that a lease lives: it did so when its header's revision was the newest, or later. A client that finds the lease's keys gone as of an
 // older revision would else take them for somebody else's work.
-func (l *ledger) alive(id int64, a Answer) *claim {
+func (l *checker) aliveClaim(id int64, a Answer) *claim {
 	from := 0
-	if place := l.truth.PlaceOf(a.Revision); place != linearizability.Nowhere {
-		from = place + 1
+	if pos := l.truth.PlaceOf(a.Revision); pos != linearizability.Nowhere {
+		from = pos + 1
 	}
 	return &claim{from: from, to: l.truth.KnownBy(a.Until), revision: a.Revision, orLater: true,
-		so: func(h *holdings) bool { return h.keys[id] != nil },
-		wrong: func() *linearizability.Violation {
+		holds: func(ls *leaseState) bool { return ls.keys[id] != nil },
+		violation: func() *linearizability.Violation {
 			return linearizability.Broken("a lease that is said to live did so at the revision told", nil, "it was said at %s, as of revision %d, that lease %x lives; it had ended before that revision",
 				linearizability.Clock(a.Until), a.Revision, id).About(subject(id, a.Asked, a.Until))
 		}}
 }
 
-// hold looks for a state for each claim, in one walk over the log.
-func (l *ledger) hold(claims []*claim) *linearizability.Violation {
+// checkClaims looks for a state for each claim, in one walk over the log.
+func (l *checker) checkClaims(claims []*claim) *linearizability.Violation {
 	if len(claims) == 0 {
 		return nil
 	}
 	slices.SortStableFunc(claims, func(a, b *claim) int { return a.from - b.from })
-	h := &holdings{keys: make(map[int64]map[string]bool), of: make(map[string]int64)}
-	var open []*claim
+	ls := &leaseState{keys: make(map[int64]map[string]bool), leaseByKey: make(map[string]int64)}
+	var active []*claim
 	for state := 0; ; state++ {
 		for len(claims) > 0 && claims[0].from == state {
-			open, claims = append(open, claims[0]), claims[1:]
+			active, claims = append(active, claims[0]), claims[1:]
 		}
-		for i := 0; i < len(open); i++ {
-			switch c := open[i]; {
-			case (c.revision == l.truth.RevisionOf(state) || c.orLater) && c.so(h):
-				open = slices.Delete(open, i, i+1)
+		for i := 0; i < len(active); i++ {
+			switch c := active[i]; {
+			case (c.revision == l.truth.RevisionOf(state) || c.orLater) && c.holds(ls):
+				active = slices.Delete(active, i, i+1)
 				i--
 			case c.to <= state:
-				return c.wrong()
+				return c.violation()
 			}
 		}
 		if state == len(l.truth.Log()) {
 			return nil
 		}
-		h.apply(l.truth, state)
+		ls.apply(l.truth, state)
 	}
 }
 
 // apply goes on to the state behind the request at a place.
-func (h *holdings) apply(t *linearizability.Truth, place int) {
-	request := t.Log()[place].Request
-	if t.Answer(place) == nil {
+func (ls *leaseState) apply(t *linearizability.Truth, pos int) {
+	request := t.Log()[pos].Request
+	if t.Answer(pos) == nil {
 		return
 	}
 	if grant := request.GetLeaseGrant(); grant != nil {
-		h.keys[grant.GetID()] = make(map[string]bool)
+		ls.keys[grant.GetID()] = make(map[string]bool)
 	}
-	for _, e := range t.ChangesOf(place) {
+	for _, e := range t.ChangesOf(pos) {
 		key, lease := string(e.GetKv().GetKey()), e.GetKv().GetLease()
-		delete(h.keys[h.of[key]], key)
-		delete(h.of, key)
+		delete(ls.keys[ls.leaseByKey[key]], key)
+		delete(ls.leaseByKey, key)
 		if e.GetType() == mvccpb.Event_PUT && lease != 0 {
-			h.keys[lease][key], h.of[key] = true, lease
+			ls.keys[lease][key], ls.leaseByKey[key] = true, lease
 		}
 	}
 	if revoke := request.GetLeaseRevoke(); revoke != nil {
-		delete(h.keys, revoke.GetID())
+		delete(ls.keys, revoke.GetID())
 	}
 }

@@ -62,24 +62,24 @@ type LeaderTold struct {
 //   - The leader can proclaim, and nobody else.
 //   - What is said of the leader is true at some time between call and answer.
 //   - Observers are told of leaders and their values in order, of each once, and of nothing else.
-func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observed []*ObserveRecord) *linearizability.Violation {
+func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
 	queues := make(map[string]*queue)
-	queueOf := func(name []byte) *queue {
+	cachedQueue := func(name []byte) *queue {
 		q := queues[string(name)]
 		if q == nil {
-			q = queueOf(t, name)
+			q = buildQueue(t, name)
 			queues[string(name)] = q
 		}
 		return q
 	}
 	for _, c := range calls {
-		if story := c.untrue(queueOf(c.Name), t.Known(c.Call), t.Known(c.Return)); story != "" {
-			return linearizability.Broken("election", nil, "%s: %s", c, story).About(c.subject())
+		if problem := c.findError(cachedQueue(c.Name), t.Known(c.Call), t.Known(c.Return)); problem != "" {
+			return linearizability.Broken("election", nil, "%s: %s", c, problem).About(c.subject())
 		}
 	}
-	for _, o := range observed {
-		if story := o.untrue(t, queueOf(o.Name)); story != "" {
-			return linearizability.Broken("election: observe", nil, "%s: %s", o, story).About(o.subject())
+	for _, o := range observers {
+		if problem := o.findError(t, cachedQueue(o.Name)); problem != "" {
+			return linearizability.Broken("election: observe", nil, "%s: %s", o, problem).About(o.subject())
 		}
 	}
 	return nil
@@ -87,14 +87,14 @@ func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observed 
 
 // CheckObserversCaughtUp holds the promise that every observer whose stream stands has been told of the last leader and its value. It is for the end of
 // a run: the caller has waited long enough since the trouble was over.
-func CheckObserversCaughtUp(t *linearizability.Truth, observed []*ObserveRecord) *linearizability.Violation {
-	for _, o := range observed {
-		q := queueOf(t, o.Name)
-		n := len(q.reigns)
-		if !o.Live || n == 0 || q.reigns[n-1].to != linearizability.Nowhere {
+func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord) *linearizability.Violation {
+	for _, o := range observers {
+		q := buildQueue(t, o.Name)
+		n := len(q.ownerships)
+		if !o.Live || n == 0 || q.ownerships[n-1].to != linearizability.Nowhere {
 			continue
 		}
-		if want := q.reigns[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
+		if want := q.ownerships[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
 			return linearizability.Broken("election: observe", nil, "%s: it is not told of the last leader: %s", o, linearizability.Text(want)).
 				About(o.subject()).About(linearizability.Subject{Revisions: []int64{want.GetModRevision()}})
 		}
@@ -102,59 +102,59 @@ func CheckObserversCaughtUp(t *linearizability.Truth, observed []*ObserveRecord)
 	return nil
 }
 
-// untrue says what is wrong with an answer; empty if nothing is. The answer may be true of any state from one to another.
-func (c *ElectionRecord) untrue(q *queue, from, to int) string {
+// findError says what is wrong with an answer; empty if nothing is. The answer may be true of any state from one to another.
+func (c *ElectionRecord) findError(q *queue, from, to int) string {
 	switch {
 	case c.Outcome == linearizability.Unknown:
 	case c.Kind == Campaign && c.Outcome == linearizability.Answered:
-		if !q.reigned(c.Key, c.Revision, from, to) {
+		if !q.wasOwner(c.Key, c.Revision, from, to) {
 			return "its key did not lead at any time between call and answer"
 		}
 	case c.Kind == Proclaim && c.Outcome == linearizability.Answered:
-		for _, r := range q.reigns {
-			if r.from > from && r.from <= to && c.names(r.kv) && bytes.Equal(r.kv.GetValue(), c.Value) {
+		for _, own := range q.ownerships {
+			if own.from > from && own.from <= to && c.matchesLeaderKey(own.kv) && bytes.Equal(own.kv.GetValue(), c.Value) {
 				return ""
 			}
 		}
 		return "no leader's value became that between call and answer"
-	case c.Kind == Proclaim && !q.absent(c.Key, c.Revision, from, to):
+	case c.Kind == Proclaim && !q.wasAbsent(c.Key, c.Revision, from, to):
 		return "it was refused, but its key was there all the time"
-	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.absent(c.Key, c.Revision, from, to):
+	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.wasAbsent(c.Key, c.Revision, from, to):
 		return "its key was there all the time"
 	case c.Kind == Leader && c.Outcome == linearizability.Answered:
-		for _, r := range q.reigns {
-			if r.within(from, to) && proto.Equal(r.kv, c.KV) {
+		for _, own := range q.ownerships {
+			if own.overlaps(from, to) && proto.Equal(own.kv, c.KV) {
 				return ""
 			}
 		}
 		return "this was the leader at no time between call and answer"
-	case c.Kind == Leader && !q.empty(from, to):
+	case c.Kind == Leader && !q.wasEmpty(from, to):
 		return "there was a leader all the time"
 	}
 	return ""
 }
 
-func (c *ElectionRecord) names(kv *mvccpb.KeyValue) bool {
+func (c *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
 	return bytes.Equal(kv.GetKey(), c.Key) && kv.GetCreateRevision() == c.Revision
 }
 
-// untrue says what is wrong with what an observer was told; empty if nothing is. It must be told of the leaders since its call, in order. It may
+// findError says what is wrong with what an observer was told; empty if nothing is. It must be told of the leaders since its call, in order. It may
 // miss one only where a compaction came before it could be told.
-func (o *ObserveRecord) untrue(t *linearizability.Truth, q *queue) string {
+func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 	next, first := 0, t.Known(o.Call)
-	for next < len(q.reigns) && q.reigns[next].to <= first {
+	for next < len(q.ownerships) && q.ownerships[next].to <= first {
 		next++
 	}
-	for i, told := range o.Told {
+	for i, received := range o.Told {
 		at := next
-		for at < len(q.reigns) && !proto.Equal(q.reigns[at].kv, told.KV) {
+		for at < len(q.ownerships) && !proto.Equal(q.ownerships[at].kv, received.KV) {
 			at++
 		}
-		if at == len(q.reigns) || q.reigns[at].from > t.Known(told.Stamp) {
-			return fmt.Sprintf("answer %d at %s is not what came to be true since the one before: %s", i, linearizability.Clock(told.Stamp), linearizability.Text(told.KV))
+		if at == len(q.ownerships) || q.ownerships[at].from > t.Known(received.Stamp) {
+			return fmt.Sprintf("answer %d at %s is not what came to be true since the one before: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
 		}
-		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, told.Stamp) {
-			return fmt.Sprintf("answer %d at %s leaves out what came before: %s", i, linearizability.Clock(told.Stamp), linearizability.Text(q.reigns[next].kv))
+		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
+			return fmt.Sprintf("answer %d at %s leaves out what came before: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
 		}
 		next = at + 1
 	}

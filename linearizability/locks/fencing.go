@@ -11,49 +11,49 @@ import (
 
 // fence is a transaction in the log that compared whether a key is there, as it was created, and went through.
 type fence struct {
-	place   int // in the log
-	key     []byte
-	created int64
+	pos            int // in the log
+	key            []byte
+	createRevision int64
 }
 
-// fencesIn returns the fences of a log, in order: the transactions that wrote, and that compare whether a key is there.
-func fencesIn(t *linearizability.Truth) (fences []fence) {
-	created := make(map[string]int64) // the create revisions of the keys that are there
-	for place, a := range t.Log() {
-		changes := t.ChangesOf(place)
-		if answer, ok := t.Answer(place).(*pb.TxnResponse); ok && answer.GetSucceeded() && len(changes) > 0 {
-			for _, key := range comparedToBeThere(a.Request.GetTxn()) {
-				fences = append(fences, fence{place: place, key: key, created: created[string(key)]})
+// findFences returns the fences of a log, in order: the transactions that wrote, and that compare whether a key is there.
+func findFences(t *linearizability.Truth) (fences []fence) {
+	createRevisions := make(map[string]int64) // the create revisions of the keys that are there
+	for pos, a := range t.Log() {
+		changes := t.ChangesOf(pos)
+		if resp, ok := t.Answer(pos).(*pb.TxnResponse); ok && resp.GetSucceeded() && len(changes) > 0 {
+			for _, key := range keysRequiredToExist(a.Request.GetTxn()) {
+				fences = append(fences, fence{pos: pos, key: key, createRevision: createRevisions[string(key)]})
 			}
 		}
 		for _, e := range changes {
 			key := string(e.GetKv().GetKey())
 			if e.GetType() == mvccpb.Event_DELETE {
-				delete(created, key)
+				delete(createRevisions, key)
 			} else {
-				created[key] = e.GetKv().GetCreateRevision()
+				createRevisions[key] = e.GetKv().GetCreateRevision()
 			}
 		}
 	}
 	return fences
 }
 
-// comparedToBeThere returns the keys whose being there a transaction compares.
-func comparedToBeThere(r *pb.TxnRequest) (compared [][]byte) {
+// keysRequiredToExist returns the keys whose being there a transaction compares.
+func keysRequiredToExist(r *pb.TxnRequest) (compared [][]byte) {
 	for _, c := range r.GetCompare() {
 		if c.GetTarget() != pb.Compare_CREATE || len(c.GetRangeEnd()) > 0 {
 			continue
 		}
-		than, result := c.GetCreateRevision(), c.GetResult()
-		if than > 0 && result == pb.Compare_EQUAL || than == 0 && (result == pb.Compare_NOT_EQUAL || result == pb.Compare_GREATER) {
+		operand, result := c.GetCreateRevision(), c.GetResult()
+		if operand > 0 && result == pb.Compare_EQUAL || operand == 0 && (result == pb.Compare_NOT_EQUAL || result == pb.Compare_GREATER) {
 			compared = append(compared, c.GetKey())
 		}
 	}
 	return compared
 }
 
-// under says whether a key is one of a lock's or an election's.
-func under(key, name []byte) bool {
-	rest, ours := bytes.CutPrefix(key, name)
-	return ours && len(rest) > 0 && rest[0] == '/'
+// isQueueKey says whether a key is one of a lock's or an election's.
+func isQueueKey(key, name []byte) bool {
+	rest, hasPrefix := bytes.CutPrefix(key, name)
+	return hasPrefix && len(rest) > 0 && rest[0] == '/'
 }

@@ -5,45 +5,45 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 )
 
-// kept holds the promise that a place in a queue is taken away from nobody who has not given it up. It goes with its lease, or as a client unlocks or
+// checkKeysKept holds the promise that a place in a queue is taken away from nobody who has not given it up. It goes with its lease, or as a client unlocks or
 // resigns, or as a call ends that was not granted. An outdated leader key, or the end of a former call, takes nothing away. Nor does a call that was told that its key had
 // gone: it has nothing to give back.
-func kept(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
-	for _, one := range q.tenancies {
-		if one.to == linearizability.Nowhere || t.Log()[one.to-1].Request.GetLeaseRevoke() != nil {
+func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+	for _, lt := range q.lifetimes {
+		if lt.to == linearizability.Nowhere || t.Log()[lt.to-1].Request.GetLeaseRevoke() != nil {
 			continue
 		}
-		given, when := false, t.When(one.to-1)
+		released, deletedAt := false, t.When(lt.to-1)
 		for _, l := range locks {
-			if !l.queues(one) || l.Call > when.Stamp {
+			if !l.mayHaveCreated(lt) || l.Call > deletedAt.Stamp {
 				continue
 			}
 			switch l.Outcome {
 			case linearizability.Answered:
-				given = given || l.Until <= when.Time && one.within(t.Known(l.Call), t.Known(l.Return))
+				released = released || l.Until <= deletedAt.Time && lt.overlaps(t.Known(l.Call), t.Known(l.Return))
 			case linearizability.Unknown:
-				given = true // as it ends it gives its place back, at a time that nobody knows
+				released = true // as it ends it gives its place back, at a time that nobody knows
 			}
 		}
-		if !given {
-			return linearizability.Broken("a place is kept", nil, "%q of revision %d was deleted in %s, and nobody had given it up", one.key, one.created, t.At(one.to-1)).
-				About(one.subject(t.Log()[one.to-1].Index))
+		if !released {
+			return linearizability.Broken("a place is kept", nil, "%q of revision %d was deleted in %s, and nobody had given it up", lt.key, lt.createRevision, t.At(lt.to-1)).
+				About(lt.subject(t.Log()[lt.to-1].Index))
 		}
 	}
 	return nil
 }
 
-// lostRightly holds the promise that a client is told that its place is gone only where that is so: its key has gone between call and answer.
-func lostRightly(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+// checkKeyLossReports holds the promise that a client is told that its place is gone only where that is so: its key has gone between call and answer.
+func checkKeyLossReports(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
 		if l.Outcome != linearizability.Refused {
 			continue
 		}
-		gone := false
-		for _, one := range q.tenancies {
-			gone = gone || l.queues(one) && one.to > t.Known(l.Call) && one.to <= t.Known(l.Return)
+		deleted := false
+		for _, lt := range q.lifetimes {
+			deleted = deleted || l.mayHaveCreated(lt) && lt.to > t.Known(l.Call) && lt.to <= t.Known(l.Return)
 		}
-		if !gone {
+		if !deleted {
 			return linearizability.Broken("a place is kept", nil, "it was told that its key had gone, and that was not so:\n  %s", l).About(l.subject())
 		}
 	}
@@ -53,11 +53,11 @@ func lostRightly(t *linearizability.Truth, q *queue, locks []*Record) *lineariza
 // CheckPrompt holds locks and elections to what they owe in a calm time, within its bound. A call whose turn has come is answered, if its client still waits. The place
 // of a client that waits no longer is given back, so that the queue moves on though the lease lives.
 func CheckPrompt(t *linearizability.Truth, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
-	of, names := byName(locks)
+	byName, names := groupByName(locks)
 	for _, name := range names {
-		q := queueOf(t, []byte(name))
-		for _, promise := range []func(*linearizability.Truth, *queue, []*Record, linearizability.Calm) *linearizability.Violation{handedOn, givenBack} {
-			if v := promise(t, q, of[name], calm); v != nil {
+		q := buildQueue(t, []byte(name))
+		for _, check := range []func(*linearizability.Truth, *queue, []*Record, linearizability.Calm) *linearizability.Violation{checkHandover, checkAbandonedKeysDeleted} {
+			if v := check(t, q, byName[name], calm); v != nil {
 				return v
 			}
 		}
@@ -65,52 +65,52 @@ func CheckPrompt(t *linearizability.Truth, locks []*Record, calm linearizability
 	return nil
 }
 
-func handedOn(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
-	for _, r := range q.reigns {
-		began := t.When(r.from - 1).Time
+func checkHandover(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
+	for _, own := range q.ownerships {
+		ownerSince := t.When(own.from - 1).Time
 		for _, l := range locks {
-			by, known := calm.Due(max(began, l.Asked))
-			if !known || l.Asked < calm.From || l.Lease == nil || l.Lease.ID != r.kv.GetLease() {
+			deadline, ok := calm.Due(max(ownerSince, l.Asked))
+			if !ok || l.Asked < calm.From || l.Lease == nil || l.Lease.ID != own.kv.GetLease() {
 				continue
 			}
-			if l.Over > by && endOf(t, r.span) > by {
+			if l.Over > deadline && endTime(t, own.span) > deadline {
 				return linearizability.Broken("a lock is handed on", nil, "it was its turn from %s on, and it was not told by %s:\n  %s%s",
-					linearizability.Clock(began), linearizability.Clock(by), l, q.tell(t, t.KnownBy(l.Asked), t.KnownBy(by))).
-					About(l.subject()).About(linearizability.Subject{Keys: []linearizability.Range{{Key: r.kv.GetKey()}}, From: uint64(began), Until: uint64(by)})
+					linearizability.Clock(ownerSince), linearizability.Clock(deadline), l, q.describe(t, t.KnownBy(l.Asked), t.KnownBy(deadline))).
+					About(l.subject()).About(linearizability.Subject{Keys: []linearizability.Range{{Key: own.kv.GetKey()}}, From: uint64(ownerSince), Until: uint64(deadline)})
 			}
 		}
 	}
 	return nil
 }
 
-// givenBack judges places of which all is known: every call of the lease was made in the calm time. It leaves out the one case that nobody can decide: a call that
+// checkAbandonedKeysDeleted judges places of which all is known: every call of the lease was made in the calm time. It leaves out the one case that nobody can decide: a call that
 // ends as its turn comes may have been granted, and its client does not know.
-func givenBack(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
-	for _, one := range q.tenancies {
-		wanted, judged := t.When(one.from-1).Time, true
+func checkAbandonedKeysDeleted(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
+	for _, lt := range q.lifetimes {
+		neededUntil, checkable := t.When(lt.from-1).Time, true
 		for _, l := range locks {
-			if !l.queues(one) {
+			if !l.mayHaveCreated(lt) {
 				continue
 			}
 			end := l.Over
 			if l.Outcome == linearizability.Answered {
 				end = l.Until
 			} else {
-				judged = judged && !q.reigned(one.key, one.created, one.from, t.KnownBy(l.Over))
+				checkable = checkable && !q.wasOwner(lt.key, lt.createRevision, lt.from, t.KnownBy(l.Over))
 			}
-			wanted, judged = max(wanted, end), judged && l.Asked >= calm.From
+			neededUntil, checkable = max(neededUntil, end), checkable && l.Asked >= calm.From
 		}
-		if by, known := calm.Due(min(wanted, leases.Forever-calm.Within)); known && judged && endOf(t, one.span) > by {
+		if deadline, ok := calm.Due(min(neededUntil, leases.Forever-calm.Within)); ok && checkable && endTime(t, lt.span) > deadline {
 			return linearizability.Broken("a place is given back", nil, "the key %q of revision %d is a place in a queue. From %s on no call waits for it or holds it. So it had to be removed, and was still there at %s",
-				one.key, one.created, linearizability.Clock(wanted), linearizability.Clock(by)).
-				About(linearizability.Subject{Keys: []linearizability.Range{{Key: one.key}}, Leases: []int64{one.lease}, Revisions: []int64{one.created}, From: uint64(wanted), Until: uint64(by)})
+				lt.key, lt.createRevision, linearizability.Clock(neededUntil), linearizability.Clock(deadline)).
+				About(linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Revisions: []int64{lt.createRevision}, From: uint64(neededUntil), Until: uint64(deadline)})
 		}
 	}
 	return nil
 }
 
-// endOf is the true time at which a span ends.
-func endOf(t *linearizability.Truth, s span) int64 {
+// endTime is the true time at which a span ends.
+func endTime(t *linearizability.Truth, s span) int64 {
 	if s.to == linearizability.Nowhere {
 		return leases.Forever
 	}

@@ -36,19 +36,19 @@ type Record struct {
 // the records, answered or not. No other keys may lie under a lock's name. Clients do nothing with a lock's keys but compare them in
 // transactions.
 func Check(t *linearizability.Truth, locks []*Record, b leases.Bounds) *linearizability.Violation {
-	of, names := byName(locks)
-	fences := fencesIn(t)
+	byName, names := groupByName(locks)
+	fences := findFences(t)
 	for _, name := range names {
-		q := queueOf(t, []byte(name))
-		for _, promise := range []func() *linearizability.Violation{
-			func() *linearizability.Violation { return lockedInTurn(t, q, of[name]) },
-			func() *linearizability.Violation { return lockedOnce(of[name], b) },
-			func() *linearizability.Violation { return lockAsked(t, q, locks) },
-			func() *linearizability.Violation { return fenced(t, fences, name) },
-			func() *linearizability.Violation { return kept(t, q, of[name]) },
-			func() *linearizability.Violation { return lostRightly(t, q, of[name]) },
+		q := buildQueue(t, []byte(name))
+		for _, check := range []func() *linearizability.Violation{
+			func() *linearizability.Violation { return checkGrantOrder(t, q, byName[name]) },
+			func() *linearizability.Violation { return checkMutualExclusion(byName[name], b) },
+			func() *linearizability.Violation { return checkKeysRequested(t, q, locks) },
+			func() *linearizability.Violation { return checkFencing(t, fences, name) },
+			func() *linearizability.Violation { return checkKeysKept(t, q, byName[name]) },
+			func() *linearizability.Violation { return checkKeyLossReports(t, q, byName[name]) },
 		} {
-			if v := promise(); v != nil {
+			if v := check(); v != nil {
 				return v
 			}
 		}
@@ -56,39 +56,39 @@ func Check(t *linearizability.Truth, locks []*Record, b leases.Bounds) *lineariz
 	return nil
 }
 
-// byName sorts calls by their lock, and lists the locks in the order of their first calls.
-func byName(locks []*Record) (of map[string][]*Record, names []string) {
-	of = make(map[string][]*Record)
+// groupByName sorts calls by their lock, and lists the locks in the order of their first calls.
+func groupByName(locks []*Record) (byName map[string][]*Record, names []string) {
+	byName = make(map[string][]*Record)
 	for _, l := range locks {
-		if of[string(l.Name)] == nil {
+		if byName[string(l.Name)] == nil {
 			names = append(names, string(l.Name))
 		}
-		of[string(l.Name)] = append(of[string(l.Name)], l)
+		byName[string(l.Name)] = append(byName[string(l.Name)], l)
 	}
-	return of, names
+	return byName, names
 }
 
-// lockedOnce holds the promise of mutual exclusion: no two clients hold a lock at a time, if each takes itself for the holder only for as long as held
+// checkMutualExclusion holds the promise of mutual exclusion: no two clients hold a lock at a time, if each takes itself for the holder only for as long as held
 // says.
-func lockedOnce(locks []*Record, b leases.Bounds) *linearizability.Violation {
+func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Violation {
 	held := make([]leases.Tenure, len(locks))
-	for i, one := range locks {
-		held[i] = one.held(b)
+	for i, l := range locks {
+		held[i] = l.heldInterval(b)
 		for j, other := range locks[:i] {
 			from, to := max(held[i].From, held[j].From), min(held[i].To, held[j].To)
-			if from < to && !bytes.Equal(one.Key, other.Key) {
-				return linearizability.Broken("one holder of a lock", nil, "between %s and %s there are two:\n  %s\n  %s", linearizability.Clock(from), linearizability.Clock(to), other, one).
-					About(other.subject()).About(one.subject())
+			if from < to && !bytes.Equal(l.Key, other.Key) {
+				return linearizability.Broken("one holder of a lock", nil, "between %s and %s there are two:\n  %s\n  %s", linearizability.Clock(from), linearizability.Clock(to), other, l).
+					About(other.subject()).About(l.subject())
 			}
 		}
 	}
 	return nil
 }
 
-// held is the time in which a client may take itself for the holder. It begins with the answer. It ends when the client gives the lock up, asks to revoke
+// heldInterval is the time in which a client may take itself for the holder. It begins with the answer. It ends when the client gives the lock up, asks to revoke
 // the lease, hears that the lease is gone, or when the lease may have run out. The lease's time is counted from when the client asked for
 // the last renewal that was acknowledged in time.
-func (l *Record) held(b leases.Bounds) leases.Tenure {
+func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
 	if l.Outcome != linearizability.Answered || l.Lease == nil {
 		return leases.Tenure{}
 	}
@@ -99,13 +99,13 @@ func (l *Record) held(b leases.Bounds) leases.Tenure {
 		}
 	}
 	slices.SortStableFunc(acks, func(x, y leases.Act) int { return cmp.Compare(x.Until, y.Until) })
-	lives := int64(0)
+	validUntil := int64(0)
 	for i, a := range acks {
-		if i == 0 || a.Until < lives {
-			lives = max(lives, a.Asked+b.AtLeast(l.Lease.TTL))
+		if i == 0 || a.Until < validUntil {
+			validUntil = max(validUntil, a.Asked+b.AtLeast(l.Lease.TTL))
 		}
 	}
-	to := min(l.Until, lives)
+	to := min(l.Until, validUntil)
 	for _, a := range l.Lease.Revokes {
 		to = min(to, a.Asked)
 	}
@@ -117,52 +117,52 @@ func (l *Record) held(b leases.Bounds) leases.Tenure {
 	return leases.Tenure{From: l.From, To: to}
 }
 
-// lockedInTurn holds the promise that a lock is granted to whoever is the oldest in its queue at some time between call and answer, and
+// checkGrantOrder holds the promise that a lock is granted to whoever is the oldest in its queue at some time between call and answer, and
 // that the revision it fences with is its own.
-func lockedInTurn(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+func checkGrantOrder(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
-		if l.Outcome == linearizability.Answered && !q.reigned(l.Key, l.Revision, t.Known(l.Call), t.Known(l.Return)) {
-			return linearizability.Broken("a lock is granted in turn", nil, "its key was not the oldest at any time between call and answer:\n  %s%s", l, q.tell(t, t.Known(l.Call), t.Known(l.Return))).
+		if l.Outcome == linearizability.Answered && !q.wasOwner(l.Key, l.Revision, t.Known(l.Call), t.Known(l.Return)) {
+			return linearizability.Broken("a lock is granted in turn", nil, "its key was not the oldest at any time between call and answer:\n  %s%s", l, q.describe(t, t.Known(l.Call), t.Known(l.Return))).
 				About(l.subject())
 		}
 	}
 	return nil
 }
 
-// lockAsked wants a call behind every key in a lock's queue.
-func lockAsked(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
-	for _, one := range q.tenancies {
-		place := one.from - 1
-		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.When(place).Stamp && l.queues(one) }) {
-			return linearizability.Broken("a lock is granted in turn", nil, "nobody can have asked for %q in %s", one.key, t.At(place)).
-				About(one.subject(t.Log()[place].Index))
+// checkKeysRequested wants a call behind every key in a lock's queue.
+func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+	for _, lt := range q.lifetimes {
+		pos := lt.from - 1
+		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.When(pos).Stamp && l.mayHaveCreated(lt) }) {
+			return linearizability.Broken("a lock is granted in turn", nil, "nobody can have asked for %q in %s", lt.key, t.At(pos)).
+				About(lt.subject(t.Log()[pos].Index))
 		}
 	}
 	return nil
 }
 
-// queues says whether a call may have made a key.
-func (l *Record) queues(one tenancy) bool {
-	key, mine := bytes.CutPrefix(one.key, append(bytes.Clone(l.Name), '/'))
+// mayHaveCreated says whether a call may have made a key.
+func (l *Record) mayHaveCreated(lt keyLifetime) bool {
+	key, hasPrefix := bytes.CutPrefix(lt.key, append(bytes.Clone(l.Name), '/'))
 	if l.Lease == nil || l.Lease.ID == 0 {
-		return mine // nobody knows which lease the service made
+		return hasPrefix // nobody knows which lease the service made
 	}
-	return mine && one.lease == l.Lease.ID && string(key) == strconv.FormatInt(l.Lease.ID, 16)
+	return hasPrefix && lt.lease == l.Lease.ID && string(key) == strconv.FormatInt(l.Lease.ID, 16)
 }
 
-// fenced holds the promise of fencing: once a transaction of one holder has gone through that compares its key's create revision, no such transaction of
+// checkFencing holds the promise of fencing: once a transaction of one holder has gone through that compares its key's create revision, no such transaction of
 // an earlier holder goes through.
-func fenced(t *linearizability.Truth, fences []fence, name string) *linearizability.Violation {
+func checkFencing(t *linearizability.Truth, fences []fence, name string) *linearizability.Violation {
 	var last *fence
 	for i := range fences {
 		f := &fences[i]
-		if !under(f.key, []byte(name)) {
+		if !isQueueKey(f.key, []byte(name)) {
 			continue
 		}
-		if last != nil && f.created < last.created {
+		if last != nil && f.createRevision < last.createRevision {
 			return linearizability.Broken("fencing", nil, "the holder of revision %d (%q) writes in %s, after that of %d (%q) in %s",
-				f.created, f.key, t.At(f.place), last.created, last.key, t.At(last.place)).
-				About(linearizability.Subject{Keys: []linearizability.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.place].Index, t.Log()[last.place].Index}})
+				f.createRevision, f.key, t.At(f.pos), last.createRevision, last.key, t.At(last.pos)).
+				About(linearizability.Subject{Keys: []linearizability.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.pos].Index, t.Log()[last.pos].Index}})
 		}
 		last = f
 	}

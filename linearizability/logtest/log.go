@@ -98,16 +98,16 @@ func OpDelete(r *pb.DeleteRangeRequest) *pb.RequestOp {
 }
 
 // FencedPut writes to the key data if another key is as it was created in a revision.
-func FencedPut(key string, created int64, value string) *pb.TxnRequest {
+func FencedPut(key string, createRevision int64, value string) *pb.TxnRequest {
 	return &pb.TxnRequest{
-		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: created}}},
+		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: createRevision}}},
 		Success: []*pb.RequestOp{OpPut(Put("data", value))},
 	}
 }
 
 // KV is a key-value without a lease.
-func KV(key, value string, created, changed, version int64) *mvccpb.KeyValue {
-	return &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), CreateRevision: created, ModRevision: changed, Version: version}
+func KV(key, value string, createRevision, modRevision, version int64) *mvccpb.KeyValue {
+	return &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), CreateRevision: createRevision, ModRevision: modRevision, Version: version}
 }
 
 // Verdict wants the promise named, or none if that is empty.

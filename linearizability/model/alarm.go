@@ -14,8 +14,8 @@ func (s *State) Alarms() []*pb.AlarmMember { return s.alarms }
 // Alarm raises an alarm, ends one, or lists them. The answer to the first two is the alarm in question; nothing where there was none to end.
 func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	resp := &pb.AlarmResponse{Header: header(s.revision)}
-	one := &pb.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
-	at, up := slices.BinarySearchFunc(s.alarms, one, func(a, b *pb.AlarmMember) int {
+	alarm := &pb.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
+	at, active := slices.BinarySearchFunc(s.alarms, alarm, func(a, b *pb.AlarmMember) int {
 		return cmp.Or(cmp.Compare(a.GetAlarm(), b.GetAlarm()), cmp.Compare(a.GetMemberID(), b.GetMemberID()))
 	})
 	switch r.GetAction() {
@@ -29,49 +29,49 @@ func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 		if r.GetAlarm() == pb.AlarmType_NONE {
 			break
 		}
-		resp.Alarms = []*pb.AlarmMember{one}
-		if !up {
-			s.alarms = slices.Insert(slices.Clone(s.alarms), at, one)
+		resp.Alarms = []*pb.AlarmMember{alarm}
+		if !active {
+			s.alarms = slices.Insert(slices.Clone(s.alarms), at, alarm)
 		}
-		if one.GetAlarm() == pb.AlarmType_NOSPACE {
-			s.lend(r)
+		if alarm.GetAlarm() == pb.AlarmType_NOSPACE {
+			s.addReserve(r)
 		}
 	case pb.AlarmRequest_DEACTIVATE:
-		if up {
-			resp.Alarms = []*pb.AlarmMember{one}
+		if active {
+			resp.Alarms = []*pb.AlarmMember{alarm}
 			s.alarms = slices.Delete(slices.Clone(s.alarms), at, at+1)
-			if one.GetAlarm() == pb.AlarmType_NOSPACE {
-				s.reclaim(one.GetMemberID())
+			if alarm.GetAlarm() == pb.AlarmType_NOSPACE {
+				s.removeReserve(alarm.GetMemberID())
 			}
 		}
 	}
 	return resp, nil
 }
 
-// refused says why an alarm that is up refuses a request. While there is no space nothing is
+// checkAlarms says why an alarm that is up refuses a request. While there is no space nothing is
 // stored, not even by a branch of a transaction that would not be taken; but where each alarm has a
 // loan, borrow judges what is stored. A corrupt store does nothing any more with keys and leases;
 // where an alarm for corruption names a member, that is about that one alone. Errors:
 // rpctypes.ErrGRPCCorrupt, rpctypes.ErrGRPCNoSpace.
-func (s *State) refused(r *pb.InternalRaftRequest) error {
-	up := func(kind pb.AlarmType) bool {
+func (s *State) checkAlarms(r *pb.InternalRaftRequest) error {
+	isActive := func(kind pb.AlarmType) bool {
 		return slices.ContainsFunc(s.alarms, func(a *pb.AlarmMember) bool {
 			return a.GetAlarm() == kind && (kind != pb.AlarmType_CORRUPT || a.GetMemberID() == 0)
 		})
 	}
-	stores := r.GetPut() != nil || r.GetLeaseGrant() != nil || puts(r.GetTxn())
+	stores := r.GetPut() != nil || r.GetLeaseGrant() != nil || hasPut(r.GetTxn())
 	switch {
-	case up(pb.AlarmType_CORRUPT) && (stores || r.GetTxn() != nil || r.GetDeleteRange() != nil || r.GetRange() != nil || r.GetCompaction() != nil || r.GetLeaseRevoke() != nil):
+	case isActive(pb.AlarmType_CORRUPT) && (stores || r.GetTxn() != nil || r.GetDeleteRange() != nil || r.GetRange() != nil || r.GetCompaction() != nil || r.GetLeaseRevoke() != nil):
 		return rpctypes.ErrGRPCCorrupt
-	case up(pb.AlarmType_NOSPACE) && stores && !s.lends():
+	case isActive(pb.AlarmType_NOSPACE) && stores && !s.alarmsHaveReserves():
 		return rpctypes.ErrGRPCNoSpace
 	}
 	return nil
 }
 
-// puts says whether a transaction has a put in any branch.
-func puts(r *pb.TxnRequest) bool {
+// hasPut says whether a transaction has a put in any branch.
+func hasPut(r *pb.TxnRequest) bool {
 	return slices.ContainsFunc(slices.Concat(r.GetSuccess(), r.GetFailure()), func(op *pb.RequestOp) bool {
-		return op.GetRequestPut() != nil || puts(op.GetRequestTxn())
+		return op.GetRequestPut() != nil || hasPut(op.GetRequestTxn())
 	})
 }

@@ -17,7 +17,7 @@ func (s *State) Attached(lease int64) (n int) {
 // Deprecated: detcd no longer uses it.
 func (s *State) Created(key []byte) int64 {
 	if v := s.find(key); v != nil {
-		return v.created
+		return v.createRevision
 	}
 	return 0
 }

@@ -13,22 +13,22 @@ func (s *State) Changes() int { return len(s.history) }
 func (s *State) Events() []*mvccpb.Event {
 	events := make([]*mvccpb.Event, 0, len(s.history))
 	before := map[string]*version{} // as of the revision before that of the change at hand
-	settled := 0                    // how many changes before has seen
+	folded := 0                     // how many changes before has seen
 	// A prev_kv is an earlier kv.
-	told := make(map[*version]*mvccpb.KeyValue, len(s.history))
+	kvByVersion := make(map[*version]*mvccpb.KeyValue, len(s.history))
 	for _, v := range s.history {
-		for ; s.history[settled].changed < v.changed; settled++ {
-			before[s.history[settled].key] = s.history[settled]
+		for ; s.history[folded].modRevision < v.modRevision; folded++ {
+			before[s.history[folded].key] = s.history[folded]
 		}
 		e := &mvccpb.Event{Kv: v.keyValue()}
-		told[v] = e.Kv
-		created := v.created == v.changed
-		if v.number == 0 {
+		kvByVersion[v] = e.Kv
+		created := v.createRevision == v.modRevision
+		if v.version == 0 {
 			e.Type, created = mvccpb.Event_DELETE, false
-			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.changed}
+			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.modRevision}
 		}
-		if old := before[v.key]; old != nil && old.number > 0 && !created {
-			e.PrevKv = told[old]
+		if old := before[v.key]; old != nil && old.version > 0 && !created {
+			e.PrevKv = kvByVersion[old]
 		}
 		events = append(events, e)
 	}

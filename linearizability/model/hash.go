@@ -33,7 +33,7 @@ func (s *State) HashKVBefore(r *pb.HashKVRequest) *pb.HashKVResponse {
 	case i < 0 || r.GetRevision() <= 0:
 		return nil
 	case i == 0:
-		return s.hashKV(r.GetRevision(), compactedNothing)
+		return s.hashKV(r.GetRevision(), neverCompacted)
 	}
 	return s.hashKV(r.GetRevision(), s.compactions[i-1])
 }
@@ -42,35 +42,35 @@ func (s *State) HashKVBefore(r *pb.HashKVRequest) *pb.HashKVResponse {
 func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
 	// What was compacted counts only as far as a read at the revision sees it. Where such a read sees nothing at all, it is what a read at the compaction sees.
 	kept := map[*version]bool{}
-	visible := s.at(at)
+	visible := s.versionsAt(at)
 	if len(visible) == 0 {
-		visible = s.at(compacted)
+		visible = s.versionsAt(compacted)
 	}
 	for _, v := range visible {
 		kept[v] = true
 	}
 	table := crc32.MakeTable(crc32.Castagnoli)
 	hash := crc32.Update(0, table, []byte("key"))
-	place := 0 // of a change within its revision
+	sub := 0 // of a change within its revision
 	for i, v := range s.history {
-		place++
-		if i == 0 || s.history[i-1].changed != v.changed {
-			place = 0
+		sub++
+		if i == 0 || s.history[i-1].modRevision != v.modRevision {
+			sub = 0
 		}
-		if v.changed > at || v.changed <= compacted && !kept[v] {
+		if v.modRevision > at || v.modRevision <= compacted && !kept[v] {
 			continue
 		}
-		hash = crc32.Update(hash, table, row(v, place))
+		hash = crc32.Update(hash, table, encodeRow(v, sub))
 	}
 	return &pb.HashKVResponse{Header: header(s.revision), Hash: hash, CompactRevision: compacted, HashRevision: at}
 }
 
-// row is what etcd stores of a change: its revision, marked if it is a deletion, and the key-value.
-func row(v *version, place int) []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(v.changed))
-	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(place))
+// encodeRow is what etcd stores of a change: its revision, marked if it is a deletion, and the key-value.
+func encodeRow(v *version, sub int) []byte {
+	b := binary.BigEndian.AppendUint64(nil, uint64(v.modRevision))
+	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(sub))
 	kv := v.keyValue()
-	if v.number == 0 {
+	if v.version == 0 {
 		b, kv = append(b, 't'), &mvccpb.KeyValue{Key: []byte(v.key)}
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, kv)

@@ -19,24 +19,24 @@ import (
 const (
 	keyBytes = 16 // what a key takes beside its versions
 	// How many items an answer has if the request does not say it.
-	itemsUsual, largestUsual = 100, 10
+	defaultItems, defaultLargest = 100, 10
 )
 
 // Usage is what the keys take that a caller may read.
 func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
-	told *inspectpb.UsageResponse) *inspectpb.UsageResponse {
+	reported *inspectpb.UsageResponse) *inspectpb.UsageResponse {
 	resp := &inspectpb.UsageResponse{
-		Revision: s.revision, Total: &inspectpb.Amount{}, RecentSeconds: told.GetRecentSeconds(),
+		Revision: s.revision, Total: &inspectpb.Amount{}, RecentSeconds: reported.GetRecentSeconds(),
 	}
-	keys, kept := s.readable(c, r.GetPrefix())
-	since := recentAfter(kept, told.GetTotal().GetRecentWrites())
+	keys, kept := s.readableVersions(c, r.GetPrefix())
+	since := recentAfter(kept, reported.GetTotal().GetRecentWrites())
 	separator := cmp.Or(string(r.GetSeparator()), "/")
 	for _, key := range keys {
 		if len(kept[key]) == 0 {
 			continue
 		}
-		name, one := key, amountOf(kept[key], since)
-		if _, rest, deeper := strings.Cut(key[len(r.GetPrefix()):], separator); deeper {
+		name, amount := key, amountOf(kept[key], since)
+		if _, rest, nested := strings.Cut(key[len(r.GetPrefix()):], separator); nested {
 			name = strings.TrimSuffix(key, rest)
 		}
 		if n := len(resp.Parts); n == 0 || string(resp.Parts[n-1].Prefix) != name {
@@ -44,20 +44,20 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 				&inspectpb.Part{Prefix: []byte(name), Amount: &inspectpb.Amount{}})
 		}
 		for _, sum := range []*inspectpb.Amount{resp.Total, resp.Parts[len(resp.Parts)-1].Amount} {
-			sum.Keys += one.Keys
-			sum.LiveBytes += one.LiveBytes
-			sum.HistoryBytes += one.HistoryBytes
-			sum.RecentWrites += one.RecentWrites
+			sum.Keys += amount.Keys
+			sum.LiveBytes += amount.LiveBytes
+			sum.HistoryBytes += amount.HistoryBytes
+			sum.RecentWrites += amount.RecentWrites
 		}
-		if one.Keys > 0 {
+		if amount.Keys > 0 {
 			resp.Largest = append(resp.Largest,
-				&inspectpb.KeySize{Key: []byte(key), Bytes: bytesOf(one)})
+				&inspectpb.KeySize{Key: []byte(key), Bytes: bytesOf(amount)})
 		}
 	}
 	resp.PartsInAll = int64(len(resp.Parts))
-	resp.Parts = largest(resp.Parts, cmp.Or(r.GetParts(), itemsUsual),
+	resp.Parts = largest(resp.Parts, cmp.Or(r.GetParts(), defaultItems),
 		func(p *inspectpb.Part) int64 { return bytesOf(p.Amount) })
-	resp.Largest = largest(resp.Largest, cmp.Or(r.GetLargest(), largestUsual),
+	resp.Largest = largest(resp.Largest, cmp.Or(r.GetLargest(), defaultLargest),
 		(*inspectpb.KeySize).GetBytes)
 	return resp
 }
@@ -65,16 +65,16 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 // Find searches the keys that a caller may read. Each member forgets at its own pace the deleted
 // keys that a compaction has made unreadable. Until then it may count them, and go on with one.
 func (s *State) Find(c Caller, r *inspectpb.FindRequest,
-	told *inspectpb.FindResponse) *inspectpb.FindResponse {
+	reported *inspectpb.FindResponse) *inspectpb.FindResponse {
 	resp, forgotten := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
-	keys, kept := s.readable(c, r.GetPrefix())
+	keys, kept := s.readableVersions(c, r.GetPrefix())
 	pattern := patternOf(r)
 	for _, key := range keys {
 		if key < string(r.GetFrom()) || !r.GetDeleted() && s.find([]byte(key)) == nil {
 			continue
 		}
-		full := len(resp.Keys) == int(cmp.Or(r.GetLimit(), itemsUsual))
-		if full && (len(kept[key]) > 0 || key == string(told.GetNext())) {
+		full := len(resp.Keys) == int(cmp.Or(r.GetLimit(), defaultItems))
+		if full && (len(kept[key]) > 0 || key == string(reported.GetNext())) {
 			resp.Next = []byte(key)
 			break
 		}
@@ -85,45 +85,45 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 		if resp.Searched++; pattern.MatchString(key) {
 			v := kept[key][0]
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
-				Key: []byte(key), CreateRevision: v.created, ModRevision: v.changed,
-				Version: v.number,
-				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.number == 0,
+				Key: []byte(key), CreateRevision: v.createRevision, ModRevision: v.modRevision,
+				Version: v.version,
+				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.version == 0,
 			})
 		}
 	}
-	resp.Searched = min(max(told.GetSearched(), resp.Searched), resp.Searched+forgotten)
+	resp.Searched = min(max(reported.GetSearched(), resp.Searched), resp.Searched+forgotten)
 	return resp
 }
 
 // History lists the versions of a key. Of authors it knows only that their addresses are for root:
 // see requests.CheckAuthors.
 func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
-	told *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
+	reported *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
 	resp := &inspectpb.HistoryResponse{Revision: s.revision, CompactRevision: max(s.compacted, 0)}
-	_, kept := s.readable(c, r.GetKey())
-	limit := int(cmp.Or(max(r.GetLimit(), 0), itemsUsual))
+	_, kept := s.readableVersions(c, r.GetKey())
+	limit := int(cmp.Or(max(r.GetLimit(), 0), defaultItems))
 	for _, v := range kept[string(r.GetKey())] {
-		if r.GetBefore() > 0 && v.changed >= r.GetBefore() {
+		if r.GetBefore() > 0 && v.modRevision >= r.GetBefore() {
 			continue
 		}
 		n := len(resp.Versions)
-		if resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.changed; resp.More {
+		if resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.modRevision; resp.More {
 			break
 		}
-		one := &inspectpb.KeyVersion{
-			ModRevision: v.changed, CreateRevision: v.created, Version: v.number,
-			Deleted: v.number == 0, Lease: v.lease,
+		item := &inspectpb.KeyVersion{
+			ModRevision: v.modRevision, CreateRevision: v.createRevision, Version: v.version,
+			Deleted: v.version == 0, Lease: v.lease,
 		}
 		if !r.GetWithoutValues() {
-			one.Value = v.value
+			item.Value = v.value
 		}
-		if n < len(told.GetVersions()) {
-			one.Author = proto.CloneOf(told.Versions[n].GetAuthor())
+		if n < len(reported.GetVersions()) {
+			item.Author = proto.CloneOf(reported.Versions[n].GetAuthor())
 		}
-		if one.Author != nil && s.users.on && !s.has(c.User, need{kind: toBeRoot}) {
-			one.Author.Address = ""
+		if item.Author != nil && s.auth.enabled && !s.satisfies(c.User, requirement{kind: needRoot}) {
+			item.Author.Address = ""
 		}
-		resp.Versions = append(resp.Versions, one)
+		resp.Versions = append(resp.Versions, item)
 	}
 	return resp
 }
@@ -131,43 +131,43 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 // Activity is what was told of the busiest keys and users, but none has more writes than the caller
 // may read. Which ones are named is the member's choice. From 4,096 writes on, it extrapolates
 // from a sample, in which each write stands for several.
-func (s *State) Activity(c Caller, told *inspectpb.ActivityResponse) *inspectpb.ActivityResponse {
+func (s *State) Activity(c Caller, reported *inspectpb.ActivityResponse) *inspectpb.ActivityResponse {
 	writes := func(prefix []byte) (n int64) {
 		for _, v := range s.history {
-			if v.changed >= s.compacted && s.shows(c, v.key, prefix) {
+			if v.modRevision >= s.compacted && s.isVisible(c, v.key, prefix) {
 				n++
 			}
 		}
 		return n * int64(1+len(s.history)/4096)
 	}
-	resp, left := &inspectpb.ActivityResponse{Revision: s.revision}, writes(nil)
-	for _, p := range told.GetPrefixes() {
+	resp, remaining := &inspectpb.ActivityResponse{Revision: s.revision}, writes(nil)
+	for _, p := range reported.GetPrefixes() {
 		resp.Prefixes = append(resp.Prefixes,
 			&inspectpb.Busy{Name: p.Name, Writes: min(p.Writes, writes(p.Name))})
 	}
-	for _, u := range told.GetUsers() {
-		resp.Users = append(resp.Users, &inspectpb.Busy{Name: u.Name, Writes: min(u.Writes, left)})
-		left -= min(u.Writes, left)
+	for _, u := range reported.GetUsers() {
+		resp.Users = append(resp.Users, &inspectpb.Busy{Name: u.Name, Writes: min(u.Writes, remaining)})
+		remaining -= min(u.Writes, remaining)
 	}
 	return resp
 }
 
-// shows says whether a key has a prefix, and a known caller may read it.
-func (s *State) shows(c Caller, key string, prefix []byte) bool {
+// isVisible says whether a key has a prefix, and a known caller may read it.
+func (s *State) isVisible(c Caller, key string, prefix []byte) bool {
 	return strings.HasPrefix(key, string(prefix)) &&
-		(!s.users.on || s.has(c.User, need{kind: toRead, key: []byte(key)}))
+		(!s.auth.enabled || s.satisfies(c.User, requirement{kind: needRead, key: []byte(key)}))
 }
 
-// readable returns, in order, all keys ever written that have a prefix and that a caller may read.
+// readableVersions returns, in order, all keys ever written that have a prefix and that a caller may read.
 // kept are the versions of each that no compaction has taken, newest first.
-func (s *State) readable(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
+func (s *State) readableVersions(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
 	kept = map[string][]*version{}
 	for _, v := range s.history {
 		switch {
-		case !s.shows(c, v.key, prefix):
-		case v.changed > s.compacted:
+		case !s.isVisible(c, v.key, prefix):
+		case v.modRevision > s.compacted:
 			kept[v.key] = slices.Insert(kept[v.key], 0, v)
-		case v.number > 0:
+		case v.version > 0:
 			kept[v.key] = []*version{v}
 		default:
 			kept[v.key] = nil
@@ -182,8 +182,8 @@ func recentAfter(kept map[string][]*version, n int64) int64 {
 	if n < 0 || n >= int64(len(all)) {
 		return 0
 	}
-	slices.SortFunc(all, func(a, b *version) int { return cmp.Compare(b.changed, a.changed) })
-	return all[n].changed
+	slices.SortFunc(all, func(a, b *version) int { return cmp.Compare(b.modRevision, a.modRevision) })
+	return all[n].modRevision
 }
 
 // amountOf is what a key takes with its versions, which come newest first.
@@ -194,12 +194,12 @@ func amountOf(versions []*version, since int64) *inspectpb.Amount {
 		if i == 0 {
 			bytes += keyBytes
 		}
-		if i == 0 && v.number > 0 {
+		if i == 0 && v.version > 0 {
 			a.Keys, a.LiveBytes = 1, bytes
 		} else {
 			a.HistoryBytes += bytes
 		}
-		if v.changed > since {
+		if v.modRevision > since {
 			a.RecentWrites++
 		}
 	}

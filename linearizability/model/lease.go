@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// leaseSecondsMax is the longest TTL that etcd grants.
-const leaseSecondsMax = 9_000_000_000
+// maxLeaseTTL is the longest TTL that etcd grants.
+const maxLeaseTTL = 9_000_000_000
 
 // LeaseGrant makes a lease, with the TTL as asked. Errors:
 // rpctypes.ErrGRPCLeaseNotFound for the id 0, rpctypes.ErrGRPCLeaseTTLTooLarge,
@@ -19,12 +19,12 @@ func (s *State) LeaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, err
 	switch {
 	case r.GetID() == 0:
 		return nil, rpctypes.ErrGRPCLeaseNotFound
-	case r.GetTTL() > leaseSecondsMax:
+	case r.GetTTL() > maxLeaseTTL:
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	case found:
 		return nil, rpctypes.ErrGRPCLeaseExist
 	}
-	if err := s.borrow(nil, 1); err != nil {
+	if err := s.chargeReserves(nil, 1); err != nil {
 		return nil, err
 	}
 	s.leases[r.GetID()] = r.GetTTL()

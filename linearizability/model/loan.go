@@ -9,35 +9,35 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// loan is what may be stored although an alarm for space is up: so many bytes in all. It is never
+// reserve is what may be stored although an alarm for space is up: so many bytes in all. It is never
 // changed once made.
-type loan struct {
+type reserve struct {
 	member uint64 // whose alarm it is
 	bytes  int64
 	grown  int64 // by how much the keys and leases have become larger
 	// replaced is what updates have taken the place of, and no compaction has given back.
-	replaced []former
-	// turn is the revision up to which the next compaction gives back, if it reaches as far.
-	turn int64
+	replaced []replacedVersion
+	// refundRevision is the revision up to which the next compaction gives back, if it reaches as far.
+	refundRevision int64
 }
 
-type former struct{ revision, bytes int64 }
+type replacedVersion struct{ revision, bytes int64 }
 
-func (l *loan) left() int64 {
-	left := l.bytes - l.grown
-	for _, f := range l.replaced {
-		left -= f.bytes
+func (res *reserve) remaining() int64 {
+	remaining := res.bytes - res.grown
+	for _, f := range res.replaced {
+		remaining -= f.bytes
 	}
-	return left
+	return remaining
 }
 
 // Sizes of things beside their encoding, in bytes.
 const (
-	versionBytes  = 32
-	leasedBytes   = 40 // of a key on a lease, beside the key's name
-	leaseBytes    = 64
-	growthMost    = 1024
-	reserveNumber = 1000 // of the field of an AlarmRequest that names the loan
+	versionBytes       = 32
+	leasedKeyBytes     = 40 // of a key on a lease, beside the key's name
+	leaseBytes         = 64
+	maxGrowthBytes     = 1024
+	reserveFieldNumber = 1000 // of the field of an AlarmRequest that names the loan
 )
 
 // Lent is how many bytes may be stored under an alarm for space, as the request says that raises it; 0: none.
@@ -45,7 +45,7 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 	for rest := []byte(r.ProtoReflect().GetUnknown()); len(rest) > 0; {
 		number, kind, value := protowire.ConsumeTag(rest)
 		end := protowire.ConsumeFieldValue(number, kind, rest[value:])
-		if number == reserveNumber {
+		if number == reserveFieldNumber {
 			n, _ := protowire.ConsumeVarint(rest[value:])
 			bytes = int64(n)
 		}
@@ -54,41 +54,41 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 	return bytes
 }
 
-// lend takes the loan that comes with an alarm. One that is up gets another one only if that is
+// addReserve takes the loan that comes with an alarm. One that is up gets another one only if that is
 // less than what is left.
-func (s *State) lend(r *pb.AlarmRequest) {
+func (s *State) addReserve(r *pb.AlarmRequest) {
 	bytes := Lent(r)
-	at := slices.IndexFunc(s.loans, func(l loan) bool { return l.member == r.GetMemberID() })
-	switch fresh := (loan{member: r.GetMemberID(), bytes: bytes, turn: s.revision}); {
+	at := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
+	switch fresh := (reserve{member: r.GetMemberID(), bytes: bytes, refundRevision: s.revision}); {
 	case bytes == 0:
 	case at < 0:
-		s.loans = append(slices.Clone(s.loans), fresh)
-	case s.loans[at].left() > bytes:
-		s.loans = slices.Clone(s.loans)
-		s.loans[at] = fresh
+		s.reserves = append(slices.Clone(s.reserves), fresh)
+	case s.reserves[at].remaining() > bytes:
+		s.reserves = slices.Clone(s.reserves)
+		s.reserves[at] = fresh
 	}
 }
 
-// reclaim ends the loan of an alarm that has ended.
-func (s *State) reclaim(member uint64) {
-	s.loans = slices.DeleteFunc(slices.Clone(s.loans), func(l loan) bool { return l.member == member })
+// removeReserve ends the loan of an alarm that has ended.
+func (s *State) removeReserve(member uint64) {
+	s.reserves = slices.DeleteFunc(slices.Clone(s.reserves), func(res reserve) bool { return res.member == member })
 }
 
-// lends says whether each alarm for space has a loan.
-func (s *State) lends() bool {
+// alarmsHaveReserves says whether each alarm for space has a loan.
+func (s *State) alarmsHaveReserves() bool {
 	alarms := 0
 	for _, a := range s.alarms {
 		if a.GetAlarm() == pb.AlarmType_NOSPACE {
 			alarms++
 		}
 	}
-	return alarms == len(s.loans)
+	return alarms == len(s.reserves)
 }
 
-// borrow has the loans of all alarms bear what puts and new leases store. The puts must change keys
+// chargeReserves has the loans of all alarms bear what puts and new leases store. The puts must change keys
 // that are there, and may hardly make them larger. Error: rpctypes.ErrGRPCNoSpace.
-func (s *State) borrow(puts []*pb.PutRequest, leases int64) error {
-	if len(s.loans) == 0 || len(puts) == 0 && leases == 0 {
+func (s *State) chargeReserves(puts []*pb.PutRequest, leases int64) error {
+	if len(s.reserves) == 0 || len(puts) == 0 && leases == 0 {
 		return nil
 	}
 	grown, replaced := leases*leaseBytes, int64(0)
@@ -97,48 +97,48 @@ func (s *State) borrow(puts []*pb.PutRequest, leases int64) error {
 		if old == nil {
 			return rpctypes.ErrGRPCNoSpace
 		}
-		changed := next(p, old, s.revision+1)
-		growth := changed.stored() - old.stored()
-		if growth > growthMost {
+		updated := nextVersion(p, old, s.revision+1)
+		growth := updated.storedBytes() - old.storedBytes()
+		if growth > maxGrowthBytes {
 			return rpctypes.ErrGRPCNoSpace
 		}
 		grown += growth
 		replaced += int64(proto.Size(old.keyValue())) + versionBytes
 	}
-	loans := slices.Clone(s.loans)
-	for i := range loans {
-		l := &loans[i]
-		if l.left() < grown+replaced {
+	reserves := slices.Clone(s.reserves)
+	for i := range reserves {
+		res := &reserves[i]
+		if res.remaining() < grown+replaced {
 			return rpctypes.ErrGRPCNoSpace
 		}
-		l.grown += grown
-		l.replaced = append(slices.Clone(l.replaced), former{s.revision + 1, replaced})
+		res.grown += grown
+		res.replaced = append(slices.Clone(res.replaced), replacedVersion{s.revision + 1, replaced})
 	}
-	s.loans = loans
+	s.reserves = reserves
 	return nil
 }
 
-// giveBack has a compaction give back what updates have replaced: all, if it goes to the newest
+// refundReserves has a compaction give back what updates have replaced: all, if it goes to the newest
 // revision; else what was replaced before the last one that did so.
-func (s *State) giveBack(compacted int64) {
-	loans := slices.Clone(s.loans)
-	for i := range loans {
-		if l := &loans[i]; compacted >= l.turn {
-			l.replaced = slices.DeleteFunc(slices.Clone(l.replaced), func(f former) bool { return f.revision <= l.turn || compacted == s.revision })
-			l.turn = s.revision
-			if over := l.left() - l.bytes; over > 0 {
-				l.grown += over // no more is lent than there was
+func (s *State) refundReserves(compacted int64) {
+	reserves := slices.Clone(s.reserves)
+	for i := range reserves {
+		if res := &reserves[i]; compacted >= res.refundRevision {
+			res.replaced = slices.DeleteFunc(slices.Clone(res.replaced), func(f replacedVersion) bool { return f.revision <= res.refundRevision || compacted == s.revision })
+			res.refundRevision = s.revision
+			if excess := res.remaining() - res.bytes; excess > 0 {
+				res.grown += excess // no more is lent than there was
 			}
 		}
 	}
-	s.loans = loans
+	s.reserves = reserves
 }
 
-// stored is what a key takes as it is in a version.
-func (v *version) stored() int64 {
+// storedBytes is what a key takes as it is in a version.
+func (v *version) storedBytes() int64 {
 	bytes := int64(proto.Size(v.keyValue()))
 	if v.lease != 0 {
-		bytes += leasedBytes + int64(len(v.key))
+		bytes += leasedKeyBytes + int64(len(v.key))
 	}
 	return bytes
 }

@@ -20,8 +20,8 @@ type Caller struct {
 	Revision uint64
 }
 
-// itself is a member that acts for nobody, as it ends a lease.
-var itself = Caller{Revision: math.MaxUint64}
+// internalCaller is a member that acts for nobody, as it ends a lease.
+var internalCaller = Caller{Revision: math.MaxUint64}
 
 // CallerOf is whom a request of the log says that it is made for.
 func CallerOf(r *pb.InternalRaftRequest) Caller {
@@ -29,11 +29,11 @@ func CallerOf(r *pb.InternalRaftRequest) Caller {
 }
 
 // ByItself says that a member has made a request of the log for nobody. In the oldest format versions the log does not tell.
-func ByItself(r *pb.InternalRaftRequest) bool { return CallerOf(r) == itself }
+func ByItself(r *pb.InternalRaftRequest) bool { return CallerOf(r) == internalCaller }
 
 // Proved says whether what a caller has proved still holds. Errors: rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken.
 func (s *State) Proved(c Caller) error {
-	if !s.users.on || c == itself {
+	if !s.auth.enabled || c == internalCaller {
 		return nil
 	}
 	if c.User == "" {
@@ -42,12 +42,12 @@ func (s *State) Proved(c Caller) error {
 	if c.Revision == 0 { // a token that has run out
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
-	for _, v := range s.users.voided {
+	for _, v := range s.auth.invalidations {
 		if v.revision > c.Revision && (v.name == "" || v.name == c.User) {
 			return rpctypes.ErrGRPCInvalidAuthToken
 		}
 	}
-	if s.users.user(c.User) == nil {
+	if s.auth.user(c.User) == nil {
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return nil
@@ -55,130 +55,130 @@ func (s *State) Proved(c Caller) error {
 
 // May says whether a caller may make a request, by etcd's documentation: rpctypes.ErrGRPCPermissionDenied, or Proved's errors. The request is the API's, or one of the log.
 func (s *State) May(c Caller, m proto.Message) error {
-	if !s.users.on || c == itself {
+	if !s.auth.enabled || c == internalCaller {
 		return nil
 	}
-	needs := s.needs(c, m)
-	if len(needs) == 0 {
+	required := s.requirements(c, m)
+	if len(required) == 0 {
 		return nil
 	}
 	if err := s.Proved(c); err != nil {
 		return err
 	}
-	for _, n := range needs {
-		if !s.has(c.User, n) {
+	for _, n := range required {
+		if !s.satisfies(c.User, n) {
 			return rpctypes.ErrGRPCPermissionDenied
 		}
 	}
 	return nil
 }
 
-// need is one thing that a request needs: to be root, to be any user, or to read or write a range of keys.
-type need struct {
-	kind     needKind
+// requirement is one thing that a request needs: to be root, to be any user, or to read or write a range of keys.
+type requirement struct {
+	kind     requirementKind
 	key, end []byte
 }
 
-type needKind uint8
+type requirementKind uint8
 
 const (
-	toBeRoot needKind = iota
-	toBeAnybody
-	toRead
-	toWrite
+	needRoot requirementKind = iota
+	needUser
+	needRead
+	needWrite
 )
 
-// needs lists all that a request needs. What is not listed here is for root.
-func (s *State) needs(c Caller, m proto.Message) (all []need) {
-	one := func(k needKind, key, end []byte) { all = append(all, need{k, key, end}) }
-	keysOf := func(k needKind, lease int64) {
-		one(toBeAnybody, nil, nil)
+// requirements lists all that a request needs. What is not listed here is for root.
+func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
+	require := func(k requirementKind, key, end []byte) { all = append(all, requirement{k, key, end}) }
+	requireLeaseKeys := func(k requirementKind, lease int64) {
+		require(needUser, nil, nil)
 		for _, v := range s.current {
 			if v.lease == lease && lease != 0 {
-				one(k, []byte(v.key), nil)
+				require(k, []byte(v.key), nil)
 			}
 		}
 	}
 	switch r := m.(type) {
 	case *pb.RangeRequest:
-		one(toRead, r.GetKey(), r.GetRangeEnd())
+		require(needRead, r.GetKey(), r.GetRangeEnd())
 	case *inspectpb.HistoryRequest:
-		one(toRead, r.GetKey(), nil)
+		require(needRead, r.GetKey(), nil)
 	case *pb.WatchCreateRequest:
 		key := r.GetKey()
 		if len(key) == 0 {
 			key = []byte{0}
 		}
-		one(toRead, key, r.GetRangeEnd())
+		require(needRead, key, r.GetRangeEnd())
 	case *pb.PutRequest:
-		one(toWrite, r.GetKey(), nil)
+		require(needWrite, r.GetKey(), nil)
 		if r.GetPrevKv() {
-			one(toRead, r.GetKey(), nil)
+			require(needRead, r.GetKey(), nil)
 		}
 		if r.GetLease() != 0 {
-			keysOf(toWrite, r.GetLease())
+			requireLeaseKeys(needWrite, r.GetLease())
 		}
 	case *pb.DeleteRangeRequest:
-		one(toWrite, r.GetKey(), r.GetRangeEnd())
+		require(needWrite, r.GetKey(), r.GetRangeEnd())
 		if r.GetPrevKv() {
-			one(toRead, r.GetKey(), r.GetRangeEnd())
+			require(needRead, r.GetKey(), r.GetRangeEnd())
 		}
 	case *pb.TxnRequest:
 		for _, c := range r.GetCompare() {
-			one(toRead, c.GetKey(), c.GetRangeEnd())
+			require(needRead, c.GetKey(), c.GetRangeEnd())
 		}
 		for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
-			var inside proto.Message
+			var inner proto.Message
 			switch o := op.GetRequest().(type) {
 			case *pb.RequestOp_RequestRange:
-				inside = o.RequestRange
+				inner = o.RequestRange
 			case *pb.RequestOp_RequestPut:
-				inside = o.RequestPut
+				inner = o.RequestPut
 			case *pb.RequestOp_RequestDeleteRange:
-				inside = o.RequestDeleteRange
+				inner = o.RequestDeleteRange
 			case *pb.RequestOp_RequestTxn:
-				inside = o.RequestTxn
+				inner = o.RequestTxn
 			}
-			all = append(all, s.needs(c, inside)...)
+			all = append(all, s.requirements(c, inner)...)
 		}
 	case *pb.LeaseRevokeRequest:
-		keysOf(toWrite, r.GetID())
+		requireLeaseKeys(needWrite, r.GetID())
 	case *pb.LeaseKeepAliveRequest:
-		keysOf(toWrite, r.GetID())
+		requireLeaseKeys(needWrite, r.GetID())
 	case *pb.LeaseTimeToLiveRequest:
-		one(toBeAnybody, nil, nil)
+		require(needUser, nil, nil)
 		if r.GetKeys() {
-			keysOf(toRead, r.GetID())
+			requireLeaseKeys(needRead, r.GetID())
 		}
 	case *pb.LeaseLeasesRequest:
-		one(toBeAnybody, nil, nil)
+		require(needUser, nil, nil)
 		for _, v := range s.current {
 			if v.lease != 0 {
-				one(toRead, []byte(v.key), nil)
+				require(needRead, []byte(v.key), nil)
 			}
 		}
 	case *pb.LeaseGrantRequest, *pb.StatusRequest, *pb.MemberListRequest,
 		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest:
-		one(toBeAnybody, nil, nil)
+		require(needUser, nil, nil)
 	case *pb.AlarmRequest:
-		if one(toBeAnybody, nil, nil); r.GetAction() != pb.AlarmRequest_GET {
-			one(toBeRoot, nil, nil)
+		if require(needUser, nil, nil); r.GetAction() != pb.AlarmRequest_GET {
+			require(needRoot, nil, nil)
 		}
 	case *pb.AuthStatusRequest, *pb.AuthenticateRequest:
 	case *pb.AuthUserGetRequest:
-		if one(toBeAnybody, nil, nil); r.GetName() != c.User {
-			one(toBeRoot, nil, nil)
+		if require(needUser, nil, nil); r.GetName() != c.User {
+			require(needRoot, nil, nil)
 		}
 	case *pb.AuthRoleGetRequest:
-		if u := s.users.user(c.User); u == nil || !slices.Contains(u.roles, r.GetRole()) {
-			one(toBeRoot, nil, nil)
+		if u := s.auth.user(c.User); u == nil || !slices.Contains(u.roles, r.GetRole()) {
+			require(needRoot, nil, nil)
 		} else {
-			one(toBeAnybody, nil, nil)
+			require(needUser, nil, nil)
 		}
 	case *pb.InternalRaftRequest:
-		return s.needs(c, InLog(r))
+		return s.requirements(c, InLog(r))
 	default:
-		one(toBeRoot, nil, nil)
+		require(needRoot, nil, nil)
 	}
 	return all
 }
@@ -206,17 +206,17 @@ func InLog(r *pb.InternalRaftRequest) proto.Message {
 	return nil
 }
 
-func (s *State) has(name string, n need) bool {
-	u := s.users.user(name)
-	if n.kind == toBeAnybody || slices.Contains(u.roles, rootName) {
+func (s *State) satisfies(name string, n requirement) bool {
+	u := s.auth.user(name)
+	if n.kind == needUser || slices.Contains(u.roles, rootName) {
 		return true
 	}
-	if n.kind == toBeRoot {
+	if n.kind == needRoot {
 		return false
 	}
 	// Each step goes to the end of a permission that holds the first key which none has covered yet.
-	for at := n.key; ; {
-		end, covered := s.reach(u, n.kind, at)
+	for cursor := n.key; ; {
+		end, covered := s.permissionEnd(u, n.kind, cursor)
 		switch {
 		case !covered:
 			return false
@@ -226,23 +226,23 @@ func (s *State) has(name string, n need) bool {
 		case bytes.Compare(end, n.end) >= 0:
 			return true
 		}
-		at = end
+		cursor = end
 	}
 }
 
-// reach finds a permission for a key that goes beyond it. end is where that permission ends; nil: it does not.
-func (s *State) reach(u *user, kind needKind, key []byte) (end []byte, covered bool) {
+// permissionEnd finds a permission for a key that goes beyond it. end is where that permission ends; nil: it does not.
+func (s *State) permissionEnd(u *user, kind requirementKind, key []byte) (end []byte, covered bool) {
 	for _, name := range u.roles {
-		r := s.users.role(name)
+		r := s.auth.role(name)
 		if r == nil {
 			continue
 		}
-		for _, p := range r.grant {
-			other := authpb.Permission_WRITE
-			if kind == toWrite {
-				other = authpb.Permission_READ
+		for _, p := range r.permissions {
+			oppositeType := authpb.Permission_WRITE
+			if kind == needWrite {
+				oppositeType = authpb.Permission_READ
 			}
-			if p.GetPermType() == other || !inRange(string(key), p.GetKey(), p.GetRangeEnd()) {
+			if p.GetPermType() == oppositeType || !inRange(string(key), p.GetKey(), p.GetRangeEnd()) {
 				continue
 			}
 			switch e := p.GetRangeEnd(); {

@@ -14,12 +14,12 @@ import (
 // Range reads keys at the newest revision or an older one. Errors:
 // rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCCompacted.
 func (s *State) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	return s.rangeSeeing(r, s.revision)
+	return s.rangeAt(r, s.revision)
 }
 
-// rangeSeeing is Range for a reader to whom the newest revision is newest: one
+// rangeAt is Range for a reader to whom the newest revision is newest: one
 // more than the state's inside a transaction that has written.
-func (s *State) rangeSeeing(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, error) {
+func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, error) {
 	switch {
 	case r.GetRevision() > newest:
 		return nil, rpctypes.ErrGRPCFutureRev
@@ -29,7 +29,7 @@ func (s *State) rangeSeeing(r *pb.RangeRequest, newest int64) (*pb.RangeResponse
 	versions := s.current
 	// Revisions of 0 and below mean the newest.
 	if r.GetRevision() > 0 && r.GetRevision() != newest {
-		versions = s.at(r.GetRevision())
+		versions = s.versionsAt(r.GetRevision())
 	}
 	versions = within(versions, r.GetKey(), r.GetRangeEnd())
 
@@ -45,7 +45,7 @@ func (s *State) rangeSeeing(r *pb.RangeRequest, newest int64) (*pb.RangeResponse
 		resp.More = true
 	}
 	for _, v := range versions {
-		resp.Kvs = append(resp.Kvs, shown(v, r))
+		resp.Kvs = append(resp.Kvs, rangeResult(v, r))
 	}
 	return resp, nil
 }
@@ -68,8 +68,8 @@ func truncated(versions []*version, r *pb.RangeRequest) []*version {
 func filtered(versions []*version, r *pb.RangeRequest) []*version {
 	var kept []*version
 	for _, v := range versions {
-		if between(v.changed, r.GetMinModRevision(), r.GetMaxModRevision()) &&
-			between(v.created, r.GetMinCreateRevision(), r.GetMaxCreateRevision()) {
+		if between(v.modRevision, r.GetMinModRevision(), r.GetMaxModRevision()) &&
+			between(v.createRevision, r.GetMinCreateRevision(), r.GetMaxCreateRevision()) {
 			kept = append(kept, v)
 		}
 	}
@@ -88,11 +88,11 @@ func sorted(versions []*version, r *pb.RangeRequest) []*version {
 	by := &byTarget{versions: slices.Clone(versions)}
 	switch r.GetSortTarget() {
 	case pb.RangeRequest_VERSION:
-		by.less = func(a, b *version) bool { return a.number < b.number }
+		by.less = func(a, b *version) bool { return a.version < b.version }
 	case pb.RangeRequest_CREATE:
-		by.less = func(a, b *version) bool { return a.created < b.created }
+		by.less = func(a, b *version) bool { return a.createRevision < b.createRevision }
 	case pb.RangeRequest_MOD:
-		by.less = func(a, b *version) bool { return a.changed < b.changed }
+		by.less = func(a, b *version) bool { return a.modRevision < b.modRevision }
 	case pb.RangeRequest_VALUE:
 		by.less = func(a, b *version) bool { return bytes.Compare(a.value, b.value) < 0 }
 	default:
@@ -115,10 +115,10 @@ func (s *byTarget) Len() int           { return len(s.versions) }
 func (s *byTarget) Less(i, j int) bool { return s.less(s.versions[i], s.versions[j]) }
 func (s *byTarget) Swap(i, j int)      { s.versions[i], s.versions[j] = s.versions[j], s.versions[i] }
 
-// shown is what a range shows of a version. With keys_only etcd answers from
+// rangeResult is what a range shows of a version. With keys_only etcd answers from
 // its index of keys, which knows no leases, unless it had to read the values to
 // sort by them.
-func shown(v *version, r *pb.RangeRequest) *mvccpb.KeyValue {
+func rangeResult(v *version, r *pb.RangeRequest) *mvccpb.KeyValue {
 	kv := v.keyValue()
 	if r.GetKeysOnly() {
 		kv.Value = nil

@@ -33,21 +33,21 @@ import (
 var ErrNotModelled = errors.New("model: request is not modelled")
 
 const (
-	// revisionFirst is the revision of an empty store.
-	revisionFirst = 1
-	// compactedNothing is the compact revision before the first compaction. It
+	// initialRevision is the revision of an empty store.
+	initialRevision = 1
+	// neverCompacted is the compact revision before the first compaction. It
 	// lies below 0, so that a compaction to revision 0 is accepted once.
-	compactedNothing = -1
+	neverCompacted = -1
 )
 
 // version is one version of one key. It is never changed once made.
 type version struct {
-	key     string
-	value   []byte
-	created int64 // revision that created the key
-	changed int64 // revision that wrote this version
-	number  int64 // 1 for the one that created the key; 0 says the key was deleted
-	lease   int64
+	key            string
+	value          []byte
+	createRevision int64 // revision that created the key
+	modRevision    int64 // revision that wrote this version
+	version        int64 // 1 for the one that created the key; 0 says the key was deleted
+	lease          int64
 }
 
 // State is the replicated state after some prefix of the log.
@@ -61,16 +61,16 @@ type State struct {
 	current []*version
 	// history holds every version and deletion ever written, oldest first. It is
 	// only appended to; compaction refuses reads but removes nothing.
-	history []*version
-	leases  map[int64]int64 // id to TTL in seconds
-	alarms  []*pb.AlarmMember
-	loans   []loan // of alarms for space
-	users   users
+	history  []*version
+	leases   map[int64]int64 // id to TTL in seconds
+	alarms   []*pb.AlarmMember
+	reserves []reserve // of alarms for space
+	auth     authStore
 }
 
 // New returns the state of an empty store, at revision 1.
 func New() *State {
-	return &State{revision: revisionFirst, compacted: compactedNothing, leases: map[int64]int64{}, users: users{revision: 1}}
+	return &State{revision: initialRevision, compacted: neverCompacted, leases: map[int64]int64{}, auth: authStore{revision: 1}}
 }
 
 // Clone returns an independent copy. It costs the number of living keys, not
@@ -84,8 +84,8 @@ func (s *State) Clone() *State {
 		history:     slices.Clip(s.history),
 		leases:      maps.Clone(s.leases),
 		alarms:      s.alarms,
-		loans:       s.loans,
-		users:       s.users,
+		reserves:    s.reserves,
+		auth:        s.auth,
 	}
 }
 
@@ -110,7 +110,7 @@ func (s *State) Apply(r *pb.InternalRaftRequest) (proto.Message, error) {
 
 // ApplyFor is Apply for a caller, whoever the log says it is.
 func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, error) {
-	if err := s.refused(r); err != nil {
+	if err := s.checkAlarms(r); err != nil {
 		return nil, err
 	}
 	if err := s.May(c, r); err != nil {
@@ -123,50 +123,50 @@ func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, er
 func (s *State) Read(r *pb.InternalRaftRequest) (proto.Message, error) {
 	switch {
 	case r.GetRange() != nil:
-		return answer(s.Range(r.GetRange()))
+		return toMessage(s.Range(r.GetRange()))
 	case r.GetPut() != nil:
-		return answer(s.Put(r.GetPut()))
+		return toMessage(s.Put(r.GetPut()))
 	case r.GetDeleteRange() != nil:
-		return answer(s.DeleteRange(r.GetDeleteRange()))
+		return toMessage(s.DeleteRange(r.GetDeleteRange()))
 	case r.GetTxn() != nil:
-		return answer(s.Txn(r.GetTxn()))
+		return toMessage(s.Txn(r.GetTxn()))
 	case r.GetCompaction() != nil:
-		return answer(s.Compact(r.GetCompaction()))
+		return toMessage(s.Compact(r.GetCompaction()))
 	case r.GetLeaseGrant() != nil:
-		return answer(s.LeaseGrant(r.GetLeaseGrant()))
+		return toMessage(s.LeaseGrant(r.GetLeaseGrant()))
 	case r.GetLeaseRevoke() != nil:
-		return answer(s.LeaseRevoke(r.GetLeaseRevoke()))
+		return toMessage(s.LeaseRevoke(r.GetLeaseRevoke()))
 	case r.GetLeaseCheckpoint() != nil:
-		return answer(s.LeaseCheckpoint(r.GetLeaseCheckpoint()))
+		return toMessage(s.LeaseCheckpoint(r.GetLeaseCheckpoint()))
 	case r.GetAlarm() != nil:
-		return answer(s.Alarm(r.GetAlarm()))
+		return toMessage(s.Alarm(r.GetAlarm()))
 	}
-	return s.changeUsers(r)
+	return s.applyAuth(r)
 }
 
-// answer turns a typed answer into a message, so that nil with an error is a
+// toMessage turns a typed answer into a message, so that nil with an error is a
 // nil interface.
-func answer[M proto.Message](m M, err error) (proto.Message, error) {
+func toMessage[M proto.Message](m M, err error) (proto.Message, error) {
 	if err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-// at returns the keys living at a revision, in key order.
-func (s *State) at(revision int64) []*version {
-	living := map[string]*version{}
+// versionsAt returns the keys living at a revision, in key order.
+func (s *State) versionsAt(revision int64) []*version {
+	live := map[string]*version{}
 	for _, v := range s.history {
-		if v.changed > revision {
+		if v.modRevision > revision {
 			break
 		}
-		if v.number == 0 {
-			delete(living, v.key)
+		if v.version == 0 {
+			delete(live, v.key)
 		} else {
-			living[v.key] = v
+			live[v.key] = v
 		}
 	}
-	return slices.SortedFunc(maps.Values(living), compareKeys)
+	return slices.SortedFunc(maps.Values(live), compareKeys)
 }
 
 // find returns the living version of a key, or nil.
@@ -182,7 +182,7 @@ func (s *State) write(v *version) {
 	s.history = append(s.history, v)
 	i, found := s.position(v.key)
 	switch {
-	case v.number == 0:
+	case v.version == 0:
 		s.current = slices.Delete(s.current, i, i+1)
 	case found:
 		s.current[i] = v
@@ -228,9 +228,9 @@ func (v *version) keyValue() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key:            []byte(v.key),
 		Value:          slices.Clip(v.value),
-		CreateRevision: v.created,
-		ModRevision:    v.changed,
-		Version:        v.number,
+		CreateRevision: v.createRevision,
+		ModRevision:    v.modRevision,
+		Version:        v.version,
 		Lease:          v.lease,
 	}
 }

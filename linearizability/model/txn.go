@@ -14,11 +14,11 @@ import (
 // share one revision. Errors are those of the first operation, in order, that
 // cannot be done: see Put and Range. rpctypes.ErrGRPCNoSpace is the last.
 func (s *State) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	chosen := s.choose(r)
-	if err := s.check(chosen); err != nil {
+	chosen := s.chooseBranch(r)
+	if err := s.checkBranch(chosen); err != nil {
 		return nil, err
 	}
-	if err := s.borrow(chosen.puts(), 0); err != nil {
+	if err := s.chargeReserves(chosen.puts(), 0); err != nil {
 		return nil, err
 	}
 	w := s.begin()
@@ -47,22 +47,22 @@ func (b *branch) puts() (all []*pb.PutRequest) {
 	return all
 }
 
-func (s *State) choose(r *pb.TxnRequest) *branch {
+func (s *State) chooseBranch(r *pb.TxnRequest) *branch {
 	b := &branch{succeeded: true, ops: r.GetSuccess(), nested: map[int]*branch{}}
 	for _, c := range r.GetCompare() {
-		if !s.holds(c) {
+		if !s.evalCompare(c) {
 			b.succeeded, b.ops = false, r.GetFailure()
 		}
 	}
 	for i, op := range b.ops {
 		if t := op.GetRequestTxn(); t != nil {
-			b.nested[i] = s.choose(t)
+			b.nested[i] = s.chooseBranch(t)
 		}
 	}
 	return b
 }
 
-func (s *State) check(b *branch) error {
+func (s *State) checkBranch(b *branch) error {
 	for i, op := range b.ops {
 		var err error
 		switch {
@@ -71,7 +71,7 @@ func (s *State) check(b *branch) error {
 		case op.GetRequestPut() != nil:
 			err = s.checkPut(op.GetRequestPut())
 		case op.GetRequestTxn() != nil:
-			err = s.check(b.nested[i])
+			err = s.checkBranch(b.nested[i])
 		}
 		if err != nil {
 			return err
@@ -94,18 +94,18 @@ func (s *State) checkRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-func (w *writing) txn(b *branch) *pb.TxnResponse {
+func (w *writeTxn) txn(b *branch) *pb.TxnResponse {
 	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: b.succeeded}
 	for i, op := range b.ops {
-		resp.Responses = append(resp.Responses, w.do(op, b.nested[i]))
+		resp.Responses = append(resp.Responses, w.applyOp(op, b.nested[i]))
 	}
 	return resp
 }
 
-func (w *writing) do(op *pb.RequestOp, nested *branch) *pb.ResponseOp {
+func (w *writeTxn) applyOp(op *pb.RequestOp, nested *branch) *pb.ResponseOp {
 	switch {
 	case op.GetRequestRange() != nil:
-		resp, err := w.s.rangeSeeing(op.GetRequestRange(), w.revision())
+		resp, err := w.s.rangeAt(op.GetRequestRange(), w.revision())
 		if err != nil {
 			panic("model: a range that passed its check was refused: " + err.Error())
 		}
@@ -123,10 +123,10 @@ func (w *writing) do(op *pb.RequestOp, nested *branch) *pb.ResponseOp {
 	return &pb.ResponseOp{}
 }
 
-// holds decides one compare: over a range, every key must satisfy it. No key
+// evalCompare decides one compare: over a range, every key must satisfy it. No key
 // at all compares as one whose numbers are all 0, but has no value that a
 // compare of values could match.
-func (s *State) holds(c *pb.Compare) bool {
+func (s *State) evalCompare(c *pb.Compare) bool {
 	versions := within(s.current, c.GetKey(), c.GetRangeEnd())
 	if len(versions) == 0 {
 		return c.GetTarget() != pb.Compare_VALUE && satisfies(&version{}, c)
@@ -145,11 +145,11 @@ func satisfies(v *version, c *pb.Compare) bool {
 	case pb.Compare_VALUE:
 		order = bytes.Compare(v.value, c.GetValue())
 	case pb.Compare_CREATE:
-		order = cmp.Compare(v.created, c.GetCreateRevision())
+		order = cmp.Compare(v.createRevision, c.GetCreateRevision())
 	case pb.Compare_MOD:
-		order = cmp.Compare(v.changed, c.GetModRevision())
+		order = cmp.Compare(v.modRevision, c.GetModRevision())
 	case pb.Compare_VERSION:
-		order = cmp.Compare(v.number, c.GetVersion())
+		order = cmp.Compare(v.version, c.GetVersion())
 	case pb.Compare_LEASE:
 		order = cmp.Compare(v.lease, c.GetLease())
 	}

@@ -13,14 +13,14 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// users are who there is, and what each may do, as lists in the order in which things were made. Nothing in a list is changed once others may see it.
-type users struct {
-	on       bool
+// authStore are who there is, and what each may do, as lists in the order in which things were made. Nothing in a list is changed once others may see it.
+type authStore struct {
+	enabled  bool
 	revision uint64 // of the last change of users, roles or permissions, counted from 1
 	users    []user
 	roles    []role
-	// voided are the ends of all that was proved until then.
-	voided []voided
+	// invalidations are the ends of all that was proved until then.
+	invalidations []tokenInvalidation
 }
 
 type user struct {
@@ -29,12 +29,12 @@ type user struct {
 }
 
 type role struct {
-	name  string
-	grant []*authpb.Permission
+	name        string
+	permissions []*authpb.Permission
 }
 
-// voided says that a revision has ended what somebody had proved before it; without a name, everybody.
-type voided struct {
+// tokenInvalidation says that a revision has ended what somebody had proved before it; without a name, everybody.
+type tokenInvalidation struct {
 	revision uint64
 	name     string
 }
@@ -45,9 +45,9 @@ const rootName = "root"
 func HashOf(password string) string { return "hash of " + password }
 
 // Auth says whether authentication is on, and the revision of users and roles.
-func (s *State) Auth() (on bool, revision uint64) { return s.users.on, s.users.revision }
+func (s *State) Auth() (on bool, revision uint64) { return s.auth.enabled, s.auth.revision }
 
-func (u *users) user(name string) *user {
+func (u *authStore) user(name string) *user {
 	for i := range u.users {
 		if u.users[i].name == name {
 			return &u.users[i]
@@ -56,7 +56,7 @@ func (u *users) user(name string) *user {
 	return nil
 }
 
-func (u *users) role(name string) *role {
+func (u *authStore) role(name string) *role {
 	for i := range u.roles {
 		if u.roles[i].name == name {
 			return &u.roles[i]
@@ -65,62 +65,62 @@ func (u *users) role(name string) *role {
 	return nil
 }
 
-// changed counts a change. The lists are new ones from here on, so that a clone keeps its own.
-func (u *users) changed() uint64 {
+// bumpRevision counts a change. The lists are new ones from here on, so that a clone keeps its own.
+func (u *authStore) bumpRevision() uint64 {
 	u.revision++
 	return u.revision
 }
 
-func (u *users) void(name string) {
-	u.voided = append(slices.Clip(u.voided), voided{u.changed(), name})
+func (u *authStore) invalidateTokens(name string) {
+	u.invalidations = append(slices.Clip(u.invalidations), tokenInvalidation{u.bumpRevision(), name})
 }
 
-// changeUsers answers a request that changes users, roles, or whether authentication is on. ErrNotModelled: it is none.
-func (s *State) changeUsers(r *pb.InternalRaftRequest) (proto.Message, error) {
-	u := &s.users
+// applyAuth answers a request that changes users, roles, or whether authentication is on. ErrNotModelled: it is none.
+func (s *State) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
+	u := &s.auth
 	u.users, u.roles = slices.Clone(u.users), slices.Clone(u.roles)
 	h := header(s.revision)
 	switch {
 	case r.GetAuthEnable() != nil:
-		return answerTo(&pb.AuthEnableResponse{Header: h}, u.enable())
+		return responseOrError(&pb.AuthEnableResponse{Header: h}, u.enable())
 	case r.GetAuthDisable() != nil:
-		if u.on {
-			u.on = false
-			u.void("")
+		if u.enabled {
+			u.enabled = false
+			u.invalidateTokens("")
 		}
 		return &pb.AuthDisableResponse{Header: h}, nil
 	case r.GetAuthUserAdd() != nil:
-		return answerTo(&pb.AuthUserAddResponse{Header: h}, u.addUser(r.GetAuthUserAdd()))
+		return responseOrError(&pb.AuthUserAddResponse{Header: h}, u.addUser(r.GetAuthUserAdd()))
 	case r.GetAuthUserDelete() != nil:
-		return answerTo(&pb.AuthUserDeleteResponse{Header: h}, u.deleteUser(r.GetAuthUserDelete().GetName()))
+		return responseOrError(&pb.AuthUserDeleteResponse{Header: h}, u.deleteUser(r.GetAuthUserDelete().GetName()))
 	case r.GetAuthUserChangePassword() != nil:
-		return answerTo(&pb.AuthUserChangePasswordResponse{Header: h}, u.changePassword(r.GetAuthUserChangePassword()))
+		return responseOrError(&pb.AuthUserChangePasswordResponse{Header: h}, u.changePassword(r.GetAuthUserChangePassword()))
 	case r.GetAuthUserGrantRole() != nil:
-		return answerTo(&pb.AuthUserGrantRoleResponse{Header: h}, u.grantRole(r.GetAuthUserGrantRole()))
+		return responseOrError(&pb.AuthUserGrantRoleResponse{Header: h}, u.grantRole(r.GetAuthUserGrantRole()))
 	case r.GetAuthUserRevokeRole() != nil:
-		return answerTo(&pb.AuthUserRevokeRoleResponse{Header: h}, u.revokeRole(r.GetAuthUserRevokeRole()))
+		return responseOrError(&pb.AuthUserRevokeRoleResponse{Header: h}, u.revokeRole(r.GetAuthUserRevokeRole()))
 	case r.GetAuthRoleAdd() != nil:
-		return answerTo(&pb.AuthRoleAddResponse{Header: h}, u.addRole(r.GetAuthRoleAdd().GetName()))
+		return responseOrError(&pb.AuthRoleAddResponse{Header: h}, u.addRole(r.GetAuthRoleAdd().GetName()))
 	case r.GetAuthRoleDelete() != nil:
-		return answerTo(&pb.AuthRoleDeleteResponse{Header: h}, u.deleteRole(r.GetAuthRoleDelete().GetRole()))
+		return responseOrError(&pb.AuthRoleDeleteResponse{Header: h}, u.deleteRole(r.GetAuthRoleDelete().GetRole()))
 	case r.GetAuthRoleGrantPermission() != nil:
-		return answerTo(&pb.AuthRoleGrantPermissionResponse{Header: h}, u.grantPermission(r.GetAuthRoleGrantPermission()))
+		return responseOrError(&pb.AuthRoleGrantPermissionResponse{Header: h}, u.grantPermission(r.GetAuthRoleGrantPermission()))
 	case r.GetAuthRoleRevokePermission() != nil:
-		return answerTo(&pb.AuthRoleRevokePermissionResponse{Header: h}, u.revokePermission(r.GetAuthRoleRevokePermission()))
+		return responseOrError(&pb.AuthRoleRevokePermissionResponse{Header: h}, u.revokePermission(r.GetAuthRoleRevokePermission()))
 	}
 	return nil, ErrNotModelled
 }
 
-// answerTo is an answer that counts only without an error.
-func answerTo(m proto.Message, err error) (proto.Message, error) {
+// responseOrError is an answer that counts only without an error.
+func responseOrError(m proto.Message, err error) (proto.Message, error) {
 	if err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-func (u *users) enable() error {
-	if u.on {
+func (u *authStore) enable() error {
+	if u.enabled {
 		return nil
 	}
 	root := u.user(rootName)
@@ -130,11 +130,11 @@ func (u *users) enable() error {
 	if !slices.Contains(root.roles, rootName) {
 		return rpctypes.ErrGRPCRootRoleNotExist
 	}
-	u.on = true
+	u.enabled = true
 	return nil
 }
 
-func (u *users) addUser(r *pb.AuthUserAddRequest) error {
+func (u *authStore) addUser(r *pb.AuthUserAddRequest) error {
 	if r.GetName() == "" {
 		return rpctypes.ErrGRPCUserEmpty
 	}
@@ -142,70 +142,70 @@ func (u *users) addUser(r *pb.AuthUserAddRequest) error {
 		return rpctypes.ErrGRPCUserAlreadyExist
 	}
 	u.users = append(u.users, user{name: r.GetName(), hash: r.GetHashedPassword()})
-	u.void(r.GetName())
+	u.invalidateTokens(r.GetName())
 	return nil
 }
 
-func (u *users) deleteUser(name string) error {
-	if u.on && name == rootName {
+func (u *authStore) deleteUser(name string) error {
+	if u.enabled && name == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
 	if u.user(name) == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
-	u.users = slices.DeleteFunc(u.users, func(one user) bool { return one.name == name })
-	u.void(name)
+	u.users = slices.DeleteFunc(u.users, func(usr user) bool { return usr.name == name })
+	u.invalidateTokens(name)
 	return nil
 }
 
-func (u *users) changePassword(r *pb.AuthUserChangePasswordRequest) error {
-	one := u.user(r.GetName())
-	if one == nil {
+func (u *authStore) changePassword(r *pb.AuthUserChangePasswordRequest) error {
+	usr := u.user(r.GetName())
+	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
-	if one.hash != "" {
-		one.hash = r.GetHashedPassword()
+	if usr.hash != "" {
+		usr.hash = r.GetHashedPassword()
 	}
-	u.void(one.name)
+	u.invalidateTokens(usr.name)
 	return nil
 }
 
-func (u *users) grantRole(r *pb.AuthUserGrantRoleRequest) error {
-	one := u.user(r.GetUser())
-	if one == nil {
+func (u *authStore) grantRole(r *pb.AuthUserGrantRoleRequest) error {
+	usr := u.user(r.GetUser())
+	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
 	if r.GetRole() != rootName && u.role(r.GetRole()) == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	if !slices.Contains(one.roles, r.GetRole()) {
-		one.roles = append(slices.Clone(one.roles), r.GetRole())
-		u.changed()
+	if !slices.Contains(usr.roles, r.GetRole()) {
+		usr.roles = append(slices.Clone(usr.roles), r.GetRole())
+		u.bumpRevision()
 	}
 	return nil
 }
 
-func (u *users) revokeRole(r *pb.AuthUserRevokeRoleRequest) error {
-	if u.on && r.GetName() == rootName && r.GetRole() == rootName {
+func (u *authStore) revokeRole(r *pb.AuthUserRevokeRoleRequest) error {
+	if u.enabled && r.GetName() == rootName && r.GetRole() == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	one := u.user(r.GetName())
-	if one == nil {
+	usr := u.user(r.GetName())
+	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
-	if !slices.Contains(one.roles, r.GetRole()) {
+	if !slices.Contains(usr.roles, r.GetRole()) {
 		return rpctypes.ErrGRPCRoleNotGranted
 	}
-	one.roles = without(one.roles, r.GetRole())
-	u.changed()
+	usr.roles = without(usr.roles, r.GetRole())
+	u.bumpRevision()
 	return nil
 }
 
 func without(names []string, name string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(one string) bool { return one == name })
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
 }
 
-func (u *users) addRole(name string) error {
+func (u *authStore) addRole(name string) error {
 	if name == "" {
 		return rpctypes.ErrGRPCRoleEmpty
 	}
@@ -213,66 +213,66 @@ func (u *users) addRole(name string) error {
 		return rpctypes.ErrGRPCRoleAlreadyExist
 	}
 	u.roles = append(u.roles, role{name: name})
-	u.changed()
+	u.bumpRevision()
 	return nil
 }
 
-func (u *users) deleteRole(name string) error {
-	if u.on && name == rootName {
+func (u *authStore) deleteRole(name string) error {
+	if u.enabled && name == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
 	if u.role(name) == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	u.roles = slices.DeleteFunc(u.roles, func(one role) bool { return one.name == name })
+	u.roles = slices.DeleteFunc(u.roles, func(rl role) bool { return rl.name == name })
 	for i := range u.users {
 		u.users[i].roles = without(u.users[i].roles, name)
 	}
-	u.changed()
+	u.bumpRevision()
 	return nil
 }
 
-func (u *users) grantPermission(r *pb.AuthRoleGrantPermissionRequest) error {
+func (u *authStore) grantPermission(r *pb.AuthRoleGrantPermissionRequest) error {
 	p := r.GetPerm()
 	key, end := p.GetKey(), p.GetRangeEnd()
-	open := len(end) == 0 || bytes.Equal(end, []byte{0})
+	noUpperBound := len(end) == 0 || bytes.Equal(end, []byte{0})
 	if p == nil {
 		return rpctypes.ErrGRPCPermissionNotGiven
 	}
-	if len(key) == 0 || !open && bytes.Compare(end, key) <= 0 || p.GetPermType() > authpb.Permission_READWRITE {
+	if len(key) == 0 || !noUpperBound && bytes.Compare(end, key) <= 0 || p.GetPermType() > authpb.Permission_READWRITE {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	one := u.role(r.GetName())
-	if one == nil {
+	rl := u.role(r.GetName())
+	if rl == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	one.grant = append(others(one.grant, key, end), p)
-	u.changed()
+	rl.permissions = append(withoutRange(rl.permissions, key, end), p)
+	u.bumpRevision()
 	return nil
 }
 
-func (u *users) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
-	one := u.role(r.GetRole())
-	if one == nil {
+func (u *authStore) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
+	rl := u.role(r.GetRole())
+	if rl == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	left := others(one.grant, r.GetKey(), r.GetRangeEnd())
-	if len(left) == len(one.grant) {
+	remaining := withoutRange(rl.permissions, r.GetKey(), r.GetRangeEnd())
+	if len(remaining) == len(rl.permissions) {
 		return rpctypes.ErrGRPCPermissionNotGranted
 	}
-	one.grant = left
-	u.changed()
+	rl.permissions = remaining
+	u.bumpRevision()
 	return nil
 }
 
-// others are the permissions that are not about the very same range.
-func others(all []*authpb.Permission, key, end []byte) (left []*authpb.Permission) {
+// withoutRange are the permissions that are not about the very same range.
+func withoutRange(all []*authpb.Permission, key, end []byte) (remaining []*authpb.Permission) {
 	for _, p := range all {
 		if !bytes.Equal(p.GetKey(), key) || !bytes.Equal(p.GetRangeEnd(), end) {
-			left = append(left, p)
+			remaining = append(remaining, p)
 		}
 	}
-	return left
+	return remaining
 }
 
 // errNoPassword is what etcd says to a password for a user who has none.
@@ -280,50 +280,50 @@ var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, pa
 
 // AskUsers answers a call of the Auth service that changes nothing, without the token that Authenticate gives. ErrNotModelled: it is none.
 func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
-	u, h := &s.users, header(s.revision)
+	u, h := &s.auth, header(s.revision)
 	switch r := m.(type) {
 	case *pb.AuthStatusRequest:
-		return &pb.AuthStatusResponse{Header: h, Enabled: u.on, AuthRevision: u.revision}, nil
+		return &pb.AuthStatusResponse{Header: h, Enabled: u.enabled, AuthRevision: u.revision}, nil
 	case *pb.AuthenticateRequest:
-		one := u.user(r.GetName())
+		item := u.user(r.GetName())
 		switch {
-		case !u.on:
+		case !u.enabled:
 			return nil, rpctypes.ErrGRPCAuthNotEnabled
-		case one != nil && one.hash == "":
+		case item != nil && item.hash == "":
 			return nil, errNoPassword
-		case one == nil || one.hash != HashOf(r.GetPassword()):
+		case item == nil || item.hash != HashOf(r.GetPassword()):
 			return nil, rpctypes.ErrGRPCAuthFailed
 		}
 		return &pb.AuthenticateResponse{Header: h}, nil
 	case *pb.AuthUserGetRequest:
-		one := u.user(r.GetName())
-		if one == nil {
+		item := u.user(r.GetName())
+		if item == nil {
 			return nil, rpctypes.ErrGRPCUserNotFound
 		}
-		return &pb.AuthUserGetResponse{Header: h, Roles: slices.Sorted(slices.Values(one.roles))}, nil
+		return &pb.AuthUserGetResponse{Header: h, Roles: slices.Sorted(slices.Values(item.roles))}, nil
 	case *pb.AuthRoleGetRequest:
-		one := u.role(r.GetRole())
-		if one == nil {
+		item := u.role(r.GetRole())
+		if item == nil {
 			return nil, rpctypes.ErrGRPCRoleNotFound
 		}
-		perm := slices.SortedFunc(slices.Values(one.grant), func(a, b *authpb.Permission) int {
+		perm := slices.SortedFunc(slices.Values(item.permissions), func(a, b *authpb.Permission) int {
 			return cmp.Or(bytes.Compare(a.GetKey(), b.GetKey()), bytes.Compare(a.GetRangeEnd(), b.GetRangeEnd()))
 		})
-		if one.name == rootName {
+		if item.name == rootName {
 			perm = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: []byte{0}}}
 		}
 		return &pb.AuthRoleGetResponse{Header: h, Perm: perm}, nil
 	case *pb.AuthUserListRequest:
 		resp := &pb.AuthUserListResponse{Header: h}
-		for _, one := range u.users {
-			resp.Users = append(resp.Users, one.name)
+		for _, item := range u.users {
+			resp.Users = append(resp.Users, item.name)
 		}
 		slices.Sort(resp.Users)
 		return resp, nil
 	case *pb.AuthRoleListRequest:
 		resp := &pb.AuthRoleListResponse{Header: h}
-		for _, one := range u.roles {
-			resp.Roles = append(resp.Roles, one.name)
+		for _, item := range u.roles {
+			resp.Roles = append(resp.Roles, item.name)
 		}
 		slices.Sort(resp.Roles)
 		return resp, nil

@@ -12,7 +12,7 @@ func (s *State) Put(r *pb.PutRequest) (*pb.PutResponse, error) {
 	if err := s.checkPut(r); err != nil {
 		return nil, err
 	}
-	if err := s.borrow([]*pb.PutRequest{r}, 0); err != nil {
+	if err := s.chargeReserves([]*pb.PutRequest{r}, 0); err != nil {
 		return nil, err
 	}
 	w := s.begin()
@@ -40,7 +40,7 @@ func (s *State) Compact(r *pb.CompactionRequest) (*pb.CompactionResponse, error)
 	}
 	s.compacted = r.GetRevision()
 	s.compactions = append(s.compactions, s.compacted)
-	s.giveBack(s.compacted)
+	s.refundReserves(s.compacted)
 	return &pb.CompactionResponse{Header: header(s.revision)}, nil
 }
 
@@ -55,54 +55,54 @@ func (s *State) checkPut(r *pb.PutRequest) error {
 	return nil
 }
 
-// writing is a run of writes that share one revision, the state's next. The
+// writeTxn is a run of writes that share one revision, the state's next. The
 // state's revision moves at its end, and only if something was written.
-type writing struct {
+type writeTxn struct {
 	s     *State
 	wrote bool
 }
 
-func (s *State) begin() *writing { return &writing{s: s} }
+func (s *State) begin() *writeTxn { return &writeTxn{s: s} }
 
-func (w *writing) end() {
+func (w *writeTxn) end() {
 	if w.wrote {
 		w.s.revision++
 	}
 }
 
 // revision is the newest revision as seen from within.
-func (w *writing) revision() int64 {
+func (w *writeTxn) revision() int64 {
 	if w.wrote {
 		return w.s.revision + 1
 	}
 	return w.s.revision
 }
 
-func (w *writing) write(v *version) {
+func (w *writeTxn) write(v *version) {
 	w.wrote = true
-	v.changed = w.revision()
+	v.modRevision = w.revision()
 	w.s.write(v)
 }
 
 // put does a put that checkPut let pass. One transaction can delete the key
 // whose value a put of it keeps, since a delete of all keys from one on slips
 // through the check for duplicates; then there is nothing left to keep.
-func (w *writing) put(r *pb.PutRequest) *pb.PutResponse {
+func (w *writeTxn) put(r *pb.PutRequest) *pb.PutResponse {
 	resp := &pb.PutResponse{}
 	old := w.s.find(r.GetKey())
 	if old != nil && r.GetPrevKv() {
 		resp.PrevKv = old.keyValue()
 	}
-	w.write(next(r, old, w.s.revision+1))
+	w.write(nextVersion(r, old, w.s.revision+1))
 	resp.Header = header(w.revision())
 	return resp
 }
 
-// next is the version that a put makes at a revision; old is the one before it, or nil.
-func next(r *pb.PutRequest, old *version, revision int64) *version {
-	v := &version{key: string(r.GetKey()), value: r.GetValue(), lease: r.GetLease(), created: revision, changed: revision, number: 1}
+// nextVersion is the version that a put makes at a revision; old is the one before it, or nil.
+func nextVersion(r *pb.PutRequest, old *version, revision int64) *version {
+	v := &version{key: string(r.GetKey()), value: r.GetValue(), lease: r.GetLease(), createRevision: revision, modRevision: revision, version: 1}
 	if old != nil {
-		v.created, v.number = old.created, old.number+1
+		v.createRevision, v.version = old.createRevision, old.version+1
 		if r.GetIgnoreValue() {
 			v.value = old.value
 		}
@@ -113,7 +113,7 @@ func next(r *pb.PutRequest, old *version, revision int64) *version {
 	return v
 }
 
-func (w *writing) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
+func (w *writeTxn) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	resp := &pb.DeleteRangeResponse{}
 	for _, old := range within(w.s.current, r.GetKey(), r.GetRangeEnd()) {
 		if r.GetPrevKv() {

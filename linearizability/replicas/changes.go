@@ -9,14 +9,14 @@ import (
 // Changes holds the promise that an acknowledged change of the members is never undone: who was removed stays away, and who was added or promoted stays, until
 // somebody asks for another change.
 type Changes struct {
-	acknowledged []acknowledged
+	acknowledged []ackedChange
 	removals     map[uint64][]uint64 // who is to be removed by which entries; looked up, never ranged
 }
 
-// acknowledged is what a client was told of a member: that it votes, learns, or was removed (neither), by an entry.
-type acknowledged struct {
-	id, index     uint64
-	votes, learns bool
+// ackedChange is what a client was told of a member: that it votes, learns, or was removed (neither), by an entry.
+type ackedChange struct {
+	id, index          uint64
+	isVoter, isLearner bool
 }
 
 // Removes notes that a committed entry asks for a removal.
@@ -28,17 +28,17 @@ func (c *Changes) Removes(id, index uint64) {
 }
 
 // Acknowledged notes that a client was told that somebody votes, learns, or was removed (neither), by an entry. now says who the members were after it.
-func (c *Changes) Acknowledged(id, index uint64, votes, learns bool, now Roster) *linearizability.Violation {
-	a := acknowledged{id, index, votes, learns}
+func (c *Changes) Acknowledged(id, index uint64, isVoter, isLearner bool, roster Roster) *linearizability.Violation {
+	a := ackedChange{id, index, isVoter, isLearner}
 	c.acknowledged = append(c.acknowledged, a)
-	return c.holds(&a, index, &now)
+	return c.check(&a, index, &roster)
 }
 
 // Now wants everything that was acknowledged to hold still, after a later entry.
-func (c *Changes) Now(index uint64, now Roster) *linearizability.Violation {
+func (c *Changes) Now(index uint64, roster Roster) *linearizability.Violation {
 	for i := range c.acknowledged {
 		if a := &c.acknowledged[i]; a.index <= index {
-			if v := c.holds(a, index, &now); v != nil {
+			if v := c.check(a, index, &roster); v != nil {
 				return v
 			}
 		}
@@ -46,19 +46,19 @@ func (c *Changes) Now(index uint64, now Roster) *linearizability.Violation {
 	return nil
 }
 
-func (c *Changes) holds(a *acknowledged, index uint64, now *Roster) *linearizability.Violation {
-	learns := now.ListsAsLearner(a.id)
-	votes := now.Has(a.id) && !learns
-	removed := slices.ContainsFunc(c.removals[a.id], func(by uint64) bool { return a.index < by && by <= index })
+func (c *Changes) check(a *ackedChange, index uint64, roster *Roster) *linearizability.Violation {
+	isLearner := roster.ListsAsLearner(a.id)
+	isVoter := roster.Has(a.id) && !isLearner
+	removed := slices.ContainsFunc(c.removals[a.id], func(removedAt uint64) bool { return a.index < removedAt && removedAt <= index })
 	switch {
-	case votes == a.votes && learns == a.learns:
+	case isVoter == a.isVoter && isLearner == a.isLearner:
 		return nil
-	case a.learns && votes && index > a.index: // promoted since
+	case a.isLearner && isVoter && index > a.index: // promoted since
 		return nil
-	case (a.votes || a.learns) && removed && !votes && !learns:
+	case (a.isVoter || a.isLearner) && removed && !isVoter && !isLearner:
 		return nil
 	}
 	return linearizability.Broken("an acknowledged change of the members is never undone", nil,
 		"a client was told that %x votes: %v, learns: %v, by entry %d, and after entry %d there are voters %x and learners %x",
-		a.id, a.votes, a.learns, a.index, index, now.Voters, now.Learners).About(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
+		a.id, a.isVoter, a.isLearner, a.index, index, roster.Voters, roster.Learners).About(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
 }

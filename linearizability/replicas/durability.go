@@ -6,53 +6,53 @@ import (
 
 // Durability holds a promise of consensus (Raft thesis, section 3.2): what was committed stays committed, and is the same on every member and after every restart.
 type Durability struct {
-	entries map[uint64]committed
-	newest  uint64 // index of the last entry that any member has committed
+	entries map[uint64]committedEntry
+	highest uint64 // index of the last entry that any member has committed
 }
 
-type committed struct{ member, term, hash uint64 }
+type committedEntry struct{ member, term, hash uint64 }
 
 // Committed notes that a member takes the entry at index for committed; hash is of its data.
 func (d *Durability) Committed(member, index, term, hash uint64) *linearizability.Violation {
 	if d.entries == nil {
-		d.entries = make(map[uint64]committed)
+		d.entries = make(map[uint64]committedEntry)
 	}
-	d.newest = max(d.newest, index)
+	d.highest = max(d.highest, index)
 	first, known := d.entries[index]
 	if !known {
 		if before, ok := d.entries[index-1]; ok && before.term > term {
 			return linearizability.Broken("durability", nil, "entry %d is committed with term %d on member %x, the one before it with term %d on member %x",
-				index, term, member, before.term, before.member).About(of(member, before.member, index-1, index))
+				index, term, member, before.term, before.member).About(subjectOf(member, before.member, index-1, index))
 		}
 		if after, ok := d.entries[index+1]; ok && after.term < term {
 			return linearizability.Broken("durability", nil, "entry %d is committed with term %d on member %x, the one after it with term %d on member %x",
-				index, term, member, after.term, after.member).About(of(member, after.member, index, index+1))
+				index, term, member, after.term, after.member).About(subjectOf(member, after.member, index, index+1))
 		}
-		d.entries[index] = committed{member, term, hash}
+		d.entries[index] = committedEntry{member, term, hash}
 		return nil
 	}
 	if first.term != term || first.hash != hash {
-		other := "another term"
+		difference := "another term"
 		if first.hash != hash {
-			other = "another content"
+			difference = "another content"
 		}
 		return linearizability.Broken("durability", nil, "entry %d was committed with term %d on member %x, and is committed with term %d on member %x: %s",
-			index, first.term, first.member, term, member, other).About(of(member, first.member, index))
+			index, first.term, first.member, term, member, difference).About(subjectOf(member, first.member, index))
 	}
 	return nil
 }
 
-// of is a subject of two members and some entries.
-func of(member, other uint64, entries ...uint64) linearizability.Subject {
+// subjectOf is a subject of two members and some entries.
+func subjectOf(member, other uint64, entries ...uint64) linearizability.Subject {
 	return linearizability.Subject{Members: []uint64{member, other}, Entries: entries}
 }
 
 // Recovered wants a member to have everything that was ever committed. The member has recovered, and a quorum with it. This finds entries that all
 // members have lost.
 func (d *Durability) Recovered(member, commit uint64) *linearizability.Violation {
-	if commit < d.newest {
-		return linearizability.Broken("durability", nil, "entry %d was committed, member %x has recovered only %d", d.newest, member, commit).
-			About(of(member, d.entries[d.newest].member, commit+1, d.newest))
+	if commit < d.highest {
+		return linearizability.Broken("durability", nil, "entry %d was committed, member %x has recovered only %d", d.highest, member, commit).
+			About(subjectOf(member, d.entries[d.highest].member, commit+1, d.highest))
 	}
 	return nil
 }

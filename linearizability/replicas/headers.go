@@ -12,10 +12,10 @@ import (
 //   - One run of a member never goes back: neither its term nor its revision is older than what it had told before the call was made.
 //   - The term is one that somebody has reached. Where the answer depends on a leader, it is not older than that of any leader who was elected before the call.
 type Headers struct {
-	Cluster uint64             // to which members belong from now on
-	reached uint64             // the newest term
-	elected uint64             // the newest term that has had a leader
-	told    map[memberRun]Told // by each run; looked up, never ranged
+	Cluster    uint64           // to which members belong from now on
+	maxTerm    uint64           // the newest term
+	leaderTerm uint64           // the newest term that has had a leader
+	lastHeader map[process]Told // by each run; looked up, never ranged
 }
 
 // firstTerm is the one in which a cluster's members begin.
@@ -23,24 +23,24 @@ const firstTerm = 1
 
 // Told is the least that the header of an answer may say: see Headers.Ask.
 type Told struct {
-	cluster  uint64
-	elected  uint64
-	term     uint64
-	revision int64
+	cluster    uint64
+	leaderTerm uint64
+	term       uint64
+	revision   int64
 }
 
 // Reached notes that some member is in a term, and whether it leads in it.
-func (h *Headers) Reached(term uint64, leads bool) {
-	h.reached = max(h.reached, term)
-	if leads {
-		h.elected = max(h.elected, term)
+func (h *Headers) Reached(term uint64, isLeader bool) {
+	h.maxTerm = max(h.maxTerm, term)
+	if isLeader {
+		h.leaderTerm = max(h.leaderTerm, term)
 	}
 }
 
 // Ask returns the least that the answer may say to a call that is made now to a run of a member.
 func (h *Headers) Ask(member, incarnation uint64) Told {
-	t := h.told[memberRun{member, incarnation}]
-	t.cluster, t.elected = h.Cluster, h.elected
+	t := h.lastHeader[process{member, incarnation}]
+	t.cluster, t.leaderTerm = h.Cluster, h.leaderTerm
 	return t
 }
 
@@ -52,29 +52,29 @@ type Kind struct {
 }
 
 // Answer looks at the header of an answer from a run of a member. since is what Ask returned when the call was made.
-func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, since Told, kind Kind) *linearizability.Violation {
-	broken := func(format string, args ...any) *linearizability.Violation {
+func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, floor Told, kind Kind) *linearizability.Violation {
+	violation := func(format string, args ...any) *linearizability.Violation {
 		return linearizability.Broken("headers are true", nil, "member %x answers with the header {%s}: "+format,
 			append([]any{member, linearizability.Text(got)}, args...)...).About(linearizability.Subject{Members: []uint64{member}})
 	}
 	switch {
-	case got.GetClusterId() != since.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
-		return broken("that is another member, or another cluster")
-	case got.GetRaftTerm() > max(h.reached, firstTerm):
-		return broken("no member has reached a term after %d", h.reached)
-	case kind.Led && got.GetRaftTerm() < since.elected:
-		return broken("there was a leader of term %d when it was asked", since.elected)
-	case kind.SameRun && got.GetRaftTerm() < since.term:
-		return broken("it had been in term %d when it was asked", since.term)
-	case kind.SameRun && !kind.NoRevision && got.GetRevision() < since.revision:
-		return broken("it had told of revision %d when it was asked", since.revision)
+	case got.GetClusterId() != floor.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
+		return violation("that is another member, or another cluster")
+	case got.GetRaftTerm() > max(h.maxTerm, firstTerm):
+		return violation("no member has reached a term after %d", h.maxTerm)
+	case kind.Led && got.GetRaftTerm() < floor.leaderTerm:
+		return violation("there was a leader of term %d when it was asked", floor.leaderTerm)
+	case kind.SameRun && got.GetRaftTerm() < floor.term:
+		return violation("it had been in term %d when it was asked", floor.term)
+	case kind.SameRun && !kind.NoRevision && got.GetRevision() < floor.revision:
+		return violation("it had told of revision %d when it was asked", floor.revision)
 	}
-	if h.told == nil {
-		h.told = make(map[memberRun]Told)
+	if h.lastHeader == nil {
+		h.lastHeader = make(map[process]Told)
 	}
-	run := memberRun{member, incarnation}
-	t := h.told[run]
+	proc := process{member, incarnation}
+	t := h.lastHeader[proc]
 	t.term, t.revision = max(t.term, got.GetRaftTerm()), max(t.revision, got.GetRevision())
-	h.told[run] = t
+	h.lastHeader[proc] = t
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 //   - Raft's configuration and the replicated state name the same members, on every member and after every entry.
 //   - Whoever was removed never belongs to it again.
 type Members struct {
-	at      map[uint64]Roster // after each change; looked up, never ranged
+	rosters map[uint64]Roster // after each change; looked up, never ranged
 	changes []uint64          // the indexes of these entries, in order
 	removed map[uint64]uint64 // by which entry; looked up, never ranged
 }
@@ -39,19 +39,19 @@ func (r *Roster) equal(o *Roster) bool {
 
 // Observe notes what a member's state and its raft say of the members after an entry. newest says that nobody has told of an entry that late before.
 func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool, _ *linearizability.Violation) {
-	broken := func(format string, args ...any) *linearizability.Violation {
+	violation := func(format string, args ...any) *linearizability.Violation {
 		return linearizability.Broken("who belongs to the cluster", nil, "after entry %d member %x has voters %x and learners %x: "+format,
 			append([]any{index, member, state.Voters, state.Learners}, args...)...).About(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{index}})
 	}
-	if m.at == nil {
-		m.at, m.removed = make(map[uint64]Roster), make(map[uint64]uint64)
+	if m.rosters == nil {
+		m.rosters, m.removed = make(map[uint64]Roster), make(map[uint64]uint64)
 	}
 	if !state.equal(&raft) {
-		return false, broken("its raft has voters %x and learners %x", raft.Voters, raft.Learners)
+		return false, violation("its raft has voters %x and learners %x", raft.Voters, raft.Learners)
 	}
-	if known := m.At(index); len(m.changes) > 0 && index <= m.changes[len(m.changes)-1] {
-		if !known.equal(&state) {
-			return false, broken("another one had voters %x and learners %x", known.Voters, known.Learners)
+	if recorded := m.At(index); len(m.changes) > 0 && index <= m.changes[len(m.changes)-1] {
+		if !recorded.equal(&state) {
+			return false, violation("another one had voters %x and learners %x", recorded.Voters, recorded.Learners)
 		}
 		return false, nil
 	}
@@ -62,11 +62,11 @@ func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool
 		}
 	}
 	for _, id := range slices.Concat(state.Voters, state.Learners) {
-		if by := m.removed[id]; by != 0 {
-			return false, broken("%x was removed by entry %d", id, by)
+		if removedAt := m.removed[id]; removedAt != 0 {
+			return false, violation("%x was removed by entry %d", id, removedAt)
 		}
 	}
-	m.at[index], m.changes = state, append(m.changes, index)
+	m.rosters[index], m.changes = state, append(m.changes, index)
 	return true, nil
 }
 
@@ -87,7 +87,7 @@ func (m *Members) At(index uint64) Roster {
 	if n == 0 {
 		return Roster{}
 	}
-	return m.at[m.changes[n-1]]
+	return m.rosters[m.changes[n-1]]
 }
 
 // Now returns who the members are after the last change.
@@ -95,7 +95,7 @@ func (m *Members) Now() Roster {
 	if len(m.changes) == 0 {
 		return Roster{}
 	}
-	return m.at[m.changes[len(m.changes)-1]]
+	return m.rosters[m.changes[len(m.changes)-1]]
 }
 
 // Previous returns who the members were before the last change.
@@ -103,7 +103,7 @@ func (m *Members) Previous() Roster {
 	if len(m.changes) < 2 {
 		return Roster{}
 	}
-	return m.at[m.changes[len(m.changes)-2]]
+	return m.rosters[m.changes[len(m.changes)-2]]
 }
 
 // RemovedBy returns the entry that has removed somebody; 0: none has.

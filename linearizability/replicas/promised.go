@@ -6,10 +6,10 @@ import "github.com/detcd/detcd/linearizability"
 // latest term in which it has voted or acknowledged, its vote there, and the entries.
 type Promised struct {
 	term, vote uint64
-	// last is the last entry that it has acknowledged, to the leader of the term to. terms are those
+	// ackedIndex is the last entry that it has acknowledged, to the leader of the term to. terms are those
 	// of the entries up to there, by index; 0: it was in a snapshot.
-	last, to uint64
-	terms    []uint64
+	ackedIndex, ackedInTerm uint64
+	terms                   []uint64
 }
 
 // Stored is what a start finds on a disk.
@@ -25,11 +25,11 @@ type Stored struct {
 func (p *Promised) Started(s Stored) {
 	p.Voted(s.Term, s.Vote)
 	// The leader of its present term may yet replace entries of earlier ones.
-	to := s.Term
-	if s.Last > 0 && s.TermOf(s.Last) != 0 && s.TermOf(s.Last) < to {
-		to--
+	ackedInTerm := s.Term
+	if s.Last > 0 && s.TermOf(s.Last) != 0 && s.TermOf(s.Last) < ackedInTerm {
+		ackedInTerm--
 	}
-	p.Acknowledged(to, s.Last, s.TermOf)
+	p.Acknowledged(ackedInTerm, s.Last, s.TermOf)
 }
 
 // Voted notes a vote; for 0, that the member has spoken in a term.
@@ -42,10 +42,10 @@ func (p *Promised) Voted(term, vote uint64) {
 // Acknowledged notes that the member has told the leader of a term that it has the entries up to index.
 func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) {
 	p.Voted(term, 0)
-	if term < p.to || term == p.to && index <= p.last {
+	if term < p.ackedInTerm || term == p.ackedInTerm && index <= p.ackedIndex {
 		return
 	}
-	p.last, p.to = index, term
+	p.ackedIndex, p.ackedInTerm = index, term
 	p.terms = append(p.terms, make([]uint64, max(0, int(index)+1-len(p.terms)))...)[:index+1]
 	for i := index; i > 0; i-- { // logs that have one entry in common have all before it in common
 		t := termOf(i)
@@ -68,29 +68,29 @@ func (p *Promised) CheckRestart(member uint64, s Stored) *linearizability.Violat
 		"member %x restarts ")
 }
 
-func (p *Promised) check(member uint64, s Stored, promise, lead string) *linearizability.Violation {
-	broken := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.Broken(promise, nil, lead+format, append([]any{member}, args...)...).
+func (p *Promised) check(member uint64, s Stored, invariant, prefix string) *linearizability.Violation {
+	violation := func(format string, args ...any) *linearizability.Violation {
+		return linearizability.Broken(invariant, nil, prefix+format, append([]any{member}, args...)...).
 			About(linearizability.Subject{Members: []uint64{member}})
 	}
-	at := min(p.last, s.Last)
-	var has, told uint64
+	at := min(p.ackedIndex, s.Last)
+	var storedTerm, ackedTerm uint64
 	if at > 0 {
-		has, told = s.TermOf(at), p.terms[at]
+		storedTerm, ackedTerm = s.TermOf(at), p.terms[at]
 	}
 	// Only a later leader may replace entries, and its own stand in their place.
-	replaced := has != 0 && told != 0 && has != told
+	replaced := storedTerm != 0 && ackedTerm != 0 && storedTerm != ackedTerm
 	switch {
 	case s.Term < p.term:
-		return broken("in term %d, though it has spoken in term %d", s.Term, p.term)
+		return violation("in term %d, though it has spoken in term %d", s.Term, p.term)
 	case s.Term == p.term && p.vote != 0 && s.Vote != p.vote:
-		return broken("with a vote for %x in term %d, though it has voted for %x", s.Vote, s.Term, p.vote)
-	case replaced && s.Term <= p.to:
-		return broken("with entry %d of term %d, though it has acknowledged one of term %d", at, has, told)
-	case !replaced && s.Last < p.last:
-		return broken("with the entries up to %d, though it has acknowledged entry %d", s.Last, p.last)
+		return violation("with a vote for %x in term %d, though it has voted for %x", s.Vote, s.Term, p.vote)
+	case replaced && s.Term <= p.ackedInTerm:
+		return violation("with entry %d of term %d, though it has acknowledged one of term %d", at, storedTerm, ackedTerm)
+	case !replaced && s.Last < p.ackedIndex:
+		return violation("with the entries up to %d, though it has acknowledged entry %d", s.Last, p.ackedIndex)
 	case s.OpenChanges > 1:
-		return broken("with a configuration that is %d changes behind its log", s.OpenChanges)
+		return violation("with a configuration that is %d changes behind its log", s.OpenChanges)
 	}
 	return nil
 }

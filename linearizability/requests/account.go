@@ -8,67 +8,67 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// account wants somebody to have asked for everything in the log. An entry that no answered operation claims must be a request of unknown outcome. Each of
+// checkAllRequested wants somebody to have asked for everything in the log. An entry that no answered operation claims must be a request of unknown outcome. Each of
 // these stands for one entry at most, and for none before what had been answered when it was called.
-func (w *witness) account() *linearizability.Violation {
-	free := make(map[string][]int) // places in the log that nobody claims, by request
-	var names []string             // of free, in order of their first place
-	given := givenIDs(w.history)
+func (w *witness) checkAllRequested() *linearizability.Violation {
+	unclaimed := make(map[string][]int) // places in the log that nobody claims, by request
+	var reqKeys []string                // of free, in order of their first place
+	clientIDs := clientLeaseIDs(w.history)
 	for at, a := range w.log {
-		if _, ours := w.claimed[place{a.Index, a.Position}]; ours || !ofClients(a.Request) || w.served(a.Request) {
+		if _, claimed := w.claimed[logPosition{a.Index, a.Position}]; claimed || !isClientOnly(a.Request) || w.served(a.Request) {
 			continue
 		}
-		name := given.nameInLog(a.Request)
-		if free[name] == nil {
-			names = append(names, name)
+		reqKey := clientIDs.loggedRequestKey(a.Request)
+		if unclaimed[reqKey] == nil {
+			reqKeys = append(reqKeys, reqKey)
 		}
-		free[name] = append(free[name], at)
+		unclaimed[reqKey] = append(unclaimed[reqKey], at)
 	}
-	if len(names) == 0 {
+	if len(reqKeys) == 0 {
 		return nil
 	}
-	lost, floors := make(map[string][]int), w.floors()
+	unknown, floors := make(map[string][]int), w.floors()
 	for i := range w.history {
-		if o := &w.history[i]; o.Outcome == linearizability.Unknown && writes(o.Request) {
-			name := nameOf(wrapped(o.Request))
-			lost[name] = append(lost[name], i)
+		if o := &w.history[i]; o.Outcome == linearizability.Unknown && mayWrite(o.Request) {
+			reqKey := requestKey(wrapRequest(o.Request))
+			unknown[reqKey] = append(unknown[reqKey], i)
 		}
 	}
-	for _, name := range names {
-		if at := w.unaccounted(free[name], lost[name], floors); at >= 0 {
+	for _, reqKey := range reqKeys {
+		if at := w.firstUnmatched(unclaimed[reqKey], unknown[reqKey], floors); at >= 0 {
 			a := &w.log[at]
-			return w.unasked(a, name, lost[name])
+			return w.unrequestedViolation(a, reqKey, unknown[reqKey])
 		}
 	}
 	return nil
 }
 
-// unasked is the violation of an entry that nobody can have asked for. Whoever asked for the same is in question, too: it may have been done twice.
-func (w *witness) unasked(a *linearizability.Applied, name string, lost []int) *linearizability.Violation {
-	about := linearizability.Subject{Entries: []uint64{a.Index}}
-	twin := ""
+// unrequestedViolation is the violation of an entry that nobody can have asked for. Whoever asked for the same is in question, too: it may have been done twice.
+func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string, unknown []int) *linearizability.Violation {
+	subject := linearizability.Subject{Entries: []uint64{a.Index}}
+	duplicate := ""
 	for i := range w.history {
-		if o := &w.history[i]; o.Outcome == linearizability.Answered && o.Index > 0 && writes(o.Request) && nameOf(wrapped(o.Request)) == name {
-			about.Ops, about.Entries = append(about.Ops, i), append(about.Entries, o.Index)
-			twin = fmt.Sprintf("; op %d asked for the same, and was answered as entry %d.%d", i, o.Index, o.Position)
+		if o := &w.history[i]; o.Outcome == linearizability.Answered && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
+			subject.Ops, subject.Entries = append(subject.Ops, i), append(subject.Entries, o.Index)
+			duplicate = fmt.Sprintf("; op %d asked for the same, and was answered as entry %d.%d", i, o.Index, o.Position)
 		}
 	}
-	return linearizability.Broken("nothing happens unasked, or twice", lost, "nobody can have asked for what is entry %d.%d of the log: %s%s",
-		a.Index, a.Position, linearizability.Text(a.Request), twin).About(about)
+	return linearizability.Broken("nothing happens unasked, or twice", unknown, "nobody can have asked for what is entry %d.%d of the log: %s%s",
+		a.Index, a.Position, linearizability.Text(a.Request), duplicate).About(subject)
 }
 
-// unaccounted pairs places in the log with equal requests of unknown outcome. It returns the first place that is left over, or -1. A request can stand
+// firstUnmatched pairs places in the log with equal requests of unknown outcome. It returns the first place that is left over, or -1. A request can stand
 // only behind its floor. So a place is left over if fewer requests have their floor before it than there are places up to it.
-func (w *witness) unaccounted(free, lost []int, floors map[int]uint64) int {
-	byFloor := slices.Clone(lost)
+func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64) int {
+	byFloor := slices.Clone(unknown)
 	slices.SortStableFunc(byFloor, func(a, b int) int { return cmp.Compare(floors[a], floors[b]) })
-	ready := 0
-	for taken, at := range free {
-		here := linearizability.Operation{Request: requestIn(w.log[at].Request), Index: w.log[at].Index, Position: w.log[at].Position}
-		for ready < len(byFloor) && floors[byFloor[ready]] < rankOf(&here) {
-			ready++
+	eligible := 0
+	for taken, at := range unclaimed {
+		logged := linearizability.Operation{Request: unwrapRequest(w.log[at].Request), Index: w.log[at].Index, Position: w.log[at].Position}
+		for eligible < len(byFloor) && floors[byFloor[eligible]] < rankOf(&logged) {
+			eligible++
 		}
-		if ready <= taken {
+		if eligible <= taken {
 			return at
 		}
 	}
@@ -77,23 +77,23 @@ func (w *witness) unaccounted(free, lost []int, floors map[int]uint64) int {
 
 // floors gives for each operation of unknown outcome the last place that had been answered when it was called.
 func (w *witness) floors() map[int]uint64 {
-	var lost, placed []int
+	var unknown, positioned []int
 	for i := range w.history {
 		switch o := &w.history[i]; {
 		case o.Outcome == linearizability.Unknown:
-			lost = append(lost, i)
+			unknown = append(unknown, i)
 		case o.Index > 0:
-			placed = append(placed, i)
+			positioned = append(positioned, i)
 		}
 	}
-	slices.SortStableFunc(lost, func(a, b int) int { return cmp.Compare(w.history[a].Call, w.history[b].Call) })
-	slices.SortStableFunc(placed, func(a, b int) int { return cmp.Compare(w.history[a].Return, w.history[b].Return) })
-	floors := make(map[int]uint64, len(lost))
+	slices.SortStableFunc(unknown, func(a, b int) int { return cmp.Compare(w.history[a].Call, w.history[b].Call) })
+	slices.SortStableFunc(positioned, func(a, b int) int { return cmp.Compare(w.history[a].Return, w.history[b].Return) })
+	floors := make(map[int]uint64, len(unknown))
 	floor := uint64(0)
-	for _, i := range lost {
-		for len(placed) > 0 && w.history[placed[0]].Return < w.history[i].Call {
-			floor = max(floor, rankOf(&w.history[placed[0]]))
-			placed = placed[1:]
+	for _, i := range unknown {
+		for len(positioned) > 0 && w.history[positioned[0]].Return < w.history[i].Call {
+			floor = max(floor, rankOf(&w.history[positioned[0]]))
+			positioned = positioned[1:]
 		}
 		floors[i] = floor
 	}

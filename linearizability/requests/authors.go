@@ -15,52 +15,52 @@ type Authored struct {
 }
 
 const (
-	promiseAuthors = "the history of a key says who has written it, and when"
-	// authorsRound is how much of a time may be cut off, in nanoseconds: it is told in seconds.
-	authorsRound = 1_001_000_000
+	invariantAuthors = "the history of a key says who has written it, and when"
+	// authorTimeTolerance is how much of a time may be cut off, in nanoseconds: it is told in seconds.
+	authorTimeTolerance = 1_001_000_000
 )
 
 // CheckAuthors holds what was told of authors to the log, and their times to the calls of clients: a
 // version was made after its call, and before anybody could see it. noted says whether an entry has a
 // place for authors.
-func CheckAuthors(t *linearizability.Truth, h linearizability.History, told []Authored, noted func(index uint64) bool) *linearizability.Violation {
+func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported []Authored, recordsAuthors func(index uint64) bool) *linearizability.Violation {
 	type position struct {
-		index uint64
-		at    uint32
+		index    uint64
+		position uint32
 	}
 	ops := make(map[position]int)
 	for i := range h {
-		if o := &h[i]; o.Index > 0 && o.Outcome == linearizability.Answered && wrote(o.Response) {
+		if o := &h[i]; o.Index > 0 && o.Outcome == linearizability.Answered && changedKeys(o.Response) {
 			ops[position{o.Index, o.Position}] = i
 		}
 	}
-	for _, a := range told {
-		broken := func(format string, args ...any) *linearizability.Violation {
-			return linearizability.Broken(promiseAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
+	for _, a := range reported {
+		violation := func(format string, args ...any) *linearizability.Violation {
+			return linearizability.Broken(invariantAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
 				About(linearizability.Subject{Revisions: []int64{a.Revision}})
 		}
-		place := t.PlaceOf(a.Revision)
-		if place == linearizability.Nowhere {
-			return broken("nothing in the log has made it")
+		pos := t.PlaceOf(a.Revision)
+		if pos == linearizability.Nowhere {
+			return violation("nothing in the log has made it")
 		}
-		by := t.Log()[place]
-		if a.Known != noted(by.Index) {
-			return broken("its author is known: %v. Entry %d has a place for authors: %v", a.Known, by.Index, noted(by.Index))
+		entry := t.Log()[pos]
+		if a.Known != recordsAuthors(entry.Index) {
+			return violation("its author is known: %v. Entry %d has a place for authors: %v", a.Known, entry.Index, recordsAuthors(entry.Index))
 		}
 		if !a.Known {
 			continue
 		}
-		if user := model.CallerOf(by.Request).User; a.User != user {
-			return broken("it is said to be by %q, and is by %q", a.User, user)
+		if user := model.CallerOf(entry.Request).User; a.User != user {
+			return violation("it is said to be by %q, and is by %q", a.User, user)
 		}
 		from := int64(0)
-		if op, known := ops[position{by.Index, by.Position}]; known {
+		if op, known := ops[position{entry.Index, entry.Position}]; known {
 			if n := t.Known(h[op].Call); n > 0 {
 				from = t.When(n - 1).Time
 			}
 		}
-		if until := t.When(place).Time; a.Time > until || a.Time < from-authorsRound {
-			return broken("it is said to be of %d ns, and was made between %d and %d", a.Time, from, until)
+		if until := t.When(pos).Time; a.Time > until || a.Time < from-authorTimeTolerance {
+			return violation("it is said to be of %d ns, and was made between %d and %d", a.Time, from, until)
 		}
 	}
 	return nil

@@ -15,22 +15,22 @@ import (
 // excerpt is the part of a history without an order that shows why there is none: a few dozen operations up to the first answer that nothing explains.
 // What came before is the states in which it begins.
 type excerpt struct {
-	search *search
-	ops    []porcupine.Operation
-	origin []int // of ops, in the history
-	last   int   // of ops: the one whose answer nothing explains
+	search  *search
+	ops     []porcupine.Operation
+	origin  []int // of ops, in the history
+	failing int   // of ops: the one whose answer nothing explains
 }
 
 const (
 	// excerptOps is how many operations that have an order an excerpt begins with.
 	excerptOps = 24
-	// excerptStepsMost bounds the searches for an excerpt: see porcupineStepsMost.
-	excerptStepsMost = 4 * porcupineStepsMost
-	labelShown       = 60 // characters of a request, or an answer, in a picture
+	// maxExcerptSteps bounds the searches for an excerpt: see maxPorcupineSteps.
+	maxExcerptSteps = 4 * maxPorcupineSteps
+	maxLabelRunes   = 60 // characters of a request, or an answer, in a picture
 )
 
-// aroundError finds the excerpt of a window that has no order.
-func (w *window) aroundError() *excerpt {
+// findExcerpt finds the excerpt of a window that has no order.
+func (w *window) findExcerpt() *excerpt {
 	var returns []int64
 	for i := range w.ops {
 		if w.ops[i].Output != nil {
@@ -40,25 +40,25 @@ func (w *window) aroundError() *excerpt {
 	slices.Sort(returns)
 	// A beginning of a history that has no order has none when more follows. So the first return without one can be searched for by halves.
 	n := sort.Search(len(returns)-1, func(n int) bool {
-		s := newSearch(w.from, excerptStepsMost)
-		ops, _ := w.until(returns[n])
+		s := newSearch(w.initial, maxExcerptSteps)
+		ops, _ := w.opsUntil(returns[n])
 		return !porcupine.CheckOperations(s.model(), ops) && !s.exhausted()
 	})
-	e := &excerpt{search: newSearch(w.from, excerptStepsMost)}
-	e.ops, e.origin = w.until(returns[n])
+	e := &excerpt{search: newSearch(w.initial, maxExcerptSteps)}
+	e.ops, e.origin = w.opsUntil(returns[n])
 	_, info := porcupine.CheckOperationsVerbose(e.search.model(), e.ops, 0)
-	e.begin(longest(info.PartialLinearizations()[0]))
-	e.last = slices.IndexFunc(e.ops, func(o porcupine.Operation) bool { return o.Return == returns[n] })
+	e.trimPrefix(longest(info.PartialLinearizations()[0]))
+	e.failing = slices.IndexFunc(e.ops, func(o porcupine.Operation) bool { return o.Return == returns[n] })
 	return e
 }
 
-// until returns the operations as they stood at a time: those under way then have no answer, and those that only read are left out.
-func (w *window) until(end int64) (ops []porcupine.Operation, origin []int) {
+// opsUntil returns the operations as they stood at a time: those under way then have no answer, and those that only read are left out.
+func (w *window) opsUntil(end int64) (ops []porcupine.Operation, origin []int) {
 	for i, o := range w.ops {
 		switch {
 		case o.Call > end:
 			continue
-		case o.Return > end && !writes(o.Input.(*linearizability.Operation).Request):
+		case o.Return > end && !mayWrite(o.Input.(*linearizability.Operation).Request):
 			continue
 		case o.Return > end:
 			o.Output, o.Return = nil, math.MaxInt64
@@ -69,19 +69,19 @@ func (w *window) until(end int64) (ops []porcupine.Operation, origin []int) {
 }
 
 func longest(orders [][]int) (best []int) {
-	for _, one := range orders {
-		if len(one) > len(best) {
-			best = one
+	for _, order := range orders {
+		if len(order) > len(best) {
+			best = order
 		}
 	}
 	return best
 }
 
-// begin takes the operations that come first in an order out of the excerpt, and has it begin with what they lead to. No order of those that are
+// trimPrefix takes the operations that come first in an order out of the excerpt, and has it begin with what they lead to. No order of those that are
 // left explains them either: with those taken out before it, it would be one of all.
-func (e *excerpt) begin(order []int) {
-	gone := order[:max(0, len(order)-excerptOps)]
-	for _, i := range gone {
+func (e *excerpt) trimPrefix(order []int) {
+	prefix := order[:max(0, len(order)-excerptOps)]
+	for _, i := range prefix {
 		e.search.steps = 0
 		e.search.start = e.search.step(e.search.start, e.ops[i].Input.(*linearizability.Operation), e.ops[i].Output)
 	}
@@ -89,23 +89,23 @@ func (e *excerpt) begin(order []int) {
 	var ops []porcupine.Operation
 	var origin []int
 	for i := range e.ops {
-		if !slices.Contains(gone, i) {
+		if !slices.Contains(prefix, i) {
 			ops, origin = append(ops, e.ops[i]), append(origin, e.origin[i])
 		}
 	}
 	e.ops, e.origin = ops, origin
 }
 
-// story says what has no order.
-func (e *excerpt) story(h linearizability.History, all int, group string) string {
-	text := fmt.Sprintf("no order of the %d operations on the keys %s/ explains their answers. The first answer that none explains is that of\n", all, group)
-	text += describe(e.origin[e.last], &h[e.origin[e.last]])
-	text += fmt.Sprintf("\n%d operations before it have an order. After them the keys are %s", len(e.ops)-1, shortenTo(e.after().String(), 10*labelShown))
+// describe says what has no order.
+func (e *excerpt) describe(h linearizability.History, total int, group string) string {
+	text := fmt.Sprintf("no order of the %d operations on the keys %s/ explains their answers. The first answer that none explains is that of\n", total, group)
+	text += describe(e.origin[e.failing], &h[e.origin[e.failing]])
+	text += fmt.Sprintf("\n%d operations before it have an order. After them the keys are %s", len(e.ops)-1, shortenTo(e.finalStates().String(), 10*maxLabelRunes))
 	return text
 }
 
-// after returns the states after as many of the excerpt's operations as have an order.
-func (e *excerpt) after() stateSet {
+// finalStates returns the states after as many of the excerpt's operations as have an order.
+func (e *excerpt) finalStates() stateSet {
 	_, info := porcupine.CheckOperationsVerbose(e.search.model(), e.ops, 0)
 	states := e.search.start
 	for _, i := range longest(info.PartialLinearizations()[0]) {
@@ -124,15 +124,15 @@ func (e *excerpt) draw(out io.Writer) error {
 	}
 	model := e.search.model()
 	_, info := porcupine.CheckOperationsVerbose(model, e.ops, 0)
-	e.search.steps, e.search.most = 0, math.MaxInt // the drawing takes all the steps of the orders found once more
+	e.search.steps, e.search.maxSteps = 0, math.MaxInt // the drawing takes all the steps of the orders found once more
 	return porcupine.Visualize(model, info, out)
 }
 
-func shorten(text string) string { return shortenTo(text, labelShown) }
+func shorten(text string) string { return shortenTo(text, maxLabelRunes) }
 
-func shortenTo(text string, most int) string {
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most]) + "…"
+func shortenTo(text string, limit int) string {
+	if runes := []rune(text); len(runes) > limit {
+		return string(runes[:limit]) + "…"
 	}
 	return text
 }

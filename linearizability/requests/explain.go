@@ -13,37 +13,37 @@ import (
 
 // This file says what was wrong with an answer, once it is known to be wrong: which fields, and which entries of the log explain what they had to be.
 
-// wrongOutcome is the violation of an operation that was refused and had to be answered, or the other way round, or was refused for another reason.
-func (w *witness) wrongOutcome(i int, response proto.Message, err error) *linearizability.Violation {
+// outcomeViolation is the violation of an operation that was refused and had to be answered, or the other way round, or was refused for another reason.
+func (w *witness) outcomeViolation(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
-	had := "answered: "
+	expected := "answered: "
 	if err != nil {
-		had = fmt.Sprintf("refused: %q", rpctypes.ErrorDesc(err))
+		expected = fmt.Sprintf("refused: %q", rpctypes.ErrorDesc(err))
 	} else {
-		had += linearizability.Text(response)
+		expected += linearizability.Text(response)
 	}
-	promise := "linearizability"
-	if ofAccess(err) || ofAccess(o.Err) {
-		promise = promiseAccess
+	invariant := "linearizability"
+	if isAuthError(err) || isAuthError(o.Err) {
+		invariant = invariantAccess
 	}
-	return linearizability.Broken(promise, []int{i}, "by the log, op %d had to be %s\n%s", i, had, describe(i, o)).
+	return linearizability.Broken(invariant, []int{i}, "by the log, op %d had to be %s\n%s", i, expected, describe(i, o)).
 		About(linearizability.Subject{Entries: []uint64{o.Index}})
 }
 
-// wrongAnswer is the violation of an answer that is not what the log says.
-func (w *witness) wrongAnswer(i int, want proto.Message) *linearizability.Violation {
+// responseViolation is the violation of an answer that is not what the log says.
+func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
 	o := &w.history[i]
 	v := linearizability.Broken("linearizability", []int{i}, "op %d was answered wrongly: the log up to its own place in it, entry %d, says otherwise\n%s",
 		i, o.Index, describe(i, o))
-	w.differ(v, i, want)
+	w.addDifferences(v, i, want)
 	return v
 }
 
-// stale adds to the violation of an operation that comes too early in the log what it would have been answered in its right place: at once after the
+// explainStaleRead adds to the violation of an operation that comes too early in the log what it would have been answered in its right place: at once after the
 // operation that it had to follow.
-func (w *witness) stale(v *linearizability.Violation) *linearizability.Violation {
+func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
 	first, late := v.Ops[0], v.Ops[1]
-	if o := &w.history[late]; o.Outcome != linearizability.Answered || writes(o.Request) {
+	if o := &w.history[late]; o.Outcome != linearizability.Answered || mayWrite(o.Request) {
 		return v
 	}
 	w.state = w.stateAfter(w.history[first].Index)
@@ -55,47 +55,47 @@ func (w *witness) stale(v *linearizability.Violation) *linearizability.Violation
 		v.Story += fmt.Sprintf("\nin its right place op %d would have been refused: %q", late, rpctypes.ErrorDesc(err))
 		return v
 	}
-	w.differ(v, late, want)
+	w.addDifferences(v, late, want)
 	return v
 }
 
-// differ adds to a violation in which fields an answer is wrong, and who wrote what had to be there.
-func (w *witness) differ(v *linearizability.Violation, i int, want proto.Message) {
-	v.Differences = linearizability.Differences(bare(w.history[i].Response), bare(want))
+// addDifferences adds to a violation in which fields an answer is wrong, and who wrote what had to be there.
+func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto.Message) {
+	v.Differences = linearizability.Differences(withoutMemberFields(w.history[i].Response), withoutMemberFields(want))
 	for n := range v.Differences {
 		d := &v.Differences[n]
-		about := linearizability.Subject{}
+		subject := linearizability.Subject{}
 		if d.Revision > 0 {
-			about.Revisions = []int64{d.Revision}
-			at, writer := w.wrote(d.Revision)
+			subject.Revisions = []int64{d.Revision}
+			at, writer := w.findWriter(d.Revision)
 			if at != nil {
 				d.Why = fmt.Sprintf("entry %d.%d: %s", at.Index, at.Position, linearizability.Text(at.Request))
 			}
 			if writer >= 0 {
 				d.Why = fmt.Sprintf("op %d, %s", writer, d.Why)
-				if writer != i && len(v.Ops) < opsShown {
-					about.Ops = []int{writer}
+				if writer != i && len(v.Ops) < maxOpsShown {
+					subject.Ops = []int{writer}
 				}
 			}
 		}
 		if d.Key != nil {
-			about.Keys = []linearizability.Range{{Key: d.Key}}
+			subject.Keys = []linearizability.Range{{Key: d.Key}}
 		}
-		v.About(about)
+		v.About(subject)
 	}
 }
 
-// opsShown is to how many operations an explanation adds another one.
-const opsShown = 6
+// maxOpsShown is to how many operations an explanation adds another one.
+const maxOpsShown = 6
 
-// wrote returns the request in the log that made a revision, and the operation that asked for it, -1 if none did.
-func (w *witness) wrote(revision int64) (*linearizability.Applied, int) {
+// findWriter returns the request in the log that made a revision, and the operation that asked for it, -1 if none did.
+func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	state := model.New()
 	for at := range w.log {
 		a := &w.log[at]
 		_, _ = state.Apply(a.Request) // where it is refused it makes no revision
 		if state.Revision() >= revision {
-			if i, known := w.claimed[place{a.Index, a.Position}]; known {
+			if i, known := w.claimed[logPosition{a.Index, a.Position}]; known {
 				return a, i
 			}
 			return a, -1

@@ -10,10 +10,10 @@ import (
 // noLeader is what a member says of itself while it knows of no leader.
 const noLeader = "etcdserver: no leader"
 
-// figures is what a member's answer about itself has to be, where the log decides that: the revision, the alarms, and that it stores no less than there is. The rest is
+// expectedStatus is what a member's answer about itself has to be, where the log decides that: the revision, the alarms, and that it stores no less than there is. The rest is
 // taken as it was answered: whoever knows the members holds it to them.
-func (w *witness) figures(told proto.Message) proto.Message {
-	want := proto.Clone(told)
+func (w *witness) expectedStatus(reported proto.Message) proto.Message {
+	want := proto.Clone(reported)
 	switch r := want.(type) {
 	case *pb.HashResponse:
 		r.Header.Revision = w.state.Revision()

@@ -9,10 +9,10 @@ import (
 
 // txn returns the states that a transaction may lead to from k. Its comparisons see before, the state in which the outermost began.
 func txn(before, k keys, r *pb.TxnRequest, resp *pb.TxnResponse) []keys {
-	can := holds(before, r.GetCompare())
+	verdict := evalCompares(before, r.GetCompare())
 	var next []keys
 	for _, succeeded := range []bool{true, false} {
-		if can != maybe && (can == yes) != succeeded || resp != nil && resp.GetSucceeded() != succeeded {
+		if verdict != maybe && (verdict == yes) != succeeded || resp != nil && resp.GetSucceeded() != succeeded {
 			continue
 		}
 		ops := r.GetFailure()
@@ -24,13 +24,13 @@ func txn(before, k keys, r *pb.TxnRequest, resp *pb.TxnResponse) []keys {
 		}
 		states := []keys{k}
 		for i, op := range ops {
-			var answer *pb.ResponseOp
+			var opResp *pb.ResponseOp
 			if resp != nil {
-				answer = resp.GetResponses()[i]
+				opResp = resp.GetResponses()[i]
 			}
 			var after []keys
 			for _, s := range states {
-				after = append(after, txnOp(before, s, op, answer)...)
+				after = append(after, txnOp(before, s, op, opResp)...)
 			}
 			states = after
 		}
@@ -39,36 +39,36 @@ func txn(before, k keys, r *pb.TxnRequest, resp *pb.TxnResponse) []keys {
 	return next
 }
 
-func txnOp(before, k keys, op *pb.RequestOp, answer *pb.ResponseOp) []keys {
+func txnOp(before, k keys, op *pb.RequestOp, opResp *pb.ResponseOp) []keys {
 	switch {
 	case op.GetRequestRange() != nil:
 		r := op.GetRequestRange()
-		if answer == nil || r.GetRevision() > 0 || explainsRange(k, r, answer.GetResponseRange()) {
+		if opResp == nil || r.GetRevision() > 0 || rangeMatches(k, r, opResp.GetResponseRange()) {
 			return []keys{k}
 		}
 	case op.GetRequestPut() != nil:
-		if to, ok := put(before, k, op.GetRequestPut(), answer.GetResponsePut()); ok {
+		if to, ok := put(before, k, op.GetRequestPut(), opResp.GetResponsePut()); ok {
 			return []keys{to}
 		}
 	case op.GetRequestDeleteRange() != nil:
-		if to, ok := deleteRange(k, op.GetRequestDeleteRange(), answer.GetResponseDeleteRange()); ok {
+		if to, ok := deleteRange(k, op.GetRequestDeleteRange(), opResp.GetResponseDeleteRange()); ok {
 			return []keys{to}
 		}
 	case op.GetRequestTxn() != nil:
-		return txn(before, k, op.GetRequestTxn(), answer.GetResponseTxn())
+		return txn(before, k, op.GetRequestTxn(), opResp.GetResponseTxn())
 	}
 	return nil
 }
 
-type truth uint8
+type tristate uint8
 
 const (
-	no truth = iota
+	no tristate = iota
 	yes
 	maybe // a revision decides
 )
 
-func holds(k keys, compares []*pb.Compare) truth {
+func evalCompares(k keys, compares []*pb.Compare) tristate {
 	all := yes
 	for _, c := range compares {
 		in := k.within(c.GetKey(), c.GetRangeEnd())
@@ -78,8 +78,8 @@ func holds(k keys, compares []*pb.Compare) truth {
 			}
 			in = keys{{}}
 		}
-		for _, one := range in {
-			switch compareHolds(one, c) {
+		for _, kv := range in {
+			switch evalCompare(kv, c) {
 			case no:
 				return no
 			case maybe:
@@ -90,13 +90,13 @@ func holds(k keys, compares []*pb.Compare) truth {
 	return all
 }
 
-func compareHolds(one key, c *pb.Compare) truth {
+func evalCompare(kv key, c *pb.Compare) tristate {
 	var order int
-	revision := func(than int64) (known bool) {
+	revision := func(operand int64) (known bool) {
 		switch {
-		case one.version == 0:
-			order = cmp.Compare(0, than)
-		case than <= 1: // the first revision that a write can have is 2
+		case kv.version == 0:
+			order = cmp.Compare(0, operand)
+		case operand <= 1: // the first revision that a write can have is 2
 			order = 1
 		default:
 			return false
@@ -105,11 +105,11 @@ func compareHolds(one key, c *pb.Compare) truth {
 	}
 	switch c.GetTarget() {
 	case pb.Compare_VALUE:
-		order = bytes.Compare(one.value, c.GetValue())
+		order = bytes.Compare(kv.value, c.GetValue())
 	case pb.Compare_VERSION:
-		order = cmp.Compare(one.version, c.GetVersion())
+		order = cmp.Compare(kv.version, c.GetVersion())
 	case pb.Compare_LEASE:
-		order = cmp.Compare(one.lease, c.GetLease())
+		order = cmp.Compare(kv.lease, c.GetLease())
 	case pb.Compare_CREATE:
 		if !revision(c.GetCreateRevision()) {
 			return maybe

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// porcupineOpsMost is how many operations porcupine is given at a time. Of a longer window (see windows) only the beginning is judged.
-	porcupineOpsMost = 500
-	// porcupineStepsMost is how many steps a search may take. Their number can grow exponentially with the operations that are under way at
+	// maxPorcupineOps is how many operations porcupine is given at a time. Of a longer window (see windows) only the beginning is judged.
+	maxPorcupineOps = 500
+	// maxPorcupineSteps is how many steps a search may take. Their number can grow exponentially with the operations that are under way at
 	// a time. This bound makes the verdict the same on every machine, which a time-out does not.
-	porcupineStepsMost = 50_000
+	maxPorcupineSteps = 50_000
 )
 
 // Report says what porcupine could do.
@@ -45,18 +45,18 @@ type Report struct {
 func CheckPorcupine(h linearizability.History, group func(i int) string, timeout time.Duration) (Report, *linearizability.Violation) {
 	var report Report
 	groups := make(map[string][]int)
-	var ends []int // of leases, which take keys of all groups with them
+	var revokes []int // of leases, which take keys of all groups with them
 	for i := range h {
-		switch _, end := h[i].Request.(*pb.LeaseRevokeRequest); {
-		case !judged(&h[i]):
-		case end:
-			ends = append(ends, i)
+		switch _, isRevoke := h[i].Request.(*pb.LeaseRevokeRequest); {
+		case !isModelled(&h[i]):
+		case isRevoke:
+			revokes = append(revokes, i)
 		default:
 			groups[group(i)] = append(groups[group(i)], i)
 		}
 	}
 	if len(groups) > 1 {
-		groups[""] = slices.DeleteFunc(groups[""], func(i int) bool { return !writes(h[i].Request) })
+		groups[""] = slices.DeleteFunc(groups[""], func(i int) bool { return !mayWrite(h[i].Request) })
 		if len(groups[""]) == 0 {
 			delete(groups, "")
 		}
@@ -73,10 +73,10 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 	names := make([]string, 0, len(groups))
 	for name, ops := range groups {
 		names = append(names, name)
-		if len(ends) > 0 {
-			named := leasesOf(h, ops)
-			for _, i := range ends {
-				if named[h[i].Request.(*pb.LeaseRevokeRequest).GetID()] {
+		if len(revokes) > 0 {
+			leaseSet := leasesOf(h, ops)
+			for _, i := range revokes {
+				if leaseSet[h[i].Request.(*pb.LeaseRevokeRequest).GetID()] {
 					ops = append(ops, i)
 				}
 			}
@@ -88,18 +88,18 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 	confirmed := make(map[int]bool)
 	deadline := time.Now().Add(timeout)
 	for _, name := range names {
-		for _, w := range windows(h, groups[name]) {
-			report.LeftOut += w.over
-			left := time.Until(deadline)
-			if left <= 0 {
-				report.Undecided += w.own
+		for _, w := range splitWindows(h, groups[name]) {
+			report.LeftOut += w.dropped
+			remaining := time.Until(deadline)
+			if remaining <= 0 {
+				report.Undecided += w.newOps
 				continue
 			}
-			s := newSearch(w.from, porcupineStepsMost)
-			result := porcupine.CheckOperationsTimeout(s.model(), w.ops, left)
+			s := newSearch(w.initial, maxPorcupineSteps)
+			result := porcupine.CheckOperationsTimeout(s.model(), w.ops, remaining)
 			switch {
 			case result == porcupine.Ok:
-				report.Judged += w.own
+				report.Judged += w.newOps
 				for i, op := range w.ops {
 					if op.Output != nil && op.ClientId != Nobody {
 						confirmed[w.origin[i]] = true
@@ -107,11 +107,11 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 				}
 				report.Responses = len(confirmed)
 			case result == porcupine.Unknown || s.exhausted():
-				report.Undecided += w.own
+				report.Undecided += w.newOps
 			default:
-				around := w.aroundError()
-				report.Picture = around.draw
-				return report, linearizability.Broken("linearizability (porcupine)", around.origin, "%s", around.story(h, len(w.ops), name))
+				failure := w.findExcerpt()
+				report.Picture = failure.draw
+				return report, linearizability.Broken("linearizability (porcupine)", failure.origin, "%s", failure.describe(h, len(w.ops), name))
 			}
 		}
 	}
@@ -120,27 +120,27 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 
 // leasesOf are those that operations may put keys on.
 func leasesOf(h linearizability.History, ops []int) map[int64]bool {
-	named := make(map[int64]bool)
-	var look func(m proto.Message)
-	look = func(m proto.Message) {
+	leaseSet := make(map[int64]bool)
+	var visit func(m proto.Message)
+	visit = func(m proto.Message) {
 		switch r := m.(type) {
 		case *pb.PutRequest:
-			named[r.GetLease()] = true
+			leaseSet[r.GetLease()] = true
 		case *pb.TxnRequest:
 			for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
-				look(op.GetRequestPut())
-				look(op.GetRequestTxn())
+				visit(op.GetRequestPut())
+				visit(op.GetRequestTxn())
 			}
 		}
 	}
 	for _, i := range ops {
-		look(h[i].Request)
+		visit(h[i].Request)
 	}
-	return named
+	return leaseSet
 }
 
-// judged says whether an operation is in porcupine's model, and matters: one without an answer and without an effect does not.
-func judged(o *linearizability.Operation) bool {
+// isModelled says whether an operation is in porcupine's model, and matters: one without an answer and without an effect does not.
+func isModelled(o *linearizability.Operation) bool {
 	if o.Outcome == linearizability.Refused || mayBeStale(o.Request) {
 		return false
 	}
@@ -148,7 +148,7 @@ func judged(o *linearizability.Operation) bool {
 	case *pb.RangeRequest:
 		return o.Outcome == linearizability.Answered && r.GetRevision() <= 0
 	case *pb.TxnRequest:
-		return o.Outcome == linearizability.Answered || !readsOnly(r)
+		return o.Outcome == linearizability.Answered || !isReadOnly(r)
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.LeaseRevokeRequest:
 		return true
 	}

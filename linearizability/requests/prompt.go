@@ -20,15 +20,15 @@ type Wait struct {
 // leader. Only then is a time-out no excuse. Calls that wait for other clients, as that for a lock, are not for this check.
 func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Violation {
 	for _, w := range waits {
-		by, known := calm.Due(w.Asked)
-		if !known || w.Asked < calm.From {
+		deadline, ok := calm.Due(w.Asked)
+		if !ok || w.Asked < calm.From {
 			continue
 		}
 		switch {
-		case w.Ended > by:
+		case w.Ended > deadline:
 			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was asked for at %s, and had no answer by %s",
-				w.What, linearizability.Clock(w.Asked), linearizability.Clock(by)).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(by)})
-		case w.Came && timedOut(w.Refuse):
+				w.What, linearizability.Clock(w.Asked), linearizability.Clock(deadline)).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(deadline)})
+		case w.Came && isAvailabilityError(w.Refuse):
 			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was asked for at %s, and refused at %s: %v",
 				w.What, linearizability.Clock(w.Asked), linearizability.Clock(w.Ended), w.Refuse).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(w.Ended)})
 		}
@@ -36,8 +36,8 @@ func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Viola
 	return nil
 }
 
-// timedOut says whether an error is about the cluster, and not about the request.
-func timedOut(err error) bool {
+// isAvailabilityError says whether an error is about the cluster, and not about the request.
+func isAvailabilityError(err error) bool {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted, codes.Internal:
 		return true

@@ -17,9 +17,9 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// wrapped is a write as it stands in the log, nil for a request that only reads.
-func wrapped(m proto.Message) *pb.InternalRaftRequest {
-	if !writes(m) {
+// wrapRequest is a write as it stands in the log, nil for a request that only reads.
+func wrapRequest(m proto.Message) *pb.InternalRaftRequest {
+	if !mayWrite(m) {
 		return nil
 	}
 	switch r := m.(type) {
@@ -38,28 +38,28 @@ func wrapped(m proto.Message) *pb.InternalRaftRequest {
 	case *pb.TxnRequest:
 		return &pb.InternalRaftRequest{Txn: r}
 	}
-	return usersWrapped(m)
+	return wrapAuthWrite(m)
 }
 
-// writes says whether a request may write, so that it stands in the log.
-func writes(m proto.Message) bool {
+// mayWrite says whether a request may write, so that it stands in the log.
+func mayWrite(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest, *pb.AlarmRequest:
 		return true
 	case *pb.TxnRequest:
-		return !readsOnly(r)
+		return !isReadOnly(r)
 	}
-	return changesUsers(m)
+	return isAuthWrite(m)
 }
 
 // Writes says whether a request may write. Only then it stands in the log.
-func Writes(m proto.Message) bool { return writes(m) }
+func Writes(m proto.Message) bool { return mayWrite(m) }
 
-// readsOnly says whether a transaction can write nothing.
-func readsOnly(r *pb.TxnRequest) bool {
+// isReadOnly says whether a transaction can write nothing.
+func isReadOnly(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if op.GetRequestRange() == nil && (op.GetRequestTxn() == nil || !readsOnly(op.GetRequestTxn())) {
+			if op.GetRequestRange() == nil && (op.GetRequestTxn() == nil || !isReadOnly(op.GetRequestTxn())) {
 				return false
 			}
 		}
@@ -101,65 +101,65 @@ func headerOf(m proto.Message) *pb.ResponseHeader {
 
 // describe tells an operation in one line.
 func describe(i int, o *linearizability.Operation) string {
-	came := o.Outcome.String()
+	result := o.Outcome.String()
 	switch {
 	case o.Outcome == linearizability.Answered:
-		came = linearizability.Text(o.Response)
+		result = linearizability.Text(o.Response)
 	case o.Err != nil:
-		came += ": " + rpctypes.ErrorDesc(o.Err)
+		result += ": " + rpctypes.ErrorDesc(o.Err)
 	}
 	if o.Return != linearizability.Never {
-		came += ", at " + linearizability.Clock(o.Return)
+		result += ", at " + linearizability.Clock(o.Return)
 	}
 	at := ""
 	switch {
-	case o.Index > 0 && writes(o.Request):
+	case o.Index > 0 && mayWrite(o.Request):
 		at = fmt.Sprintf(" (entry %d.%d)", o.Index, o.Position)
 	case o.Index > 0:
 		at = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
 	return fmt.Sprintf("  op %d: client %d asks member %x at %s: %s → %s%s",
-		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), came, at)
+		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, at)
 }
 
-// requestIn is the client's request inside one of the log's; nil if it is none that a client makes.
-func requestIn(r *pb.InternalRaftRequest) proto.Message {
+// unwrapRequest is the client's request inside one of the log's; nil if it is none that a client makes.
+func unwrapRequest(r *pb.InternalRaftRequest) proto.Message {
 	if m := model.InLog(r); m != nil {
 		return m
 	}
-	return usersIn(r)
+	return unwrapAuthWrite(r)
 }
 
-// ofClients says whether only a client can have made a request. Leases are revoked by members too, when they expire, and alarms are raised by them, when
+// isClientOnly says whether only a client can have made a request. Leases are revoked by members too, when they expire, and alarms are raised by them, when
 // there is no space.
-func ofClients(r *pb.InternalRaftRequest) bool {
-	return requestIn(r) != nil && r.GetLeaseRevoke() == nil && r.GetAlarm().GetAction() != pb.AlarmRequest_ACTIVATE
+func isClientOnly(r *pb.InternalRaftRequest) bool {
+	return unwrapRequest(r) != nil && r.GetLeaseRevoke() == nil && r.GetAlarm().GetAction() != pb.AlarmRequest_ACTIVATE
 }
 
 // leaseIDs are those that clients chose for their leases.
 type leaseIDs map[int64]bool
 
-func givenIDs(h linearizability.History) leaseIDs {
-	given := make(leaseIDs)
+func clientLeaseIDs(h linearizability.History) leaseIDs {
+	clientIDs := make(leaseIDs)
 	for i := range h {
 		if r, ok := h[i].Request.(*pb.LeaseGrantRequest); ok && r.GetID() != 0 {
-			given[r.GetID()] = true
+			clientIDs[r.GetID()] = true
 		}
 	}
-	return given
+	return clientIDs
 }
 
-// nameInLog is the nameOf of the request that a client may have made to get this into the log. The two can differ: a member gives a lease its id.
-func (given leaseIDs) nameInLog(r *pb.InternalRaftRequest) string {
-	if g := r.GetLeaseGrant(); g != nil && !given[g.GetID()] {
+// loggedRequestKey is the requestKey of the request that a client may have made to get this into the log. The two can differ: a member gives a lease its id.
+func (clientIDs leaseIDs) loggedRequestKey(r *pb.InternalRaftRequest) string {
+	if g := r.GetLeaseGrant(); g != nil && !clientIDs[g.GetID()] {
 		r = &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{}}
 	}
-	return nameOf(r)
+	return requestKey(r)
 }
 
-// nameOf is a text that equal requests share, and no others. Grants of leases are equal if their ids are: members may grant a longer TTL than was
+// requestKey is a text that equal requests share, and no others. Grants of leases are equal if their ids are: members may grant a longer TTL than was
 // asked for.
-func nameOf(r *pb.InternalRaftRequest) string {
+func requestKey(r *pb.InternalRaftRequest) string {
 	if r = withoutSecrets(r); r.Header != nil || r.ID != 0 || r.LeaseGrant != nil {
 		r = proto.CloneOf(r)
 		r.Header, r.ID = nil, 0

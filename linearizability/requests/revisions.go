@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-const promiseRevisions = "revisions only grow"
+const invariantRevisions = "revisions only grow"
 
 // CheckRevisions holds the promise that revisions only grow. A request that is made after another one was answered is answered with no older revision,
 // whichever members answer; with a newer one if it wrote. No two writes have the same revision. A read that may be stale may be behind what
@@ -15,40 +15,40 @@ const promiseRevisions = "revisions only grow"
 //
 // It looks at headers only, and needs no log. It would miss a wrong revision that is in order; CheckWitness looks at that.
 func CheckRevisions(h linearizability.History) *linearizability.Violation {
-	var shown []int
+	var withRevision []int
 	writes := make(map[int64]int)
 	for i := range h {
 		revision := headerOf(h[i].Response).GetRevision()
 		if h[i].Outcome != linearizability.Answered || revision == 0 {
 			continue
 		}
-		shown = append(shown, i)
-		if !wrote(h[i].Response) {
+		withRevision = append(withRevision, i)
+		if !changedKeys(h[i].Response) {
 			continue
 		}
 		if j, taken := writes[revision]; taken {
-			return linearizability.Broken(promiseRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
+			return linearizability.Broken(invariantRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
 				About(linearizability.Subject{Revisions: []int64{revision}})
 		}
 		writes[revision] = i
 	}
 	rank := func(o *linearizability.Operation) uint64 { return uint64(headerOf(o.Response).GetRevision()) }
-	all := ordering{promise: promiseRevisions, among: shown, rank: rank,
-		excused: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) },
-		beyond:  func(o *linearizability.Operation) bool { return wrote(o.Response) }}
-	if v := all.overtaken(h); v != nil {
+	all := ordering{invariant: invariantRevisions, ops: withRevision, rank: rank,
+		exempt: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) },
+		strict: func(o *linearizability.Operation) bool { return changedKeys(o.Response) }}
+	if v := all.check(h); v != nil {
 		return v
 	}
-	for _, one := range byRun(h, shown) {
-		if v := (ordering{promise: promiseRevisions, among: one, rank: rank}).overtaken(h); v != nil {
+	for _, ops := range groupByProcess(h, withRevision) {
+		if v := (ordering{invariant: invariantRevisions, ops: ops, rank: rank}).check(h); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-// wrote says whether an answer tells of a change, which has a revision of its own. The answer of a revoked lease does not tell whether it held keys.
-func wrote(response proto.Message) bool {
+// changedKeys says whether an answer tells of a change, which has a revision of its own. The answer of a revoked lease does not tell whether it held keys.
+func changedKeys(response proto.Message) bool {
 	switch r := response.(type) {
 	case *pb.PutResponse:
 		return true
@@ -56,7 +56,7 @@ func wrote(response proto.Message) bool {
 		return r.GetDeleted() > 0
 	case *pb.TxnResponse:
 		for _, op := range r.GetResponses() {
-			if op.GetResponsePut() != nil || wrote(op.GetResponseDeleteRange()) || wrote(op.GetResponseTxn()) {
+			if op.GetResponsePut() != nil || changedKeys(op.GetResponseDeleteRange()) || changedKeys(op.GetResponseTxn()) {
 				return true
 			}
 		}

@@ -15,16 +15,16 @@ import (
 type state struct {
 	keys keys
 	hash uint64
-	// mark is the last round of the search that met this state: see nextRound.
-	mark uint64
+	// lastRound is the last round of the search that met this state: see nextRound.
+	lastRound uint64
 }
 
 // stateSet is the set of states that the store may be in after some operations. There can be several, as an operation without an answer may have
 // happened or not. It holds each state once, in the order in which they were found.
 type stateSet []*state
 
-// move is an operation that begins in a state. Within a window an operation has one answer, or none, so it always leads to the same states.
-type move struct {
+// transition is an operation that begins in a state. Within a window an operation has one answer, or none, so it always leads to the same states.
+type transition struct {
 	from *state
 	op   *linearizability.Operation
 }
@@ -32,23 +32,23 @@ type move struct {
 // search is the model in one search of porcupine's. It remembers the states that it has met, and where each move led: states are large and met again
 // and again. Otherwise it does what porcupine.NondeterministicModel does.
 type search struct {
-	start    stateSet
-	steps    int // steps taken; a move that is made again counts again
-	most     int // steps allowed
-	round    uint64
-	known    map[string]*state // by encoding
-	moves    map[move]stateSet
-	encoding []byte // used again for each state
+	start       stateSet
+	steps       int // steps taken; a move that is made again counts again
+	maxSteps    int // steps allowed
+	round       uint64
+	interned    map[string]*state // by encoding
+	transitions map[transition]stateSet
+	encoding    []byte // used again for each state
 }
 
-func newSearch(from keys, most int) *search {
-	s := &search{most: most, known: make(map[string]*state), moves: make(map[move]stateSet)}
+func newSearch(from keys, limit int) *search {
+	s := &search{maxSteps: limit, interned: make(map[string]*state), transitions: make(map[transition]stateSet)}
 	s.start = stateSet{s.intern(from)}
 	return s
 }
 
 // exhausted says whether the search was ended because it took too many steps.
-func (s *search) exhausted() bool { return s.steps > s.most }
+func (s *search) exhausted() bool { return s.steps > s.maxSteps }
 
 func (s *search) model() porcupine.Model {
 	return porcupine.Model{
@@ -60,13 +60,13 @@ func (s *search) model() porcupine.Model {
 		Equal: func(a, b any) bool { return s.equal(a.(stateSet), b.(stateSet)) },
 		Hash:  func(a any) uint64 { return a.(stateSet).hash() },
 		DescribeOperation: func(input, output any) string {
-			answer := "?"
+			response := "?"
 			if m, answered := output.(proto.Message); answered {
-				answer = linearizability.Text(m)
+				response = linearizability.Text(m)
 			}
-			return shorten(linearizability.Text(input.(*linearizability.Operation).Request)) + " → " + shorten(answer)
+			return shorten(linearizability.Text(input.(*linearizability.Operation).Request)) + " → " + shorten(response)
 		},
-		DescribeOperationMetadata: func(of any) string { return fmt.Sprint(of) },
+		DescribeOperationMetadata: func(metadata any) string { return fmt.Sprint(metadata) },
 		DescribeState:             func(a any) string { return a.(stateSet).String() },
 	}
 }
@@ -74,25 +74,25 @@ func (s *search) model() porcupine.Model {
 // intern returns the one object for a state.
 func (s *search) intern(k keys) *state {
 	s.encoding = k.encode(s.encoding[:0])
-	if known, ok := s.known[string(s.encoding)]; ok {
+	if known, ok := s.interned[string(s.encoding)]; ok {
 		return known
 	}
-	one := &state{keys: k, hash: xxhash.Sum64(s.encoding)}
-	s.known[string(s.encoding)] = one
-	return one
+	st := &state{keys: k, hash: xxhash.Sum64(s.encoding)}
+	s.interned[string(s.encoding)] = st
+	return st
 }
 
 // step returns the states that an operation may lead to. When the search has taken too many steps it finds no more, which ends it.
 func (s *search) step(from stateSet, o *linearizability.Operation, output any) stateSet {
 	var next stateSet
 	round := s.nextRound()
-	for _, one := range from {
+	for _, st := range from {
 		if s.steps++; s.exhausted() {
 			break
 		}
-		for _, to := range s.move(one, o, output) {
-			if to.mark != round {
-				to.mark = round
+		for _, to := range s.successors(st, o, output) {
+			if to.lastRound != round {
+				to.lastRound = round
 				next = append(next, to)
 			}
 		}
@@ -100,18 +100,18 @@ func (s *search) step(from stateSet, o *linearizability.Operation, output any) s
 	return next
 }
 
-func (s *search) move(from *state, o *linearizability.Operation, output any) stateSet {
-	m := move{from, o}
-	to, made := s.moves[m]
-	if !made {
+func (s *search) successors(from *state, o *linearizability.Operation, output any) stateSet {
+	m := transition{from, o}
+	to, cached := s.transitions[m]
+	if !cached {
 		for _, k := range step(from.keys, o, output) {
-			if k.is(from.keys) {
+			if k.sameSlice(from.keys) {
 				to = append(to, from) // most operations read
 			} else {
 				to = append(to, s.intern(k))
 			}
 		}
-		s.moves[m] = to
+		s.transitions[m] = to
 	}
 	return to
 }
@@ -128,11 +128,11 @@ func (s *search) equal(a, b stateSet) bool {
 		return false
 	}
 	round := s.nextRound()
-	for _, one := range a {
-		one.mark = round
+	for _, st := range a {
+		st.lastRound = round
 	}
-	for _, one := range b {
-		if one.mark != round {
+	for _, st := range b {
+		if st.lastRound != round {
 			return false
 		}
 	}
@@ -141,16 +141,16 @@ func (s *search) equal(a, b stateSet) bool {
 
 // hash does not depend on the order in which the states were found.
 func (a stateSet) hash() (sum uint64) {
-	for _, one := range a {
-		sum ^= one.hash
+	for _, st := range a {
+		sum ^= st.hash
 	}
 	return sum
 }
 
 func (a stateSet) String() string {
 	texts := make([]string, len(a))
-	for i, one := range a {
-		texts[i] = one.keys.String()
+	for i, st := range a {
+		texts[i] = st.keys.String()
 	}
 	return strings.Join(texts, ", or ")
 }

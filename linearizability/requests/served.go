@@ -22,43 +22,43 @@ const Nobody = -1
 // The group of an operation that is added is that of its keys, as for any operation; a lock's keys must be in the group of the transactions that are
 // fenced with them.
 func WithServed(t *linearizability.Truth, h linearizability.History) linearizability.History {
-	s := serving{claimed: make(map[place]int), lost: make(map[string]bool)}
+	s := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
 		switch o := &h[i]; {
-		case !writes(o.Request):
+		case !mayWrite(o.Request):
 		case o.Outcome == linearizability.Unknown:
-			s.lost[nameOf(wrapped(o.Request))] = true
+			s.unknown[requestKey(wrapRequest(o.Request))] = true
 		case o.Index > 0:
-			s.claimed[place{o.Index, o.Position}] = i
+			s.claimed[logPosition{o.Index, o.Position}] = i
 		}
 	}
 	all := append(linearizability.History(nil), h...)
-	called := uint64(0)
+	lastCall := uint64(0)
 	for at, a := range t.Log() {
-		if i, ours := s.claimed[place{a.Index, a.Position}]; ours {
-			called = max(called, h[i].Call)
-		} else if t.Answer(at) != nil && s.ofMember(a.Request) {
+		if i, claimed := s.claimed[logPosition{a.Index, a.Position}]; claimed {
+			lastCall = max(lastCall, h[i].Call)
+		} else if t.Answer(at) != nil && s.isMemberWrite(a.Request) {
 			applied := t.When(at).Stamp
-			all = append(all, linearizability.Operation{Client: Nobody, Call: min(called, applied), Return: applied,
-				Request: requestIn(a.Request), Outcome: linearizability.Answered, Response: t.Answer(at), Index: a.Index, Position: a.Position})
+			all = append(all, linearizability.Operation{Client: Nobody, Call: min(lastCall, applied), Return: applied,
+				Request: unwrapRequest(a.Request), Outcome: linearizability.Answered, Response: t.Answer(at), Index: a.Index, Position: a.Position})
 		}
 	}
 	return all
 }
 
-// serving is what clients know of their writes.
-type serving struct {
-	claimed map[place]int   // the operation that was answered as being there
-	lost    map[string]bool // by nameOf: those of unknown outcome
+// clientWrites is what clients know of their writes.
+type clientWrites struct {
+	claimed map[logPosition]int // the operation that was answered as being there
+	unknown map[string]bool     // by requestKey: those of unknown outcome
 }
 
-// ofMember says whether a request that no client claims is one that a member made.
-func (s *serving) ofMember(r *pb.InternalRaftRequest) bool {
+// isMemberWrite says whether a request that no client claims is one that a member made.
+func (s *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
 	switch {
-	case requestIn(r) == nil, r.GetLeaseGrant() != nil:
+	case unwrapRequest(r) == nil, r.GetLeaseGrant() != nil:
 		return false
 	case r.GetLeaseRevoke() != nil, r.GetCompaction() != nil && model.ByItself(r):
 		return true
 	}
-	return !s.lost[nameOf(r)]
+	return !s.unknown[requestKey(r)]
 }

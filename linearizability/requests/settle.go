@@ -17,52 +17,52 @@ import (
 // the log, all stay as they are.
 func Settle(log []linearizability.Applied, h linearizability.History) linearizability.History {
 	settled := slices.Clone(h)
-	claimed := make(map[place]bool)
-	lost := make(map[string][]int)
+	claimed := make(map[logPosition]bool)
+	unknown := make(map[string][]int)
 	for i := range h {
 		o := &h[i]
 		switch {
-		case !writes(o.Request):
+		case !mayWrite(o.Request):
 		case o.Outcome == linearizability.Unknown:
-			name := nameOf(wrapped(o.Request))
-			lost[name] = append(lost[name], i)
+			reqKey := requestKey(wrapRequest(o.Request))
+			unknown[reqKey] = append(unknown[reqKey], i)
 		case o.Index > 0:
-			claimed[place{o.Index, o.Position}] = true
+			claimed[logPosition{o.Index, o.Position}] = true
 		}
 	}
-	free, given := make(map[string][]place), givenIDs(h)
+	unclaimed, clientIDs := make(map[string][]logPosition), clientLeaseIDs(h)
 	for _, a := range log {
-		if at := (place{a.Index, a.Position}); !claimed[at] {
-			name := given.nameInLog(a.Request)
-			free[name] = append(free[name], at)
+		if at := (logPosition{a.Index, a.Position}); !claimed[at] {
+			reqKey := clientIDs.loggedRequestKey(a.Request)
+			unclaimed[reqKey] = append(unclaimed[reqKey], at)
 		}
 	}
-	for name, ops := range lost { // the names share no operation, so the order does not matter
+	for reqKey, ops := range unknown { // the names share no operation, so the order does not matter
 		for _, i := range ops {
 			switch {
-			case len(free[name]) == 0:
+			case len(unclaimed[reqKey]) == 0:
 				settled[i].Outcome = linearizability.Refused
-			case len(free[name]) == 1 && len(ops) == 1:
-				settled[i].Index, settled[i].Position = free[name][0].index, free[name][0].position
+			case len(unclaimed[reqKey]) == 1 && len(ops) == 1:
+				settled[i].Index, settled[i].Position = unclaimed[reqKey][0].index, unclaimed[reqKey][0].position
 			}
 		}
 	}
-	return returned(settled)
+	return inferReturns(settled)
 }
 
-// returned gives writes that have a place, but no answer, the first return of anything behind them.
-func returned(h linearizability.History) linearizability.History {
-	var placed []int
+// inferReturns gives writes that have a place, but no answer, the first return of anything behind them.
+func inferReturns(h linearizability.History) linearizability.History {
+	var positioned []int
 	for i := range h {
 		if h[i].Index > 0 {
-			placed = append(placed, i)
+			positioned = append(positioned, i)
 		}
 	}
-	slices.SortStableFunc(placed, func(a, b int) int { return cmp.Compare(rankOf(&h[b]), rankOf(&h[a])) })
+	slices.SortStableFunc(positioned, func(a, b int) int { return cmp.Compare(rankOf(&h[b]), rankOf(&h[a])) })
 	first := uint64(linearizability.Never)
-	for _, i := range placed {
+	for _, i := range positioned {
 		switch o := &h[i]; {
-		case o.Outcome == linearizability.Unknown && writes(o.Request):
+		case o.Outcome == linearizability.Unknown && mayWrite(o.Request):
 			if first > o.Call {
 				o.Return = first
 			}

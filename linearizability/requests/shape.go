@@ -21,94 +21,94 @@ type Limits struct {
 	RequestBytes int
 }
 
-const promiseShape = "a request is refused for what is wrong with it"
+const invariantValidation = "a request is refused for what is wrong with it"
 
 // CheckShapes holds the promise that what is wrong with a request by itself, whatever the state, has it refused, and nothing else has. So none of it is ever in the log.
 func CheckShapes(log []linearizability.Applied, h linearizability.History, l Limits) *linearizability.Violation {
 	for i := range h {
 		o := &h[i]
-		faults := l.faults(o.Request)
+		errs := l.validate(o.Request)
 		switch {
-		case o.Outcome == linearizability.Answered && len(faults) > 0:
-			return linearizability.Broken(promiseShape, []int{i}, "op %d was carried out, and had to be refused: %s\n%s", i, rpctypes.ErrorDesc(faults[0]), describe(i, o))
-		case o.Outcome == linearizability.Refused && o.Index == 0 && ofShape(o.Err) && !containsError(faults, o.Err):
-			return linearizability.Broken(promiseShape, []int{i}, "op %d was refused, and that is not what is wrong with it\n%s", i, describe(i, o))
+		case o.Outcome == linearizability.Answered && len(errs) > 0:
+			return linearizability.Broken(invariantValidation, []int{i}, "op %d was carried out, and had to be refused: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
+		case o.Outcome == linearizability.Refused && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
+			return linearizability.Broken(invariantValidation, []int{i}, "op %d was refused, and that is not what is wrong with it\n%s", i, describe(i, o))
 		}
 	}
 	for _, a := range log {
-		if m := requestIn(a.Request); m != nil {
-			if faults := l.faults(m); len(faults) > 0 {
-				return linearizability.Broken(promiseShape, nil, "entry %d.%d had to be refused before it came into the log: %s: %s", a.Index, a.Position,
-					rpctypes.ErrorDesc(faults[0]), linearizability.Text(m))
+		if m := unwrapRequest(a.Request); m != nil {
+			if errs := l.validate(m); len(errs) > 0 {
+				return linearizability.Broken(invariantValidation, nil, "entry %d.%d had to be refused before it came into the log: %s: %s", a.Index, a.Position,
+					rpctypes.ErrorDesc(errs[0]), linearizability.Text(m))
 			}
 		}
 	}
 	return nil
 }
 
-// ofShape says whether an error tells of a fault of the request's shape, where the state was not asked.
-func ofShape(err error) bool {
-	return err != nil && slices.Contains(shapeWords, rpctypes.ErrorDesc(err))
+// isValidationError says whether an error tells of a fault of the request's shape, where the state was not asked.
+func isValidationError(err error) bool {
+	return err != nil && slices.Contains(validationMessages, rpctypes.ErrorDesc(err))
 }
 
 var errNegativeLimit = status.Error(codes.InvalidArgument, "detcd: a limit is negative")
 
-var shapeWords = func() (words []string) {
+var validationMessages = func() (messages []string) {
 	for _, err := range []error{
 		rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCInvalidSortOption, rpctypes.ErrGRPCValueProvided,
 		rpctypes.ErrGRPCLeaseProvided, rpctypes.ErrGRPCTooManyOps, rpctypes.ErrGRPCKeyNotFound,
 		rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCRequestTooLarge,
 		rpctypes.ErrGRPCLeaseTTLTooLarge, errNegativeLimit,
 	} {
-		words = append(words, rpctypes.ErrorDesc(err))
+		messages = append(messages, rpctypes.ErrorDesc(err))
 	}
-	return words
+	return messages
 }()
 
 func containsError(errs []error, err error) bool {
-	return slices.ContainsFunc(errs, func(one error) bool { return err != nil && rpctypes.ErrorDesc(one) == rpctypes.ErrorDesc(err) })
+	return slices.ContainsFunc(errs, func(e error) bool { return err != nil && rpctypes.ErrorDesc(e) == rpctypes.ErrorDesc(err) })
 }
 
-// faults are all that is wrong with a request. Members name one of them.
-func (l Limits) faults(m proto.Message) (all []error) {
-	fault := func(there bool, err error) {
-		if there {
+// validate are all that is wrong with a request. Members name one of them.
+func (l Limits) validate(m proto.Message) (all []error) {
+	addIf := func(invalid bool, err error) {
+		if invalid {
 			all = append(all, err)
 		}
 	}
 	switch r := m.(type) {
 	case *pb.RangeRequest:
-		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
-		fault(r.GetSortOrder() > pb.RangeRequest_DESCEND || r.GetSortTarget() > pb.RangeRequest_VALUE, rpctypes.ErrGRPCInvalidSortOption)
+		addIf(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+		addIf(r.GetSortOrder() > pb.RangeRequest_DESCEND || r.GetSortTarget() > pb.RangeRequest_VALUE, rpctypes.ErrGRPCInvalidSortOption)
 	case *pb.PutRequest:
-		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
-		fault(r.GetIgnoreValue() && len(r.GetValue()) > 0, rpctypes.ErrGRPCValueProvided)
-		fault(r.GetIgnoreLease() && r.GetLease() != 0, rpctypes.ErrGRPCLeaseProvided)
+		addIf(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+		addIf(r.GetIgnoreValue() && len(r.GetValue()) > 0, rpctypes.ErrGRPCValueProvided)
+		addIf(r.GetIgnoreLease() && r.GetLease() != 0, rpctypes.ErrGRPCLeaseProvided)
 	case *pb.DeleteRangeRequest:
-		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+		addIf(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
 	case *inspectpb.HistoryRequest:
-		fault(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
+		addIf(len(r.GetKey()) == 0, rpctypes.ErrGRPCEmptyKey)
 	case *inspectpb.UsageRequest:
-		fault(r.GetParts() < 0 || r.GetLargest() < 0, errNegativeLimit)
+		addIf(r.GetParts() < 0 || r.GetLargest() < 0, errNegativeLimit)
 	case *inspectpb.FindRequest:
-		fault(r.GetLimit() < 0, errNegativeLimit)
+		addIf(r.GetLimit() < 0, errNegativeLimit)
 	case *pb.LeaseGrantRequest:
-		const longest = 9_000_000_000 // seconds
-		fault(r.GetTTL() > longest, rpctypes.ErrGRPCLeaseTTLTooLarge)
+		const maxLeaseTTL = 9_000_000_000 // seconds
+		addIf(r.GetTTL() > maxLeaseTTL, rpctypes.ErrGRPCLeaseTTLTooLarge)
 	case *pb.TxnRequest:
-		all = l.faultsOfTxn(r, l.TxnOps)
-		fault(writesTwice(r.GetSuccess()) || writesTwice(r.GetFailure()), rpctypes.ErrGRPCDuplicateKey)
+		all = l.validateTxn(r, l.TxnOps)
+		addIf(writesTwice(r.GetSuccess()) || writesTwice(r.GetFailure()), rpctypes.ErrGRPCDuplicateKey)
 	}
-	if in := wrapped(m); in != nil {
-		fault(proto.Size(in) > l.RequestBytes, rpctypes.ErrGRPCRequestTooLarge)
+	if in := wrapRequest(m); in != nil {
+		addIf(proto.Size(in) > l.RequestBytes, rpctypes.ErrGRPCRequestTooLarge)
 	}
 	return all
 }
 
-// faultsOfTxn looks at the parts of a transaction. room is how many operations it may have: what the transactions around it leave.
-func (l Limits) faultsOfTxn(r *pb.TxnRequest, room int) (all []error) {
+// validateTxn looks at the parts of a transaction. room is how many operations it may have: what the transactions around it leave.
+func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 	longest := max(len(r.GetCompare()), len(r.GetSuccess()), len(r.GetFailure()))
-	if longest > room {
+	if longest > maxOps {
 		all = append(all, rpctypes.ErrGRPCTooManyOps)
 	}
 	for _, c := range r.GetCompare() {
@@ -116,17 +116,17 @@ func (l Limits) faultsOfTxn(r *pb.TxnRequest, room int) (all []error) {
 			all = append(all, rpctypes.ErrGRPCEmptyKey)
 		}
 	}
-	within := Limits{RequestBytes: math.MaxInt} // the size is that of the whole
+	unlimited := Limits{RequestBytes: math.MaxInt} // the size is that of the whole
 	for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
 		switch {
 		case op.GetRequestRange() != nil:
-			all = append(all, within.faults(op.GetRequestRange())...)
+			all = append(all, unlimited.validate(op.GetRequestRange())...)
 		case op.GetRequestPut() != nil:
-			all = append(all, within.faults(op.GetRequestPut())...)
+			all = append(all, unlimited.validate(op.GetRequestPut())...)
 		case op.GetRequestDeleteRange() != nil:
-			all = append(all, within.faults(op.GetRequestDeleteRange())...)
+			all = append(all, unlimited.validate(op.GetRequestDeleteRange())...)
 		case op.GetRequestTxn() != nil:
-			all = append(all, l.faultsOfTxn(op.GetRequestTxn(), room-longest)...)
+			all = append(all, l.validateTxn(op.GetRequestTxn(), maxOps-longest)...)
 		default:
 			all = append(all, rpctypes.ErrGRPCKeyNotFound) // etcd's word for no operation at all
 		}
@@ -148,7 +148,7 @@ func writesTwice(ops []*pb.RequestOp) bool {
 	all := changesOf(ops, nil)
 	for i, a := range all {
 		for j, b := range all {
-			if i == j || a.deletes || excluded(a, b) {
+			if i == j || a.deletes || mutuallyExclusive(a, b) {
 				continue
 			}
 			if !b.deletes {
@@ -157,8 +157,8 @@ func writesTwice(ops []*pb.RequestOp) bool {
 				}
 				continue
 			}
-			hit := bytes.Equal(a.key, b.key) && len(b.end) == 0 || len(b.end) > 0 && bytes.Compare(b.key, a.key) <= 0 && bytes.Compare(a.key, b.end) < 0
-			if hit && !overlooked(a, b) {
+			covered := bytes.Equal(a.key, b.key) && len(b.end) == 0 || len(b.end) > 0 && bytes.Compare(b.key, a.key) <= 0 && bytes.Compare(a.key, b.end) < 0
+			if covered && !missedByEtcd(a, b) {
 				return true
 			}
 		}
@@ -181,8 +181,8 @@ func changesOf(ops []*pb.RequestOp, branch []int) (all []change) {
 	return all
 }
 
-// parting returns the first numbers in which the branches of two changes differ. -1 stands for a branch that has ended there, and both are -1 where the branches are the same.
-func parting(a, b change) (x, y int) {
+// divergence returns the first numbers in which the branches of two changes differ. -1 stands for a branch that has ended there, and both are -1 where the branches are the same.
+func divergence(a, b change) (x, y int) {
 	for i := range max(len(a.branch), len(b.branch)) {
 		x, y = -1, -1
 		if i < len(a.branch) {
@@ -198,14 +198,14 @@ func parting(a, b change) (x, y int) {
 	return -1, -1
 }
 
-// excluded says whether two changes never happen both: they are in the two branches of one nested transaction.
-func excluded(a, b change) bool {
-	x, y := parting(a, b)
+// mutuallyExclusive says whether two changes never happen both: they are in the two branches of one nested transaction.
+func mutuallyExclusive(a, b change) bool {
+	x, y := divergence(a, b)
 	return x >= 0 && y >= 0 && x != y && x/2 == y/2
 }
 
-// overlooked says whether etcd does not see that a key is put and deleted: the deletion is in a nested transaction, and the put is in one before it.
-func overlooked(put, deletion change) bool {
-	x, y := parting(put, deletion)
+// missedByEtcd says whether etcd does not see that a key is put and deleted: the deletion is in a nested transaction, and the put is in one before it.
+func missedByEtcd(put, deletion change) bool {
+	x, y := divergence(put, deletion)
 	return x >= 0 && y >= 0 && x/2 < y/2
 }

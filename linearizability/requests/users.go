@@ -14,11 +14,11 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// promiseAccess is broken by a call that was allowed or refused, and it had to be the other way round.
-const promiseAccess = "everybody may do what the permissions say, and nothing else"
+// invariantAccess is broken by a call that was allowed or refused, and it had to be the other way round.
+const invariantAccess = "everybody may do what the permissions say, and nothing else"
 
-// changesUsers says whether a request is about users, roles, or whether authentication is on, and goes through the log.
-func changesUsers(m proto.Message) bool {
+// isAuthWrite says whether a request is about users, roles, or whether authentication is on, and goes through the log.
+func isAuthWrite(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.AuthEnableRequest, *pb.AuthDisableRequest, *pb.AuthUserAddRequest, *pb.AuthUserDeleteRequest, *pb.AuthUserChangePasswordRequest, *pb.AuthUserGrantRoleRequest,
 		*pb.AuthUserRevokeRoleRequest, *pb.AuthRoleAddRequest, *pb.AuthRoleDeleteRequest, *pb.AuthRoleGrantPermissionRequest, *pb.AuthRoleRevokePermissionRequest:
@@ -27,10 +27,10 @@ func changesUsers(m proto.Message) bool {
 	return false
 }
 
-var fieldsOfLog = (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
+var internalRequestFields = (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 
-// usersWrapped is such a request as it stands in the log.
-func usersWrapped(m proto.Message) *pb.InternalRaftRequest {
+// wrapAuthWrite is such a request as it stands in the log.
+func wrapAuthWrite(m proto.Message) *pb.InternalRaftRequest {
 	switch r := m.(type) {
 	case *pb.AuthUserAddRequest:
 		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
@@ -43,8 +43,8 @@ func usersWrapped(m proto.Message) *pb.InternalRaftRequest {
 		m = &pb.AuthUserChangePasswordRequest{Name: r.GetName(), HashedPassword: hash}
 	}
 	in := &pb.InternalRaftRequest{}
-	for i := range fieldsOfLog.Len() {
-		if f := fieldsOfLog.Get(i); f.Message() == m.ProtoReflect().Descriptor() {
+	for i := range internalRequestFields.Len() {
+		if f := internalRequestFields.Get(i); f.Message() == m.ProtoReflect().Descriptor() {
 			in.ProtoReflect().Set(f, protoreflect.ValueOfMessage(m.ProtoReflect()))
 		}
 	}
@@ -68,13 +68,13 @@ func matchable(hash string) string {
 	return ""
 }
 
-// usersIn is such a request inside one of the log's; nil if there is none.
-func usersIn(r *pb.InternalRaftRequest) (found proto.Message) {
+// unwrapAuthWrite is such a request inside one of the log's; nil if there is none.
+func unwrapAuthWrite(r *pb.InternalRaftRequest) (found proto.Message) {
 	if r.LeaseCheckpoint != nil {
 		return nil // it is frequent, and the search takes long
 	}
 	r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if f.Message() != nil && changesUsers(v.Message().Interface()) {
+		if f.Message() != nil && isAuthWrite(v.Message().Interface()) {
 			found = v.Message().Interface()
 		}
 		return found == nil
@@ -99,12 +99,12 @@ func withoutSecrets(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	return r
 }
 
-// ofAccess says whether an error is about who the caller is, or what it may do.
-func ofAccess(err error) bool {
+// isAuthError says whether an error is about who the caller is, or what it may do.
+func isAuthError(err error) bool {
 	return containsError([]error{rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCPermissionDenied}, err)
 }
 
-// asWell says whether a refusal is as good as the one that the model has. A member that has not heard that authentication is on again takes an outdated token for none.
-func asWell(o *linearizability.Operation, want error) bool {
+// isEquivalentAuthError says whether a refusal is as good as the one that the model has. A member that has not heard that authentication is on again takes an outdated token for none.
+func isEquivalentAuthError(o *linearizability.Operation, want error) bool {
 	return o.By.User != "" && containsError([]error{rpctypes.ErrGRPCInvalidAuthToken}, want) && containsError([]error{rpctypes.ErrGRPCUserEmpty}, o.Err)
 }

@@ -14,47 +14,47 @@ import (
 
 // window is a part of a group's history that can be judged by itself.
 type window struct {
-	from   keys // the state in which it begins
-	ops    []porcupine.Operation
-	origin []int // of ops, in the history
-	own    int   // how many of the operations are in no earlier window
-	over   int   // how many operations beyond the bound were left out
+	initial keys // the state in which it begins
+	ops     []porcupine.Operation
+	origin  []int // of ops, in the history
+	newOps  int   // how many of the operations are in no earlier window
+	dropped int   // how many operations beyond the bound were left out
 }
 
-// windows cuts a group's history at each read of all its keys that no other operation overlaps: the answer of such a read is the group's state at that
+// splitWindows cuts a group's history at each read of all its keys that no other operation overlaps: the answer of such a read is the group's state at that
 // time. A write that has not returned by then may also take effect in a later window, and is repeated there. So it could happen twice
 // unnoticed; CheckWitness notices that.
-func windows(h linearizability.History, group []int) []window {
+func splitWindows(h linearizability.History, group []int) []window {
 	group = slices.Clone(group)
 	slices.SortStableFunc(group, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
-	least, most := writtenKeys(h, group)
+	minKey, maxKey := writtenKeyBounds(h, group)
 	var ws []window
 	var pending, part []int
 	from, carried := keys(nil), 0
-	end := func(cut uint64) {
-		w := window{from: from, own: len(part) - carried}
+	closeWindow := func(cut uint64) {
+		w := window{initial: from, newOps: len(part) - carried}
 		w.fill(h, part, cut)
 		ws = append(ws, w)
 	}
-	last := uint64(0) // the last return so far
+	lastReturn := uint64(0) // the last return so far
 	for n, i := range group {
 		o := &h[i]
 		part = append(part, i)
-		if o.Return == linearizability.Never && writes(o.Request) {
+		if o.Return == linearizability.Never && mayWrite(o.Request) {
 			pending = append(pending, i)
 		}
-		alone := o.Call > last && (n+1 == len(group) || h[group[n+1]].Call > o.Return)
+		isolated := o.Call > lastReturn && (n+1 == len(group) || h[group[n+1]].Call > o.Return)
 		if o.Return != linearizability.Never {
-			last = max(last, o.Return)
+			lastReturn = max(lastReturn, o.Return)
 		}
-		if alone && showsAll(o, least, most) {
-			end(linearizability.Never)
-			from = stateIn(o.Response.(*pb.RangeResponse))
+		if isolated && isFullRead(o, minKey, maxKey) {
+			closeWindow(linearizability.Never)
+			from = stateFromRange(o.Response.(*pb.RangeResponse))
 			part, carried = slices.Clone(pending), len(pending)
 		}
 	}
 	if len(part) > carried {
-		end(linearizability.Never)
+		closeWindow(linearizability.Never)
 	}
 	return ws
 }
@@ -62,11 +62,11 @@ func windows(h linearizability.History, group []int) []window {
 // fill makes porcupine's operations of a window's first ones. Where later ones are left out, an operation that overlaps them may have seen their
 // effect, so it is kept without its answer.
 func (w *window) fill(h linearizability.History, part []int, cut uint64) {
-	if len(part) > porcupineOpsMost {
-		cut = h[part[porcupineOpsMost]].Call
-		w.over = len(part) - porcupineOpsMost
-		w.own -= w.over
-		part = part[:porcupineOpsMost]
+	if len(part) > maxPorcupineOps {
+		cut = h[part[maxPorcupineOps]].Call
+		w.dropped = len(part) - maxPorcupineOps
+		w.newOps -= w.dropped
+		part = part[:maxPorcupineOps]
 	}
 	for _, i := range part {
 		o := &h[i]
@@ -74,8 +74,8 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Call), Return: math.MaxInt64}
 		switch {
 		case o.Return >= cut || o.Return == linearizability.Never:
-			if !writes(o.Request) {
-				w.own--
+			if !mayWrite(o.Request) {
+				w.newOps--
 				continue
 			}
 		case o.Outcome == linearizability.Answered:
@@ -87,52 +87,52 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 	}
 }
 
-// showsAll says whether an answer shows all there is between two keys, and beyond.
-func showsAll(o *linearizability.Operation, least, most []byte) bool {
+// isFullRead says whether an answer shows all there is between two keys, and beyond.
+func isFullRead(o *linearizability.Operation, minKey, maxKey []byte) bool {
 	r, ok := o.Request.(*pb.RangeRequest)
-	if !ok || o.Outcome != linearizability.Answered || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || byRevisions(r) {
+	if !ok || o.Outcome != linearizability.Answered || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || hasRevisionFilter(r) {
 		return false
 	}
 	whole := !o.Response.(*pb.RangeResponse).GetMore()
-	return whole && linearizability.InSpan(least, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(most, r.GetKey(), r.GetRangeEnd())
+	return whole && linearizability.InSpan(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(maxKey, r.GetKey(), r.GetRangeEnd())
 }
 
-// stateIn is the state that such an answer shows.
-func stateIn(resp *pb.RangeResponse) (k keys) {
-	for _, kv := range byKey(resp.GetKvs()) {
+// stateFromRange is the state that such an answer shows.
+func stateFromRange(resp *pb.RangeResponse) (k keys) {
+	for _, kv := range sortedByKey(resp.GetKvs()) {
 		k = append(k, key{name: kv.GetKey(), value: kv.GetValue(), version: kv.GetVersion(), lease: kv.GetLease()})
 	}
 	return k
 }
 
-// writtenKeys returns the first and the last key that a group can have.
-func writtenKeys(h linearizability.History, group []int) (least, most []byte) {
-	note := func(k []byte) {
-		if least == nil || bytes.Compare(k, least) < 0 {
-			least = k
+// writtenKeyBounds returns the first and the last key that a group can have.
+func writtenKeyBounds(h linearizability.History, group []int) (minKey, maxKey []byte) {
+	include := func(k []byte) {
+		if minKey == nil || bytes.Compare(k, minKey) < 0 {
+			minKey = k
 		}
-		if most == nil || bytes.Compare(k, most) > 0 {
-			most = k
+		if maxKey == nil || bytes.Compare(k, maxKey) > 0 {
+			maxKey = k
 		}
 	}
-	var inTxn func(r *pb.TxnRequest)
-	inTxn = func(r *pb.TxnRequest) {
+	var visitTxn func(r *pb.TxnRequest)
+	visitTxn = func(r *pb.TxnRequest) {
 		for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 			for _, op := range ops {
 				if p := op.GetRequestPut(); p != nil {
-					note(p.GetKey())
+					include(p.GetKey())
 				}
-				inTxn(op.GetRequestTxn())
+				visitTxn(op.GetRequestTxn())
 			}
 		}
 	}
 	for _, i := range group {
 		switch r := h[i].Request.(type) {
 		case *pb.PutRequest:
-			note(r.GetKey())
+			include(r.GetKey())
 		case *pb.TxnRequest:
-			inTxn(r)
+			visitTxn(r)
 		}
 	}
-	return least, most
+	return minKey, maxKey
 }

@@ -32,19 +32,19 @@ func CheckWitness(log []linearizability.Applied, h linearizability.History) *lin
 // CheckWitnessServing is CheckWitness for runs in which members also write on behalf of calls that are not in the history: those of the lock and
 // election services. served says whether a request in the log may be one of these. Package locks checks that somebody asked for them.
 func CheckWitnessServing(log []linearizability.Applied, h linearizability.History, served func(*pb.InternalRaftRequest) bool) *linearizability.Violation {
-	w := witness{log: log, history: h, state: model.New(), claimed: make(map[place]int, len(h)), served: served}
-	for _, promise := range []func() *linearizability.Violation{w.sorted, w.claim, w.replay, w.account, w.realTime} {
-		if v := promise(); v != nil {
+	w := witness{log: log, history: h, state: model.New(), claimed: make(map[logPosition]int, len(h)), served: served}
+	for _, check := range []func() *linearizability.Violation{w.checkLogOrder, w.claimPositions, w.replay, w.checkAllRequested, w.checkRealTime} {
+		if v := check(); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-// sorted wants the log in order, each place once.
-func (w *witness) sorted() *linearizability.Violation {
+// checkLogOrder wants the log in order, each place once.
+func (w *witness) checkLogOrder() *linearizability.Violation {
 	for i := 1; i < len(w.log); i++ {
-		if a, b := w.log[i-1], w.log[i]; (place{a.Index, a.Position}).compare(place{b.Index, b.Position}) >= 0 {
+		if a, b := w.log[i-1], w.log[i]; (logPosition{a.Index, a.Position}).compare(logPosition{b.Index, b.Position}) >= 0 {
 			return linearizability.Broken("linearizability", nil, "the log has entry %d.%d after entry %d.%d", b.Index, b.Position, a.Index, a.Position).
 				About(linearizability.Subject{Entries: []uint64{a.Index, b.Index}})
 		}
@@ -52,22 +52,22 @@ func (w *witness) sorted() *linearizability.Violation {
 	return nil
 }
 
-// realTime wants the places to agree with the order of calls and returns.
-func (w *witness) realTime() *linearizability.Violation {
-	var placed []int
+// checkRealTime wants the places to agree with the order of calls and returns.
+func (w *witness) checkRealTime() *linearizability.Violation {
+	var positioned []int
 	for i := range w.history {
 		if o := &w.history[i]; o.Index > 0 && o.Outcome != linearizability.Unknown {
-			placed = append(placed, i)
+			positioned = append(positioned, i)
 		}
 	}
-	all := ordering{promise: "linearizability (real time)", among: placed, rank: rankOf,
-		excused: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) }}
-	if v := all.overtaken(w.history); v != nil {
-		return w.stale(v)
+	all := ordering{invariant: "linearizability (real time)", ops: positioned, rank: rankOf,
+		exempt: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) }}
+	if v := all.check(w.history); v != nil {
+		return w.explainStaleRead(v)
 	}
-	for _, one := range byRun(w.history, w.reads) {
-		if v := (ordering{promise: "a member's state never goes back", among: one, rank: rankOf}).overtaken(w.history); v != nil {
-			return w.stale(v)
+	for _, ops := range groupByProcess(w.history, w.reads) {
+		if v := (ordering{invariant: "a member's state never goes back", ops: ops, rank: rankOf}).check(w.history); v != nil {
+			return w.explainStaleRead(v)
 		}
 	}
 	return nil
@@ -77,18 +77,18 @@ func (w *witness) realTime() *linearizability.Violation {
 func rankOf(o *linearizability.Operation) uint64 {
 	const inEntryBits = 24
 	inEntry := uint64(1)<<inEntryBits - 1
-	if writes(o.Request) {
+	if mayWrite(o.Request) {
 		inEntry = min(uint64(o.Position), inEntry-1)
 	}
 	return o.Index<<inEntryBits | inEntry
 }
 
-type place struct {
+type logPosition struct {
 	index    uint64
 	position uint32
 }
 
-func (p place) compare(q place) int {
+func (p logPosition) compare(q logPosition) int {
 	return cmp.Or(cmp.Compare(p.index, q.index), cmp.Compare(p.position, q.position))
 }
 
@@ -96,31 +96,31 @@ type witness struct {
 	log     []linearizability.Applied
 	history linearizability.History
 	state   *model.State
-	claimed map[place]int // which operation says it is there
-	reads   []int         // by the entry they name
+	claimed map[logPosition]int // which operation says it is there
+	reads   []int               // by the entry they name
 	served  func(*pb.InternalRaftRequest) bool
 }
 
-// claim sorts the operations into writes, each at its own place, and reads.
-func (w *witness) claim() *linearizability.Violation {
+// claimPositions sorts the operations into writes, each at its own place, and reads.
+func (w *witness) claimPositions() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if o.Outcome == linearizability.Unknown || o.Index == 0 {
-			if mayBeStale(o.Request) && (o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && ofState(o.Err)) {
+			if mayBeStale(o.Request) && (o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err)) {
 				// A member that has just been founded answers from the empty state before the first entry.
 				w.reads = append(w.reads, i)
 				continue
 			}
-			if o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && ofState(o.Err) {
+			if o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err) {
 				return linearizability.Broken("linearizability", []int{i}, "the answer depends on the state, but is from no place in the log:\n%s", describe(i, o))
 			}
 			continue
 		}
-		if !writes(o.Request) {
+		if !mayWrite(o.Request) {
 			w.reads = append(w.reads, i)
 			continue
 		}
-		at := place{o.Index, o.Position}
+		at := logPosition{o.Index, o.Position}
 		if other, taken := w.claimed[at]; taken {
 			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both say they are entry %d.%d:\n%s\n%s", other, i, at.index, at.position,
 				describe(other, &w.history[other]), describe(i, o)).About(linearizability.Subject{Entries: []uint64{at.index}})
@@ -137,7 +137,7 @@ func (w *witness) replay() *linearizability.Violation {
 		for ; next < len(w.reads) && w.history[w.reads[next]].Index < index; next++ {
 			i := w.reads[next]
 			response, err := w.read(&w.history[i])
-			if v := w.compare(i, response, err); v != nil {
+			if v := w.checkResponse(i, response, err); v != nil {
 				return v
 			}
 		}
@@ -147,50 +147,50 @@ func (w *witness) replay() *linearizability.Violation {
 		if v := readUpTo(a.Index); v != nil {
 			return v
 		}
-		i, ours := w.claimed[place{a.Index, a.Position}]
-		if !ours {
+		i, claimed := w.claimed[logPosition{a.Index, a.Position}]
+		if !claimed {
 			_, _ = w.state.Apply(a.Request) // nobody was told what came of it
 			continue
 		}
 		// The client's own word counts for who it is, and not the log's.
 		response, err := w.state.ApplyFor(w.history[i].By, a.Request)
 		found++
-		if want := wrapped(w.history[i].Request); !sameRequest(want, a.Request) {
+		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
 			return linearizability.Broken("linearizability", []int{i}, "entry %d.%d of the log is not what op %d asked for, but: %s\n%s", a.Index, a.Position, i,
 				linearizability.Text(a.Request), describe(i, &w.history[i])).About(linearizability.Subject{Entries: []uint64{a.Index}})
 		}
-		if v := w.compare(i, response, err); v != nil {
+		if v := w.checkResponse(i, response, err); v != nil {
 			return v
 		}
 	}
 	if found < len(w.claimed) {
-		return w.missing()
+		return w.missingWriteViolation()
 	}
 	return readUpTo(linearizability.Never)
 }
 
-// ofState says whether an error is one that only the state can give; others may come from validation.
-func ofState(err error) bool {
+// isStateError says whether an error is one that only the state can give; others may come from validation.
+func isStateError(err error) bool {
 	if err == nil {
 		return false
 	}
-	for _, given := range []error{rpctypes.ErrGRPCCompacted, rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCLeaseNotFound} {
-		if rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(given) {
+	for _, stateErr := range []error{rpctypes.ErrGRPCCompacted, rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCLeaseNotFound} {
+		if rpctypes.ErrorDesc(err) == rpctypes.ErrorDesc(stateErr) {
 			return true
 		}
 	}
 	return false
 }
 
-// missing names a write that was answered and is not in the log.
-func (w *witness) missing() *linearizability.Violation {
-	there := make(map[place]bool, len(w.log))
+// missingWriteViolation names a write that was answered and is not in the log.
+func (w *witness) missingWriteViolation() *linearizability.Violation {
+	inLog := make(map[logPosition]bool, len(w.log))
 	for _, a := range w.log {
-		there[place{a.Index, a.Position}] = true
+		inLog[logPosition{a.Index, a.Position}] = true
 	}
 	for i := range w.history {
 		o := &w.history[i]
-		if at := (place{o.Index, o.Position}); w.claimed[at] == i && writes(o.Request) && o.Index > 0 && !there[at] {
+		if at := (logPosition{o.Index, o.Position}); w.claimed[at] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[at] {
 			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was answered as entry %d.%d, which is not in the log:\n%s", i, at.index, at.position, describe(i, o)).
 				About(linearizability.Subject{Entries: []uint64{at.index}})
 		}
@@ -217,48 +217,48 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 		}
 		return resp, nil
 	case *pb.StatusRequest, *pb.HashRequest, *pb.MemberListRequest, *inspectpb.ReportRequest:
-		return w.figures(o.Response), nil
+		return w.expectedStatus(o.Response), nil
 	case *inspectpb.UsageRequest:
-		return w.state.Usage(o.By, r, told[*inspectpb.UsageResponse](o)), nil
+		return w.state.Usage(o.By, r, responseAs[*inspectpb.UsageResponse](o)), nil
 	case *inspectpb.FindRequest:
-		return w.state.Find(o.By, r, told[*inspectpb.FindResponse](o)), nil
+		return w.state.Find(o.By, r, responseAs[*inspectpb.FindResponse](o)), nil
 	case *inspectpb.HistoryRequest:
-		return w.state.History(o.By, r, told[*inspectpb.HistoryResponse](o)), nil
+		return w.state.History(o.By, r, responseAs[*inspectpb.HistoryResponse](o)), nil
 	case *inspectpb.ActivityRequest:
-		return w.state.Activity(o.By, told[*inspectpb.ActivityResponse](o)), nil
+		return w.state.Activity(o.By, responseAs[*inspectpb.ActivityResponse](o)), nil
 	}
 	return w.state.AskUsers(o.Request)
 }
 
-// told is an operation's answer; nil if it has none, or one of another type.
-func told[M proto.Message](o *linearizability.Operation) M {
+// responseAs is an operation's answer; nil if it has none, or one of another type.
+func responseAs[M proto.Message](o *linearizability.Operation) M {
 	m, _ := o.Response.(M)
 	return m
 }
 
-// compare holds an operation's answer to the model's.
-func (w *witness) compare(i int, response proto.Message, err error) *linearizability.Violation {
+// checkResponse holds an operation's answer to the model's.
+func (w *witness) checkResponse(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
-	if (err == nil) != (o.Outcome == linearizability.Answered) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !asWell(o, err) {
-		return w.wrongOutcome(i, response, err)
+	if (err == nil) != (o.Outcome == linearizability.Answered) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
+		return w.outcomeViolation(i, response, err)
 	}
-	if err == nil && !sameAnswer(o.Response, response) {
-		return w.wrongAnswer(i, response)
+	if err == nil && !sameResponse(o.Response, response) {
+		return w.responseViolation(i, response)
 	}
 	return nil
 }
 
-// sameAnswer says whether a client was told what the model answers, but for what says who
+// sameResponse says whether a client was told what the model answers, but for what says who
 // answered. The model's answer gets that from the other one.
-func sameAnswer(told, want proto.Message) bool {
-	if t, w := headerOf(told), headerOf(want); t != nil && w != nil {
+func sameResponse(got, want proto.Message) bool {
+	if t, w := headerOf(got), headerOf(want); t != nil && w != nil {
 		w.ClusterId, w.MemberId, w.RaftTerm = t.ClusterId, t.MemberId, t.RaftTerm
 	}
-	return proto.Equal(told, want) || proto.Equal(bare(told), bare(want))
+	return proto.Equal(got, want) || proto.Equal(withoutMemberFields(got), withoutMemberFields(want))
 }
 
-// bare is an answer without what says who answered.
-func bare(m proto.Message) proto.Message {
+// withoutMemberFields is an answer without what says who answered.
+func withoutMemberFields(m proto.Message) proto.Message {
 	m = proto.Clone(m)
 	if h := headerOf(m); h != nil {
 		h.ClusterId, h.MemberId, h.RaftTerm = 0, 0, 0
@@ -271,9 +271,9 @@ func bare(m proto.Message) proto.Message {
 
 // sameRequest says whether a request is what stands in the log. What members add does not count: an id for a lease where none was asked for, and the
 // least TTL that they grant where less was asked for.
-func sameRequest(asked, b *pb.InternalRaftRequest) bool {
-	if a, g := asked.GetLeaseGrant(), b.GetLeaseGrant(); a != nil && g != nil {
+func sameRequest(requested, b *pb.InternalRaftRequest) bool {
+	if a, g := requested.GetLeaseGrant(), b.GetLeaseGrant(); a != nil && g != nil {
 		return (a.GetID() == 0 || a.GetID() == g.GetID()) && g.GetTTL() >= a.GetTTL()
 	}
-	return nameOf(asked) == nameOf(b)
+	return requestKey(requested) == requestKey(b)
 }

@@ -26,46 +26,46 @@ func CheckHistory(t *linearizability.Truth, h History) *linearizability.Violatio
 	if h.Time == 0 && h.Revisions == 0 {
 		return nil
 	}
-	if v := h.kept(t); v != nil {
+	if v := h.checkRetained(t); v != nil {
 		return v
 	}
-	return h.dropped(t)
+	return h.checkCompactedInTime(t)
 }
 
-// kept looks at each compaction that nobody has asked for.
-func (h *History) kept(t *linearizability.Truth) *linearizability.Violation {
+// checkRetained looks at each compaction that nobody has asked for.
+func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Violation {
 	for _, c := range t.Compactions() {
 		if !model.ByItself(t.Log()[c.Place].Request) {
 			continue
 		}
 		at := t.When(c.Place).Time
-		if most := h.oldest(t, at, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > most {
-			return linearizability.Broken("history is kept as long as it was promised", nil, "%s compacts to revision %d, and %d could still be wanted", t.At(c.Place), c.Revision, most).
+		if maxRevision := h.compactableRevision(t, at, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > maxRevision {
+			return linearizability.Broken("history is kept as long as it was promised", nil, "%s compacts to revision %d, and %d could still be wanted", t.At(c.Place), c.Revision, maxRevision).
 				About(linearizability.Subject{Entries: []uint64{t.Log()[c.Place].Index}})
 		}
 	}
 	return nil
 }
 
-// oldest is the revision to which history may be compacted at a time; age is that of the oldest state that is to be readable.
-func (h *History) oldest(t *linearizability.Truth, at, age int64) int64 {
+// compactableRevision is the revision to which history may be compacted at a time; age is that of the oldest state that is to be readable.
+func (h *History) compactableRevision(t *linearizability.Truth, at, age int64) int64 {
 	return t.RevisionBy(at-age) - h.Revisions
 }
 
-// dropped looks at each second of each tenure that is long enough for a leader to know how old its revisions are, and to compact.
-func (h *History) dropped(t *linearizability.Truth) *linearizability.Violation {
+// checkCompactedInTime looks at each second of each tenure that is long enough for a leader to know how old its revisions are, and to compact.
+func (h *History) checkCompactedInTime(t *linearizability.Truth) *linearizability.Violation {
 	const second = 1_000_000_000
-	within := h.Check
+	maxLag := h.Check
 	if h.Time > 0 {
 		interval := min(h.Time, h.Interval)
-		within = h.Time + interval + interval/5 // it looks at its clock ten times in an interval
+		maxLag = h.Time + interval + interval/5 // it looks at its clock ten times in an interval
 	}
-	within = within/1_000_000*(1_000_000+h.Drift) + h.Slack
+	maxLag = maxLag/1_000_000*(1_000_000+h.Drift) + h.Slack
 	for _, tenure := range h.Tenures {
-		for at := tenure.From + within; at <= tenure.To; at += second {
-			if due, is := h.oldest(t, at, within), compactedBy(t, at); is < due {
+		for at := tenure.From + maxLag; at <= tenure.To; at += second {
+			if want, got := h.compactableRevision(t, at, maxLag), compactedBy(t, at); got < want {
 				return linearizability.Broken("a leader compacts what is not to be kept", nil, "at %s history was compacted to revision %d, and should have been to %d at least: there was a leader since %s",
-					linearizability.Clock(at), is, due, linearizability.Clock(tenure.From))
+					linearizability.Clock(at), got, want, linearizability.Clock(tenure.From))
 			}
 		}
 	}
@@ -74,9 +74,9 @@ func (h *History) dropped(t *linearizability.Truth) *linearizability.Violation {
 
 // compactedBy is the revision to which the log had been compacted by a true time; 0: none.
 func compactedBy(t *linearizability.Truth, time int64) (revision int64) {
-	known := t.KnownBy(time)
+	applied := t.KnownBy(time)
 	for _, c := range t.Compactions() {
-		if c.Place < known {
+		if c.Place < applied {
 			revision = c.Revision
 		}
 	}

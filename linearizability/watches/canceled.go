@@ -2,25 +2,25 @@ package watches
 
 import "github.com/detcd/detcd/linearizability"
 
-// cancelAnswered holds the promise that a stream answers what ends a watch, and what begins one, in the order in which it was asked. So a client that is
+// checkCancelOrder holds the promise that a stream answers what ends a watch, and what begins one, in the order in which it was asked. So a client that is
 // told of a watch has been told before that all watches have ended that it had asked to cancel earlier. That a watch is silent from then on is held by
-// readWatch.
-func cancelAnswered(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
-	for _, stream := range streamsOf(t, watches) {
+// parseWatch.
+func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+	for _, stream := range groupByStream(t, watches) {
 		for _, old := range stream {
 			if old.CancelCall == 0 {
 				continue
 			}
-			ended := uint64(linearizability.Never)
+			endedAt := uint64(linearizability.Never)
 			if n := len(old.Told); n > 0 && freesID(old.Told[n-1]) {
-				ended = old.Told[n-1].Stamp
-			} else if old.released != nil {
-				ended = old.released.Stamp
+				endedAt = old.Told[n-1].Stamp
+			} else if old.cancelResponse != nil {
+				endedAt = old.cancelResponse.Stamp
 			}
 			for _, w := range stream {
-				if w.Call > old.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < ended {
-					return old.broken("a cancel is answered", "its end was asked for at %s, and had not come at %s, with the answer to the later request for watch %d",
-						linearizability.Clock(old.CancelCall), linearizability.Clock(w.Told[0].Stamp), w.name)
+				if w.Call > old.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < endedAt {
+					return old.violation("a cancel is answered", "its end was asked for at %s, and had not come at %s, with the answer to the later request for watch %d",
+						linearizability.Clock(old.CancelCall), linearizability.Clock(w.Told[0].Stamp), w.index)
 				}
 			}
 		}
@@ -39,9 +39,9 @@ func (w *Record) Compacted() bool {
 // Release records the one response that may follow the end of a watch: the answer to its client's
 // cancel request, after a compaction. It returns false for any other response.
 func (w *Record) Release(t Told) bool {
-	if !w.Compacted() || w.CancelCall == 0 || w.released != nil || !freesID(t) {
+	if !w.Compacted() || w.CancelCall == 0 || w.cancelResponse != nil || !freesID(t) {
 		return false
 	}
-	w.released = &t
+	w.cancelResponse = &t
 	return true
 }

@@ -12,8 +12,8 @@ import (
 
 // What etcd says of a watch that it refuses, besides that its revision is compacted.
 const (
-	refusedRange = "mvcc: watcher range is empty"
-	refusedID    = "mvcc: duplicate watch ID provided on the WatchStream"
+	reasonEmptyRange  = "mvcc: watcher range is empty"
+	reasonDuplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 )
 
 // Behind is why a watch is not created where its member can't find out whose the client's token is: it knows of no leader.
@@ -30,48 +30,48 @@ func Forbidden(reason string) bool {
 }
 
 // Wrong says whether a request is refused whatever other watches there are: no key is in its range, or it begins at a negative revision.
-func (w *Record) Wrong() bool { return len(w.faults()) > 0 }
+func (w *Record) Wrong() bool { return len(w.rejectReasons()) > 0 }
 
-// faults are the reasons for which a request may be refused, other watches aside.
-func (w *Record) faults() (reasons []string) {
+// rejectReasons are the reasons for which a request may be refused, other watches aside.
+func (w *Record) rejectReasons() (reasons []string) {
 	r := w.Request
 	if r.GetStartRevision() < 0 {
 		reasons = append(reasons, rpctypes.ErrorDesc(rpctypes.ErrGRPCCompacted))
 	}
 	if end := r.GetRangeEnd(); len(end) > 0 && !bytes.Equal(end, []byte{0}) && bytes.Compare(w.key(), end) >= 0 {
-		reasons = append(reasons, refusedRange)
+		reasons = append(reasons, reasonEmptyRange)
 	}
 	return reasons
 }
 
-// granted holds the promise that a watch is created as asked. It has the id that was asked for; if none was, it has one that no other watch of the
+// checkCreation holds the promise that a watch is created as asked. It has the id that was asked for; if none was, it has one that no other watch of the
 // stream has. A request is refused if it is wrong, or names an id that is taken, and for nothing else. The answer to it says why, and has no id.
-func granted(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
-	for _, stream := range streamsOf(t, watches) {
+func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+	for _, stream := range groupByStream(t, watches) {
 		taken := make(map[int64]bool)
-		for _, s := range stream.turns() {
-			r, asked := s.Response, s.watch.Request.GetWatchId()
+		for _, s := range stream.lifecycleResponses() {
+			r, requestedID := s.Response, s.watch.Request.GetWatchId()
 			if !r.GetCreated() {
 				delete(taken, r.GetWatchId())
 				continue
 			}
-			reasons := s.watch.faults()
-			if asked != 0 && taken[asked] {
-				reasons = append(reasons, refusedID)
+			reasons := s.watch.rejectReasons()
+			if requestedID != 0 && taken[requestedID] {
+				reasons = append(reasons, reasonDuplicateID)
 			}
 			switch id := r.GetWatchId(); {
 			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind: // package access judges that
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
-				return s.watch.broken("created as asked", "it was refused at %s for %q, and that is not so", linearizability.Clock(s.Stamp), r.GetCancelReason())
+				return s.watch.violation("created as asked", "it was refused at %s for %q, and that is not so", linearizability.Clock(s.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
-				return s.watch.broken("created as asked", "it was refused at %s, and yet it has the id %d", linearizability.Clock(s.Stamp), id)
+				return s.watch.violation("created as asked", "it was refused at %s, and yet it has the id %d", linearizability.Clock(s.Stamp), id)
 			case r.GetCanceled():
 			case len(reasons) > 0:
-				return s.watch.broken("created as asked", "it was created at %s, and had to be refused for %q", linearizability.Clock(s.Stamp), reasons)
-			case asked != 0 && id != asked:
-				return s.watch.broken("created as asked", "it was created at %s with the id %d", linearizability.Clock(s.Stamp), id)
+				return s.watch.violation("created as asked", "it was created at %s, and had to be refused for %q", linearizability.Clock(s.Stamp), reasons)
+			case requestedID != 0 && id != requestedID:
+				return s.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(s.Stamp), id)
 			case taken[id]:
-				return s.watch.broken("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(s.Stamp), id)
+				return s.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(s.Stamp), id)
 			default:
 				taken[id] = true
 			}
@@ -80,43 +80,43 @@ func granted(t *linearizability.Truth, watches []*Record) *linearizability.Viola
 	return nil
 }
 
-// streamed is the watches of one stream, in the order in which they were asked for.
-type streamed []*watched
+// streamWatches is the watches of one stream, in the order in which they were asked for.
+type streamWatches []*parsedWatch
 
-// streamsOf sorts watches by their streams, in the order of their first watches.
-func streamsOf(t *linearizability.Truth, watches []*Record) (streams []streamed) {
-	place := make(map[*Stream]int) // looked up, never ranged
+// groupByStream sorts watches by their streams, in the order of their first watches.
+func groupByStream(t *linearizability.Truth, watches []*Record) (streams []streamWatches) {
+	streamIndex := make(map[*Stream]int) // looked up, never ranged
 	for i, r := range watches {
-		w := &watched{Record: r, truth: t, name: i}
-		at, known := place[r.Stream]
-		if !known || r.Stream == nil {
+		w := &parsedWatch{Record: r, truth: t, index: i}
+		at, ok := streamIndex[r.Stream]
+		if !ok || r.Stream == nil {
 			at = len(streams)
 			streams = append(streams, nil)
-			place[r.Stream] = at
+			streamIndex[r.Stream] = at
 		}
 		streams[at] = append(streams[at], w)
 	}
 	return streams
 }
 
-// turn is a response with which a watch begins or ends.
-type turn struct {
+// lifecycleResponse is a response with which a watch begins or ends.
+type lifecycleResponse struct {
 	Told
-	watch *watched
+	watch *parsedWatch
 }
 
-// turns are those of all watches, in order.
-func (s streamed) turns() (all []turn) {
+// lifecycleResponses are those of all watches, in order.
+func (s streamWatches) lifecycleResponses() (all []lifecycleResponse) {
 	for _, w := range s {
-		for _, told := range w.Told {
-			if told.Response.GetCreated() || freesID(told) {
-				all = append(all, turn{told, w})
+		for _, received := range w.Told {
+			if received.Response.GetCreated() || freesID(received) {
+				all = append(all, lifecycleResponse{received, w})
 			}
 		}
-		if w.released != nil {
-			all = append(all, turn{*w.released, w})
+		if w.cancelResponse != nil {
+			all = append(all, lifecycleResponse{*w.cancelResponse, w})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b turn) int { return cmp.Compare(a.Stamp, b.Stamp) })
+	slices.SortStableFunc(all, func(a, b lifecycleResponse) int { return cmp.Compare(a.Stamp, b.Stamp) })
 	return all
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // LeftOut returns the events from one revision to another that a watch had to be told of, and that are not among those told.
-func LeftOut(t *linearizability.Truth, r *Record, first, last int64, told []*mvccpb.Event) (events []*mvccpb.Event) {
-	w := &watched{Record: r}
+func LeftOut(t *linearizability.Truth, r *Record, first, last int64, received []*mvccpb.Event) (events []*mvccpb.Event) {
+	w := &parsedWatch{Record: r}
 	for _, e := range t.Since(first) {
 		if revisionOf(e) > last {
 			break
 		}
-		known := func(o *mvccpb.Event) bool { return linearizability.NameEvent(o) == linearizability.NameEvent(e) }
-		if w.matches(e) && !slices.ContainsFunc(told, known) {
+		sameName := func(o *mvccpb.Event) bool { return linearizability.NameEvent(o) == linearizability.NameEvent(e) }
+		if w.matches(e) && !slices.ContainsFunc(received, sameName) {
 			events = append(events, e)
 		}
 	}

@@ -19,50 +19,50 @@ import (
 //
 // Watches must be right otherwise: see Check.
 func CheckPrompt(t *linearizability.Truth, watches []*Record, calm linearizability.Calm) *linearizability.Violation {
-	for _, stream := range streamsOf(t, watches) {
-		on, calm := stream[0].Stream, calm
-		if on == nil {
+	for _, stream := range groupByStream(t, watches) {
+		shared, calm := stream[0].Stream, calm
+		if shared == nil {
 			continue
 		}
-		if on.Left != 0 {
-			calm.To = min(calm.To, on.Left)
+		if shared.Left != 0 {
+			calm.To = min(calm.To, shared.Left)
 		}
-		if _, known := calm.Due(0); !known {
+		if _, ok := calm.Due(0); !ok {
 			continue
 		}
-		if v := stream.prompt(t, calm); v != nil {
+		if v := stream.checkLatency(t, calm); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-func (s streamed) prompt(t *linearizability.Truth, calm linearizability.Calm) *linearizability.Violation {
+func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizability.Calm) *linearizability.Violation {
 	for _, old := range s {
-		w, v := readWatch(t, old.name, old.Record)
+		w, v := parseWatch(t, old.index, old.Record)
 		if v != nil {
 			return v
 		}
-		for _, promise := range []func(linearizability.Calm) *linearizability.Violation{w.beginsAndEnds, w.tellsSoon, w.notifies} {
-			if v := promise(calm); v != nil {
+		for _, check := range []func(linearizability.Calm) *linearizability.Violation{w.checkCreateAndCancelLatency, w.checkEventLatency, w.checkProgressNotify} {
+			if v := check(calm); v != nil {
 				return v
 			}
 		}
 	}
-	answers := s.progressAnswers()
-	for _, asked := range s[0].Stream.ProgressAsked {
-		by, known := calm.Due(asked)
-		if !known || asked < calm.From || !s.owesProgress(t, calm, asked, by) {
+	responses := s.progressResponses()
+	for _, requestedAt := range s[0].Stream.ProgressAsked {
+		deadline, ok := calm.Due(requestedAt)
+		if !ok || requestedAt < calm.From || !s.mustReportProgress(t, calm, requestedAt, deadline) {
 			continue
 		}
-		i := slices.IndexFunc(answers, func(a Told) bool {
-			return a.Time > asked && a.Time <= by && a.Response.GetHeader().GetRevision() >= t.RevisionBy(asked)
+		i := slices.IndexFunc(responses, func(a Told) bool {
+			return a.Time > requestedAt && a.Time <= deadline && a.Response.GetHeader().GetRevision() >= t.RevisionBy(requestedAt)
 		})
 		if i < 0 {
-			return s[0].broken("prompt", "its stream was asked for progress at %s, and did not answer by %s with revision %d or a later one",
-				linearizability.Clock(asked), linearizability.Clock(by), t.RevisionBy(asked))
+			return s[0].violation("prompt", "its stream was asked for progress at %s, and did not answer by %s with revision %d or a later one",
+				linearizability.Clock(requestedAt), linearizability.Clock(deadline), t.RevisionBy(requestedAt))
 		}
-		answers = answers[i+1:]
+		responses = responses[i+1:]
 	}
 	return nil
 }
@@ -85,90 +85,90 @@ func (w *Record) createdAt() int64 {
 	return never
 }
 
-func (w *watched) beginsAndEnds(calm linearizability.Calm) *linearizability.Violation {
-	if by, known := calm.Due(w.Asked); known && w.createdAt() > by {
-		return w.broken("prompt", "it was asked for at %s, and not created by %s", linearizability.Clock(w.Asked), linearizability.Clock(by))
+func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *linearizability.Violation {
+	if deadline, ok := calm.Due(w.Asked); ok && w.createdAt() > deadline {
+		return w.violation("prompt", "it was asked for at %s, and not created by %s", linearizability.Clock(w.Asked), linearizability.Clock(deadline))
 	}
-	if by, known := calm.Due(w.CancelAsked); known && w.CancelCall > 0 && w.endedAt() > by {
-		return w.broken("prompt", "its end was asked for at %s, and had not come by %s", linearizability.Clock(w.CancelAsked), linearizability.Clock(by))
+	if deadline, ok := calm.Due(w.CancelAsked); ok && w.CancelCall > 0 && w.endedAt() > deadline {
+		return w.violation("prompt", "its end was asked for at %s, and had not come by %s", linearizability.Clock(w.CancelAsked), linearizability.Clock(deadline))
 	}
 	return nil
 }
 
-// until is when the watch owes nothing any more.
-func (w *Record) until() int64 {
+// activeUntil is when the watch owes nothing any more.
+func (w *Record) activeUntil() int64 {
 	if w.CancelCall > 0 {
 		return min(w.CancelAsked, w.endedAt())
 	}
 	return w.endedAt()
 }
 
-// tellsSoon relies on that what was told is what was due, in order: see Check.
-func (w *watched) tellsSoon(calm linearizability.Calm) *linearizability.Violation {
-	var told []int64 // when, of each event
-	for _, one := range w.Told {
-		for range one.Response.GetEvents() {
-			told = append(told, one.Time)
+// checkEventLatency relies on that what was told is what was due, in order: see Check.
+func (w *parsedWatch) checkEventLatency(calm linearizability.Calm) *linearizability.Violation {
+	var receivedAt []int64 // when, of each event
+	for _, received := range w.Told {
+		for range received.Response.GetEvents() {
+			receivedAt = append(receivedAt, received.Time)
 		}
 	}
-	for i, e := range w.due {
+	for i, e := range w.expected {
 		happened := w.truth.Made(revisionOf(e)).Time
-		by, known := calm.Due(max(happened, w.createdAt()))
-		if !known || by >= w.until() {
+		deadline, ok := calm.Due(max(happened, w.createdAt()))
+		if !ok || deadline >= w.activeUntil() {
 			return nil // nor is any later one
 		}
-		if i >= len(told) || told[i] > by {
-			return w.brokenBy(e, uint64(by), "prompt", "it had to tell by %s of what happened at %s: %s", linearizability.Clock(by), linearizability.Clock(happened), linearizability.Text(e))
+		if i >= len(receivedAt) || receivedAt[i] > deadline {
+			return w.eventViolation(e, uint64(deadline), "prompt", "it had to tell by %s of what happened at %s: %s", linearizability.Clock(deadline), linearizability.Clock(happened), linearizability.Text(e))
 		}
 	}
 	return nil
 }
 
-func (w *watched) notifies(calm linearizability.Calm) *linearizability.Violation {
-	if !w.Request.GetProgressNotify() || !w.begun || w.first > w.truth.RevisionBy(calm.From)+1 {
+func (w *parsedWatch) checkProgressNotify(calm linearizability.Calm) *linearizability.Violation {
+	if !w.Request.GetProgressNotify() || !w.created || w.firstRevision > w.truth.RevisionBy(calm.From)+1 {
 		return nil
 	}
 	due := w.Stream.Due
 	for i := 1; i < len(due); i++ {
-		by, known := calm.Due(due[i])
-		if !known || by >= w.until() || due[i-1] < max(calm.From, w.createdAt()) {
+		deadline, ok := calm.Due(due[i])
+		if !ok || deadline >= w.activeUntil() || due[i-1] < max(calm.From, w.createdAt()) {
 			continue
 		}
-		if !w.toldBetween(due[i-1], by, func(r *pb.WatchResponse) bool { return r.GetWatchId() != -1 }) {
-			return w.broken("prompt", "notifications of progress came due at %s and at %s, and it was told nothing from the first until %s",
-				linearizability.Clock(due[i-1]), linearizability.Clock(due[i]), linearizability.Clock(by))
+		if !w.receivedBetween(due[i-1], deadline, func(r *pb.WatchResponse) bool { return r.GetWatchId() != -1 }) {
+			return w.violation("prompt", "notifications of progress came due at %s and at %s, and it was told nothing from the first until %s",
+				linearizability.Clock(due[i-1]), linearizability.Clock(due[i]), linearizability.Clock(deadline))
 		}
 	}
 	return nil
 }
 
-func (w *Record) toldBetween(from, to int64, what func(*pb.WatchResponse) bool) bool {
-	for _, one := range w.Told {
-		if one.Time > from && one.Time <= to && what(one.Response) {
+func (w *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) bool) bool {
+	for _, received := range w.Told {
+		if received.Time > from && received.Time <= to && match(received.Response) {
 			return true
 		}
 	}
 	return false
 }
 
-// owesProgress says whether a stream has to answer a request for progress: it has a watch all the time, and none that may begin in the future.
-func (s streamed) owesProgress(t *linearizability.Truth, calm linearizability.Calm, from, to int64) (owes bool) {
+// mustReportProgress says whether a stream has to answer a request for progress: it has a watch all the time, and none that may begin in the future.
+func (s streamWatches) mustReportProgress(t *linearizability.Truth, calm linearizability.Calm, from, to int64) (required bool) {
 	for _, w := range s {
 		if w.Request.GetStartRevision() > t.RevisionBy(calm.From)+1 && w.Asked <= to && w.endedAt() >= from {
 			return false
 		}
-		owes = owes || w.createdAt() < from && w.until() > to
+		required = required || w.createdAt() < from && w.activeUntil() > to
 	}
-	return owes
+	return required
 }
 
-// progressAnswers are the stream's answers to requests for progress, in order. Each is in the
+// progressResponses are the stream's answers to requests for progress, in order. Each is in the
 // records of all watches.
-func (s streamed) progressAnswers() (all []Told) {
+func (s streamWatches) progressResponses() (all []Told) {
 	for _, w := range s {
-		for _, one := range w.Told {
-			if one.Response.GetWatchId() == -1 && !one.Response.GetCreated() {
-				all = append(all, one)
+		for _, received := range w.Told {
+			if received.Response.GetWatchId() == -1 && !received.Response.GetCreated() {
+				all = append(all, received)
 			}
 		}
 	}

@@ -30,8 +30,8 @@ type Record struct {
 	CancelCall uint64
 	// CancelAsked is the true time of that request.
 	CancelAsked int64
-	// released is the answer to that request if a compaction had ended the watch: see Release.
-	released *Told
+	// cancelResponse is the answer to that request if a compaction had ended the watch: see Release.
+	cancelResponse *Told
 	// Resumes is the watch that this one goes on from; nil: none. The start revision in Request is what that watch's Next said.
 	Resumes *Record
 	// Unsure: the member can't know what the watch may have missed. Its state was replaced by a snapshot, or a compaction came before the watch was
@@ -65,145 +65,145 @@ type Told struct {
 
 // Check holds watches to all promises of this package but CheckCaughtUp's.
 func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
-	if v := nowOnlyGrows(t, watches); v != nil {
+	if v := checkCreatedRevisions(t, watches); v != nil {
 		return v
 	}
 	for i, w := range watches {
-		told, v := readWatch(t, i, w)
+		parsed, v := parseWatch(t, i, w)
 		if v != nil {
 			return v
 		}
-		for _, promise := range []func(*watched) *linearizability.Violation{
-			resumed, started, ordered, unique, filtered, prevRight, bookmarked, atomic, missed, compactedRight, sparedIdle} {
-			if v := promise(told); v != nil {
+		for _, check := range []func(*parsedWatch) *linearizability.Violation{
+			checkResume, checkStartRevision, checkOrdered, checkUnique, checkEventsMatch, checkPrevKV, checkBookmarks, checkAtomic, checkNoneMissed, checkCancelReason, checkIdleNotCanceled} {
+			if v := check(parsed); v != nil {
 				return v
 			}
 		}
 	}
-	if v := granted(t, watches); v != nil {
+	if v := checkCreation(t, watches); v != nil {
 		return v
 	}
-	return cancelAnswered(t, watches)
+	return checkCancelOrder(t, watches)
 }
 
 // Next is the revision to resume from, behind everything that the watch has told in full. 0: nothing is known yet, and it is to begin anew.
 func (w *Record) Next() int64 {
 	next := w.Request.GetStartRevision()
-	for _, u := range unitsOf(w) {
+	for _, m := range mergeFragments(w) {
 		switch {
-		case !u.whole || u.canceled:
-		case u.created && next == 0:
-			next = u.revision + 1
-		case u.created:
-		case len(u.events) > 0:
-			next = max(next, u.events[len(u.events)-1].GetKv().GetModRevision()+1)
+		case !m.complete || m.canceled:
+		case m.created && next == 0:
+			next = m.revision + 1
+		case m.created:
+		case len(m.events) > 0:
+			next = max(next, m.events[len(m.events)-1].GetKv().GetModRevision()+1)
 		default:
-			next = max(next, u.revision+1)
+			next = max(next, m.revision+1)
 		}
 	}
 	return next
 }
 
-// unit is one response, or several that are fragments of one.
-type unit struct {
+// mergedResponse is one response, or several that are fragments of one.
+type mergedResponse struct {
 	created, canceled bool
-	whole             bool // the last fragment came
+	complete          bool // the last fragment came
 	stamp             uint64
 	revision          int64 // the header's
-	compacted         int64
+	compactRevision   int64
 	reason            string
 	events            []*mvccpb.Event
 }
 
-// bookmark says whether a unit says only that all up to its revision has been told.
-func (u *unit) bookmark() bool {
-	return u.whole && !u.created && !u.canceled && len(u.events) == 0
+// isBookmark says whether a unit says only that all up to its revision has been told.
+func (m *mergedResponse) isBookmark() bool {
+	return m.complete && !m.created && !m.canceled && len(m.events) == 0
 }
 
-// unitsOf puts fragments together.
-func unitsOf(w *Record) []unit {
-	units := make([]unit, 0, len(w.Told))
+// mergeFragments puts fragments together.
+func mergeFragments(w *Record) []mergedResponse {
+	responses := make([]mergedResponse, 0, len(w.Told))
 	open := false
-	for _, told := range w.Told {
-		r := told.Response
+	for _, received := range w.Told {
+		r := received.Response
 		if !open {
-			units = append(units, unit{created: r.GetCreated()})
+			responses = append(responses, mergedResponse{created: r.GetCreated()})
 		}
-		u := &units[len(units)-1]
-		u.canceled, u.compacted, u.reason = r.GetCanceled(), r.GetCompactRevision(), r.GetCancelReason()
+		m := &responses[len(responses)-1]
+		m.canceled, m.compactRevision, m.reason = r.GetCanceled(), r.GetCompactRevision(), r.GetCancelReason()
 		if open {
-			u.events = append(u.events, r.GetEvents()...)
+			m.events = append(m.events, r.GetEvents()...)
 		} else {
-			u.events = slices.Clip(r.GetEvents())
+			m.events = slices.Clip(r.GetEvents())
 		}
-		u.stamp, u.revision = told.Stamp, r.GetHeader().GetRevision()
+		m.stamp, m.revision = received.Stamp, r.GetHeader().GetRevision()
 		open = r.GetFragment()
-		u.whole = !open
+		m.complete = !open
 	}
-	return units
+	return responses
 }
 
-// watched is a watch beside the truth about it.
-type watched struct {
+// parsedWatch is a watch beside the truth about it.
+type parsedWatch struct {
 	*Record
-	truth *linearizability.Truth
-	name  int // in the list
-	units []unit
-	// begun: the watch was created. first is the first revision that it is about then.
-	begun bool
-	first int64
-	// due are the events from first on that match.
-	due []*mvccpb.Event
+	truth     *linearizability.Truth
+	index     int // in the list
+	responses []mergedResponse
+	// created: the watch was created. first is the first revision that it is about then.
+	created       bool
+	firstRevision int64
+	// expected are the events from first on that match.
+	expected []*mvccpb.Event
 }
 
-const promiseWatch = "watch: "
+const invariantPrefix = "watch: "
 
-// readWatch reads a record, and holds what must be so for that: the first response is created, and has no events; nothing comes after canceled;
+// parseWatch reads a record, and holds what must be so for that: the first response is created, and has no events; nothing comes after canceled;
 // fragments come only when asked for; no revision is named before anyone can have seen it.
-func readWatch(t *linearizability.Truth, name int, r *Record) (*watched, *linearizability.Violation) {
-	w := &watched{Record: r, truth: t, name: name, units: unitsOf(r)}
-	for i := range w.units {
-		u := &w.units[i]
+func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *linearizability.Violation) {
+	w := &parsedWatch{Record: r, truth: t, index: index, responses: mergeFragments(r)}
+	for i := range w.responses {
+		m := &w.responses[i]
 		switch {
-		case (i == 0) != u.created:
-			return nil, w.broken("created comes first", "response %d has created: %v", i, u.created)
-		case u.created && len(u.events) > 0:
-			return nil, w.broken("created comes first", "it comes with %d events", len(u.events))
-		case i > 0 && w.units[i-1].canceled:
-			return nil, w.broken("canceled is the last", "something comes after it at %s", linearizability.Clock(u.stamp))
-		case u.canceled && len(u.events) > 0:
-			return nil, w.broken("canceled is the last", "it comes with %d events", len(u.events))
-		case u.revision > t.RevisionAt(u.stamp):
-			return nil, w.broken("nothing before it happened", "the header names revision %d at %s, when the newest was %d", u.revision, linearizability.Clock(u.stamp), t.RevisionAt(u.stamp)).
-				About(linearizability.Subject{Revisions: []int64{u.revision, t.RevisionAt(u.stamp)}, Until: u.stamp})
+		case (i == 0) != m.created:
+			return nil, w.violation("created comes first", "response %d has created: %v", i, m.created)
+		case m.created && len(m.events) > 0:
+			return nil, w.violation("created comes first", "it comes with %d events", len(m.events))
+		case i > 0 && w.responses[i-1].canceled:
+			return nil, w.violation("canceled is the last", "something comes after it at %s", linearizability.Clock(m.stamp))
+		case m.canceled && len(m.events) > 0:
+			return nil, w.violation("canceled is the last", "it comes with %d events", len(m.events))
+		case m.revision > t.RevisionAt(m.stamp):
+			return nil, w.violation("nothing before it happened", "the header names revision %d at %s, when the newest was %d", m.revision, linearizability.Clock(m.stamp), t.RevisionAt(m.stamp)).
+				About(linearizability.Subject{Revisions: []int64{m.revision, t.RevisionAt(m.stamp)}, Until: m.stamp})
 		}
 	}
-	for i, told := range r.Told {
+	for i, received := range r.Told {
 		last := i == len(r.Told)-1
-		switch resp := told.Response; {
+		switch resp := received.Response; {
 		case resp.GetFragment() && !r.Request.GetFragment():
-			return nil, w.broken("atomic", "response %d is a fragment, which nobody asked for", i)
-		case resp.GetFragment() && (resp.GetCreated() || resp.GetCanceled()), resp.GetFragment() && !last && w.endsRun(i+1):
-			return nil, w.broken("atomic", "the fragments up to response %d have no end", i)
+			return nil, w.violation("atomic", "response %d is a fragment, which nobody asked for", i)
+		case resp.GetFragment() && (resp.GetCreated() || resp.GetCanceled()), resp.GetFragment() && !last && w.interruptsFragments(i+1):
+			return nil, w.violation("atomic", "the fragments up to response %d have no end", i)
 		}
 	}
-	if len(w.units) == 0 || w.units[0].canceled {
+	if len(w.responses) == 0 || w.responses[0].canceled {
 		return w, nil
 	}
-	w.begun, w.first = true, r.Request.GetStartRevision()
-	if w.first <= 0 {
-		w.first = w.units[0].revision + 1
+	w.created, w.firstRevision = true, r.Request.GetStartRevision()
+	if w.firstRevision <= 0 {
+		w.firstRevision = w.responses[0].revision + 1
 	}
-	for _, e := range t.Since(w.first) {
+	for _, e := range t.Since(w.firstRevision) {
 		if w.matches(e) {
-			w.due = append(w.due, e)
+			w.expected = append(w.expected, e)
 		}
 	}
 	return w, nil
 }
 
-// endsRun says whether a response can't be a fragment behind another.
-func (w *watched) endsRun(i int) bool {
+// interruptsFragments says whether a response can't be a fragment behind another.
+func (w *parsedWatch) interruptsFragments(i int) bool {
 	r := w.Told[i].Response
 	return r.GetCreated() || r.GetCanceled() || len(r.GetEvents()) == 0
 }
@@ -216,13 +216,13 @@ func (w *Record) key() []byte {
 	return []byte{0}
 }
 
-// concerns says whether an event is of the range, whatever the filters say.
-func (w *watched) concerns(e *mvccpb.Event) bool {
+// inRange says whether an event is of the range, whatever the filters say.
+func (w *parsedWatch) inRange(e *mvccpb.Event) bool {
 	return linearizability.InSpan(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
 }
 
-func (w *watched) matches(e *mvccpb.Event) bool {
-	if !w.concerns(e) {
+func (w *parsedWatch) matches(e *mvccpb.Event) bool {
+	if !w.inRange(e) {
 		return false
 	}
 	for _, f := range w.Request.GetFilters() {
@@ -234,22 +234,22 @@ func (w *watched) matches(e *mvccpb.Event) bool {
 }
 
 // events are all that was told, those of a unit that was cut off included.
-func (w *watched) events() (all []*mvccpb.Event) {
-	for _, u := range w.units {
-		all = append(all, u.events...)
+func (w *parsedWatch) events() (all []*mvccpb.Event) {
+	for _, m := range w.responses {
+		all = append(all, m.events...)
 	}
 	return all
 }
 
-func (w *watched) broken(promise, format string, args ...any) *linearizability.Violation {
-	return linearizability.Broken(promiseWatch+promise, nil, "watch %d of watcher %d at member %x, asked for at %s (%s): %s",
-		w.name, w.Client, w.Member, linearizability.Clock(w.Call), linearizability.Text(w.Request), fmt.Sprintf(format, args...)).
-		About(linearizability.Subject{Watches: []int{w.name}, Members: []uint64{w.Member}})
+func (w *parsedWatch) violation(invariant, format string, args ...any) *linearizability.Violation {
+	return linearizability.Broken(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, asked for at %s (%s): %s",
+		w.index, w.Client, w.Member, linearizability.Clock(w.Call), linearizability.Text(w.Request), fmt.Sprintf(format, args...)).
+		About(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
 }
 
-// brokenBy is broken for an event that was told, or had to be, at a stamp; 0: nobody knows when.
-func (w *watched) brokenBy(e *mvccpb.Event, stamp uint64, promise, format string, args ...any) *linearizability.Violation {
-	return w.broken(promise, format, args...).About(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
+// eventViolation is broken for an event that was told, or had to be, at a stamp; 0: nobody knows when.
+func (w *parsedWatch) eventViolation(e *mvccpb.Event, stamp uint64, invariant, format string, args ...any) *linearizability.Violation {
+	return w.violation(invariant, format, args...).About(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
 		Revisions: []int64{revisionOf(e)}, Until: stamp})
 }
 

@@ -6,30 +6,30 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// filtered holds the promise that a watch tells only of what happened, in the range that was asked for, and passed by its filters. Nothing is told before
-// a member has applied it. For prev_kv see prevRight.
-func filtered(w *watched) *linearizability.Violation {
-	for _, u := range w.units {
-		newest := w.truth.RevisionAt(u.stamp)
-		for _, e := range u.events {
+// checkEventsMatch holds the promise that a watch tells only of what happened, in the range that was asked for, and passed by its filters. Nothing is told before
+// a member has applied it. For prev_kv see checkPrevKV.
+func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
+	for _, m := range w.responses {
+		newest := w.truth.RevisionAt(m.stamp)
+		for _, e := range m.events {
 			switch {
 			case !w.matches(e):
-				return w.brokenBy(e, u.stamp, "filterable", "it is not about %s", linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "filterable", "it is not about %s", linearizability.Text(e))
 			case w.truth.Find(e) == nil:
-				return w.untrue(e, u.stamp)
+				return w.unknownEventViolation(e, m.stamp)
 			case revisionOf(e) > newest:
-				return w.brokenBy(e, u.stamp, "nothing before it happened", "at %s revision %d was the newest, but it tells of %s", linearizability.Clock(u.stamp), newest, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the newest, but it tells of %s", linearizability.Clock(m.stamp), newest, linearizability.Text(e))
 			}
 		}
 	}
 	return nil
 }
 
-// untrue is the violation of an event that did not happen. Where one happened to that key in that revision, the difference is told.
-func (w *watched) untrue(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
-	v := w.brokenBy(e, stamp, "true", "nothing in the log is %s", linearizability.Text(e))
-	for _, real := range w.truth.Named(linearizability.NameEvent(e)) {
-		v.Differences = linearizability.Differences(e.GetKv(), real.GetKv())
+// unknownEventViolation is the violation of an event that did not happen. Where one happened to that key in that revision, the difference is told.
+func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
+	v := w.eventViolation(e, stamp, "true", "nothing in the log is %s", linearizability.Text(e))
+	for _, actual := range w.truth.Named(linearizability.NameEvent(e)) {
+		v.Differences = linearizability.Differences(e.GetKv(), actual.GetKv())
 	}
 	return v
 }

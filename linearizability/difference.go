@@ -8,13 +8,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Difference is one field of an answer that is not as it had to be.
+// Difference is a response field with an unexpected value.
 type Difference struct {
 	Field     string // such as header.revision, or kvs[a/1].value
 	Got, Want string
-	// Why is what explains Want: an entry of the log, say.
+	// Why explains Want, for example by a log entry.
 	Why string
-	// Revision is the one that Want comes from; 0: none. Key is the key that the field is about, nil: none.
+	// Revision is the revision that Want comes from, or 0. Key is the field's key, or nil.
 	Revision int64
 	Key      []byte
 }
@@ -27,10 +27,11 @@ func (d Difference) String() string {
 	return text
 }
 
-// absentText is the text of a field that is not there.
+// absentText is printed for a missing field.
 const absentText = "–"
 
-// Differences compares an answer with what it had to be, field by field. Elements of lists that have keys are compared by key.
+// Differences compares a response with the expected one, field by field. List elements that have
+// keys are matched by key.
 func Differences(got, want proto.Message) []Difference {
 	c := comparison{}
 	c.compareMessages("", got.ProtoReflect(), want.ProtoReflect())
@@ -39,7 +40,7 @@ func Differences(got, want proto.Message) []Difference {
 
 type comparison struct {
 	diffs []Difference
-	// key and revision are those of the element that is being compared.
+	// key and revision belong to the element being compared.
 	key      []byte
 	revision int64
 }
@@ -76,7 +77,8 @@ func (c *comparison) compareMessages(path string, got, want protoreflect.Message
 	}
 }
 
-// addField notes two values of one field. Where an answer's revision is wrong, what explains it is that revision.
+// addField records a differing field. A wrong header revision is explained by the expected
+// revision.
 func (c *comparison) addField(name string, f protoreflect.FieldDescriptor, got, want protoreflect.Message) {
 	text := func(m protoreflect.Message) string {
 		if !m.Has(f) && f.HasPresence() {
@@ -116,7 +118,7 @@ func (c *comparison) compareLists(name string, f protoreflect.FieldDescriptor, g
 	}
 }
 
-// compareByKey compares lists of key-values, in which a key comes once.
+// compareByKey compares lists of key-values with unique keys.
 func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor, got, want protoreflect.List) {
 	defer func(key []byte, revision int64) { c.key, c.revision = key, revision }(c.key, c.revision)
 	gotByKey := make(map[string]protoreflect.Message)

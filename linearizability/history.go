@@ -1,20 +1,25 @@
-// Package linearizability holds what happened in a run, and what its clients saw of it. The folders beside it hold detcd's promises, one
-// family each, one promise a file: what clients saw must agree with what happened.
+// Package linearizability records the committed log of a run and the clients' observations. Its
+// subpackages check that the two agree.
 //
-// What happened is the committed log: see Truth. What clients saw of their requests is a History; watches, leases, locks and elections have
-// records of their own, each in the folder of its promises. Package model says what a request means.
+// Truth is the replayed committed log. History is the clients' operation history. Watches, leases,
+// locks and elections have their own records, in the packages that check them. Package model
+// defines the semantics of requests.
 //
 //	requests   reads and writes: linearizability, revisions
 //	watches    watches
-//	leases     leases: none ends early, none late
+//	leases     leases expire neither early nor late
 //	locks      locks and elections
-//	access     who may do what
-//	space      how much history a leader keeps that compacts by itself
-//	replicas   what members say of themselves while a run goes on: equal states, nothing lost
+//	access     authentication and permissions
+//	space      auto-compaction, and the reserve under a NOSPACE alarm
+//	replicas   member state during a run: equal states, no data loss
 //
-// All of it knows the API's types and nothing of the members.
+// These packages use the API's types, and nothing of a member's internals.
 //
-// Concurrency: checkers are used by one caller at a time. Only porcupine starts goroutines of its own, and ends them.
+// A true time is the simulator's clock, which no client or member sees. A stamp is a unique
+// timestamp: see Operation. State n is the state after the log's first n requests.
+//
+// Concurrency: checkers are not safe for concurrent use. Only porcupine starts goroutines, and it
+// ends them.
 package linearizability
 
 import (
@@ -27,13 +32,13 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Outcome is what a client knows of its request.
+// Outcome is the result of a request, as far as its client knows.
 type Outcome uint8
 
 const (
-	// Unknown requests may have happened, may happen yet, or never will.
+	// Unknown requests may have taken effect, may do so later, or never.
 	Unknown Outcome = iota
-	// Answered requests happened.
+	// Answered requests succeeded.
 	Answered
 	// Refused requests certainly had no effect.
 	Refused
@@ -41,28 +46,30 @@ const (
 
 func (o Outcome) String() string { return [...]string{"unknown", "answered", "refused"}[o] }
 
-// Never is the Return of a request that was not answered.
+// Never is the Return of a request without a response.
 const Never = math.MaxUint64
 
-// Operation is one request of one client. Call and Return are stamps: numbers that grow from event to event, so no two are equal. A stamp is the
-// true time in nanoseconds, or a little more where several events come at one time.
+// Operation is one request of one client. Call and Return are stamps: unique, increasing
+// timestamps. A stamp is the true time in nanoseconds, or slightly more if several events are
+// simultaneous.
 type Operation struct {
 	Client       int
-	By           model.Caller // whom the client has proved to be, by the token that it sent along
+	By           model.Caller // the identity that the client's token proves
 	Call, Return uint64
 	Request      proto.Message // the API's request
-	Response     proto.Message // with Answered
+	Response     proto.Message // set if Answered
 	Err          error
 	Outcome      Outcome
-	// Index and Position say where in the log the member that answered says the request took effect: a write's entry and place in it;
-	// for a read, Index is the last entry that the state it read had applied. Index 0: the member did not get that far.
+	// Index and Position are where the request took effect, according to the responding member. For
+	// a write, they are its entry and its position in it. For a read, Index is the applied index.
+	// Index is 0 if the member did not get that far.
 	Index    uint64
 	Position uint32
-	// Member answered, in the run of it that Incarnation numbers.
+	// Member and Incarnation identify the process that responded.
 	Member, Incarnation uint64
 }
 
-// History is all requests of a run, in the order of their calls.
+// History is a run's operation history, in call order.
 type History []Operation
 
 // Applied is one request in the committed log.
@@ -70,12 +77,13 @@ type Applied struct {
 	Index    uint64
 	Position uint32
 	Request  *pb.InternalRaftRequest
-	// After is the revision before the request, in a log that has only the writes to some keys.
-	// It is 0 in one that has all. Only Truth looks at it.
+	// After is the revision before the request, if the log holds only the writes to some keys. It
+	// is 0 in a complete log. Only Truth uses it.
 	After int64
 }
 
-// InSpan says whether a key is in a range, as the API has it: [from, end); without an end it is from alone, and the end "\x00" is none.
+// InSpan reports whether key is in the API range [from, end). An empty end means from alone, and
+// "\x00" means no upper bound.
 func InSpan(key, from, end []byte) bool {
 	switch {
 	case len(end) == 0:

@@ -13,15 +13,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Text writes a request, an answer, or a part of one as a short line for a person. Long values are cut, and leases are in hex, as etcdctl shows them.
-// (Protobuf's own text is long, and made to vary from build to build.)
+// Text formats a request, a response or a part of one as a short line. It truncates long values,
+// and prints lease ids in hex, like etcdctl. (Protobuf's text format is long, and deliberately
+// varies between builds.)
 func Text(m proto.Message) string {
 	var b strings.Builder
 	writeMessage(&b, m)
 	return b.String()
 }
 
-// Clock writes a stamp, or a true time in nanoseconds, as every text about a run does: in simulated seconds.
+// Clock formats a stamp, or a true time in nanoseconds, as simulated seconds.
 func Clock[T uint64 | int64](at T) string {
 	if uint64(at) >= math.MaxInt64 {
 		return "never"
@@ -144,7 +145,7 @@ func writeResponse(b *strings.Builder, m proto.Message) {
 	}
 }
 
-// writeInternalRequest writes a request of the log as the request that it is, without the log's wrapping.
+// writeInternalRequest writes a logged request without its wrapper.
 func writeInternalRequest(b *strings.Builder, r *pb.InternalRaftRequest) {
 	written := false
 	r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -183,7 +184,7 @@ func writeFields(b *strings.Builder, m proto.Message) {
 	}
 }
 
-// fieldText writes a field's value. Fields that name leases are in hex.
+// fieldText formats a field's value. Lease ids are in hex.
 func fieldText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	switch {
 	case f.IsMap():
@@ -223,13 +224,13 @@ func elementText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	return v.String()
 }
 
-// NamesLease says whether a field of a message names a lease.
+// NamesLease reports whether a field holds a lease id.
 func NamesLease(f protoreflect.FieldDescriptor) bool {
 	return f.Kind() == protoreflect.Int64Kind && !f.IsList() &&
 		(f.Name() == "lease" || f.Name() == "ID" && strings.HasPrefix(string(f.Parent().Name()), "Lease"))
 }
 
-// maxListed is how many keys, events or other parts of an answer are told. The rest is counted.
+// maxListed is how many elements of a list are printed. The rest are counted.
 const maxListed = 12
 
 func writeList[M proto.Message](b *strings.Builder, parts []M) {
@@ -243,7 +244,7 @@ func writeList[M proto.Message](b *strings.Builder, parts []M) {
 	}
 }
 
-// oneofMessage returns the one message that a RequestOp or a ResponseOp holds, nil if it holds none.
+// oneofMessage returns the message in a RequestOp or ResponseOp, or nil.
 func oneofMessage(m proto.Message) (inner proto.Message) {
 	m.ProtoReflect().Range(func(_ protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		inner = v.Message().Interface()
@@ -283,7 +284,7 @@ func writeCompare(b *strings.Builder, c *pb.Compare) {
 	}
 }
 
-// Span writes the range of keys that a request names.
+// Span formats a request's key range.
 func Span(key, end []byte) string {
 	switch {
 	case len(end) == 0:
@@ -295,11 +296,11 @@ func Span(key, end []byte) string {
 }
 
 const (
-	maxKeyBytes   = 40 // bytes of a key
-	maxValueBytes = 24 // bytes of a value
+	maxKeyBytes   = 40
+	maxValueBytes = 24
 )
 
-// Key writes a key: as it is where a person can read it, else quoted.
+// Key formats a key, quoted unless it is printable ASCII.
 func Key(k []byte) string {
 	if len(k) == 0 {
 		return `""`
@@ -307,7 +308,7 @@ func Key(k []byte) string {
 	return formatBytes(k, maxKeyBytes)
 }
 
-// Value writes a value, cut short.
+// Value formats a value, truncated if long.
 func Value(v []byte) string { return formatBytes(v, maxValueBytes) }
 
 func formatBytes(v []byte, limit int) string {

@@ -11,34 +11,34 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Moment is when something happened: its stamp, to be compared with an Operation's Call and Return, and the true time in nanoseconds, which no
-// client and no member sees.
+// Moment is the time of an event: a stamp, comparable with an Operation's Call and Return, and the
+// true time in nanoseconds.
 type Moment struct {
 	Stamp uint64
 	Time  int64
 }
 
-// Truth is what the committed log says happened, as package model understands it: every change of every key, every compaction, every
-// answer, and when. What clients were told is held to it. Nothing in it comes from a member but the log itself, which packages replicas and
-// requests judge.
+// Truth is the committed log, replayed by package model: every key change, compaction and response,
+// with its time. Clients' observations are checked against it. Only the log comes from members, and
+// packages replicas and requests check that.
 //
-// A place is where a request stands in the log, counted from 0.
+// A position, "place" in exported names, is a request's zero-based offset in the log.
 //
-// It is not changed once made. What it returns must not be changed either.
+// A Truth is immutable. Callers must not modify the values that it returns.
 type Truth struct {
 	log          []Applied
-	results      []applyResult   // of each request in the log
-	appliedAt    []Moment        // the first member applied it
-	events       []*mvccpb.Event // all that ever happened, in order
+	results      []applyResult   // by position
+	appliedAt    []Moment        // on the first member, by position
+	events       []*mvccpb.Event // all events, in order
 	eventsByName map[EventName][]*mvccpb.Event
 	compactions  []Compaction
 }
 
-// applyResult is what came of a request, and how the state stands after it.
+// applyResult is a request's response, and the state after it.
 type applyResult struct {
-	eventCount int // how many events there have been
+	eventCount int // events so far
 	revision   int64
-	response   proto.Message // nil: it was refused
+	response   proto.Message // nil if the request failed
 }
 
 // Compaction is a compaction in the log.
@@ -47,7 +47,7 @@ type Compaction struct {
 	Revision int64
 }
 
-// EventName is what tells an event from nearly all others: see Truth.Named.
+// EventName identifies an event almost uniquely: see Truth.Named.
 type EventName struct {
 	revision int64
 	key      string
@@ -59,8 +59,9 @@ func NameEvent(e *mvccpb.Event) EventName {
 	return EventName{e.GetKv().GetModRevision(), string(e.GetKv().GetKey()), e.GetType()}
 }
 
-// NewTruth replays the log, which must be in order. first says when the first member applied an entry; it must grow with the index.
-// What a request changed may be seen by anyone from then on, and by no one before.
+// NewTruth replays the log, which must be in order. firstApplied returns when the first member
+// applied an entry, and must increase with the index. A request's changes may be visible from then
+// on, and not before.
 func NewTruth(log []Applied, firstApplied func(index uint64) Moment) *Truth {
 	t := &Truth{log: log}
 	state := model.New()
@@ -84,10 +85,10 @@ func NewTruth(log []Applied, firstApplied func(index uint64) Moment) *Truth {
 	return t
 }
 
-// Log is the log. A place is an index into it.
+// Log returns the log, indexed by position.
 func (t *Truth) Log() []Applied { return t.log }
 
-// Effective is the log without what was refused.
+// Effective returns the log without the failed requests.
 func (t *Truth) Effective() (log []Applied) {
 	for pos, a := range t.log {
 		if t.results[pos].response != nil {
@@ -97,19 +98,19 @@ func (t *Truth) Effective() (log []Applied) {
 	return log
 }
 
-// When says when the first member applied the request at a place.
+// When returns when the first member applied the request at pos.
 func (t *Truth) When(pos int) Moment { return t.appliedAt[pos] }
 
-// Answer is what the request at a place is answered; nil: it is refused.
+// Answer returns the response to the request at pos, or nil if it failed.
 func (t *Truth) Answer(pos int) proto.Message { return t.results[pos].response }
 
-// Compactions are those in the log, in order.
+// Compactions returns the log's compactions, in order.
 func (t *Truth) Compactions() []Compaction { return t.compactions }
 
-// Nowhere is the place in the log of what did not happen. It is greater than all places.
+// Nowhere is the position of a request that never happened. It exceeds all positions.
 const Nowhere = int(^uint(0) >> 1)
 
-// Revision is the newest revision.
+// Revision returns the latest revision.
 func (t *Truth) Revision() int64 {
 	if len(t.results) == 0 {
 		return model.New().Revision()
@@ -117,7 +118,7 @@ func (t *Truth) Revision() int64 {
 	return t.results[len(t.results)-1].revision
 }
 
-// PlaceOf returns the place of the request that made a revision; Nowhere if none did.
+// PlaceOf returns the position of the request that created a revision, or Nowhere.
 func (t *Truth) PlaceOf(revision int64) int {
 	pos := sort.Search(len(t.results), func(i int) bool { return t.results[i].revision >= revision })
 	if pos == len(t.results) || revision <= model.New().Revision() {
@@ -126,15 +127,16 @@ func (t *Truth) PlaceOf(revision int64) int {
 	return pos
 }
 
-// Known returns how many requests of the log had been applied by some member by a stamp: the newest state that anyone can have seen.
+// Known returns how many requests some member had applied by a stamp: the latest state that was
+// visible then.
 func (t *Truth) Known(stamp uint64) int {
 	return sort.Search(len(t.appliedAt), func(i int) bool { return t.appliedAt[i].Stamp > stamp })
 }
 
-// RevisionAt is the newest revision that anyone can have seen by a stamp.
+// RevisionAt returns the latest revision that was visible by a stamp.
 func (t *Truth) RevisionAt(stamp uint64) int64 { return t.RevisionOf(t.Known(stamp)) }
 
-// RevisionOf is the revision of a state. State n is what the first n requests of the log made.
+// RevisionOf returns the revision of a state. State n follows the log's first n requests.
 func (t *Truth) RevisionOf(state int) int64 {
 	if state > 0 {
 		return t.results[state-1].revision
@@ -142,7 +144,7 @@ func (t *Truth) RevisionOf(state int) int64 {
 	return model.New().Revision()
 }
 
-// RevisionBy is the newest revision that anyone can have seen by a true time.
+// RevisionBy returns the latest revision that was visible by a true time.
 func (t *Truth) RevisionBy(time int64) int64 { return t.RevisionOf(t.KnownBy(time)) }
 
 // KnownBy is Known for a true time.
@@ -150,15 +152,16 @@ func (t *Truth) KnownBy(time int64) int {
 	return sort.Search(len(t.appliedAt), func(i int) bool { return t.appliedAt[i].Time > time })
 }
 
-// Made says when the first member applied what made a revision of the log.
+// Made returns when the first member applied a revision, which must be in the log.
 func (t *Truth) Made(revision int64) Moment { return t.appliedAt[t.PlaceOf(revision)] }
 
-// CompactedBy says whether the log had been compacted to at least a revision by a stamp.
+// CompactedBy reports whether the store was compacted to at least revision by a stamp.
 func (t *Truth) CompactedBy(revision int64, stamp uint64) bool {
 	return slices.ContainsFunc(t.compactions, func(c Compaction) bool { return c.Revision >= revision && t.appliedAt[c.Place].Stamp <= stamp })
 }
 
-// CompactedAt is the revision to which the log had been compacted when a revision was made. Whoever has seen that revision has seen the compaction.
+// CompactedAt returns the compact revision at the time a revision was created. A reader that sees
+// that revision also sees the compaction.
 func (t *Truth) CompactedAt(revision int64) (compacted int64) {
 	pos := t.PlaceOf(revision)
 	for _, c := range t.compactions {
@@ -169,7 +172,7 @@ func (t *Truth) CompactedAt(revision int64) (compacted int64) {
 	return compacted
 }
 
-// Find returns the event that a told one can be, but for its prev_kv; nil if there is none.
+// Find returns the event that matches a received one, ignoring prev_kv, or nil.
 func (t *Truth) Find(received *mvccpb.Event) *mvccpb.Event {
 	for _, e := range t.eventsByName[NameEvent(received)] {
 		if proto.Equal(e.GetKv(), received.GetKv()) {
@@ -179,8 +182,8 @@ func (t *Truth) Find(received *mvccpb.Event) *mvccpb.Event {
 	return nil
 }
 
-// Named returns the events of a name. There can be several: one transaction can change a key more than once where it deletes all keys from
-// some key on.
+// Named returns the events with a name. There can be several: a transaction with an open-ended
+// range delete can change a key more than once.
 func (t *Truth) Named(name EventName) []*mvccpb.Event { return t.eventsByName[name] }
 
 // Since returns the events from a revision on.
@@ -188,7 +191,7 @@ func (t *Truth) Since(revision int64) []*mvccpb.Event {
 	return t.events[sort.Search(len(t.events), func(i int) bool { return t.events[i].GetKv().GetModRevision() >= revision }):]
 }
 
-// ChangesOf are the events of one request of the log.
+// ChangesOf returns the events of the request at pos.
 func (t *Truth) ChangesOf(pos int) []*mvccpb.Event {
 	from := 0
 	if pos > 0 {
@@ -197,7 +200,7 @@ func (t *Truth) ChangesOf(pos int) []*mvccpb.Event {
 	return t.events[from:t.results[pos].eventCount]
 }
 
-// At names a place in the log as people look for it.
+// At formats a position for reports: its entry and time.
 func (t *Truth) At(pos int) string {
 	if pos == Nowhere {
 		return "never"

@@ -6,40 +6,41 @@ import (
 	"strings"
 )
 
-// Violation is a promise that was broken.
+// Violation is a broken invariant. Promise is the invariant's name.
 type Violation struct {
 	Promise string
-	// Story says in a sentence or two how it was broken.
+	// Story describes the violation in a sentence or two.
 	Story string
 	Subject
-	// Differences are the fields of a wrong answer that are not as they had to be.
+	// Differences are the wrong fields of a response.
 	Differences []Difference
 }
 
-// Subject is what a violation is about. Whoever tells the story of a run looks for these, and leaves out the rest. What is empty does not matter.
+// Subject lists the things that a violation involves. The failure report shows these and omits the
+// rest. Empty fields are ignored.
 type Subject struct {
-	Ops     []int    // in the history
-	Keys    []Range  // that are not right
+	Ops     []int    // indexes in the history
+	Keys    []Range  // keys that are wrong
 	Leases  []int64  // by id
-	Watches []int    // in the list of watches
-	Clients []int    // other clients than those of Ops and Watches
+	Watches []int    // indexes in the list of watches
+	Clients []int    // besides those of Ops and Watches
 	Members []uint64 // by id
-	Entries []uint64 // of the log, by index
-	// Revisions stand for the entries that made them.
+	Entries []uint64 // Raft log indexes
+	// Revisions stand for the entries that created them.
 	Revisions []int64
-	// From and Until are the stamps between which it happened; 0: as the rest says.
+	// From and Until are the stamps that bound the violation. If 0, the other fields decide.
 	From, Until uint64
 }
 
-// Range is a range of keys, as the API has it: see InSpan.
+// Range is an API key range: see InSpan.
 type Range struct{ Key, End []byte }
 
-// Broken makes a Violation.
+// Broken returns a Violation of an invariant.
 func Broken(invariant string, ops []int, format string, args ...any) *Violation {
 	return &Violation{Promise: invariant, Story: fmt.Sprintf(format, args...), Subject: Subject{Ops: ops}}
 }
 
-// About adds to what a violation is about, and returns it.
+// About adds s to the violation's subject, and returns v.
 func (v *Violation) About(s Subject) *Violation {
 	v.Subject.add(s)
 	return v

@@ -1,18 +1,20 @@
-// Package mark names the rare situations that code is written for: 'a snapshot arrives while an own one is being written'. A mark stands beside the
-// code that deals with the situation. The simulator notes which marks a seed has reached, and adds that up over many seeds. A mark that no seed reaches shows
-// a blind spot: whatever is wrong behind it, the simulator can't see.
+// Package mark provides coverage points for rare situations, such as a snapshot that arrives while
+// a local one is being written. A mark is hit in the code that handles the situation. The simulator
+// records the marks that each seed hits, and sums them over many seeds. A mark that no seed hits is
+// a blind spot: the simulator cannot find bugs behind it.
 //
-//	var markLateAnswer = mark.New("an answer comes for a flight that is over")
+//	var markLateResponse = mark.New("a response arrives after its call has ended")
 //
-//	if f == nil {
-//		markLateAnswer.Hit()
+//	if c == nil {
+//		markLateResponse.Hit()
 //		return
 //	}
 //
-// A mark changes nothing: no result, no order, no fingerprint may depend on one. In production it costs a look at a variable that is always false.
+// No result, ordering or fingerprint may depend on a mark. In production, a hit only reads a
+// variable that is always false.
 //
-// Concurrency: any goroutine may call Hit. But Begin, End and Expect are for code that runs on one
-// goroutine, such as the simulator. Nothing else may hit marks meanwhile.
+// Concurrency: any goroutine may call Hit. Begin, End and Expect are for single-goroutine code,
+// such as the simulator. No other goroutine may hit marks meanwhile.
 package mark
 
 import (
@@ -23,31 +25,32 @@ import (
 	"strings"
 )
 
-// Mark is a situation with a name. Make one with New, Rare or Staged, as a variable of a package.
+// Mark is a named coverage point. Declare it as a package variable, with New, Rare or Staged.
 type Mark struct {
-	// Name is a sentence that says what happens. No two marks have the same.
+	// Name is a unique sentence that describes the situation.
 	Name string
-	// Rare says that the seeds which every change is held against need not reach it.
+	// Rare is set if the fixed seeds, which run for every change, need not hit the mark.
 	Rare bool
-	// Staged says that no seed need reach it, as a test does.
+	// Staged is set if a dedicated test hits the mark, so no seed needs to.
 	Staged bool
 
-	declaredPC uintptr // where, as a program counter
+	declaredPC uintptr
 	hit        bool
 }
 
 var (
 	recording bool    // between Begin and End
-	all       []*Mark // in the order of their making
+	all       []*Mark // in order of declaration
 )
 
-// New makes a mark that the fixed set of seeds has to reach (see sim/sim_test.go). It is for what at least one seed in five reaches.
+// New declares a mark that the fixed seeds must hit (see sim/sim_test.go). Use it if at least one
+// seed in five hits the mark.
 func New(name string) *Mark { return declare(&Mark{Name: name}) }
 
-// Rare makes a mark that only some of many seeds reach. A run of 3,000 fails without it.
+// Rare declares a mark that few seeds hit. A run of 3,000 seeds fails if none does.
 func Rare(name string) *Mark { return declare(&Mark{Name: name, Rare: true}) }
 
-// Staged makes a mark that seeds seldom or never reach. A test has to: see Expect.
+// Staged declares a mark that seeds seldom or never hit. A test must hit it: see Expect.
 func Staged(name string) *Mark { return declare(&Mark{Name: name, Rare: true, Staged: true}) }
 
 func declare(m *Mark) *Mark {
@@ -57,21 +60,22 @@ func declare(m *Mark) *Mark {
 	return m
 }
 
-// Hit says that the situation is there.
+// Hit records that the situation has occurred.
 func (m *Mark) Hit() {
 	if recording {
 		m.hit = true
 	}
 }
 
-// HitIf is Hit where a condition holds that the code does not ask for itself. The condition is looked at in production, too: it must be cheap.
+// HitIf calls Hit if cond is true. The condition is also evaluated in production, so it must be
+// cheap.
 func (m *Mark) HitIf(cond bool) {
 	if recording && cond {
 		m.hit = true
 	}
 }
 
-// Test is what Expect needs of a testing.T, a package that production must not import.
+// Test is the part of testing.T that Expect needs. Production code must not import testing.
 type Test interface {
 	Cleanup(func())
 	Errorf(format string, args ...any)
@@ -87,24 +91,24 @@ func (m *Mark) Expect(t Test) {
 	})
 }
 
-// Named is the mark of that name, for tests outside its package. It panics if there is none.
+// Named returns the mark with that name, for tests outside its package. It panics if there is none.
 func Named(name string) *Mark {
 	return all[slices.IndexFunc(all, func(m *Mark) bool { return m.Name == name })]
 }
 
-// Where is the file and the line in which the mark is declared, as seen from the module's root.
+// Where returns the file and line of the mark's declaration, relative to the module root.
 func (m *Mark) Where() (file string, line int) {
 	frame, _ := runtime.CallersFrames([]uintptr{m.declaredPC}).Next()
-	// The function is that which initialises the package, such as github.com/detcd/detcd/node/wal.init.
+	// The function is the package initializer, such as github.com/detcd/detcd/node/wal.init.
 	dir, pkg := path.Split(strings.TrimPrefix(frame.Function, "github.com/detcd/detcd/"))
 	pkg, _, _ = strings.Cut(pkg, ".")
 	return path.Join(dir, pkg, path.Base(filepath.ToSlash(frame.File))), frame.Line
 }
 
-// All returns every mark of the program. The slice is not to be changed.
+// All returns every mark in the program. The caller must not modify the slice.
 func All() []*Mark { return all }
 
-// Begin begins to note which marks are hit, from none.
+// Begin clears all hits and starts recording.
 func Begin() {
 	for _, m := range all {
 		m.hit = false
@@ -112,7 +116,7 @@ func Begin() {
 	recording = true
 }
 
-// End returns the names of the marks that were hit since Begin, and notes no more.
+// End stops recording and returns the names of the marks hit since Begin.
 func End() (names []string) {
 	recording = false
 	for _, m := range all {
@@ -123,7 +127,7 @@ func End() (names []string) {
 	return names
 }
 
-// Aside calls fn, and does not note the marks that it hits: what it runs is no part of the run.
+// Aside calls fn with recording suspended, for code that is not part of the run.
 func Aside(fn func()) {
 	defer func(saved bool) { recording = saved }(recording)
 	recording = false

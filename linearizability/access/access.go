@@ -1,5 +1,6 @@
-// Package access holds the promises of users and permissions, by the naive model of them in package model. That every request of the history was allowed or refused as it had to be at
-// its place in the log is held by requests.CheckWitness; here is the rest: calls of other services, refusals without a place in the log, and watches.
+// Package access checks authentication and permissions against package model. requests.CheckWitness
+// covers the operations that have a log position. This package covers the rest: calls of other
+// services, rejections without a log position, and watches.
 package access
 
 import (
@@ -17,26 +18,27 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
-// Call is a call that is not in the history of requests, such as a renewal of a lease. Its member judged it by states between From and To.
+// Call is a call outside the operation history, such as a lease renewal. Its member authorized it
+// against states between From and To.
 type Call struct {
 	Client  int
 	By      model.Caller
 	Request proto.Message
-	// From and To are the last entries that the member had applied as the call came, and as it was answered.
+	// From and To are the member's applied indexes at the request and at the response.
 	From, To uint64
-	At       int64 // true time of the answer, in nanoseconds; 0: there was none
+	At       int64 // true time of the response in nanoseconds, or 0 without one
 	Err      error
-	// Stands says that the call goes on until its client ends it, and had not ended when the run did.
+	// Stands is set for a streaming call that was still open when the run ended.
 	Stands bool
 }
 
-// Run is all that is to be judged of a run.
+// Run is the input of Check.
 type Run struct {
 	Truth   *linearizability.Truth
 	History linearizability.History
 	Calls   []*Call
 	Watches []*watches.Record
-	// RanOut says whether a token may have run out by a true time.
+	// RanOut reports whether a token may have expired by a true time.
 	RanOut func(caller model.Caller, at int64) bool
 }
 
@@ -47,7 +49,8 @@ const (
 	invariantObserveEnds = "an observer's stream ends as its client may not have it any more"
 )
 
-// Check holds all promises of this package. It returns how many calls were allowed and refused while authentication was on.
+// Check checks all invariants of this package. It returns how many calls were allowed and denied
+// while authentication was enabled.
 func Check(r Run) (Tally, *linearizability.Violation) {
 	p := newReplay(r.Truth)
 	for i := range r.History {
@@ -65,12 +68,12 @@ func Check(r Run) (Tally, *linearizability.Violation) {
 	return r.tally(p), nil
 }
 
-// isIdentityError says whether an error is about who the caller is.
+// isIdentityError reports whether err is about a missing or invalid token.
 func isIdentityError(err error) bool {
 	return sameError(err, rpctypes.ErrGRPCUserEmpty) || sameError(err, rpctypes.ErrGRPCInvalidAuthToken)
 }
 
-// isAuthError says whether an error is about who the caller is, or what it may do.
+// isAuthError reports whether err is an authentication or permission error.
 func isAuthError(err error) bool {
 	return isIdentityError(err) || sameError(err, rpctypes.ErrGRPCPermissionDenied)
 }
@@ -79,12 +82,15 @@ func sameError(a, b error) bool {
 	return a != nil && b != nil && strings.HasSuffix(rpctypes.ErrorDesc(a), rpctypes.ErrorDesc(b))
 }
 
-// tokenMayHaveExpired says whether a token had run out: that is in no state. A member that does not know yet that authentication is on takes no notice of such a token. Its caller is then nobody.
+// tokenMayHaveExpired reports whether token expiry, which no state records, explains err. A member
+// that has not yet learned that authentication is enabled ignores such a token, and treats the
+// caller as anonymous.
 func (r *Run) tokenMayHaveExpired(caller model.Caller, err error, at int64) bool {
 	return isIdentityError(err) && r.RanOut(caller, at)
 }
 
-// addEarlyRejection judges an operation that its member refused at once: some state that it can have known must do so, too.
+// addEarlyRejection queues an operation that was rejected without a log position. Some state that
+// its member may have had must also reject it.
 func (r *Run) addEarlyRejection(p *replay, i int) {
 	o := &r.History[i]
 	if o.Index > 0 || o.Outcome != linearizability.Refused || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.By, o.Err, int64(o.Return)) {
@@ -120,7 +126,7 @@ func (r *Run) addCall(p *replay, c *Call) {
 		p.add(&d)
 		return
 	}
-	for _, req := range d.requests { // each may be judged by a state of its own
+	for _, req := range d.requests { // each may be authorized against a different state
 		single := d
 		single.requests = []proto.Message{req}
 		p.add(&single)
@@ -134,7 +140,8 @@ func describeCaller(c model.Caller) string {
 	return fmt.Sprintf("%s (who proved it at revision %d of users)", c.User, c.Revision)
 }
 
-// impliedRequests are the requests for keys that a call of the lock or election service stands for; of any other call it is the request itself.
+// impliedRequests returns the KV requests behind a lock or election call. For other calls it
+// returns the request itself.
 func impliedRequests(m proto.Message) []proto.Message {
 	rangeQueue := func(name []byte) *pb.RangeRequest {
 		return &pb.RangeRequest{Key: append(append([]byte(nil), name...), '/'), RangeEnd: append(append([]byte(nil), name...), '0')}
@@ -161,13 +168,14 @@ func impliedRequests(m proto.Message) []proto.Message {
 	return []proto.Message{m}
 }
 
-// addWatch judges each response of a watch by the very state that it was made from. Whether there is to be a watch was decided a little earlier.
+// addWatch queues each response of a watch, for checking against the state that it was built from.
+// The member may have authorized the watch slightly earlier.
 func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
 	open := false
 	for _, received := range w.Told {
 		resp := received.Response
 		if received.Applied == 0 {
-			return // there are no users
+			return // the run has no users
 		}
 		open = resp.GetCreated() && !resp.GetCanceled() || open && !resp.GetCanceled()
 		d := decision{from: p.stateAfter(received.From), to: p.stateAfter(received.Applied), caller: w.By, requests: []proto.Message{w.Request}}

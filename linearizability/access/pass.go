@@ -11,28 +11,29 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// decision asks for a state between two that says the same as a member did: that a caller may make all requests, or that it may not make one of them. State n is what the first n
-// requests of the log made.
+// decision is a member's authorization verdict: the caller may make all the requests, or may not
+// make one of them. Some state in [from, to] must match it. State n follows the log's first n
+// requests.
 type decision struct {
 	from, to  int
 	caller    model.Caller
 	requests  []proto.Message
-	err       error // nil: the member allowed it
+	err       error // nil if allowed
 	violation func() *linearizability.Violation
 }
 
-// replay goes over the log once, and answers all questions on its way.
+// replay checks all decisions in one pass over the log.
 type replay struct {
 	truth       *linearizability.Truth
 	pending     []*decision
-	authEnabled []bool // by state: authentication
+	authEnabled []bool // by state
 }
 
 func newReplay(t *linearizability.Truth) *replay { return &replay{truth: t} }
 
 func (p *replay) add(d *decision) { p.pending = append(p.pending, d) }
 
-// stateAfter is the state after an entry.
+// stateAfter returns the state after an entry.
 func (p *replay) stateAfter(index uint64) int {
 	log := p.truth.Log()
 	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
@@ -53,7 +54,7 @@ func (p *replay) run() *linearizability.Violation {
 		}
 		unmatched := active[:0]
 		for i, d := range active {
-			// Who somebody is depends on users alone.
+			// A caller's identity depends only on the auth state.
 			if (changed || i >= firstNew || !isIdentityError(d.err)) && d.matches(state) {
 				continue
 			}
@@ -66,13 +67,13 @@ func (p *replay) run() *linearizability.Violation {
 		if n == len(log) {
 			return nil
 		}
-		_, _ = state.Apply(log[n].Request) // what is refused changes nothing
+		_, _ = state.Apply(log[n].Request) // a failed request changes nothing
 	}
 }
 
-// matches says whether a state says the same as the member did.
+// matches reports whether state s leads to the same decision.
 func (d *decision) matches(s *model.State) bool {
-	if isIdentityError(d.err) { // members look at a token before they look at what is asked for
+	if isIdentityError(d.err) { // members check the token before the request
 		return isIdentityError(s.Proved(d.caller)) && (d.caller.User != "" || sameError(d.err, s.Proved(d.caller)))
 	}
 	for _, m := range d.requests {

@@ -10,10 +10,10 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Tally counts calls that were made while authentication was on, by the name of their request.
+// Tally counts the calls made while authentication was enabled, by request name.
 type Tally map[string]*Count
 
-// Count is how many were allowed, and how many refused.
+// Count is the number of allowed and denied calls.
 type Count struct{ Allowed, Refused uint64 }
 
 // Add adds another tally.
@@ -54,7 +54,7 @@ func (t *Tally) record(m proto.Message, err error) {
 	}
 }
 
-// tally counts what was judged.
+// tally counts the checked calls.
 func (r *Run) tally(p *replay) (t Tally) {
 	for i := range r.History {
 		switch o := &r.History[i]; {

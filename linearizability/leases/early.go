@@ -4,9 +4,9 @@ import "github.com/detcd/detcd/linearizability"
 
 const invariantNotEarly = "no lease ends early"
 
-// checkNoEarlyExpiry holds the promise that a lease that nobody revokes lives for its TTL at least after it was asked for, on whichever clock
-// within the drift bound that is measured. Renewals have the same promise: see checkRenewals. A grant whose client never learned the
-// lease's id can't be judged.
+// checkNoEarlyExpiry checks that an unrevoked lease lives for at least its TTL after the grant
+// request, by any clock within the drift bound. checkRenewals does the same for renewals. A grant
+// whose client never learned the lease id cannot be checked.
 func (l *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
 	end := l.endTime(lt)
 	if end == Forever || l.mayBeRevoked(lt, end) {
@@ -23,7 +23,7 @@ func (l *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
 	return nil
 }
 
-// grantMatches says whether a record's grant is what made a life.
+// grantMatches reports whether a record's grant may have started lt.
 func (l *checker) grantMatches(r *Record, lt lifetime) bool {
 	if r.Index > 0 {
 		return l.isAt(lt.grantPos, r.Index, r.Position)
@@ -32,8 +32,9 @@ func (l *checker) grantMatches(r *Record, lt lifetime) bool {
 	return r.Grant.Outcome != linearizability.Refused && r.Grant.Asked <= at && at <= r.Grant.Until
 }
 
-// checkRenewals holds the promise of renewals: a lease whose renewal is acknowledged was there, and lives for its TTL at least after the
-// renewal was asked for; and none is said to be gone that was promised to live.
+// checkRenewals checks that a lease with an acknowledged renewal existed, and lives for at least
+// its TTL after the renewal request. No renewal may report a lease as missing while it is
+// guaranteed to live.
 func (l *checker) checkRenewals(r *Record) *linearizability.Violation {
 	for _, a := range r.Renewals {
 		v := l.checkNotFound(r, a.Act)
@@ -47,8 +48,8 @@ func (l *checker) checkRenewals(r *Record) *linearizability.Violation {
 	return nil
 }
 
-// checkTimeToLive holds the promise of what is said of a lease's time: it is what was granted, and as much of it is left as is said, or a second
-// less, as seconds may be rounded.
+// checkTimeToLive checks TimeToLive responses. The granted TTL must be right, and the lease must
+// live for the reported time, less one second for rounding.
 func (l *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 	for _, a := range r.Looks {
 		v := l.checkNotFound(r, a.Act)
@@ -66,7 +67,8 @@ func (l *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 	return nil
 }
 
-// checkSurvives wants one life of a lease that can be what an answer was about: one with that TTL, which has some seconds to go.
+// checkSurvives checks that some lifetime of the lease fits a response: it has that TTL, and lasts
+// the given seconds after the request.
 func (l *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizability.Violation {
 	deadline := a.Asked + l.bounds.AtLeast(seconds)
 	var tooShort *lifetime
@@ -89,8 +91,8 @@ func (l *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizabil
 		linearizability.Clock(a.Asked), linearizability.Clock(deadline))
 }
 
-// checkNotFound wants a lease that a member said was gone to have been past what had been promised of it, or revoked. What had been promised is
-// its grant and those renewals that had been acknowledged before.
+// checkNotFound checks that a lease reported as missing was revoked, or had outlived the TTL of its
+// grant and of all renewals acknowledged earlier.
 func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violation {
 	if notFound.Outcome != linearizability.Refused {
 		return nil
@@ -115,7 +117,7 @@ func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violat
 	return nil
 }
 
-// revokeRequested says whether a client had asked for the end of a lease by a time.
+// revokeRequested reports whether a client had requested a lease's revocation by a time.
 func (l *checker) revokeRequested(id, by int64) bool {
 	for _, r := range l.recordsByID[id] {
 		for _, a := range r.Revokes {

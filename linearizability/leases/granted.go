@@ -2,8 +2,8 @@ package leases
 
 import "github.com/detcd/detcd/linearizability"
 
-// checkGrant holds the promise that a lease has the TTL that was asked for, or the least that there is, and the id. Where the client left that to the
-// server, the id is positive, and no other lease ever had it.
+// checkGrant checks that a lease has the requested id, and the requested or the minimum TTL. An id
+// that the server chose must be positive and never used before.
 func (l *checker) checkGrant(r *Record) *linearizability.Violation {
 	if r.Asked == nil || r.Grant.Outcome != linearizability.Answered {
 		return nil

@@ -2,8 +2,9 @@ package leases
 
 import "github.com/detcd/detcd/linearizability"
 
-// checkExpiresInTime holds the promise that a lease ends within a bound after the last moment at which it can have been renewed. It can't judge a lease where the
-// run ends too early, where the last renewal may take effect at any time, or where no leader lasted long enough.
+// checkExpiresInTime checks that a lease expires within a bound after its last possible renewal.
+// There is no bound if the run ends too early, if the last renewal may take effect at any time, or
+// if no leader lasted long enough.
 func (l *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 	end := min(l.endTime(lt), l.bounds.Now)
 	base := l.truth.When(lt.grantPos).Time
@@ -25,11 +26,12 @@ func (l *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 	return nil
 }
 
-// expiryDeadline is the last true time at which a lease may end that nothing prolongs after base; Forever if no tenure is long enough.
+// expiryDeadline returns the true time by which a lease must expire if it is not renewed after
+// base. It returns Forever if no tenure is long enough.
 //
-// A new leader gives a lease what is left of it, and the time that it adds at its promotion. If that leader does not last, its successor begins with
-// as much again, less what checkpoints have noted: one for each interval, in whole seconds, rounded up, as long as more than an interval is
-// left.
+// A new leader gives a lease its remaining TTL plus Bounds.Promotion. If that leader does not last,
+// its successor starts over, minus the checkpointed time. There is one checkpoint per interval
+// while more than an interval remains, rounded up to whole seconds.
 func (b *Bounds) expiryDeadline(ttl, base int64) int64 {
 	if base == Forever {
 		return Forever

@@ -1,4 +1,5 @@
-// Package leases holds the promises of leases: none ends before its time, and none lives on long after it.
+// Package leases checks that leases expire neither early nor much too late, and that responses
+// about them are accurate. Its checks keep no state between calls.
 package leases
 
 import (
@@ -11,83 +12,91 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Forever is the time of what does not happen in a run.
+// Forever is the time of an event that never happens in a run.
 const Forever = math.MaxInt64
 
-// Act is one request of a lease's holder, in true time (nanoseconds).
+// Act is one lease request, timed in true nanoseconds.
 type Act struct {
 	// Asked is when the client sent it.
 	Asked int64
-	// Until is when it was answered. Where the outcome is unknown it is the last moment at which the request can still take effect:
-	// as long as a member may send it on, or a message may be under way; Forever if nobody can say.
+	// Until is when the response arrived. If the outcome is unknown, it is the last time at which
+	// the request may take effect, given forwarding and message delays; or Forever without such a
+	// bound.
 	Until int64
-	// Outcome: Answered with success; Refused where the answer was that there is no such lease. Requests that certainly did not reach a
-	// member are left out, or have been asked Forever.
+	// Outcome is Answered on success, and Refused if the lease was not found. Requests that
+	// certainly reached no member are omitted, or have Asked set to Forever.
 	Outcome linearizability.Outcome
-	// Index and Position are a revocation's place in the log, from its answer; 0 if none came.
+	// Index and Position are a revocation's log position from its response, or 0.
 	Index    uint64
 	Position uint32
 }
 
-// Record is a lease, as the client that holds it saw it. Requests that other clients made about the lease must be in some record with its ID, too.
+// Record is a lease as its holder observed it. Other clients' requests about the lease must also be
+// in some record with its ID.
 type Record struct {
 	Client int
-	ID     int64 // 0 if the client does not know it: it was to be chosen for it, and no answer came
-	TTL    int64 // seconds: as granted or, if no answer came, as asked
+	ID     int64 // 0 if the server was to choose it, and no response came
+	TTL    int64 // in seconds: as granted, or as requested if no response came
 	Grant  Act
-	Asked  *pb.LeaseGrantRequest // nil: the client did not ask for this lease, it only asks about it
-	// Index and Position are the grant's place in the log, from its answer; 0 if none came.
+	Asked  *pb.LeaseGrantRequest // nil if the client only queries the lease
+	// Index and Position are the grant's log position from its response, or 0.
 	Index    uint64
 	Position uint32
 	Renewals []Answer
-	Looks    []Answer // TimeToLive
+	Looks    []Answer // TimeToLive calls
 	Revokes  []Act
 }
 
-// Answer is a renewal or a look at a lease, and the answer. Outcome is Refused for a renewal with TTL 0 and a look with TTL -1: there
-// is no such lease.
+// Answer is a renewal or a TimeToLive call, with its response. Outcome is Refused if the lease was
+// not found: TTL 0 for a renewal, -1 for TimeToLive.
 type Answer struct {
 	Act
-	TTL       int64 // seconds, as granted: a renewal's TTL, a look's grantedTTL
-	Remaining int64 // seconds; a look's TTL
+	TTL       int64 // in seconds: a renewal's TTL, or TimeToLive's grantedTTL
+	Remaining int64 // in seconds: TimeToLive's TTL
 	Revision  int64 // in the header
-	// WithKeys: Keys are what a look that asked for them was told. Then there are stamps of the call and the answer.
+	// WithKeys is set if TimeToLive requested the keys. Then Keys and the stamps Call and Return
+	// are set.
 	WithKeys     bool
 	Keys         []string
 	Call, Return uint64
 }
 
-// Bounds are what the promises about leases depend on. Times are nanoseconds; those that members measure are by their clocks.
+// Bounds are the parameters of the lease invariants. Times are in nanoseconds. Durations that
+// members measure are by their own clocks.
 type Bounds struct {
-	// Drift is how much a member's clock may gain or lose, in microseconds a second.
+	// Drift is the maximum drift of a member's clock, in microseconds per second.
 	Drift int64
-	// Tenures are the times in which there was a leader that could commit, in order, without overlap: one leader of one term in each.
+	// Tenures are the periods with a leader that could commit, in order and without overlap. Each
+	// has one leader and term.
 	Tenures []Tenure
-	// Begun are the times at which a new leader began to keep the leases' time, or at which a member went on whose clock had stood still, in order. Nil: nobody knows, and what
-	// depends on it is not judged.
+	// Begun are the times, in order, at which a new leader started its lease timers, or a member
+	// resumed after its clock had stopped. If nil, the checks that need them are skipped.
 	Begun []int64
-	// Led says when a leader last applied the entry with an index, 0 if none did. A leader whose disk is slow learns of a lease later than others.
+	// Led returns when a leader last applied an entry, or 0. A leader with a slow disk learns of a
+	// lease later than other members.
 	Led func(index uint64) int64
-	// LeastTTL is the least TTL that is granted, in seconds.
+	// LeastTTL is the minimum granted TTL, in seconds.
 	LeastTTL int64
-	// Checkpoint is the interval in which a leader notes what is left of a lease.
+	// Checkpoint is the interval between lease checkpoints.
 	Checkpoint int64
-	// Promotion is the most that a new leader adds to what is left of a lease: its longest election timeout.
+	// Promotion is the most that a new leader adds to a remaining TTL: its longest election
+	// timeout.
 	Promotion int64
-	// Slack is the longest true time, within a tenure, from when the leader owes the log an entry (a lease's end, a checkpoint) until some member has
-	// applied it. A tick goes by, then a commit, and a leader proposes only so many at a time.
+	// Slack is the longest true time, within a tenure, from when an expiry or checkpoint is due
+	// until some member applies it. It covers a tick, a commit, and the leader's limit on
+	// proposals.
 	Slack int64
 	// Now is the end of the run.
 	Now int64
-	// Expired, unless nil, is told of each expiry, and whether the check had a deadline for it.
+	// Expired, if set, is called for each expiry, with whether the check had a deadline for it.
 	Expired func(hadDeadline bool)
 }
 
-// Tenure is a time [From, To) in which somebody leads, or holds.
+// Tenure is a period [From, To) in which a leader leads, or a client holds a lock.
 type Tenure struct{ From, To int64 }
 
-// Check holds leases to their promises: no lease ends early, no answer says otherwise, and every lease ends. When a lease ends, all its
-// keys go with it, in the same revision. What is told of leases is so.
+// Check checks that no lease expires early, that every lease expires, and that responses about
+// leases are accurate. A lease's keys must be deleted with it, in the same revision.
 func Check(t *linearizability.Truth, records []*Record, lists []List, b Bounds) *linearizability.Violation {
 	l := &checker{truth: t, bounds: b, recordsByID: make(map[int64][]*Record)}
 	if v := l.scanLog(); v != nil {
@@ -117,23 +126,23 @@ func Check(t *linearizability.Truth, records []*Record, lists []List, b Bounds) 
 	return nil
 }
 
-// lifetime is one life of a lease in the log: an id that was given can be given again when it is over.
+// lifetime is a lease from its grant to its revocation. The id may be reused afterwards.
 type lifetime struct {
 	id, ttl          int64
-	grantPos, endPos int // places in the log
+	grantPos, endPos int // log positions
 }
 
-// checker is what the log says of leases, beside what clients saw of them.
+// checker holds the log's leases, and the clients' records of them.
 type checker struct {
 	truth       *linearizability.Truth
-	lifetimes   []lifetime          // in the order of their grants
-	recordsByID map[int64][]*Record // by id
+	lifetimes   []lifetime // in grant order
+	recordsByID map[int64][]*Record
 	bounds      Bounds
 }
 
-// scanLog finds the lives in the log. It wants the keys of a lease to be gone once it has ended.
+// scanLog collects the lifetimes, and checks that a revoked lease has no keys left.
 func (l *checker) scanLog() *linearizability.Violation {
-	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of the keys that are there; how many keys each lease holds
+	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of existing keys; by lease
 	for pos, a := range l.truth.Log() {
 		for _, e := range l.truth.ChangesOf(pos) {
 			key := string(e.GetKv().GetKey())
@@ -171,7 +180,7 @@ func (l *checker) recordEnd(pos int, id int64) {
 	}
 }
 
-// endTime is when a life was first seen to be over.
+// endTime returns when the first member applied the end of lt.
 func (l *checker) endTime(lt lifetime) int64 {
 	if lt.endPos == linearizability.Nowhere {
 		return Forever
@@ -179,7 +188,7 @@ func (l *checker) endTime(lt lifetime) int64 {
 	return l.truth.When(lt.endPos).Time
 }
 
-// mayBeRevoked says whether a client may have ended this life of a lease, which ended at a time.
+// mayBeRevoked reports whether a client may have revoked lt, which ended at time by.
 func (l *checker) mayBeRevoked(lt lifetime, by int64) bool {
 	for _, r := range l.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
@@ -192,34 +201,33 @@ func (l *checker) mayBeRevoked(lt lifetime, by int64) bool {
 	return false
 }
 
-// isAt says whether a place in the log is the one that an answer named.
+// isAt reports whether pos is the log position that a response named.
 func (l *checker) isAt(pos int, index uint64, position uint32) bool {
 	at := &l.truth.Log()[pos]
 	return at.Index == index && at.Position == position
 }
 
-// maxTTL bounds TTLs in seconds, some years, so that no sum overflows.
+// maxTTL caps TTLs, in seconds, so that no sum overflows.
 const maxTTL = 100_000_000
 
-// AtLeast is the least true time in which any member's clock shows that a number of seconds has passed.
+// AtLeast returns the shortest true time in which a member's clock advances by seconds.
 func (b *Bounds) AtLeast(seconds int64) int64 {
 	return min(seconds, maxTTL) * (1_000_000 - b.Drift) * 1000
 }
 
-// maxTrueDuration is the longest true time in which a member's clock shows d nanoseconds.
+// maxTrueDuration returns the longest true time in which a member's clock advances by d.
 func (b *Bounds) maxTrueDuration(d int64) int64 {
 	slowestRate := 1_000_000 - b.Drift
 	return d/slowestRate*1_000_000 + (d%slowestRate*1_000_000+slowestRate-1)/slowestRate
 }
 
-// violation is the violation of a promise by one life of a lease.
 func (l *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
 	end := min(l.endTime(lt), l.bounds.Now)
 	return linearizability.Broken(invariant, nil, "%s: %s", l.describe(lt), fmt.Sprintf(format, args...)).
 		About(subject(lt.id, l.truth.When(lt.grantPos).Time, end))
 }
 
-// subject is what is wrong with a lease between two times.
+// subject returns the Subject for a lease between two times.
 func subject(id, from, until int64) linearizability.Subject {
 	return linearizability.Subject{Leases: []int64{id}, From: uint64(from), Until: uint64(until)}
 }

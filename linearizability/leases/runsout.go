@@ -2,7 +2,7 @@ package leases
 
 import "github.com/detcd/detcd/linearizability"
 
-// leaderAppliedAt is when a leader last applied the request at a place of the log: from then on it counted.
+// leaderAppliedAt returns when a leader last applied the request at pos, which starts its timer.
 func (l *checker) leaderAppliedAt(pos int) int64 {
 	if l.bounds.Led == nil {
 		return 0
@@ -10,9 +10,9 @@ func (l *checker) leaderAppliedAt(pos int) int64 {
 	return l.bounds.Led(l.truth.Log()[pos].Index)
 }
 
-// checkTTLDecreases holds the promise that what is said to be left of a lease grows less with time: it is no more than the TTL without the time that has gone by
-// since the lease was granted or may have been renewed. A new leader may have begun anew with the full TTL, and some more. Seconds may be rounded up.
-// That nothing is left is true of each lease whose time is over: it is there until its end is committed.
+// checkTTLDecreases checks that a reported remaining TTL is at most the TTL minus the time since
+// the grant or the last possible renewal. A new leader may restart the TTL and extend it. Seconds
+// may be rounded up. Zero is always valid, as an expired lease exists until its revocation commits.
 func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 	const second = 1_000_000_000
 	if l.bounds.Begun == nil {
@@ -36,7 +36,7 @@ func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 			}
 		}
 		for _, at := range l.bounds.Begun {
-			if at >= base && at <= a.Until { // also in the very turn in which it applied the grant
+			if at >= base && at <= a.Until { // even in the turn that applied the grant
 				base, extension = at, l.bounds.Promotion
 			}
 		}

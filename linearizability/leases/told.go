@@ -9,32 +9,34 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// List is one answer to who asked for all leases.
+// List is one LeaseLeases response.
 type List struct {
 	Client       int
 	Call, Return uint64 // stamps
-	Revision     int64  // the header's
+	Revision     int64  // in the header
 	IDs          []int64
 }
 
-// claim is something that was said of leases, and has to be so in one state of the log between call and answer.
+// claim is a response's statement about leases. It must hold in some state between call and
+// response.
 type claim struct {
-	from, to int // states: state n is what the first n requests of the log made
+	from, to int // state n follows the log's first n requests
 	revision int64
-	// orLater: the state may also be a newer one than that of the revision.
+	// orLater also allows states after the revision.
 	orLater   bool
 	holds     func(*leaseState) bool
 	violation func() *linearizability.Violation
 }
 
-// leaseState are the leases of one state, and their keys.
+// leaseState is the leases of one state, and their keys.
 type leaseState struct {
 	keys       map[int64]map[string]bool // by lease
-	leaseByKey map[string]int64          // the lease of each key that has one
+	leaseByKey map[string]int64          // only keys with a lease
 }
 
-// checkReportedState holds two promises. A list of leases names all that there were at a time between call and answer, each once, and no other. The keys that are said
-// to be a lease's are all that were attached to it then. The header's revision is of that same time.
+// checkReportedState checks lease lists and attached keys. A list names exactly the leases that
+// existed at some time between call and response, once each. The reported keys of a lease are
+// exactly those attached to it then. The header's revision is of the same time.
 func (l *checker) checkReportedState(records []*Record, lists []List) *linearizability.Violation {
 	var claims []*claim
 	for _, list := range lists {
@@ -73,8 +75,9 @@ func (l *checker) checkReportedState(records []*Record, lists []List) *lineariza
 	return l.checkClaims(claims)
 }
 
-// aliveClaim is what an answer claims that says that a lease lives: it did so when its header's revision was the newest, or later. A client that finds the lease's keys gone as of an
-// older revision would else take them for somebody else's work.
+// aliveClaim returns the claim that a lease existed at the response's header revision, or later.
+// Otherwise a client could find the lease's keys deleted at an older revision, and blame another
+// client.
 func (l *checker) aliveClaim(id int64, a Answer) *claim {
 	from := 0
 	if pos := l.truth.PlaceOf(a.Revision); pos != linearizability.Nowhere {
@@ -88,7 +91,7 @@ func (l *checker) aliveClaim(id int64, a Answer) *claim {
 		}}
 }
 
-// checkClaims looks for a state for each claim, in one walk over the log.
+// checkClaims finds a state for each claim, in one pass over the log.
 func (l *checker) checkClaims(claims []*claim) *linearizability.Violation {
 	if len(claims) == 0 {
 		return nil
@@ -116,7 +119,7 @@ func (l *checker) checkClaims(claims []*claim) *linearizability.Violation {
 	}
 }
 
-// apply goes on to the state behind the request at a place.
+// apply applies the request at pos.
 func (ls *leaseState) apply(t *linearizability.Truth, pos int) {
 	request := t.Log()[pos].Request
 	if t.Answer(pos) == nil {

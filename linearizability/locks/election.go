@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// ElectionKind is a method of the election service that answers once.
+// ElectionKind is a unary method of the election service.
 type ElectionKind uint8
 
 // The methods.
@@ -31,37 +31,40 @@ type ElectionRecord struct {
 	Client       int
 	Name         []byte
 	Call, Return uint64 // stamps
-	// Outcome is Refused where the answer was that the client does not lead (Proclaim), or that nobody does (Leader). It is Unknown for a call without an
-	// answer, and for one that was refused for another reason: nothing is promised of these.
+	// Outcome is Refused if the client is not the leader (Proclaim), or there is no leader
+	// (Leader). It is Unknown without a response, or after another error. Such calls are not
+	// checked.
 	Outcome linearizability.Outcome
-	// Key and Revision name the leadership: of Campaign's answer, of Proclaim's and Resign's request.
+	// Key and Revision are the leader key in Campaign's response, or in Proclaim's or Resign's
+	// request.
 	Key      []byte
 	Revision int64
 	Value    []byte           // proclaimed
-	KV       *mvccpb.KeyValue // Leader's answer
+	KV       *mvccpb.KeyValue // Leader's response
 }
 
-// ObserveRecord is one Observe, as its client saw it.
+// ObserveRecord is one Observe stream, as its client received it.
 type ObserveRecord struct {
 	Client int
 	Name   []byte
 	Call   uint64
 	Told   []LeaderTold
-	Live   bool // the stream still stood when the run ended
+	Live   bool // the stream was open when the run ended
 }
 
-// LeaderTold is one answer of Observe.
+// LeaderTold is one Observe response.
 type LeaderTold struct {
 	Stamp uint64
 	KV    *mvccpb.KeyValue
 }
 
-// CheckElections holds elections to their promises. The leader is whoever has the oldest key under the election's name, so there is one at a time.
+// CheckElections checks the election invariants. The oldest key under an election's name is the
+// leader, so there is at most one.
 //
-//   - A client that is told that it leads does so at some time between call and answer.
-//   - The leader can proclaim, and nobody else.
-//   - What is said of the leader is true at some time between call and answer.
-//   - Observers are told of leaders and their values in order, of each once, and of nothing else.
+//   - A successful campaigner is the leader at some time between call and response.
+//   - Only the leader can proclaim.
+//   - A Leader response is true at some time between call and response.
+//   - Observers receive exactly the leaders and their values, in order, once each.
 func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
 	queues := make(map[string]*queue)
 	cachedQueue := func(name []byte) *queue {
@@ -85,8 +88,8 @@ func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers
 	return nil
 }
 
-// CheckObserversCaughtUp holds the promise that every observer whose stream stands has been told of the last leader and its value. It is for the end of
-// a run: the caller has waited long enough since the trouble was over.
+// CheckObserversCaughtUp checks that every open observer has received the last leader and its
+// value. Call it at the end of a run, long enough after the faults have healed.
 func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord) *linearizability.Violation {
 	for _, o := range observers {
 		q := buildQueue(t, o.Name)
@@ -102,7 +105,7 @@ func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord
 	return nil
 }
 
-// findError says what is wrong with an answer; empty if nothing is. The answer may be true of any state from one to another.
+// findError describes why a response fits no state in [from, to], or returns "".
 func (c *ElectionRecord) findError(q *queue, from, to int) string {
 	switch {
 	case c.Outcome == linearizability.Unknown:
@@ -138,8 +141,8 @@ func (c *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
 	return bytes.Equal(kv.GetKey(), c.Key) && kv.GetCreateRevision() == c.Revision
 }
 
-// findError says what is wrong with what an observer was told; empty if nothing is. It must be told of the leaders since its call, in order. It may
-// miss one only where a compaction came before it could be told.
+// findError describes an error in an observer's responses, or returns "". It must receive the
+// leaders since its call in order, and may miss one only because of a compaction.
 func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 	next, first := 0, t.Known(o.Call)
 	for next < len(q.ownerships) && q.ownerships[next].to <= first {
@@ -175,12 +178,12 @@ func (c *ElectionRecord) String() string {
 	return text + ", " + c.Outcome.String()
 }
 
-// subject is what a violation by this call is about: the client, and the election's keys.
+// subject returns the call's Subject: the client and the election's keys.
 func (c *ElectionRecord) subject() linearizability.Subject {
 	return linearizability.Subject{Clients: []int{c.Client}, Keys: []linearizability.Range{queueRange(c.Name)}, From: c.Call, Until: c.Return}
 }
 
-// queueRange is the range of the keys under a name.
+// queueRange returns the range of keys under a name.
 func queueRange(name []byte) linearizability.Range {
 	return linearizability.Range{Key: append(bytes.Clone(name), '/'), End: append(bytes.Clone(name), '/'+1)}
 }

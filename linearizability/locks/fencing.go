@@ -9,16 +9,16 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// fence is a transaction in the log that compared whether a key is there, as it was created, and went through.
+// fence is a successful transaction that was guarded by a key's existence.
 type fence struct {
 	pos            int // in the log
 	key            []byte
 	createRevision int64
 }
 
-// findFences returns the fences of a log, in order: the transactions that wrote, and that compare whether a key is there.
+// findFences returns the log's fences that wrote something, in order.
 func findFences(t *linearizability.Truth) (fences []fence) {
-	createRevisions := make(map[string]int64) // the create revisions of the keys that are there
+	createRevisions := make(map[string]int64) // of existing keys
 	for pos, a := range t.Log() {
 		changes := t.ChangesOf(pos)
 		if resp, ok := t.Answer(pos).(*pb.TxnResponse); ok && resp.GetSucceeded() && len(changes) > 0 {
@@ -38,7 +38,7 @@ func findFences(t *linearizability.Truth) (fences []fence) {
 	return fences
 }
 
-// keysRequiredToExist returns the keys whose being there a transaction compares.
+// keysRequiredToExist returns the keys whose existence a transaction's compares require.
 func keysRequiredToExist(r *pb.TxnRequest) (compared [][]byte) {
 	for _, c := range r.GetCompare() {
 		if c.GetTarget() != pb.Compare_CREATE || len(c.GetRangeEnd()) > 0 {
@@ -52,7 +52,7 @@ func keysRequiredToExist(r *pb.TxnRequest) (compared [][]byte) {
 	return compared
 }
 
-// isQueueKey says whether a key is one of a lock's or an election's.
+// isQueueKey reports whether key belongs to the named lock or election.
 func isQueueKey(key, name []byte) bool {
 	rest, hasPrefix := bytes.CutPrefix(key, name)
 	return hasPrefix && len(rest) > 0 && rest[0] == '/'

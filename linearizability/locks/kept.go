@@ -5,9 +5,9 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 )
 
-// checkKeysKept holds the promise that a place in a queue is taken away from nobody who has not given it up. It goes with its lease, or as a client unlocks or
-// resigns, or as a call ends that was not granted. An outdated leader key, or the end of a former call, takes nothing away. Nor does a call that was told that its key had
-// gone: it has nothing to give back.
+// checkKeysKept checks that a queue key is deleted only with its lease, by an unlock or
+// resignation, or when an ungranted call ends. A stale leader key or the end of an earlier call
+// must delete nothing. Nor may a call that reported its key as lost.
 func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
 		if lt.to == linearizability.Nowhere || t.Log()[lt.to-1].Request.GetLeaseRevoke() != nil {
@@ -22,7 +22,7 @@ func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *lineari
 			case linearizability.Answered:
 				released = released || l.Until <= deletedAt.Time && lt.overlaps(t.Known(l.Call), t.Known(l.Return))
 			case linearizability.Unknown:
-				released = true // as it ends it gives its place back, at a time that nobody knows
+				released = true // it deletes its key when it ends, at an unknown time
 			}
 		}
 		if !released {
@@ -33,7 +33,8 @@ func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *lineari
 	return nil
 }
 
-// checkKeyLossReports holds the promise that a client is told that its place is gone only where that is so: its key has gone between call and answer.
+// checkKeyLossReports checks that a call reports its key as lost only if the key was deleted
+// between call and response.
 func checkKeyLossReports(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
 		if l.Outcome != linearizability.Refused {
@@ -50,8 +51,9 @@ func checkKeyLossReports(t *linearizability.Truth, q *queue, locks []*Record) *l
 	return nil
 }
 
-// CheckPrompt holds locks and elections to what they owe in a calm time, within its bound. A call whose turn has come is answered, if its client still waits. The place
-// of a client that waits no longer is given back, so that the queue moves on though the lease lives.
+// CheckPrompt checks that locks and elections make progress within the bound of a fault-free
+// period. A waiting call at the head of the queue gets its response. The key of a client that
+// stopped waiting is deleted, so the queue advances although the lease lives.
 func CheckPrompt(t *linearizability.Truth, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
 	byName, names := groupByName(locks)
 	for _, name := range names {
@@ -83,8 +85,9 @@ func checkHandover(t *linearizability.Truth, q *queue, locks []*Record, calm lin
 	return nil
 }
 
-// checkAbandonedKeysDeleted judges places of which all is known: every call of the lease was made in the calm time. It leaves out the one case that nobody can decide: a call that
-// ends as its turn comes may have been granted, and its client does not know.
+// checkAbandonedKeysDeleted checks only keys whose calls all began in the fault-free period. It
+// skips one undecidable case: a call that ends as it reaches the head of the queue may be granted
+// without its client knowing.
 func checkAbandonedKeysDeleted(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
 		neededUntil, checkable := t.When(lt.from-1).Time, true
@@ -109,7 +112,7 @@ func checkAbandonedKeysDeleted(t *linearizability.Truth, q *queue, locks []*Reco
 	return nil
 }
 
-// endTime is the true time at which a span ends.
+// endTime returns the true time at which a span ends.
 func endTime(t *linearizability.Truth, s span) int64 {
 	if s.to == linearizability.Nowhere {
 		return leases.Forever

@@ -1,4 +1,5 @@
-// Package locks holds the promises of locks and elections, which are one thing: whoever has the oldest key under a name holds it.
+// Package locks checks locks and elections. Both are a queue of keys under a name, and the oldest
+// key is the owner. Its checks keep no state between calls.
 package locks
 
 import (
@@ -12,29 +13,31 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 )
 
-// Record is one call of Lock, and what its client made of the answer.
+// Record is one Lock call, and its client's use of the lock.
 type Record struct {
 	Client int
 	Name   []byte
-	// Lease is the client's. Where the service was to make one, its ID is 0 until the answer, its Grant was asked for with the call, and its TTL is
-	// the service's.
+	// Lease is the client's lease. If the service creates it, its ID is 0 until the response, its
+	// Grant is timed from the call, and its TTL is the service's.
 	Lease *leases.Record
 
 	Call, Return uint64 // stamps
-	// Asked and Over are true times: of the call, and of when the client had an answer or waited no longer; leases.Forever: it still waits.
+	// Asked is the true time of the call. Over is when the client got a response or stopped
+	// waiting, or leases.Forever if it still waits.
 	Asked, Over int64
-	// Outcome is Refused where the answer was that its key had gone. It is Unknown for a call without an answer, and for one that was refused for another reason.
+	// Outcome is Refused if the response reported the key as lost. It is Unknown without a
+	// response, or after another error.
 	Outcome  linearizability.Outcome
-	Key      []byte // answered
-	Revision int64  // the key's create revision, as the client learned it to fence its writes with; 0: it did not
+	Key      []byte // from the response
+	Revision int64  // the key's create revision, for fencing; 0 if not learned
 
-	From  int64 // true time of the answer
-	Until int64 // true time at which the client gave the lock up, before it asked to unlock; leases.Forever: it did not
+	From  int64 // true time of the response
+	Until int64 // true time of the release, before calling Unlock; or leases.Forever
 }
 
-// Check holds locks to their promises: one holder at a time, fencing, and nothing in a lock's queue that nobody asked for. All calls must be in
-// the records, answered or not. No other keys may lie under a lock's name. Clients do nothing with a lock's keys but compare them in
-// transactions.
+// Check checks mutual exclusion, fencing, and that every queue key was requested. The records must
+// include all calls, even those without a response. No other keys may be under a lock's name, and
+// clients may use its keys only in transaction compares.
 func Check(t *linearizability.Truth, locks []*Record, b leases.Bounds) *linearizability.Violation {
 	byName, names := groupByName(locks)
 	fences := findFences(t)
@@ -56,7 +59,7 @@ func Check(t *linearizability.Truth, locks []*Record, b leases.Bounds) *lineariz
 	return nil
 }
 
-// groupByName sorts calls by their lock, and lists the locks in the order of their first calls.
+// groupByName groups calls by lock, and lists the locks in order of their first call.
 func groupByName(locks []*Record) (byName map[string][]*Record, names []string) {
 	byName = make(map[string][]*Record)
 	for _, l := range locks {
@@ -68,8 +71,7 @@ func groupByName(locks []*Record) (byName map[string][]*Record, names []string) 
 	return byName, names
 }
 
-// checkMutualExclusion holds the promise of mutual exclusion: no two clients hold a lock at a time, if each takes itself for the holder only for as long as held
-// says.
+// checkMutualExclusion checks that the heldIntervals of different keys do not overlap.
 func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Violation {
 	held := make([]leases.Tenure, len(locks))
 	for i, l := range locks {
@@ -85,9 +87,10 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 	return nil
 }
 
-// heldInterval is the time in which a client may take itself for the holder. It begins with the answer. It ends when the client gives the lock up, asks to revoke
-// the lease, hears that the lease is gone, or when the lease may have run out. The lease's time is counted from when the client asked for
-// the last renewal that was acknowledged in time.
+// heldInterval returns when a client may assume that it holds the lock. The interval begins with
+// the response. It ends when the client releases the lock, requests the lease's revocation or
+// learns of its loss, or when the lease may have expired. The TTL counts from the request of the
+// last renewal that was acknowledged in time.
 func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
 	if l.Outcome != linearizability.Answered || l.Lease == nil {
 		return leases.Tenure{}
@@ -117,8 +120,8 @@ func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
 	return leases.Tenure{From: l.From, To: to}
 }
 
-// checkGrantOrder holds the promise that a lock is granted to whoever is the oldest in its queue at some time between call and answer, and
-// that the revision it fences with is its own.
+// checkGrantOrder checks that a granted key was the oldest in its queue at some time between call
+// and response, and that the fencing revision is its own.
 func checkGrantOrder(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
 		if l.Outcome == linearizability.Answered && !q.wasOwner(l.Key, l.Revision, t.Known(l.Call), t.Known(l.Return)) {
@@ -129,7 +132,7 @@ func checkGrantOrder(t *linearizability.Truth, q *queue, locks []*Record) *linea
 	return nil
 }
 
-// checkKeysRequested wants a call behind every key in a lock's queue.
+// checkKeysRequested checks that some call accounts for each queue key.
 func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
 		pos := lt.from - 1
@@ -141,17 +144,17 @@ func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *li
 	return nil
 }
 
-// mayHaveCreated says whether a call may have made a key.
+// mayHaveCreated reports whether the call may have created a key.
 func (l *Record) mayHaveCreated(lt keyLifetime) bool {
 	key, hasPrefix := bytes.CutPrefix(lt.key, append(bytes.Clone(l.Name), '/'))
 	if l.Lease == nil || l.Lease.ID == 0 {
-		return hasPrefix // nobody knows which lease the service made
+		return hasPrefix // the lease that the service created is unknown
 	}
 	return hasPrefix && lt.lease == l.Lease.ID && string(key) == strconv.FormatInt(l.Lease.ID, 16)
 }
 
-// checkFencing holds the promise of fencing: once a transaction of one holder has gone through that compares its key's create revision, no such transaction of
-// an earlier holder goes through.
+// checkFencing checks that once a holder's fenced transaction succeeds, none of an earlier holder
+// does. A fenced transaction compares the create revision of its lock key.
 func checkFencing(t *linearizability.Truth, fences []fence, name string) *linearizability.Violation {
 	var last *fence
 	for i := range fences {
@@ -184,7 +187,6 @@ func (l *Record) String() string {
 	return text
 }
 
-// subject is what a violation by this call is about.
 func (l *Record) subject() linearizability.Subject {
 	s := linearizability.Subject{Clients: []int{l.Client}, From: l.Call}
 	if l.Until < leases.Forever {

@@ -10,19 +10,19 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// span is some of the log's states in a row, [from, to). State n is what the first n requests of the log made.
+// span is the states [from, to). State n follows the log's first n requests.
 type span struct{ from, to int }
 
-// overlaps says whether one of the states is among those from one to another, both included.
+// overlaps reports whether the span has a state in [from, to].
 func (s span) overlaps(from, to int) bool { return s.from <= to && s.to > from }
 
-// ownership is a time in which one key was the oldest of a lock or an election, unchanged.
+// ownership is a span in which one unchanged key was the oldest in a queue.
 type ownership struct {
 	span
 	kv *mvccpb.KeyValue
 }
 
-// keyLifetime is a time in which a key of a lock or an election was there: from its creation until it was gone.
+// keyLifetime is the span from a queue key's creation to its deletion.
 type keyLifetime struct {
 	span
 	key            []byte
@@ -30,12 +30,12 @@ type keyLifetime struct {
 	lease          int64
 }
 
-// subject is what a violation is about that an entry of the log shows, which made or deleted the key.
+// subject returns the Subject for the entry that created or deleted the key.
 func (lt keyLifetime) subject(entry uint64) linearizability.Subject {
 	return linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Entries: []uint64{entry}}
 }
 
-// queue is the history of one lock or election: its keys, the oldest of which holds it.
+// queue is the history of the keys of one lock or election.
 type queue struct {
 	ownerships []ownership
 	lifetimes  []keyLifetime
@@ -45,7 +45,7 @@ type queue struct {
 func buildQueue(t *linearizability.Truth, name []byte) *queue {
 	q := &queue{}
 	alive := make(map[string]*mvccpb.KeyValue)
-	lifetimeIndex := make(map[string]int) // in tenancies
+	lifetimeIndex := make(map[string]int) // into q.lifetimes, by key
 	for pos := range t.Log() {
 		touched := false
 		for _, e := range t.ChangesOf(pos) {
@@ -76,7 +76,7 @@ func buildQueue(t *linearizability.Truth, name []byte) *queue {
 	return q
 }
 
-// setOwner notes who is the oldest from a state on.
+// setOwner records the oldest key from a state on.
 func (q *queue) setOwner(from int, kv *mvccpb.KeyValue) {
 	if n := len(q.ownerships); n > 0 && q.ownerships[n-1].to == linearizability.Nowhere {
 		if q.ownerships[n-1].kv == kv {
@@ -89,9 +89,9 @@ func (q *queue) setOwner(from int, kv *mvccpb.KeyValue) {
 	}
 }
 
-// oldest is the key with the smallest create revision, nil if there is none.
+// oldest returns the key with the lowest create revision, or nil.
 func oldest(alive map[string]*mvccpb.KeyValue) (first *mvccpb.KeyValue) {
-	for _, kv := range alive { // the least of them, in whatever order
+	for _, kv := range alive { // a minimum does not depend on map order
 		if first == nil || cmp.Or(cmp.Compare(kv.GetCreateRevision(), first.GetCreateRevision()), bytes.Compare(kv.GetKey(), first.GetKey())) < 0 {
 			first = kv
 		}
@@ -99,7 +99,8 @@ func oldest(alive map[string]*mvccpb.KeyValue) (first *mvccpb.KeyValue) {
 	return first
 }
 
-// wasOwner says whether a key was the oldest in some state from one to another, as it was created in a revision (0: in any).
+// wasOwner reports whether a key was the oldest in some state in [from, to]. A createRevision of 0
+// matches any.
 func (q *queue) wasOwner(key []byte, createRevision int64, from, to int) bool {
 	for _, own := range q.ownerships {
 		if own.overlaps(from, to) && bytes.Equal(own.kv.GetKey(), key) && (createRevision == 0 || createRevision == own.kv.GetCreateRevision()) {
@@ -109,7 +110,7 @@ func (q *queue) wasOwner(key []byte, createRevision int64, from, to int) bool {
 	return false
 }
 
-// describe lists the places that were in the queue in some state from one to another, in the order of their creation.
+// describe lists the keys that were queued in some state in [from, to], oldest first.
 func (q *queue) describe(t *linearizability.Truth, from, to int) string {
 	text := "\nthe queue in that time, the oldest first:"
 	for _, lt := range q.lifetimes {
@@ -124,7 +125,8 @@ func (q *queue) describe(t *linearizability.Truth, from, to int) string {
 	return text
 }
 
-// wasAbsent says whether a key, as it was created in a revision, was not there in some state from one to another.
+// wasAbsent reports whether the key with that create revision was missing in some state in [from,
+// to].
 func (q *queue) wasAbsent(key []byte, createRevision int64, from, to int) bool {
 	for _, lt := range q.lifetimes {
 		if lt.createRevision == createRevision && bytes.Equal(lt.key, key) && lt.from <= from && lt.to > to {
@@ -134,7 +136,7 @@ func (q *queue) wasAbsent(key []byte, createRevision int64, from, to int) bool {
 	return true
 }
 
-// wasEmpty says whether there was no key at all in some state from one to another.
+// wasEmpty reports whether the queue was empty in some state in [from, to].
 func (q *queue) wasEmpty(from, to int) bool {
 	for n := from; n <= to; {
 		next := n

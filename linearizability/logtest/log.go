@@ -1,4 +1,4 @@
-// Package logtest makes logs for the tests of promises, as short as a story.
+// Package logtest builds short committed logs for testing the checks.
 package logtest
 
 import (
@@ -19,7 +19,7 @@ const (
 	Tenth  = Second / 10
 )
 
-// Logged is a log of requests, each an entry of its own from index 4 on.
+// Logged returns a log with one entry per request, from index 4.
 func Logged(requests ...proto.Message) (log []linearizability.Applied) {
 	for i, m := range requests {
 		in := &pb.InternalRaftRequest{}
@@ -46,22 +46,22 @@ func Logged(requests ...proto.Message) (log []linearizability.Applied) {
 	return log
 }
 
-// Each hundred events and each second one entry is applied, index 4 at 400 and 4 s.
+// Each returns an entry's apply time: index 4 has stamp 400 and time 4 s.
 func Each(index uint64) linearizability.Moment {
 	return linearizability.Moment{Stamp: 100 * index, Time: int64(index) * Second}
 }
 
-// Entry is a request and the tenth of a second at which the first member applied it.
+// Entry is a request and when it was first applied, in tenths of a second.
 type Entry struct {
 	Tenths  int64
 	Request proto.Message
 }
 
-// At makes an entry.
+// At returns an Entry.
 func At(tenths int64, request proto.Message) Entry { return Entry{Tenths: tenths, Request: request} }
 
-// Timed is a log in which an entry's index is its tenth of a second, and the moments at which the first member applied each.
-// There are a hundred events a second.
+// Timed returns a log whose indexes are the entries' Tenths, and a function for their apply times.
+// There are 100 stamps per second.
 func Timed(entries ...Entry) ([]linearizability.Applied, func(uint64) linearizability.Moment) {
 	var log []linearizability.Applied
 	for _, e := range entries {
@@ -97,7 +97,7 @@ func OpDelete(r *pb.DeleteRangeRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
 }
 
-// FencedPut writes to the key data if another key is as it was created in a revision.
+// FencedPut writes value to the key "data" if key has that create revision.
 func FencedPut(key string, createRevision int64, value string) *pb.TxnRequest {
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: []byte(key), Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: createRevision}}},
@@ -110,7 +110,7 @@ func KV(key, value string, createRevision, modRevision, version int64) *mvccpb.K
 	return &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), CreateRevision: createRevision, ModRevision: modRevision, Version: version}
 }
 
-// Verdict wants the promise named, or none if that is empty.
+// Verdict fails the test unless v's invariant contains want. An empty want expects no violation.
 func Verdict(t *testing.T, v *linearizability.Violation, want string) {
 	t.Helper()
 	if (v != nil) != (want != "") || v != nil && !strings.Contains(v.Promise, want) {

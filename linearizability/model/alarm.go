@@ -8,10 +8,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Alarms are those that are up, ordered by kind, then by member.
+// Alarms returns the active alarms, ordered by type, then member.
 func (s *State) Alarms() []*pb.AlarmMember { return s.alarms }
 
-// Alarm raises an alarm, ends one, or lists them. The answer to the first two is the alarm in question; nothing where there was none to end.
+// Alarm raises, clears or lists alarms. Raising or clearing returns the affected alarm, if any.
 func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	resp := &pb.AlarmResponse{Header: header(s.revision)}
 	alarm := &pb.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
@@ -48,11 +48,11 @@ func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	return resp, nil
 }
 
-// checkAlarms says why an alarm that is up refuses a request. While there is no space nothing is
-// stored, not even by a branch of a transaction that would not be taken; but where each alarm has a
-// loan, borrow judges what is stored. A corrupt store does nothing any more with keys and leases;
-// where an alarm for corruption names a member, that is about that one alone. Errors:
-// rpctypes.ErrGRPCCorrupt, rpctypes.ErrGRPCNoSpace.
+// checkAlarms returns the error with which an active alarm rejects a request. NOSPACE rejects all
+// requests that store data, even in a transaction's untaken branch. But if each such alarm has a
+// reserve, chargeReserves decides. CORRUPT rejects all key and lease requests, unless it names a
+// member: then it affects only that member. Errors: rpctypes.ErrGRPCCorrupt,
+// rpctypes.ErrGRPCNoSpace.
 func (s *State) checkAlarms(r *pb.InternalRaftRequest) error {
 	isActive := func(kind pb.AlarmType) bool {
 		return slices.ContainsFunc(s.alarms, func(a *pb.AlarmMember) bool {
@@ -69,7 +69,7 @@ func (s *State) checkAlarms(r *pb.InternalRaftRequest) error {
 	return nil
 }
 
-// hasPut says whether a transaction has a put in any branch.
+// hasPut reports whether a transaction has a put in any branch.
 func hasPut(r *pb.TxnRequest) bool {
 	return slices.ContainsFunc(slices.Concat(r.GetSuccess(), r.GetFailure()), func(op *pb.RequestOp) bool {
 		return op.GetRequestPut() != nil || hasPut(op.GetRequestTxn())

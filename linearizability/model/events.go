@@ -4,16 +4,16 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Changes is the number of changes to keys so far: the length of Events.
+// Changes returns the number of key changes so far: the length of Events.
 func (s *State) Changes() int { return len(s.history) }
 
-// Events returns every change of a key since the empty store, in order, as a watcher that asks for prev_kv is told of it: a deletion
-// has a kv of key and mod_revision alone; prev_kv is the key as it was before the whole revision, left out where the change created
-// the key. Compaction takes nothing away here.
+// Events returns all key changes in order, as a watcher with prev_kv receives them. A deletion's kv
+// has only key and mod_revision. prev_kv is the key before the whole revision, and is omitted if
+// the change created the key. Compaction removes no events here.
 func (s *State) Events() []*mvccpb.Event {
 	events := make([]*mvccpb.Event, 0, len(s.history))
-	before := map[string]*version{} // as of the revision before that of the change at hand
-	folded := 0                     // how many changes before has seen
+	before := map[string]*version{} // the keys before the current change's revision
+	folded := 0                     // number of changes included in before
 	// A prev_kv is an earlier kv.
 	kvByVersion := make(map[*version]*mvccpb.KeyValue, len(s.history))
 	for _, v := range s.history {
@@ -35,7 +35,7 @@ func (s *State) Events() []*mvccpb.Event {
 	return events
 }
 
-// Bytes is how large the keys that exist are, with their values.
+// Bytes returns the total size of the live keys and values.
 func (s *State) Bytes() (n int64) {
 	for _, v := range s.current {
 		n += int64(len(v.key) + len(v.value))

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// HashKV is etcd's hash of the keys at a revision and of their changes since the last compaction: a CRC-32C of the rows that etcd would store for them. Errors:
-// rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCCompacted.
+// HashKV returns etcd's hash of the keys at a revision and their changes since the last compaction:
+// a CRC-32C of etcd's backend rows. Errors: rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCCompacted.
 func (s *State) HashKV(r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
 	at := r.GetRevision()
 	switch {
@@ -26,7 +26,8 @@ func (s *State) HashKV(r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
 	return s.hashKV(at, s.compacted), nil
 }
 
-// HashKVBefore is what HashKV answered for a revision just before the history was compacted to it, but for the header. Nil: that has never happened. A member may remember it.
+// HashKVBefore returns HashKV's response, except for the header, just before the compaction to that
+// revision. A member may cache it. It returns nil if there was no such compaction.
 func (s *State) HashKVBefore(r *pb.HashKVRequest) *pb.HashKVResponse {
 	i := slices.Index(s.compactions, r.GetRevision())
 	switch {
@@ -38,9 +39,10 @@ func (s *State) HashKVBefore(r *pb.HashKVRequest) *pb.HashKVResponse {
 	return s.hashKV(r.GetRevision(), s.compactions[i-1])
 }
 
-// hashKV is the hash of what there is at a revision, where the history was compacted to another one.
+// hashKV returns the hash at a revision, given the compact revision.
 func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
-	// What was compacted counts only as far as a read at the revision sees it. Where such a read sees nothing at all, it is what a read at the compaction sees.
+	// A compacted version counts only if it is visible at the revision. If no key is visible there,
+	// the versions visible at the compact revision count.
 	kept := map[*version]bool{}
 	visible := s.versionsAt(at)
 	if len(visible) == 0 {
@@ -51,7 +53,7 @@ func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
 	}
 	table := crc32.MakeTable(crc32.Castagnoli)
 	hash := crc32.Update(0, table, []byte("key"))
-	sub := 0 // of a change within its revision
+	sub := 0 // the change's sub-revision
 	for i, v := range s.history {
 		sub++
 		if i == 0 || s.history[i-1].modRevision != v.modRevision {
@@ -65,7 +67,8 @@ func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
 	return &pb.HashKVResponse{Header: header(s.revision), Hash: hash, CompactRevision: compacted, HashRevision: at}
 }
 
-// encodeRow is what etcd stores of a change: its revision, marked if it is a deletion, and the key-value.
+// encodeRow returns etcd's backend row for a change: its revision, a tombstone mark if it is a
+// deletion, and the key-value.
 func encodeRow(v *version, sub int) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(v.modRevision))
 	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(sub))

@@ -12,17 +12,17 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// This file answers detcd's own calls: du, find, blame and top. Parts of their answers are not in
-// the log, such as what a member takes for recent. So each is given what was told, and keeps such a
-// part as far as it can be true.
+// This file models detcd's own calls: du, find, blame and top. The log does not determine all of
+// their fields, such as which writes are recent. So each method takes the reported response, and
+// keeps such fields if they are plausible.
 
 const (
-	keyBytes = 16 // what a key takes beside its versions
-	// How many items an answer has if the request does not say it.
+	keyBytes = 16 // overhead of a key, besides its versions
+	// Default numbers of items in a response.
 	defaultItems, defaultLargest = 100, 10
 )
 
-// Usage is what the keys take that a caller may read.
+// Usage returns the space used by the keys that a caller may read.
 func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 	reported *inspectpb.UsageResponse) *inspectpb.UsageResponse {
 	resp := &inspectpb.UsageResponse{
@@ -62,8 +62,8 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 	return resp
 }
 
-// Find searches the keys that a caller may read. Each member forgets at its own pace the deleted
-// keys that a compaction has made unreadable. Until then it may count them, and go on with one.
+// Find searches the keys that a caller may read. Each member removes compacted deleted keys at its
+// own pace. Until then it may count them, or return one as Next.
 func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 	reported *inspectpb.FindResponse) *inspectpb.FindResponse {
 	resp, forgotten := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
@@ -95,8 +95,8 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 	return resp
 }
 
-// History lists the versions of a key. Of authors it knows only that their addresses are for root:
-// see requests.CheckAuthors.
+// History lists the versions of a key. For authors, it models only that addresses require root: see
+// requests.CheckAuthors.
 func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 	reported *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
 	resp := &inspectpb.HistoryResponse{Revision: s.revision, CompactRevision: max(s.compacted, 0)}
@@ -128,9 +128,9 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 	return resp
 }
 
-// Activity is what was told of the busiest keys and users, but none has more writes than the caller
-// may read. Which ones are named is the member's choice. From 4,096 writes on, it extrapolates
-// from a sample, in which each write stands for several.
+// Activity returns the reported busiest prefixes and users, capped at the writes that the caller
+// may read. The member chooses which to list. From 4,096 writes on, it extrapolates from a sample,
+// in which each write stands for several.
 func (s *State) Activity(c Caller, reported *inspectpb.ActivityResponse) *inspectpb.ActivityResponse {
 	writes := func(prefix []byte) (n int64) {
 		for _, v := range s.history {
@@ -152,14 +152,14 @@ func (s *State) Activity(c Caller, reported *inspectpb.ActivityResponse) *inspec
 	return resp
 }
 
-// isVisible says whether a key has a prefix, and a known caller may read it.
+// isVisible reports whether a key has the prefix, and an existing caller may read it.
 func (s *State) isVisible(c Caller, key string, prefix []byte) bool {
 	return strings.HasPrefix(key, string(prefix)) &&
 		(!s.auth.enabled || s.satisfies(c.User, requirement{kind: needRead, key: []byte(key)}))
 }
 
-// readableVersions returns, in order, all keys ever written that have a prefix and that a caller may read.
-// kept are the versions of each that no compaction has taken, newest first.
+// readableVersions returns, sorted, all visible keys ever written. kept has their uncompacted
+// versions, newest first.
 func (s *State) readableVersions(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
 	kept = map[string][]*version{}
 	for _, v := range s.history {
@@ -176,7 +176,7 @@ func (s *State) readableVersions(c Caller, prefix []byte) (keys []string, kept m
 	return slices.Sorted(maps.Keys(kept)), kept
 }
 
-// recentAfter is the revision after which the n newest of some versions were made.
+// recentAfter returns the revision after which the n newest versions were written.
 func recentAfter(kept map[string][]*version, n int64) int64 {
 	all := slices.Concat(slices.Collect(maps.Values(kept))...)
 	if n < 0 || n >= int64(len(all)) {
@@ -186,7 +186,7 @@ func recentAfter(kept map[string][]*version, n int64) int64 {
 	return all[n].modRevision
 }
 
-// amountOf is what a key takes with its versions, which come newest first.
+// amountOf returns the space used by a key's versions, which are newest first.
 func amountOf(versions []*version, since int64) *inspectpb.Amount {
 	a := &inspectpb.Amount{}
 	for i, v := range versions {
@@ -214,7 +214,7 @@ func largest[T any](items []T, n int32, size func(T) int64) []T {
 	return items[:min(len(items), int(n))]
 }
 
-// patternOf translates a pattern. With * or ? it stands for a whole key, else for a part of one.
+// patternOf compiles a pattern. With * or ? it matches a whole key, otherwise a substring.
 func patternOf(r *inspectpb.FindRequest) *regexp.Regexp {
 	text := regexp.QuoteMeta(r.GetPattern())
 	if strings.ContainsAny(r.GetPattern(), "*?") {

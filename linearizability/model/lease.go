@@ -8,12 +8,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// maxLeaseTTL is the longest TTL that etcd grants.
+// maxLeaseTTL is the longest TTL that etcd grants, in seconds.
 const maxLeaseTTL = 9_000_000_000
 
-// LeaseGrant makes a lease, with the TTL as asked. Errors:
-// rpctypes.ErrGRPCLeaseNotFound for the id 0, rpctypes.ErrGRPCLeaseTTLTooLarge,
-// rpctypes.ErrGRPCLeaseExist, rpctypes.ErrGRPCNoSpace.
+// LeaseGrant creates a lease with the requested TTL. Errors: rpctypes.ErrGRPCLeaseNotFound for id
+// 0, rpctypes.ErrGRPCLeaseTTLTooLarge, rpctypes.ErrGRPCLeaseExist, rpctypes.ErrGRPCNoSpace.
 func (s *State) LeaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	_, found := s.leases[r.GetID()]
 	switch {
@@ -48,10 +47,10 @@ func (s *State) LeaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, 
 	return &pb.LeaseRevokeResponse{Header: header(s.revision)}, nil
 }
 
-// LeaseCheckpoint records remaining TTLs, which no answer of the model shows.
+// LeaseCheckpoint changes nothing, as no modelled response shows a remaining TTL.
 func (s *State) LeaseCheckpoint(*pb.LeaseCheckpointRequest) (*pb.LeaseCheckpointResponse, error) {
 	return &pb.LeaseCheckpointResponse{Header: header(s.revision)}, nil
 }
 
-// Leases are the ids of all leases, in order.
+// Leases returns all lease ids, sorted.
 func (s *State) Leases() []int64 { return slices.Sorted(maps.Keys(s.leases)) }

@@ -9,15 +9,14 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// reserve is what may be stored although an alarm for space is up: so many bytes in all. It is never
-// changed once made.
+// reserve is the number of bytes that may be stored despite a NOSPACE alarm. It is copied on write.
 type reserve struct {
-	member uint64 // whose alarm it is
+	member uint64 // the alarm's member
 	bytes  int64
-	grown  int64 // by how much the keys and leases have become larger
-	// replaced is what updates have taken the place of, and no compaction has given back.
+	grown  int64 // growth of keys and leases, in bytes
+	// replaced are the overwritten versions that no compaction has refunded yet.
 	replaced []replacedVersion
-	// refundRevision is the revision up to which the next compaction gives back, if it reaches as far.
+	// refundRevision is the revision up to which the next compaction refunds, if it reaches it.
 	refundRevision int64
 }
 
@@ -31,16 +30,16 @@ func (res *reserve) remaining() int64 {
 	return remaining
 }
 
-// Sizes of things beside their encoding, in bytes.
+// Sizes in bytes, besides the encoded data.
 const (
 	versionBytes       = 32
-	leasedKeyBytes     = 40 // of a key on a lease, beside the key's name
+	leasedKeyBytes     = 40 // per leased key, plus the key's length
 	leaseBytes         = 64
 	maxGrowthBytes     = 1024
-	reserveFieldNumber = 1000 // of the field of an AlarmRequest that names the loan
+	reserveFieldNumber = 1000 // the AlarmRequest field that holds the reserve
 )
 
-// Lent is how many bytes may be stored under an alarm for space, as the request says that raises it; 0: none.
+// Lent returns the reserve in bytes of a request that raises a NOSPACE alarm, or 0.
 func Lent(r *pb.AlarmRequest) (bytes int64) {
 	for rest := []byte(r.ProtoReflect().GetUnknown()); len(rest) > 0; {
 		number, kind, value := protowire.ConsumeTag(rest)
@@ -54,8 +53,8 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 	return bytes
 }
 
-// addReserve takes the loan that comes with an alarm. One that is up gets another one only if that is
-// less than what is left.
+// addReserve records a raised alarm's reserve. It replaces an existing reserve only if it is
+// smaller than the remainder.
 func (s *State) addReserve(r *pb.AlarmRequest) {
 	bytes := Lent(r)
 	at := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
@@ -69,12 +68,12 @@ func (s *State) addReserve(r *pb.AlarmRequest) {
 	}
 }
 
-// removeReserve ends the loan of an alarm that has ended.
+// removeReserve drops the reserve of a cleared alarm.
 func (s *State) removeReserve(member uint64) {
 	s.reserves = slices.DeleteFunc(slices.Clone(s.reserves), func(res reserve) bool { return res.member == member })
 }
 
-// alarmsHaveReserves says whether each alarm for space has a loan.
+// alarmsHaveReserves reports whether each NOSPACE alarm has a reserve.
 func (s *State) alarmsHaveReserves() bool {
 	alarms := 0
 	for _, a := range s.alarms {
@@ -85,8 +84,8 @@ func (s *State) alarmsHaveReserves() bool {
 	return alarms == len(s.reserves)
 }
 
-// chargeReserves has the loans of all alarms bear what puts and new leases store. The puts must change keys
-// that are there, and may hardly make them larger. Error: rpctypes.ErrGRPCNoSpace.
+// chargeReserves charges puts and new leases to every reserve. A put must update an existing key,
+// and grow it by at most maxGrowthBytes. Error: rpctypes.ErrGRPCNoSpace.
 func (s *State) chargeReserves(puts []*pb.PutRequest, leases int64) error {
 	if len(s.reserves) == 0 || len(puts) == 0 && leases == 0 {
 		return nil
@@ -118,8 +117,8 @@ func (s *State) chargeReserves(puts []*pb.PutRequest, leases int64) error {
 	return nil
 }
 
-// refundReserves has a compaction give back what updates have replaced: all, if it goes to the newest
-// revision; else what was replaced before the last one that did so.
+// refundReserves refunds replaced versions after a compaction. A compaction to the latest revision
+// refunds all. Others refund those replaced before the previous refund.
 func (s *State) refundReserves(compacted int64) {
 	reserves := slices.Clone(s.reserves)
 	for i := range reserves {
@@ -127,14 +126,14 @@ func (s *State) refundReserves(compacted int64) {
 			res.replaced = slices.DeleteFunc(slices.Clone(res.replaced), func(f replacedVersion) bool { return f.revision <= res.refundRevision || compacted == s.revision })
 			res.refundRevision = s.revision
 			if excess := res.remaining() - res.bytes; excess > 0 {
-				res.grown += excess // no more is lent than there was
+				res.grown += excess // the remainder never exceeds the reserve
 			}
 		}
 	}
 	s.reserves = reserves
 }
 
-// storedBytes is what a key takes as it is in a version.
+// storedBytes returns the size of a key in this version.
 func (v *version) storedBytes() int64 {
 	bytes := int64(proto.Size(v.keyValue()))
 	if v.lease != 0 {

@@ -13,25 +13,27 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Caller is who makes a request: a user who has proved, when users and roles had a revision, that it is that one. Revision 0 says that its proof has run out. The zero Caller
-// has proved nothing.
+// Caller is a request's identity: a user, and the auth revision at which it authenticated. Revision
+// 0 means that its token has expired. The zero Caller is anonymous.
 type Caller struct {
 	User     string
 	Revision uint64
 }
 
-// internalCaller is a member that acts for nobody, as it ends a lease.
+// internalCaller is a member acting on its own, as when it expires a lease.
 var internalCaller = Caller{Revision: math.MaxUint64}
 
-// CallerOf is whom a request of the log says that it is made for.
+// CallerOf returns the caller in a logged request's header.
 func CallerOf(r *pb.InternalRaftRequest) Caller {
 	return Caller{User: r.GetHeader().GetUsername(), Revision: r.GetHeader().GetAuthRevision()}
 }
 
-// ByItself says that a member has made a request of the log for nobody. In the oldest format versions the log does not tell.
+// ByItself reports whether a logged request is a member's own. The oldest format versions do not
+// record this.
 func ByItself(r *pb.InternalRaftRequest) bool { return CallerOf(r) == internalCaller }
 
-// Proved says whether what a caller has proved still holds. Errors: rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken.
+// Proved authenticates a caller: it returns nil if its token is still valid. Errors:
+// rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken.
 func (s *State) Proved(c Caller) error {
 	if !s.auth.enabled || c == internalCaller {
 		return nil
@@ -39,7 +41,7 @@ func (s *State) Proved(c Caller) error {
 	if c.User == "" {
 		return rpctypes.ErrGRPCUserEmpty
 	}
-	if c.Revision == 0 { // a token that has run out
+	if c.Revision == 0 { // an expired token
 		return rpctypes.ErrGRPCInvalidAuthToken
 	}
 	for _, v := range s.auth.invalidations {
@@ -53,7 +55,8 @@ func (s *State) Proved(c Caller) error {
 	return nil
 }
 
-// May says whether a caller may make a request, by etcd's documentation: rpctypes.ErrGRPCPermissionDenied, or Proved's errors. The request is the API's, or one of the log.
+// May authorizes an API or logged request, following etcd's documentation. Errors:
+// rpctypes.ErrGRPCPermissionDenied, and those of Proved.
 func (s *State) May(c Caller, m proto.Message) error {
 	if !s.auth.enabled || c == internalCaller {
 		return nil
@@ -73,7 +76,8 @@ func (s *State) May(c Caller, m proto.Message) error {
 	return nil
 }
 
-// requirement is one thing that a request needs: to be root, to be any user, or to read or write a range of keys.
+// requirement is one permission that a request needs: root, any user, or read or write access to a
+// range.
 type requirement struct {
 	kind     requirementKind
 	key, end []byte
@@ -88,7 +92,7 @@ const (
 	needWrite
 )
 
-// requirements lists all that a request needs. What is not listed here is for root.
+// requirements returns the permissions that a request needs. Unlisted requests need root.
 func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 	require := func(k requirementKind, key, end []byte) { all = append(all, requirement{k, key, end}) }
 	requireLeaseKeys := func(k requirementKind, lease int64) {
@@ -183,7 +187,8 @@ func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 	return all
 }
 
-// InLog is the client's request inside one of the log's; nil for those about users and roles, and for what members ask for by themselves.
+// InLog returns the client request inside a logged one. It returns nil for auth requests and
+// members' internal requests.
 func InLog(r *pb.InternalRaftRequest) proto.Message {
 	switch {
 	case r.GetPut() != nil:
@@ -214,7 +219,7 @@ func (s *State) satisfies(name string, n requirement) bool {
 	if n.kind == needRoot {
 		return false
 	}
-	// Each step goes to the end of a permission that holds the first key which none has covered yet.
+	// Each step skips to the end of a permission that covers the first uncovered key.
 	for cursor := n.key; ; {
 		end, covered := s.permissionEnd(u, n.kind, cursor)
 		switch {
@@ -230,7 +235,8 @@ func (s *State) satisfies(name string, n requirement) bool {
 	}
 }
 
-// permissionEnd finds a permission for a key that goes beyond it. end is where that permission ends; nil: it does not.
+// permissionEnd finds a permission that covers key, and returns its exclusive end, or nil if it is
+// unbounded.
 func (s *State) permissionEnd(u *user, kind requirementKind, key []byte) (end []byte, covered bool) {
 	for _, name := range u.roles {
 		r := s.auth.role(name)

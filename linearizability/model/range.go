@@ -17,8 +17,8 @@ func (s *State) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return s.rangeAt(r, s.revision)
 }
 
-// rangeAt is Range for a reader to whom the newest revision is newest: one
-// more than the state's inside a transaction that has written.
+// rangeAt is Range with newest as the current revision. Inside a transaction that has written, that
+// is the state's revision plus one.
 func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, error) {
 	switch {
 	case r.GetRevision() > newest:
@@ -50,9 +50,8 @@ func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, er
 	return resp, nil
 }
 
-// truncated applies the limit before the sort where etcd does: unless the
-// request names an order, it takes the first keys (and one more, to know
-// whether there are more) and sorts only these by the target it names.
+// truncated applies the limit before sorting, where etcd does. Without a sort order, etcd takes the
+// first keys, plus one to detect more, and sorts only these.
 func truncated(versions []*version, r *pb.RangeRequest) []*version {
 	unordered := r.GetSortOrder() == pb.RangeRequest_NONE ||
 		r.GetSortTarget() == pb.RangeRequest_KEY && r.GetSortOrder() == pb.RangeRequest_ASCEND
@@ -76,14 +75,13 @@ func filtered(versions []*version, r *pb.RangeRequest) []*version {
 	return kept
 }
 
-// between says whether minimum <= n <= maximum, where a bound of 0 is none.
+// between reports whether minimum <= n <= maximum. A bound of 0 is ignored.
 func between(n, minimum, maximum int64) bool {
 	return (minimum == 0 || n >= minimum) && (maximum == 0 || n <= maximum)
 }
 
-// sorted orders versions, which come in key order, as the request says. It sorts
-// with sort.Sort, by the one target only, because etcd does: among equal ones its
-// order is that sort's, which is part of the answer.
+// sorted sorts versions, which are in key order, as requested. Like etcd, it uses sort.Sort on the
+// target alone. That determines the order of ties, which is visible in the response.
 func sorted(versions []*version, r *pb.RangeRequest) []*version {
 	by := &byTarget{versions: slices.Clone(versions)}
 	switch r.GetSortTarget() {
@@ -115,9 +113,8 @@ func (s *byTarget) Len() int           { return len(s.versions) }
 func (s *byTarget) Less(i, j int) bool { return s.less(s.versions[i], s.versions[j]) }
 func (s *byTarget) Swap(i, j int)      { s.versions[i], s.versions[j] = s.versions[j], s.versions[i] }
 
-// rangeResult is what a range shows of a version. With keys_only etcd answers from
-// its index of keys, which knows no leases, unless it had to read the values to
-// sort by them.
+// rangeResult returns a version as Range reports it. With keys_only, etcd reads its key index,
+// which has no leases, unless it sorts by value.
 func rangeResult(v *version, r *pb.RangeRequest) *mvccpb.KeyValue {
 	kv := v.keyValue()
 	if r.GetKeysOnly() {

@@ -1,18 +1,14 @@
-// Package model is a naive model of the replicated state of etcd v3.7: what
-// the log means, written for clarity alone. It is the yardstick that the real
-// state machine and every recorded answer are measured against, so it shares
-// no code and no idea with them: a sorted slice, a list of all versions ever
-// written, full scans.
+// Package model is a naive model of etcd v3.7's replicated state, written for clarity alone. The
+// real state machine and all recorded responses are checked against it, so it shares no code or
+// design with them. It uses a sorted slice, a list of all versions ever written, and full scans.
 //
-// It answers as a member's apply does: headers carry the revision only (the
-// header of a nested transaction is empty), errors are rpctypes.ErrGRPC*
-// values, and every answer is a function of the requests applied so far. It
-// leaves to others what is settled before a request reaches the log:
-// validation that needs no state (empty keys, duplicate keys in a transaction),
-// choosing a lease id, raising a lease's TTL to the minimum, expiry, quota. It
-// knows alarms, but not when members raise them.
+// It responds like a member's apply. Headers carry only the revision, and that of a nested
+// transaction is empty. Errors are rpctypes.ErrGRPC* values. Every response is a function of the
+// requests applied so far. It omits the steps before a request reaches the log: stateless
+// validation (empty keys, duplicate keys in a transaction), choosing a lease id, raising a TTL to
+// the minimum, expiry and quota. It models alarms, but not when members raise them.
 //
-// Of detcd it imports only the messages of its own calls (inspectpb).
+// From detcd it imports only the inspectpb messages.
 //
 // A State is not safe for concurrent use.
 package model
@@ -28,8 +24,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ErrNotModelled is what Apply answers to a request whose meaning lies outside
-// keys, compaction, leases, alarms, and users. The state is unchanged.
+// ErrNotModelled is returned for a request that is not about keys, compaction, leases, alarms or
+// users. The state is unchanged.
 var ErrNotModelled = errors.New("model: request is not modelled")
 
 const (
@@ -40,13 +36,13 @@ const (
 	neverCompacted = -1
 )
 
-// version is one version of one key. It is never changed once made.
+// version is one immutable version of a key.
 type version struct {
 	key            string
 	value          []byte
-	createRevision int64 // revision that created the key
-	modRevision    int64 // revision that wrote this version
-	version        int64 // 1 for the one that created the key; 0 says the key was deleted
+	createRevision int64
+	modRevision    int64
+	version        int64 // 1 when the key is created; 0 for a deletion
 	lease          int64
 }
 
@@ -56,15 +52,14 @@ type State struct {
 	compacted int64
 	// compactions are the revisions of all compactions, in order. It is only appended to.
 	compactions []int64
-	// current holds the living keys in key order. While a transaction runs it
-	// already shows what the transaction has written.
+	// current holds the live keys in key order, including a running transaction's writes.
 	current []*version
-	// history holds every version and deletion ever written, oldest first. It is
-	// only appended to; compaction refuses reads but removes nothing.
+	// history holds every version and deletion, oldest first. It is append-only: compaction rejects
+	// reads but removes nothing.
 	history  []*version
 	leases   map[int64]int64 // id to TTL in seconds
 	alarms   []*pb.AlarmMember
-	reserves []reserve // of alarms for space
+	reserves []reserve // of NOSPACE alarms
 	auth     authStore
 }
 
@@ -73,8 +68,7 @@ func New() *State {
 	return &State{revision: initialRevision, compacted: neverCompacted, leases: map[int64]int64{}, auth: authStore{revision: 1}}
 }
 
-// Clone returns an independent copy. It costs the number of living keys, not
-// the length of the history.
+// Clone returns an independent copy. Its cost depends on the live keys, not on the history.
 func (s *State) Clone() *State {
 	return &State{
 		revision:    s.revision,
@@ -92,23 +86,21 @@ func (s *State) Clone() *State {
 // Revision is the revision of the last write.
 func (s *State) Revision() int64 { return s.revision }
 
-// SkipTo moves on to a revision, if that is newer, as writes would that the model is not told of.
-// It stays right about the keys that these leave alone.
+// SkipTo advances the revision, if that is newer, to account for writes that the model does not
+// see. Keys that those writes do not touch stay correct.
 func (s *State) SkipTo(revision int64) { s.revision = max(s.revision, revision) }
 
 // CompactRevision is the revision of the last compaction, or -1 before the
 // first: reads below it are refused.
 func (s *State) CompactRevision() int64 { return s.compacted }
 
-// Apply gives the answer to one request of the log and changes the state as it
-// says. The answer is nil when the error is not. Which field counts when
-// several are set follows etcd's order. ErrNotModelled is returned for a
-// request outside the model.
+// Apply applies a logged request, and returns either its response or an error. If several fields
+// are set, etcd's precedence applies. A request outside the model returns ErrNotModelled.
 func (s *State) Apply(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return s.ApplyFor(CallerOf(r), r)
 }
 
-// ApplyFor is Apply for a caller, whoever the log says it is.
+// ApplyFor is Apply for caller c, ignoring the caller in the request's header.
 func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, error) {
 	if err := s.checkAlarms(r); err != nil {
 		return nil, err
@@ -119,7 +111,7 @@ func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, er
 	return s.Read(r)
 }
 
-// Read answers a request that only reads, and so goes past the log: no alarm refuses it.
+// Read executes a read-only request. Reads bypass the log, so alarms do not reject them.
 func (s *State) Read(r *pb.InternalRaftRequest) (proto.Message, error) {
 	switch {
 	case r.GetRange() != nil:
@@ -144,8 +136,7 @@ func (s *State) Read(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return s.applyAuth(r)
 }
 
-// toMessage turns a typed answer into a message, so that nil with an error is a
-// nil interface.
+// toMessage converts a typed response, so that an error comes with a nil interface.
 func toMessage[M proto.Message](m M, err error) (proto.Message, error) {
 	if err != nil {
 		return nil, err
@@ -153,7 +144,7 @@ func toMessage[M proto.Message](m M, err error) (proto.Message, error) {
 	return m, nil
 }
 
-// versionsAt returns the keys living at a revision, in key order.
+// versionsAt returns the live keys at a revision, in key order.
 func (s *State) versionsAt(revision int64) []*version {
 	live := map[string]*version{}
 	for _, v := range s.history {
@@ -169,7 +160,7 @@ func (s *State) versionsAt(revision int64) []*version {
 	return slices.SortedFunc(maps.Values(live), compareKeys)
 }
 
-// find returns the living version of a key, or nil.
+// find returns the live version of a key, or nil.
 func (s *State) find(key []byte) *version {
 	if i, found := s.position(string(key)); found {
 		return s.current[i]
@@ -199,9 +190,8 @@ func (s *State) position(key string) (int, bool) {
 
 func compareKeys(a, b *version) int { return strings.Compare(a.key, b.key) }
 
-// within keeps the versions whose key lies in the range that etcd's key and
-// range_end name: one key if the end is empty, all from key on if the end is
-// one zero byte, else key up to but not including the end.
+// within returns the versions in the range [key, end). As in etcd, an empty end means one key, and
+// "\x00" means no upper bound.
 func within(versions []*version, key, end []byte) []*version {
 	var in []*version
 	for _, v := range versions {
@@ -223,7 +213,7 @@ func inRange(k string, key, end []byte) bool {
 	}
 }
 
-// keyValue shares the value, which nobody changes.
+// keyValue returns v as a KeyValue, which shares the immutable value.
 func (v *version) keyValue() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key:            []byte(v.key),

@@ -8,11 +8,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Txn does one branch of a transaction, all of it or, on an error, nothing.
-// Every compare, also of nested transactions, and every check sees the store
-// as it was before; each operation sees what those before it wrote. All writes
-// share one revision. Errors are those of the first operation, in order, that
-// cannot be done: see Put and Range. rpctypes.ErrGRPCNoSpace is the last.
+// Txn executes one branch of a transaction atomically. All compares and checks, also of nested
+// transactions, see the store before the transaction. Each operation sees the earlier ones' writes.
+// All writes share one revision. The error is that of the first failing operation: see Put and
+// Range. rpctypes.ErrGRPCNoSpace is checked last.
 func (s *State) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	chosen := s.chooseBranch(r)
 	if err := s.checkBranch(chosen); err != nil {
@@ -32,10 +31,10 @@ func (s *State) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 type branch struct {
 	succeeded bool
 	ops       []*pb.RequestOp
-	nested    map[int]*branch // by place in ops
+	nested    map[int]*branch // by index in ops
 }
 
-// puts are those of a branch, and of the branches nested in it.
+// puts returns the branch's puts, including nested ones.
 func (b *branch) puts() (all []*pb.PutRequest) {
 	for i, op := range b.ops {
 		if p := op.GetRequestPut(); p != nil {
@@ -80,8 +79,8 @@ func (s *State) checkBranch(b *branch) error {
 	return nil
 }
 
-// checkRange is stricter than Range: here a negative revision below the last
-// compaction's is refused too, where Range takes it to mean the newest.
+// checkRange is stricter than Range: it also rejects a negative revision below the compact
+// revision, which Range treats as the latest.
 func (s *State) checkRange(r *pb.RangeRequest) error {
 	switch {
 	case r.GetRevision() == 0:
@@ -119,13 +118,12 @@ func (w *writeTxn) applyOp(op *pb.RequestOp, nested *branch) *pb.ResponseOp {
 	case op.GetRequestTxn() != nil:
 		return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseTxn{ResponseTxn: w.txn(nested)}}
 	}
-	// An operation that names nothing never passes validation.
+	// An empty operation never passes validation.
 	return &pb.ResponseOp{}
 }
 
-// evalCompare decides one compare: over a range, every key must satisfy it. No key
-// at all compares as one whose numbers are all 0, but has no value that a
-// compare of values could match.
+// evalCompare evaluates a compare, which every key in its range must satisfy. A missing key
+// compares with all numbers 0, and fails any value compare.
 func (s *State) evalCompare(c *pb.Compare) bool {
 	versions := within(s.current, c.GetKey(), c.GetRangeEnd())
 	if len(versions) == 0 {
@@ -163,6 +161,6 @@ func satisfies(v *version, c *pb.Compare) bool {
 	case pb.Compare_LESS:
 		return order < 0
 	}
-	// A relation that etcd does not know holds always.
+	// In etcd, an unknown operator always holds.
 	return true
 }

@@ -13,13 +13,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// authStore are who there is, and what each may do, as lists in the order in which things were made. Nothing in a list is changed once others may see it.
+// authStore holds the users and roles, in creation order. Its slices are copied on write.
 type authStore struct {
-	enabled  bool
-	revision uint64 // of the last change of users, roles or permissions, counted from 1
-	users    []user
-	roles    []role
-	// invalidations are the ends of all that was proved until then.
+	enabled       bool
+	revision      uint64 // of the last change to users, roles or permissions; starts at 1
+	users         []user
+	roles         []role
 	invalidations []tokenInvalidation
 }
 
@@ -33,7 +32,8 @@ type role struct {
 	permissions []*authpb.Permission
 }
 
-// tokenInvalidation says that a revision has ended what somebody had proved before it; without a name, everybody.
+// tokenInvalidation invalidates a user's tokens from before an auth revision. An empty name means
+// all users.
 type tokenInvalidation struct {
 	revision uint64
 	name     string
@@ -41,10 +41,10 @@ type tokenInvalidation struct {
 
 const rootName = "root"
 
-// HashOf is what a simulated run has in place of bcrypt. Nobody can be kept from a password by it.
+// HashOf replaces bcrypt in simulated runs. It does not protect the password.
 func HashOf(password string) string { return "hash of " + password }
 
-// Auth says whether authentication is on, and the revision of users and roles.
+// Auth returns whether authentication is enabled, and the auth revision.
 func (s *State) Auth() (on bool, revision uint64) { return s.auth.enabled, s.auth.revision }
 
 func (u *authStore) user(name string) *user {
@@ -65,7 +65,7 @@ func (u *authStore) role(name string) *role {
 	return nil
 }
 
-// bumpRevision counts a change. The lists are new ones from here on, so that a clone keeps its own.
+// bumpRevision increments the auth revision and returns it.
 func (u *authStore) bumpRevision() uint64 {
 	u.revision++
 	return u.revision
@@ -75,7 +75,8 @@ func (u *authStore) invalidateTokens(name string) {
 	u.invalidations = append(slices.Clip(u.invalidations), tokenInvalidation{u.bumpRevision(), name})
 }
 
-// applyAuth answers a request that changes users, roles, or whether authentication is on. ErrNotModelled: it is none.
+// applyAuth applies an auth write, or returns ErrNotModelled. It copies the slices first, so that
+// clones keep their own.
 func (s *State) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
 	u := &s.auth
 	u.users, u.roles = slices.Clone(u.users), slices.Clone(u.roles)
@@ -111,7 +112,7 @@ func (s *State) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return nil, ErrNotModelled
 }
 
-// responseOrError is an answer that counts only without an error.
+// responseOrError returns m only if err is nil.
 func responseOrError(m proto.Message, err error) (proto.Message, error) {
 	if err != nil {
 		return nil, err
@@ -265,7 +266,7 @@ func (u *authStore) revokePermission(r *pb.AuthRoleRevokePermissionRequest) erro
 	return nil
 }
 
-// withoutRange are the permissions that are not about the very same range.
+// withoutRange returns the permissions except those for exactly this range.
 func withoutRange(all []*authpb.Permission, key, end []byte) (remaining []*authpb.Permission) {
 	for _, p := range all {
 		if !bytes.Equal(p.GetKey(), key) || !bytes.Equal(p.GetRangeEnd(), end) {
@@ -275,10 +276,11 @@ func withoutRange(all []*authpb.Permission, key, end []byte) (remaining []*authp
 	return remaining
 }
 
-// errNoPassword is what etcd says to a password for a user who has none.
+// errNoPassword is etcd's error for a password given for a user without one.
 var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, password was given for no password user")
 
-// AskUsers answers a call of the Auth service that changes nothing, without the token that Authenticate gives. ErrNotModelled: it is none.
+// AskUsers executes a read-only Auth call, or returns ErrNotModelled. Authenticate's response has
+// no token.
 func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
 	u, h := &s.auth, header(s.revision)
 	switch r := m.(type) {

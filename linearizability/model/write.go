@@ -5,9 +5,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Put writes a key, at the next revision. Errors: rpctypes.ErrGRPCLeaseNotFound
-// for a lease that is not there, then rpctypes.ErrGRPCKeyNotFound for a value
-// or lease to be kept of a key that is not there, then rpctypes.ErrGRPCNoSpace.
+// Put writes a key at the next revision. Errors, in order: rpctypes.ErrGRPCLeaseNotFound,
+// rpctypes.ErrGRPCKeyNotFound for ignore_value or ignore_lease on a missing key,
+// rpctypes.ErrGRPCNoSpace.
 func (s *State) Put(r *pb.PutRequest) (*pb.PutResponse, error) {
 	if err := s.checkPut(r); err != nil {
 		return nil, err
@@ -20,8 +20,8 @@ func (s *State) Put(r *pb.PutRequest) (*pb.PutResponse, error) {
 	return w.put(r), nil
 }
 
-// DeleteRange removes keys, all at the next revision; where it finds none the
-// revision stays. It has no errors.
+// DeleteRange deletes keys at the next revision. If none match, the revision is unchanged. It never
+// fails.
 func (s *State) DeleteRange(r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 	w := s.begin()
 	defer w.end()
@@ -44,7 +44,7 @@ func (s *State) Compact(r *pb.CompactionRequest) (*pb.CompactionResponse, error)
 	return &pb.CompactionResponse{Header: header(s.revision)}, nil
 }
 
-// checkPut says why a put cannot be done in the present state.
+// checkPut returns the error for a put in the current state, if any.
 func (s *State) checkPut(r *pb.PutRequest) error {
 	if _, found := s.leases[r.GetLease()]; r.GetLease() != 0 && !found {
 		return rpctypes.ErrGRPCLeaseNotFound
@@ -55,8 +55,8 @@ func (s *State) checkPut(r *pb.PutRequest) error {
 	return nil
 }
 
-// writeTxn is a run of writes that share one revision, the state's next. The
-// state's revision moves at its end, and only if something was written.
+// writeTxn groups writes that share the next revision. The state's revision advances at the end, if
+// anything was written.
 type writeTxn struct {
 	s     *State
 	wrote bool
@@ -70,7 +70,7 @@ func (w *writeTxn) end() {
 	}
 }
 
-// revision is the newest revision as seen from within.
+// revision returns the latest revision, as seen inside the transaction.
 func (w *writeTxn) revision() int64 {
 	if w.wrote {
 		return w.s.revision + 1
@@ -84,9 +84,8 @@ func (w *writeTxn) write(v *version) {
 	w.s.write(v)
 }
 
-// put does a put that checkPut let pass. One transaction can delete the key
-// whose value a put of it keeps, since a delete of all keys from one on slips
-// through the check for duplicates; then there is nothing left to keep.
+// put executes a put that passed checkPut. The transaction may have deleted the key whose value the
+// put keeps, as an open-ended delete escapes the duplicate check. Then nothing is kept.
 func (w *writeTxn) put(r *pb.PutRequest) *pb.PutResponse {
 	resp := &pb.PutResponse{}
 	old := w.s.find(r.GetKey())
@@ -98,7 +97,8 @@ func (w *writeTxn) put(r *pb.PutRequest) *pb.PutResponse {
 	return resp
 }
 
-// nextVersion is the version that a put makes at a revision; old is the one before it, or nil.
+// nextVersion returns the version that a put creates at a revision. old is the previous one, or
+// nil.
 func nextVersion(r *pb.PutRequest, old *version, revision int64) *version {
 	v := &version{key: string(r.GetKey()), value: r.GetValue(), lease: r.GetLease(), createRevision: revision, modRevision: revision, version: 1}
 	if old != nil {

@@ -9,25 +9,26 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Backup is what was made of a backup that a client has taken while others went on.
+// Backup is the state restored from a backup that a client took under load.
 type Backup struct {
 	Client int
-	// Index is the entry that it says it is as of.
+	// Index is the applied index that the backup claims.
 	Index                     uint64
 	Revision, CompactRevision int64
-	Hash                      uint32  // HashKV of the newest revision: of all versions that can be read
+	Hash                      uint32  // HashKV at the latest revision, over all readable versions
 	Leases                    []int64 // ids, in order
 	Alarms                    int
 	AuthEnabled               bool
 	AuthRevision              uint64
 }
 
-// CheckBackups holds the promise that what a backup restores is exactly one state of the log: that after the entry that it names. The backups must be in the order of their entries.
+// CheckBackups checks that each backup restores exactly the state after its Index. The backups must
+// be sorted by Index.
 func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizability.Violation {
 	state := model.New()
 	for _, b := range backups {
 		for len(log) > 0 && log[0].Index <= b.Index {
-			_, _ = state.Apply(log[0].Request) // what is refused changes nothing
+			_, _ = state.Apply(log[0].Request) // a failed request changes nothing
 			log = log[1:]
 		}
 		want := Backup{Client: b.Client, Index: b.Index, Revision: state.Revision(), CompactRevision: state.CompactRevision(), Leases: state.Leases(), Alarms: len(state.Alarms())}

@@ -6,20 +6,20 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Changes holds the promise that an acknowledged change of the members is never undone: who was removed stays away, and who was added or promoted stays, until
-// somebody asks for another change.
+// Changes checks that an acknowledged membership change is never undone. A removed member stays
+// removed, and an added or promoted one stays until another change is requested.
 type Changes struct {
 	acknowledged []ackedChange
-	removals     map[uint64][]uint64 // who is to be removed by which entries; looked up, never ranged
+	removals     map[uint64][]uint64 // indexes of removal entries, by member; never ranged
 }
 
-// ackedChange is what a client was told of a member: that it votes, learns, or was removed (neither), by an entry.
+// ackedChange is a member's acknowledged role as of an entry: voter, learner or removed (neither).
 type ackedChange struct {
 	id, index          uint64
 	isVoter, isLearner bool
 }
 
-// Removes notes that a committed entry asks for a removal.
+// Removes records that a committed entry requests a removal.
 func (c *Changes) Removes(id, index uint64) {
 	if c.removals == nil {
 		c.removals = make(map[uint64][]uint64)
@@ -27,14 +27,15 @@ func (c *Changes) Removes(id, index uint64) {
 	c.removals[id] = append(c.removals[id], index)
 }
 
-// Acknowledged notes that a client was told that somebody votes, learns, or was removed (neither), by an entry. now says who the members were after it.
+// Acknowledged records that a client learned a member's role as of an entry: voter, learner or
+// removed (neither). roster is the membership after that entry.
 func (c *Changes) Acknowledged(id, index uint64, isVoter, isLearner bool, roster Roster) *linearizability.Violation {
 	a := ackedChange{id, index, isVoter, isLearner}
 	c.acknowledged = append(c.acknowledged, a)
 	return c.check(&a, index, &roster)
 }
 
-// Now wants everything that was acknowledged to hold still, after a later entry.
+// Now checks that all acknowledged changes still hold after a later entry.
 func (c *Changes) Now(index uint64, roster Roster) *linearizability.Violation {
 	for i := range c.acknowledged {
 		if a := &c.acknowledged[i]; a.index <= index {

@@ -2,17 +2,17 @@ package replicas
 
 import "github.com/detcd/detcd/linearizability"
 
-// Commits holds raft's own invariants (LogInv and LeaderCompletenessInv of its specification,
-// tla/etcdraft.tla) at the moment at which a commit index moves, or a leader is
-// elected. Durability sees the same only when the entries are applied, which may be never.
+// Commits checks Raft's LogInv and LeaderCompletenessInv (tla/etcdraft.tla) whenever a commit index
+// advances or a leader is elected. Durability detects the same violations only when the entries are
+// applied, which may never happen.
 type Commits struct {
-	// terms are those of the committed entries, by index; 0: nobody has told.
+	// terms are the committed entries' terms by index, or 0 if unreported.
 	terms []uint64
-	// commitTerm is the term in which a member has first known the last of them to be committed.
+	// commitTerm is the term in which a member first knew the last of them to be committed.
 	commitTerm uint64
 }
 
-// Moved looks at a member, in a term, whose commit index has moved from one entry to another.
+// Moved checks a member, in a term, whose commit index has advanced.
 func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if missing := int(to) + 1 - len(c.terms); missing > 0 {
 		c.terms, c.commitTerm = append(c.terms, make([]uint64, missing)...), term
@@ -20,7 +20,7 @@ func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint6
 	for i := to; i > from; i-- {
 		entryTerm := termOf(i)
 		switch {
-		case entryTerm == 0 || entryTerm == c.terms[i]: // and so are all before it
+		case entryTerm == 0 || entryTerm == c.terms[i]: // the earlier entries match too
 			return nil
 		case c.terms[i] != 0:
 			return linearizability.Broken("what is committed is the same everywhere", nil,
@@ -43,10 +43,10 @@ func (c *Commits) TermOf(index uint64) uint64 {
 	return c.terms[index]
 }
 
-// Elected looks at a member that has come to lead a term.
+// Elected checks that a new leader has all committed entries.
 func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if len(c.terms) == 0 || term <= c.commitTerm {
-		return nil // a leader of the past
+		return nil // a stale leader
 	}
 	i := uint64(len(c.terms) - 1)
 	if entryTerm := termOf(i); last < i || entryTerm != 0 && c.terms[i] != 0 && entryTerm != c.terms[i] {

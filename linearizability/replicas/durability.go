@@ -4,15 +4,16 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Durability holds a promise of consensus (Raft thesis, section 3.2): what was committed stays committed, and is the same on every member and after every restart.
+// Durability checks that a committed entry stays committed, and is the same on every member and
+// after every restart (Raft thesis, section 3.2).
 type Durability struct {
 	entries map[uint64]committedEntry
-	highest uint64 // index of the last entry that any member has committed
+	highest uint64 // highest index that any member has committed
 }
 
 type committedEntry struct{ member, term, hash uint64 }
 
-// Committed notes that a member takes the entry at index for committed; hash is of its data.
+// Committed records that a member considers an entry committed. hash covers its data.
 func (d *Durability) Committed(member, index, term, hash uint64) *linearizability.Violation {
 	if d.entries == nil {
 		d.entries = make(map[uint64]committedEntry)
@@ -42,13 +43,12 @@ func (d *Durability) Committed(member, index, term, hash uint64) *linearizabilit
 	return nil
 }
 
-// subjectOf is a subject of two members and some entries.
 func subjectOf(member, other uint64, entries ...uint64) linearizability.Subject {
 	return linearizability.Subject{Members: []uint64{member, other}, Entries: entries}
 }
 
-// Recovered wants a member to have everything that was ever committed. The member has recovered, and a quorum with it. This finds entries that all
-// members have lost.
+// Recovered checks that a member has every entry ever committed, once it and a quorum have
+// recovered. This detects entries that all members have lost.
 func (d *Durability) Recovered(member, commit uint64) *linearizability.Violation {
 	if commit < d.highest {
 		return linearizability.Broken("durability", nil, "entry %d was committed, member %x has recovered only %d", d.highest, member, commit).

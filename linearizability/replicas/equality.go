@@ -1,5 +1,5 @@
-// Package replicas holds what members promise of the log and of their states, while a run goes on: all have the same, and nothing that was
-// committed is lost.
+// Package replicas checks the members' logs and states during a run: all members agree, and no
+// committed entry is lost. Its checkers are not safe for concurrent use.
 package replicas
 
 import (
@@ -8,21 +8,22 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Equality holds the promise that all members have the same state once they have applied the same entry: their state hashes are equal at
-// every index, through crashes, replays and snapshots. It would miss a difference that the state hash does not cover.
+// Equality checks that all members have equal state hashes at every applied index, across crashes,
+// replays and snapshots. It misses differences that the state hash does not cover.
 type Equality struct {
 	seen map[uint64]hashReport
 }
 
 type hashReport struct{ member, hash uint64 }
 
-// At is the hash that the state has after an entry; false: nobody has told yet.
+// At returns the state hash after an entry, if a member has reported it.
 func (r *Equality) At(index uint64) (hash uint64, known bool) {
 	s, known := r.seen[index]
 	return s.hash, known
 }
 
-// Observe notes a member's state hash once it has applied the entry at index, or installed a snapshot up to it.
+// Observe checks a member's state hash after it applies the entry at index, or installs a snapshot
+// up to it.
 func (r *Equality) Observe(member, index, hash uint64) *linearizability.Violation {
 	if r.seen == nil {
 		r.seen = make(map[uint64]hashReport)

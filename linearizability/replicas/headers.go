@@ -6,22 +6,23 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Headers holds what members say of themselves in the headers of their answers, whatever was asked:
+// Headers checks the headers of all responses:
 //
-//   - The cluster and the member are those that the client asked.
-//   - One run of a member never goes back: neither its term nor its revision is older than what it had told before the call was made.
-//   - The term is one that somebody has reached. Where the answer depends on a leader, it is not older than that of any leader who was elected before the call.
+//   - The cluster and member ids are those that the client called.
+//   - A process's term and revision are no older than any that it reported before the call.
+//   - Some member has reached the term. If the response depends on a leader, the term is no older
+//     than that of any leader elected before the call.
 type Headers struct {
-	Cluster    uint64           // to which members belong from now on
-	maxTerm    uint64           // the newest term
-	leaderTerm uint64           // the newest term that has had a leader
-	lastHeader map[process]Told // by each run; looked up, never ranged
+	Cluster    uint64 // the members' current cluster id
+	maxTerm    uint64
+	leaderTerm uint64           // the highest term that has had a leader
+	lastHeader map[process]Told // never ranged
 }
 
-// firstTerm is the one in which a cluster's members begin.
+// firstTerm is the term in which a cluster's members start.
 const firstTerm = 1
 
-// Told is the least that the header of an answer may say: see Headers.Ask.
+// Told is the lower bound for a response header: see Headers.Ask.
 type Told struct {
 	cluster    uint64
 	leaderTerm uint64
@@ -29,7 +30,7 @@ type Told struct {
 	revision   int64
 }
 
-// Reached notes that some member is in a term, and whether it leads in it.
+// Reached records that some member is in a term, and whether it is the leader.
 func (h *Headers) Reached(term uint64, isLeader bool) {
 	h.maxTerm = max(h.maxTerm, term)
 	if isLeader {
@@ -37,21 +38,21 @@ func (h *Headers) Reached(term uint64, isLeader bool) {
 	}
 }
 
-// Ask returns the least that the answer may say to a call that is made now to a run of a member.
+// Ask returns the lower bound for the header of a call to a process that starts now.
 func (h *Headers) Ask(member, incarnation uint64) Told {
 	t := h.lastHeader[process{member, incarnation}]
 	t.cluster, t.leaderTerm = h.Cluster, h.leaderTerm
 	return t
 }
 
-// Kind is what kind of answer a header belongs to.
+// Kind describes the response that a header belongs to.
 type Kind struct {
-	SameRun    bool // the run that answers had begun when the call was made
-	Led        bool // the answer depends on a leader
-	NoRevision bool // the service tells none
+	SameRun    bool // the responding process had started before the call
+	Led        bool // the response depends on a leader
+	NoRevision bool // the service reports no revision
 }
 
-// Answer looks at the header of an answer from a run of a member. since is what Ask returned when the call was made.
+// Answer checks the header of a process's response. floor is Ask's result at the time of the call.
 func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, floor Told, kind Kind) *linearizability.Violation {
 	violation := func(format string, args ...any) *linearizability.Violation {
 		return linearizability.Broken("headers are true", nil, "member %x answers with the header {%s}: "+format,

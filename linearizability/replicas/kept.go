@@ -2,32 +2,34 @@ package replicas
 
 import "github.com/detcd/detcd/linearizability"
 
-// Kept holds the promise that what was acknowledged stays, whatever befalls the members: one is repaired or replaced, or one alone is left of the cluster. Each leader has in its log
-// all entries that clients had been told of before its election. So whatever it writes comes after them.
+// Kept checks that acknowledged entries survive, even if a member is repaired or replaced, or only
+// one member remains. A leader's log has all entries acknowledged before its election, so its own
+// entries follow them.
 //
-// Durability notices such a loss, too, where a member still knows the lost entry. This one needs nobody but the client.
+// Durability also detects such a loss if a member still has the lost entry. Kept needs only the
+// client.
 type Kept struct {
-	lastAcked       ackedEntry            // the last entry that a client was told of
-	ackedAtElection map[uint64]ackedEntry // what it was when a leader was elected, by term; looked up, never ranged
+	lastAcked       ackedEntry
+	ackedAtElection map[uint64]ackedEntry // lastAcked at each election, by term; never ranged
 }
 
-// ackedEntry is an entry that a client knows to be committed, and the operation by which it does.
+// ackedEntry is an entry that a client knows to be committed, through operation op.
 type ackedEntry struct {
 	index uint64
 	op    int
 }
 
-// Acknowledged notes the answer to an operation: its effect, or what it has read, is that of the log up to an entry.
+// Acknowledged records a response that reflects the log up to index.
 func (k *Kept) Acknowledged(op int, index uint64) {
 	if index > k.lastAcked.index {
 		k.lastAcked = ackedEntry{index, op}
 	}
 }
 
-// Newest is the last entry that a client was told of.
+// Newest returns the highest acknowledged index.
 func (k *Kept) Newest() uint64 { return k.lastAcked.index }
 
-// Elected notes that a term has a leader.
+// Elected records that a term has a leader.
 func (k *Kept) Elected(term uint64) {
 	if k.ackedAtElection == nil {
 		k.ackedAtElection = make(map[uint64]ackedEntry)
@@ -37,7 +39,7 @@ func (k *Kept) Elected(term uint64) {
 	}
 }
 
-// Committed looks at an entry that a member applies.
+// Committed checks an entry that a member applies.
 func (k *Kept) Committed(index, term uint64) *linearizability.Violation {
 	if before := k.ackedAtElection[term]; index <= before.index {
 		return linearizability.Broken("what was acknowledged stays", nil,
@@ -47,7 +49,7 @@ func (k *Kept) Committed(index, term uint64) *linearizability.Violation {
 	return nil
 }
 
-// Confirms looks at a leader that tells another member how far a linearizable read has to see.
+// Confirms checks a read index that a leader sends to another member.
 func (k *Kept) Confirms(leader, term, index uint64) *linearizability.Violation {
 	if before := k.ackedAtElection[term]; index < before.index {
 		return linearizability.Broken("what was acknowledged stays", nil,

@@ -4,16 +4,17 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Leaders holds the promise that a term has one leader at most (Raft thesis, section 3.2), whoever belongs to the cluster by then, and whoever thinks so.
+// Leaders checks that a term has at most one leader (Raft thesis, section 3.2), regardless of any
+// member's view of the membership.
 type Leaders struct {
-	byTerm map[uint64]process // each term's; looked up, never ranged
+	byTerm map[uint64]process // never ranged
 }
 
-// process is a member in one run of it.
+// process is one incarnation of a member.
 type process struct{ member, incarnation uint64 }
 
-// Leads notes that a run of a member leads in a term. A later run of the same member counts as another leader: it can only come to lead in the same
-// term if its earlier run had led before the vote for itself was durable.
+// Leads records that a process leads a term. A later process of the same member counts as another
+// leader. It can win the same term only if the earlier one led before its own vote was durable.
 func (l *Leaders) Leads(member, incarnation, term uint64) *linearizability.Violation {
 	if l.byTerm == nil {
 		l.byTerm = make(map[uint64]process)

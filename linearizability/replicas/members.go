@@ -6,24 +6,24 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Members holds what is promised of who belongs to the cluster:
+// Members checks the membership invariants:
 //
-//   - Raft's configuration and the replicated state name the same members, on every member and after every entry.
-//   - Whoever was removed never belongs to it again.
+//   - Raft's configuration matches the replicated state, on every member and after every entry.
+//   - A removed member never rejoins.
 type Members struct {
-	rosters map[uint64]Roster // after each change; looked up, never ranged
-	changes []uint64          // the indexes of these entries, in order
-	removed map[uint64]uint64 // by which entry; looked up, never ranged
+	rosters map[uint64]Roster // after each change, by index; never ranged
+	changes []uint64          // the indexes of the changes, in order
+	removed map[uint64]uint64 // index of each member's removal; never ranged
 }
 
-// Roster is who votes and who learns, in order.
+// Roster is a membership: the sorted ids of voters and learners.
 type Roster struct {
 	Voters, Learners []uint64
 	// Pending are the Learners that clients see as voters, and that count once they have caught up.
 	Pending []uint64
 }
 
-// Has says whether somebody is one of them.
+// Has reports whether id is a voter or a learner.
 func (r *Roster) Has(id uint64) bool {
 	return slices.Contains(r.Voters, id) || slices.Contains(r.Learners, id)
 }
@@ -37,7 +37,8 @@ func (r *Roster) equal(o *Roster) bool {
 	return slices.Equal(r.Voters, o.Voters) && slices.Equal(r.Learners, o.Learners)
 }
 
-// Observe notes what a member's state and its raft say of the members after an entry. newest says that nobody has told of an entry that late before.
+// Observe checks the membership in a member's state and in its Raft configuration after an entry.
+// newest reports whether the index is the highest observed so far.
 func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool, _ *linearizability.Violation) {
 	violation := func(format string, args ...any) *linearizability.Violation {
 		return linearizability.Broken("who belongs to the cluster", nil, "after entry %d member %x has voters %x and learners %x: "+format,
@@ -70,15 +71,15 @@ func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool
 	return true, nil
 }
 
-// Refounded notes that an operator has made a new cluster of the state after an entry. If that
-// entry changed the members, those of the new cluster take their place.
+// Refounded records a forced new cluster from the state after an entry. If that entry changed the
+// membership, the new cluster's membership replaces it.
 func (m *Members) Refounded(index uint64) {
 	if last := len(m.changes) - 1; last >= 0 && m.changes[last] == index {
 		m.changes = m.changes[:last]
 	}
 }
 
-// At returns who the members were after an entry.
+// At returns the membership after an entry.
 func (m *Members) At(index uint64) Roster {
 	n, exact := slices.BinarySearch(m.changes, index)
 	if exact {
@@ -90,7 +91,7 @@ func (m *Members) At(index uint64) Roster {
 	return m.rosters[m.changes[n-1]]
 }
 
-// Now returns who the members are after the last change.
+// Now returns the membership after the last change.
 func (m *Members) Now() Roster {
 	if len(m.changes) == 0 {
 		return Roster{}
@@ -98,7 +99,7 @@ func (m *Members) Now() Roster {
 	return m.rosters[m.changes[len(m.changes)-1]]
 }
 
-// Previous returns who the members were before the last change.
+// Previous returns the membership before the last change.
 func (m *Members) Previous() Roster {
 	if len(m.changes) < 2 {
 		return Roster{}
@@ -106,5 +107,5 @@ func (m *Members) Previous() Roster {
 	return m.rosters[m.changes[len(m.changes)-2]]
 }
 
-// RemovedBy returns the entry that has removed somebody; 0: none has.
+// RemovedBy returns the index of the entry that removed a member, or 0.
 func (m *Members) RemovedBy(id uint64) uint64 { return m.removed[id] }

@@ -2,29 +2,29 @@ package replicas
 
 import "github.com/detcd/detcd/linearizability"
 
-// Promised is what one member has told others, and so has to find on its disk however it ends: the
-// latest term in which it has voted or acknowledged, its vote there, and the entries.
+// Promised is the Raft state that a member has revealed to peers, so it must survive any crash: the
+// latest term in which it voted or acknowledged, its vote, and the acknowledged entries.
 type Promised struct {
 	term, vote uint64
-	// ackedIndex is the last entry that it has acknowledged, to the leader of the term to. terms are those
-	// of the entries up to there, by index; 0: it was in a snapshot.
+	// ackedIndex is the last entry acknowledged, to the leader of ackedInTerm. terms are the terms
+	// of the entries up to it, by index, or 0 if in a snapshot.
 	ackedIndex, ackedInTerm uint64
 	terms                   []uint64
 }
 
-// Stored is what a start finds on a disk.
+// Stored is the Raft state that a member reads from disk at startup.
 type Stored struct {
 	Term, Vote, Last uint64
-	// TermOf returns an entry's term; 0: it is in a snapshot.
+	// TermOf returns an entry's term, or 0 if it is in a snapshot.
 	TermOf func(index uint64) uint64
-	// OpenChanges counts the changes of the members beyond the commit index.
+	// OpenChanges counts the membership changes beyond the commit index.
 	OpenChanges int
 }
 
-// Started notes what a start has found: the member goes by it from then on.
+// Started records the state read at startup, which binds the member from then on.
 func (p *Promised) Started(s Stored) {
 	p.Voted(s.Term, s.Vote)
-	// The leader of its present term may yet replace entries of earlier ones.
+	// The current term's leader may still replace entries of earlier terms.
 	ackedInTerm := s.Term
 	if s.Last > 0 && s.TermOf(s.Last) != 0 && s.TermOf(s.Last) < ackedInTerm {
 		ackedInTerm--
@@ -32,14 +32,14 @@ func (p *Promised) Started(s Stored) {
 	p.Acknowledged(ackedInTerm, s.Last, s.TermOf)
 }
 
-// Voted notes a vote; for 0, that the member has spoken in a term.
+// Voted records a vote. A vote of 0 records only a message sent in that term.
 func (p *Promised) Voted(term, vote uint64) {
 	if term > p.term || term == p.term && vote != 0 {
 		p.term, p.vote = term, vote
 	}
 }
 
-// Acknowledged notes that the member has told the leader of a term that it has the entries up to index.
+// Acknowledged records that the member acknowledged the entries up to index to a term's leader.
 func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) {
 	p.Voted(term, 0)
 	if term < p.ackedInTerm || term == p.ackedInTerm && index <= p.ackedIndex {
@@ -47,7 +47,7 @@ func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) 
 	}
 	p.ackedIndex, p.ackedInTerm = index, term
 	p.terms = append(p.terms, make([]uint64, max(0, int(index)+1-len(p.terms)))...)[:index+1]
-	for i := index; i > 0; i-- { // logs that have one entry in common have all before it in common
+	for i := index; i > 0; i-- { // by log matching, all entries before a common one match
 		t := termOf(i)
 		if t == p.terms[i] {
 			break
@@ -56,13 +56,13 @@ func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) 
 	}
 }
 
-// Check holds a copy of a running member's disk to the promises.
+// Check checks a copy of a running member's disk against p.
 func (p *Promised) Check(member uint64, s Stored) *linearizability.Violation {
 	return p.check(member, s, "what a member has promised is on its disk",
 		"were member %x to lose its power now, it would start ")
 }
 
-// CheckRestart holds what a member has found at a real start to the promises of its previous run.
+// CheckRestart checks the state read at a real restart against the previous process's p.
 func (p *Promised) CheckRestart(member uint64, s Stored) *linearizability.Violation {
 	return p.check(member, s, "a restart keeps all votes and acknowledgements",
 		"member %x restarts ")
@@ -78,7 +78,7 @@ func (p *Promised) check(member uint64, s Stored, invariant, prefix string) *lin
 	if at > 0 {
 		storedTerm, ackedTerm = s.TermOf(at), p.terms[at]
 	}
-	// Only a later leader may replace entries, and its own stand in their place.
+	// Only a later leader may replace entries, with its own.
 	replaced := storedTerm != 0 && ackedTerm != 0 && storedTerm != ackedTerm
 	switch {
 	case s.Term < p.term:

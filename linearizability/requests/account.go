@@ -8,11 +8,12 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkAllRequested wants somebody to have asked for everything in the log. An entry that no answered operation claims must be a request of unknown outcome. Each of
-// these stands for one entry at most, and for none before what had been answered when it was called.
+// checkAllRequested checks that every client request in the log was made. An entry that no
+// operation claims must match a request of unknown outcome. Each of those accounts for at most one
+// entry, which must follow all operations that returned before its call.
 func (w *witness) checkAllRequested() *linearizability.Violation {
-	unclaimed := make(map[string][]int) // places in the log that nobody claims, by request
-	var reqKeys []string                // of free, in order of their first place
+	unclaimed := make(map[string][]int) // indexes into w.log, by requestKey
+	var reqKeys []string                // keys of unclaimed, in log order
 	clientIDs := clientLeaseIDs(w.history)
 	for at, a := range w.log {
 		if _, claimed := w.claimed[logPosition{a.Index, a.Position}]; claimed || !isClientOnly(a.Request) || w.served(a.Request) {
@@ -43,7 +44,8 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 	return nil
 }
 
-// unrequestedViolation is the violation of an entry that nobody can have asked for. Whoever asked for the same is in question, too: it may have been done twice.
+// unrequestedViolation returns the violation for an entry that no client requested. It includes
+// operations with an equal request, which may have been applied twice.
 func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string, unknown []int) *linearizability.Violation {
 	subject := linearizability.Subject{Entries: []uint64{a.Index}}
 	duplicate := ""
@@ -57,8 +59,9 @@ func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string
 		a.Index, a.Position, linearizability.Text(a.Request), duplicate).About(subject)
 }
 
-// firstUnmatched pairs places in the log with equal requests of unknown outcome. It returns the first place that is left over, or -1. A request can stand
-// only behind its floor. So a place is left over if fewer requests have their floor before it than there are places up to it.
+// firstUnmatched matches unclaimed positions with equal requests of unknown outcome, and returns
+// the first one left over, or -1. A request can match only after its floor. So a position is left
+// over if the positions up to it outnumber the floors before it.
 func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64) int {
 	byFloor := slices.Clone(unknown)
 	slices.SortStableFunc(byFloor, func(a, b int) int { return cmp.Compare(floors[a], floors[b]) })
@@ -75,7 +78,8 @@ func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64
 	return -1
 }
 
-// floors gives for each operation of unknown outcome the last place that had been answered when it was called.
+// floors returns, for each operation of unknown outcome, the highest rank that had returned before
+// its call.
 func (w *witness) floors() map[int]uint64 {
 	var unknown, positioned []int
 	for i := range w.history {

@@ -5,24 +5,23 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Authored is what a key's history says of one version.
+// Authored is the reported author of one version of a key.
 type Authored struct {
 	Key      []byte
 	Revision int64
-	Known    bool // somebody has noted who made it
+	Known    bool // the author was recorded
 	User     string
-	Time     int64 // true time in nanoseconds, as the calendar of members has it
+	Time     int64 // true time in nanoseconds, by the members' wall clock
 }
 
 const (
 	invariantAuthors = "the history of a key says who has written it, and when"
-	// authorTimeTolerance is how much of a time may be cut off, in nanoseconds: it is told in seconds.
+	// authorTimeTolerance, in nanoseconds, allows for times that are truncated to seconds.
 	authorTimeTolerance = 1_001_000_000
 )
 
-// CheckAuthors holds what was told of authors to the log, and their times to the calls of clients: a
-// version was made after its call, and before anybody could see it. noted says whether an entry has a
-// place for authors.
+// CheckAuthors checks reported authors against the log. A version's time must be after its call,
+// and before it became visible. recordsAuthors reports whether an entry can record authors.
 func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported []Authored, recordsAuthors func(index uint64) bool) *linearizability.Violation {
 	type position struct {
 		index    uint64

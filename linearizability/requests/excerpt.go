@@ -12,24 +12,24 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// excerpt is the part of a history without an order that shows why there is none: a few dozen operations up to the first answer that nothing explains.
-// What came before is the states in which it begins.
+// excerpt shows why a history is not linearizable: a few dozen operations up to the first
+// unexplained response. Its start states summarize the earlier operations.
 type excerpt struct {
 	search  *search
 	ops     []porcupine.Operation
-	origin  []int // of ops, in the history
-	failing int   // of ops: the one whose answer nothing explains
+	origin  []int // history indexes of ops
+	failing int   // index in ops of the unexplained response
 }
 
 const (
-	// excerptOps is how many operations that have an order an excerpt begins with.
+	// excerptOps is the number of linearizable operations that an excerpt begins with.
 	excerptOps = 24
 	// maxExcerptSteps bounds the searches for an excerpt: see maxPorcupineSteps.
 	maxExcerptSteps = 4 * maxPorcupineSteps
-	maxLabelRunes   = 60 // characters of a request, or an answer, in a picture
+	maxLabelRunes   = 60 // of a request or response in the visualization
 )
 
-// findExcerpt finds the excerpt of a window that has no order.
+// findExcerpt returns the excerpt of a window that is not linearizable.
 func (w *window) findExcerpt() *excerpt {
 	var returns []int64
 	for i := range w.ops {
@@ -38,7 +38,8 @@ func (w *window) findExcerpt() *excerpt {
 		}
 	}
 	slices.Sort(returns)
-	// A beginning of a history that has no order has none when more follows. So the first return without one can be searched for by halves.
+	// A non-linearizable prefix stays so when extended, so binary search finds the first failing
+	// return.
 	n := sort.Search(len(returns)-1, func(n int) bool {
 		s := newSearch(w.initial, maxExcerptSteps)
 		ops, _ := w.opsUntil(returns[n])
@@ -52,7 +53,8 @@ func (w *window) findExcerpt() *excerpt {
 	return e
 }
 
-// opsUntil returns the operations as they stood at a time: those under way then have no answer, and those that only read are left out.
+// opsUntil returns the operations as of a time. Writes in flight have no response, and reads in
+// flight are omitted.
 func (w *window) opsUntil(end int64) (ops []porcupine.Operation, origin []int) {
 	for i, o := range w.ops {
 		switch {
@@ -77,8 +79,8 @@ func longest(orders [][]int) (best []int) {
 	return best
 }
 
-// trimPrefix takes the operations that come first in an order out of the excerpt, and has it begin with what they lead to. No order of those that are
-// left explains them either: with those taken out before it, it would be one of all.
+// trimPrefix removes the first operations of a linearization, and starts the excerpt in their
+// resulting states. The rest is still not linearizable: otherwise the whole would be.
 func (e *excerpt) trimPrefix(order []int) {
 	prefix := order[:max(0, len(order)-excerptOps)]
 	for _, i := range prefix {
@@ -96,7 +98,7 @@ func (e *excerpt) trimPrefix(order []int) {
 	e.ops, e.origin = ops, origin
 }
 
-// describe says what has no order.
+// describe returns the text of the violation.
 func (e *excerpt) describe(h linearizability.History, total int, group string) string {
 	text := fmt.Sprintf("no order of the %d operations on the keys %s/ explains their answers. The first answer that none explains is that of\n", total, group)
 	text += describe(e.origin[e.failing], &h[e.origin[e.failing]])
@@ -104,7 +106,7 @@ func (e *excerpt) describe(h linearizability.History, total int, group string) s
 	return text
 }
 
-// finalStates returns the states after as many of the excerpt's operations as have an order.
+// finalStates returns the states after the excerpt's longest partial linearization.
 func (e *excerpt) finalStates() stateSet {
 	_, info := porcupine.CheckOperationsVerbose(e.search.model(), e.ops, 0)
 	states := e.search.start
@@ -116,7 +118,7 @@ func (e *excerpt) finalStates() stateSet {
 	return states
 }
 
-// draw draws the excerpt as a page of HTML.
+// draw writes the excerpt as an HTML page.
 func (e *excerpt) draw(out io.Writer) error {
 	for i := range e.ops {
 		o := e.ops[i].Input.(*linearizability.Operation)
@@ -124,7 +126,7 @@ func (e *excerpt) draw(out io.Writer) error {
 	}
 	model := e.search.model()
 	_, info := porcupine.CheckOperationsVerbose(model, e.ops, 0)
-	e.search.steps, e.search.maxSteps = 0, math.MaxInt // the drawing takes all the steps of the orders found once more
+	e.search.steps, e.search.maxSteps = 0, math.MaxInt // Visualize repeats the steps
 	return porcupine.Visualize(model, info, out)
 }
 

@@ -11,9 +11,11 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// This file says what was wrong with an answer, once it is known to be wrong: which fields, and which entries of the log explain what they had to be.
+// This file explains a wrong response: which fields differ, and which log entries determine their
+// expected values.
 
-// outcomeViolation is the violation of an operation that was refused and had to be answered, or the other way round, or was refused for another reason.
+// outcomeViolation returns the violation for an operation that wrongly failed or succeeded, or
+// failed with the wrong error.
 func (w *witness) outcomeViolation(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
 	expected := "answered: "
@@ -30,7 +32,7 @@ func (w *witness) outcomeViolation(i int, response proto.Message, err error) *li
 		About(linearizability.Subject{Entries: []uint64{o.Index}})
 }
 
-// responseViolation is the violation of an answer that is not what the log says.
+// responseViolation returns the violation for a response that contradicts the log.
 func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
 	o := &w.history[i]
 	v := linearizability.Broken("linearizability", []int{i}, "op %d was answered wrongly: the log up to its own place in it, entry %d, says otherwise\n%s",
@@ -39,7 +41,7 @@ func (w *witness) responseViolation(i int, want proto.Message) *linearizability.
 	return v
 }
 
-// explainStaleRead adds to the violation of an operation that comes too early in the log what it would have been answered in its right place: at once after the
+// explainStaleRead adds to v the response that a stale read should have had, right after the
 // operation that it had to follow.
 func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
 	first, late := v.Ops[0], v.Ops[1]
@@ -59,7 +61,7 @@ func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizabilit
 	return v
 }
 
-// addDifferences adds to a violation in which fields an answer is wrong, and who wrote what had to be there.
+// addDifferences adds a response's wrong fields to v, with the writers of the expected values.
 func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto.Message) {
 	v.Differences = linearizability.Differences(withoutMemberFields(w.history[i].Response), withoutMemberFields(want))
 	for n := range v.Differences {
@@ -85,15 +87,15 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 	}
 }
 
-// maxOpsShown is to how many operations an explanation adds another one.
+// maxOpsShown limits the operations that an explanation adds to a violation.
 const maxOpsShown = 6
 
-// findWriter returns the request in the log that made a revision, and the operation that asked for it, -1 if none did.
+// findWriter returns the logged request that created a revision, and its operation or -1.
 func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	state := model.New()
 	for at := range w.log {
 		a := &w.log[at]
-		_, _ = state.Apply(a.Request) // where it is refused it makes no revision
+		_, _ = state.Apply(a.Request) // a failed request creates no revision
 		if state.Revision() >= revision {
 			if i, known := w.claimed[logPosition{a.Index, a.Position}]; known {
 				return a, i
@@ -104,14 +106,14 @@ func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	return nil, -1
 }
 
-// stateAfter is the state after an entry.
+// stateAfter returns the state after an entry.
 func (w *witness) stateAfter(index uint64) *model.State {
 	state := model.New()
 	for _, a := range w.log {
 		if a.Index > index {
 			break
 		}
-		_, _ = state.Apply(a.Request) // a refused request changes nothing
+		_, _ = state.Apply(a.Request) // a failed request changes nothing
 	}
 	return state
 }

@@ -7,11 +7,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// noLeader is what a member says of itself while it knows of no leader.
+// noLeader is the error in the Status of a member without a leader.
 const noLeader = "etcdserver: no leader"
 
-// expectedStatus is what a member's answer about itself has to be, where the log decides that: the revision, the alarms, and that it stores no less than there is. The rest is
-// taken as it was answered: whoever knows the members holds it to them.
+// expectedStatus returns a status response with the fields that the log determines: the revision,
+// the alarms and a minimum database size. It keeps the other reported fields, for checks that know
+// the members.
 func (w *witness) expectedStatus(reported proto.Message) proto.Message {
 	want := proto.Clone(reported)
 	switch r := want.(type) {

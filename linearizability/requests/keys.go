@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// keys is the state of porcupine's model: the keys that exist, in order. It is copied, never changed in place.
+// keys is the state of porcupine's model: the live keys, sorted. It is copied on write.
 type keys []key
 
 type key struct {
@@ -24,7 +24,7 @@ type key struct {
 	lease       int64
 }
 
-// encode appends to b what no other state has.
+// encode appends a unique encoding of the state to b.
 func (k keys) encode(b []byte) []byte {
 	for _, kv := range k {
 		b = binary.AppendUvarint(b, uint64(len(kv.name)))
@@ -61,12 +61,12 @@ func (k keys) within(from, end []byte) keys {
 	return in
 }
 
-// sameSlice says that two states are the same one, not only equal.
+// sameSlice reports whether two states are identical, not merely equal.
 func (k keys) sameSlice(other keys) bool {
 	return len(k) == len(other) && (len(k) == 0 || &k[0] == &other[0])
 }
 
-// withoutLease is what is left when a lease has ended.
+// withoutLease returns the keys that remain after a lease is revoked.
 func (k keys) withoutLease(lease int64) (remaining keys) {
 	if lease == 0 || !slices.ContainsFunc(k, func(kv key) bool { return kv.lease == lease }) {
 		return k
@@ -80,8 +80,9 @@ func (k keys) withoutLease(lease int64) (remaining keys) {
 	return remaining
 }
 
-// step returns the states that an operation may lead to; none if its answer can't be explained. An operation without an answer may also have
-// changed nothing, unless it is known to stand in the log: see Settle.
+// step returns the states that an operation may lead to, or none if its response is impossible. An
+// operation without a response may also have no effect, unless it is known to be in the log: see
+// Settle.
 func step(k keys, o *linearizability.Operation, output any) []keys {
 	var next []keys
 	switch r := o.Request.(type) {
@@ -112,8 +113,8 @@ func step(k keys, o *linearizability.Operation, output any) []keys {
 	return next
 }
 
-// put writes one key to k. before is the state in which the transaction began: it decides whether there is a value or a lease to keep. Where the
-// transaction has deleted the key since then, nothing is kept.
+// put writes one key to k. before, the state at the transaction's start, decides whether there is a
+// value or lease to keep. If the transaction has since deleted the key, nothing is kept.
 func put(before, k keys, r *pb.PutRequest, resp *pb.PutResponse) (keys, bool) {
 	if _, exists := before.find(r.GetKey()); !exists && (r.GetIgnoreValue() || r.GetIgnoreLease()) {
 		return nil, false
@@ -165,7 +166,7 @@ func deleteRange(k keys, r *pb.DeleteRangeRequest, resp *pb.DeleteRangeResponse)
 	return to, true
 }
 
-// rangeMatches says whether a range's answer fits the state, as far as that does not depend on revisions.
+// rangeMatches reports whether a range response fits the state, ignoring revisions.
 func rangeMatches(k keys, r *pb.RangeRequest, resp *pb.RangeResponse) bool {
 	in := k.within(r.GetKey(), r.GetRangeEnd())
 	if hasRevisionFilter(r) {
@@ -182,7 +183,7 @@ func rangeMatches(k keys, r *pb.RangeRequest, resp *pb.RangeResponse) bool {
 		return false
 	}
 	if limited && (r.GetSortOrder() == pb.RangeRequest_NONE || r.GetSortTarget() == pb.RangeRequest_KEY && r.GetSortOrder() == pb.RangeRequest_ASCEND) {
-		in = in[:r.GetLimit()+1] // without an order, etcd limits first, and sorts what is left together with the one key that tells it of more
+		in = in[:r.GetLimit()+1] // without a sort order, etcd sorts only the first limit+1 keys
 	}
 	if r.GetSortTarget() == pb.RangeRequest_CREATE || r.GetSortTarget() == pb.RangeRequest_MOD {
 		return limited && int64(len(resp.GetKvs())) == r.GetLimit() && matchSubset(applyKeysOnly(in, r), sortedByKey(resp.GetKvs())) ||
@@ -195,7 +196,7 @@ func rangeMatches(k keys, r *pb.RangeRequest, resp *pb.RangeResponse) bool {
 	return matchAll(applyKeysOnly(in, r), resp.GetKvs())
 }
 
-// hasRevisionFilter says whether filters on revisions decide what a range shows.
+// hasRevisionFilter reports whether a range filters by revision.
 func hasRevisionFilter(r *pb.RangeRequest) bool {
 	return r.GetMinModRevision() != 0 || r.GetMaxModRevision() != 0 || r.GetMinCreateRevision() != 0 || r.GetMaxCreateRevision() != 0
 }
@@ -204,7 +205,7 @@ func sortedByKey(kvs []*mvccpb.KeyValue) []*mvccpb.KeyValue {
 	return slices.SortedFunc(slices.Values(kvs), func(a, b *mvccpb.KeyValue) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
 }
 
-// sortKeys sorts as etcd does, with sort.Sort by the target alone: a target other than the key means ascending unless it is said otherwise.
+// sortKeys sorts like etcd, with sort.Sort on the target alone. The default order is ascending.
 func sortKeys(in keys, r *pb.RangeRequest) keys {
 	by := byTarget{slices.Clone(in), func(a, b key) int { return bytes.Compare(a.name, b.name) }}
 	switch r.GetSortTarget() {
@@ -230,7 +231,8 @@ func (s byTarget) Len() int           { return len(s.keys) }
 func (s byTarget) Less(i, j int) bool { return s.compare(s.keys[i], s.keys[j]) < 0 }
 func (s byTarget) Swap(i, j int)      { s.keys[i], s.keys[j] = s.keys[j], s.keys[i] }
 
-// applyKeysOnly is what a range lets one see of keys. With keys_only that is no values, and no leases unless it sorted by value.
+// applyKeysOnly applies keys_only: it drops values, and also leases unless the range sorts by
+// value.
 func applyKeysOnly(in keys, r *pb.RangeRequest) keys {
 	if !r.GetKeysOnly() {
 		return in
@@ -245,10 +247,10 @@ func applyKeysOnly(in keys, r *pb.RangeRequest) keys {
 	return in
 }
 
-// matchAll says whether kvs are exactly these keys.
+// matchAll reports whether kvs are exactly these keys.
 func matchAll(in keys, kvs []*mvccpb.KeyValue) bool { return slices.EqualFunc(in, kvs, matchesKV) }
 
-// matchSubset says whether kvs are some of these keys, each once; both are in key order.
+// matchSubset reports whether kvs are a subset of these keys. Both are in key order.
 func matchSubset(in keys, kvs []*mvccpb.KeyValue) bool {
 	for _, stored := range in {
 		if len(kvs) > 0 && matchesKV(stored, kvs[0]) {

@@ -7,7 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// txn returns the states that a transaction may lead to from k. Its comparisons see before, the state in which the outermost began.
+// txn returns the states that a transaction may lead to from k. Its compares see before, the state
+// at the outermost transaction's start.
 func txn(before, k keys, r *pb.TxnRequest, resp *pb.TxnResponse) []keys {
 	verdict := evalCompares(before, r.GetCompare())
 	var next []keys
@@ -65,7 +66,7 @@ type tristate uint8
 const (
 	no tristate = iota
 	yes
-	maybe // a revision decides
+	maybe // depends on a revision
 )
 
 func evalCompares(k keys, compares []*pb.Compare) tristate {
@@ -119,7 +120,7 @@ func evalCompare(kv key, c *pb.Compare) tristate {
 			return maybe
 		}
 	}
-	ok := true // with a relation that nobody knows
+	ok := true // for an unknown operator
 	switch c.GetResult() {
 	case pb.Compare_EQUAL:
 		ok = order == 0

@@ -7,16 +7,18 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// ordering is the promise that a rank follows real time: an operation that was called after another one had returned has no lower rank.
+// ordering is the invariant that a rank follows real time: an operation that is called after
+// another has returned has no lower rank.
 type ordering struct {
 	invariant string
 	ops       []int // the operations that have a rank
 	rank      func(*linearizability.Operation) uint64
-	exempt    func(*linearizability.Operation) bool // if set: operations whose own rank may be too low, while others may still not fall below it
-	strict    func(*linearizability.Operation) bool // if set: operations that must have a greater rank, not just no lower one
+	// optional: its rank may be too low, but still bounds others
+	exempt func(*linearizability.Operation) bool
+	strict func(*linearizability.Operation) bool // optional: its rank must be strictly greater
 }
 
-// check looks for an operation out of order, in linear time but for sorting.
+// check finds an operation out of order, in linear time after sorting.
 func (o ordering) check(h linearizability.History) *linearizability.Violation {
 	byCall, byReturn := slices.Clone(o.ops), slices.Clone(o.ops)
 	slices.SortStableFunc(byCall, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
@@ -40,7 +42,7 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 	return nil
 }
 
-// groupByProcess sorts operations by the run of the member that answered them. Runs are in the order in which they first appear.
+// groupByProcess groups operations by the responding process, in order of first appearance.
 func groupByProcess(h linearizability.History, ops []int) [][]int {
 	type run struct{ member, incarnation uint64 }
 	groupIndex := make(map[run]int)

@@ -13,39 +13,42 @@ import (
 )
 
 const (
-	// maxPorcupineOps is how many operations porcupine is given at a time. Of a longer window (see windows) only the beginning is judged.
+	// maxPorcupineOps limits the operations in one search. Only the start of a longer window is
+	// checked.
 	maxPorcupineOps = 500
-	// maxPorcupineSteps is how many steps a search may take. Their number can grow exponentially with the operations that are under way at
-	// a time. This bound makes the verdict the same on every machine, which a time-out does not.
+	// maxPorcupineSteps limits a search, whose steps can grow exponentially with the concurrent
+	// operations. Unlike a timeout, it gives the same verdict on every machine.
 	maxPorcupineSteps = 50_000
 )
 
-// Report says what porcupine could do.
+// Report counts the operations that porcupine checked.
 type Report struct {
-	// Judged operations took part. Undecided ones are in windows whose search took too many steps, or too long. LeftOut ones are those
-	// beyond a window's bound.
+	// Judged operations were checked. Undecided ones are in windows whose search hit the step or
+	// time limit. LeftOut ones exceeded a window's size limit.
 	Judged, Undecided, LeftOut int
 	// Responses counts the successful responses to clients that a search has confirmed, each once.
 	// Judged also counts operations that were made from the log, or have no response.
 	Responses int
-	// Picture draws the history of the group that broke the promise, as a page of HTML; nil if none did.
+	// Picture writes the failing group's history as an HTML page. It is nil without a violation.
 	Picture func(io.Writer) error
 }
 
-// CheckPorcupine holds the promise of linearizability by search (Wing and Gong's algorithm, as porcupine does it). It looks at the contents of the
-// answers alone: it uses neither places in the log nor revisions. group names the group of keys that an operation is about. Operations of
-// different groups must share no key; the empty name is for an operation that is about all keys. Where there are several groups such a read is left
-// out, as no group by itself explains it; such a write makes one group of them all.
+// CheckPorcupine checks linearizability by search (porcupine's version of Wing and Gong's
+// algorithm). It uses only the contents of responses, not log positions or revisions. group returns
+// an operation's key group. Groups must share no key, and "" means all keys. With several groups, a
+// read of all keys is skipped, as no single group explains it. A write to all keys merges the
+// groups.
 //
-// The end of a lease is part of every group in which a key may have been on it. Each group is searched by itself, so the search may put that end at another time in each. It knows only
-// of ends that are in the history; WithServed adds those that no client asked for.
+// A lease revocation joins every group that may have a key with that lease. Groups are searched
+// separately, so each may linearize it at a different time. Only revocations in the history are
+// known; WithServed adds those that no client requested.
 //
-// Left out are reads that may be stale, reads of the past, compactions, and grants of leases. In the other operations, what only a revision
-// decides is taken as it was answered. CheckWitness covers all of that.
+// It skips serializable reads, reads of old revisions, compactions and lease grants. Results that
+// depend on a revision are accepted as reported. CheckWitness covers all of these.
 func CheckPorcupine(h linearizability.History, group func(i int) string, timeout time.Duration) (Report, *linearizability.Violation) {
 	var report Report
 	groups := make(map[string][]int)
-	var revokes []int // of leases, which take keys of all groups with them
+	var revokes []int // these delete keys in any group
 	for i := range h {
 		switch _, isRevoke := h[i].Request.(*pb.LeaseRevokeRequest); {
 		case !isModelled(&h[i]):
@@ -118,7 +121,7 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 	return report, nil
 }
 
-// leasesOf are those that operations may put keys on.
+// leasesOf returns the leases to which the operations may attach keys.
 func leasesOf(h linearizability.History, ops []int) map[int64]bool {
 	leaseSet := make(map[int64]bool)
 	var visit func(m proto.Message)
@@ -139,7 +142,8 @@ func leasesOf(h linearizability.History, ops []int) map[int64]bool {
 	return leaseSet
 }
 
-// isModelled says whether an operation is in porcupine's model, and matters: one without an answer and without an effect does not.
+// isModelled reports whether porcupine checks an operation. One with neither a response nor an
+// effect is irrelevant.
 func isModelled(o *linearizability.Operation) bool {
 	if o.Outcome == linearizability.Refused || mayBeStale(o.Request) {
 		return false

@@ -7,17 +7,18 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Wait is how long a client waited for the answer to a call, of whatever service. Times are true ones, in nanoseconds.
+// Wait is a client's wait for the response to any call. Times are true times, in nanoseconds.
 type Wait struct {
-	What   string // the call, for people
+	What   string // describes the call
 	Asked  int64
-	Ended  int64 // when the answer came, or the client waited no longer
-	Came   bool  // an answer came
-	Refuse error // that is what the answer was; nil: success
+	Ended  int64 // when the response arrived, or the client gave up
+	Came   bool  // a response arrived
+	Refuse error // the response's error, or nil
 }
 
-// CheckPrompt holds the promise of bounded time: in a calm time each call is answered within the bound, and no answer is that there was not time enough, or no
-// leader. Only then is a time-out no excuse. Calls that wait for other clients, as that for a lock, are not for this check.
+// CheckPrompt checks bounded latency. In a fault-free period, each call gets a response within the
+// bound, and none fails with a timeout or for lack of a leader. At other times, timeouts are
+// allowed. Do not pass calls that wait for other clients, such as Lock.
 func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Violation {
 	for _, w := range waits {
 		deadline, ok := calm.Due(w.Asked)
@@ -36,7 +37,7 @@ func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Viola
 	return nil
 }
 
-// isAvailabilityError says whether an error is about the cluster, and not about the request.
+// isAvailabilityError reports whether err is about the cluster rather than the request.
 func isAvailabilityError(err error) bool {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted, codes.Internal:

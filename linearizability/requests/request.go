@@ -1,8 +1,9 @@
-// Package requests holds the promises of reads and writes: linearizability, by the committed log and by search, and revisions.
+// Package requests checks reads and writes: linearizability, by the committed log and by search,
+// and revisions.
 //
-// CheckWitness uses what members say of where in the log a request took effect, and judges answers in full. CheckPorcupine does not use that: it
-// searches for an order that explains the answers. Settle and WithServed tell it what else the log knows. CheckRevisions looks at
-// headers only.
+// CheckWitness uses the log positions that members report, and checks whole responses.
+// CheckPorcupine instead searches for an order that explains the responses; Settle and WithServed
+// give it facts from the log. CheckRevisions reads only headers.
 package requests
 
 import (
@@ -17,7 +18,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// wrapRequest is a write as it stands in the log, nil for a request that only reads.
+// wrapRequest returns a write in its logged form, or nil for a read.
 func wrapRequest(m proto.Message) *pb.InternalRaftRequest {
 	if !mayWrite(m) {
 		return nil
@@ -41,7 +42,6 @@ func wrapRequest(m proto.Message) *pb.InternalRaftRequest {
 	return wrapAuthWrite(m)
 }
 
-// mayWrite says whether a request may write, so that it stands in the log.
 func mayWrite(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest, *pb.AlarmRequest:
@@ -52,10 +52,10 @@ func mayWrite(m proto.Message) bool {
 	return isAuthWrite(m)
 }
 
-// Writes says whether a request may write. Only then it stands in the log.
+// Writes reports whether a request may write. Only such requests are logged.
 func Writes(m proto.Message) bool { return mayWrite(m) }
 
-// isReadOnly says whether a transaction can write nothing.
+// isReadOnly reports whether a transaction has no write in any branch.
 func isReadOnly(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
@@ -67,15 +67,16 @@ func isReadOnly(r *pb.TxnRequest) bool {
 	return true
 }
 
-// mayBeStale says whether some older state is good enough for a request. By etcd's rule that is so for a transaction that has nothing but serializable
-// ranges, or nothing at all. A transaction with another one inside must be up to date, whatever the inner one holds.
+// mayBeStale reports whether a request may be served from an older state. In etcd, that includes a
+// transaction that is empty or has only serializable ranges. A nested transaction always makes it
+// linearizable.
 func mayBeStale(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.RangeRequest:
 		return r.GetSerializable()
 	case *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest,
 		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest, *inspectpb.ReportRequest:
-		return true // one member's own
+		return true // served locally
 	case *pb.MemberListRequest:
 		return !r.GetLinearizable()
 	case *pb.TxnRequest:
@@ -91,7 +92,7 @@ func mayBeStale(m proto.Message) bool {
 	return false
 }
 
-// headerOf returns an answer's header, nil if it has none.
+// headerOf returns a response's header, or nil.
 func headerOf(m proto.Message) *pb.ResponseHeader {
 	if h, ok := m.(interface{ GetHeader() *pb.ResponseHeader }); ok {
 		return h.GetHeader()
@@ -99,7 +100,7 @@ func headerOf(m proto.Message) *pb.ResponseHeader {
 	return nil
 }
 
-// describe tells an operation in one line.
+// describe formats an operation as one line.
 func describe(i int, o *linearizability.Operation) string {
 	result := o.Outcome.String()
 	switch {
@@ -122,7 +123,7 @@ func describe(i int, o *linearizability.Operation) string {
 		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, at)
 }
 
-// unwrapRequest is the client's request inside one of the log's; nil if it is none that a client makes.
+// unwrapRequest returns the client request inside a logged one, or nil.
 func unwrapRequest(r *pb.InternalRaftRequest) proto.Message {
 	if m := model.InLog(r); m != nil {
 		return m
@@ -130,13 +131,13 @@ func unwrapRequest(r *pb.InternalRaftRequest) proto.Message {
 	return unwrapAuthWrite(r)
 }
 
-// isClientOnly says whether only a client can have made a request. Leases are revoked by members too, when they expire, and alarms are raised by them, when
-// there is no space.
+// isClientOnly reports whether only a client can have made a request. Members also revoke expired
+// leases and raise NOSPACE alarms.
 func isClientOnly(r *pb.InternalRaftRequest) bool {
 	return unwrapRequest(r) != nil && r.GetLeaseRevoke() == nil && r.GetAlarm().GetAction() != pb.AlarmRequest_ACTIVATE
 }
 
-// leaseIDs are those that clients chose for their leases.
+// leaseIDs are the lease ids that clients chose.
 type leaseIDs map[int64]bool
 
 func clientLeaseIDs(h linearizability.History) leaseIDs {
@@ -149,7 +150,8 @@ func clientLeaseIDs(h linearizability.History) leaseIDs {
 	return clientIDs
 }
 
-// loggedRequestKey is the requestKey of the request that a client may have made to get this into the log. The two can differ: a member gives a lease its id.
+// loggedRequestKey returns the requestKey of the client request behind a logged one. They differ if
+// a member chose the lease id.
 func (clientIDs leaseIDs) loggedRequestKey(r *pb.InternalRaftRequest) string {
 	if g := r.GetLeaseGrant(); g != nil && !clientIDs[g.GetID()] {
 		r = &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{}}
@@ -157,8 +159,8 @@ func (clientIDs leaseIDs) loggedRequestKey(r *pb.InternalRaftRequest) string {
 	return requestKey(r)
 }
 
-// requestKey is a text that equal requests share, and no others. Grants of leases are equal if their ids are: members may grant a longer TTL than was
-// asked for.
+// requestKey returns a string that only equal requests share. Lease grants are compared by id, as
+// members may raise the TTL.
 func requestKey(r *pb.InternalRaftRequest) string {
 	if r = withoutSecrets(r); r.Header != nil || r.ID != 0 || r.LeaseGrant != nil {
 		r = proto.CloneOf(r)

@@ -9,11 +9,13 @@ import (
 
 const invariantRevisions = "revisions only grow"
 
-// CheckRevisions holds the promise that revisions only grow. A request that is made after another one was answered is answered with no older revision,
-// whichever members answer; with a newer one if it wrote. No two writes have the same revision. A read that may be stale may be behind what
-// was answered before it; but what it saw is there for every later request. And one run of one member never goes back, whatever it is asked.
+// CheckRevisions checks that revisions only grow. A request made after another has returned gets no
+// older revision, from any member, and a newer one if it wrote. No two writes share a revision. A
+// serializable read may lag behind earlier responses, but still bounds later requests. A process
+// never goes back, for any request.
 //
-// It looks at headers only, and needs no log. It would miss a wrong revision that is in order; CheckWitness looks at that.
+// It reads only headers, and needs no log. It misses a wrong revision that is in order, which
+// CheckWitness detects.
 func CheckRevisions(h linearizability.History) *linearizability.Violation {
 	var withRevision []int
 	writes := make(map[int64]int)
@@ -47,7 +49,8 @@ func CheckRevisions(h linearizability.History) *linearizability.Violation {
 	return nil
 }
 
-// changedKeys says whether an answer tells of a change, which has a revision of its own. The answer of a revoked lease does not tell whether it held keys.
+// changedKeys reports whether a response shows a change, which has its own revision. A LeaseRevoke
+// response does not show whether keys were deleted.
 func changedKeys(response proto.Message) bool {
 	switch r := response.(type) {
 	case *pb.PutResponse:

@@ -11,34 +11,35 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// state is one state of the model within a search. Equal states are one object, so they are compared by their addresses.
+// state is an interned model state. Within a search, states are compared by address.
 type state struct {
 	keys keys
 	hash uint64
-	// lastRound is the last round of the search that met this state: see nextRound.
+	// lastRound is the last round that visited this state: see nextRound.
 	lastRound uint64
 }
 
-// stateSet is the set of states that the store may be in after some operations. There can be several, as an operation without an answer may have
-// happened or not. It holds each state once, in the order in which they were found.
+// stateSet is the store's possible states, without duplicates, in discovery order. There can be
+// several, as an operation without a response may or may not have taken effect.
 type stateSet []*state
 
-// transition is an operation that begins in a state. Within a window an operation has one answer, or none, so it always leads to the same states.
+// transition is an operation applied to a state. Within a window an operation's response is fixed,
+// so it always leads to the same states.
 type transition struct {
 	from *state
 	op   *linearizability.Operation
 }
 
-// search is the model in one search of porcupine's. It remembers the states that it has met, and where each move led: states are large and met again
-// and again. Otherwise it does what porcupine.NondeterministicModel does.
+// search is the model for one porcupine search. It works like porcupine.NondeterministicModel, but
+// caches states and transitions, as states are large and recur often.
 type search struct {
 	start       stateSet
-	steps       int // steps taken; a move that is made again counts again
-	maxSteps    int // steps allowed
+	steps       int // includes cached transitions
+	maxSteps    int
 	round       uint64
 	interned    map[string]*state // by encoding
 	transitions map[transition]stateSet
-	encoding    []byte // used again for each state
+	encoding    []byte // reused buffer
 }
 
 func newSearch(from keys, limit int) *search {
@@ -47,7 +48,7 @@ func newSearch(from keys, limit int) *search {
 	return s
 }
 
-// exhausted says whether the search was ended because it took too many steps.
+// exhausted reports whether the search exceeded its step limit.
 func (s *search) exhausted() bool { return s.steps > s.maxSteps }
 
 func (s *search) model() porcupine.Model {
@@ -71,7 +72,7 @@ func (s *search) model() porcupine.Model {
 	}
 }
 
-// intern returns the one object for a state.
+// intern returns the canonical object for a state.
 func (s *search) intern(k keys) *state {
 	s.encoding = k.encode(s.encoding[:0])
 	if known, ok := s.interned[string(s.encoding)]; ok {
@@ -82,7 +83,8 @@ func (s *search) intern(k keys) *state {
 	return st
 }
 
-// step returns the states that an operation may lead to. When the search has taken too many steps it finds no more, which ends it.
+// step returns the states that an operation may lead to. Past the step limit it finds none, which
+// ends the search.
 func (s *search) step(from stateSet, o *linearizability.Operation, output any) stateSet {
 	var next stateSet
 	round := s.nextRound()
@@ -106,7 +108,7 @@ func (s *search) successors(from *state, o *linearizability.Operation, output an
 	if !cached {
 		for _, k := range step(from.keys, o, output) {
 			if k.sameSlice(from.keys) {
-				to = append(to, from) // most operations read
+				to = append(to, from) // most operations are reads
 			} else {
 				to = append(to, s.intern(k))
 			}
@@ -116,13 +118,13 @@ func (s *search) successors(from *state, o *linearizability.Operation, output an
 	return to
 }
 
-// nextRound returns a new mark: whatever bears it was met in this round.
+// nextRound returns a new number for marking visited states.
 func (s *search) nextRound() uint64 {
 	s.round++
 	return s.round
 }
 
-// equal says whether two sets hold the same states.
+// equal reports whether two sets hold the same states.
 func (s *search) equal(a, b stateSet) bool {
 	if len(a) != len(b) {
 		return false

@@ -7,20 +7,21 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Nobody is the client of operations that WithServed adds.
+// Nobody is the client id of operations that WithServed adds.
 const Nobody = -1
 
-// WithServed returns a history with the writes of the log that no client made: members end leases, and carry out lock and election calls. They
-// stand behind the clients' operations, one operation each. A search that sees keys come and go needs to know of them. Their answers are those of
-// the truth: without them the search would have to try all that each may have done, and come to no end. They have their places in the log, and the time in
-// which they happened: after all that stands before them had been called, and by the time that the first member had applied them.
+// WithServed returns h plus one operation for each logged write that a member made itself, for a
+// lease expiry or a lock or election call. The search needs them to explain the changes to keys.
+// Their responses come from t; without those, the search would try every possible effect and not
+// finish. Each has its log position. It begins once all earlier writes were called, and returns
+// when the first member applied it.
 //
-// A write that may be one of a client's, which does not know what became of it, is not added, unless it ends a lease, or is a compaction that a member has
-// signed.
+// A write that may be a client's request of unknown outcome is not added, unless it is a lease
+// revocation or a compaction marked as a member's own.
 //
-// The result is for CheckPorcupine only. CheckWitness would take the log's word for what it is to judge. Settle may come before it or after.
-// The group of an operation that is added is that of its keys, as for any operation; a lock's keys must be in the group of the transactions that are
-// fenced with them.
+// The result is only for CheckPorcupine: CheckWitness would check the log against itself. Settle
+// may run before or after. An added operation belongs to its keys' group, so a lock's keys must
+// share a group with the transactions that they fence.
 func WithServed(t *linearizability.Truth, h linearizability.History) linearizability.History {
 	s := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
@@ -46,13 +47,13 @@ func WithServed(t *linearizability.Truth, h linearizability.History) linearizabi
 	return all
 }
 
-// clientWrites is what clients know of their writes.
+// clientWrites indexes the clients' writes.
 type clientWrites struct {
-	claimed map[logPosition]int // the operation that was answered as being there
-	unknown map[string]bool     // by requestKey: those of unknown outcome
+	claimed map[logPosition]int // the operation that reported each position
+	unknown map[string]bool     // writes of unknown outcome, by requestKey
 }
 
-// isMemberWrite says whether a request that no client claims is one that a member made.
+// isMemberWrite reports whether a member made an unclaimed request.
 func (s *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
 	switch {
 	case unwrapRequest(r) == nil, r.GetLeaseGrant() != nil:

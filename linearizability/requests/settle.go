@@ -7,14 +7,15 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Settle returns a copy of a history in which the committed log tells what became of writes whose outcome is unknown. Porcupine's search would have to
-// try each of these at every later moment, so this makes it much cheaper; the search depends a little on the log for that. The log must be
-// final: nothing that is under way may be added to it later. It is without what was refused, as Truth.Effective gives it.
+// Settle returns a copy of h in which the committed log resolves writes of unknown outcome.
+// Porcupine would otherwise try each of them at every later point, so this makes the search much
+// cheaper, but slightly dependent on the log. The log must be final, and without failed requests:
+// see Truth.Effective.
 //
-// A write whose request is not in the log, apart from what others can claim there, never happened: it becomes Refused. A write that is in the log and
-// can be nobody else's had happened by the time that anything behind it in the log was answered: it gets its place, and that return. Its
-// outcome stays Unknown, as nobody knows the answer. Where several equal requests have an unknown outcome, and only some of them are in
-// the log, all stay as they are.
+// A write that matches no unclaimed entry never happened, and becomes Refused. A write that alone
+// matches an entry gets its position, and the earliest return of any operation after it in the log.
+// Its outcome stays Unknown, as it has no response. Equal requests of unknown outcome stay
+// unchanged if any is in the log.
 func Settle(log []linearizability.Applied, h linearizability.History) linearizability.History {
 	settled := slices.Clone(h)
 	claimed := make(map[logPosition]bool)
@@ -37,7 +38,7 @@ func Settle(log []linearizability.Applied, h linearizability.History) linearizab
 			unclaimed[reqKey] = append(unclaimed[reqKey], at)
 		}
 	}
-	for reqKey, ops := range unknown { // the names share no operation, so the order does not matter
+	for reqKey, ops := range unknown { // the keys share no operation, so map order is irrelevant
 		for _, i := range ops {
 			switch {
 			case len(unclaimed[reqKey]) == 0:
@@ -50,7 +51,8 @@ func Settle(log []linearizability.Applied, h linearizability.History) linearizab
 	return inferReturns(settled)
 }
 
-// inferReturns gives writes that have a place, but no answer, the first return of anything behind them.
+// inferReturns gives each write with a position but no response the earliest return of any later
+// operation in the log.
 func inferReturns(h linearizability.History) linearizability.History {
 	var positioned []int
 	for i := range h {

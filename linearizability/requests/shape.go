@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Limits are those that members have for requests.
+// Limits are the members' request limits.
 type Limits struct {
 	TxnOps       int
 	RequestBytes int
@@ -23,7 +23,8 @@ type Limits struct {
 
 const invariantValidation = "a request is refused for what is wrong with it"
 
-// CheckShapes holds the promise that what is wrong with a request by itself, whatever the state, has it refused, and nothing else has. So none of it is ever in the log.
+// CheckShapes checks stateless validation: exactly the invalid requests fail it, with a matching
+// error, and none reaches the log.
 func CheckShapes(log []linearizability.Applied, h linearizability.History, l Limits) *linearizability.Violation {
 	for i := range h {
 		o := &h[i]
@@ -46,7 +47,7 @@ func CheckShapes(log []linearizability.Applied, h linearizability.History, l Lim
 	return nil
 }
 
-// isValidationError says whether an error tells of a fault of the request's shape, where the state was not asked.
+// isValidationError reports whether err is one that stateless validation returns.
 func isValidationError(err error) bool {
 	return err != nil && slices.Contains(validationMessages, rpctypes.ErrorDesc(err))
 }
@@ -69,7 +70,7 @@ func containsError(errs []error, err error) bool {
 	return slices.ContainsFunc(errs, func(e error) bool { return err != nil && rpctypes.ErrorDesc(e) == rpctypes.ErrorDesc(err) })
 }
 
-// validate are all that is wrong with a request. Members name one of them.
+// validate returns all validation errors of a request. A member reports one of them.
 func (l Limits) validate(m proto.Message) (all []error) {
 	addIf := func(invalid bool, err error) {
 		if invalid {
@@ -105,7 +106,8 @@ func (l Limits) validate(m proto.Message) (all []error) {
 	return all
 }
 
-// validateTxn looks at the parts of a transaction. room is how many operations it may have: what the transactions around it leave.
+// validateTxn validates a transaction's parts. maxOps is the limit that the enclosing transactions
+// leave.
 func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 	longest := max(len(r.GetCompare()), len(r.GetSuccess()), len(r.GetFailure()))
 	if longest > maxOps {
@@ -116,7 +118,7 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 			all = append(all, rpctypes.ErrGRPCEmptyKey)
 		}
 	}
-	unlimited := Limits{RequestBytes: math.MaxInt} // the size is that of the whole
+	unlimited := Limits{RequestBytes: math.MaxInt} // the size limit applies to the whole request
 	for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
 		switch {
 		case op.GetRequestRange() != nil:
@@ -128,7 +130,7 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 		case op.GetRequestTxn() != nil:
 			all = append(all, l.validateTxn(op.GetRequestTxn(), maxOps-longest)...)
 		default:
-			all = append(all, rpctypes.ErrGRPCKeyNotFound) // etcd's word for no operation at all
+			all = append(all, rpctypes.ErrGRPCKeyNotFound) // etcd's error for an empty operation
 		}
 	}
 	return all
@@ -138,12 +140,13 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 type change struct {
 	key, end []byte
 	deletes  bool
-	// branch has a number for each nested transaction around it: twice the place of that transaction in its list, and one more in the branch for failed compares.
+	// branch has a number for each enclosing nested transaction: twice its index in its list, plus
+	// one in the failure branch.
 	branch []int
 }
 
-// writesTwice says whether a list of operations may put a key twice, or put one and delete it, as etcd judges it. It overlooks some: a deletion of all keys from one on, and a deletion
-// in a nested transaction together with a put in one that stands before it.
+// writesTwice reports whether etcd finds that ops may put a key twice, or put and delete it. etcd
+// misses open-ended deletes, and the cases of missedByEtcd.
 func writesTwice(ops []*pb.RequestOp) bool {
 	all := changesOf(ops, nil)
 	for i, a := range all {
@@ -181,7 +184,8 @@ func changesOf(ops []*pb.RequestOp, branch []int) (all []change) {
 	return all
 }
 
-// divergence returns the first numbers in which the branches of two changes differ. -1 stands for a branch that has ended there, and both are -1 where the branches are the same.
+// divergence returns the first differing branch numbers of two changes, with -1 for a path that has
+// ended. Both are -1 for equal paths.
 func divergence(a, b change) (x, y int) {
 	for i := range max(len(a.branch), len(b.branch)) {
 		x, y = -1, -1
@@ -198,13 +202,14 @@ func divergence(a, b change) (x, y int) {
 	return -1, -1
 }
 
-// mutuallyExclusive says whether two changes never happen both: they are in the two branches of one nested transaction.
+// mutuallyExclusive reports whether two changes are in opposite branches of one nested transaction.
 func mutuallyExclusive(a, b change) bool {
 	x, y := divergence(a, b)
 	return x >= 0 && y >= 0 && x != y && x/2 == y/2
 }
 
-// missedByEtcd says whether etcd does not see that a key is put and deleted: the deletion is in a nested transaction, and the put is in one before it.
+// missedByEtcd reports whether etcd misses the conflict: the deletion is in a nested transaction,
+// and the put in an earlier one.
 func missedByEtcd(put, deletion change) bool {
 	x, y := divergence(put, deletion)
 	return x >= 0 && y >= 0 && x/2 < y/2

@@ -14,10 +14,10 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// invariantAccess is broken by a call that was allowed or refused, and it had to be the other way round.
+// invariantAccess is violated by a call that was wrongly allowed or denied.
 const invariantAccess = "everybody may do what the permissions say, and nothing else"
 
-// isAuthWrite says whether a request is about users, roles, or whether authentication is on, and goes through the log.
+// isAuthWrite reports whether a request changes users, roles or whether authentication is enabled.
 func isAuthWrite(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.AuthEnableRequest, *pb.AuthDisableRequest, *pb.AuthUserAddRequest, *pb.AuthUserDeleteRequest, *pb.AuthUserChangePasswordRequest, *pb.AuthUserGrantRoleRequest,
@@ -29,7 +29,7 @@ func isAuthWrite(m proto.Message) bool {
 
 var internalRequestFields = (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 
-// wrapAuthWrite is such a request as it stands in the log.
+// wrapAuthWrite returns an auth write in its logged form.
 func wrapAuthWrite(m proto.Message) *pb.InternalRaftRequest {
 	switch r := m.(type) {
 	case *pb.AuthUserAddRequest:
@@ -51,7 +51,7 @@ func wrapAuthWrite(m proto.Message) *pb.InternalRaftRequest {
 	return in
 }
 
-// hashFor is the hash that a request asks for; empty if it has neither a password nor a hash.
+// hashFor returns a request's password hash, or "" if it has neither password nor hash.
 func hashFor(password, hashedPassword string) string {
 	if password != "" {
 		return model.HashOf(password)
@@ -68,10 +68,10 @@ func matchable(hash string) string {
 	return ""
 }
 
-// unwrapAuthWrite is such a request inside one of the log's; nil if there is none.
+// unwrapAuthWrite returns the auth write inside a logged request, or nil.
 func unwrapAuthWrite(r *pb.InternalRaftRequest) (found proto.Message) {
 	if r.LeaseCheckpoint != nil {
-		return nil // it is frequent, and the search takes long
+		return nil // checkpoints are frequent, and reflection is slow
 	}
 	r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if f.Message() != nil && isAuthWrite(v.Message().Interface()) {
@@ -82,8 +82,8 @@ func unwrapAuthWrite(r *pb.InternalRaftRequest) (found proto.Message) {
 	return found
 }
 
-// withoutSecrets leaves out what a member chooses: the key for tokens, and the form of a hash that
-// no password matches. Other hashes stay, so the log must hold the password that was requested.
+// withoutSecrets omits the values that a member chooses: the token key, and the form of a hash that
+// no password matches. Other hashes stay, so the log must hold the requested password.
 func withoutSecrets(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	if r.Authenticate == nil && r.AuthUserAdd == nil && r.AuthUserChangePassword == nil {
 		return r
@@ -99,12 +99,13 @@ func withoutSecrets(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	return r
 }
 
-// isAuthError says whether an error is about who the caller is, or what it may do.
+// isAuthError reports whether err is an authentication or permission error.
 func isAuthError(err error) bool {
 	return containsError([]error{rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCPermissionDenied}, err)
 }
 
-// isEquivalentAuthError says whether a refusal is as good as the one that the model has. A member that has not heard that authentication is on again takes an outdated token for none.
+// isEquivalentAuthError reports whether o's error may replace the model's. A member that has not
+// learned that authentication is enabled again treats a stale token as missing.
 func isEquivalentAuthError(o *linearizability.Operation, want error) bool {
 	return o.By.User != "" && containsError([]error{rpctypes.ErrGRPCInvalidAuthToken}, want) && containsError([]error{rpctypes.ErrGRPCUserEmpty}, o.Err)
 }

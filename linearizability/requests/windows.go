@@ -12,18 +12,19 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// window is a part of a group's history that can be judged by itself.
+// window is a part of a group's history that can be checked independently.
 type window struct {
-	initial keys // the state in which it begins
+	initial keys
 	ops     []porcupine.Operation
-	origin  []int // of ops, in the history
-	newOps  int   // how many of the operations are in no earlier window
-	dropped int   // how many operations beyond the bound were left out
+	origin  []int // history indexes of ops
+	newOps  int   // operations that are in no earlier window
+	dropped int   // operations beyond maxPorcupineOps
 }
 
-// splitWindows cuts a group's history at each read of all its keys that no other operation overlaps: the answer of such a read is the group's state at that
-// time. A write that has not returned by then may also take effect in a later window, and is repeated there. So it could happen twice
-// unnoticed; CheckWitness notices that.
+// splitWindows splits a group's history at each read of all its keys that overlaps no other
+// operation. That response is the group's state. A write that has not returned by then is repeated
+// in later windows, where it may also take effect. So it could apply twice unnoticed, which
+// CheckWitness detects.
 func splitWindows(h linearizability.History, group []int) []window {
 	group = slices.Clone(group)
 	slices.SortStableFunc(group, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
@@ -36,7 +37,7 @@ func splitWindows(h linearizability.History, group []int) []window {
 		w.fill(h, part, cut)
 		ws = append(ws, w)
 	}
-	lastReturn := uint64(0) // the last return so far
+	lastReturn := uint64(0)
 	for n, i := range group {
 		o := &h[i]
 		part = append(part, i)
@@ -59,8 +60,8 @@ func splitWindows(h linearizability.History, group []int) []window {
 	return ws
 }
 
-// fill makes porcupine's operations of a window's first ones. Where later ones are left out, an operation that overlaps them may have seen their
-// effect, so it is kept without its answer.
+// fill converts a window's first operations for porcupine. An operation that overlaps dropped ones
+// may have seen their effects, so it loses its response.
 func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 	if len(part) > maxPorcupineOps {
 		cut = h[part[maxPorcupineOps]].Call
@@ -70,7 +71,8 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 	}
 	for _, i := range part {
 		o := &h[i]
-		// To porcupine, a call without a return is a violation. So it returns at the end of time.
+		// Porcupine treats a call without a return as a violation, so it returns at the end of
+		// time.
 		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Call), Return: math.MaxInt64}
 		switch {
 		case o.Return >= cut || o.Return == linearizability.Never:
@@ -87,7 +89,7 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 	}
 }
 
-// isFullRead says whether an answer shows all there is between two keys, and beyond.
+// isFullRead reports whether a response shows all current keys and values in [minKey, maxKey].
 func isFullRead(o *linearizability.Operation, minKey, maxKey []byte) bool {
 	r, ok := o.Request.(*pb.RangeRequest)
 	if !ok || o.Outcome != linearizability.Answered || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || hasRevisionFilter(r) {
@@ -97,7 +99,7 @@ func isFullRead(o *linearizability.Operation, minKey, maxKey []byte) bool {
 	return whole && linearizability.InSpan(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(maxKey, r.GetKey(), r.GetRangeEnd())
 }
 
-// stateFromRange is the state that such an answer shows.
+// stateFromRange returns the state that a full read shows.
 func stateFromRange(resp *pb.RangeResponse) (k keys) {
 	for _, kv := range sortedByKey(resp.GetKvs()) {
 		k = append(k, key{name: kv.GetKey(), value: kv.GetValue(), version: kv.GetVersion(), lease: kv.GetLease()})
@@ -105,7 +107,7 @@ func stateFromRange(resp *pb.RangeResponse) (k keys) {
 	return k
 }
 
-// writtenKeyBounds returns the first and the last key that a group can have.
+// writtenKeyBounds returns the lowest and highest key that a group may put.
 func writtenKeyBounds(h linearizability.History, group []int) (minKey, maxKey []byte) {
 	include := func(k []byte) {
 		if minKey == nil || bytes.Compare(k, minKey) < 0 {

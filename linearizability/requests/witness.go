@@ -14,23 +14,27 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// CheckWitness holds the promise of linearizability, with the committed log as its witness. It takes linear time, but for sorting.
+// CheckWitness checks linearizability, with the committed log as the witness. It takes linear time
+// after sorting.
 //
-//   - The naive model replays the log; that must explain every answer in full, with its revisions and counts.
-//   - Every acknowledged write stands in the log, at a place of its own.
-//   - Nothing else does: no request that nobody made, none more often than it was made, none that was refused.
-//   - The places agree with real time.
-//   - A read that may be stale is what the model says of the entry that it names, and one run of one member does not go back.
+//   - Replaying the log in the model yields every response exactly, including revisions and counts.
+//   - Every acknowledged write has its own position in the log.
+//   - The log has no request that was never made, was rejected, or appears more often than it was
+//     made.
+//   - The positions agree with real time.
+//   - A serializable read matches the model at the entry that it names, and a process never goes
+//     back.
 //
-// It trusts members in one thing: where in the log they say that a request took effect. A wrong place is found where answers or times
-// contradict it. CheckPorcupine is not told of places, and covers the rest. A request that is carried out twice is missed if an equal one of
-// unknown outcome can be taken for the second.
+// It trusts only the log positions that members report, and detects a wrong one if responses or
+// times contradict it. CheckPorcupine ignores positions, and covers the rest. A request that is
+// applied twice is missed if an equal one of unknown outcome can account for the duplicate.
 func CheckWitness(log []linearizability.Applied, h linearizability.History) *linearizability.Violation {
 	return CheckWitnessServing(log, h, func(*pb.InternalRaftRequest) bool { return false })
 }
 
-// CheckWitnessServing is CheckWitness for runs in which members also write on behalf of calls that are not in the history: those of the lock and
-// election services. served says whether a request in the log may be one of these. Package locks checks that somebody asked for them.
+// CheckWitnessServing is CheckWitness for runs in which members also write for lock and election
+// calls, which are not in the history. served reports whether a logged request may be such a write.
+// Package locks checks that they were requested.
 func CheckWitnessServing(log []linearizability.Applied, h linearizability.History, served func(*pb.InternalRaftRequest) bool) *linearizability.Violation {
 	w := witness{log: log, history: h, state: model.New(), claimed: make(map[logPosition]int, len(h)), served: served}
 	for _, check := range []func() *linearizability.Violation{w.checkLogOrder, w.claimPositions, w.replay, w.checkAllRequested, w.checkRealTime} {
@@ -41,7 +45,7 @@ func CheckWitnessServing(log []linearizability.Applied, h linearizability.Histor
 	return nil
 }
 
-// checkLogOrder wants the log in order, each place once.
+// checkLogOrder checks that log positions strictly increase.
 func (w *witness) checkLogOrder() *linearizability.Violation {
 	for i := 1; i < len(w.log); i++ {
 		if a, b := w.log[i-1], w.log[i]; (logPosition{a.Index, a.Position}).compare(logPosition{b.Index, b.Position}) >= 0 {
@@ -52,7 +56,7 @@ func (w *witness) checkLogOrder() *linearizability.Violation {
 	return nil
 }
 
-// checkRealTime wants the places to agree with the order of calls and returns.
+// checkRealTime checks that positions agree with the order of calls and returns.
 func (w *witness) checkRealTime() *linearizability.Violation {
 	var positioned []int
 	for i := range w.history {
@@ -73,7 +77,7 @@ func (w *witness) checkRealTime() *linearizability.Violation {
 	return nil
 }
 
-// rankOf numbers the places in the log in their order. A read of the state after an entry comes behind all that the entry holds.
+// rankOf numbers log positions in order. A read at an entry ranks after all of that entry's writes.
 func rankOf(o *linearizability.Operation) uint64 {
 	const inEntryBits = 24
 	inEntry := uint64(1)<<inEntryBits - 1
@@ -96,18 +100,18 @@ type witness struct {
 	log     []linearizability.Applied
 	history linearizability.History
 	state   *model.State
-	claimed map[logPosition]int // which operation says it is there
-	reads   []int               // by the entry they name
+	claimed map[logPosition]int // the operation that reported each position
+	reads   []int               // sorted by applied index
 	served  func(*pb.InternalRaftRequest) bool
 }
 
-// claimPositions sorts the operations into writes, each at its own place, and reads.
+// claimPositions separates reads from writes, and checks that each write has its own position.
 func (w *witness) claimPositions() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if o.Outcome == linearizability.Unknown || o.Index == 0 {
 			if mayBeStale(o.Request) && (o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err)) {
-				// A member that has just been founded answers from the empty state before the first entry.
+				// A newly bootstrapped member serves the empty state before the first entry.
 				w.reads = append(w.reads, i)
 				continue
 			}
@@ -149,10 +153,10 @@ func (w *witness) replay() *linearizability.Violation {
 		}
 		i, claimed := w.claimed[logPosition{a.Index, a.Position}]
 		if !claimed {
-			_, _ = w.state.Apply(a.Request) // nobody was told what came of it
+			_, _ = w.state.Apply(a.Request) // no client received the result
 			continue
 		}
-		// The client's own word counts for who it is, and not the log's.
+		// Use the client's identity, not the one in the log.
 		response, err := w.state.ApplyFor(w.history[i].By, a.Request)
 		found++
 		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
@@ -169,7 +173,7 @@ func (w *witness) replay() *linearizability.Violation {
 	return readUpTo(linearizability.Never)
 }
 
-// isStateError says whether an error is one that only the state can give; others may come from validation.
+// isStateError reports whether only the state can cause err. Other errors may come from validation.
 func isStateError(err error) bool {
 	if err == nil {
 		return false
@@ -182,7 +186,7 @@ func isStateError(err error) bool {
 	return false
 }
 
-// missingWriteViolation names a write that was answered and is not in the log.
+// missingWriteViolation returns the violation for an acknowledged write that is not in the log.
 func (w *witness) missingWriteViolation() *linearizability.Violation {
 	inLog := make(map[logPosition]bool, len(w.log))
 	for _, a := range w.log {
@@ -209,7 +213,7 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 		return w.state.Read(&pb.InternalRaftRequest{Txn: r})
 	case *pb.HashKVRequest:
 		if before := w.state.HashKVBefore(r); before != nil && o.Outcome == linearizability.Answered && o.Response.(*pb.HashKVResponse).GetCompactRevision() == before.GetCompactRevision() {
-			return before, nil // the member remembers it
+			return before, nil // the member cached it
 		}
 		resp, err := w.state.HashKV(r)
 		if err != nil {
@@ -230,13 +234,13 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 	return w.state.AskUsers(o.Request)
 }
 
-// responseAs is an operation's answer; nil if it has none, or one of another type.
+// responseAs returns an operation's response, or nil if it has none of type M.
 func responseAs[M proto.Message](o *linearizability.Operation) M {
 	m, _ := o.Response.(M)
 	return m
 }
 
-// checkResponse holds an operation's answer to the model's.
+// checkResponse compares an operation's result with the model's.
 func (w *witness) checkResponse(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
 	if (err == nil) != (o.Outcome == linearizability.Answered) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
@@ -248,8 +252,8 @@ func (w *witness) checkResponse(i int, response proto.Message, err error) *linea
 	return nil
 }
 
-// sameResponse says whether a client was told what the model answers, but for what says who
-// answered. The model's answer gets that from the other one.
+// sameResponse reports whether a response equals the model's, ignoring member-specific fields. It
+// copies those header fields into want.
 func sameResponse(got, want proto.Message) bool {
 	if t, w := headerOf(got), headerOf(want); t != nil && w != nil {
 		w.ClusterId, w.MemberId, w.RaftTerm = t.ClusterId, t.MemberId, t.RaftTerm
@@ -257,7 +261,8 @@ func sameResponse(got, want proto.Message) bool {
 	return proto.Equal(got, want) || proto.Equal(withoutMemberFields(got), withoutMemberFields(want))
 }
 
-// withoutMemberFields is an answer without what says who answered.
+// withoutMemberFields returns a copy of a response without its cluster id, member id, term and
+// token.
 func withoutMemberFields(m proto.Message) proto.Message {
 	m = proto.Clone(m)
 	if h := headerOf(m); h != nil {
@@ -269,8 +274,8 @@ func withoutMemberFields(m proto.Message) proto.Message {
 	return m
 }
 
-// sameRequest says whether a request is what stands in the log. What members add does not count: an id for a lease where none was asked for, and the
-// least TTL that they grant where less was asked for.
+// sameRequest reports whether a request matches a logged one. It allows for a lease id that the
+// member chose, and a TTL that it raised to the minimum.
 func sameRequest(requested, b *pb.InternalRaftRequest) bool {
 	if a, g := requested.GetLeaseGrant(), b.GetLeaseGrant(); a != nil && g != nil {
 		return (a.GetID() == 0 || a.GetID() == g.GetID()) && g.GetTTL() >= a.GetTTL()

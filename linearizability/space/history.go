@@ -1,4 +1,5 @@
-// Package space holds the promises about the space that a store takes: a leader that compacts by itself keeps the history that it was told to keep, and little more.
+// Package space checks the store's use of space. Auto-compaction keeps the configured revision
+// history and little more, and writes under a NOSPACE alarm stay within its reserve.
 package space
 
 import (
@@ -7,21 +8,24 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// History is what members were told about the history that they keep. Times are nanoseconds by their clocks. Time or Revisions is set, or neither.
+// History is the members' auto-compaction configuration. Times are nanoseconds by their clocks. At
+// most one of Time and Revisions is set.
 type History struct {
-	// Time is how old a state must be until it can't be read any more, and Interval the longest time between two compactions then.
+	// Time is the retention period, and Interval the longest time between its compactions.
 	Time, Interval int64
-	// Revisions is how many revisions before the newest one can be read, and Check the time between two compactions then.
+	// Revisions is the number of retained old revisions, and Check the time between its
+	// compactions.
 	Revisions, Check int64
-	// Drift is how much a member's clock may gain or lose, in microseconds a second.
+	// Drift is the maximum drift of a member's clock, in microseconds per second.
 	Drift int64
-	// Tenures are the times in which there was a leader that could commit. Slack is the longest true time, within a tenure, that a compaction takes.
+	// Tenures are the periods with a leader that could commit. Slack is the longest true time that
+	// a compaction takes within a tenure.
 	Tenures []leases.Tenure
 	Slack   int64
 }
 
-// CheckHistory holds the two halves of the promise. No compaction that a member makes by itself takes away what is to be kept; and under a leader that lasts, nothing stays for long
-// after its time.
+// CheckHistory checks that auto-compaction removes no revision that must be retained, and that a
+// stable leader compacts older ones soon.
 func CheckHistory(t *linearizability.Truth, h History) *linearizability.Violation {
 	if h.Time == 0 && h.Revisions == 0 {
 		return nil
@@ -32,7 +36,7 @@ func CheckHistory(t *linearizability.Truth, h History) *linearizability.Violatio
 	return h.checkCompactedInTime(t)
 }
 
-// checkRetained looks at each compaction that nobody has asked for.
+// checkRetained checks each automatic compaction.
 func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Violation {
 	for _, c := range t.Compactions() {
 		if !model.ByItself(t.Log()[c.Place].Request) {
@@ -47,18 +51,20 @@ func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Viola
 	return nil
 }
 
-// compactableRevision is the revision to which history may be compacted at a time; age is that of the oldest state that is to be readable.
+// compactableRevision returns the highest allowed compact revision at a time, if states up to age
+// old must stay readable.
 func (h *History) compactableRevision(t *linearizability.Truth, at, age int64) int64 {
 	return t.RevisionBy(at-age) - h.Revisions
 }
 
-// checkCompactedInTime looks at each second of each tenure that is long enough for a leader to know how old its revisions are, and to compact.
+// checkCompactedInTime checks each second of each tenure, once the leader has had time to learn its
+// revisions' ages and to compact.
 func (h *History) checkCompactedInTime(t *linearizability.Truth) *linearizability.Violation {
 	const second = 1_000_000_000
 	maxLag := h.Check
 	if h.Time > 0 {
 		interval := min(h.Time, h.Interval)
-		maxLag = h.Time + interval + interval/5 // it looks at its clock ten times in an interval
+		maxLag = h.Time + interval + interval/5 // the leader samples ten times per interval
 	}
 	maxLag = maxLag/1_000_000*(1_000_000+h.Drift) + h.Slack
 	for _, tenure := range h.Tenures {
@@ -72,7 +78,7 @@ func (h *History) checkCompactedInTime(t *linearizability.Truth) *linearizabilit
 	return nil
 }
 
-// compactedBy is the revision to which the log had been compacted by a true time; 0: none.
+// compactedBy returns the compact revision at a true time, or 0.
 func compactedBy(t *linearizability.Truth, time int64) (revision int64) {
 	applied := t.KnownBy(time)
 	for _, c := range t.Compactions() {

@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// CheckReserve holds the two promises about an alarm for space that comes with a reserve: what is
-// stored under it stays within the reserve; and who may store something under it can.
+// CheckReserve checks NOSPACE alarms that have a reserve. Stored data stays within the reserve, and
+// writes that fit it succeed.
 func CheckReserve(t *linearizability.Truth, h linearizability.History) *linearizability.Violation {
 	if v := checkBound(t.Log(), t); v != nil {
 		return v
@@ -22,17 +22,17 @@ func CheckReserve(t *linearizability.Truth, h linearizability.History) *lineariz
 	return checkRejections(t, h)
 }
 
-// usage are all values that can be read, with how many bytes they take.
+// usage tracks the size of all readable versions.
 type usage struct {
 	bytes   int64
 	current map[string]currentSize // by key
 	old     []oldVersion
 }
 
-// currentSize is what the present value of a key takes, and that it is on a lease.
+// currentSize is the size of a key's current version and of its lease attachment.
 type currentSize struct{ value, lease int64 }
 
-// oldVersion is a value that can be read until a compaction to the revision that replaced it.
+// oldVersion is readable until a compaction to the revision that replaced it.
 type oldVersion struct{ replacedAt, bytes int64 }
 
 func (u *usage) applyEvent(e *mvccpb.Event) {
@@ -62,22 +62,22 @@ func (u *usage) compact(revision int64) {
 	})
 }
 
-// ceiling is how much may be stored while a member's alarm is up.
+// ceiling is the most that may be stored during a member's alarm.
 type ceiling struct {
 	member    uint64
 	bytes     int64
-	raisedPos int // the place
+	raisedPos int // the alarm's log position
 }
 
-// checkBound adds up what is stored after each request of a log, which t is the truth about. So it
-// holds the model to the promise, too, which decides what is stored. Deletions may store as much as
-// they like: what they leave behind is not counted.
+// checkBound sums the stored bytes after each request of log, which t has replayed. The model
+// decides which writes succeed, so this also checks the model. Tombstones are not counted, so
+// deletions are unlimited.
 func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linearizability.Violation {
 	stored := usage{current: map[string]currentSize{}}
 	var ceilings []ceiling
 	for pos, a := range log {
 		if t.Answer(pos) == nil {
-			continue // it was refused
+			continue // the request failed
 		}
 		for _, e := range t.ChangesOf(pos) {
 			stored.applyEvent(e)
@@ -106,16 +106,16 @@ func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linear
 	return nil
 }
 
-// rejection is an operation that was refused for want of space, and is not in the log.
+// rejection is an operation that failed with NOSPACE without reaching the log.
 type rejection struct {
 	op       int
-	from, to int // the states that the refusal can rest on
+	from, to int // the states that may have caused it
 	request  *pb.InternalRaftRequest
 }
 
-// checkRejections wants a state for each refusal that gives a reason for it: no older than what anybody
-// had seen by the call, and no newer than the answer. While an alarm is about to be raised anything
-// may be refused.
+// checkRejections checks that some state justifies each rejection. That state is no older than any
+// visible at the call, and no newer than the response. While an alarm is about to be raised, any
+// write may be rejected.
 func checkRejections(t *linearizability.Truth, h linearizability.History) *linearizability.Violation {
 	var pending []rejection
 	for i := range h {
@@ -145,7 +145,7 @@ func checkRejections(t *linearizability.Truth, h linearizability.History) *linea
 	return nil
 }
 
-// mayReject says whether a state has a reason to refuse a request, or no alarm for space.
+// mayReject reports whether a state rejects a request, or has no NOSPACE alarm.
 func mayReject(s *model.State, caller model.Caller, r *pb.InternalRaftRequest) bool {
 	if !slices.ContainsFunc(s.Alarms(), func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }) {
 		return true
@@ -154,7 +154,7 @@ func mayReject(s *model.State, caller model.Caller, r *pb.InternalRaftRequest) b
 	return err != nil
 }
 
-// wrapStoringRequest is a request as the log would have it; nil for one that stores nothing.
+// wrapStoringRequest returns a request in its logged form, or nil if it stores nothing.
 func wrapStoringRequest(m proto.Message) *pb.InternalRaftRequest {
 	switch r := m.(type) {
 	case *pb.PutRequest:
@@ -162,7 +162,7 @@ func wrapStoringRequest(m proto.Message) *pb.InternalRaftRequest {
 	case *pb.TxnRequest:
 		return &pb.InternalRaftRequest{Txn: r}
 	case *pb.LeaseGrantRequest:
-		if r.GetID() == 0 { // the member chooses one that is free
+		if r.GetID() == 0 { // the member chooses an unused id
 			r = &pb.LeaseGrantRequest{ID: 1 << 62, TTL: r.GetTTL()}
 		}
 		return &pb.InternalRaftRequest{LeaseGrant: r}

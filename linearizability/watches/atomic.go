@@ -4,14 +4,14 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkAtomic holds the promise that all events of one revision come in one response, or in fragments of one, in the order in which they happened. Fragments
-// whose last one did not come count as not told, but what came must still be in order.
+// checkAtomic checks that a revision's events arrive in order, in one response or its fragments. An
+// incomplete response counts as undelivered, but its events must still be in order.
 func checkAtomic(w *parsedWatch) *linearizability.Violation {
-	next := 0 // in due
+	next := 0 // index in w.expected
 	for i := range w.responses {
 		m := &w.responses[i]
 		for len(m.events) > 0 && next < len(w.expected) && revisionOf(w.expected[next]) < revisionOf(m.events[0]) {
-			next++ // see missed
+			next++ // checkNoneMissed reports these
 		}
 		for n, e := range m.events {
 			for next < len(w.expected) && revisionOf(w.expected[next]) < revisionOf(e) {

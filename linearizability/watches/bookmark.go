@@ -4,8 +4,9 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkBookmarks holds the promise of bookmarks: a response without events says that all up to the revision in its header has been told, so no such
-// event may come after it. And no header names an older revision than the events beneath it.
+// checkBookmarks checks progress notifications. A response without events confirms delivery up to
+// its header's revision, so no such event may follow. No header may be older than its response's
+// events.
 func checkBookmarks(w *parsedWatch) *linearizability.Violation {
 	bookmark, at := int64(0), uint64(0)
 	for i := range w.responses {

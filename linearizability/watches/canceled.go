@@ -2,9 +2,9 @@ package watches
 
 import "github.com/detcd/detcd/linearizability"
 
-// checkCancelOrder holds the promise that a stream answers what ends a watch, and what begins one, in the order in which it was asked. So a client that is
-// told of a watch has been told before that all watches have ended that it had asked to cancel earlier. That a watch is silent from then on is held by
-// parseWatch.
+// checkCancelOrder checks that a stream responds to create and cancel requests in order: a created
+// response follows the responses to all earlier cancels. parseWatch checks that a canceled watch
+// stays silent.
 func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		for _, old := range stream {
@@ -28,16 +28,16 @@ func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizabil
 	return nil
 }
 
-// freesID says whether a response frees its watch's id. One that reports a compaction does not.
+// freesID reports whether a response frees its watch id. A compaction response does not.
 func freesID(t Told) bool { return t.Response.GetCanceled() && t.Response.GetCompactRevision() == 0 }
 
-// Compacted says whether a compaction has ended the watch.
+// Compacted reports whether a compaction has canceled the watch.
 func (w *Record) Compacted() bool {
 	return len(w.Told) > 0 && w.Told[len(w.Told)-1].Response.GetCompactRevision() > 0
 }
 
-// Release records the one response that may follow the end of a watch: the answer to its client's
-// cancel request, after a compaction. It returns false for any other response.
+// Release records the only response that may follow a compaction response: the one to the client's
+// cancel request. It returns false for any other response.
 func (w *Record) Release(t Told) bool {
 	if !w.Compacted() || w.CancelCall == 0 || w.cancelResponse != nil || !freesID(t) {
 		return false

@@ -4,9 +4,10 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkCancelReason holds the promise that a watch ends by itself for one reason only: there was a compaction, to the revision that compact_revision names,
-// and the watch had yet to tell of an older one. Any other end was asked for, or comes of damage to the member's disk. A watch that ends although it had told of everything in its
-// range is not noticed here: see checkIdleNotCanceled.
+// checkCancelReason checks that the server cancels a watch only after a compaction to
+// compact_revision, with an older revision still undelivered. Other cancellations must be
+// requested, or due to permissions or disk damage. checkIdleNotCanceled detects a canceled watch
+// that had delivered everything in its range.
 func checkCancelReason(w *parsedWatch) *linearizability.Violation {
 	if len(w.responses) == 0 {
 		return nil

@@ -4,8 +4,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkNoneMissed holds the promise that a watch misses nothing: it has told of all that matches, from where it begins up to the last revision that it has told of
-// in full or bookmarked. What comes after that it may still tell: see CheckCaughtUp.
+// checkNoneMissed checks that a watch delivered all matching events from its start to its last
+// complete or bookmarked revision. Later events may still arrive: see CheckCaughtUp.
 func checkNoneMissed(w *parsedWatch) *linearizability.Violation {
 	upTo := int64(0)
 	for i := range w.responses {
@@ -19,7 +19,7 @@ func checkNoneMissed(w *parsedWatch) *linearizability.Violation {
 	return w.checkComplete("nothing missed", upTo)
 }
 
-// checkComplete wants all events up to a revision to have been told in full.
+// checkComplete checks that all events up to a revision arrived in complete responses.
 func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizability.Violation {
 	received := make(map[linearizability.EventName]bool)
 	for i := range w.responses {
@@ -38,8 +38,8 @@ func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizabili
 	return nil
 }
 
-// CheckCaughtUp holds the promise that a watch lags only for a while: every watch that lives has told of everything up to the final revision. It is for the
-// end of a run: the caller has waited long enough since the trouble was over.
+// CheckCaughtUp checks that every live watch has delivered all events up to the final revision.
+// Call it at the end of a run, long enough after the faults have healed.
 func CheckCaughtUp(t *linearizability.Truth, watches []*Record, final int64) *linearizability.Violation {
 	for i, r := range watches {
 		w, v := parseWatch(t, i, r)

@@ -10,16 +10,16 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// What etcd says of a watch that it refuses, besides that its revision is compacted.
+// etcd's reasons for rejecting a watch, besides a compacted revision.
 const (
 	reasonEmptyRange  = "mvcc: watcher range is empty"
 	reasonDuplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 )
 
-// Behind is why a watch is not created where its member can't find out whose the client's token is: it knows of no leader.
+// Behind is the cancel reason of a member that cannot verify a token because it has no leader.
 const Behind = "rpc error: code = Unavailable desc = detcd: the member does not know yet what the token rests on; try again"
 
-// Forbidden says whether a watch was canceled, or not created, as its client may not have it.
+// Forbidden reports whether a cancel reason is an authentication or permission error.
 func Forbidden(reason string) bool {
 	for _, err := range []error{rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
 		if reason == err.Error() {
@@ -29,10 +29,11 @@ func Forbidden(reason string) bool {
 	return false
 }
 
-// Wrong says whether a request is refused whatever other watches there are: no key is in its range, or it begins at a negative revision.
+// Wrong reports whether the request is invalid: its range is empty, or its start revision is
+// negative.
 func (w *Record) Wrong() bool { return len(w.rejectReasons()) > 0 }
 
-// rejectReasons are the reasons for which a request may be refused, other watches aside.
+// rejectReasons returns the reasons to reject the request, regardless of other watches.
 func (w *Record) rejectReasons() (reasons []string) {
 	r := w.Request
 	if r.GetStartRevision() < 0 {
@@ -44,8 +45,9 @@ func (w *Record) rejectReasons() (reasons []string) {
 	return reasons
 }
 
-// checkCreation holds the promise that a watch is created as asked. It has the id that was asked for; if none was, it has one that no other watch of the
-// stream has. A request is refused if it is wrong, or names an id that is taken, and for nothing else. The answer to it says why, and has no id.
+// checkCreation checks that a watch gets the requested id, or else one that is unused on its
+// stream. A request is rejected exactly if it is invalid or its id is in use. The rejection gives
+// the reason, and has no id.
 func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		taken := make(map[int64]bool)
@@ -60,7 +62,8 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 				reasons = append(reasons, reasonDuplicateID)
 			}
 			switch id := r.GetWatchId(); {
-			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind: // package access judges that
+			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind:
+				// package access checks these
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
 				return s.watch.violation("created as asked", "it was refused at %s for %q, and that is not so", linearizability.Clock(s.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
@@ -80,12 +83,12 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 	return nil
 }
 
-// streamWatches is the watches of one stream, in the order in which they were asked for.
+// streamWatches is the watches of one stream, in request order.
 type streamWatches []*parsedWatch
 
-// groupByStream sorts watches by their streams, in the order of their first watches.
+// groupByStream groups watches by stream, in order of each stream's first watch.
 func groupByStream(t *linearizability.Truth, watches []*Record) (streams []streamWatches) {
-	streamIndex := make(map[*Stream]int) // looked up, never ranged
+	streamIndex := make(map[*Stream]int) // never ranged
 	for i, r := range watches {
 		w := &parsedWatch{Record: r, truth: t, index: i}
 		at, ok := streamIndex[r.Stream]
@@ -99,13 +102,13 @@ func groupByStream(t *linearizability.Truth, watches []*Record) (streams []strea
 	return streams
 }
 
-// lifecycleResponse is a response with which a watch begins or ends.
+// lifecycleResponse is a response that creates or cancels a watch.
 type lifecycleResponse struct {
 	Told
 	watch *parsedWatch
 }
 
-// lifecycleResponses are those of all watches, in order.
+// lifecycleResponses returns those of all the stream's watches, in order.
 func (s streamWatches) lifecycleResponses() (all []lifecycleResponse) {
 	for _, w := range s {
 		for _, received := range w.Told {

@@ -4,8 +4,9 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkIdleNotCanceled holds the promise that a compaction ends no watch whose range saw no change: it has nothing to tell, so it has missed nothing.
-// It is held for watches that begin with what is yet to happen. Of watches that begin in the past a client can't say when they have caught up.
+// checkIdleNotCanceled checks that a compaction does not cancel a watch whose range had no changes,
+// as it has missed nothing. It skips watches that start in the past, whose clients cannot know when
+// they have caught up.
 func checkIdleNotCanceled(w *parsedWatch) *linearizability.Violation {
 	if len(w.responses) == 0 || w.Unsure {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// LeftOut returns the events from one revision to another that a watch had to be told of, and that are not among those told.
+// LeftOut returns the missed events: those in [first, last] that match a watch, but are not in
+// received.
 func LeftOut(t *linearizability.Truth, r *Record, first, last int64, received []*mvccpb.Event) (events []*mvccpb.Event) {
 	w := &parsedWatch{Record: r}
 	for _, e := range t.Since(first) {

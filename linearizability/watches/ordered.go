@@ -4,8 +4,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkOrdered holds the promise that a watch tells events in the order of their revisions and never goes back. For the order within one revision see
-// atomic.
+// checkOrdered checks that events arrive in revision order. checkAtomic checks the order within a
+// revision.
 func checkOrdered(w *parsedWatch) *linearizability.Violation {
 	last := int64(0)
 	for _, e := range w.events() {

@@ -6,9 +6,10 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkPrevKV holds the promise of prev_kv. A watch that asked for it is told of the key as it was before the event's revision. There is none where the
-// event created the key, and there may be none where that older revision had been compacted when the event was told. A watch that did not
-// ask for it gets none. A view that shows a compaction shows nothing from before its revision, on any member, whatever it has removed so far.
+// checkPrevKV checks that prev_kv is the key before the event's revision, and is sent only on
+// request. It is absent if the event created the key, and may be absent if the older revision was
+// compacted before delivery. It must be absent if the response's view includes that compaction,
+// even if the member has not yet removed the version.
 func checkPrevKV(w *parsedWatch) *linearizability.Violation {
 	for _, m := range w.responses {
 		for _, e := range m.events {

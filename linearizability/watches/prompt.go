@@ -9,15 +9,16 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// CheckPrompt holds watches to what they owe in a calm time, within its bound:
+// CheckPrompt checks watch latency against the bound of a fault-free period:
 //
-//   - A watch is created, and ends, soon after it is asked to.
-//   - It tells of an event soon after that happened, or soon after it was created.
-//   - One that wants notifications of its progress is told something between any two times at which these come due, or soon after the second.
-//   - Each request for progress has an answer of its own, with a revision that is not older than the
-//     request. (That is so where no watch of the stream begins in the future. etcd does not answer then.)
+//   - A watch is created or canceled soon after the request.
+//   - An event arrives soon after it happens, or after the watch is created.
+//   - With progress_notify, some response arrives between two notification times, or soon after the
+//     second.
+//   - Each progress request gets its own response, with a revision no older than the request. Like
+//     etcd, a stream with a watch that starts in the future need not respond.
 //
-// Watches must be right otherwise: see Check.
+// The watches must also pass Check.
 func CheckPrompt(t *linearizability.Truth, watches []*Record, calm linearizability.Calm) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		shared, calm := stream[0].Stream, calm
@@ -69,7 +70,7 @@ func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizabili
 
 const never = int64(1<<63 - 1)
 
-// endedAt is when the client was told that the watch had ended.
+// endedAt returns when the client received the canceled response.
 func (w *Record) endedAt() int64 {
 	if n := len(w.Told); n > 0 && w.Told[n-1].Response.GetCanceled() {
 		return w.Told[n-1].Time
@@ -77,7 +78,7 @@ func (w *Record) endedAt() int64 {
 	return never
 }
 
-// createdAt is when the client was told that there is a watch.
+// createdAt returns when the client received the created response.
 func (w *Record) createdAt() int64 {
 	if len(w.Told) > 0 {
 		return w.Told[0].Time
@@ -95,7 +96,7 @@ func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *li
 	return nil
 }
 
-// activeUntil is when the watch owes nothing any more.
+// activeUntil returns when the watch's obligation to deliver ends.
 func (w *Record) activeUntil() int64 {
 	if w.CancelCall > 0 {
 		return min(w.CancelAsked, w.endedAt())
@@ -103,9 +104,9 @@ func (w *Record) activeUntil() int64 {
 	return w.endedAt()
 }
 
-// checkEventLatency relies on that what was told is what was due, in order: see Check.
+// checkEventLatency assumes that the received events are the expected ones, in order: see Check.
 func (w *parsedWatch) checkEventLatency(calm linearizability.Calm) *linearizability.Violation {
-	var receivedAt []int64 // when, of each event
+	var receivedAt []int64 // by event
 	for _, received := range w.Told {
 		for range received.Response.GetEvents() {
 			receivedAt = append(receivedAt, received.Time)
@@ -115,7 +116,7 @@ func (w *parsedWatch) checkEventLatency(calm linearizability.Calm) *linearizabil
 		happened := w.truth.Made(revisionOf(e)).Time
 		deadline, ok := calm.Due(max(happened, w.createdAt()))
 		if !ok || deadline >= w.activeUntil() {
-			return nil // nor is any later one
+			return nil // no later event has a deadline either
 		}
 		if i >= len(receivedAt) || receivedAt[i] > deadline {
 			return w.eventViolation(e, uint64(deadline), "prompt", "it had to tell by %s of what happened at %s: %s", linearizability.Clock(deadline), linearizability.Clock(happened), linearizability.Text(e))
@@ -151,7 +152,8 @@ func (w *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) b
 	return false
 }
 
-// mustReportProgress says whether a stream has to answer a request for progress: it has a watch all the time, and none that may begin in the future.
+// mustReportProgress reports whether a stream must respond to a progress request: it has a watch
+// throughout, and none that may start in the future.
 func (s streamWatches) mustReportProgress(t *linearizability.Truth, calm linearizability.Calm, from, to int64) (required bool) {
 	for _, w := range s {
 		if w.Request.GetStartRevision() > t.RevisionBy(calm.From)+1 && w.Asked <= to && w.endedAt() >= from {
@@ -162,8 +164,8 @@ func (s streamWatches) mustReportProgress(t *linearizability.Truth, calm lineari
 	return required
 }
 
-// progressResponses are the stream's answers to requests for progress, in order. Each is in the
-// records of all watches.
+// progressResponses returns the stream's responses to progress requests, in order. Each appears in
+// every watch's record.
 func (s streamWatches) progressResponses() (all []Told) {
 	for _, w := range s {
 		for _, received := range w.Told {

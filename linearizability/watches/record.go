@@ -1,5 +1,6 @@
-// Package watches holds the promises of watches: nothing missed, nothing twice, nothing that did not happen, in order, whole revisions, true
-// bookmarks, and an end only where a compaction overtook the watch.
+// Package watches checks the watch guarantees. Events are complete, unique, real, ordered and
+// atomic per revision. Progress notifications are accurate, and a compaction cancels only a watch
+// that it overtook.
 package watches
 
 import (
@@ -13,57 +14,59 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Record is one watch on one stream, thus at one member, as its client saw it.
+// Record is one watch, on one stream and member, as its client observed it.
 type Record struct {
 	Client              int
-	By                  model.Caller // whom the client has proved to be, as it opened the stream
+	By                  model.Caller // the client's identity when it opened the stream
 	Member, Incarnation uint64
 	Request             *pb.WatchCreateRequest
 	Call                uint64 // stamp of the request
-	Asked               int64  // true time of it, in nanoseconds
-	// Stream is the one that the watch is on; nil: one of its own, of which nothing is known.
+	Asked               int64  // true time of the request, in nanoseconds
+	// Stream is the watch's stream. Nil means a separate, unrecorded stream.
 	Stream *Stream
-	// Told is every response for this watch, in order. A response for all watches of the stream (a progress answer with watch_id -1) is in the record of
-	// each watch that had been created by then and not canceled. Nothing is added once another watch resumes this one.
+	// Told is the watch's responses, in order. A progress response for the whole stream (watch_id
+	// -1) is recorded for each watch that was active then. Recording stops once another watch
+	// resumes this one.
 	Told []Told
-	// CancelCall is the stamp of the client's request to cancel it; 0: there was none.
+	// CancelCall is the stamp of the client's cancel request, or 0.
 	CancelCall uint64
 	// CancelAsked is the true time of that request.
 	CancelAsked int64
-	// cancelResponse is the answer to that request if a compaction had ended the watch: see Release.
+	// cancelResponse is the response to that request after a compaction: see Release.
 	cancelResponse *Told
-	// Resumes is the watch that this one goes on from; nil: none. The start revision in Request is what that watch's Next said.
+	// Resumes is the watch that this one continues, or nil. Request starts at that watch's Next.
 	Resumes *Record
-	// Unsure: the member can't know what the watch may have missed. Its state was replaced by a snapshot, or a compaction came before the watch was
-	// attached.
+	// Unsure is set if the member cannot know which events the watch missed: a snapshot replaced
+	// its state, or a compaction preceded the watch's registration.
 	Unsure bool
-	// Unread: it was canceled, as the member could not read a value to tell, and that value was damaged on
-	// the member's disk indeed. Or the member had no memory for a revision indeed.
+	// Unread is set if the watch was canceled for a confirmed cause: a value was damaged on the
+	// member's disk, or the member lacked memory for a revision.
 	Unread bool
-	// Live: the stream still stood when the run ended, and the client had not asked to cancel.
+	// Live is set if the stream was open when the run ended, and the client had not canceled.
 	Live bool
 }
 
-// Stream is one stream of a client's, with any number of watches.
+// Stream is a client's watch stream, with any number of watches.
 type Stream struct {
-	// Due are the true times at which the member had to look which watches are owed a notification of their progress.
+	// Due are the true times at which the member's progress notifications were due.
 	Due []int64
-	// ProgressAsked are the true times of the client's requests for progress.
+	// ProgressAsked are the true times of the client's progress requests.
 	ProgressAsked []int64
-	// Left is the true time at which the client left it, or found it broken; 0: it stands.
+	// Left is the true time at which the client closed the stream or found it broken, or 0.
 	Left int64
 }
 
-// Told is a response, and when it came.
+// Told is a received response and its arrival time.
 type Told struct {
 	Stamp    uint64
 	Response *pb.WatchResponse
 	Time     int64 // true time, in nanoseconds
-	// Applied is the last entry that the member had applied as it made the response, and From the one as it decided on it. That is for runs with users. 0: nobody knows.
+	// From and Applied are the member's applied indexes when it decided on the response and when it
+	// built it. They are set in runs with users, and otherwise 0.
 	From, Applied uint64
 }
 
-// Check holds watches to all promises of this package but CheckCaughtUp's.
+// Check checks all watch invariants except those of CheckCaughtUp and CheckPrompt.
 func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	if v := checkCreatedRevisions(t, watches); v != nil {
 		return v
@@ -86,7 +89,8 @@ func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violati
 	return checkCancelOrder(t, watches)
 }
 
-// Next is the revision to resume from, behind everything that the watch has told in full. 0: nothing is known yet, and it is to begin anew.
+// Next returns the revision to resume from, after all complete responses. 0 means that nothing is
+// known yet, and the watch starts over.
 func (w *Record) Next() int64 {
 	next := w.Request.GetStartRevision()
 	for _, m := range mergeFragments(w) {
@@ -104,23 +108,22 @@ func (w *Record) Next() int64 {
 	return next
 }
 
-// mergedResponse is one response, or several that are fragments of one.
+// mergedResponse is one response, with its fragments joined.
 type mergedResponse struct {
 	created, canceled bool
-	complete          bool // the last fragment came
+	complete          bool // the last fragment arrived
 	stamp             uint64
-	revision          int64 // the header's
+	revision          int64 // in the header
 	compactRevision   int64
 	reason            string
 	events            []*mvccpb.Event
 }
 
-// isBookmark says whether a unit says only that all up to its revision has been told.
+// isBookmark reports whether the response is only a progress notification.
 func (m *mergedResponse) isBookmark() bool {
 	return m.complete && !m.created && !m.canceled && len(m.events) == 0
 }
 
-// mergeFragments puts fragments together.
 func mergeFragments(w *Record) []mergedResponse {
 	responses := make([]mergedResponse, 0, len(w.Told))
 	open := false
@@ -143,23 +146,24 @@ func mergeFragments(w *Record) []mergedResponse {
 	return responses
 }
 
-// parsedWatch is a watch beside the truth about it.
+// parsedWatch is a Record with its merged responses and expected events.
 type parsedWatch struct {
 	*Record
 	truth     *linearizability.Truth
-	index     int // in the list
+	index     int // in the list of watches
 	responses []mergedResponse
-	// created: the watch was created. first is the first revision that it is about then.
+	// created is set if the watch was accepted. It then starts at firstRevision.
 	created       bool
 	firstRevision int64
-	// expected are the events from first on that match.
+	// expected are the matching events from firstRevision on.
 	expected []*mvccpb.Event
 }
 
 const invariantPrefix = "watch: "
 
-// parseWatch reads a record, and holds what must be so for that: the first response is created, and has no events; nothing comes after canceled;
-// fragments come only when asked for; no revision is named before anyone can have seen it.
+// parseWatch parses a record, and checks its structure. The first response is created, and has no
+// events. Nothing follows canceled. Fragments come only on request. No header has a revision that
+// was not yet visible.
 func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *linearizability.Violation) {
 	w := &parsedWatch{Record: r, truth: t, index: index, responses: mergeFragments(r)}
 	for i := range w.responses {
@@ -202,13 +206,13 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 	return w, nil
 }
 
-// interruptsFragments says whether a response can't be a fragment behind another.
+// interruptsFragments reports whether response i cannot continue a fragment.
 func (w *parsedWatch) interruptsFragments(i int) bool {
 	r := w.Told[i].Response
 	return r.GetCreated() || r.GetCanceled() || len(r.GetEvents()) == 0
 }
 
-// key is the first key of the range: without one it is the smallest that there can be.
+// key returns the start of the range. An empty key means the smallest key.
 func (w *Record) key() []byte {
 	if k := w.Request.GetKey(); len(k) > 0 {
 		return k
@@ -216,7 +220,7 @@ func (w *Record) key() []byte {
 	return []byte{0}
 }
 
-// inRange says whether an event is of the range, whatever the filters say.
+// inRange reports whether an event is in the watched range, ignoring filters.
 func (w *parsedWatch) inRange(e *mvccpb.Event) bool {
 	return linearizability.InSpan(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
 }
@@ -233,7 +237,7 @@ func (w *parsedWatch) matches(e *mvccpb.Event) bool {
 	return true
 }
 
-// events are all that was told, those of a unit that was cut off included.
+// events returns all received events, including those of an incomplete response.
 func (w *parsedWatch) events() (all []*mvccpb.Event) {
 	for _, m := range w.responses {
 		all = append(all, m.events...)
@@ -247,7 +251,8 @@ func (w *parsedWatch) violation(invariant, format string, args ...any) *lineariz
 		About(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
 }
 
-// eventViolation is broken for an event that was told, or had to be, at a stamp; 0: nobody knows when.
+// eventViolation is violation for an event that arrived or was due at a stamp, which is 0 if
+// unknown.
 func (w *parsedWatch) eventViolation(e *mvccpb.Event, stamp uint64, invariant, format string, args ...any) *linearizability.Violation {
 	return w.violation(invariant, format, args...).About(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
 		Revisions: []int64{revisionOf(e)}, Until: stamp})

@@ -7,8 +7,9 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkResume holds the promise that a watch can go on at any member, from the revision after the last that was told. The second watch tells the rest,
-// and nothing twice. As missed holds for both watches, nothing falls between them. checkCancelReason says when the second may be refused.
+// checkResume checks that a watch can resume on any member after its last delivered revision,
+// without duplicates. checkNoneMissed holds for both watches, so there is no gap. checkCancelReason
+// checks when the second may be canceled.
 func checkResume(w *parsedWatch) *linearizability.Violation {
 	prev := w.Resumes
 	if prev == nil {

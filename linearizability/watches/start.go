@@ -7,9 +7,9 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkStartRevision holds the promise that a watch begins where it was asked to: at its start revision, also if that lies in the future. Without a start
-// revision it begins behind the revision in the header of the created response. It never tells of anything older. That header's revision may be an
-// old one, as a member may lag; checkCreatedRevisions says how old.
+// checkStartRevision checks that a watch delivers nothing before its start revision, even a future
+// one. Without a start revision, it starts after the created response's revision. That may be old
+// if the member lags; checkCreatedRevisions bounds it.
 func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 	for _, e := range w.events() {
 		if revisionOf(e) < w.firstRevision {
@@ -19,8 +19,8 @@ func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 	return nil
 }
 
-// checkCreatedRevisions holds the promise that one run of one member does not go back: when a watch is created, the header names no older revision than that run
-// had told any watch before this one was asked for.
+// checkCreatedRevisions checks that a process never goes back. A created response's revision is no
+// older than any that the process sent to a watch before the request.
 func checkCreatedRevisions(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	type process struct{ member, incarnation uint64 }
 	type header struct {

@@ -6,8 +6,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkEventsMatch holds the promise that a watch tells only of what happened, in the range that was asked for, and passed by its filters. Nothing is told before
-// a member has applied it. For prev_kv see checkPrevKV.
+// checkEventsMatch checks that each event is in the log, is in the watched range, and passes the
+// filters. No event may arrive before a member has applied it. See also checkPrevKV.
 func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 	for _, m := range w.responses {
 		newest := w.truth.RevisionAt(m.stamp)
@@ -25,7 +25,8 @@ func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 	return nil
 }
 
-// unknownEventViolation is the violation of an event that did not happen. Where one happened to that key in that revision, the difference is told.
+// unknownEventViolation returns the violation for an event that is not in the log. It includes the
+// differences from a real event with that key and revision.
 func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
 	v := w.eventViolation(e, stamp, "true", "nothing in the log is %s", linearizability.Text(e))
 	for _, actual := range w.truth.Named(linearizability.NameEvent(e)) {

@@ -4,8 +4,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkUnique holds the promise that a watch tells no event twice. (One transaction can change a key more than once where it deletes
-// everything from some key on; these are events of their own.)
+// checkUnique checks that no event arrives twice. A transaction with an open-ended range delete can
+// change a key more than once, and those are distinct events.
 func checkUnique(w *parsedWatch) *linearizability.Violation {
 	received := make(map[linearizability.EventName]int)
 	for _, e := range w.events() {

@@ -20,7 +20,7 @@ type Difference struct {
 }
 
 func (d Difference) String() string {
-	text := fmt.Sprintf("%s: got %s, had to be %s", d.Field, d.Got, d.Want)
+	text := fmt.Sprintf("%s: got %s, want %s", d.Field, d.Got, d.Want)
 	if d.Why != "" {
 		text += " (" + d.Why + ")"
 	}

@@ -77,7 +77,7 @@ func writeMessage(b *strings.Builder, m proto.Message) {
 		b.WriteString("checkpoint")
 		for _, c := range r.GetCheckpoints() {
 			if c.GetRemaining_TTL() == 0 {
-				fmt.Fprintf(b, " lease %x has its whole time again", c.GetID())
+				fmt.Fprintf(b, " lease %x is reset to its full TTL", c.GetID())
 			} else {
 				fmt.Fprintf(b, " lease %x has %d s left", c.GetID(), c.GetRemaining_TTL())
 			}

@@ -97,7 +97,7 @@ func (r *Run) addEarlyRejection(p *replay, i int) {
 		return
 	}
 	p.add(&decision{from: 0, to: r.Truth.Known(o.Return), caller: o.By, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
-		return linearizability.Broken(invariantCalls, []int{i}, "op %d of %s was refused (%s), and no state does so: %s", i, describeCaller(o.By), rpctypes.ErrorDesc(o.Err), linearizability.Text(o.Request))
+		return linearizability.Broken(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.By), rpctypes.ErrorDesc(o.Err), linearizability.Text(o.Request))
 	}})
 }
 
@@ -105,7 +105,7 @@ func (r *Run) addCall(p *replay, c *Call) {
 	if c.Stands {
 		end := len(r.Truth.Log())
 		p.add(&decision{from: end, to: end, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
-			return linearizability.Broken(invariantObserveEnds, nil, "the call of client %d as %s still stands at the end, and may not: %s", c.Client, describeCaller(c.By), linearizability.Text(c.Request)).
+			return linearizability.Broken(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.By), linearizability.Text(c.Request)).
 				About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
 		}})
 		return
@@ -116,9 +116,9 @@ func (r *Run) addCall(p *replay, c *Call) {
 	violation := func() *linearizability.Violation {
 		verdict := "allowed"
 		if c.Err != nil {
-			verdict = "refused (" + rpctypes.ErrorDesc(c.Err) + ")"
+			verdict = "denied (" + rpctypes.ErrorDesc(c.Err) + ")"
 		}
-		return linearizability.Broken(invariantCalls, nil, "client %d made a call as %s that was %s at %s. Between the entries %d and %d, no state says so: %s", c.Client, describeCaller(c.By), verdict,
+		return linearizability.Broken(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.By), verdict,
 			linearizability.Clock(c.At), c.From, c.To, linearizability.Text(c.Request)).About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
 	}
 	d := decision{from: p.stateAfter(c.From), to: p.stateAfter(c.To), caller: c.By, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
@@ -135,9 +135,9 @@ func (r *Run) addCall(p *replay, c *Call) {
 
 func describeCaller(c model.Caller) string {
 	if c.User == "" {
-		return "nobody"
+		return "an anonymous user"
 	}
-	return fmt.Sprintf("%s (who proved it at revision %d of users)", c.User, c.Revision)
+	return fmt.Sprintf("%s (authenticated at auth revision %d)", c.User, c.Revision)
 }
 
 // impliedRequests returns the KV requests behind a lock or election call. For other calls it
@@ -189,7 +189,7 @@ func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
 			continue
 		}
 		d.violation = func() *linearizability.Violation {
-			return linearizability.Broken(invariantWatchEvents, nil, "watch %d of %s (%s) was told by the state after entry %d: %s %s. That state says otherwise", i, describeCaller(w.By),
+			return linearizability.Broken(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.By),
 				linearizability.Text(w.Request), received.Applied, linearizability.Text(resp), resp.GetCancelReason()).About(linearizability.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
 		}
 		p.add(&d)
@@ -197,7 +197,7 @@ func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
 	if open && w.Live {
 		end := len(r.Truth.Log())
 		p.add(&decision{from: end, to: end, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
-			return linearizability.Broken(invariantWatchEnds, nil, "watch %d of %s (%s) still stands at the end, and may not", i, describeCaller(w.By), linearizability.Text(w.Request)).
+			return linearizability.Broken(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.By), linearizability.Text(w.Request)).
 				About(linearizability.Subject{Watches: []int{i}})
 		}})
 	}

@@ -17,7 +17,7 @@ func (l *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
 			continue
 		}
 		if deadline := r.Grant.Asked + l.bounds.AtLeast(lt.ttl); end < deadline {
-			return l.violation(lt, invariantNotEarly, "asked for at %s, it had to live until %s", linearizability.Clock(r.Grant.Asked), linearizability.Clock(deadline))
+			return l.violation(lt, invariantNotEarly, "it was requested at %s, so it had to live until %s", linearizability.Clock(r.Grant.Asked), linearizability.Clock(deadline))
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (l *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 		if a.Outcome == linearizability.Answered {
 			v = l.checkSurvives(r.ID, a, max(a.Remaining-1, 0))
 			if a.Remaining < 0 || a.Remaining > a.TTL {
-				v = linearizability.Broken(invariantNotEarly, nil, "lease %x was said by %s to have %d s left of %d s", r.ID, linearizability.Clock(a.Until), a.Remaining, a.TTL).
+				v = linearizability.Broken(invariantNotEarly, nil, "lease %x was reported at %s to have %d s left of %d s", r.ID, linearizability.Clock(a.Until), a.Remaining, a.TTL).
 					About(subject(r.ID, a.Asked, a.Until))
 			}
 		}
@@ -84,10 +84,10 @@ func (l *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizabil
 		tooShort = lt
 	}
 	if tooShort == nil {
-		return linearizability.Broken(invariantNotEarly, nil, "lease %x of %d s was there, it was said between %s and %s, when there was none",
+		return linearizability.Broken(invariantNotEarly, nil, "lease %x with TTL %d s was reported alive between %s and %s, but did not exist",
 			id, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until)).About(subject(id, a.Asked, a.Until))
 	}
-	return l.violation(*tooShort, invariantNotEarly, "as was said at %s of the time from %s on, it had to live until %s", linearizability.Clock(a.Until),
+	return l.violation(*tooShort, invariantNotEarly, "by the response at %s to a request at %s, it had to live until %s", linearizability.Clock(a.Until),
 		linearizability.Clock(a.Asked), linearizability.Clock(deadline))
 }
 
@@ -109,7 +109,7 @@ func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violat
 		for _, a := range extensions {
 			deadline := a.Asked + l.bounds.AtLeast(lt.ttl)
 			if a.Outcome == linearizability.Answered && a.Until < notFound.Asked && notFound.Until < deadline {
-				return l.violation(lt, invariantNotEarly, "asked at %s to live, it had to until %s, but was said to be gone at %s",
+				return l.violation(lt, invariantNotEarly, "after the grant or renewal at %s it had to live until %s, but was not found at %s",
 					linearizability.Clock(a.Asked), linearizability.Clock(deadline), linearizability.Clock(notFound.Until)).About(subject(r.ID, notFound.Asked, notFound.Until))
 			}
 		}

@@ -9,10 +9,10 @@ func (l *checker) checkGrant(r *Record) *linearizability.Violation {
 		return nil
 	}
 	if want := max(r.Asked.GetTTL(), l.bounds.LeastTTL); r.TTL != want {
-		return linearizability.Broken("a lease is granted as asked", nil, "lease %x: %d s were asked for, %d s granted, and not %d s", r.ID, r.Asked.GetTTL(), r.TTL, want)
+		return linearizability.Broken("a lease is granted as asked", nil, "lease %x: requested TTL %d s, granted %d s, want %d s", r.ID, r.Asked.GetTTL(), r.TTL, want)
 	}
 	if id := r.Asked.GetID(); id != 0 && id != r.ID {
-		return linearizability.Broken("a lease is granted as asked", nil, "lease %x was asked for, and %x granted", id, r.ID)
+		return linearizability.Broken("a lease is granted as asked", nil, "lease %x was requested, but %x was granted", id, r.ID)
 	} else if id != 0 {
 		return nil
 	}

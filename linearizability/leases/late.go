@@ -20,7 +20,7 @@ func (l *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 		l.bounds.Expired(deadline != Forever)
 	}
 	if end > deadline {
-		return l.violation(lt, "every lease ends", "with nothing to prolong it after %s, it had to be gone by %s", linearizability.Clock(base), linearizability.Clock(deadline)).
+		return l.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.Clock(base), linearizability.Clock(deadline)).
 			About(subject(lt.id, base, deadline))
 	}
 	return nil

@@ -233,9 +233,9 @@ func subject(id, from, until int64) linearizability.Subject {
 }
 
 func (l *checker) describe(lt lifetime) string {
-	end := "is still there"
+	end := "still exists"
 	if lt.endPos != linearizability.Nowhere {
 		end = "ended in " + l.truth.At(lt.endPos)
 	}
-	return fmt.Sprintf("lease %x of %d s, granted in %s, %s", lt.id, lt.ttl, l.truth.At(lt.grantPos), end)
+	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, l.truth.At(lt.grantPos), end)
 }

@@ -42,7 +42,7 @@ func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 		}
 		elapsed := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - l.bounds.Drift)
 		if maxRemaining := a.TTL*second + extension - elapsed; (a.Remaining-1)*second > maxRemaining {
-			return linearizability.Broken("a lease's time runs out", nil, "lease %x of %d s was said between %s and %s to have %d s left, and nothing had prolonged it since %s",
+			return linearizability.Broken("a lease's time runs out", nil, "lease %x with TTL %d s was reported between %s and %s to have %d s left, but was not renewed since %s",
 				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(base)).About(subject(r.ID, base, a.Until))
 		}
 	}

@@ -46,7 +46,7 @@ func (l *checker) checkReportedState(records []*Record, lists []List) *lineariza
 				return len(ids) == len(ls.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(ls.keys)))
 			},
 			violation: func() *linearizability.Violation {
-				return linearizability.Broken("all leases are listed", nil, "client %d was told at %s, as of revision %d, that there are the leases %x; that was so at no time since %s",
+				return linearizability.Broken("all leases are listed", nil, "client %d received at %s, as of revision %d, the lease list %x; no state since %s matches it",
 					list.Client, linearizability.Clock(list.Return), list.Revision, ids, linearizability.Clock(list.Call)).
 					About(linearizability.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
 			}})
@@ -67,7 +67,7 @@ func (l *checker) checkReportedState(records []*Record, lists []List) *lineariza
 					return exists && slices.Equal(slices.Sorted(maps.Keys(attached)), slices.Sorted(slices.Values(a.Keys)))
 				},
 				violation: func() *linearizability.Violation {
-					return linearizability.Broken("a lease's keys are told", nil, "it was said at %s, as of revision %d, that lease %x holds the keys %q; that was so at no time since %s",
+					return linearizability.Broken("a lease's keys are told", nil, "a response at %s, as of revision %d, reported that lease %x has the keys %q; no state since %s matches it",
 						linearizability.Clock(a.Return), a.Revision, r.ID, a.Keys, linearizability.Clock(a.Call)).About(subject(r.ID, a.Asked, a.Until))
 				}})
 		}
@@ -86,7 +86,7 @@ func (l *checker) aliveClaim(id int64, a Answer) *claim {
 	return &claim{from: from, to: l.truth.KnownBy(a.Until), revision: a.Revision, orLater: true,
 		holds: func(ls *leaseState) bool { return ls.keys[id] != nil },
 		violation: func() *linearizability.Violation {
-			return linearizability.Broken("a lease that is said to live did so at the revision told", nil, "it was said at %s, as of revision %d, that lease %x lives; it had ended before that revision",
+			return linearizability.Broken("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
 				linearizability.Clock(a.Until), a.Revision, id).About(subject(id, a.Asked, a.Until))
 		}}
 }

@@ -98,7 +98,7 @@ func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord
 			continue
 		}
 		if want := q.ownerships[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
-			return linearizability.Broken("election: observe", nil, "%s: it is not told of the last leader: %s", o, linearizability.Text(want)).
+			return linearizability.Broken("election: observe", nil, "%s: it has not received the last leader: %s", o, linearizability.Text(want)).
 				About(o.subject()).About(linearizability.Subject{Revisions: []int64{want.GetModRevision()}})
 		}
 	}
@@ -111,7 +111,7 @@ func (c *ElectionRecord) findError(q *queue, from, to int) string {
 	case c.Outcome == linearizability.Unknown:
 	case c.Kind == Campaign && c.Outcome == linearizability.Answered:
 		if !q.wasOwner(c.Key, c.Revision, from, to) {
-			return "its key did not lead at any time between call and answer"
+			return "its key was never the leader between call and response"
 		}
 	case c.Kind == Proclaim && c.Outcome == linearizability.Answered:
 		for _, own := range q.ownerships {
@@ -119,20 +119,20 @@ func (c *ElectionRecord) findError(q *queue, from, to int) string {
 				return ""
 			}
 		}
-		return "no leader's value became that between call and answer"
+		return "the leader's value was not set to it between call and response"
 	case c.Kind == Proclaim && !q.wasAbsent(c.Key, c.Revision, from, to):
-		return "it was refused, but its key was there all the time"
+		return "it was rejected, but its key existed throughout the call"
 	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.wasAbsent(c.Key, c.Revision, from, to):
-		return "its key was there all the time"
+		return "its key existed throughout the call"
 	case c.Kind == Leader && c.Outcome == linearizability.Answered:
 		for _, own := range q.ownerships {
 			if own.overlaps(from, to) && proto.Equal(own.kv, c.KV) {
 				return ""
 			}
 		}
-		return "this was the leader at no time between call and answer"
+		return "that was never the leader between call and response"
 	case c.Kind == Leader && !q.wasEmpty(from, to):
-		return "there was a leader all the time"
+		return "there was a leader throughout the call"
 	}
 	return ""
 }
@@ -154,10 +154,10 @@ func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 			at++
 		}
 		if at == len(q.ownerships) || q.ownerships[at].from > t.Known(received.Stamp) {
-			return fmt.Sprintf("answer %d at %s is not what came to be true since the one before: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
+			return fmt.Sprintf("response %d at %s matches no leader since the previous response: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
 		}
 		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
-			return fmt.Sprintf("answer %d at %s leaves out what came before: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
+			return fmt.Sprintf("response %d at %s skips an earlier leader or value: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
 		}
 		next = at + 1
 	}
@@ -173,7 +173,7 @@ func (c *ElectionRecord) String() string {
 		text += fmt.Sprintf(", value %q", c.Value)
 	}
 	if c.KV != nil {
-		text += ", told that the leader is " + linearizability.Text(c.KV)
+		text += ", reported leader " + linearizability.Text(c.KV)
 	}
 	return text + ", " + c.Outcome.String()
 }

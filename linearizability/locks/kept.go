@@ -26,7 +26,7 @@ func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *lineari
 			}
 		}
 		if !released {
-			return linearizability.Broken("a place is kept", nil, "%q of revision %d was deleted in %s, and nobody had given it up", lt.key, lt.createRevision, t.At(lt.to-1)).
+			return linearizability.Broken("a place is kept", nil, "%q of revision %d was deleted in %s, but no client had released it", lt.key, lt.createRevision, t.At(lt.to-1)).
 				About(lt.subject(t.Log()[lt.to-1].Index))
 		}
 	}
@@ -45,7 +45,7 @@ func checkKeyLossReports(t *linearizability.Truth, q *queue, locks []*Record) *l
 			deleted = deleted || l.mayHaveCreated(lt) && lt.to > t.Known(l.Call) && lt.to <= t.Known(l.Return)
 		}
 		if !deleted {
-			return linearizability.Broken("a place is kept", nil, "it was told that its key had gone, and that was not so:\n  %s", l).About(l.subject())
+			return linearizability.Broken("a place is kept", nil, "the call reported its key as lost, but no such key was deleted during the call:\n  %s", l).About(l.subject())
 		}
 	}
 	return nil
@@ -76,7 +76,7 @@ func checkHandover(t *linearizability.Truth, q *queue, locks []*Record, calm lin
 				continue
 			}
 			if l.Over > deadline && endTime(t, own.span) > deadline {
-				return linearizability.Broken("a lock is handed on", nil, "it was its turn from %s on, and it was not told by %s:\n  %s%s",
+				return linearizability.Broken("a lock is handed on", nil, "the call headed the queue from %s on, but had no response by %s:\n  %s%s",
 					linearizability.Clock(ownerSince), linearizability.Clock(deadline), l, q.describe(t, t.KnownBy(l.Asked), t.KnownBy(deadline))).
 					About(l.subject()).About(linearizability.Subject{Keys: []linearizability.Range{{Key: own.kv.GetKey()}}, From: uint64(ownerSince), Until: uint64(deadline)})
 			}
@@ -104,7 +104,7 @@ func checkAbandonedKeysDeleted(t *linearizability.Truth, q *queue, locks []*Reco
 			neededUntil, checkable = max(neededUntil, end), checkable && l.Asked >= calm.From
 		}
 		if deadline, ok := calm.Due(min(neededUntil, leases.Forever-calm.Within)); ok && checkable && endTime(t, lt.span) > deadline {
-			return linearizability.Broken("a place is given back", nil, "the key %q of revision %d is a place in a queue. From %s on no call waits for it or holds it. So it had to be removed, and was still there at %s",
+			return linearizability.Broken("a place is given back", nil, "the queue key %q of revision %d has had no waiter or holder since %s, but still existed at %s",
 				lt.key, lt.createRevision, linearizability.Clock(neededUntil), linearizability.Clock(deadline)).
 				About(linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Revisions: []int64{lt.createRevision}, From: uint64(neededUntil), Until: uint64(deadline)})
 		}

@@ -79,7 +79,7 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 		for j, other := range locks[:i] {
 			from, to := max(held[i].From, held[j].From), min(held[i].To, held[j].To)
 			if from < to && !bytes.Equal(l.Key, other.Key) {
-				return linearizability.Broken("one holder of a lock", nil, "between %s and %s there are two:\n  %s\n  %s", linearizability.Clock(from), linearizability.Clock(to), other, l).
+				return linearizability.Broken("one holder of a lock", nil, "between %s and %s there are two holders:\n  %s\n  %s", linearizability.Clock(from), linearizability.Clock(to), other, l).
 					About(other.subject()).About(l.subject())
 			}
 		}
@@ -125,7 +125,7 @@ func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
 func checkGrantOrder(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
 		if l.Outcome == linearizability.Answered && !q.wasOwner(l.Key, l.Revision, t.Known(l.Call), t.Known(l.Return)) {
-			return linearizability.Broken("a lock is granted in turn", nil, "its key was not the oldest at any time between call and answer:\n  %s%s", l, q.describe(t, t.Known(l.Call), t.Known(l.Return))).
+			return linearizability.Broken("a lock is granted in turn", nil, "its key was never the oldest between call and response:\n  %s%s", l, q.describe(t, t.Known(l.Call), t.Known(l.Return))).
 				About(l.subject())
 		}
 	}
@@ -137,7 +137,7 @@ func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *li
 	for _, lt := range q.lifetimes {
 		pos := lt.from - 1
 		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.When(pos).Stamp && l.mayHaveCreated(lt) }) {
-			return linearizability.Broken("a lock is granted in turn", nil, "nobody can have asked for %q in %s", lt.key, t.At(pos)).
+			return linearizability.Broken("a lock is granted in turn", nil, "no call accounts for the key %q in %s", lt.key, t.At(pos)).
 				About(lt.subject(t.Log()[pos].Index))
 		}
 	}
@@ -173,16 +173,16 @@ func checkFencing(t *linearizability.Truth, fences []fence, name string) *linear
 }
 
 func (l *Record) String() string {
-	text := fmt.Sprintf("client %d asked for %s at %s", l.Client, l.Name, linearizability.Clock(l.Call))
+	text := fmt.Sprintf("client %d requested lock %s at %s", l.Client, l.Name, linearizability.Clock(l.Call))
 	if l.Outcome != linearizability.Answered {
-		return text + ", and has not got it"
+		return text + ", and has not acquired it"
 	}
-	text += fmt.Sprintf(", and was told at %s that it has it, with the key %s", linearizability.Clock(l.Return), l.Key)
+	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.Clock(l.Return), l.Key)
 	if l.Revision != 0 {
 		text += fmt.Sprintf(" of revision %d", l.Revision)
 	}
 	if l.Until < leases.Forever {
-		text += ". It gave it up at " + linearizability.Clock(l.Until)
+		text += ". It released it at " + linearizability.Clock(l.Until)
 	}
 	return text
 }

@@ -112,12 +112,12 @@ func (q *queue) wasOwner(key []byte, createRevision int64, from, to int) bool {
 
 // describe lists the keys that were queued in some state in [from, to], oldest first.
 func (q *queue) describe(t *linearizability.Truth, from, to int) string {
-	text := "\nthe queue in that time, the oldest first:"
+	text := "\nthe queue in that period, oldest first:"
 	for _, lt := range q.lifetimes {
 		if !lt.overlaps(from, to) {
 			continue
 		}
-		text += fmt.Sprintf("\n  %s, there from %s", lt.key, linearizability.Clock(t.When(lt.from-1).Time))
+		text += fmt.Sprintf("\n  %s, queued from %s", lt.key, linearizability.Clock(t.When(lt.from-1).Time))
 		if lt.to <= to {
 			text += " until " + linearizability.Clock(t.When(lt.to-1).Time)
 		}

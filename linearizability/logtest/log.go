@@ -39,7 +39,7 @@ func Logged(requests ...proto.Message) (log []linearizability.Applied) {
 		case *pb.AlarmRequest:
 			in.Alarm = r
 		default:
-			panic("no request of the log")
+			panic("logtest: unsupported request type")
 		}
 		log = append(log, linearizability.Applied{Index: uint64(4 + i), Request: in})
 	}

@@ -38,7 +38,7 @@ func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizabi
 			panic("replicas: the newest revision has no hash: " + err.Error())
 		}
 		if !reflect.DeepEqual(*b, want) {
-			return linearizability.Broken("what a backup restores is one state of the log", nil, "of the backup that client %d has taken comes %+v. After entry %d the log says %+v",
+			return linearizability.Broken("what a backup restores is one state of the log", nil, "the backup of client %d restores %+v, but the state after entry %d is %+v",
 				b.Client, *b, b.Index, want).About(linearizability.Subject{Clients: []int{b.Client}, Entries: []uint64{b.Index}})
 		}
 	}

@@ -60,6 +60,6 @@ func (c *Changes) check(a *ackedChange, index uint64, roster *Roster) *lineariza
 		return nil
 	}
 	return linearizability.Broken("an acknowledged change of the members is never undone", nil,
-		"a client was told that %x votes: %v, learns: %v, by entry %d, and after entry %d there are voters %x and learners %x",
+		"a change of %x (voter: %v, learner: %v) was acknowledged at entry %d, but after entry %d there are voters %x and learners %x",
 		a.id, a.isVoter, a.isLearner, a.index, index, roster.Voters, roster.Learners).About(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
 }

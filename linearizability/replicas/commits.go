@@ -24,7 +24,7 @@ func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint6
 			return nil
 		case c.terms[i] != 0:
 			return linearizability.Broken("what is committed is the same everywhere", nil,
-				"member %x takes entry %d of term %d for committed, and another one that of term %d",
+				"member %x commits entry %d with term %d, but another member committed it with term %d",
 				member, i, entryTerm, c.terms[i]).About(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
 		}
 		c.terms[i] = entryTerm

@@ -33,9 +33,9 @@ func (d *Durability) Committed(member, index, term, hash uint64) *linearizabilit
 		return nil
 	}
 	if first.term != term || first.hash != hash {
-		difference := "another term"
+		difference := "the terms differ"
 		if first.hash != hash {
-			difference = "another content"
+			difference = "the contents differ"
 		}
 		return linearizability.Broken("durability", nil, "entry %d was committed with term %d on member %x, and is committed with term %d on member %x: %s",
 			index, first.term, first.member, term, member, difference).About(subjectOf(member, first.member, index))

@@ -36,9 +36,9 @@ func (r *Equality) Observe(member, index, hash uint64) *linearizability.Violatio
 	if first.hash != hash {
 		other := fmt.Sprintf("member %x had", first.member)
 		if member == first.member {
-			other = "it had there before"
+			other = "it had at that entry before"
 		}
-		return linearizability.Broken("equal replicas", nil, "after entry %d member %x has another state than %s", index, member, other).
+		return linearizability.Broken("equal replicas", nil, "after entry %d member %x has a different state than %s", index, member, other).
 			About(linearizability.Subject{Entries: []uint64{index}, Members: []uint64{member, first.member}})
 	}
 	return nil

@@ -55,20 +55,20 @@ type Kind struct {
 // Answer checks the header of a process's response. floor is Ask's result at the time of the call.
 func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, floor Told, kind Kind) *linearizability.Violation {
 	violation := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.Broken("headers are true", nil, "member %x answers with the header {%s}: "+format,
+		return linearizability.Broken("headers are true", nil, "member %x responds with the header {%s}: "+format,
 			append([]any{member, linearizability.Text(got)}, args...)...).About(linearizability.Subject{Members: []uint64{member}})
 	}
 	switch {
 	case got.GetClusterId() != floor.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
-		return violation("that is another member, or another cluster")
+		return violation("the member id or cluster id is wrong")
 	case got.GetRaftTerm() > max(h.maxTerm, firstTerm):
 		return violation("no member has reached a term after %d", h.maxTerm)
 	case kind.Led && got.GetRaftTerm() < floor.leaderTerm:
-		return violation("there was a leader of term %d when it was asked", floor.leaderTerm)
+		return violation("term %d had a leader before the call", floor.leaderTerm)
 	case kind.SameRun && got.GetRaftTerm() < floor.term:
-		return violation("it had been in term %d when it was asked", floor.term)
+		return violation("it had reported term %d before the call", floor.term)
 	case kind.SameRun && !kind.NoRevision && got.GetRevision() < floor.revision:
-		return violation("it had told of revision %d when it was asked", floor.revision)
+		return violation("it had reported revision %d before the call", floor.revision)
 	}
 	if h.lastHeader == nil {
 		h.lastHeader = make(map[process]Told)

@@ -43,7 +43,7 @@ func (k *Kept) Elected(term uint64) {
 func (k *Kept) Committed(index, term uint64) *linearizability.Violation {
 	if before := k.ackedAtElection[term]; index <= before.index {
 		return linearizability.Broken("what was acknowledged stays", nil,
-			"op %d was answered by entry %d. After that a leader was elected for term %d, and it has written entry %d: it lacked what was acknowledged",
+			"op %d was acknowledged at entry %d. A leader elected later, for term %d, wrote entry %d, so it lacked acknowledged entries",
 			before.op, before.index, term, index).About(linearizability.Subject{Ops: []int{before.op}, Entries: []uint64{index, before.index}})
 	}
 	return nil
@@ -53,7 +53,7 @@ func (k *Kept) Committed(index, term uint64) *linearizability.Violation {
 func (k *Kept) Confirms(leader, term, index uint64) *linearizability.Violation {
 	if before := k.ackedAtElection[term]; index < before.index {
 		return linearizability.Broken("what was acknowledged stays", nil,
-			"op %d was answered by entry %d. After that member %x was elected for term %d, and it confirms a read with entry %d",
+			"op %d was acknowledged at entry %d. Then member %x was elected for term %d, and confirms a read at entry %d",
 			before.op, before.index, leader, term, index).About(linearizability.Subject{Ops: []int{before.op}, Members: []uint64{leader}})
 	}
 	return nil

@@ -21,7 +21,7 @@ func (l *Leaders) Leads(member, incarnation, term uint64) *linearizability.Viola
 	}
 	proc := process{member, incarnation}
 	if first, known := l.byTerm[term]; known && first != proc {
-		return linearizability.Broken("one leader a term", nil, "in term %d both member %x in its run %d and member %x in its run %d lead",
+		return linearizability.Broken("one leader a term", nil, "term %d has two leaders: member %x (incarnation %d) and member %x (incarnation %d)",
 			term, first.member, first.incarnation, member, incarnation).About(subjectOf(member, first.member))
 	}
 	l.byTerm[term] = proc

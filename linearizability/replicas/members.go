@@ -48,11 +48,11 @@ func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool
 		m.rosters, m.removed = make(map[uint64]Roster), make(map[uint64]uint64)
 	}
 	if !state.equal(&raft) {
-		return false, violation("its raft has voters %x and learners %x", raft.Voters, raft.Learners)
+		return false, violation("its Raft configuration has voters %x and learners %x", raft.Voters, raft.Learners)
 	}
 	if recorded := m.At(index); len(m.changes) > 0 && index <= m.changes[len(m.changes)-1] {
 		if !recorded.equal(&state) {
-			return false, violation("another one had voters %x and learners %x", recorded.Voters, recorded.Learners)
+			return false, violation("another member had voters %x and learners %x", recorded.Voters, recorded.Learners)
 		}
 		return false, nil
 	}

@@ -59,7 +59,7 @@ func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) 
 // Check checks a copy of a running member's disk against p.
 func (p *Promised) Check(member uint64, s Stored) *linearizability.Violation {
 	return p.check(member, s, "what a member has promised is on its disk",
-		"were member %x to lose its power now, it would start ")
+		"if member %x lost power now, it would start ")
 }
 
 // CheckRestart checks the state read at a real restart against the previous process's p.
@@ -82,7 +82,7 @@ func (p *Promised) check(member uint64, s Stored, invariant, prefix string) *lin
 	replaced := storedTerm != 0 && ackedTerm != 0 && storedTerm != ackedTerm
 	switch {
 	case s.Term < p.term:
-		return violation("in term %d, though it has spoken in term %d", s.Term, p.term)
+		return violation("in term %d, though it has sent messages in term %d", s.Term, p.term)
 	case s.Term == p.term && p.vote != 0 && s.Vote != p.vote:
 		return violation("with a vote for %x in term %d, though it has voted for %x", s.Vote, s.Term, p.vote)
 	case replaced && s.Term <= p.ackedInTerm:

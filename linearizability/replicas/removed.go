@@ -24,7 +24,7 @@ func (r *Removed) Proposed(index, proposer, removedBy uint64) {
 // Applied checks an applied entry, given the member's state hashes before and after it.
 func (r *Removed) Applied(member, index, before, after uint64) *linearizability.Violation {
 	if proposer, late := r.lateProposers[index]; late && before != after {
-		return linearizability.Broken("a removed member changes nothing any more", nil, "entry %d was proposed by %x, who had been removed before, and it has changed the state of member %x",
+		return linearizability.Broken("a removed member changes nothing any more", nil, "entry %d was proposed by %x, which was already removed, but it changed the state of member %x",
 			index, proposer, member).About(subjectOf(member, proposer, index))
 	}
 	return nil

@@ -52,10 +52,10 @@ func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string
 	for i := range w.history {
 		if o := &w.history[i]; o.Outcome == linearizability.Answered && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
 			subject.Ops, subject.Entries = append(subject.Ops, i), append(subject.Entries, o.Index)
-			duplicate = fmt.Sprintf("; op %d asked for the same, and was answered as entry %d.%d", i, o.Index, o.Position)
+			duplicate = fmt.Sprintf("; op %d made an equal request, which was acknowledged as entry %d.%d", i, o.Index, o.Position)
 		}
 	}
-	return linearizability.Broken("nothing happens unasked, or twice", unknown, "nobody can have asked for what is entry %d.%d of the log: %s%s",
+	return linearizability.Broken("nothing happens unasked, or twice", unknown, "no request accounts for entry %d.%d of the log: %s%s",
 		a.Index, a.Position, linearizability.Text(a.Request), duplicate).About(subject)
 }
 

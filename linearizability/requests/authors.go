@@ -40,17 +40,17 @@ func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported 
 		}
 		pos := t.PlaceOf(a.Revision)
 		if pos == linearizability.Nowhere {
-			return violation("nothing in the log has made it")
+			return violation("no request in the log created it")
 		}
 		entry := t.Log()[pos]
 		if a.Known != recordsAuthors(entry.Index) {
-			return violation("its author is known: %v. Entry %d has a place for authors: %v", a.Known, entry.Index, recordsAuthors(entry.Index))
+			return violation("its author is known: %v. Entry %d records authors: %v", a.Known, entry.Index, recordsAuthors(entry.Index))
 		}
 		if !a.Known {
 			continue
 		}
 		if user := model.CallerOf(entry.Request).User; a.User != user {
-			return violation("it is said to be by %q, and is by %q", a.User, user)
+			return violation("the reported author is %q, want %q", a.User, user)
 		}
 		from := int64(0)
 		if op, known := ops[position{entry.Index, entry.Position}]; known {
@@ -59,7 +59,7 @@ func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported 
 			}
 		}
 		if until := t.When(pos).Time; a.Time > until || a.Time < from-authorTimeTolerance {
-			return violation("it is said to be of %d ns, and was made between %d and %d", a.Time, from, until)
+			return violation("the reported time is %d ns, but it was written between %d and %d", a.Time, from, until)
 		}
 	}
 	return nil

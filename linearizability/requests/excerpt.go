@@ -100,9 +100,9 @@ func (e *excerpt) trimPrefix(order []int) {
 
 // describe returns the text of the violation.
 func (e *excerpt) describe(h linearizability.History, total int, group string) string {
-	text := fmt.Sprintf("no order of the %d operations on the keys %s/ explains their answers. The first answer that none explains is that of\n", total, group)
+	text := fmt.Sprintf("no order of the %d operations on the keys %s/ explains their responses. The first unexplained response is that of\n", total, group)
 	text += describe(e.origin[e.failing], &h[e.origin[e.failing]])
-	text += fmt.Sprintf("\n%d operations before it have an order. After them the keys are %s", len(e.ops)-1, shortenTo(e.finalStates().String(), 10*maxLabelRunes))
+	text += fmt.Sprintf("\n%d operations before it are linearizable. After them the keys are %s", len(e.ops)-1, shortenTo(e.finalStates().String(), 10*maxLabelRunes))
 	return text
 }
 
@@ -122,7 +122,7 @@ func (e *excerpt) finalStates() stateSet {
 func (e *excerpt) draw(out io.Writer) error {
 	for i := range e.ops {
 		o := e.ops[i].Input.(*linearizability.Operation)
-		e.ops[i].Metadata = fmt.Sprintf("op %d, asked at %s, answered at %s", e.origin[i], linearizability.Clock(o.Call), linearizability.Clock(o.Return))
+		e.ops[i].Metadata = fmt.Sprintf("op %d, called at %s, returned at %s", e.origin[i], linearizability.Clock(o.Call), linearizability.Clock(o.Return))
 	}
 	model := e.search.model()
 	_, info := porcupine.CheckOperationsVerbose(model, e.ops, 0)

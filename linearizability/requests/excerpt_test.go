@@ -38,7 +38,7 @@ func TestPorcupinesPictureIsOfTheOperationsAroundTheError(t *testing.T) {
 	if err := report.Picture(&page); err != nil {
 		t.Fatal(err)
 	}
-	if text := page.String(); !strings.Contains(text, "put k=vvv") || strings.Contains(text, strings.Repeat("v", 50)) || !strings.Contains(text, "op 250, asked at") {
+	if text := page.String(); !strings.Contains(text, "put k=vvv") || strings.Contains(text, strings.Repeat("v", 50)) || !strings.Contains(text, "op 250, called at") {
 		t.Error("the labels are not short, or say nothing")
 	}
 }

@@ -18,9 +18,9 @@ import (
 // failed with the wrong error.
 func (w *witness) outcomeViolation(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
-	expected := "answered: "
+	expected := "succeed: "
 	if err != nil {
-		expected = fmt.Sprintf("refused: %q", rpctypes.ErrorDesc(err))
+		expected = fmt.Sprintf("fail: %q", rpctypes.ErrorDesc(err))
 	} else {
 		expected += linearizability.Text(response)
 	}
@@ -28,14 +28,14 @@ func (w *witness) outcomeViolation(i int, response proto.Message, err error) *li
 	if isAuthError(err) || isAuthError(o.Err) {
 		invariant = invariantAccess
 	}
-	return linearizability.Broken(invariant, []int{i}, "by the log, op %d had to be %s\n%s", i, expected, describe(i, o)).
+	return linearizability.Broken(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
 		About(linearizability.Subject{Entries: []uint64{o.Index}})
 }
 
 // responseViolation returns the violation for a response that contradicts the log.
 func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
 	o := &w.history[i]
-	v := linearizability.Broken("linearizability", []int{i}, "op %d was answered wrongly: the log up to its own place in it, entry %d, says otherwise\n%s",
+	v := linearizability.Broken("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
 		i, o.Index, describe(i, o))
 	w.addDifferences(v, i, want)
 	return v
@@ -54,7 +54,7 @@ func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizabilit
 	case errors.Is(err, model.ErrNotModelled):
 		return v
 	case err != nil:
-		v.Story += fmt.Sprintf("\nin its right place op %d would have been refused: %q", late, rpctypes.ErrorDesc(err))
+		v.Story += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", late, rpctypes.ErrorDesc(err))
 		return v
 	}
 	w.addDifferences(v, late, want)

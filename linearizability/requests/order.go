@@ -35,7 +35,7 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 		}
 		minRank, got := o.rank(&h[best]), o.rank(&h[i])
 		if got < minRank || got == minRank && o.strict != nil && o.strict(&h[i]) {
-			return linearizability.Broken(o.invariant, []int{best, i}, "op %d was asked after op %d had been answered, but comes before it:\n%s\n%s",
+			return linearizability.Broken(o.invariant, []int{best, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
 				i, best, describe(best, &h[best]), describe(i, &h[i]))
 		}
 	}

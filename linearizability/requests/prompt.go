@@ -27,10 +27,10 @@ func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Viola
 		}
 		switch {
 		case w.Ended > deadline:
-			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was asked for at %s, and had no answer by %s",
+			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was called at %s, and had no response by %s",
 				w.What, linearizability.Clock(w.Asked), linearizability.Clock(deadline)).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(deadline)})
 		case w.Came && isAvailabilityError(w.Refuse):
-			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was asked for at %s, and refused at %s: %v",
+			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was called at %s, and failed at %s: %v",
 				w.What, linearizability.Clock(w.Asked), linearizability.Clock(w.Ended), w.Refuse).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(w.Ended)})
 		}
 	}

@@ -119,7 +119,7 @@ func describe(i int, o *linearizability.Operation) string {
 	case o.Index > 0:
 		at = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
-	return fmt.Sprintf("  op %d: client %d asks member %x at %s: %s → %s%s",
+	return fmt.Sprintf("  op %d: client %d calls member %x at %s: %s → %s%s",
 		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, at)
 }
 

@@ -31,15 +31,15 @@ func CheckShapes(log []linearizability.Applied, h linearizability.History, l Lim
 		errs := l.validate(o.Request)
 		switch {
 		case o.Outcome == linearizability.Answered && len(errs) > 0:
-			return linearizability.Broken(invariantValidation, []int{i}, "op %d was carried out, and had to be refused: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
+			return linearizability.Broken(invariantValidation, []int{i}, "op %d succeeded, but is invalid: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
 		case o.Outcome == linearizability.Refused && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
-			return linearizability.Broken(invariantValidation, []int{i}, "op %d was refused, and that is not what is wrong with it\n%s", i, describe(i, o))
+			return linearizability.Broken(invariantValidation, []int{i}, "op %d failed with a validation error that does not apply to it\n%s", i, describe(i, o))
 		}
 	}
 	for _, a := range log {
 		if m := unwrapRequest(a.Request); m != nil {
 			if errs := l.validate(m); len(errs) > 0 {
-				return linearizability.Broken(invariantValidation, nil, "entry %d.%d had to be refused before it came into the log: %s: %s", a.Index, a.Position,
+				return linearizability.Broken(invariantValidation, nil, "entry %d.%d is invalid, and should not have reached the log: %s: %s", a.Index, a.Position,
 					rpctypes.ErrorDesc(errs[0]), linearizability.Text(m))
 			}
 		}

@@ -116,7 +116,7 @@ func (w *witness) claimPositions() *linearizability.Violation {
 				continue
 			}
 			if o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err) {
-				return linearizability.Broken("linearizability", []int{i}, "the answer depends on the state, but is from no place in the log:\n%s", describe(i, o))
+				return linearizability.Broken("linearizability", []int{i}, "the response depends on the state, but has no log position:\n%s", describe(i, o))
 			}
 			continue
 		}
@@ -126,7 +126,7 @@ func (w *witness) claimPositions() *linearizability.Violation {
 		}
 		at := logPosition{o.Index, o.Position}
 		if other, taken := w.claimed[at]; taken {
-			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both say they are entry %d.%d:\n%s\n%s", other, i, at.index, at.position,
+			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, at.index, at.position,
 				describe(other, &w.history[other]), describe(i, o)).About(linearizability.Subject{Entries: []uint64{at.index}})
 		}
 		w.claimed[at] = i
@@ -160,7 +160,7 @@ func (w *witness) replay() *linearizability.Violation {
 		response, err := w.state.ApplyFor(w.history[i].By, a.Request)
 		found++
 		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
-			return linearizability.Broken("linearizability", []int{i}, "entry %d.%d of the log is not what op %d asked for, but: %s\n%s", a.Index, a.Position, i,
+			return linearizability.Broken("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,
 				linearizability.Text(a.Request), describe(i, &w.history[i])).About(linearizability.Subject{Entries: []uint64{a.Index}})
 		}
 		if v := w.checkResponse(i, response, err); v != nil {
@@ -195,7 +195,7 @@ func (w *witness) missingWriteViolation() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if at := (logPosition{o.Index, o.Position}); w.claimed[at] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[at] {
-			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was answered as entry %d.%d, which is not in the log:\n%s", i, at.index, at.position, describe(i, o)).
+			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, at.index, at.position, describe(i, o)).
 				About(linearizability.Subject{Entries: []uint64{at.index}})
 		}
 	}

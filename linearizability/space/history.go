@@ -44,7 +44,7 @@ func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Viola
 		}
 		at := t.When(c.Place).Time
 		if maxRevision := h.compactableRevision(t, at, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > maxRevision {
-			return linearizability.Broken("history is kept as long as it was promised", nil, "%s compacts to revision %d, and %d could still be wanted", t.At(c.Place), c.Revision, maxRevision).
+			return linearizability.Broken("history is kept as long as it was promised", nil, "%s compacts to revision %d, but revision %d must stay readable", t.At(c.Place), c.Revision, maxRevision).
 				About(linearizability.Subject{Entries: []uint64{t.Log()[c.Place].Index}})
 		}
 	}

@@ -135,7 +135,7 @@ func checkRejections(t *linearizability.Truth, h linearizability.History) *linea
 				i--
 			case n == r.to:
 				return linearizability.Broken("with the space used up, updates go on within the reserve", []int{r.op},
-					"op %d was refused for want of space, and each state from its call to its answer lets it through: %s", r.op, linearizability.Text(o.Request))
+					"op %d failed with NOSPACE, but every state between its call and its response accepts it: %s", r.op, linearizability.Text(o.Request))
 			}
 		}
 		if n < len(t.Log()) {

@@ -16,7 +16,7 @@ func checkAtomic(w *parsedWatch) *linearizability.Violation {
 		for n, e := range m.events {
 			for next < len(w.expected) && revisionOf(w.expected[next]) < revisionOf(e) {
 				if n > 0 && revisionOf(m.events[n-1]) == revisionOf(w.expected[next]) {
-					return w.eventViolation(w.expected[next], m.stamp, "atomic", "the response at %s has only some of revision %d: %s is not there", linearizability.Clock(m.stamp), revisionOf(w.expected[next]), linearizability.Text(w.expected[next]))
+					return w.eventViolation(w.expected[next], m.stamp, "atomic", "the response at %s has only part of revision %d: %s is missing", linearizability.Clock(m.stamp), revisionOf(w.expected[next]), linearizability.Text(w.expected[next]))
 				}
 				next++
 			}
@@ -26,7 +26,7 @@ func checkAtomic(w *parsedWatch) *linearizability.Violation {
 			next++
 		}
 		if n := len(m.events); n > 0 && m.complete && next < len(w.expected) && revisionOf(w.expected[next]) == revisionOf(m.events[n-1]) {
-			return w.eventViolation(w.expected[next], m.stamp, "atomic", "the response at %s ends within revision %d: %s is not there", linearizability.Clock(m.stamp), revisionOf(w.expected[next]), linearizability.Text(w.expected[next]))
+			return w.eventViolation(w.expected[next], m.stamp, "atomic", "the response at %s ends within revision %d: %s is missing", linearizability.Clock(m.stamp), revisionOf(w.expected[next]), linearizability.Text(w.expected[next]))
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizabil
 			}
 			for _, w := range stream {
 				if w.Call > old.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < endedAt {
-					return old.violation("a cancel is answered", "its end was asked for at %s, and had not come at %s, with the answer to the later request for watch %d",
+					return old.violation("a cancel is answered", "its cancel request at %s had no response by %s, when the later request for watch %d had one",
 						linearizability.Clock(old.CancelCall), linearizability.Clock(w.Told[0].Stamp), w.index)
 				}
 			}

@@ -32,7 +32,7 @@ func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizabili
 			break
 		}
 		if !received[linearizability.NameEvent(e)] {
-			return w.eventViolation(e, 0, invariant, "it has told of everything up to revision %d, but not of %s", upTo, linearizability.Text(e))
+			return w.eventViolation(e, 0, invariant, "it should be complete up to revision %d, but has missed %s", upTo, linearizability.Text(e))
 		}
 	}
 	return nil
@@ -49,7 +49,7 @@ func CheckCaughtUp(t *linearizability.Truth, watches []*Record, final int64) *li
 		case !r.Live || len(w.responses) > 0 && w.responses[len(w.responses)-1].canceled:
 			continue
 		case !w.created:
-			return w.violation("caught up", "it has not even been created")
+			return w.violation("caught up", "it was never created")
 		}
 		if v := w.checkComplete("caught up", final); v != nil {
 			return v

@@ -65,12 +65,12 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind:
 				// package access checks these
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
-				return s.watch.violation("created as asked", "it was refused at %s for %q, and that is not so", linearizability.Clock(s.Stamp), r.GetCancelReason())
+				return s.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.Clock(s.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
-				return s.watch.violation("created as asked", "it was refused at %s, and yet it has the id %d", linearizability.Clock(s.Stamp), id)
+				return s.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.Clock(s.Stamp), id)
 			case r.GetCanceled():
 			case len(reasons) > 0:
-				return s.watch.violation("created as asked", "it was created at %s, and had to be refused for %q", linearizability.Clock(s.Stamp), reasons)
+				return s.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.Clock(s.Stamp), reasons)
 			case requestedID != 0 && id != requestedID:
 				return s.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(s.Stamp), id)
 			case taken[id]:

@@ -17,13 +17,13 @@ func checkPrevKV(w *parsedWatch) *linearizability.Violation {
 			switch got := e.GetPrevKv(); {
 			case got == nil && want == nil:
 			case !w.Request.GetPrevKv() && got != nil:
-				return w.eventViolation(e, m.stamp, "prev_kv", "nobody asked for one: %s before %s", linearizability.Text(got), linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "prev_kv", "it was not requested: %s before %s", linearizability.Text(got), linearizability.Text(e))
 			case !w.Request.GetPrevKv():
 			case got == nil && !w.truth.CompactedBy(revisionOf(e), m.stamp):
-				return w.eventViolation(e, m.stamp, "prev_kv", "it is missing at %s, with no compaction up to there: %s, before which there was %s", linearizability.Clock(m.stamp),
+				return w.eventViolation(e, m.stamp, "prev_kv", "it is missing at %s, though not compacted: the event is %s, want %s", linearizability.Clock(m.stamp),
 					linearizability.Text(e), linearizability.Text(want))
 			case got != nil && w.truth.CompactedAt(m.revision) >= revisionOf(e):
-				return w.eventViolation(e, m.stamp, "prev_kv", "it is told, though it was compacted before revision %d, which is told of, too: %s before %s", m.revision,
+				return w.eventViolation(e, m.stamp, "prev_kv", "it is sent, though it was compacted before the header's revision %d: %s before %s", m.revision,
 					linearizability.Text(got), linearizability.Text(e))
 			case got != nil && !proto.Equal(got, want):
 				return w.eventViolation(e, m.stamp, "prev_kv", "before %s there was %s, not %s", linearizability.Text(e), linearizability.Text(want), linearizability.Text(got))

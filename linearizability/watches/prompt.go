@@ -60,7 +60,7 @@ func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizabili
 			return a.Time > requestedAt && a.Time <= deadline && a.Response.GetHeader().GetRevision() >= t.RevisionBy(requestedAt)
 		})
 		if i < 0 {
-			return s[0].violation("prompt", "its stream was asked for progress at %s, and did not answer by %s with revision %d or a later one",
+			return s[0].violation("prompt", "its stream got a progress request at %s, and did not respond by %s with revision %d or later",
 				linearizability.Clock(requestedAt), linearizability.Clock(deadline), t.RevisionBy(requestedAt))
 		}
 		responses = responses[i+1:]
@@ -88,10 +88,10 @@ func (w *Record) createdAt() int64 {
 
 func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *linearizability.Violation {
 	if deadline, ok := calm.Due(w.Asked); ok && w.createdAt() > deadline {
-		return w.violation("prompt", "it was asked for at %s, and not created by %s", linearizability.Clock(w.Asked), linearizability.Clock(deadline))
+		return w.violation("prompt", "it was requested at %s, and not created by %s", linearizability.Clock(w.Asked), linearizability.Clock(deadline))
 	}
 	if deadline, ok := calm.Due(w.CancelAsked); ok && w.CancelCall > 0 && w.endedAt() > deadline {
-		return w.violation("prompt", "its end was asked for at %s, and had not come by %s", linearizability.Clock(w.CancelAsked), linearizability.Clock(deadline))
+		return w.violation("prompt", "its cancel request at %s had no response by %s", linearizability.Clock(w.CancelAsked), linearizability.Clock(deadline))
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (w *parsedWatch) checkEventLatency(calm linearizability.Calm) *linearizabil
 			return nil // no later event has a deadline either
 		}
 		if i >= len(receivedAt) || receivedAt[i] > deadline {
-			return w.eventViolation(e, uint64(deadline), "prompt", "it had to tell by %s of what happened at %s: %s", linearizability.Clock(deadline), linearizability.Clock(happened), linearizability.Text(e))
+			return w.eventViolation(e, uint64(deadline), "prompt", "it had not delivered by %s an event from %s: %s", linearizability.Clock(deadline), linearizability.Clock(happened), linearizability.Text(e))
 		}
 	}
 	return nil
@@ -136,7 +136,7 @@ func (w *parsedWatch) checkProgressNotify(calm linearizability.Calm) *linearizab
 			continue
 		}
 		if !w.receivedBetween(due[i-1], deadline, func(r *pb.WatchResponse) bool { return r.GetWatchId() != -1 }) {
-			return w.violation("prompt", "notifications of progress came due at %s and at %s, and it was told nothing from the first until %s",
+			return w.violation("prompt", "progress notifications were due at %s and %s, but nothing arrived from the first until %s",
 				linearizability.Clock(due[i-1]), linearizability.Clock(due[i]), linearizability.Clock(deadline))
 		}
 	}

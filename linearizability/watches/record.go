@@ -174,11 +174,11 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 		case m.created && len(m.events) > 0:
 			return nil, w.violation("created comes first", "it comes with %d events", len(m.events))
 		case i > 0 && w.responses[i-1].canceled:
-			return nil, w.violation("canceled is the last", "something comes after it at %s", linearizability.Clock(m.stamp))
+			return nil, w.violation("canceled is the last", "another response follows at %s", linearizability.Clock(m.stamp))
 		case m.canceled && len(m.events) > 0:
 			return nil, w.violation("canceled is the last", "it comes with %d events", len(m.events))
 		case m.revision > t.RevisionAt(m.stamp):
-			return nil, w.violation("nothing before it happened", "the header names revision %d at %s, when the newest was %d", m.revision, linearizability.Clock(m.stamp), t.RevisionAt(m.stamp)).
+			return nil, w.violation("nothing before it happened", "the header has revision %d at %s, when the latest was %d", m.revision, linearizability.Clock(m.stamp), t.RevisionAt(m.stamp)).
 				About(linearizability.Subject{Revisions: []int64{m.revision, t.RevisionAt(m.stamp)}, Until: m.stamp})
 		}
 	}
@@ -186,7 +186,7 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 		last := i == len(r.Told)-1
 		switch resp := received.Response; {
 		case resp.GetFragment() && !r.Request.GetFragment():
-			return nil, w.violation("atomic", "response %d is a fragment, which nobody asked for", i)
+			return nil, w.violation("atomic", "response %d is a fragment, but fragments were not requested", i)
 		case resp.GetFragment() && (resp.GetCreated() || resp.GetCanceled()), resp.GetFragment() && !last && w.interruptsFragments(i+1):
 			return nil, w.violation("atomic", "the fragments up to response %d have no end", i)
 		}
@@ -246,7 +246,7 @@ func (w *parsedWatch) events() (all []*mvccpb.Event) {
 }
 
 func (w *parsedWatch) violation(invariant, format string, args ...any) *linearizability.Violation {
-	return linearizability.Broken(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, asked for at %s (%s): %s",
+	return linearizability.Broken(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, requested at %s (%s): %s",
 		w.index, w.Client, w.Member, linearizability.Clock(w.Call), linearizability.Text(w.Request), fmt.Sprintf(format, args...)).
 		About(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
 }

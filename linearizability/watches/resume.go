@@ -18,11 +18,11 @@ func checkResume(w *parsedWatch) *linearizability.Violation {
 	next, a, b := prev.Next(), prev.Request, w.Request
 	if b.GetStartRevision() != next || !bytes.Equal(a.GetKey(), b.GetKey()) || !bytes.Equal(a.GetRangeEnd(), b.GetRangeEnd()) ||
 		!slices.Equal(a.GetFilters(), b.GetFilters()) {
-		return w.violation("the record is one", "it does not go on from revision %d of %s", next, linearizability.Text(a))
+		return w.violation("the record is one", "it does not resume from revision %d of %s", next, linearizability.Text(a))
 	}
 	for _, e := range w.events() {
 		if revisionOf(e) < next {
-			return w.eventViolation(e, 0, "resumable", "it goes on from revision %d, but tells again of %s", next, linearizability.Text(e))
+			return w.eventViolation(e, 0, "resumable", "it resumes from revision %d, but repeats %s", next, linearizability.Text(e))
 		}
 	}
 	return nil

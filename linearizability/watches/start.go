@@ -13,7 +13,7 @@ import (
 func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 	for _, e := range w.events() {
 		if revisionOf(e) < w.firstRevision {
-			return w.eventViolation(e, 0, "starts where asked", "it begins at revision %d, but tells of %s", w.firstRevision, linearizability.Text(e))
+			return w.eventViolation(e, 0, "starts where asked", "it starts at revision %d, but delivers %s", w.firstRevision, linearizability.Text(e))
 		}
 	}
 	return nil
@@ -49,7 +49,7 @@ func checkCreatedRevisions(t *linearizability.Truth, watches []*Record) *lineari
 			continue
 		}
 		w := &parsedWatch{Record: r, truth: t, index: i}
-		return w.violation("a member's state never goes back", "created as of revision %d, when that run of the member had shown %d",
+		return w.violation("a member's state never goes back", "created as of revision %d, but that process had already reported %d",
 			responses[0].revision, all[before-1].revision)
 	}
 	return nil

@@ -14,11 +14,11 @@ func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 		for _, e := range m.events {
 			switch {
 			case !w.matches(e):
-				return w.eventViolation(e, m.stamp, "filterable", "it is not about %s", linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "filterable", "its range or filters exclude %s", linearizability.Text(e))
 			case w.truth.Find(e) == nil:
 				return w.unknownEventViolation(e, m.stamp)
 			case revisionOf(e) > newest:
-				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the newest, but it tells of %s", linearizability.Clock(m.stamp), newest, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the latest, but it delivers %s", linearizability.Clock(m.stamp), newest, linearizability.Text(e))
 			}
 		}
 	}
@@ -28,7 +28,7 @@ func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 // unknownEventViolation returns the violation for an event that is not in the log. It includes the
 // differences from a real event with that key and revision.
 func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
-	v := w.eventViolation(e, stamp, "true", "nothing in the log is %s", linearizability.Text(e))
+	v := w.eventViolation(e, stamp, "true", "the log has no event %s", linearizability.Text(e))
 	for _, actual := range w.truth.Named(linearizability.NameEvent(e)) {
 		v.Differences = linearizability.Differences(e.GetKv(), actual.GetKv())
 	}

@@ -12,7 +12,7 @@ func checkUnique(w *parsedWatch) *linearizability.Violation {
 		name := linearizability.NameEvent(e)
 		received[name]++
 		if received[name] > max(1, len(w.truth.Named(name))) {
-			return w.eventViolation(e, 0, "unique", "it tells again of %s", linearizability.Text(e))
+			return w.eventViolation(e, 0, "unique", "it repeats %s", linearizability.Text(e))
 		}
 	}
 	return nil

@@ -243,7 +243,7 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 		wantError(t, judge(lives, first), "all watches have told of everything: still not")
 		wantError(t, judge(lives, second), "nothing missed")
 		wantError(t, judge(ended, second), "nothing missed")
-		wantError(t, judge(ended, first, event(9, 2, "changed")), "got changed, had to be v")
+		wantError(t, judge(ended, first, event(9, 2, "changed")), "got changed, want v")
 	})
 }
 

@@ -82,7 +82,8 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 			forgotten++
 			continue
 		}
-		if resp.Searched++; pattern.MatchString(key) {
+		resp.Searched++
+		if pattern.MatchString(key) {
 			v := kept[key][0]
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
 				Key: []byte(key), CreateRevision: v.createRevision, ModRevision: v.modRevision,

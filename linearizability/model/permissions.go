@@ -165,12 +165,14 @@ func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest:
 		require(needUser, nil, nil)
 	case *pb.AlarmRequest:
-		if require(needUser, nil, nil); r.GetAction() != pb.AlarmRequest_GET {
+		require(needUser, nil, nil)
+		if r.GetAction() != pb.AlarmRequest_GET {
 			require(needRoot, nil, nil)
 		}
 	case *pb.AuthStatusRequest, *pb.AuthenticateRequest:
 	case *pb.AuthUserGetRequest:
-		if require(needUser, nil, nil); r.GetName() != c.User {
+		require(needUser, nil, nil)
+		if r.GetName() != c.User {
 			require(needRoot, nil, nil)
 		}
 	case *pb.AuthRoleGetRequest:

@@ -72,7 +72,8 @@ func (u *authStore) bumpRevision() uint64 {
 }
 
 func (u *authStore) invalidateTokens(name string) {
-	u.invalidations = append(slices.Clip(u.invalidations), tokenInvalidation{u.bumpRevision(), name})
+	revision := u.bumpRevision()
+	u.invalidations = append(slices.Clip(u.invalidations), tokenInvalidation{revision, name})
 }
 
 // applyAuth applies an auth write, or returns ErrNotModelled. It copies the slices first, so that

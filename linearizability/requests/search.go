@@ -89,7 +89,8 @@ func (s *search) step(from stateSet, o *linearizability.Operation, output any) s
 	var next stateSet
 	round := s.nextRound()
 	for _, st := range from {
-		if s.steps++; s.exhausted() {
+		s.steps++
+		if s.exhausted() {
 			break
 		}
 		for _, to := range s.successors(st, o, output) {

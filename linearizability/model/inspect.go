@@ -121,7 +121,7 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 		if n < len(reported.GetVersions()) {
 			item.Author = proto.CloneOf(reported.Versions[n].GetAuthor())
 		}
-		if item.Author != nil && s.auth.enabled && !s.satisfies(c.User, requirement{kind: needRoot}) {
+		if item.Author != nil && s.auth.enabled && !s.isPermitted(c.User, requirement{kind: needRoot}) {
 			item.Author.Address = ""
 		}
 		resp.Versions = append(resp.Versions, item)
@@ -156,7 +156,7 @@ func (s *State) Activity(c Caller, reported *inspectpb.ActivityResponse) *inspec
 // isVisible reports whether a key has the prefix, and an existing caller may read it.
 func (s *State) isVisible(c Caller, key string, prefix []byte) bool {
 	return strings.HasPrefix(key, string(prefix)) &&
-		(!s.auth.enabled || s.satisfies(c.User, requirement{kind: needRead, key: []byte(key)}))
+		(!s.auth.enabled || s.isPermitted(c.User, requirement{kind: needRead, key: []byte(key)}))
 }
 
 // readableVersions returns, sorted, all visible keys ever written. kept has their uncompacted

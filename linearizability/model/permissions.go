@@ -69,7 +69,7 @@ func (s *State) May(c Caller, m proto.Message) error {
 		return err
 	}
 	for _, n := range required {
-		if !s.satisfies(c.User, n) {
+		if !s.isPermitted(c.User, n) {
 			return rpctypes.ErrGRPCPermissionDenied
 		}
 	}
@@ -213,7 +213,7 @@ func InLog(r *pb.InternalRaftRequest) proto.Message {
 	return nil
 }
 
-func (s *State) satisfies(name string, n requirement) bool {
+func (s *State) isPermitted(name string, n requirement) bool {
 	u := s.auth.user(name)
 	if n.kind == needUser || slices.Contains(u.roles, rootName) {
 		return true

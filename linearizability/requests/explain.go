@@ -44,20 +44,20 @@ func (w *witness) responseViolation(i int, want proto.Message) *linearizability.
 // explainStaleRead adds to v the response that a stale read should have had, right after the
 // operation that it had to follow.
 func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
-	first, late := v.Ops[0], v.Ops[1]
-	if o := &w.history[late]; o.Outcome != linearizability.Answered || mayWrite(o.Request) {
+	first, stale := v.Ops[0], v.Ops[1]
+	if o := &w.history[stale]; o.Outcome != linearizability.Answered || mayWrite(o.Request) {
 		return v
 	}
 	w.state = w.stateAfter(w.history[first].Index)
-	want, err := w.read(&w.history[late])
+	want, err := w.read(&w.history[stale])
 	switch {
 	case errors.Is(err, model.ErrNotModelled):
 		return v
 	case err != nil:
-		v.Story += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", late, rpctypes.ErrorDesc(err))
+		v.Story += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", stale, rpctypes.ErrorDesc(err))
 		return v
 	}
-	w.addDifferences(v, late, want)
+	w.addDifferences(v, stale, want)
 	return v
 }
 

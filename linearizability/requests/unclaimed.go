@@ -66,12 +66,12 @@ func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64
 	byFloor := slices.Clone(unknown)
 	slices.SortStableFunc(byFloor, func(a, b int) int { return cmp.Compare(floors[a], floors[b]) })
 	eligible := 0
-	for taken, at := range unclaimed {
+	for matched, at := range unclaimed {
 		logged := linearizability.Operation{Request: unwrapRequest(w.log[at].Request), Index: w.log[at].Index, Position: w.log[at].Position}
 		for eligible < len(byFloor) && floors[byFloor[eligible]] < rankOf(&logged) {
 			eligible++
 		}
-		if eligible <= taken {
+		if eligible <= matched {
 			return at
 		}
 	}

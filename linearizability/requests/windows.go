@@ -95,8 +95,8 @@ func isFullRead(o *linearizability.Operation, minKey, maxKey []byte) bool {
 	if !ok || o.Outcome != linearizability.Answered || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || hasRevisionFilter(r) {
 		return false
 	}
-	whole := !o.Response.(*pb.RangeResponse).GetMore()
-	return whole && linearizability.InSpan(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(maxKey, r.GetKey(), r.GetRangeEnd())
+	complete := !o.Response.(*pb.RangeResponse).GetMore()
+	return complete && linearizability.InSpan(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(maxKey, r.GetKey(), r.GetRangeEnd())
 }
 
 // stateFromRange returns the state that a full read shows.

@@ -111,7 +111,8 @@ func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, er
 	return s.Read(r)
 }
 
-// Read executes a read-only request. Reads bypass the log, so alarms do not reject them.
+// Read executes a request without checking alarms or permissions. Reads bypass the log, so no alarm
+// rejects them.
 func (s *State) Read(r *pb.InternalRaftRequest) (proto.Message, error) {
 	switch {
 	case r.GetRange() != nil:

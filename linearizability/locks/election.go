@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// ElectionKind is a method of the election service that answers once.
+// ElectionKind is a unary method of the election service.
 type ElectionKind uint8
 
 // The methods.
@@ -31,130 +31,133 @@ type ElectionRecord struct {
 	Client       int
 	Name         []byte
 	Call, Return uint64 // stamps
-	// Outcome is Refused where the answer was that the client does not lead (Proclaim), or that nobody does (Leader). It is Unknown for a call without an
-	// answer, and for one that was refused for another reason: nothing is promised of these.
+	// Outcome is Refused if the client is not the leader (Proclaim), or there is no leader
+	// (Leader). It is Unknown without a response, or after another error. Such calls are not
+	// checked.
 	Outcome linearizability.Outcome
-	// Key and Revision name the leadership: of Campaign's answer, of Proclaim's and Resign's request.
+	// Key and Revision are the leader key in Campaign's response, or in Proclaim's or Resign's
+	// request.
 	Key      []byte
 	Revision int64
 	Value    []byte           // proclaimed
-	KV       *mvccpb.KeyValue // Leader's answer
+	KV       *mvccpb.KeyValue // Leader's response
 }
 
-// ObserveRecord is one Observe, as its client saw it.
+// ObserveRecord is one Observe stream, as its client received it.
 type ObserveRecord struct {
 	Client int
 	Name   []byte
 	Call   uint64
 	Told   []LeaderTold
-	Live   bool // the stream still stood when the run ended
+	Live   bool // the stream was open when the run ended
 }
 
-// LeaderTold is one answer of Observe.
+// LeaderTold is one Observe response.
 type LeaderTold struct {
 	Stamp uint64
 	KV    *mvccpb.KeyValue
 }
 
-// CheckElections holds elections to their promises. The leader is whoever has the oldest key under the election's name, so there is one at a time.
+// CheckElections checks the election invariants. The oldest key under an election's name is the
+// leader, so there is at most one.
 //
-//   - A client that is told that it leads does so at some time between call and answer.
-//   - The leader can proclaim, and nobody else.
-//   - What is said of the leader is true at some time between call and answer.
-//   - Observers are told of leaders and their values in order, of each once, and of nothing else.
-func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observed []*ObserveRecord) *linearizability.Violation {
+//   - A successful campaigner is the leader at some time between call and response.
+//   - Only the leader can proclaim.
+//   - A Leader response is true at some time between call and response.
+//   - Observers receive exactly the leaders and their values, in order, once each.
+func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
 	queues := make(map[string]*queue)
-	queueOf := func(name []byte) *queue {
+	cachedQueue := func(name []byte) *queue {
 		q := queues[string(name)]
 		if q == nil {
-			q = queueOf(t, name)
+			q = buildQueue(t, name)
 			queues[string(name)] = q
 		}
 		return q
 	}
 	for _, c := range calls {
-		if story := c.untrue(queueOf(c.Name), t.Known(c.Call), t.Known(c.Return)); story != "" {
-			return linearizability.Broken("election", nil, "%s: %s", c, story).About(c.subject())
+		if problem := c.findError(cachedQueue(c.Name), t.Known(c.Call), t.Known(c.Return)); problem != "" {
+			return linearizability.Broken("election", nil, "%s: %s", c, problem).About(c.subject())
 		}
 	}
-	for _, o := range observed {
-		if story := o.untrue(t, queueOf(o.Name)); story != "" {
-			return linearizability.Broken("election: observe", nil, "%s: %s", o, story).About(o.subject())
+	for _, o := range observers {
+		if problem := o.findError(t, cachedQueue(o.Name)); problem != "" {
+			return linearizability.Broken("election: observe", nil, "%s: %s", o, problem).About(o.subject())
 		}
 	}
 	return nil
 }
 
-// CheckObserversCaughtUp holds the promise that every observer whose stream stands has been told of the last leader and its value. It is for the end of
-// a run: the caller has waited long enough since the trouble was over.
-func CheckObserversCaughtUp(t *linearizability.Truth, observed []*ObserveRecord) *linearizability.Violation {
-	for _, o := range observed {
-		q := queueOf(t, o.Name)
-		n := len(q.reigns)
-		if !o.Live || n == 0 || q.reigns[n-1].to != linearizability.Nowhere {
+// CheckObserversCaughtUp checks that every open observer has received the last leader and its
+// value. Call it at the end of a run, long enough after the faults have healed.
+func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord) *linearizability.Violation {
+	for _, o := range observers {
+		q := buildQueue(t, o.Name)
+		n := len(q.ownerships)
+		if !o.Live || n == 0 || q.ownerships[n-1].to != linearizability.Nowhere {
 			continue
 		}
-		if want := q.reigns[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
-			return linearizability.Broken("election: observe", nil, "%s: it is not told of the last leader: %s", o, linearizability.Text(want)).
+		if want := q.ownerships[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
+			return linearizability.Broken("election: observe", nil, "%s: it has not received the last leader: %s", o, linearizability.Text(want)).
 				About(o.subject()).About(linearizability.Subject{Revisions: []int64{want.GetModRevision()}})
 		}
 	}
 	return nil
 }
 
-// untrue says what is wrong with an answer; empty if nothing is. The answer may be true of any state from one to another.
-func (c *ElectionRecord) untrue(q *queue, from, to int) string {
+// findError describes why a response fits no state in [from, to], or returns "".
+func (c *ElectionRecord) findError(q *queue, from, to int) string {
 	switch {
 	case c.Outcome == linearizability.Unknown:
 	case c.Kind == Campaign && c.Outcome == linearizability.Answered:
-		if !q.reigned(c.Key, c.Revision, from, to) {
-			return "its key did not lead at any time between call and answer"
+		if !q.wasOwner(c.Key, c.Revision, from, to) {
+			return "its key was never the leader between call and response"
 		}
 	case c.Kind == Proclaim && c.Outcome == linearizability.Answered:
-		for _, r := range q.reigns {
-			if r.from > from && r.from <= to && c.names(r.kv) && bytes.Equal(r.kv.GetValue(), c.Value) {
+		for _, own := range q.ownerships {
+			if own.from > from && own.from <= to && c.matchesLeaderKey(own.kv) && bytes.Equal(own.kv.GetValue(), c.Value) {
 				return ""
 			}
 		}
-		return "no leader's value became that between call and answer"
-	case c.Kind == Proclaim && !q.absent(c.Key, c.Revision, from, to):
-		return "it was refused, but its key was there all the time"
-	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.absent(c.Key, c.Revision, from, to):
-		return "its key was there all the time"
+		return "the leader's value was not set to it between call and response"
+	case c.Kind == Proclaim && !q.wasAbsent(c.Key, c.Revision, from, to):
+		return "it was rejected, but its key existed throughout the call"
+	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.wasAbsent(c.Key, c.Revision, from, to):
+		return "its key existed throughout the call"
 	case c.Kind == Leader && c.Outcome == linearizability.Answered:
-		for _, r := range q.reigns {
-			if r.within(from, to) && proto.Equal(r.kv, c.KV) {
+		for _, own := range q.ownerships {
+			if own.overlaps(from, to) && proto.Equal(own.kv, c.KV) {
 				return ""
 			}
 		}
-		return "this was the leader at no time between call and answer"
-	case c.Kind == Leader && !q.empty(from, to):
-		return "there was a leader all the time"
+		return "that was never the leader between call and response"
+	case c.Kind == Leader && !q.wasEmpty(from, to):
+		return "there was a leader throughout the call"
 	}
 	return ""
 }
 
-func (c *ElectionRecord) names(kv *mvccpb.KeyValue) bool {
+func (c *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
 	return bytes.Equal(kv.GetKey(), c.Key) && kv.GetCreateRevision() == c.Revision
 }
 
-// untrue says what is wrong with what an observer was told; empty if nothing is. It must be told of the leaders since its call, in order. It may
-// miss one only where a compaction came before it could be told.
-func (o *ObserveRecord) untrue(t *linearizability.Truth, q *queue) string {
+// findError describes an error in an observer's responses, or returns "". It must receive the
+// leaders since its call in order, and may miss one only because of a compaction.
+func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 	next, first := 0, t.Known(o.Call)
-	for next < len(q.reigns) && q.reigns[next].to <= first {
+	for next < len(q.ownerships) && q.ownerships[next].to <= first {
 		next++
 	}
-	for i, told := range o.Told {
+	for i, received := range o.Told {
 		at := next
-		for at < len(q.reigns) && !proto.Equal(q.reigns[at].kv, told.KV) {
+		for at < len(q.ownerships) && !proto.Equal(q.ownerships[at].kv, received.KV) {
 			at++
 		}
-		if at == len(q.reigns) || q.reigns[at].from > t.Known(told.Stamp) {
-			return fmt.Sprintf("answer %d at %s is not what came to be true since the one before: %s", i, linearizability.Clock(told.Stamp), linearizability.Text(told.KV))
+		if at == len(q.ownerships) || q.ownerships[at].from > t.Known(received.Stamp) {
+			return fmt.Sprintf("response %d at %s matches no leader since the previous response: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
 		}
-		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, told.Stamp) {
-			return fmt.Sprintf("answer %d at %s leaves out what came before: %s", i, linearizability.Clock(told.Stamp), linearizability.Text(q.reigns[next].kv))
+		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
+			return fmt.Sprintf("response %d at %s skips an earlier leader or value: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
 		}
 		next = at + 1
 	}
@@ -170,17 +173,17 @@ func (c *ElectionRecord) String() string {
 		text += fmt.Sprintf(", value %q", c.Value)
 	}
 	if c.KV != nil {
-		text += ", told that the leader is " + linearizability.Text(c.KV)
+		text += ", reported leader " + linearizability.Text(c.KV)
 	}
 	return text + ", " + c.Outcome.String()
 }
 
-// subject is what a violation by this call is about: the client, and the election's keys.
+// subject returns the call's Subject: the client and the election's keys.
 func (c *ElectionRecord) subject() linearizability.Subject {
 	return linearizability.Subject{Clients: []int{c.Client}, Keys: []linearizability.Range{queueRange(c.Name)}, From: c.Call, Until: c.Return}
 }
 
-// queueRange is the range of the keys under a name.
+// queueRange returns the range of keys under a name.
 func queueRange(name []byte) linearizability.Range {
 	return linearizability.Range{Key: append(bytes.Clone(name), '/'), End: append(bytes.Clone(name), '/'+1)}
 }

@@ -1,18 +1,14 @@
-// Package model is a naive model of the replicated state of etcd v3.7: what
-// the log means, written for clarity alone. It is the yardstick that the real
-// state machine and every recorded answer are measured against, so it shares
-// no code and no idea with them: a sorted slice, a list of all versions ever
-// written, full scans.
+// Package model is a naive model of etcd v3.7's replicated state, written for clarity alone. The
+// real state machine and all recorded responses are checked against it, so it shares no code or
+// design with them. It uses a sorted slice, a list of all versions ever written, and full scans.
 //
-// It answers as a member's apply does: headers carry the revision only (the
-// header of a nested transaction is empty), errors are rpctypes.ErrGRPC*
-// values, and every answer is a function of the requests applied so far. It
-// leaves to others what is settled before a request reaches the log:
-// validation that needs no state (empty keys, duplicate keys in a transaction),
-// choosing a lease id, raising a lease's TTL to the minimum, expiry, quota. It
-// knows alarms, but not when members raise them.
+// It responds like a member's apply. Headers carry only the revision, and that of a nested
+// transaction is empty. Errors are rpctypes.ErrGRPC* values. Every response is a function of the
+// requests applied so far. It omits the steps before a request reaches the log: stateless
+// validation (empty keys, duplicate keys in a transaction), choosing a lease id, raising a TTL to
+// the minimum, expiry and quota. It models alarms, but not when members raise them.
 //
-// Of detcd it imports only the messages of its own calls (inspectpb).
+// From detcd it imports only the inspectpb messages.
 //
 // A State is not safe for concurrent use.
 package model
@@ -28,26 +24,26 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ErrNotModelled is what Apply answers to a request whose meaning lies outside
-// keys, compaction, leases, alarms, and users. The state is unchanged.
+// ErrNotModelled is returned for a request that is not about keys, compaction, leases, alarms or
+// users. The state is unchanged.
 var ErrNotModelled = errors.New("model: request is not modelled")
 
 const (
-	// revisionFirst is the revision of an empty store.
-	revisionFirst = 1
-	// compactedNothing is the compact revision before the first compaction. It
+	// initialRevision is the revision of an empty store.
+	initialRevision = 1
+	// neverCompacted is the compact revision before the first compaction. It
 	// lies below 0, so that a compaction to revision 0 is accepted once.
-	compactedNothing = -1
+	neverCompacted = -1
 )
 
-// version is one version of one key. It is never changed once made.
+// version is one immutable version of a key.
 type version struct {
-	key     string
-	value   []byte
-	created int64 // revision that created the key
-	changed int64 // revision that wrote this version
-	number  int64 // 1 for the one that created the key; 0 says the key was deleted
-	lease   int64
+	key            string
+	value          []byte
+	createRevision int64
+	modRevision    int64
+	version        int64 // 1 when the key is created; 0 for a deletion
+	lease          int64
 }
 
 // State is the replicated state after some prefix of the log.
@@ -56,25 +52,23 @@ type State struct {
 	compacted int64
 	// compactions are the revisions of all compactions, in order. It is only appended to.
 	compactions []int64
-	// current holds the living keys in key order. While a transaction runs it
-	// already shows what the transaction has written.
+	// current holds the live keys in key order, including a running transaction's writes.
 	current []*version
-	// history holds every version and deletion ever written, oldest first. It is
-	// only appended to; compaction refuses reads but removes nothing.
-	history []*version
-	leases  map[int64]int64 // id to TTL in seconds
-	alarms  []*pb.AlarmMember
-	loans   []loan // of alarms for space
-	users   users
+	// history holds every version and deletion, oldest first. It is append-only: compaction rejects
+	// reads but removes nothing.
+	history  []*version
+	leases   map[int64]int64 // id to TTL in seconds
+	alarms   []*pb.AlarmMember
+	reserves []reserve // of NOSPACE alarms
+	auth     authStore
 }
 
 // New returns the state of an empty store, at revision 1.
 func New() *State {
-	return &State{revision: revisionFirst, compacted: compactedNothing, leases: map[int64]int64{}, users: users{revision: 1}}
+	return &State{revision: initialRevision, compacted: neverCompacted, leases: map[int64]int64{}, auth: authStore{revision: 1}}
 }
 
-// Clone returns an independent copy. It costs the number of living keys, not
-// the length of the history.
+// Clone returns an independent copy. Its cost depends on the live keys, not on the history.
 func (s *State) Clone() *State {
 	return &State{
 		revision:    s.revision,
@@ -84,33 +78,31 @@ func (s *State) Clone() *State {
 		history:     slices.Clip(s.history),
 		leases:      maps.Clone(s.leases),
 		alarms:      s.alarms,
-		loans:       s.loans,
-		users:       s.users,
+		reserves:    s.reserves,
+		auth:        s.auth,
 	}
 }
 
 // Revision is the revision of the last write.
 func (s *State) Revision() int64 { return s.revision }
 
-// SkipTo moves on to a revision, if that is newer, as writes would that the model is not told of.
-// It stays right about the keys that these leave alone.
+// SkipTo advances the revision, if that is newer, to account for writes that the model does not
+// see. Keys that those writes do not touch stay correct.
 func (s *State) SkipTo(revision int64) { s.revision = max(s.revision, revision) }
 
 // CompactRevision is the revision of the last compaction, or -1 before the
 // first: reads below it are refused.
 func (s *State) CompactRevision() int64 { return s.compacted }
 
-// Apply gives the answer to one request of the log and changes the state as it
-// says. The answer is nil when the error is not. Which field counts when
-// several are set follows etcd's order. ErrNotModelled is returned for a
-// request outside the model.
+// Apply applies a logged request, and returns either its response or an error. If several fields
+// are set, etcd's precedence applies. A request outside the model returns ErrNotModelled.
 func (s *State) Apply(r *pb.InternalRaftRequest) (proto.Message, error) {
 	return s.ApplyFor(CallerOf(r), r)
 }
 
-// ApplyFor is Apply for a caller, whoever the log says it is.
+// ApplyFor is Apply for caller c, ignoring the caller in the request's header.
 func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, error) {
-	if err := s.refused(r); err != nil {
+	if err := s.checkAlarms(r); err != nil {
 		return nil, err
 	}
 	if err := s.May(c, r); err != nil {
@@ -119,57 +111,57 @@ func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, er
 	return s.Read(r)
 }
 
-// Read answers a request that only reads, and so goes past the log: no alarm refuses it.
+// Read executes a request without checking alarms or permissions. Reads bypass the log, so no alarm
+// rejects them.
 func (s *State) Read(r *pb.InternalRaftRequest) (proto.Message, error) {
 	switch {
 	case r.GetRange() != nil:
-		return answer(s.Range(r.GetRange()))
+		return toMessage(s.Range(r.GetRange()))
 	case r.GetPut() != nil:
-		return answer(s.Put(r.GetPut()))
+		return toMessage(s.Put(r.GetPut()))
 	case r.GetDeleteRange() != nil:
-		return answer(s.DeleteRange(r.GetDeleteRange()))
+		return toMessage(s.DeleteRange(r.GetDeleteRange()))
 	case r.GetTxn() != nil:
-		return answer(s.Txn(r.GetTxn()))
+		return toMessage(s.Txn(r.GetTxn()))
 	case r.GetCompaction() != nil:
-		return answer(s.Compact(r.GetCompaction()))
+		return toMessage(s.Compact(r.GetCompaction()))
 	case r.GetLeaseGrant() != nil:
-		return answer(s.LeaseGrant(r.GetLeaseGrant()))
+		return toMessage(s.LeaseGrant(r.GetLeaseGrant()))
 	case r.GetLeaseRevoke() != nil:
-		return answer(s.LeaseRevoke(r.GetLeaseRevoke()))
+		return toMessage(s.LeaseRevoke(r.GetLeaseRevoke()))
 	case r.GetLeaseCheckpoint() != nil:
-		return answer(s.LeaseCheckpoint(r.GetLeaseCheckpoint()))
+		return toMessage(s.LeaseCheckpoint(r.GetLeaseCheckpoint()))
 	case r.GetAlarm() != nil:
-		return answer(s.Alarm(r.GetAlarm()))
+		return toMessage(s.Alarm(r.GetAlarm()))
 	}
-	return s.changeUsers(r)
+	return s.applyAuth(r)
 }
 
-// answer turns a typed answer into a message, so that nil with an error is a
-// nil interface.
-func answer[M proto.Message](m M, err error) (proto.Message, error) {
+// toMessage converts a typed response, so that an error comes with a nil interface.
+func toMessage[M proto.Message](m M, err error) (proto.Message, error) {
 	if err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-// at returns the keys living at a revision, in key order.
-func (s *State) at(revision int64) []*version {
-	living := map[string]*version{}
+// versionsAt returns the live keys at a revision, in key order.
+func (s *State) versionsAt(revision int64) []*version {
+	live := map[string]*version{}
 	for _, v := range s.history {
-		if v.changed > revision {
+		if v.modRevision > revision {
 			break
 		}
-		if v.number == 0 {
-			delete(living, v.key)
+		if v.version == 0 {
+			delete(live, v.key)
 		} else {
-			living[v.key] = v
+			live[v.key] = v
 		}
 	}
-	return slices.SortedFunc(maps.Values(living), compareKeys)
+	return slices.SortedFunc(maps.Values(live), compareKeys)
 }
 
-// find returns the living version of a key, or nil.
+// find returns the live version of a key, or nil.
 func (s *State) find(key []byte) *version {
 	if i, found := s.position(string(key)); found {
 		return s.current[i]
@@ -182,7 +174,7 @@ func (s *State) write(v *version) {
 	s.history = append(s.history, v)
 	i, found := s.position(v.key)
 	switch {
-	case v.number == 0:
+	case v.version == 0:
 		s.current = slices.Delete(s.current, i, i+1)
 	case found:
 		s.current[i] = v
@@ -199,9 +191,8 @@ func (s *State) position(key string) (int, bool) {
 
 func compareKeys(a, b *version) int { return strings.Compare(a.key, b.key) }
 
-// within keeps the versions whose key lies in the range that etcd's key and
-// range_end name: one key if the end is empty, all from key on if the end is
-// one zero byte, else key up to but not including the end.
+// within returns the versions in the range [key, end). As in etcd, an empty end means one key, and
+// "\x00" means no upper bound.
 func within(versions []*version, key, end []byte) []*version {
 	var in []*version
 	for _, v := range versions {
@@ -223,14 +214,14 @@ func inRange(k string, key, end []byte) bool {
 	}
 }
 
-// keyValue shares the value, which nobody changes.
+// keyValue returns v as a KeyValue, which shares the immutable value.
 func (v *version) keyValue() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key:            []byte(v.key),
 		Value:          slices.Clip(v.value),
-		CreateRevision: v.created,
-		ModRevision:    v.changed,
-		Version:        v.number,
+		CreateRevision: v.createRevision,
+		ModRevision:    v.modRevision,
+		Version:        v.version,
 		Lease:          v.lease,
 	}
 }

@@ -6,75 +6,76 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Headers holds what members say of themselves in the headers of their answers, whatever was asked:
+// Headers checks the headers of all responses:
 //
-//   - The cluster and the member are those that the client asked.
-//   - One run of a member never goes back: neither its term nor its revision is older than what it had told before the call was made.
-//   - The term is one that somebody has reached. Where the answer depends on a leader, it is not older than that of any leader who was elected before the call.
+//   - The cluster and member ids are those that the client called.
+//   - A process's term and revision are no older than any that it reported before the call.
+//   - Some member has reached the term. If the response depends on a leader, the term is no older
+//     than that of any leader elected before the call.
 type Headers struct {
-	Cluster uint64             // to which members belong from now on
-	reached uint64             // the newest term
-	elected uint64             // the newest term that has had a leader
-	told    map[memberRun]Told // by each run; looked up, never ranged
+	Cluster    uint64 // the members' current cluster id
+	maxTerm    uint64
+	leaderTerm uint64           // the highest term that has had a leader
+	lastHeader map[process]Told // never ranged
 }
 
-// firstTerm is the one in which a cluster's members begin.
+// firstTerm is the term in which a cluster's members start.
 const firstTerm = 1
 
-// Told is the least that the header of an answer may say: see Headers.Ask.
+// Told is the lower bound for a response header: see Headers.Ask.
 type Told struct {
-	cluster  uint64
-	elected  uint64
-	term     uint64
-	revision int64
+	cluster    uint64
+	leaderTerm uint64
+	term       uint64
+	revision   int64
 }
 
-// Reached notes that some member is in a term, and whether it leads in it.
-func (h *Headers) Reached(term uint64, leads bool) {
-	h.reached = max(h.reached, term)
-	if leads {
-		h.elected = max(h.elected, term)
+// Reached records that some member is in a term, and whether it is the leader.
+func (h *Headers) Reached(term uint64, isLeader bool) {
+	h.maxTerm = max(h.maxTerm, term)
+	if isLeader {
+		h.leaderTerm = max(h.leaderTerm, term)
 	}
 }
 
-// Ask returns the least that the answer may say to a call that is made now to a run of a member.
+// Ask returns the lower bound for the header of a call to a process that starts now.
 func (h *Headers) Ask(member, incarnation uint64) Told {
-	t := h.told[memberRun{member, incarnation}]
-	t.cluster, t.elected = h.Cluster, h.elected
+	t := h.lastHeader[process{member, incarnation}]
+	t.cluster, t.leaderTerm = h.Cluster, h.leaderTerm
 	return t
 }
 
-// Kind is what kind of answer a header belongs to.
+// Kind describes the response that a header belongs to.
 type Kind struct {
-	SameRun    bool // the run that answers had begun when the call was made
-	Led        bool // the answer depends on a leader
-	NoRevision bool // the service tells none
+	SameRun    bool // the responding process had started before the call
+	Led        bool // the response depends on a leader
+	NoRevision bool // the service reports no revision
 }
 
-// Answer looks at the header of an answer from a run of a member. since is what Ask returned when the call was made.
-func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, since Told, kind Kind) *linearizability.Violation {
-	broken := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.Broken("headers are true", nil, "member %x answers with the header {%s}: "+format,
+// Answer checks the header of a process's response. floor is Ask's result at the time of the call.
+func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, floor Told, kind Kind) *linearizability.Violation {
+	violation := func(format string, args ...any) *linearizability.Violation {
+		return linearizability.Broken("headers are true", nil, "member %x responds with the header {%s}: "+format,
 			append([]any{member, linearizability.Text(got)}, args...)...).About(linearizability.Subject{Members: []uint64{member}})
 	}
 	switch {
-	case got.GetClusterId() != since.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
-		return broken("that is another member, or another cluster")
-	case got.GetRaftTerm() > max(h.reached, firstTerm):
-		return broken("no member has reached a term after %d", h.reached)
-	case kind.Led && got.GetRaftTerm() < since.elected:
-		return broken("there was a leader of term %d when it was asked", since.elected)
-	case kind.SameRun && got.GetRaftTerm() < since.term:
-		return broken("it had been in term %d when it was asked", since.term)
-	case kind.SameRun && !kind.NoRevision && got.GetRevision() < since.revision:
-		return broken("it had told of revision %d when it was asked", since.revision)
+	case got.GetClusterId() != floor.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
+		return violation("the member id or cluster id is wrong")
+	case got.GetRaftTerm() > max(h.maxTerm, firstTerm):
+		return violation("no member has reached a term after %d", h.maxTerm)
+	case kind.Led && got.GetRaftTerm() < floor.leaderTerm:
+		return violation("term %d had a leader before the call", floor.leaderTerm)
+	case kind.SameRun && got.GetRaftTerm() < floor.term:
+		return violation("it had reported term %d before the call", floor.term)
+	case kind.SameRun && !kind.NoRevision && got.GetRevision() < floor.revision:
+		return violation("it had reported revision %d before the call", floor.revision)
 	}
-	if h.told == nil {
-		h.told = make(map[memberRun]Told)
+	if h.lastHeader == nil {
+		h.lastHeader = make(map[process]Told)
 	}
-	run := memberRun{member, incarnation}
-	t := h.told[run]
+	proc := process{member, incarnation}
+	t := h.lastHeader[proc]
 	t.term, t.revision = max(t.term, got.GetRaftTerm()), max(t.revision, got.GetRevision())
-	h.told[run] = t
+	h.lastHeader[proc] = t
 	return nil
 }

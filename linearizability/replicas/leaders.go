@@ -4,25 +4,26 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Leaders holds the promise that a term has one leader at most (Raft thesis, section 3.2), whoever belongs to the cluster by then, and whoever thinks so.
+// Leaders checks that a term has at most one leader (Raft thesis, section 3.2), regardless of any
+// member's view of the membership.
 type Leaders struct {
-	of map[uint64]memberRun // each term's; looked up, never ranged
+	byTerm map[uint64]process // never ranged
 }
 
-// memberRun is a member in one run of it.
-type memberRun struct{ member, incarnation uint64 }
+// process is one incarnation of a member.
+type process struct{ member, incarnation uint64 }
 
-// Leads notes that a run of a member leads in a term. A later run of the same member counts as another leader: it can only come to lead in the same
-// term if its earlier run had led before the vote for itself was durable.
+// Leads records that a process leads a term. A later process of the same member counts as another
+// leader. It can win the same term only if the earlier one led before its own vote was durable.
 func (l *Leaders) Leads(member, incarnation, term uint64) *linearizability.Violation {
-	if l.of == nil {
-		l.of = make(map[uint64]memberRun)
+	if l.byTerm == nil {
+		l.byTerm = make(map[uint64]process)
 	}
-	now := memberRun{member, incarnation}
-	if first, known := l.of[term]; known && first != now {
-		return linearizability.Broken("one leader a term", nil, "in term %d both member %x in its run %d and member %x in its run %d lead",
-			term, first.member, first.incarnation, member, incarnation).About(of(member, first.member))
+	proc := process{member, incarnation}
+	if first, known := l.byTerm[term]; known && first != proc {
+		return linearizability.Broken("one leader a term", nil, "term %d has two leaders: member %x (incarnation %d) and member %x (incarnation %d)",
+			term, first.member, first.incarnation, member, incarnation).About(subjectOf(member, first.member))
 	}
-	l.of[term] = now
+	l.byTerm[term] = proc
 	return nil
 }

@@ -11,91 +11,93 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// This file says what was wrong with an answer, once it is known to be wrong: which fields, and which entries of the log explain what they had to be.
+// This file explains a wrong response: which fields differ, and which log entries determine their
+// expected values.
 
-// wrongOutcome is the violation of an operation that was refused and had to be answered, or the other way round, or was refused for another reason.
-func (w *witness) wrongOutcome(i int, response proto.Message, err error) *linearizability.Violation {
+// outcomeViolation returns the violation for an operation that wrongly failed or succeeded, or
+// failed with the wrong error.
+func (w *witness) outcomeViolation(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
-	had := "answered: "
+	expected := "succeed: "
 	if err != nil {
-		had = fmt.Sprintf("refused: %q", rpctypes.ErrorDesc(err))
+		expected = fmt.Sprintf("fail: %q", rpctypes.ErrorDesc(err))
 	} else {
-		had += linearizability.Text(response)
+		expected += linearizability.Text(response)
 	}
-	promise := "linearizability"
-	if ofAccess(err) || ofAccess(o.Err) {
-		promise = promiseAccess
+	invariant := "linearizability"
+	if isAuthError(err) || isAuthError(o.Err) {
+		invariant = invariantAccess
 	}
-	return linearizability.Broken(promise, []int{i}, "by the log, op %d had to be %s\n%s", i, had, describe(i, o)).
+	return linearizability.Broken(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
 		About(linearizability.Subject{Entries: []uint64{o.Index}})
 }
 
-// wrongAnswer is the violation of an answer that is not what the log says.
-func (w *witness) wrongAnswer(i int, want proto.Message) *linearizability.Violation {
+// responseViolation returns the violation for a response that contradicts the log.
+func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
 	o := &w.history[i]
-	v := linearizability.Broken("linearizability", []int{i}, "op %d was answered wrongly: the log up to its own place in it, entry %d, says otherwise\n%s",
+	v := linearizability.Broken("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
 		i, o.Index, describe(i, o))
-	w.differ(v, i, want)
+	w.addDifferences(v, i, want)
 	return v
 }
 
-// stale adds to the violation of an operation that comes too early in the log what it would have been answered in its right place: at once after the
+// explainStaleRead adds to v the response that a stale read should have had, right after the
 // operation that it had to follow.
-func (w *witness) stale(v *linearizability.Violation) *linearizability.Violation {
-	first, late := v.Ops[0], v.Ops[1]
-	if o := &w.history[late]; o.Outcome != linearizability.Answered || writes(o.Request) {
+func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
+	first, stale := v.Ops[0], v.Ops[1]
+	if o := &w.history[stale]; o.Outcome != linearizability.Answered || mayWrite(o.Request) {
 		return v
 	}
 	w.state = w.stateAfter(w.history[first].Index)
-	want, err := w.read(&w.history[late])
+	want, err := w.read(&w.history[stale])
 	switch {
 	case errors.Is(err, model.ErrNotModelled):
 		return v
 	case err != nil:
-		v.Story += fmt.Sprintf("\nin its right place op %d would have been refused: %q", late, rpctypes.ErrorDesc(err))
+		v.Story += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", stale, rpctypes.ErrorDesc(err))
 		return v
 	}
-	w.differ(v, late, want)
+	w.addDifferences(v, stale, want)
 	return v
 }
 
-// differ adds to a violation in which fields an answer is wrong, and who wrote what had to be there.
-func (w *witness) differ(v *linearizability.Violation, i int, want proto.Message) {
-	v.Differences = linearizability.Differences(bare(w.history[i].Response), bare(want))
+// addDifferences adds a response's wrong fields to v, with the writers of the expected values.
+func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto.Message) {
+	v.Differences = linearizability.Differences(withoutMemberFields(w.history[i].Response), withoutMemberFields(want))
 	for n := range v.Differences {
 		d := &v.Differences[n]
-		about := linearizability.Subject{}
+		subject := linearizability.Subject{}
 		if d.Revision > 0 {
-			about.Revisions = []int64{d.Revision}
-			at, writer := w.wrote(d.Revision)
+			subject.Revisions = []int64{d.Revision}
+			at, writer := w.findWriter(d.Revision)
 			if at != nil {
 				d.Why = fmt.Sprintf("entry %d.%d: %s", at.Index, at.Position, linearizability.Text(at.Request))
 			}
 			if writer >= 0 {
 				d.Why = fmt.Sprintf("op %d, %s", writer, d.Why)
-				if writer != i && len(v.Ops) < opsShown {
-					about.Ops = []int{writer}
+				if writer != i && len(v.Ops) < maxOpsShown {
+					subject.Ops = []int{writer}
 				}
 			}
 		}
 		if d.Key != nil {
-			about.Keys = []linearizability.Range{{Key: d.Key}}
+			subject.Keys = []linearizability.Range{{Key: d.Key}}
 		}
-		v.About(about)
+		v.About(subject)
 	}
 }
 
-// opsShown is to how many operations an explanation adds another one.
-const opsShown = 6
+// maxOpsShown limits the operations that an explanation adds to a violation.
+const maxOpsShown = 6
 
-// wrote returns the request in the log that made a revision, and the operation that asked for it, -1 if none did.
-func (w *witness) wrote(revision int64) (*linearizability.Applied, int) {
+// findWriter returns the logged request that created a revision, and its operation or -1.
+func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	state := model.New()
 	for at := range w.log {
 		a := &w.log[at]
-		_, _ = state.Apply(a.Request) // where it is refused it makes no revision
+		_, _ = state.Apply(a.Request) // a failed request creates no revision
 		if state.Revision() >= revision {
-			if i, known := w.claimed[place{a.Index, a.Position}]; known {
+			if i, known := w.claimed[logPosition{a.Index, a.Position}]; known {
 				return a, i
 			}
 			return a, -1
@@ -104,14 +106,14 @@ func (w *witness) wrote(revision int64) (*linearizability.Applied, int) {
 	return nil, -1
 }
 
-// stateAfter is the state after an entry.
+// stateAfter returns the state after an entry.
 func (w *witness) stateAfter(index uint64) *model.State {
 	state := model.New()
 	for _, a := range w.log {
 		if a.Index > index {
 			break
 		}
-		_, _ = state.Apply(a.Request) // a refused request changes nothing
+		_, _ = state.Apply(a.Request) // a failed request changes nothing
 	}
 	return state
 }

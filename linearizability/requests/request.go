@@ -1,8 +1,9 @@
-// Package requests holds the promises of reads and writes: linearizability, by the committed log and by search, and revisions.
+// Package requests checks reads and writes: linearizability, by the committed log and by search,
+// and revisions.
 //
-// CheckWitness uses what members say of where in the log a request took effect, and judges answers in full. CheckPorcupine does not use that: it
-// searches for an order that explains the answers. Settle and WithServed tell it what else the log knows. CheckRevisions looks at
-// headers only.
+// CheckWitness uses the log positions that members report, and checks whole responses.
+// CheckPorcupine instead searches for an order that explains the responses; Settle and WithServed
+// give it facts from the log. CheckRevisions reads only headers.
 package requests
 
 import (
@@ -17,9 +18,9 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// wrapped is a write as it stands in the log, nil for a request that only reads.
-func wrapped(m proto.Message) *pb.InternalRaftRequest {
-	if !writes(m) {
+// wrapRequest returns a write in its logged form, or nil for a read.
+func wrapRequest(m proto.Message) *pb.InternalRaftRequest {
+	if !mayWrite(m) {
 		return nil
 	}
 	switch r := m.(type) {
@@ -38,28 +39,27 @@ func wrapped(m proto.Message) *pb.InternalRaftRequest {
 	case *pb.TxnRequest:
 		return &pb.InternalRaftRequest{Txn: r}
 	}
-	return usersWrapped(m)
+	return wrapAuthWrite(m)
 }
 
-// writes says whether a request may write, so that it stands in the log.
-func writes(m proto.Message) bool {
+func mayWrite(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest, *pb.AlarmRequest:
 		return true
 	case *pb.TxnRequest:
-		return !readsOnly(r)
+		return !isReadOnly(r)
 	}
-	return changesUsers(m)
+	return isAuthWrite(m)
 }
 
-// Writes says whether a request may write. Only then it stands in the log.
-func Writes(m proto.Message) bool { return writes(m) }
+// Writes reports whether a request may write. Only such requests are logged.
+func Writes(m proto.Message) bool { return mayWrite(m) }
 
-// readsOnly says whether a transaction can write nothing.
-func readsOnly(r *pb.TxnRequest) bool {
+// isReadOnly reports whether a transaction has no write in any branch.
+func isReadOnly(r *pb.TxnRequest) bool {
 	for _, ops := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if op.GetRequestRange() == nil && (op.GetRequestTxn() == nil || !readsOnly(op.GetRequestTxn())) {
+			if op.GetRequestRange() == nil && (op.GetRequestTxn() == nil || !isReadOnly(op.GetRequestTxn())) {
 				return false
 			}
 		}
@@ -67,15 +67,16 @@ func readsOnly(r *pb.TxnRequest) bool {
 	return true
 }
 
-// mayBeStale says whether some older state is good enough for a request. By etcd's rule that is so for a transaction that has nothing but serializable
-// ranges, or nothing at all. A transaction with another one inside must be up to date, whatever the inner one holds.
+// mayBeStale reports whether a request may be served from an older state. In etcd, that includes a
+// transaction that is empty or has only serializable ranges. A nested transaction always makes it
+// linearizable.
 func mayBeStale(m proto.Message) bool {
 	switch r := m.(type) {
 	case *pb.RangeRequest:
 		return r.GetSerializable()
 	case *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest,
 		*inspectpb.UsageRequest, *inspectpb.FindRequest, *inspectpb.ActivityRequest, *inspectpb.ReportRequest:
-		return true // one member's own
+		return true // served locally
 	case *pb.MemberListRequest:
 		return !r.GetLinearizable()
 	case *pb.TxnRequest:
@@ -91,7 +92,7 @@ func mayBeStale(m proto.Message) bool {
 	return false
 }
 
-// headerOf returns an answer's header, nil if it has none.
+// headerOf returns a response's header, or nil.
 func headerOf(m proto.Message) *pb.ResponseHeader {
 	if h, ok := m.(interface{ GetHeader() *pb.ResponseHeader }); ok {
 		return h.GetHeader()
@@ -99,67 +100,68 @@ func headerOf(m proto.Message) *pb.ResponseHeader {
 	return nil
 }
 
-// describe tells an operation in one line.
+// describe formats an operation as one line.
 func describe(i int, o *linearizability.Operation) string {
-	came := o.Outcome.String()
+	result := o.Outcome.String()
 	switch {
 	case o.Outcome == linearizability.Answered:
-		came = linearizability.Text(o.Response)
+		result = linearizability.Text(o.Response)
 	case o.Err != nil:
-		came += ": " + rpctypes.ErrorDesc(o.Err)
+		result += ": " + rpctypes.ErrorDesc(o.Err)
 	}
 	if o.Return != linearizability.Never {
-		came += ", at " + linearizability.Clock(o.Return)
+		result += ", at " + linearizability.Clock(o.Return)
 	}
 	at := ""
 	switch {
-	case o.Index > 0 && writes(o.Request):
+	case o.Index > 0 && mayWrite(o.Request):
 		at = fmt.Sprintf(" (entry %d.%d)", o.Index, o.Position)
 	case o.Index > 0:
 		at = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
-	return fmt.Sprintf("  op %d: client %d asks member %x at %s: %s → %s%s",
-		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), came, at)
+	return fmt.Sprintf("  op %d: client %d calls member %x at %s: %s → %s%s",
+		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, at)
 }
 
-// requestIn is the client's request inside one of the log's; nil if it is none that a client makes.
-func requestIn(r *pb.InternalRaftRequest) proto.Message {
+// unwrapRequest returns the client request inside a logged one, or nil.
+func unwrapRequest(r *pb.InternalRaftRequest) proto.Message {
 	if m := model.InLog(r); m != nil {
 		return m
 	}
-	return usersIn(r)
+	return unwrapAuthWrite(r)
 }
 
-// ofClients says whether only a client can have made a request. Leases are revoked by members too, when they expire, and alarms are raised by them, when
-// there is no space.
-func ofClients(r *pb.InternalRaftRequest) bool {
-	return requestIn(r) != nil && r.GetLeaseRevoke() == nil && r.GetAlarm().GetAction() != pb.AlarmRequest_ACTIVATE
+// isClientOnly reports whether only a client can have made a request. Members also revoke expired
+// leases and raise NOSPACE alarms.
+func isClientOnly(r *pb.InternalRaftRequest) bool {
+	return unwrapRequest(r) != nil && r.GetLeaseRevoke() == nil && r.GetAlarm().GetAction() != pb.AlarmRequest_ACTIVATE
 }
 
-// leaseIDs are those that clients chose for their leases.
+// leaseIDs are the lease ids that clients chose.
 type leaseIDs map[int64]bool
 
-func givenIDs(h linearizability.History) leaseIDs {
-	given := make(leaseIDs)
+func clientLeaseIDs(h linearizability.History) leaseIDs {
+	clientIDs := make(leaseIDs)
 	for i := range h {
 		if r, ok := h[i].Request.(*pb.LeaseGrantRequest); ok && r.GetID() != 0 {
-			given[r.GetID()] = true
+			clientIDs[r.GetID()] = true
 		}
 	}
-	return given
+	return clientIDs
 }
 
-// nameInLog is the nameOf of the request that a client may have made to get this into the log. The two can differ: a member gives a lease its id.
-func (given leaseIDs) nameInLog(r *pb.InternalRaftRequest) string {
-	if g := r.GetLeaseGrant(); g != nil && !given[g.GetID()] {
+// loggedRequestKey returns the requestKey of the client request behind a logged one. They differ if
+// a member chose the lease id.
+func (clientIDs leaseIDs) loggedRequestKey(r *pb.InternalRaftRequest) string {
+	if g := r.GetLeaseGrant(); g != nil && !clientIDs[g.GetID()] {
 		r = &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{}}
 	}
-	return nameOf(r)
+	return requestKey(r)
 }
 
-// nameOf is a text that equal requests share, and no others. Grants of leases are equal if their ids are: members may grant a longer TTL than was
-// asked for.
-func nameOf(r *pb.InternalRaftRequest) string {
+// requestKey returns a string that only equal requests share. Lease grants are compared by id, as
+// members may raise the TTL.
+func requestKey(r *pb.InternalRaftRequest) string {
 	if r = withoutSecrets(r); r.Header != nil || r.ID != 0 || r.LeaseGrant != nil {
 		r = proto.CloneOf(r)
 		r.Header, r.ID = nil, 0

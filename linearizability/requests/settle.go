@@ -7,62 +7,64 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Settle returns a copy of a history in which the committed log tells what became of writes whose outcome is unknown. Porcupine's search would have to
-// try each of these at every later moment, so this makes it much cheaper; the search depends a little on the log for that. The log must be
-// final: nothing that is under way may be added to it later. It is without what was refused, as Truth.Effective gives it.
+// Settle returns a copy of h in which the committed log resolves writes of unknown outcome.
+// Porcupine would otherwise try each of them at every later point, so this makes the search much
+// cheaper, but slightly dependent on the log. The log must be final, and without failed requests:
+// see Truth.Effective.
 //
-// A write whose request is not in the log, apart from what others can claim there, never happened: it becomes Refused. A write that is in the log and
-// can be nobody else's had happened by the time that anything behind it in the log was answered: it gets its place, and that return. Its
-// outcome stays Unknown, as nobody knows the answer. Where several equal requests have an unknown outcome, and only some of them are in
-// the log, all stay as they are.
+// A write that matches no unclaimed entry never happened, and becomes Refused. A write that alone
+// matches an entry gets its position, and the earliest return of any operation after it in the log.
+// Its outcome stays Unknown, as it has no response. Equal requests of unknown outcome stay
+// unchanged if any is in the log.
 func Settle(log []linearizability.Applied, h linearizability.History) linearizability.History {
 	settled := slices.Clone(h)
-	claimed := make(map[place]bool)
-	lost := make(map[string][]int)
+	claimed := make(map[logPosition]bool)
+	unknown := make(map[string][]int)
 	for i := range h {
 		o := &h[i]
 		switch {
-		case !writes(o.Request):
+		case !mayWrite(o.Request):
 		case o.Outcome == linearizability.Unknown:
-			name := nameOf(wrapped(o.Request))
-			lost[name] = append(lost[name], i)
+			reqKey := requestKey(wrapRequest(o.Request))
+			unknown[reqKey] = append(unknown[reqKey], i)
 		case o.Index > 0:
-			claimed[place{o.Index, o.Position}] = true
+			claimed[logPosition{o.Index, o.Position}] = true
 		}
 	}
-	free, given := make(map[string][]place), givenIDs(h)
+	unclaimed, clientIDs := make(map[string][]logPosition), clientLeaseIDs(h)
 	for _, a := range log {
-		if at := (place{a.Index, a.Position}); !claimed[at] {
-			name := given.nameInLog(a.Request)
-			free[name] = append(free[name], at)
+		if at := (logPosition{a.Index, a.Position}); !claimed[at] {
+			reqKey := clientIDs.loggedRequestKey(a.Request)
+			unclaimed[reqKey] = append(unclaimed[reqKey], at)
 		}
 	}
-	for name, ops := range lost { // the names share no operation, so the order does not matter
+	for reqKey, ops := range unknown { // the keys share no operation, so map order is irrelevant
 		for _, i := range ops {
 			switch {
-			case len(free[name]) == 0:
+			case len(unclaimed[reqKey]) == 0:
 				settled[i].Outcome = linearizability.Refused
-			case len(free[name]) == 1 && len(ops) == 1:
-				settled[i].Index, settled[i].Position = free[name][0].index, free[name][0].position
+			case len(unclaimed[reqKey]) == 1 && len(ops) == 1:
+				settled[i].Index, settled[i].Position = unclaimed[reqKey][0].index, unclaimed[reqKey][0].position
 			}
 		}
 	}
-	return returned(settled)
+	return inferReturns(settled)
 }
 
-// returned gives writes that have a place, but no answer, the first return of anything behind them.
-func returned(h linearizability.History) linearizability.History {
-	var placed []int
+// inferReturns gives each write with a position but no response the earliest return of any later
+// operation in the log.
+func inferReturns(h linearizability.History) linearizability.History {
+	var positioned []int
 	for i := range h {
 		if h[i].Index > 0 {
-			placed = append(placed, i)
+			positioned = append(positioned, i)
 		}
 	}
-	slices.SortStableFunc(placed, func(a, b int) int { return cmp.Compare(rankOf(&h[b]), rankOf(&h[a])) })
+	slices.SortStableFunc(positioned, func(a, b int) int { return cmp.Compare(rankOf(&h[b]), rankOf(&h[a])) })
 	first := uint64(linearizability.Never)
-	for _, i := range placed {
+	for _, i := range positioned {
 		switch o := &h[i]; {
-		case o.Outcome == linearizability.Unknown && writes(o.Request):
+		case o.Outcome == linearizability.Unknown && mayWrite(o.Request):
 			if first > o.Call {
 				o.Return = first
 			}

@@ -8,15 +8,16 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// LeftOut returns the events from one revision to another that a watch had to be told of, and that are not among those told.
-func LeftOut(t *linearizability.Truth, r *Record, first, last int64, told []*mvccpb.Event) (events []*mvccpb.Event) {
-	w := &watched{Record: r}
+// LeftOut returns the missed events: those in [first, last] that match a watch, but are not in
+// received.
+func LeftOut(t *linearizability.Truth, r *Record, first, last int64, received []*mvccpb.Event) (events []*mvccpb.Event) {
+	w := &parsedWatch{Record: r}
 	for _, e := range t.Since(first) {
 		if revisionOf(e) > last {
 			break
 		}
-		known := func(o *mvccpb.Event) bool { return linearizability.NameEvent(o) == linearizability.NameEvent(e) }
-		if w.matches(e) && !slices.ContainsFunc(told, known) {
+		sameName := func(o *mvccpb.Event) bool { return linearizability.NameEvent(o) == linearizability.NameEvent(e) }
+		if w.matches(e) && !slices.ContainsFunc(received, sameName) {
 			events = append(events, e)
 		}
 	}

@@ -1,0 +1,89 @@
+package access
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
+)
+
+// decision is a member's authorization verdict: the caller may make all the requests, or may not
+// make one of them. Some state in [from, to] must match it. State n follows the log's first n
+// requests.
+type decision struct {
+	from, to  int
+	caller    model.Caller
+	requests  []proto.Message
+	err       error // nil if allowed
+	violation func() *linearizability.Violation
+}
+
+// replay checks all decisions in one pass over the log.
+type replay struct {
+	truth       *linearizability.Truth
+	pending     []*decision
+	authEnabled []bool // by state
+}
+
+func newReplay(t *linearizability.Truth) *replay { return &replay{truth: t} }
+
+func (p *replay) add(d *decision) { p.pending = append(p.pending, d) }
+
+// stateAfter returns the state after an entry.
+func (p *replay) stateAfter(index uint64) int {
+	log := p.truth.Log()
+	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
+}
+
+func (p *replay) run() *linearizability.Violation {
+	slices.SortStableFunc(p.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
+	var active []*decision
+	state, log, revision := model.New(), p.truth.Log(), uint64(0)
+	for n := 0; ; n++ {
+		enabled, current := state.Auth()
+		p.authEnabled = append(p.authEnabled, enabled)
+		changed := current != revision || n > 0 && enabled != p.authEnabled[n-1]
+		revision = current
+		firstNew := len(active)
+		for len(p.pending) > 0 && p.pending[0].from <= n {
+			active, p.pending = append(active, p.pending[0]), p.pending[1:]
+		}
+		unmatched := active[:0]
+		for i, d := range active {
+			// A caller's identity depends only on the auth state.
+			if (changed || i >= firstNew || !isIdentityError(d.err)) && d.matches(state) {
+				continue
+			}
+			if d.to <= n {
+				return d.violation()
+			}
+			unmatched = append(unmatched, d)
+		}
+		active = unmatched
+		if n == len(log) {
+			return nil
+		}
+		_, _ = state.Apply(log[n].Request) // a failed request changes nothing
+	}
+}
+
+// matches reports whether state s leads to the same decision.
+func (d *decision) matches(s *model.State) bool {
+	if isIdentityError(d.err) { // members check the token before the request
+		return isIdentityError(s.Proved(d.caller)) && (d.caller.User != "" || sameError(d.err, s.Proved(d.caller)))
+	}
+	for _, m := range d.requests {
+		err := s.May(d.caller, m)
+		switch {
+		case d.err == nil && err != nil:
+			return false
+		case d.err != nil && sameError(d.err, err):
+			return true
+		}
+	}
+	return d.err == nil
+}

@@ -1,0 +1,65 @@
+package requests
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
+)
+
+// Nobody is the client id of operations that WithServed adds.
+const Nobody = -1
+
+// WithServed returns h plus one operation for each logged write that a member made itself, for a
+// lease expiry or a lock or election call. The search needs them to explain the changes to keys.
+// Their responses come from t; without those, the search would try every possible effect and not
+// finish. Each has its log position. It begins once all earlier writes were called, and returns
+// when the first member applied it.
+//
+// A write that may be a client's request of unknown outcome is not added, unless it is a lease
+// revocation or a compaction marked as a member's own.
+//
+// The result is only for CheckPorcupine: CheckWitness would check the log against itself. Settle
+// may run before or after. An added operation belongs to its keys' group, so a lock's keys must
+// share a group with the transactions that they fence.
+func WithServed(t *linearizability.Truth, h linearizability.History) linearizability.History {
+	s := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
+	for i := range h {
+		switch o := &h[i]; {
+		case !mayWrite(o.Request):
+		case o.Outcome == linearizability.Unknown:
+			s.unknown[requestKey(wrapRequest(o.Request))] = true
+		case o.Index > 0:
+			s.claimed[logPosition{o.Index, o.Position}] = i
+		}
+	}
+	all := append(linearizability.History(nil), h...)
+	lastCall := uint64(0)
+	for at, a := range t.Log() {
+		if i, claimed := s.claimed[logPosition{a.Index, a.Position}]; claimed {
+			lastCall = max(lastCall, h[i].Call)
+		} else if t.Answer(at) != nil && s.isMemberWrite(a.Request) {
+			applied := t.When(at).Stamp
+			all = append(all, linearizability.Operation{Client: Nobody, Call: min(lastCall, applied), Return: applied,
+				Request: unwrapRequest(a.Request), Outcome: linearizability.Answered, Response: t.Answer(at), Index: a.Index, Position: a.Position})
+		}
+	}
+	return all
+}
+
+// clientWrites indexes the clients' writes.
+type clientWrites struct {
+	claimed map[logPosition]int // the operation that reported each position
+	unknown map[string]bool     // writes of unknown outcome, by requestKey
+}
+
+// isMemberWrite reports whether a member made an unclaimed request.
+func (s *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
+	switch {
+	case unwrapRequest(r) == nil, r.GetLeaseGrant() != nil:
+		return false
+	case r.GetLeaseRevoke() != nil, r.GetCompaction() != nil && model.ByItself(r):
+		return true
+	}
+	return !s.unknown[requestKey(r)]
+}

@@ -1,0 +1,125 @@
+package watches
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/linearizability"
+)
+
+// etcd's reasons for rejecting a watch, besides a compacted revision.
+const (
+	reasonEmptyRange  = "mvcc: watcher range is empty"
+	reasonDuplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
+)
+
+// Behind is the cancel reason of a member that cannot verify a token because it has no leader.
+const Behind = "rpc error: code = Unavailable desc = detcd: the member does not know yet what the token rests on; try again"
+
+// Forbidden reports whether a cancel reason is an authentication or permission error.
+func Forbidden(reason string) bool {
+	for _, err := range []error{rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
+		if reason == err.Error() {
+			return true
+		}
+	}
+	return false
+}
+
+// Wrong reports whether the request is invalid: its range is empty, or its start revision is
+// negative.
+func (w *Record) Wrong() bool { return len(w.rejectReasons()) > 0 }
+
+// rejectReasons returns the reasons to reject the request, regardless of other watches.
+func (w *Record) rejectReasons() (reasons []string) {
+	r := w.Request
+	if r.GetStartRevision() < 0 {
+		reasons = append(reasons, rpctypes.ErrorDesc(rpctypes.ErrGRPCCompacted))
+	}
+	if end := r.GetRangeEnd(); len(end) > 0 && !bytes.Equal(end, []byte{0}) && bytes.Compare(w.key(), end) >= 0 {
+		reasons = append(reasons, reasonEmptyRange)
+	}
+	return reasons
+}
+
+// checkCreation checks that a watch gets the requested id, or else one that is unused on its
+// stream. A request is rejected exactly if it is invalid or its id is in use. The rejection gives
+// the reason, and has no id.
+func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+	for _, stream := range groupByStream(t, watches) {
+		taken := make(map[int64]bool)
+		for _, s := range stream.lifecycleResponses() {
+			r, requestedID := s.Response, s.watch.Request.GetWatchId()
+			if !r.GetCreated() {
+				delete(taken, r.GetWatchId())
+				continue
+			}
+			reasons := s.watch.rejectReasons()
+			if requestedID != 0 && taken[requestedID] {
+				reasons = append(reasons, reasonDuplicateID)
+			}
+			switch id := r.GetWatchId(); {
+			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind:
+				// package access checks these
+			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
+				return s.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.Clock(s.Stamp), r.GetCancelReason())
+			case r.GetCanceled() && id != -1:
+				return s.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.Clock(s.Stamp), id)
+			case r.GetCanceled():
+			case len(reasons) > 0:
+				return s.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.Clock(s.Stamp), reasons)
+			case requestedID != 0 && id != requestedID:
+				return s.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(s.Stamp), id)
+			case taken[id]:
+				return s.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(s.Stamp), id)
+			default:
+				taken[id] = true
+			}
+		}
+	}
+	return nil
+}
+
+// streamWatches is the watches of one stream, in request order.
+type streamWatches []*parsedWatch
+
+// groupByStream groups watches by stream, in order of each stream's first watch.
+func groupByStream(t *linearizability.Truth, watches []*Record) (streams []streamWatches) {
+	streamIndex := make(map[*Stream]int) // never ranged
+	for i, r := range watches {
+		w := &parsedWatch{Record: r, truth: t, index: i}
+		at, ok := streamIndex[r.Stream]
+		if !ok || r.Stream == nil {
+			at = len(streams)
+			streams = append(streams, nil)
+			streamIndex[r.Stream] = at
+		}
+		streams[at] = append(streams[at], w)
+	}
+	return streams
+}
+
+// lifecycleResponse is a response that creates or cancels a watch.
+type lifecycleResponse struct {
+	Told
+	watch *parsedWatch
+}
+
+// lifecycleResponses returns those of all the stream's watches, in order.
+func (s streamWatches) lifecycleResponses() (all []lifecycleResponse) {
+	for _, w := range s {
+		for _, received := range w.Told {
+			if received.Response.GetCreated() || freesID(received) {
+				all = append(all, lifecycleResponse{received, w})
+			}
+		}
+		if w.cancelResponse != nil {
+			all = append(all, lifecycleResponse{*w.cancelResponse, w})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b lifecycleResponse) int { return cmp.Compare(a.Stamp, b.Stamp) })
+	return all
+}

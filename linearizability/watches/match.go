@@ -1,0 +1,36 @@
+package watches
+
+import (
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/linearizability"
+)
+
+// checkEventsMatch checks that each event is in the log, is in the watched range, and passes the
+// filters. No event may arrive before a member has applied it. See also checkPrevKV.
+func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
+	for _, m := range w.responses {
+		newest := w.truth.RevisionAt(m.stamp)
+		for _, e := range m.events {
+			switch {
+			case !w.matches(e):
+				return w.eventViolation(e, m.stamp, "filterable", "its range or filters exclude %s", linearizability.Text(e))
+			case w.truth.Find(e) == nil:
+				return w.unknownEventViolation(e, m.stamp)
+			case revisionOf(e) > newest:
+				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the latest, but it delivers %s", linearizability.Clock(m.stamp), newest, linearizability.Text(e))
+			}
+		}
+	}
+	return nil
+}
+
+// unknownEventViolation returns the violation for an event that is not in the log. It includes the
+// differences from a real event with that key and revision.
+func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
+	v := w.eventViolation(e, stamp, "true", "the log has no event %s", linearizability.Text(e))
+	for _, actual := range w.truth.Named(linearizability.NameEvent(e)) {
+		v.Differences = linearizability.Differences(e.GetKv(), actual.GetKv())
+	}
+	return v
+}

@@ -1,0 +1,34 @@
+package watches
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+)
+
+// checkPrevKV checks that prev_kv is the key before the event's revision, and is sent only on
+// request. It is absent if the event created the key, and may be absent if the older revision was
+// compacted before delivery. It must be absent if the response's view includes that compaction,
+// even if the member has not yet removed the version.
+func checkPrevKV(w *parsedWatch) *linearizability.Violation {
+	for _, m := range w.responses {
+		for _, e := range m.events {
+			want := w.truth.Find(e).GetPrevKv()
+			switch got := e.GetPrevKv(); {
+			case got == nil && want == nil:
+			case !w.Request.GetPrevKv() && got != nil:
+				return w.eventViolation(e, m.stamp, "prev_kv", "it was not requested: %s before %s", linearizability.Text(got), linearizability.Text(e))
+			case !w.Request.GetPrevKv():
+			case got == nil && !w.truth.CompactedBy(revisionOf(e), m.stamp):
+				return w.eventViolation(e, m.stamp, "prev_kv", "it is missing at %s, though not compacted: the event is %s, want %s", linearizability.Clock(m.stamp),
+					linearizability.Text(e), linearizability.Text(want))
+			case got != nil && w.truth.CompactedAt(m.revision) >= revisionOf(e):
+				return w.eventViolation(e, m.stamp, "prev_kv", "it is sent, though it was compacted before the header's revision %d: %s before %s", m.revision,
+					linearizability.Text(got), linearizability.Text(e))
+			case got != nil && !proto.Equal(got, want):
+				return w.eventViolation(e, m.stamp, "prev_kv", "before %s there was %s, not %s", linearizability.Text(e), linearizability.Text(want), linearizability.Text(got))
+			}
+		}
+	}
+	return nil
+}

@@ -25,12 +25,12 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 	for i := range all.Len() {
 		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
 		for more := true; more; {
-			var past []statemachine.Past
-			past, more, _ = v.Past(q) // without values it reads no disk
-			for _, p := range past {
+			var versions []statemachine.Past
+			versions, more, _ = v.Past(q) // without values it reads no disk
+			for _, p := range versions {
 				a := requests.Authored{Key: q.Key, Revision: p.GetModRevision(), Known: p.Author != nil}
 				if a.Known {
-					a.User, a.Time = p.Author.User, trueTime(p.Author.UnixMs)
+					a.User, a.Time = p.Author.User, simulatedTime(p.Author.UnixMs)
 				}
 				r.authored = append(r.authored, a)
 				q.Before = a.Revision
@@ -39,25 +39,27 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 	}
 }
 
-// toldOfAuthors is what was noted, and what clients were told who asked for the history of a key.
+// observedAuthors is what was noted, and what clients were told who asked for the history of a key.
 // Each time is corrected by the error of the clock that it was read from.
-func (r *Clients) toldOfAuthors(t *linearizability.Truth) []requests.Authored {
+func (r *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored {
 	all := slices.Clone(r.authored)
 	for _, o := range r.History {
-		answer, _ := o.Response.(*inspectpb.HistoryResponse)
-		for _, v := range answer.GetVersions() {
+		resp, _ := o.Response.(*inspectpb.HistoryResponse)
+		for _, v := range resp.GetVersions() {
 			all = append(all, requests.Authored{
 				Key: o.Request.(*inspectpb.HistoryRequest).GetKey(), Revision: v.GetModRevision(),
-				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: trueTime(v.GetAuthor().GetUnixMs()),
+				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: simulatedTime(v.GetAuthor().GetUnixMs()),
 			})
 		}
 	}
 	for i := range all {
-		if place := t.PlaceOf(all[i].Revision); place != linearizability.Nowhere {
-			all[i].Time -= int64(r.Checks.ClockError[t.Log()[place].Index])
+		if pos := t.PlaceOf(all[i].Revision); pos != linearizability.Nowhere {
+			all[i].Time -= int64(r.Checks.ClockError[t.Log()[pos].Index])
 		}
 	}
 	return all
 }
 
-func trueTime(unixMs int64) int64 { return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarBegins)) }
+func simulatedTime(unixMs int64) int64 {
+	return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarBegins))
+}

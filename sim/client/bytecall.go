@@ -20,18 +20,18 @@ import (
 // a call stays the same. What it answers is kept beside the bytes, so that a run knows whether they
 // say the same.
 
-// said is what a client says with a call.
-type said struct {
+// rpcRequest is what a client says with a call.
+type rpcRequest struct {
 	message        proto.Message
 	path           string // of its method
-	shown          proof
+	credential     credential
 	requiresLeader bool
 }
 
-// fields are the header fields that say so.
-func (s *said) fields() (f []hpack.HeaderField) {
-	if s.shown.Token != "" {
-		f = append(f, hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: s.shown.Token})
+// headerFields are the header fields that say so.
+func (s *rpcRequest) headerFields() (f []hpack.HeaderField) {
+	if s.credential.Token != "" {
+		f = append(f, hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: s.credential.Token})
 	}
 	if s.requiresLeader {
 		f = append(f, hpack.HeaderField{Name: rpctypes.MetadataRequireLeaderKey, Value: rpctypes.MetadataHasLeader})
@@ -39,70 +39,70 @@ func (s *said) fields() (f []hpack.HeaderField) {
 	return f
 }
 
-// byteCall is a call as bytes.
-type byteCall struct {
+// http2Call is a call as bytes.
+type http2Call struct {
 	*Call
-	stream *byteStream
+	stream *http2Stream
 	// renewals has the stream, if the call is a renewal of a lease. Other calls have their own.
-	renewals *renewals
-	// given is what the member has answered.
-	given   *Reply
-	givenAt time.Duration
+	renewals *renewalStream
+	// reply is what the member has answered.
+	reply     *Reply
+	repliedAt time.Duration
 }
 
-// byteCalls are the calls that go as bytes.
-type byteCalls struct {
-	run     *Clients
-	wires   []*byteConn // those that clients use
-	made    int         // connections, all in all
-	server  rpc.Config
-	largest int64 // of the requests so far
+// http2Transport are the calls that go as bytes.
+type http2Transport struct {
+	run             *Clients
+	conns           []*http2Conn // those that clients use
+	dialed          int          // connections, all in all
+	serverConfig    rpc.Config
+	maxRequestBytes int64 // of the requests so far
 	// streams are those that were opened, by number, and renewals those of them that go on and are for that.
-	streams  []*byteStream
-	renewals []*renewals
-	// beginning is what a member begins.
-	beginning *byteStream
+	streams  []*http2Stream
+	renewals []*renewalStream
+	// delivering is what a member begins.
+	delivering *http2Stream
 }
 
-func newByteCalls(r *Clients) *byteCalls {
+func newHTTP2Transport(r *Clients) *http2Transport {
 	if r.Setup.Posts.Lines == 0 {
 		return nil
 	}
-	p := &byteCalls{run: r, server: r.Setup.Posts.Server}
-	p.server.MaxMessage = cmp.Or(p.server.MaxMessage, 8<<20)
-	p.server.Find = frontend.Find
-	p.server.InitialWindow = r.Setup.Limits.LargeAnswer / 2 // what counts as small, as in production
+	p := &http2Transport{run: r, serverConfig: r.Setup.Posts.Server}
+	p.serverConfig.MaxMessage = cmp.Or(p.serverConfig.MaxMessage, 8<<20)
+	p.serverConfig.Find = frontend.Find
+	p.serverConfig.InitialWindow = r.Setup.Limits.LargeAnswer / 2 // what counts as small, as in production
 	return p
 }
 
-// take sends a call as bytes. It returns false if that can't be.
-func (s *byteCalls) take(e *Call) bool {
-	if s == nil || e.said == nil {
+// trySend sends a call as bytes. It returns false if that can't be.
+func (s *http2Transport) trySend(call *Call) bool {
+	if s == nil || call.request == nil {
 		return false
 	}
-	p := &byteCall{Call: e}
-	e.bytes = p
+	c := &http2Call{Call: call}
+	call.wire = c
 	s.run.Counts.Posts++
-	if e.said.path == KeepAlivePath {
-		s.renew(p)
+	if call.request.path == KeepAlivePath {
+		s.sendRenewal(c)
 	} else {
-		b := s.open(e.conn, e.To, e.said)
-		p.stream, b.call = b, p
-		b.say(b.wire.pad(e.said.message), p.Arrive)
+		b := s.openStream(call.conn, call.To, call.request)
+		c.stream, b.call = b, c
+		b.sendRequest(b.conn.encodePadded(call.request.message), c.Arrive)
 	}
-	if p.LostThere {
-		p.stream.wire.breakSoon()
+	if c.LostThere {
+		c.stream.conn.breakSoon()
 	}
 	return true
 }
 
-// pad encodes a request. While memory is scarce, an unknown field makes some of them uploads.
-func (w *byteConn) pad(m proto.Message) []byte {
-	b, small := encode(m), w.of.server.InitialWindow
-	pads := Is[*pb.PutRequest](m) || Is[*pb.RangeRequest](m)
-	if small > 0 && pads && !w.of.run.Healed && w.chance.Permille(400) {
+// encodePadded encodes a request. While memory is scarce, an unknown field makes some of them uploads.
+func (w *http2Conn) encodePadded(m proto.Message) []byte {
+	b, small := encode(m), w.transport.serverConfig.InitialWindow
+	paddable := Is[*pb.PutRequest](m) || Is[*pb.RangeRequest](m)
+	if small > 0 && paddable && !w.transport.run.Healed && w.rng.Permille(400) {
 		b = protowire.AppendTag(b, 1000, protowire.BytesType)
-		b = protowire.AppendBytes(b, make([]byte, w.chance.Intn(10*small)))
+		b = protowire.AppendBytes(b, make([]byte, w.rng.Intn(10*small)))
 	}
 	return b
 }
@@ -115,40 +115,40 @@ func encode(m proto.Message) []byte {
 	return b
 }
 
-// heard is what a member knows of the caller, as it begins a call: what the header fields say.
-func (s *byteCalls) heard(who call.Caller) call.Caller {
-	if s == nil || s.beginning == nil {
-		return who
+// caller is what a member knows of the caller, as it begins a call: what the header fields say.
+func (s *http2Transport) caller(caller call.Caller) call.Caller {
+	if s == nil || s.delivering == nil {
+		return caller
 	}
-	return frontend.Caller(s.beginning.stream, who.Address)
+	return frontend.Caller(s.delivering.stream, caller.Address)
 }
 
-// shown is the token with which a call comes that a member begins. Where calls don't go as bytes, a
+// credential is the token with which a call comes that a member begins. Where calls don't go as bytes, a
 // client chooses it as late as that.
-func (s *byteCalls) shown(who *identity) proof {
-	if s == nil || s.beginning == nil {
-		return who.Show()
+func (s *http2Transport) credential(id *identity) credential {
+	if s == nil || s.delivering == nil {
+		return id.Show()
 	}
-	return s.beginning.said.shown
+	return s.delivering.request.credential
 }
 
-const promiseBytes = "each call comes once and whole, and is answered once, with what the member has said to it"
+const invariantDelivery = "each call comes once and whole, and is answered once, with what the member has said to it"
 
-// answer is what the member says to the call, in a turn.
-func (p *byteCall) answer(r Reply) {
-	p.given, p.givenAt = &r, p.conn.Run.World.Now()
-	if p.renewals != nil {
-		p.renewals.tell(p)
+// respond is what the member says to the call, in a turn.
+func (c *http2Call) respond(r Reply) {
+	c.reply, c.repliedAt = &r, c.conn.Run.World.Now()
+	if c.renewals != nil {
+		c.renewals.respond(c)
 	} else {
-		p.stream.finish(r.failure(), func() { p.End(r) })
+		c.stream.finish(r.err(), func() { c.End(r) })
 	}
-	if p.lostBack {
-		p.stream.wire.breakSoon()
+	if c.lostBack {
+		c.stream.conn.breakSoon()
 	}
 }
 
-// failure is the error that a reply has; nil: there is none.
-func (r *Reply) failure() error {
+// err is the error that a reply has; nil: there is none.
+func (r *Reply) err() error {
 	if a, ok := r.Value.(Answer); ok {
 		return a.Err
 	}
@@ -161,20 +161,20 @@ func (r *Reply) failure() error {
 	return nil
 }
 
-// giveUp tells the member that nobody waits for the answer any more.
-func (p *byteCall) giveUp() {
-	if p.renewals != nil {
-		p.renewals.giveUp(p)
+// handleGiveUp tells the member that nobody waits for the answer any more.
+func (c *http2Call) handleGiveUp() {
+	if c.renewals != nil {
+		c.renewals.abandonCall(c)
 		return
 	}
-	b, waited := p.stream, p.conn.Run.World.Now()-p.givenAt
-	if !b.gone && p.given != nil && waited > b.wire.takes() && p.To.Host.Calm() > waited {
+	b, waited := c.stream, c.conn.Run.World.Now()-c.repliedAt
+	if !b.clientClosed && c.reply != nil && waited > b.conn.maxDeliveryTime() && c.To.Host.Calm() > waited {
 		b.fail("the member has answered it %v ago, and nothing has come", waited)
 	}
-	b.hangUp()
+	b.cancel()
 }
 
-// isOver says whether the member may have given the call up, as its time is over by any clock.
-func (p *byteCall) isOver() bool {
-	return time.Duration(p.conn.Run.Now()-p.asked) >= p.patience-p.patience*setup.DriftMost/1_000_000-time.Millisecond
+// deadlinePassed says whether the member may have given the call up, as its time is over by any clock.
+func (c *http2Call) deadlinePassed() bool {
+	return time.Duration(c.conn.Run.Now()-c.startedAt) >= c.timeout-c.timeout*setup.DriftMost/1_000_000-time.Millisecond
 }

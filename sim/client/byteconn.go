@@ -19,137 +19,137 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// byteConn is a connection between some clients and a member. Its bytes come late, and in pieces, but in
+// http2Conn is a connection between some clients and a member. Its bytes come late, and in pieces, but in
 // order. It may be lost at any time, with calls under way.
-type byteConn struct {
-	of     *byteCalls
-	number int // which of the connections to the member it is
-	to     *cluster.Seat
-	chance *prng.Source
+type http2Conn struct {
+	transport *http2Transport
+	slot      int // which of the connections to the member it is
+	to        *cluster.Seat
+	rng       *prng.Source
 
 	client *rpcclient.Client
 	// streams are those that the client has.
-	streams []*byteStream
-	over    bool // the client knows that the connection is lost
+	streams      []*http2Stream
+	clientClosed bool // the client knows that the connection is lost
 	// When the last bytes arrive that are under way to the member, and to the client.
-	up, down time.Duration
+	lastToServerAt, lastToClientAt time.Duration
 
 	// The member's side. res is the life that has taken the connection; nil: none has yet.
-	res     *cluster.Process
+	process *cluster.Process
 	front   *frontend.Conn
 	server  *rpc.Conn // front.RPC
-	shut    bool      // nobody is there who reads what comes
-	in      frontend.Batch
+	refused bool      // nobody is there who reads what comes
+	batch   frontend.Batch
 	tasks   []frontend.Task
 	reading bool
-	// leaving is called once the connection has ended, as its member stops; nil: it does not.
-	leaving func()
-	unread  []byte // what waits until the writer has room
-	writing bool   // the writer waits until the client has what was written
-	buffer  []byte
-	wake    port.Instant // when the connection is to be told the time; 0: never
+	// onDrained is called once the connection has ended, as its member stops; nil: it does not.
+	onDrained func()
+	unread    []byte // what waits until the writer has room
+	writing   bool   // the writer waits until the client has what was written
+	buffer    []byte
+	timerAt   port.Instant // when the connection is to be told the time; 0: never
 }
 
-// wireOf finds the connection that a client's calls to a member take, or makes one.
-func (s *byteCalls) wireOf(c *Connection, to *cluster.Seat) *byteConn {
-	w := s.findWire(c, to)
+// connFor finds the connection that a client's calls to a member take, or makes one.
+func (s *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
+	w := s.findOrDial(c, to)
 	if s.run.Calm.On {
-		w.client.SetWindow(calmWindow)
+		w.client.SetWindow(steadyWindow)
 	}
 	return w
 }
 
-// calmWindow is that of clients in a calm time. With a tiny one an answer takes longer than is owed.
-const calmWindow = 1 << 16
+// steadyWindow is that of clients in a calm time. With a tiny one an answer takes longer than is owed.
+const steadyWindow = 1 << 16
 
-// calmByteTime is how long the socket of such a time takes to accept a byte.
-const calmByteTime = time.Microsecond
+// steadyByteTime is how long the socket of such a time takes to accept a byte.
+const steadyByteTime = time.Microsecond
 
 // WidenWindows is for the beginning of a calm time.
 func (r *Clients) WidenWindows() {
-	if r.bytes == nil {
+	if r.transport == nil {
 		return
 	}
-	for _, w := range r.bytes.wires {
-		w.client.SetWindow(calmWindow)
-		w.sendUp()
+	for _, w := range r.transport.conns {
+		w.client.SetWindow(steadyWindow)
+		w.flushClient()
 	}
 }
 
-func (s *byteCalls) findWire(c *Connection, to *cluster.Seat) *byteConn {
+func (s *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn {
 	r := s.run
 	number := c.ID % r.Setup.Posts.Lines
-	for _, w := range slices.Clone(s.wires) {
-		if w.to != to || w.number != number || w.client.Closes() {
+	for _, w := range slices.Clone(s.conns) {
+		if w.to != to || w.slot != number || w.client.Closes() {
 			continue
 		}
-		if r.Healed && w.res != nil && w.res != w.to.Process && w.leaving == nil {
-			w.lose() // a client's own pings have found that out
+		if r.Healed && w.process != nil && w.process != w.to.Process && w.onDrained == nil {
+			w.disconnect() // a client's own pings have found that out
 			continue
 		}
 		return w
 	}
 	config := r.Setup.Posts.Client
-	config.LeaveOpen = config.EndApart && s.made%2 == 1
-	w := &byteConn{of: s, number: number, to: to, chance: r.World.Stream("wire " + strconv.Itoa(s.made)), client: rpcclient.New(config)}
-	s.made++
-	s.wires = append(s.wires, w)
+	config.LeaveOpen = config.EndApart && s.dialed%2 == 1
+	w := &http2Conn{transport: s, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(s.dialed)), client: rpcclient.New(config)}
+	s.dialed++
+	s.conns = append(s.conns, w)
 	return w
 }
 
 // breakSoon loses the connection in a moment.
-func (w *byteConn) breakSoon() {
-	w.of.run.World.After(w.chance.Duration(0, 3*w.of.run.Setup.Fair.DelayMost), world.Client, w.lose)
+func (w *http2Conn) breakSoon() {
+	w.transport.run.World.After(w.rng.Duration(0, 3*w.transport.run.Setup.Fair.DelayMost), world.Client, w.disconnect)
 }
 
-// lose ends the connection for its clients. They don't know what comes of their calls.
-func (w *byteConn) lose() { w.end(Reply{Lost: true}) }
+// disconnect ends the connection for its clients. They don't know what comes of their calls.
+func (w *http2Conn) disconnect() { w.closeWith(Reply{Lost: true}) }
 
-func (w *byteConn) end(p Reply) {
-	if w.over {
+func (w *http2Conn) closeWith(reply Reply) {
+	if w.clientClosed {
 		return
 	}
-	w.over = true
-	w.of.wires = slices.DeleteFunc(w.of.wires, func(o *byteConn) bool { return o == w })
+	w.clientClosed = true
+	w.transport.conns = slices.DeleteFunc(w.transport.conns, func(o *http2Conn) bool { return o == w })
 	for _, b := range slices.Clone(w.streams) {
-		if p.Lost && b.call != nil {
-			w.of.run.Counts.PostsLost++
+		if reply.Lost && b.call != nil {
+			w.transport.run.Counts.PostsLost++
 		}
-		b.lose(p)
+		b.closeClient(reply)
 	}
-	if left := w.leaving; left != nil {
-		w.leaving = nil
-		left()
-	} else if w.res != nil && w.res == w.to.Process {
-		w.to.Host.Do(w.chance.Duration(0, time.Second), world.Request, w.front.Close)
+	if onDrained := w.onDrained; onDrained != nil {
+		w.onDrained = nil
+		onDrained()
+	} else if w.process != nil && w.process == w.to.Process {
+		w.to.Host.Do(w.rng.Duration(0, time.Second), world.Request, w.front.Close)
 	}
 }
 
-func (w *byteConn) dropStream(b *byteStream) {
-	w.streams = slices.DeleteFunc(w.streams, func(o *byteStream) bool { return o == b })
+func (w *http2Conn) dropStream(b *http2Stream) {
+	w.streams = slices.DeleteFunc(w.streams, func(o *http2Stream) bool { return o == b })
 }
 
-// travel hands on bytes in pieces, each at its time. What is on its way arrives after last.
-func (w *byteConn) travel(b []byte, last *time.Duration, each func(after time.Duration, piece []byte, end bool)) {
-	r := w.of.run
+// transmit hands on bytes in pieces, each at its time. What is on its way arrives after last.
+func (w *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after time.Duration, piece []byte, end bool)) {
+	r := w.transport.run
 	for len(b) > 0 {
 		n := len(b)
-		if w.chance.Permille(r.Setup.Posts.Cut) {
-			n = 1 + w.chance.Intn(n)
+		if w.rng.Permille(r.Setup.Posts.Cut) {
+			n = 1 + w.rng.Intn(n)
 		}
-		*last = max(*last, r.World.Now()+w.chance.Duration(r.Setup.Fair.DelayLeast, r.Setup.Fair.DelayMost))
-		each(*last-r.World.Now(), b[:n:n], n == len(b))
+		*last = max(*last, r.World.Now()+w.rng.Duration(r.Setup.Fair.DelayLeast, r.Setup.Fair.DelayMost))
+		deliver(*last-r.World.Now(), b[:n:n], n == len(b))
 		b = b[n:]
 	}
 }
 
-// sendUp sends what the client has to say.
-func (w *byteConn) sendUp() {
-	w.travel(w.client.Output(), &w.up, func(after time.Duration, piece []byte, _ bool) {
-		arrive := func() { w.arrive(piece) }
-		w.to.Host.Visit(after, world.Request, arrive, func() {
-			if w.leaving != nil {
-				arrive()
+// flushClient sends what the client has to say.
+func (w *http2Conn) flushClient() {
+	w.transmit(w.client.Output(), &w.lastToServerAt, func(after time.Duration, piece []byte, _ bool) {
+		deliver := func() { w.deliverToServer(piece) }
+		w.to.Host.Visit(after, world.Request, deliver, func() {
+			if w.onDrained != nil {
+				deliver()
 				return
 			}
 			w.refuse()
@@ -159,29 +159,29 @@ func (w *byteConn) sendUp() {
 
 // refuse is called where there is no member, or another life of it than the one that has taken the
 // connection. The client is told. If no life has taken it, no call has had an effect.
-func (w *byteConn) refuse() {
-	if w.shut {
+func (w *http2Conn) refuse() {
+	if w.refused {
 		return
 	}
-	w.shut = true
-	p := Reply{Refused: w.res == nil, Lost: w.res != nil}
-	w.of.run.World.After(w.chance.Duration(w.of.run.Setup.Fair.DelayLeast, w.of.run.Setup.Fair.DelayMost), world.Answer, func() { w.end(p) })
+	w.refused = true
+	reply := Reply{Refused: w.process == nil, Lost: w.process != nil}
+	w.transport.run.World.After(w.rng.Duration(w.transport.run.Setup.Fair.DelayLeast, w.transport.run.Setup.Fair.DelayMost), world.Answer, func() { w.closeWith(reply) })
 }
 
-// arrive takes bytes to the member, in a turn.
-func (w *byteConn) arrive(b []byte) {
+// deliverToServer takes bytes to the member, in a turn.
+func (w *http2Conn) deliverToServer(b []byte) {
 	switch {
-	case w.over || w.shut:
+	case w.clientClosed || w.refused:
 		return
-	case w.leaving != nil: // the process is still there
-	case w.to.Process == nil, w.res == nil && !IsOpen(w.to), w.res != nil && w.res != w.to.Process:
+	case w.onDrained != nil: // the process is still there
+	case w.to.Process == nil, w.process == nil && !IsOpen(w.to), w.process != nil && w.process != w.to.Process:
 		w.refuse()
 		return
-	case w.res == nil:
-		k := lifeOf(w.to.Process).carrier
+	case w.process == nil:
+		rt := stateOf(w.to.Process).runtime
 		w.front = frontend.NewConn(w, frontend.ConnConfig{
-			Config: w.of.server, Budget: k.budget.Budget, Client: strconv.Itoa(w.number)})
-		w.res, w.server, k.conns = w.to.Process, w.front.RPC, append(k.conns, w.front)
+			Config: w.transport.serverConfig, Budget: rt.budget.Budget, Client: strconv.Itoa(w.slot)})
+		w.process, w.server, rt.conns = w.to.Process, w.front.RPC, append(rt.conns, w.front)
 	}
 	if len(w.unread) > 0 || w.server.Full() {
 		w.unread = append(w.unread, b...)
@@ -191,33 +191,33 @@ func (w *byteConn) arrive(b []byte) {
 }
 
 // read has the member's side take in bytes, and the time.
-func (w *byteConn) read(b []byte) {
+func (w *http2Conn) read(b []byte) {
 	w.reading = true
-	lifeOf(w.res).carrier.checkRefusals(func() { w.front.Receive(w.Now(), b, &w.in) })
+	stateOf(w.process).runtime.receiveChecked(func() { w.front.Receive(w.Now(), b, &w.batch) })
 	if err := w.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
 		w.fail("the member ends it: %v", err)
 	}
-	for _, s := range w.in.Streams {
+	for _, s := range w.batch.Streams {
 		n, _ := strconv.Atoi(s.Field(streamField))
-		w.of.streams[n].begins(w, s)
+		w.transport.streams[n].accept(w, s)
 	}
 	clear(b) // nothing may be kept of it
 	w.runTasks()
-	w.setAlarm()
+	w.armTimer()
 }
 
 // Soon implements frontend.Transport, like the methods below.
-func (w *byteConn) Soon(t frontend.Task, _ bool) {
+func (w *http2Conn) Soon(t frontend.Task, _ bool) {
 	if w.tasks = append(w.tasks, t); !w.reading {
-		w.inTurn(w.runTasks)
+		w.runInTurn(w.runTasks)
 	}
 }
 
-func (w *byteConn) Now() port.Instant { return w.to.Host.Clock().Now() }
-func (*byteConn) Lock()               {}
-func (*byteConn) Unlock()             {}
+func (w *http2Conn) Now() port.Instant { return w.to.Host.Clock().Now() }
+func (*http2Conn) Lock()               {}
+func (*http2Conn) Unlock()             {}
 
-func (w *byteConn) runTasks() {
+func (w *http2Conn) runTasks() {
 	for i := 0; i < len(w.tasks); i++ {
 		w.tasks[i].Run()
 	}
@@ -225,102 +225,102 @@ func (w *byteConn) runTasks() {
 	w.Flush()
 }
 
-// inTurn calls fn in the process that has the connection. One that is exiting has no more turns.
-func (w *byteConn) inTurn(fn func()) {
-	if w.leaving != nil {
-		w.of.run.World.After(0, world.Answer, fn)
-	} else if w.res == w.to.Process {
+// runInTurn calls fn in the process that has the connection. One that is exiting has no more turns.
+func (w *http2Conn) runInTurn(fn func()) {
+	if w.onDrained != nil {
+		w.transport.run.World.After(0, world.Answer, fn)
+	} else if w.process == w.to.Process {
 		w.to.Host.Do(0, world.Request, fn)
 	}
 }
 
-func (w *byteConn) fail(format string, args ...any) {
-	w.of.run.Fail(&cluster.Failure{Promise: promiseBytes, Story: "connection to " + w.to.Name + ": " + fmt.Sprintf(format, args...)})
+func (w *http2Conn) fail(format string, args ...any) {
+	w.transport.run.Fail(&cluster.Failure{Promise: invariantDelivery, Story: "connection to " + w.to.Name + ": " + fmt.Sprintf(format, args...)})
 }
 
-// setAlarm has the member's side told the time when it wants to be.
-func (w *byteConn) setAlarm() {
+// armTimer has the member's side told the time when it wants to be.
+func (w *http2Conn) armTimer() {
 	at := w.server.Wake()
-	if w.wake != 0 && w.wake <= at {
+	if w.timerAt != 0 && w.timerAt <= at {
 		return
 	}
 	if w.server.Err() != nil && at <= w.Now() {
 		return // as in production: a closed connection no longer handles its deadlines
 	}
-	w.wake = at
+	w.timerAt = at
 	clock := w.to.Host.Clock()
-	ring := func() {
-		if w.wake == at && !w.over && !w.shut {
-			w.wake = 0
+	fire := func() {
+		if w.timerAt == at && !w.clientClosed && !w.refused {
+			w.timerAt = 0
 			w.read(nil)
 		}
 	}
-	if w.leaving != nil { // the member has no timers any more
-		w.of.run.World.After(at.Sub(clock.Now()), world.Answer, ring)
+	if w.onDrained != nil { // the member has no timers any more
+		w.transport.run.World.After(at.Sub(clock.Now()), world.Answer, fire)
 		return
 	}
-	clock.After(at.Sub(clock.Now()), ring)
+	clock.After(at.Sub(clock.Now()), fire)
 }
 
 // Flush sends what the member has to say, as soon as the socket has taken what was sent before.
 // Outside calm times, that is only when the client has it.
-func (w *byteConn) Flush() {
-	if w.over || w.writing {
+func (w *http2Conn) Flush() {
+	if w.clientClosed || w.writing {
 		return
 	}
 	if w.server.Pending() == 0 {
 		if w.front.Drained(); w.server.Err() != nil {
-			w.bye()
+			w.finishShutdown()
 		}
 		return
 	}
 	out := w.front.Output(w.buffer)
 	w.buffer, w.writing = nil, true
 	// With a tiny output, a wait for each delivery would allow only some KB/s.
-	buffered := w.of.run.Calm.On && w.of.server.MaxOutput > 0 && w.of.server.MaxOutput < calmWindow/16
+	buffered := w.transport.run.Calm.On && w.transport.serverConfig.MaxOutput > 0 && w.transport.serverConfig.MaxOutput < steadyWindow/16
 	if buffered {
-		w.of.run.World.After(time.Duration(len(out))*calmByteTime, world.Answer, func() {
+		w.transport.run.World.After(time.Duration(len(out))*steadyByteTime, world.Answer, func() {
 			w.writing = false
-			w.goOn()
+			w.resumeServer()
 		})
 	}
-	w.travel(out, &w.down, func(after time.Duration, piece []byte, end bool) {
-		w.of.run.World.After(after, world.Answer, func() {
-			if w.over {
+	w.transmit(out, &w.lastToClientAt, func(after time.Duration, piece []byte, end bool) {
+		w.transport.run.World.After(after, world.Answer, func() {
+			if w.clientClosed {
 				return
 			}
-			w.deliver(piece)
+			w.deliverToClient(piece)
 			if end && !buffered {
 				w.buffer, w.writing = out[:0], false
-				w.goOn()
+				w.resumeServer()
 			}
 		})
 	})
 }
 
-// deliver takes bytes to the client.
-func (w *byteConn) deliver(b []byte) {
+// deliverToClient takes bytes to the client.
+func (w *http2Conn) deliverToClient(b []byte) {
 	answers, err := w.client.Receive(b)
 	if err != nil {
 		w.fail("its client finds that the protocol is broken: %v", err)
 		return
 	}
-	w.sendUp()
+	w.flushClient()
 	for _, a := range answers {
-		if at := slices.IndexFunc(w.streams, func(b *byteStream) bool { return b.id == a.Stream }); at >= 0 {
-			w.streams[at].takes(a)
+		if at := slices.IndexFunc(w.streams, func(b *http2Stream) bool { return b.id == a.Stream }); at >= 0 {
+			w.streams[at].handleAnswer(a)
 		}
 	}
 }
 
-// goOn has the member's side go on that has waited for its writer.
-func (w *byteConn) goOn() {
-	if w.leaving == nil && w.res != w.to.Process {
+// resumeServer has the member's side go on that has waited for its writer.
+func (w *http2Conn) resumeServer() {
+	if w.onDrained == nil && w.process != w.to.Process {
 		return
 	}
 	w.Flush()
-	if !w.over && !w.server.Full() && len(w.unread) > 0 {
-		w.inTurn(func() {
+	if !w.clientClosed && !w.server.Full() && len(w.unread) > 0 {
+		w.runInTurn(func() {
 			b := w.unread
 			w.unread = nil
 			w.read(b)
@@ -328,45 +328,45 @@ func (w *byteConn) goOn() {
 	}
 }
 
-// leave ends the connections of a member that has stopped, as its process does before it ends: whoever
+// drain ends the connections of a member that has stopped, as its process does before it ends: whoever
 // has asked is answered. Then it goes on.
-func (s *byteCalls) leave(res *cluster.Process, then func()) {
-	left := 1
-	ended := func() {
-		if left--; left == 0 {
-			then()
+func (s *http2Transport) drain(process *cluster.Process, done func()) {
+	remaining := 1
+	onDrained := func() {
+		if remaining--; remaining == 0 {
+			done()
 		}
 	}
 	if s != nil {
-		for _, w := range slices.Clone(s.wires) {
-			if w.res == res && !w.shut {
-				left++
-				w.leave(ended)
+		for _, w := range slices.Clone(s.conns) {
+			if w.process == process && !w.refused {
+				remaining++
+				w.drain(onDrained)
 			}
 		}
 	}
-	ended()
+	onDrained()
 }
 
-// begins is called when a member is started again: the process before it has ended by then, whoever it
+// handleRestart is called when a member is started again: the process before it has ended by then, whoever it
 // was waiting for.
-func (s *byteCalls) begins(at *cluster.Seat) {
+func (s *http2Transport) handleRestart(seat *cluster.Seat) {
 	if s == nil {
 		return
 	}
-	for _, w := range slices.Clone(s.wires) {
-		if w.to == at && w.leaving != nil {
-			w.lose()
+	for _, w := range slices.Clone(s.conns) {
+		if w.to == seat && w.onDrained != nil {
+			w.disconnect()
 		}
 	}
 }
 
-// leavesWithin is how long a process waits for its clients as it ends. Those that wait for others are
+// drainTimeout is how long a process waits for its clients as it ends. Those that wait for others are
 // cut off then.
-const leavesWithin = 3 * time.Second
+const drainTimeout = 3 * time.Second
 
-func (w *byteConn) leave(ended func()) {
-	w.leaving, w.wake = ended, 0
+func (w *http2Conn) drain(onDrained func()) {
+	w.onDrained, w.timerAt = onDrained, 0
 	for _, b := range slices.Clone(w.streams) {
 		if !b.method.Unary {
 			b.finish(rpctypes.ErrGRPCStopped, func() {})
@@ -374,77 +374,77 @@ func (w *byteConn) leave(ended func()) {
 	}
 	w.server.Shutdown(w.to.Host.Clock().Now())
 	w.runTasks()
-	w.setAlarm()
-	w.of.run.World.After(leavesWithin, world.Client, w.lose)
+	w.armTimer()
+	w.transport.run.World.After(drainTimeout, world.Client, w.disconnect)
 }
 
-// bye ends a connection that its member has ended in good order: nobody waits for anything any more.
-func (w *byteConn) bye() {
-	w.of.run.Counts.Goodbyes++
+// finishShutdown ends a connection that its member has ended in good order: nobody waits for anything any more.
+func (w *http2Conn) finishShutdown() {
+	w.transport.run.Counts.Goodbyes++
 	for _, b := range w.streams {
 		if b.method.Unary {
 			b.fail("its connection has ended in good order, and it has no answer")
 		}
 	}
-	w.lose()
+	w.disconnect()
 }
 
-// takes bounds the time that answers are under way which the member has given, where it is well. All
+// maxDeliveryTime bounds the time that answers are under way which the member has given, where it is well. All
 // that clients wait for on the connection may take turns, and the windows may be small.
-func (w *byteConn) takes() time.Duration {
-	window, bytes := w.of.run.Setup.Posts.Client.Window, 0
+func (w *http2Conn) maxDeliveryTime() time.Duration {
+	window, bytes := w.transport.run.Setup.Posts.Client.Window, 0
 	if window == 0 {
 		window = 1 << 14
 	}
 	for _, b := range w.streams {
-		for _, p := range b.down {
+		for _, p := range b.toClient {
 			bytes += len(p.bytes)
 		}
 	}
 	trips := (2 + len(w.streams)) * (10 + 8*bytes/window)
-	return time.Second/2 + time.Duration(trips)*w.of.run.Setup.Fair.DelayMost
+	return time.Second/2 + time.Duration(trips)*w.transport.run.Setup.Fair.DelayMost
 }
 
 const (
-	// restWithin is how long calls may take to end that are under way when a calm time is over.
-	restWithin = 20 * time.Second
-	firstRoom  = 1<<16 - 1 // of each connection, by the protocol
+	// quiesceTimeout is how long calls may take to end that are under way when a calm time is over.
+	quiesceTimeout    = 20 * time.Second
+	initialConnWindow = 1<<16 - 1 // of each connection, by the protocol
 )
 
 // RestConnections waits until nobody waits for an answer. Then no connection has anything left of a call,
 // and both sides agree on the windows to the byte.
 func (r *Clients) RestConnections() {
-	s := r.bytes
+	s := r.transport
 	if s == nil {
 		return
 	}
-	var wrong string
-	if !s.run.Advance(s.run.World.Now()+restWithin, func() bool { wrong = s.restless(); return wrong == "" }) && wrong != "" {
-		s.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: wrong})
+	var problem string
+	if !s.run.Advance(s.run.World.Now()+quiesceTimeout, func() bool { problem = s.describeLeftovers(); return problem == "" }) && problem != "" {
+		s.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: problem})
 	}
 }
 
-// restless says what is left on a connection.
-func (s *byteCalls) restless() string {
-	for _, w := range s.wires {
-		if w.res == nil || w.res != w.to.Process {
+// describeLeftovers says what is left on a connection.
+func (s *http2Transport) describeLeftovers() string {
+	for _, w := range s.conns {
+		if w.process == nil || w.process != w.to.Process {
 			continue
 		}
-		open, calls, room := w.server.Open(), 0, w.client.Room()
+		open, calls, sendWindow := w.server.Open(), 0, w.client.Room()
 		for _, b := range w.streams {
-			if b.stream != nil && (!b.method.Unary || b.call.forOthers) {
+			if b.stream != nil && (!b.method.Unary || b.call.waitsForClients) {
 				open-- // it may stay open
 			} else if b.method.Unary {
 				calls++
 			}
 		}
-		if calls > 0 || open > 0 || w.writing || w.server.Pending() > 0 || room < max(w.of.server.ConnWindow, firstRoom)/2 {
+		if calls > 0 || open > 0 || w.writing || w.server.Pending() > 0 || sendWindow < max(w.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
 			return fmt.Sprintf("a connection to %s: clients wait for %d answers, %d requests are open, %d bytes wait for the writer, and clients may send %d bytes",
-				w.to.Name, calls, open, w.server.Pending(), room)
+				w.to.Name, calls, open, w.server.Pending(), sendWindow)
 		}
-		if in, held, out := w.server.Windows(); in != room || held != 0 || out != w.client.Left() {
+		if in, held, out := w.server.Windows(); in != sendWindow || held != 0 || out != w.client.Left() {
 			return fmt.Sprintf("a connection to %s: it takes %d bytes, has not consumed %d, and may send %d. Its clients count %d, 0 and %d",
-				w.to.Name, in, held, out, room, w.client.Left())
+				w.to.Name, in, held, out, sendWindow, w.client.Left())
 		}
 	}
 	return ""

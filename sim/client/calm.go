@@ -28,28 +28,28 @@ const (
 	CalmOps = 80
 )
 
-// patience is how long a client waits, from now on, that wanted to wait for d. In calm times it waits at
+// extendTimeout is how long a client waits, from now on, that wanted to wait for d. In calm times it waits at
 // least until the answer has to be there, which may be later where a member stands still.
-func (c *Calm) patience(now int64, d time.Duration) time.Duration {
+func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
 	if !c.On {
 		return d
 	}
 	return max(d, time.Duration(max(c.Stalls-now, 0))+CalmWithin+time.Second)
 }
 
-// came notes what came of a call.
-func (c *Calm) came(e *Call, p Reply, now int64) {
-	if !c.On || e.asked < c.From || e.forOthers || e.Hasty {
+// recordReply notes what came of a call.
+func (c *Calm) recordReply(e *Call, reply Reply, now int64) {
+	if !c.On || e.startedAt < c.From || e.waitsForClients || e.Hasty {
 		return
 	}
-	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.ID, e.To.Name), Asked: e.asked, Ended: now, Came: p.Got || p.Refused}
-	switch v := p.Value.(type) {
+	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.ID, e.To.Name), Asked: e.startedAt, Ended: now, Came: reply.Got || reply.Refused}
+	switch v := reply.Value.(type) {
 	case error:
 		w.Refuse = v
 	case Answer:
 		w.Refuse = v.Err
 	}
-	if verdict.StalledDisk.If(&e.conn.Run.Counts, p.stalled && w.Refuse != nil) {
+	if verdict.StalledDisk.If(&e.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
 		w.Refuse = nil // a disk can be that slow without a fault. Then the member refuses reads soon, so that clients ask another one
 	}
 	c.waits = append(c.waits, w)

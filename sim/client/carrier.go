@@ -18,30 +18,30 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// carrier is the process around a member in one life, as production's serve.Carrier sees it. What
+// callRuntime is the process around a member in one life, as production's serve.Carrier sees it. What
 // goroutines do there are events here.
-type carrier struct {
+type callRuntime struct {
 	*node.Member
 	clients *Clients
 	api     *frontend.Server
 	conns   []*frontend.Conn
 	budget  budget
-	res     *cluster.Process
-	chance  *prng.Source
+	process *cluster.Process
+	rng     *prng.Source
 
-	questions
-	links map[*serve.Call]*Link // those that are not finished
-	made  int
-	// due are the calls that are woken and have not run since. prompt are those of them that run
+	waitTracker
+	links     map[*serve.Call]*Link // those that are not finished
+	callCount int
+	// runnable are the calls that are woken and have not run since. prompt are those of them that run
 	// as soon as this turn is over.
-	due, prompt []*Link
-	running     *Link
-	// asked says that the member was called since the end of its last turn.
-	asked bool
-	// computed is the time that calls have taken. It passes for the carrier alone.
-	computed time.Duration
-	// turned is when the last thing is done that waits for a turn.
-	turned time.Duration
+	runnable, immediate []*Link
+	running             *Link
+	// memberCalled says that the member was called since the end of its last turn.
+	memberCalled bool
+	// computeTime is the time that calls have taken. It passes for the carrier alone.
+	computeTime time.Duration
+	// lastQueuedAt is when the last thing is done that waits for a turn.
+	lastQueuedAt time.Duration
 	// closing: the member has stopped, and its calls give their last answers.
 	closing bool
 	// wasUnhealthy reports that the member has had cause to redirect a stream.
@@ -49,282 +49,286 @@ type carrier struct {
 }
 
 var (
-	_ serve.Host   = (*carrier)(nil)
-	_ serve.Member = (*carrier)(nil)
+	_ serve.Host   = (*callRuntime)(nil)
+	_ serve.Member = (*callRuntime)(nil)
 )
 
 // largePinned is serve.Config.LargePinned: less than some clients stall.
 const largePinned = 2 * time.Second
 
-func newCarrier(r *Clients, res *cluster.Process) *carrier {
-	s := res.Seat
-	k := &carrier{clients: r, Member: res.Member, res: res, links: make(map[*serve.Call]*Link),
-		chance: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
-	k.newBudget()
-	k.api = frontend.NewServer(serve.Config{
-		Budget: k.budget.Budget,
-		Gate:   r.newGate(), Member: k, Host: k, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
+func newCallRuntime(r *Clients, process *cluster.Process) *callRuntime {
+	s := process.Seat
+	rt := &callRuntime{clients: r, Member: process.Member, process: process, links: make(map[*serve.Call]*Link),
+		rng: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
+	rt.initBudget()
+	rt.api = frontend.NewServer(serve.Config{
+		Budget: rt.budget.Budget,
+		Gate:   r.newGate(), Member: rt, Host: rt, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
 		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
-		ProgressInterval: func() time.Duration { return k.running.watches.progressInterval() },
-		WatchHandled:     func(w *watch.Stream, r *pb.WatchRequest) { k.running.watches.handled(w, r) },
+		ProgressInterval: func() time.Duration { return rt.running.watches.progressInterval() },
+		WatchHandled:     func(w *watch.Stream, r *pb.WatchRequest) { rt.running.watches.onHandled(w, r) },
 		WatchStepped: func(w *watch.Stream, out []watch.Response, more bool) {
-			k.running.watches.stepped(w, out, more)
+			rt.running.watches.onStepped(w, out, more)
 		},
-	}, func() serve.Pool { return new(spare) })
-	k.After(s.Cluster.Setup.ElectionTimeout(), k.tick)
-	return k
+	}, func() serve.Pool { return new(stackPool) })
+	rt.After(s.Cluster.Setup.ElectionTimeout(), rt.tick)
+	return rt
 }
 
-func (k *carrier) tick() {
-	k.After(k.api.ElectionTimeout, k.tick)
-	k.noteHealth()
-	k.api.Tick()
+func (rt *callRuntime) tick() {
+	rt.After(rt.api.ElectionTimeout, rt.tick)
+	rt.recordHealth()
+	rt.api.Tick()
 }
 
-func (k *carrier) noteHealth() { k.wasUnhealthy = k.wasUnhealthy || k.Status().Health.Wait != 0 }
+func (rt *callRuntime) recordHealth() {
+	rt.wasUnhealthy = rt.wasUnhealthy || rt.Status().Health.Wait != 0
+}
 
-func (k *carrier) lives() bool { return k.res.Seat.Process == k.res }
+func (rt *callRuntime) alive() bool { return rt.process.Seat.Process == rt.process }
 
-// rough says whether calls are held up, and cut short, by chance.
-func (k *carrier) rough() bool {
-	r := k.res.Seat.Cluster
-	return r.Setup.Rough.On && !r.Healed && !k.closing
+// perturbsCalls says whether calls are held up, and cut short, by chance.
+func (rt *callRuntime) perturbsCalls() bool {
+	r := rt.process.Seat.Cluster
+	return r.Setup.Rough.On && !r.Healed && !rt.closing
 }
 
 // Ask implements serve.Member.
-func (k *carrier) Ask(waits []call.Wait) {
-	k.asked = true
-	l := k.running
+func (rt *callRuntime) Ask(waits []call.Wait) {
+	rt.memberCalled = true
+	l := rt.running
 	for _, w := range waits {
-		answered := k.ask(l, w.Need)
+		answered := rt.trackWait(l, w.Need)
 		call.NewQuestion(func(r call.Result) {
-			if l.heard != nil {
-				l.heard(w.Need, r)
+			if l.onResult != nil {
+				l.onResult(w.Need, r)
 			}
 			w.For.Resumed(r)
 			answered()
-			l.step()
-		}).Ask(k.Member, w.Need)
+			l.maybeQuit()
+		}).Ask(rt.Member, w.Need)
 	}
 }
 
 // Turn implements serve.Member.
-func (k *carrier) Turn(fn func(call.Replica)) bool {
-	k.later(func() { fn(k.Member) })
+func (rt *callRuntime) Turn(fn func(call.Replica)) bool {
+	rt.runInTurn(func() { fn(rt.Member) })
 	return true
 }
 
 // Attach implements watch.Port.
-func (k *carrier) Attach(i *watch.Interest, from int64) {
-	s := k.running.watches
-	k.later(func() {
-		k.Watch().Attach(i, from)
-		s.attached(from)
+func (rt *callRuntime) Attach(i *watch.Interest, from int64) {
+	s := rt.running.watches
+	rt.runInTurn(func() {
+		rt.Watch().Attach(i, from)
+		s.onAttached(from)
 	})
 }
 
 // Detach implements watch.Port.
-func (k *carrier) Detach(i *watch.Interest) { k.later(func() { k.Watch().Detach(i) }) }
+func (rt *callRuntime) Detach(i *watch.Interest) { rt.runInTurn(func() { rt.Watch().Detach(i) }) }
 
-// later has fn called in a turn that comes soon, after all that was asked for before.
-func (k *carrier) later(fn func()) {
-	if s := k.running.watches; s != nil {
-		s.later(fn)
+// runInTurn has fn called in a turn that comes soon, after all that was asked for before.
+func (rt *callRuntime) runInTurn(fn func()) {
+	if s := rt.running.watches; s != nil {
+		s.runSoon(fn)
 		return
 	}
-	now := k.res.Seat.Cluster.World.Now()
-	k.turned = max(k.turned, now+k.delay())
-	k.res.Seat.Host.Do(k.turned-now, world.Request, fn)
+	now := rt.process.Seat.Cluster.World.Now()
+	rt.lastQueuedAt = max(rt.lastQueuedAt, now+rt.schedulingDelay())
+	rt.process.Seat.Host.Do(rt.lastQueuedAt-now, world.Request, fn)
 }
 
 // Now implements serve.Host.
-func (k *carrier) Now() port.Instant { return k.res.Seat.Host.Clock().Now().Add(k.computed) }
+func (rt *callRuntime) Now() port.Instant {
+	return rt.process.Seat.Host.Clock().Now().Add(rt.computeTime)
+}
 
 // After implements serve.Host.
-func (k *carrier) After(d time.Duration, fn func()) (stop func()) {
-	k.res.Seat.Host.Do(d, world.Request, func() { fn() })
+func (rt *callRuntime) After(d time.Duration, fn func()) (stop func()) {
+	rt.process.Seat.Host.Do(d, world.Request, func() { fn() })
 	return func() { fn = func() {} }
 }
 
 // Aside implements serve.Host.
-func (k *carrier) Aside(c *serve.Call) { k.schedule(k.links[c], true) }
+func (rt *callRuntime) Aside(c *serve.Call) { rt.schedule(rt.links[c], true) }
 
 // Yield implements serve.Host.
-func (k *carrier) Yield() {}
+func (rt *callRuntime) Yield() {}
 
 // Lock implements serve.Host. Calls get in each other's way only where they turn to their links.
-func (k *carrier) Lock() {}
+func (rt *callRuntime) Lock() {}
 
 // Unlock implements serve.Host.
-func (k *carrier) Unlock() {}
+func (rt *callRuntime) Unlock() {}
 
 // Panicked implements serve.Host. What costs production one call fails a run.
-func (k *carrier) Panicked(value any) {
-	r := k.res.Seat.Cluster
+func (rt *callRuntime) Panicked(value any) {
+	r := rt.process.Seat.Cluster
 	r.Fail(r.Panicked(value))
 }
 
-// delay is how long it takes until a goroutine gets to run.
-func (k *carrier) delay() time.Duration {
-	if !k.rough() {
+// schedulingDelay is how long it takes until a goroutine gets to run.
+func (rt *callRuntime) schedulingDelay() time.Duration {
+	if !rt.perturbsCalls() {
 		return 0
 	}
-	most := []time.Duration{0, 200 * time.Microsecond, 2 * time.Millisecond, 50 * time.Millisecond}
-	return k.chance.Duration(0, most[k.chance.Weighted([]int{20, 10, 9, 1})])
+	maxDelays := []time.Duration{0, 200 * time.Microsecond, 2 * time.Millisecond, 50 * time.Millisecond}
+	return rt.rng.Duration(0, maxDelays[rt.rng.Weighted([]int{20, 10, 9, 1})])
 }
 
 // schedule has a call run that was woken.
-func (k *carrier) schedule(l *Link, aside bool) {
-	if l == nil || l.due {
-		k.fail(l, "a call is run by one at a time, until it is finished", "it is to run once more")
+func (rt *callRuntime) schedule(l *Link, offloaded bool) {
+	if l == nil || l.scheduled {
+		rt.fail(l, "a call is run by one at a time, until it is finished", "it is to run once more")
 		return
 	}
-	l.due, l.aside = true, aside
-	k.due = append(k.due, l)
-	wait := k.delay()
+	l.scheduled, l.offloaded = true, offloaded
+	rt.runnable = append(rt.runnable, l)
+	wait := rt.schedulingDelay()
 	if l.watches != nil {
-		wait += l.watches.delay()
+		wait += l.watches.schedulingDelay()
 	}
-	if wait == 0 || k.closing {
-		k.prompt = append(k.prompt, l)
+	if wait == 0 || rt.closing {
+		rt.immediate = append(rt.immediate, l)
 		return
 	}
-	k.res.Seat.Host.Do(wait, world.Request, func() { k.runIfDue(l) })
+	rt.process.Seat.Host.Do(wait, world.Request, func() { rt.runIfScheduled(l) })
 }
 
-// runPrompt is called when a turn is over. It says whether another one has begun.
-func (k *carrier) runPrompt() bool {
-	k.checkAnswers()
-	k.asked = false
-	for i := 0; i < len(k.prompt) && k.lives(); i++ {
-		k.runIfDue(k.prompt[i])
+// runImmediate is called when a turn is over. It says whether another one has begun.
+func (rt *callRuntime) runImmediate() bool {
+	rt.checkPendingWaits()
+	rt.memberCalled = false
+	for i := 0; i < len(rt.immediate) && rt.alive(); i++ {
+		rt.runIfScheduled(rt.immediate[i])
 	}
-	clear(k.prompt)
-	k.prompt = k.prompt[:0]
-	return k.asked
+	clear(rt.immediate)
+	rt.immediate = rt.immediate[:0]
+	return rt.memberCalled
 }
 
-func (k *carrier) runIfDue(l *Link) {
-	if l.due {
-		at := slices.Index(k.due, l)
-		l.due, k.due = false, slices.Delete(k.due, at, at+1)
-		k.run(l, l.front.Call.Run)
+func (rt *callRuntime) runIfScheduled(l *Link) {
+	if l.scheduled {
+		at := slices.Index(rt.runnable, l)
+		l.scheduled, rt.runnable = false, slices.Delete(rt.runnable, at, at+1)
+		rt.run(l, l.front.Call.Run)
 	}
 }
 
 // run has a call go on until it waits, and looks at what it holds then.
-func (k *carrier) run(l *Link, goOn func()) {
-	outer := k.running
-	if k.running = l; l.watches != nil {
-		k.api.Watch = l.watches.options // each stream has sizes of its own
+func (rt *callRuntime) run(l *Link, resume func()) {
+	outer := rt.running
+	if rt.running = l; l.watches != nil {
+		rt.api.Watch = l.watches.options // each stream has sizes of its own
 	}
-	goOn()
-	if k.running = outer; outer == nil {
-		k.checkPlaces(l)
-		k.checkWait(l)
+	resume()
+	if rt.running = outer; outer == nil {
+		rt.checkPermits(l)
+		rt.checkSmallCallWait(l)
 	}
-	if l.due {
+	if l.scheduled {
 		return
 	}
-	switch has, waits := l.front.Call.Place(); {
-	case has || waits && l.over:
-		k.fail(l, promisePlaces, "it has stopped with a place (%v), or in the queue for one", has)
-	case l.left && !l.over:
-		k.fail(l, promiseGone, "it waits, and nothing is to wake it")
+	switch hasPermit, waits := l.front.Call.Place(); {
+	case hasPermit || waits && l.finished:
+		rt.fail(l, invariantPermits, "it has stopped with a place (%v), or in the queue for one", hasPermit)
+	case l.cancelled && !l.finished:
+		rt.fail(l, invariantCancellation, "it waits, and nothing is to wake it")
 	default:
-		l.step()
+		l.maybeQuit()
 	}
 }
 
-// checkPlaces is called when no call runs. A place is taken only by one that was handed it, and woken.
-func (k *carrier) checkPlaces(last *Link) {
-	if len(k.due) == 0 && k.api.PlacesTaken() > 0 {
-		k.fail(last, promisePlaces, "after it has stopped, %d calls have a place or wait for one, and none is to run", k.api.PlacesTaken())
+// checkPermits is called when no call runs. A place is taken only by one that was handed it, and woken.
+func (rt *callRuntime) checkPermits(last *Link) {
+	if len(rt.runnable) == 0 && rt.api.PlacesTaken() > 0 {
+		rt.fail(last, invariantPermits, "after it has stopped, %d calls have a place or wait for one, and none is to run", rt.api.PlacesTaken())
 	}
 }
 
-// overtakenMost bounds how many calls run while one is in the middle of its work.
-const overtakenMost = 6
+// maxInterleavedCalls bounds how many calls run while one is in the middle of its work.
+const maxInterleavedCalls = 6
 
-// meanwhile has other calls run in the middle of one that runs aside, as other processors do. So
+// interleave has other calls run in the middle of one that runs aside, as other processors do. So
 // they find its place taken.
-func (k *carrier) meanwhile(l *Link) {
-	if !l.aside || !k.res.Seat.Cluster.Setup.Rough.On {
+func (rt *callRuntime) interleave(l *Link) {
+	if !l.offloaded || !rt.process.Seat.Cluster.Setup.Rough.On {
 		return
 	}
-	k.computed += k.chance.Duration(0, 600*time.Microsecond)
-	for n := 0; n < overtakenMost && len(k.due) > 0 && k.chance.Permille(600); n++ {
-		k.runIfDue(k.due[k.chance.Intn(len(k.due))])
+	rt.computeTime += rt.rng.Duration(0, 600*time.Microsecond)
+	for n := 0; n < maxInterleavedCalls && len(rt.runnable) > 0 && rt.rng.Permille(600); n++ {
+		rt.runIfScheduled(rt.runnable[rt.rng.Intn(len(rt.runnable))])
 	}
 }
 
 // Close has the calls of a member that has stopped say what they have left to say.
-func (k *carrier) Close() {
-	k.closing = true
-	k.EndTurn() // its last one may have stayed open
-	for _, q := range k.unanswered() {
-		k.fail(q.link, PromiseAnswered, "%s has no answer, and the member has stopped", q.about)
+func (rt *callRuntime) Close() {
+	rt.closing = true
+	rt.EndTurn() // its last one may have stayed open
+	for _, q := range rt.unanswered() {
+		rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has stopped", q.name)
 	}
-	for _, l := range k.open() {
+	for _, l := range rt.activeCalls() {
 		l.wake()
 	}
-	k.prompt = append(k.prompt, k.due...)
-	k.runPrompt()
+	rt.immediate = append(rt.immediate, rt.runnable...)
+	rt.runImmediate()
 }
 
-// open returns the calls that are not finished, oldest first.
-func (k *carrier) open() []*Link {
-	all := make([]*Link, 0, len(k.links))
-	for _, l := range k.links {
+// activeCalls returns the calls that are not finished, oldest first.
+func (rt *callRuntime) activeCalls() []*Link {
+	all := make([]*Link, 0, len(rt.links))
+	for _, l := range rt.links {
 		all = append(all, l)
 	}
-	slices.SortFunc(all, func(a, b *Link) int { return a.number - b.number })
+	slices.SortFunc(all, func(a, b *Link) int { return a.seq - b.seq })
 	return all
 }
 
-// holds says what is left that no client has a use for; empty: nothing is.
-func (k *carrier) holds() string {
+// describeLeaks says what is left that no client has a use for; empty: nothing is.
+func (rt *callRuntime) describeLeaks() string {
 	streams, watchers := 0, 0
-	for _, l := range k.open() {
-		if !l.wanted() {
+	for _, l := range rt.activeCalls() {
+		if !l.clientPresent() {
 			return fmt.Sprintf("the call %s of client %d, who has gone", l.method.Path, l.conn.ID)
 		}
 		if m := l.front.Call.Memory(); m.Waits || m.Response > 0 {
 			return fmt.Sprintf("memory for the call %s of client %d: %+v", l.method.Path, l.conn.ID, m)
 		}
 		if l.watches != nil {
-			streams, watchers = streams+1, watchers+l.watches.standing()
+			streams, watchers = streams+1, watchers+l.watches.activeWatches()
 		}
 	}
-	if left := k.unanswered(); len(left) > 0 {
-		return fmt.Sprintf("%s of client %d, without an answer", left[0].about, left[0].link.conn.ID)
+	if left := rt.unanswered(); len(left) > 0 {
+		return fmt.Sprintf("%s of client %d, without an answer", left[0].name, left[0].link.conn.ID)
 	}
-	n := &k.api.Watches
+	n := &rt.api.Watches
 	got := [...]int64{n.Streams.Load(), n.Watchers.Load(), n.Behind.Load(), n.Pending.Load()}
 	if want := [...]int64{int64(streams), int64(watchers), 0, 0}; got != want {
 		return fmt.Sprintf("%v streams, watchers, watchers that are behind and unsent events by its own count, and clients have %v", got, want)
 	}
-	if k.budget.Budget != nil && k.holdsResponses() {
+	if rt.budget.Budget != nil && rt.holdsResponses() {
 		return "memory for responses"
 	}
-	if n := k.api.PlacesTaken(); n > 0 {
+	if n := rt.api.PlacesTaken(); n > 0 {
 		return fmt.Sprintf("%d places for long work, or waits for one", n)
 	}
 	return ""
 }
 
 const (
-	promisePlaces = "a call has a place for long work while it does such work, and at no other time"
-	promiseGone   = "a call whose client has gone ends at once"
-	promiseLink   = "a call sends one answer after the other, and ends once"
+	invariantPermits       = "a call has a place for long work while it does such work, and at no other time"
+	invariantCancellation  = "a call whose client has gone ends at once"
+	invariantResponseOrder = "a call sends one answer after the other, and ends once"
 )
 
-func (k *carrier) fail(l *Link, promise, format string, args ...any) {
-	s, f := k.res.Seat, &cluster.Failure{Promise: promise}
-	what := "a call that is finished"
+func (rt *callRuntime) fail(l *Link, invariant, format string, args ...any) {
+	s, f := rt.process.Seat, &cluster.Failure{Promise: invariant}
+	subject := "a call that is finished"
 	if l != nil {
-		what, f.Clients = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID), []int{l.conn.ID}
+		subject, f.Clients = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID), []int{l.conn.ID}
 	}
-	f.Story = fmt.Sprintf("%s at %s: %s", what, s.Name, fmt.Sprintf(format, args...))
+	f.Story = fmt.Sprintf("%s at %s: %s", subject, s.Name, fmt.Sprintf(format, args...))
 	s.Cluster.Fail(f)
 }

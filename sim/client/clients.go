@@ -64,21 +64,21 @@ type Clients struct {
 	// Unsettled each say what some client still waits for; empty: nothing.
 	Unsettled []func() string
 
-	clients  []*Client
-	Watchers []*Watcher
-	Sessions []*Session
-	figures  *figures
-	bytes    *byteCalls   // nil: no call goes as bytes
-	strays   *prng.Source // draws which clients come to a learner
-	putOff   map[string]int
+	clients        []*Client
+	Watchers       []*Watcher
+	Sessions       []*Session
+	status         *statusChecker
+	transport      *http2Transport // nil: no call goes as bytes
+	learnerRNG     *prng.Source    // draws which clients come to a learner
+	conflictAborts map[string]int
 
 	// Passwords are those that the administrator has set last. proved is when somebody was first
 	// given a token that says so. tokens has the last use of each: who logs in twice in a second gets
 	// the same one. All are looked up, never ranged.
-	Passwords map[string]string
-	proved    map[model.Caller]int64
-	tokens    map[string]*int64
-	secrets   secrets
+	Passwords    map[string]string
+	firstLogin   map[model.Caller]int64
+	tokenLastUse map[string]*int64
+	secrets      fakeSecrets
 	// Refounded is when the members began a new cluster, in which old tokens are void; 0: never.
 	Refounded int64
 }
@@ -106,61 +106,61 @@ type records struct {
 // New lets clients reach a cluster that has no seats yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
-	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: recorder{}},
-		strays: c.World.Stream("strays"), secrets: secrets{c.World.Stream("keys for tokens")},
-		putOff: map[string]int{}, Passwords: map[string]string{}, proved: map[model.Caller]int64{},
-		tokens: map[string]*int64{}}
+	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
+		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
+		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
+		tokenLastUse: map[string]*int64{}}
 	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
-	r.bytes, r.figures = newByteCalls(r), &figures{run: r, leader: map[uint64]uint64{}}
+	r.transport, r.status = newHTTP2Transport(r), &statusChecker{run: r, leaderByTerm: map[uint64]uint64{}}
 	r.Damage = damage.New(checks)
-	checks.OnPutOff = r.putOffAgain
-	c.On.Starting.Add(r.bytes.begins)
+	checks.OnPutOff = r.countConflictAbort
+	c.On.Starting.Add(r.transport.handleRestart)
 	c.On.Started.Add(func(p *cluster.Process) {
-		lifeOf(p).carrier, lifeOf(p).leaders.since = newCarrier(r, p), p.Seat.Host.Clock().Now()
+		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(r, p), p.Seat.Host.Clock().Now()
 	})
 	// Calls that the turn has woken may begin another one.
-	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return lifeOf(p).carrier.runPrompt() })
+	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return stateOf(p).runtime.runImmediate() })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
 		at := p.Seat.Host.Clock().Now()
 		if s.Leader == 0 {
 			at = p.Seat.Host.TurnBegan() // Raft lost the leader before the member reported it
 		}
-		lifeOf(p).leaders.turn(s.Leader, at)
+		stateOf(p).leader.update(s.Leader, at)
 		if s.Role == node.Leader {
-			r.figures.leader[s.Term] = uint64(p.Seat.Peer.ID)
+			r.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
 		}
 	})
 	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) {
 		for _, w := range r.Watchers {
 			if w.Stream != nil && w.Stream.Res == p {
-				w.Stream.unsure()
+				w.Stream.markUnsure()
 			}
 		}
 	})
 	return r
 }
 
-// life is the door of a member in one life.
-type life struct {
-	carrier *carrier
-	leaders knownLeaders
+// processState is the door of a member in one life.
+type processState struct {
+	runtime *callRuntime
+	leader  leaderState
 	// encodings are what the streams of watches share.
 	encodings watch.Encodings
 }
 
-func lifeOf(p *cluster.Process) *life { return cluster.Local[life](p) }
+func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }
 
 // CloseDoor ends a member that has stopped, as its process does: whoever has asked is answered.
-func (r *Clients) CloseDoor(p *cluster.Process, then func()) {
-	lifeOf(p).carrier.Close()
+func (r *Clients) CloseDoor(p *cluster.Process, done func()) {
+	stateOf(p).runtime.Close()
 	p.Seat.Process, p.Seat.Stopping = nil, false
 	p.Seat.Host.Leave()
-	r.bytes.leave(p, then)
+	r.transport.drain(p, done)
 }
 
 // Holds says what a member has left that no client has a use for; empty: nothing.
-func Holds(p *cluster.Process) string { return lifeOf(p).carrier.holds() }
+func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
 // AddMix adds the clients that make the requests of the mix.
 func (r *Clients) AddMix() {
@@ -170,7 +170,7 @@ func (r *Clients) AddMix() {
 			&c.Connection,
 			strconv.Itoa(c.ID),
 			append([]string{StaffUser, RootUser}, Guests...)...)
-		if c.planned = true; !c.follows() {
+		if c.plannable = true; !c.followsPlan() {
 			c.Think()
 		}
 	}
@@ -181,7 +181,7 @@ func (r *Clients) Idle() bool {
 	return !slices.ContainsFunc(r.clients, func(c *Client) bool { return c.Op >= 0 }) &&
 		!slices.ContainsFunc(r.Watchers,
 			func(w *Watcher) bool { return w.Stream == nil || !w.Stream.Settled() }) &&
-		!slices.ContainsFunc(r.Unsettled, func(waits func() string) bool { return waits() != "" })
+		!slices.ContainsFunc(r.Unsettled, func(describe func() string) bool { return describe() != "" })
 }
 
 // Ended says whether clients are to begin nothing more, as trouble is over.
@@ -248,18 +248,18 @@ func (r *Clients) Positions() (text string) {
 				w.ID, len(w.Stream.pending), w.Stream.inFlight)
 		}
 	}
-	for _, waits := range r.Unsettled {
-		if what := waits(); what != "" {
-			text += what + "; "
+	for _, describe := range r.Unsettled {
+		if reason := describe(); reason != "" {
+			text += reason + "; "
 		}
 	}
 	return text
 }
 
-// isUnread says whether a member has answered that it can't read a value, and holds it to that.
-func (r *Clients) isUnread(s *cluster.Seat, err error) bool {
-	var unread *statemachine.ValueError
-	if !errors.As(err, &unread) {
+// checkValueError says whether a member has answered that it can't read a value, and holds it to that.
+func (r *Clients) checkValueError(s *cluster.Seat, err error) bool {
+	var valueErr *statemachine.ValueError
+	if !errors.As(err, &valueErr) {
 		return false
 	}
 	if !verdict.DamagedValue.If(&r.Counts, s.ValuesDamaged) {

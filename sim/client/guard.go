@@ -14,84 +14,84 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// knownLeaders is what a member knew of leaders in one life, by its own clock.
-type knownLeaders struct {
-	leader port.MemberID
-	since  port.Instant // when it came to know this one, or lost the last one, or began
-	times  int          // how often it has come to know one
+// leaderState is what a member knew of leaders in one life, by its own clock.
+type leaderState struct {
+	leader  port.MemberID
+	since   port.Instant // when it came to know this one, or lost the last one, or began
+	changes int          // how often it has come to know one
 }
 
-func (k *knownLeaders) turn(to port.MemberID, now port.Instant) {
-	if to == k.leader {
+func (s *leaderState) update(leader port.MemberID, now port.Instant) {
+	if leader == s.leader {
 		return
 	}
-	if k.leader == 0 || to == 0 {
-		k.since = now
+	if s.leader == 0 || leader == 0 {
+		s.since = now
 	}
-	if k.leader = to; to != 0 {
-		k.times++
+	if s.leader = leader; leader != 0 {
+		s.changes++
 	}
 }
 
-// guard holds a member to what a client has asked for, and to what a learner refuses.
-type guard struct {
+// admissionChecker holds a member to what a client has asked for, and to what a learner refuses.
+type admissionChecker struct {
 	*Client
-	op  int
-	res *cluster.Process
+	op      int
+	process *cluster.Process
 	// As the member took the request: it had to refuse it as a learner, and knew this of leaders.
-	learns bool
-	came   knownLeaders
+	learnerMustRefuse bool
+	leaderAtRequest   leaderState
 	// When the member said that there is no leader, if it has, and what it knew then.
-	refusedAt port.Instant
-	refusing  knownLeaders
+	refusedAt       port.Instant
+	leaderAtRefusal leaderState
 }
 
-// comes is called as the member takes the request.
-func (g *guard) comes(msg proto.Message) {
-	g.learns, g.came = g.res.Member.Status().Learner && !servedByLearners(msg), lifeOf(g.res).leaders
+// observeRequest is called as the member takes the request.
+func (g *admissionChecker) observeRequest(msg proto.Message) {
+	g.learnerMustRefuse, g.leaderAtRequest = g.process.Member.Status().Learner && !servedByLearners(msg), stateOf(g.process).leader
 }
 
-// hears is given the member's word at the end of a wait. The call may take it much later.
-func (g *guard) hears(err error) {
+// observeError is given the member's word at the end of a wait. The call may take it much later.
+func (g *admissionChecker) observeError(err error) {
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
-		g.refusedAt, g.refusing = g.res.Seat.Host.Clock().Now(), lifeOf(g.res).leaders
+		g.refusedAt, g.leaderAtRefusal = g.process.Seat.Host.Clock().Now(), stateOf(g.process).leader
 	}
 }
 
 // check is given the answer.
-func (g *guard) check(a Answer) {
-	about := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
-	if wrong := g.asksForLeader(a); wrong != "" {
-		g.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: about,
-			Story: fmt.Sprintf("op %d is answered %v. Its client asks for a leader: %v. %s", g.op, a.Err, g.requiresLeader, wrong)})
+func (g *admissionChecker) check(a Answer) {
+	subject := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
+	if problem := g.checkRequireLeader(a); problem != "" {
+		g.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
+			Story: fmt.Sprintf("op %d is answered %v. Its client asks for a leader: %v. %s", g.op, a.Err, g.requiresLeader, problem)})
 	}
-	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != g.learns {
-		g.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: about,
-			Story: fmt.Sprintf("op %d is answered %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learns)})
+	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != g.learnerMustRefuse {
+		g.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
+			Story: fmt.Sprintf("op %d is answered %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learnerMustRefuse)})
 	}
 }
 
-// asksForLeader says what is wrong with an answer, if the client asks for a leader, or is refused
+// checkRequireLeader says what is wrong with an answer, if the client asks for a leader, or is refused
 // for want of one.
-func (g *guard) asksForLeader(a Answer) string {
+func (g *admissionChecker) checkRequireLeader(a Answer) string {
 	if g.refusedAt == 0 {
-		g.hears(a.Err)
+		g.observeError(a.Err)
 	}
-	now, known := g.refusedAt, g.refusing
-	election := g.Run.Setup.ElectionTimeout()
+	now, state := g.refusedAt, g.leaderAtRefusal
+	electionTimeout := g.Run.Setup.ElectionTimeout()
 	if !errors.Is(a.Err, rpctypes.ErrGRPCNoLeader) {
-		if g.requiresLeader && a.Err == nil && g.came.leader == 0 && lifeOf(g.res).leaders.times == g.came.times {
+		if g.requiresLeader && a.Err == nil && g.leaderAtRequest.leader == 0 && stateOf(g.process).leader.changes == g.leaderAtRequest.changes {
 			return "The member has known of no leader since the request came"
 		}
 		return ""
 	}
-	switch without := now.Sub(known.since); {
-	case !g.requiresLeader || g.learns:
+	switch leaderless := now.Sub(state.since); {
+	case !g.requiresLeader || g.learnerMustRefuse:
 		return "It had to be served, or refused for another reason"
-	case known.leader != 0 && known.since < now:
+	case state.leader != 0 && state.since < now:
 		return "The member knows of a leader"
-	case known.leader == 0 && without < election:
-		return fmt.Sprintf("The member has been without a leader for %v, and an election timeout is %v", without, election)
+	case state.leader == 0 && leaderless < electionTimeout:
+		return fmt.Sprintf("The member has been without a leader for %v, and an election timeout is %v", leaderless, electionTimeout)
 	}
 	return ""
 }

@@ -37,25 +37,25 @@ var Guests = []string{"ann", "bob", "eve"}
 
 // identity is a user that a client acts as: it shows the token that it was given last, and logs in again where that is void. Nil: the run has no users.
 type identity struct {
-	run    *Clients
-	chance *prng.Source
-	name   string
-	now    proof
-	old    []proof
-	// logins makes the logins. busy: one is under way, or comes soon.
-	logins *Client
-	busy   bool
-	// refused: the last login had no success.
-	refused bool
+	run     *Clients
+	rng     *prng.Source
+	name    string
+	current credential
+	old     []credential
+	// loginClient makes the logins. busy: one is under way, or comes soon.
+	loginClient  *Client
+	loginPending bool
+	// loginFailed: the last login had no success.
+	loginFailed bool
 	// unavailable is the member that failed the last login as unavailable, or nil.
 	unavailable *cluster.Seat
 }
 
-// proof is a token, and what it proves.
-type proof struct {
-	Token string
-	by    model.Caller
-	since *int64 // true time of its last use, or of its first where that is what counts; nil: there is no token
+// credential is a token, and what it proves.
+type credential struct {
+	Token   string
+	caller  model.Caller
+	lastUse *int64 // true time of its last use, or of its first where that is what counts; nil: there is no token
 }
 
 // ActAs gives a client a user, in runs that have any.
@@ -64,24 +64,24 @@ func (r *Clients) ActAs(c *Connection, stream string, names ...string) {
 		return
 	}
 	s := r.World.Stream("identity " + stream)
-	c.Who = &identity{run: r, chance: s, name: names[s.Intn(len(names))]}
+	c.Who = &identity{run: r, rng: s, name: names[s.Intn(len(names))]}
 }
 
 // Show is the token that a client sends with a call: at times an old one.
-func (i *identity) Show() proof {
+func (i *identity) Show() credential {
 	if i == nil {
-		return proof{}
+		return credential{}
 	}
-	p := i.now
-	if n := len(i.old); n > 0 && !i.run.Healed && i.chance.Permille(40) {
-		p = i.old[i.chance.Intn(n)]
+	p := i.current
+	if n := len(i.old); n > 0 && !i.run.Healed && i.rng.Permille(40) {
+		p = i.old[i.rng.Intn(n)]
 	}
-	if p.since == nil {
+	if p.lastUse == nil {
 		return p
 	}
 	r := i.run
-	if r.Now()-*p.since > int64(r.Setup.TokenTTL+tokenAwaited) {
-		p.by.Revision = 0
+	if r.Now()-*p.lastUse > int64(r.Setup.TokenTTL+tokenCheckDelay) {
+		p.caller.Revision = 0
 	}
 	return p
 }
@@ -89,22 +89,22 @@ func (i *identity) Show() proof {
 const (
 	// tokenSlack is how much shorter than it should a token may last: members count whole seconds.
 	tokenSlack = 2 * time.Second
-	// tokenAwaited is how long after a call has come its member may still look at the token.
-	tokenAwaited = 12 * time.Second
+	// tokenCheckDelay is how long after a call has come its member may still look at the token.
+	tokenCheckDelay = 12 * time.Second
 )
 
-// arrives notes that a member sees the token. It lasts for longer then, unless it says itself when it ends.
-func (p proof) arrives(r *Clients) {
-	if p.since != nil && !r.Setup.SignedTokens {
-		*p.since = r.Now()
+// recordUse notes that a member sees the token. It lasts for longer then, unless it says itself when it ends.
+func (c credential) recordUse(r *Clients) {
+	if c.lastUse != nil && !r.Setup.SignedTokens {
+		*c.lastUse = r.Now()
 	}
 }
 
-// ranOut says whether a token may have run out by a true time. A member knows only of the uses that it has seen.
-func (r *Clients) ranOut(by model.Caller, at int64) bool {
-	made, known := r.proved[by]
-	old := known && (at-made > int64(r.Setup.TokenTTL-tokenSlack) || made <= r.Refounded)
-	return verdict.ExpiredToken.If(&r.Counts, old || by.Revision == 0 && by.User != "")
+// tokenMayBeExpired says whether a token may have run out by a true time. A member knows only of the uses that it has seen.
+func (r *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
+	issuedAt, known := r.firstLogin[caller]
+	expired := known && (at-issuedAt > int64(r.Setup.TokenTTL-tokenSlack) || issuedAt <= r.Refounded)
+	return verdict.ExpiredToken.If(&r.Counts, expired || caller.Revision == 0 && caller.User != "")
 }
 
 // Introduce has a client log in, where there are users, so that its next request is not refused for that.
@@ -112,44 +112,44 @@ func (r *Clients) Introduce(c *Client) bool {
 	if !r.Setup.Users {
 		return true
 	}
-	known := false
-	ask := func() { c.Send(&pb.RangeRequest{Key: []byte(AuditKey)}, "a") }
+	loggedIn := false
+	send := func() { c.Send(&pb.RangeRequest{Key: []byte(AuditKey)}, "a") }
 	c.Done = func(ok bool) {
-		if known = ok; !ok {
-			r.World.After(200*time.Millisecond, world.Client, ask)
+		if loggedIn = ok; !ok {
+			r.World.After(200*time.Millisecond, world.Client, send)
 		}
 	}
-	ask()
-	if !r.Advance(r.World.Now()+ServeWithin, func() bool { return known }) {
+	send()
+	if !r.Advance(r.World.Now()+ServeWithin, func() bool { return loggedIn }) {
 		r.Failf("liveness", "client %d cannot log in within %v", c.ID, ServeWithin)
 	}
-	return known
+	return loggedIn
 }
 
 // Heard has the client log in where it was told that it is nobody.
 func (i *identity) Heard(err error) {
-	if i == nil || i.busy || !isOne(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty) {
+	if i == nil || i.loginPending || !isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty) {
 		return
 	}
-	i.busy = true
-	i.loginWithin(100 * time.Millisecond)
+	i.loginPending = true
+	i.scheduleLogin(100 * time.Millisecond)
 }
 
-func (i *identity) loginWithin(most time.Duration) {
-	i.run.World.After(i.chance.Duration(0, most), world.Client, i.login)
+func (i *identity) scheduleLogin(maxDelay time.Duration) {
+	i.run.World.After(i.rng.Duration(0, maxDelay), world.Client, i.login)
 }
 
 // login shows a password: the one that the administrator has set last, or at times another one.
 func (i *identity) login() {
 	r := i.run
 	if r.HistoryFull() && !r.Healed {
-		i.busy = false
+		i.loginPending = false
 		return
 	}
-	if i.logins == nil {
-		i.logins = r.addNobody()
+	if i.loginClient == nil {
+		i.loginClient = r.addAnonymous()
 	}
-	c := i.logins
+	c := i.loginClient
 	c.Move()
 	if r.Healed && c.At == i.unavailable {
 		// A faulty leader may never reach this member. A real client logs in at the member that it
@@ -158,66 +158,66 @@ func (i *identity) login() {
 			c.At = voters[(slices.Index(voters, c.At)+1)%len(voters)]
 		}
 	}
-	ask := &pb.AuthenticateRequest{Name: i.name, Password: r.Passwords[i.name]}
-	guess := 150
-	if i.refused {
-		guess = 500 // nobody may know whether the last change of the password had an effect
+	req := &pb.AuthenticateRequest{Name: i.name, Password: r.Passwords[i.name]}
+	guessPermille := 150
+	if i.loginFailed {
+		guessPermille = 500 // nobody may know whether the last change of the password had an effect
 	}
-	if i.chance.Permille(guess) || ask.Password == "" {
-		ask.Password = Passwords[i.chance.Intn(len(Passwords))]
+	if i.rng.Permille(guessPermille) || req.Password == "" {
+		req.Password = Passwords[i.rng.Intn(len(Passwords))]
 	}
 	var op int
 	c.Done = func(ok bool) {
 		o := &r.History[op]
-		i.refused = !ok
+		i.loginFailed = !ok
 		i.unavailable = nil
 		if !ok && (o.Err == nil || status.Code(o.Err) == codes.Unavailable) {
 			i.unavailable = c.At
 		}
 		switch {
 		case ok:
-			i.old = append(i.old, i.now)
+			i.old = append(i.old, i.current)
 			token := o.Response.(*pb.AuthenticateResponse).GetToken()
-			if r.tokens[token] == nil {
-				r.tokens[token] = new(int64)
+			if r.tokenLastUse[token] == nil {
+				r.tokenLastUse[token] = new(int64)
 			}
-			*r.tokens[token] = r.Now()
-			i.now = proof{token, model.Caller{User: i.name, Revision: c.authRevision}, r.tokens[token]}
-			if _, before := r.proved[i.now.by]; !before {
-				r.proved[i.now.by] = int64(o.Call)
+			*r.tokenLastUse[token] = r.Now()
+			i.current = credential{token, model.Caller{User: i.name, Revision: c.authRevision}, r.tokenLastUse[token]}
+			if _, seen := r.firstLogin[i.current.caller]; !seen {
+				r.firstLogin[i.current.caller] = int64(o.Call)
 			}
 		case !errors.Is(o.Err, rpctypes.ErrGRPCAuthNotEnabled) && status.Code(o.Err) != codes.Unknown: // the user has no password
-			i.loginWithin(time.Second)
+			i.scheduleLogin(time.Second)
 			return
 		}
-		i.busy = false
+		i.loginPending = false
 	}
-	op = c.Send(ask, "")
+	op = c.Send(req, "")
 }
 
-// secrets is the part of the gate that needs chance and time. Here it needs neither.
-type secrets struct{ keys *prng.Source }
+// fakeSecrets is the part of the gate that needs chance and time. Here it needs neither.
+type fakeSecrets struct{ rng *prng.Source }
 
-var _ call.Secrets = secrets{}
+var _ call.Secrets = fakeSecrets{}
 
 // Hash implements call.Secrets.
-func (secrets) Hash(password string) ([]byte, error) { return []byte(model.HashOf(password)), nil }
+func (fakeSecrets) Hash(password string) ([]byte, error) { return []byte(model.HashOf(password)), nil }
 
 // Matches implements call.Secrets.
-func (secrets) Matches(hash []byte, password string) bool {
+func (fakeSecrets) Matches(hash []byte, password string) bool {
 	return string(hash) == model.HashOf(password)
 }
 
 // Refuse implements call.Secrets.
-func (secrets) Refuse([]byte, string) {}
+func (fakeSecrets) Refuse([]byte, string) {}
 
 // Knows implements call.Secrets.
-func (secrets) Knows([]byte, string) bool { return false }
+func (fakeSecrets) Knows([]byte, string) bool { return false }
 
 // Key implements call.Secrets.
-func (s secrets) Key() string {
+func (s fakeSecrets) Key() string {
 	b := make([]byte, 16)
-	_, _ = s.keys.Read(b) // it never fails
+	_, _ = s.rng.Read(b) // it never fails
 	return hex.EncodeToString(b)
 }
 
@@ -227,10 +227,10 @@ func (r *Clients) newGate() *call.Gate {
 		return r.Gate
 	}
 	g := *r.Gate
-	today := func() time.Time { return time.Unix(1_800_000_000, 0).Add(r.World.Now()) }
-	g.Tokens, g.Secrets = token.NewSimple(r.Setup.Node.ClusterID, r.Setup.TokenTTL, today), r.secrets
+	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(r.World.Now()) }
+	g.Tokens, g.Secrets = token.NewSimple(r.Setup.Node.ClusterID, r.Setup.TokenTTL, clock), r.secrets
 	if r.Setup.SignedTokens {
-		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: r.Setup.TokenTTL}, today)
+		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: r.Setup.TokenTTL}, clock)
 		if err != nil {
 			panic("sim: no signed tokens: " + err.Error())
 		}
@@ -239,8 +239,8 @@ func (r *Clients) newGate() *call.Gate {
 	return &g
 }
 
-// entrance is how a call that is not in the history comes into a member, in a turn.
-type entrance struct {
+// callAuth is how a call that is not in the history comes into a member, in a turn.
+type callAuth struct {
 	Who call.Caller
 	// Over notes what came of the call. The first word counts.
 	Over func(err error)
@@ -248,27 +248,27 @@ type entrance struct {
 }
 
 // Enter takes a request to a member.
-func (c *Connection) Enter(at *cluster.Process, request proto.Message) entrance {
-	return c.EnterWith(c.Shown(), at, request)
+func (c *Connection) Enter(process *cluster.Process, request proto.Message) callAuth {
+	return c.EnterWith(c.Shown(), process, request)
 }
 
 // EnterWith is Enter for a request whose stream has shown its token already.
-func (c *Connection) EnterWith(p proof, at *cluster.Process, request proto.Message) entrance {
+func (c *Connection) EnterWith(cred credential, process *cluster.Process, request proto.Message) callAuth {
 	r := c.Run
 	if c.Who == nil {
-		return entrance{Who: call.Caller{Address: c.Address}, Over: func(error) {}}
+		return callAuth{Who: call.Caller{Address: c.Address}, Over: func(error) {}}
 	}
-	p.arrives(r)
-	rec := &access.Call{Client: c.ID, By: p.by, Request: request, From: appliedBy(at.Member)}
+	cred.recordUse(r)
+	rec := &access.Call{Client: c.ID, By: cred.caller, Request: request, From: appliedIndex(process.Member)}
 	r.accesses = append(r.accesses, rec)
-	return entrance{Who: r.bytes.heard(call.Caller{Token: p.Token, Address: c.Address}), Call: rec, Over: func(err error) {
+	return callAuth{Who: r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address}), Call: rec, Over: func(err error) {
 		if rec.At == 0 {
-			rec.At, rec.To, rec.Err = r.Now(), appliedBy(at.Member), err
+			rec.At, rec.To, rec.Err = r.Now(), appliedIndex(process.Member), err
 		}
 	}}
 }
 
-func appliedBy(m *node.Member) uint64 {
+func appliedIndex(m *node.Member) uint64 {
 	v := m.AcquireView()
 	defer v.Release()
 	index, _ := v.Applied()
@@ -277,13 +277,13 @@ func appliedBy(m *node.Member) uint64 {
 
 // OfIdentity says whether an error is about who the caller is, or what it may do.
 func OfIdentity(err error) bool {
-	return isOne(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied)
+	return isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// isOne says whether an error is one of etcd's, with whatever code: the services for locks and elections have their own.
-func isOne(err error, of ...error) bool {
-	return err != nil && slices.ContainsFunc(of, func(one error) bool { return rpctypes.ErrorDesc(one) == rpctypes.ErrorDesc(err) })
+// isAnyOf says whether an error is one of etcd's, with whatever code: the services for locks and elections have their own.
+func isAnyOf(err error, targets ...error) bool {
+	return err != nil && slices.ContainsFunc(targets, func(target error) bool { return rpctypes.ErrorDesc(target) == rpctypes.ErrorDesc(err) })
 }
 
 // Shown is the token with which the call comes that a member begins now.
-func (c *Connection) Shown() proof { return c.Run.bytes.shown(c.Who) }
+func (c *Connection) Shown() credential { return c.Run.transport.credential(c.Who) }

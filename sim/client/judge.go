@@ -27,23 +27,23 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// porcupineWithin is never reached. The limit on steps ends a search, alike on every machine.
-const porcupineWithin = 24 * time.Hour
+// porcupineTimeout is never reached. The limit on steps ends a search, alike on every machine.
+const porcupineTimeout = 24 * time.Hour
 
 // Judge holds the whole history to what was promised. picture draws one that porcupine has found
 // wrong.
-func (r *Clients) Judge() (picture func(io.Writer) error) {
+func (r *Clients) Judge() (visualize func(io.Writer) error) {
 	c := r.Checks
 	r.Judging = true
 	r.Violated(requests.CheckWitnessServing(c.Log, r.History, func(in *pb.InternalRaftRequest) bool {
 		return verdict.MemberRequest.If(&r.Counts,
-			served(in) || r.Counts.Floods > 0 && IsFlood(in) || unasked(&r.Setup, in))
+			isServiceRequest(in) || r.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&r.Setup, in))
 	}))
 	if r.Failure == nil {
 		r.Violated(requests.CheckRevisions(r.History))
 	}
 	truth := c.Truth()
-	for _, promise := range []func() *linearizability.Violation{
+	for _, check := range []func() *linearizability.Violation{
 		func() *linearizability.Violation {
 			limits := r.Gate.Limits
 			return requests.CheckShapes(c.Log, r.History, requests.Limits{TxnOps: limits.MaxTxnOps, RequestBytes: limits.MaxRequestBytes})
@@ -65,11 +65,11 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 		},
 		func() *linearizability.Violation { return locks.Check(truth, r.Locks, r.leaseBounds()) },
 		func() *linearizability.Violation { return locks.CheckPrompt(truth, r.Locks, r.Calm.Calm) },
-		func() *linearizability.Violation { return r.judgeAccess(truth) },
+		func() *linearizability.Violation { return r.checkAccess(truth) },
 		func() *linearizability.Violation {
-			return requests.CheckAuthors(truth, r.History, r.toldOfAuthors(truth), func(index uint64) bool { return c.Signed[index-1] })
+			return requests.CheckAuthors(truth, r.History, r.observedAuthors(truth), func(index uint64) bool { return c.Signed[index-1] })
 		},
-		func() *linearizability.Violation { return space.CheckHistory(truth, r.history()) },
+		func() *linearizability.Violation { return space.CheckHistory(truth, r.compactionBounds()) },
 		func() *linearizability.Violation { return space.CheckReserve(truth, r.History) },
 		func() *linearizability.Violation {
 			return locks.CheckElections(truth, r.Elections, r.Observed)
@@ -78,18 +78,18 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 		func() *linearizability.Violation { return replicas.CheckBackups(c.Log, r.Backups) },
 	} {
 		if r.Failure == nil {
-			r.Violated(promise())
+			r.Violated(check())
 		}
 	}
 	// Also where the witness has found something: a picture helps.
-	history := requests.Settle(truth.Effective(), requests.WithServed(truth, r.History))
-	history = slices.DeleteFunc(history, func(o linearizability.Operation) bool { return isOfFlood(o.Request) })
-	report, v := requests.CheckPorcupine(history, func(i int) string {
+	ops := requests.Settle(truth.Effective(), requests.WithServed(truth, r.History))
+	ops = slices.DeleteFunc(ops, func(o linearizability.Operation) bool { return isFloodPut(o.Request) })
+	report, v := requests.CheckPorcupine(ops, func(i int) string {
 		if i < len(r.Groups) {
 			return r.Groups[i]
 		}
-		return groupServed(history[i].Request)
-	}, porcupineWithin)
+		return memberRequestGroup(ops[i].Request)
+	}, porcupineTimeout)
 	r.Violated(v)
 	r.Counts.Judged, r.Counts.Undecided = uint64(report.Judged), uint64(report.Undecided)
 	for i := range r.History {
@@ -105,9 +105,9 @@ func (r *Clients) Judge() (picture func(io.Writer) error) {
 	return report.Picture
 }
 
-func (r *Clients) judgeAccess(truth *linearizability.Truth) (v *linearizability.Violation) {
+func (r *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability.Violation) {
 	if r.Setup.Users {
-		r.Counts.Access, v = access.Check(access.Run{Truth: truth, History: r.History, Calls: r.accesses, Watches: r.Watches, RanOut: r.ranOut})
+		r.Counts.Access, v = access.Check(access.Run{Truth: truth, History: r.History, Calls: r.accesses, Watches: r.Watches, RanOut: r.tokenMayBeExpired})
 	}
 	return v
 }
@@ -123,20 +123,20 @@ func (r *Clients) leaseBounds() leases.Bounds {
 		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: r.Now()}
 }
 
-// served says whether a request in the log may be one that a member makes on behalf of a call of the lock or election service.
-func served(r *pb.InternalRaftRequest) bool {
+// isServiceRequest says whether a request in the log may be one that a member makes on behalf of a call of the lock or election service.
+func isServiceRequest(r *pb.InternalRaftRequest) bool {
 	switch {
 	case r.GetLeaseRevoke() != nil: // leases end by themselves
 		return true
 	case r.GetTxn() != nil:
-		return inQueue(r.GetTxn().GetCompare())
+		return comparesQueueKey(r.GetTxn().GetCompare())
 	case r.GetDeleteRange() != nil:
 		return IsQueueKey(r.GetDeleteRange().GetKey())
 	}
 	return false
 }
 
-func inQueue(compares []*pb.Compare) bool {
+func comparesQueueKey(compares []*pb.Compare) bool {
 	return len(compares) == 1 && IsQueueKey(compares[0].GetKey())
 }
 
@@ -145,8 +145,8 @@ func IsQueueKey(key []byte) bool {
 	return bytes.HasPrefix(key, LockName) || bytes.HasPrefix(key, ElectionName)
 }
 
-// groupServed is the group of the keys of a request that a member has made.
-func groupServed(m proto.Message) string {
+// memberRequestGroup is the group of the keys of a request that a member has made.
+func memberRequestGroup(m proto.Message) string {
 	key := []byte(nil)
 	switch r := m.(type) {
 	case *pb.TxnRequest:
@@ -173,46 +173,46 @@ func IsFlood(r *pb.InternalRaftRequest) bool {
 	return bytes.HasPrefix(r.GetPut().GetKey(), FloodKey) || r.Alarm != nil
 }
 
-// isOfFlood is isFlood for a request as the history has it.
-func isOfFlood(m proto.Message) bool {
+// isFloodPut is isFlood for a request as the history has it.
+func isFloodPut(m proto.Message) bool {
 	put, ok := m.(*pb.PutRequest)
 	return ok && bytes.HasPrefix(put.GetKey(), FloodKey)
 }
 
-// unasked says whether a request of the log may be one that a member has made by itself, to keep the store small or to raise or end the alarm for space. The oldest format versions don't tell
+// isAutomaticRequest says whether a request of the log may be one that a member has made by itself, to keep the store small or to raise or end the alarm for space. The oldest format versions don't tell
 // whose a request is.
-func unasked(c *setup.Setup, r *pb.InternalRaftRequest) bool {
+func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 	compacts := c.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
-	relieves := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
-	raises := c.Faults["memory limit"] > 0 && c.Node.AlarmQuota > 0 && r.GetAlarm().GetMemberID() != 0 &&
+	clearsAlarm := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
+	raisesAlarm := c.Faults["memory limit"] > 0 && c.Node.AlarmQuota > 0 && r.GetAlarm().GetMemberID() != 0 &&
 		r.GetAlarm().GetAction() == pb.AlarmRequest_ACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
-	return (compacts || relieves || raises) && model.CallerOf(r).User == ""
+	return (compacts || clearsAlarm || raisesAlarm) && model.CallerOf(r).User == ""
 }
 
 // compactionSlack is how long a leader that can commit may take for a compaction that is due. Where it can't be proposed for a moment, it is tried again after a tenth of the interval.
 const compactionSlack = 2 * leaseSlack
 
-func (r *Clients) history() space.History {
+func (r *Clients) compactionBounds() space.History {
 	c, n := r.Checks, &r.Setup.Node
 	return space.History{Time: int64(n.History.Time), Interval: int64(cmp.Or(n.Limits.CompactionInterval, time.Hour)), Revisions: n.History.Revisions,
 		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
 }
 
-// putOffMost is how often a request may be put off. Each time its keys are contested for four times
+// maxConflictAborts is how often a request may be put off. Each time its keys are contested for four times
 // as long as its way has taken, and a run has not that many revisions.
-const putOffMost = 4
+const maxConflictAborts = 4
 
-// putOffAgain counts how often a request of the rivals was put off. Each is known by what it puts.
-func (r *Clients) putOffAgain(a linearizability.Applied) {
+// countConflictAbort counts how often a request of the rivals was put off. Each is known by what it puts.
+func (r *Clients) countConflictAbort(a linearizability.Applied) {
 	ops := a.Request.GetTxn().GetSuccess()
 	if len(ops) == 0 || !bytes.Equal(ops[0].GetRequestPut().GetKey(), RivalKey) {
 		return
 	}
 	name := string(ops[0].GetRequestPut().GetValue())
-	if r.putOff[name]++; r.putOff[name] > putOffMost {
+	if r.conflictAborts[name]++; r.conflictAborts[name] > maxConflictAborts {
 		r.Fail(&cluster.Failure{Promise: "a hot key starves no request",
 			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
-			Story:   fmt.Sprintf("entry %d puts off a request that was put off %d times before", a.Index, putOffMost)})
+			Story:   fmt.Sprintf("entry %d puts off a request that was put off %d times before", a.Index, maxConflictAborts)})
 	}
 }
 

@@ -17,8 +17,8 @@ const loadGroups = 64
 // load sends bursts of requests whether or not earlier ones are answered.
 // They are part of the history, and checked like all others.
 type load struct {
-	run    *Clients
-	chance *prng.Source
+	run *Clients
+	rng *prng.Source
 	// conn holds the member and the login that all its clients share.
 	conn Connection
 	idle []*Client
@@ -34,14 +34,14 @@ func (r *Clients) AddLoad() {
 	if s.PeakRate <= 0 || s.Burst <= 0 || s.Keys <= 0 {
 		return
 	}
-	l := &load{run: r, chance: r.World.Stream("load")}
-	l.conn = Connection{Run: r, Chance: l.chance}
+	l := &load{run: r, rng: r.World.Stream("load")}
+	l.conn = Connection{Run: r, Chance: l.rng}
 	l.conn.Move()
 	r.ActAs(&l.conn, "load", RootUser)
 	for range 2*s.Burst + 64 {
-		c := r.addNobody()
+		c := r.addAnonymous()
 		c.Who = l.conn.Who
-		c.load = true
+		c.isLoad = true
 		l.idle = append(l.idle, c)
 	}
 	l.burst()
@@ -60,19 +60,19 @@ func (l *load) burst() {
 	if int64(r.Counts.FaultWrites) > int64(s.Rate)*due.Milliseconds()/1000 {
 		size, pause = 0, max(pause, 20*time.Millisecond)
 	}
-	if l.failures > 0 || len(l.idle) < size || l.chance.Permille(200) {
+	if l.failures > 0 || len(l.idle) < size || l.rng.Permille(200) {
 		l.conn.Move()
 	}
 	for ; size > 0 && len(l.idle) > 0 && r.Now() >= r.QuietUntil; size-- {
 		l.send(l.idle[0])
 		l.idle = l.idle[1:]
 	}
-	r.World.After(l.chance.Duration(0, 2*pause), world.Client, l.burst)
+	r.World.After(l.rng.Duration(0, 2*pause), world.Client, l.burst)
 }
 
 func (l *load) send(c *Client) {
-	group := l.chance.Intn(min(loadGroups, l.run.Setup.Load.Keys))
-	request, creates := l.next(group)
+	group := l.rng.Intn(min(loadGroups, l.run.Setup.Load.Keys))
+	request, creates := l.nextRequest(group)
 	c.At = l.conn.At
 	c.Done = func(ok bool) {
 		l.idle = append(l.idle, c)
@@ -85,13 +85,13 @@ func (l *load) send(c *Client) {
 	c.Send(request, fmt.Sprint("L", group))
 }
 
-// next draws a request. Transactions fill a group's keys first; creates is how many it has then.
-func (l *load) next(group int) (request proto.Message, creates int) {
+// nextRequest draws a request. Transactions fill a group's keys first; creates is how many it has then.
+func (l *load) nextRequest(group int) (request proto.Message, creates int) {
 	s := &l.run.Setup
 	keys := (s.Load.Keys + loadGroups - 1) / loadGroups
 	put := func(n int) *pb.PutRequest {
 		value := fmt.Appendf(nil, "%d.%d ", len(l.run.History), n)
-		padding := l.chance.Intn(s.Load.ValueBytes+1) >> l.chance.Intn(8)
+		padding := l.rng.Intn(s.Load.ValueBytes+1) >> l.rng.Intn(8)
 		// The keys sort before those of the mix, whose open-ended deletes must not reach them.
 		return &pb.PutRequest{Key: fmt.Appendf(nil, "L%d/%d", group, n),
 			Value: append(value, make([]byte, padding)...)}
@@ -104,14 +104,14 @@ func (l *load) next(group int) (request proto.Message, creates int) {
 		}
 		return txn, creates
 	}
-	update := put(l.chance.Intn(keys))
-	if l.chance.Permille(100) {
+	update := put(l.rng.Intn(keys))
+	if l.rng.Permille(100) {
 		return &pb.RangeRequest{Key: update.Key}, 0
 	}
 	return update, 0
 }
 
-func changesKeys(m proto.Message) bool {
+func isKeyWrite(m proto.Message) bool {
 	return Is[*pb.PutRequest](m) || Is[*pb.DeleteRangeRequest](m) ||
-		Is[*pb.TxnRequest](m) && !onlyReads(m)
+		Is[*pb.TxnRequest](m) && !isReadOnly(m)
 }

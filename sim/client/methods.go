@@ -26,8 +26,8 @@ var responseTypes, methodsByRequest = func() (
 	return types, byRequest
 }()
 
-// pathOf is the method that a call with this request calls.
-func pathOf(request proto.Message) string {
+// methodPath is the method that a call with this request calls.
+func methodPath(request proto.Message) string {
 	switch request.(type) {
 	case workload.Streamed:
 		return pb.KV_RangeStream_FullMethodName
@@ -37,39 +37,39 @@ func pathOf(request proto.Message) string {
 	return methodsByRequest[request.ProtoReflect().Descriptor().FullName()].Path
 }
 
-// onlyReads says whether a request has no effect, however it ends.
-func onlyReads(request proto.Message) bool {
+// isReadOnly says whether a request has no effect, however it ends.
+func isReadOnly(request proto.Message) bool {
 	switch request.(type) {
 	case *pb.RangeRequest, workload.Streamed, *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest,
 		*pb.MemberListRequest, *pb.AuthStatusRequest, *pb.AuthenticateRequest, *pb.AuthUserGetRequest,
 		*pb.AuthUserListRequest, *pb.AuthRoleGetRequest, *pb.AuthRoleListRequest:
 		return true
 	}
-	return inquires(request)
+	return isInspectRequest(request)
 }
 
-// inquires says whether a request is one of detcd's own calls.
-func inquires(request proto.Message) bool {
+// isInspectRequest says whether a request is one of detcd's own calls.
+func isInspectRequest(request proto.Message) bool {
 	return request.ProtoReflect().Descriptor().ParentFile() == inspectpb.File_inspect_proto
 }
 
-// recorder implements call.Recorder for a member without metrics, to which all writes are recent.
-type recorder struct{}
+// nopRecorder implements call.Recorder for a member without metrics, to which all writes are recent.
+type nopRecorder struct{}
 
-func (recorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
+func (nopRecorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 	return &inspectpb.ActivityResponse{}, 0
 }
 
-func (recorder) Others() []*inspectpb.Numbers { return nil }
+func (nopRecorder) Others() []*inspectpb.Numbers { return nil }
 
-func (recorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
+func (nopRecorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
-// spare implements serve.Pool. The last one that was put is the next.
-type spare []any
+// stackPool implements serve.Pool. The last one that was put is the next.
+type stackPool []any
 
-func (s *spare) Put(x any) { *s = append(*s, x) }
+func (s *stackPool) Put(x any) { *s = append(*s, x) }
 
-func (s *spare) Get() (x any) {
+func (s *stackPool) Get() (x any) {
 	if last := len(*s) - 1; last >= 0 {
 		x, *s = (*s)[last], (*s)[:last]
 	}

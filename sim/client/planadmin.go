@@ -20,9 +20,9 @@ import (
 // Ids change with what was before. So a line names a founder by its name, and another member by how
 // many were added before it.
 
-const stewardName, MemberChoice, AddedChoice = "steward", "member", "added"
+const membershipOperatorName, MemberChoice, AddedChoice = "steward", "member", "added"
 
-func isOfSteward(m proto.Message) bool {
+func isMembershipRequest(m proto.Message) bool {
 	_, adds := m.(*pb.MemberAddRequest)
 	return adds || MemberIn(m) != nil
 }
@@ -42,9 +42,9 @@ func MemberIn(m proto.Message) *uint64 {
 	return nil
 }
 
-// stewardsEvent is the line of a plan for a steward's call.
-func (e *Call) stewardsEvent(request proto.Message) *plan.Event {
-	r, n := e.conn.Run, e.event(stewardName, proto.Clone(request))
+// membershipEvent is the line of a plan for a steward's call.
+func (e *Call) membershipEvent(request proto.Message) *plan.Event {
+	r, n := e.conn.Run, e.planEvent(membershipOperatorName, proto.Clone(request))
 	id := MemberIn(n.Request)
 	if id == nil {
 		return n

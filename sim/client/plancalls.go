@@ -28,14 +28,14 @@ type planCalls struct {
 	// sessions are looked up by their leases, leaders by their keys; never ranged.
 	sessions map[int64]*Session
 	leaders  map[string][]*v3electionpb.LeaderKey // those that were elected with a key, in order
-	// leaving are the leases whose place in a queue is being given up. That may take away the next
+	// releasing are the leases whose place in a queue is being given up. That may take away the next
 	// one, too, so they ask for none until it is answered. Looked up only.
-	leaving  map[int64]bool
-	watchers map[string]*planWatcher // looked up by the names that the plan gives them, never ranged
+	releasing map[int64]bool
+	watchers  map[string]*planWatcher // looked up by the names that the plan gives them, never ranged
 }
 
-// isCall says whether a request belongs to one of these services.
-func isCall(m proto.Message) bool {
+// isSessionRequest says whether a request belongs to one of these services.
+func isSessionRequest(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.LeaseKeepAliveRequest, *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest,
 		*v3lockpb.LockRequest, *v3lockpb.UnlockRequest, *v3electionpb.CampaignRequest,
@@ -55,7 +55,7 @@ func (p *planCalls) grant(c *Client, r *pb.LeaseGrantRequest) {
 	s.Grant(r, func(bool) {
 		s.Abandon() // the plan tells the renewals
 		c.Done = nil
-		c.goOn()
+		c.sendNextPlanned()
 	})
 }
 
@@ -66,7 +66,7 @@ func (p *planCalls) revoke(c *Client, r *pb.LeaseRevokeRequest) bool {
 		s.Client = c
 		s.Revoke(func() {
 			c.Done = nil
-			c.goOn()
+			c.sendNextPlanned()
 		})
 	}
 	return s != nil
@@ -78,8 +78,8 @@ func (p *planCalls) newSession(c *Client, lease int64) *Session {
 	return &Session{Client: c, Calls: calls}
 }
 
-// of returns the session of a lease. Where nobody was granted that, somebody only asks about it.
-func (p *planCalls) of(c *Client, lease int64) *Session {
+// sessionFor returns the session of a lease. Where nobody was granted that, somebody only asks about it.
+func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 	s := p.sessions[lease]
 	if s == nil {
 		s = p.newSession(c, lease)
@@ -90,46 +90,46 @@ func (p *planCalls) of(c *Client, lease int64) *Session {
 	return s
 }
 
-// make makes a call.
-func (p *planCalls) make(e *plan.Event) {
+// send makes a call.
+func (p *planCalls) send(e *plan.Event) {
 	r := p.run
 	to, err := r.ToldSeat(e)
 	if err != nil || r.Quiet {
 		return
 	}
 	c := r.clients[e.Client()]
-	calls := func(lease int64) *Session {
-		s := p.of(c, lease)
+	session := func(lease int64) *Session {
+		s := p.sessionFor(c, lease)
 		s.Calls.At, s.Calls.Told = to, e
 		return s
 	}
-	patience := e.Time(patienceChoice, r.Setup.Patience)
+	timeout := e.Time(timeoutChoice, r.Setup.Patience)
 	switch q := e.Request.(type) {
 	case *pb.LeaseKeepAliveRequest:
-		s := calls(q.GetID())
+		s := session(q.GetID())
 		s.RenewOnce(s.Lease, func(*leases.Answer) {})
 	case *pb.LeaseTimeToLiveRequest:
-		s := calls(q.GetID())
+		s := session(q.GetID())
 		s.LookAt(s.Lease, q.GetKeys())
 	case *pb.LeaseLeasesRequest:
 		s := p.newSession(c, 0)
 		s.Calls.At, s.Calls.Told = to, e
 		s.List()
 	case *v3lockpb.LockRequest:
-		if !p.leaving[q.GetLease()] {
-			s := calls(q.GetLease())
-			s.AwaitLock(s.QueueUp(q.GetName()), patience, func() {})
+		if !p.releasing[q.GetLease()] {
+			s := session(q.GetLease())
+			s.AwaitLock(s.QueueUp(q.GetName()), timeout, func() {})
 		}
 	case *v3lockpb.UnlockRequest:
-		if lease, held := p.leaves(q.GetKey(), 0); held {
-			calls(lease).Unlock(q.GetKey(), p.left(lease))
+		if lease, held := p.release(q.GetKey(), 0); held {
+			session(lease).Unlock(q.GetKey(), p.releaseCallback(lease))
 		}
 	case *v3electionpb.CampaignRequest:
-		if p.leaving[q.GetLease()] {
+		if p.releasing[q.GetLease()] {
 			return
 		}
-		s := calls(q.GetLease())
-		s.AwaitElection(s.QueueUp(q.GetName()), q.GetValue(), patience, func(l *v3electionpb.LeaderKey) {
+		s := session(q.GetLease())
+		s.AwaitElection(s.QueueUp(q.GetName()), q.GetValue(), timeout, func(l *v3electionpb.LeaderKey) {
 			if l == nil {
 				return
 			}
@@ -139,32 +139,32 @@ func (p *planCalls) make(e *plan.Event) {
 			}
 		})
 	case *v3electionpb.ProclaimRequest:
-		s := calls(q.GetLeader().GetLease())
-		l := p.leader(e, q.GetLeader())
+		s := session(q.GetLeader().GetLease())
+		l := p.leaderKey(e, q.GetLeader())
 		s.Proclaim(l, q.GetValue(), func(refused bool) {
 			if refused {
-				p.leaves(l.GetKey(), l.GetRev())
+				p.release(l.GetKey(), l.GetRev())
 			}
 		})
 	case *v3electionpb.ResignRequest:
-		l := p.leader(e, q.GetLeader())
-		if lease, held := p.leaves(l.GetKey(), l.GetRev()); held {
-			calls(lease).Resign(l, p.left(lease))
+		l := p.leaderKey(e, q.GetLeader())
+		if lease, held := p.release(l.GetKey(), l.GetRev()); held {
+			session(lease).Resign(l, p.releaseCallback(lease))
 		} else if lease != 0 { // that is over, and must have no effect
-			calls(lease).Resign(l, func(bool) {})
+			session(lease).Resign(l, func(bool) {})
 		}
 	}
 }
 
-// patienceChoice is how long a client waits for a lock, or to be elected.
-const patienceChoice = "for"
+// timeoutChoice is how long a client waits for a lock, or to be elected.
+const timeoutChoice = "for"
 
 // formerChoice is how many elections ago somebody was elected who still says so. (A plan does not go
 // by the revision, which changes with what was before.)
 const formerChoice = "former"
 
-// leader is the leader key that an event means.
-func (p *planCalls) leader(e *plan.Event, key *v3electionpb.LeaderKey) *v3electionpb.LeaderKey {
+// leaderKey is the leader key that an event means.
+func (p *planCalls) leaderKey(e *plan.Event, key *v3electionpb.LeaderKey) *v3electionpb.LeaderKey {
 	all := p.leaders[string(key.GetKey())]
 	former, _ := strconv.Atoi(e.Value(formerChoice)) // none: the last one
 	if n := len(all) - 1 - former; n >= 0 && n < len(all) {
@@ -173,8 +173,8 @@ func (p *planCalls) leader(e *plan.Event, key *v3electionpb.LeaderKey) *v3electi
 	return key
 }
 
-// former is how many times a lease was elected after the election that a leader key names.
-func (r *Clients) former(key *v3electionpb.LeaderKey) int {
+// electionsSince is how many times a lease was elected after the election that a leader key names.
+func (r *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 	later := make(map[int64]bool)
 	for _, rec := range r.Locks {
 		if bytes.Equal(rec.Key, key.GetKey()) && rec.Revision > key.GetRev() {
@@ -184,10 +184,10 @@ func (r *Clients) former(key *v3electionpb.LeaderKey) int {
 	return len(later)
 }
 
-// leaves notes that whoever has a place in a queue gives it up now. It returns the lease in question;
+// release notes that whoever has a place in a queue gives it up now. It returns the lease in question;
 // held says whether it had the place, and waits for no other. The revision is that of an election; a
 // lock has none.
-func (p *planCalls) leaves(key []byte, revision int64) (lease int64, held bool) {
+func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool) {
 	answered := func(rec *locks.Record) bool {
 		return rec.Outcome == linearizability.Answered && bytes.Equal(rec.Key, key)
 	}
@@ -206,15 +206,15 @@ func (p *planCalls) leaves(key []byte, revision int64) (lease int64, held bool) 
 			rec.Until, held = p.run.Now(), true
 		}
 	}
-	p.leaving[lease] = p.leaving[lease] || held
+	p.releasing[lease] = p.releasing[lease] || held
 	return lease, held
 }
 
-// left is what follows when a place was given up.
-func (p *planCalls) left(lease int64) func(answered bool) {
+// releaseCallback is what follows when a place was given up.
+func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 	return func(answered bool) {
 		if answered {
-			delete(p.leaving, lease)
+			delete(p.releasing, lease)
 		}
 	}
 }
@@ -234,62 +234,62 @@ func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 
 // Planned has a call that is not in the history be as its plan says, or notes it.
 func (e *Call) Planned(request proto.Message) {
-	if told := e.conn.Told; told != nil {
+	if event := e.conn.Told; event != nil {
 		e.conn.Told = nil
-		e.follow(told)
+		e.applyPlan(event)
 		return
 	}
 	r := e.conn.Run
 	if r.Notes != nil && IsUpkeep(request) && e.conn.Part != "" && !r.Settling() {
-		r.Notes.InPlaceOf(e.conn.Part, e.event(operatorName, request))
+		r.Notes.InPlaceOf(e.conn.Part, e.planEvent(operatorName, request))
 	}
-	if r.Notes != nil && isOfSteward(request) && e.conn.Part != "" {
-		r.Notes.InPlaceOf(e.conn.Part, e.stewardsEvent(request))
+	if r.Notes != nil && isMembershipRequest(request) && e.conn.Part != "" {
+		r.Notes.InPlaceOf(e.conn.Part, e.membershipEvent(request))
 	}
-	if r.Notes == nil || r.Quiet || request == nil || !isCall(request) {
+	if r.Notes == nil || r.Quiet || request == nil || !isSessionRequest(request) {
 		return
 	}
 	at := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == e.conn })
 	if at < 0 || r.Sessions[at].Part == "" {
 		return
 	}
-	n := e.event(strconv.Itoa(r.Sessions[at].Client.ID), request)
-	if e.forOthers {
-		n.Choose(patienceChoice, e.patience.String())
+	n := e.planEvent(strconv.Itoa(r.Sessions[at].Client.ID), request)
+	if e.waitsForClients {
+		n.Choose(timeoutChoice, e.timeout.String())
 	}
 	if q, is := request.(interface {
 		GetLeader() *v3electionpb.LeaderKey
 	}); is {
-		if former := r.former(q.GetLeader()); former > 0 {
+		if former := r.electionsSince(q.GetLeader()); former > 0 {
 			n.Choose(formerChoice, strconv.Itoa(former))
 		}
 	}
 	r.Notes.InPlaceOf(r.Sessions[at].Part, n)
 }
 
-// follow has a call travel as its plan says.
-func (e *Call) follow(told *plan.Event) {
-	least := e.conn.Run.Setup.Fair.DelayLeast
-	e.There, e.Back = told.Time("there", least), told.Time("back", least)
-	e.LostThere, e.lostBack = told.Value("lost-there") == plan.Yes, told.Value("lost-back") == plan.Yes
+// applyPlan has a call travel as its plan says.
+func (e *Call) applyPlan(event *plan.Event) {
+	minDelay := e.conn.Run.Setup.Fair.DelayLeast
+	e.There, e.Back = event.Time("there", minDelay), event.Time("back", minDelay)
+	e.LostThere, e.lostBack = event.Value("lost-there") == plan.Yes, event.Value("lost-back") == plan.Yes
 }
 
-// event is the line of a plan for a call.
-func (e *Call) event(who string, request proto.Message) *plan.Event {
+// planEvent is the line of a plan for a call.
+func (e *Call) planEvent(name string, request proto.Message) *plan.Event {
 	r := e.conn.Run
 	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}
-	n.Choose("who", who)
+	n.Choose("who", name)
 	n.Choose("at", e.To.Name)
-	for _, way := range []struct {
+	for _, direction := range []struct {
 		name string
 		d    fmt.Stringer
 		lost bool
 	}{{"there", e.There, e.LostThere}, {"back", e.Back, e.lostBack}} {
-		if way.lost {
-			n.Choose("lost-"+way.name, plan.Yes)
+		if direction.lost {
+			n.Choose("lost-"+direction.name, plan.Yes)
 		}
-		if way.d != r.Setup.Fair.DelayLeast {
-			n.Choose(way.name, way.d.String())
+		if direction.d != r.Setup.Fair.DelayLeast {
+			n.Choose(direction.name, direction.d.String())
 		}
 	}
 	return n

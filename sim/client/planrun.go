@@ -15,14 +15,14 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// follows says whether a plan tells what the client does.
-func (c *Client) follows() bool { return c.planned && c.Run.Plan != nil }
+// followsPlan says whether a plan tells what the client does.
+func (c *Client) followsPlan() bool { return c.plannable && c.Run.Plan != nil }
 
-// follow makes a request that the plan tells, as soon as the one before it is over.
-func (c *Client) follow(e *plan.Event) {
+// sendPlanned makes a request that the plan tells, as soon as the one before it is over.
+func (c *Client) sendPlanned(e *plan.Event) {
 	r := c.Run
 	if c.Op >= 0 {
-		c.later = append(c.later, e)
+		c.plannedQueue = append(c.plannedQueue, e)
 		return
 	}
 	if r.Quiet || r.HistoryFull() {
@@ -33,7 +33,7 @@ func (c *Client) follow(e *plan.Event) {
 		return
 	}
 	c.At, c.Told = to, e
-	request := r.related(e)
+	request := r.resolveRequest(e)
 	switch q := request.(type) {
 	case *pb.LeaseGrantRequest:
 		if e.Value(heldChoice) == plan.Yes {
@@ -51,44 +51,44 @@ func (c *Client) follow(e *plan.Event) {
 	}
 }
 
-// goOn makes the next request that has waited for the one before.
-func (c *Client) goOn() {
-	if len(c.later) > 0 {
-		e := c.later[0]
-		c.later = c.later[1:]
-		c.Run.World.After(0, world.Client, func() { c.follow(e) })
+// sendNextPlanned makes the next request that has waited for the one before.
+func (c *Client) sendNextPlanned() {
+	if len(c.plannedQueue) > 0 {
+		e := c.plannedQueue[0]
+		c.plannedQueue = c.plannedQueue[1:]
+		c.Run.World.After(0, world.Client, func() { c.sendPlanned(e) })
 	}
 }
 
 // Travels has a call of a client be as its plan says, or notes how it is.
 func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 	r := c.Run
-	if c.follows() {
-		if told := c.Told; told != nil {
-			e.follow(told)
-			if state, err := strconv.ParseUint(told.Value(plan.RestName), 16, 64); err == nil {
+	if c.followsPlan() {
+		if event := c.Told; event != nil {
+			e.applyPlan(event)
+			if state, err := strconv.ParseUint(event.Value(plan.RestName), 16, 64); err == nil {
 				*c.Chance = *prng.At(state)
 			}
 			c.Told = nil
 		}
 		return
 	}
-	if r.Notes == nil || !c.planned && c.Part == "" {
+	if r.Notes == nil || !c.plannable && c.Part == "" {
 		return
 	}
-	n := e.event(strconv.Itoa(c.ID), msg)
+	n := e.planEvent(strconv.Itoa(c.ID), msg)
 	if group != "" {
 		n.Choose("group", group)
 	}
-	if _, put := msg.(*pb.PutRequest); put && c.fresh && r.OnPut != nil {
+	if _, put := msg.(*pb.PutRequest); put && c.firstAttempt && r.OnPut != nil {
 		n.Choose("echo", plan.Yes) // others may read what it writes
 	}
-	if _, inPieces := msg.(workload.Streamed); inPieces {
+	if _, streamed := msg.(workload.Streamed); streamed {
 		// It decides how long each piece is under way.
 		n.Choose(plan.RestName, strconv.FormatUint(c.Chance.State(), 16))
 	}
-	r.relate(n)
-	if c.planned {
+	r.makeRevisionRelative(n)
+	if c.plannable {
 		r.Notes.Note(n)
 		return
 	}
@@ -109,10 +109,10 @@ func (r *Clients) isSession(c *Client) bool {
 // So a plan makes sense also when there are fewer writes before the request.
 const behindChoice = "behind"
 
-// relate has an event name its revision by behindChoice.
-func (r *Clients) relate(n *plan.Event) {
+// makeRevisionRelative has an event name its revision by behindChoice.
+func (r *Clients) makeRevisionRelative(n *plan.Event) {
 	m := proto.Clone(n.Request)
-	field := revisionOf(m)
+	field := revisionField(m)
 	if field == nil || m.ProtoReflect().Get(field).Int() <= 0 {
 		return
 	}
@@ -121,11 +121,11 @@ func (r *Clients) relate(n *plan.Event) {
 	n.Request = As(n.Request, m)
 }
 
-// related is the request of an event, with the revision that it means now.
-func (r *Clients) related(e *plan.Event) proto.Message {
+// resolveRequest is the request of an event, with the revision that it means now.
+func (r *Clients) resolveRequest(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
-	if field := revisionOf(m); field != nil && err == nil {
+	if field := revisionField(m); field != nil && err == nil {
 		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, r.NewestTold()-behind)))
 	}
 	return As(e.Request, m)
@@ -133,14 +133,14 @@ func (r *Clients) related(e *plan.Event) proto.Message {
 
 // As gives a copy of a request the type that the request has.
 func As(request, copied proto.Message) proto.Message {
-	if _, inPieces := request.(workload.Streamed); inPieces {
+	if _, streamed := request.(workload.Streamed); streamed {
 		return workload.Streamed{RangeRequest: copied.(*pb.RangeRequest)}
 	}
 	return copied
 }
 
-// revisionOf returns the field by which a request names a revision; nil: it has none.
-func revisionOf(m proto.Message) protoreflect.FieldDescriptor {
+// revisionField returns the field by which a request names a revision; nil: it has none.
+func revisionField(m proto.Message) protoreflect.FieldDescriptor {
 	fields := m.ProtoReflect().Descriptor().Fields()
 	if f := fields.ByName("start_revision"); f != nil {
 		return f
@@ -187,24 +187,24 @@ func (r *Clients) Follow(operators func(*plan.Event) func()) {
 		return
 	}
 	p := &planCalls{run: r, sessions: map[int64]*Session{}, leaders: map[string][]*v3electionpb.LeaderKey{},
-		leaving: map[int64]bool{}, watchers: map[string]*planWatcher{}}
+		releasing: map[int64]bool{}, watchers: map[string]*planWatcher{}}
 	r.services = p
-	var later []*plan.Event // of two lines of one time, that of the history is first
+	var deferred []*plan.Event // of two lines of one time, that of the history is first
 	for i := range r.Plan.Events {
 		e := &r.Plan.Events[i]
-		if m := e.Request; isCall(m) || isWatch(m) || IsUpkeep(m) || isOfSteward(m) {
-			later = append(later, e)
+		if m := e.Request; isSessionRequest(m) || isWatchRequest(m) || IsUpkeep(m) || isMembershipRequest(m) {
+			deferred = append(deferred, e)
 		} else if e.What == plan.ClientEvent {
 			c := r.clients[e.Client()]
-			r.World.At(e.At, world.Client, func() { c.follow(e) })
+			r.World.At(e.At, world.Client, func() { c.sendPlanned(e) })
 		}
 	}
-	for _, e := range later {
+	for _, e := range deferred {
 		switch {
-		case isWatch(e.Request):
-			r.World.At(e.At, world.Client, func() { p.watch(e) })
-		case isCall(e.Request):
-			r.World.At(e.At, world.Client, func() { p.make(e) })
+		case isWatchRequest(e.Request):
+			r.World.At(e.At, world.Client, func() { p.sendWatchRequest(e) })
+		case isSessionRequest(e.Request):
+			r.World.At(e.At, world.Client, func() { p.send(e) })
 		default:
 			r.World.At(e.At, world.Client, operators(e))
 		}

@@ -17,11 +17,11 @@ import (
 // When the stream breaks, the next line that names it opens another.
 type planWatcher struct {
 	*Watcher
-	name  string
-	named map[string]*watches.Record // looked up, never ranged
+	name   string
+	byName map[string]*watches.Record // looked up, never ranged
 }
 
-func isWatch(m proto.Message) bool {
+func isWatchRequest(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.WatchCreateRequest, *pb.WatchCancelRequest, *pb.WatchProgressRequest:
 		return true
@@ -29,11 +29,11 @@ func isWatch(m proto.Message) bool {
 	return false
 }
 
-// watchName is what a plan calls a watch.
-const watchName = "watch"
+// watchChoice is what a plan calls a watch.
+const watchChoice = "watch"
 
-// watch has a client say something about its watches.
-func (p *planCalls) watch(e *plan.Event) {
+// sendWatchRequest has a client say something about its watches.
+func (p *planCalls) sendWatchRequest(e *plan.Event) {
 	r := p.run
 	if r.Quiet {
 		return
@@ -49,13 +49,13 @@ func (p *planCalls) watch(e *plan.Event) {
 	}
 	switch q := e.Request.(type) {
 	case *pb.WatchCreateRequest:
-		w.named[e.Value(watchName)] = w.Stream.create(r.related(e).(*pb.WatchCreateRequest), nil)
+		w.byName[e.Value(watchChoice)] = w.Stream.create(r.resolveRequest(e).(*pb.WatchCreateRequest), nil)
 	case *pb.WatchCancelRequest:
-		switch rec := w.named[e.Value(watchName)]; {
+		switch rec := w.byName[e.Value(watchChoice)]; {
 		case rec != nil && rec.Compacted() && rec.CancelCall == 0:
 			w.Stream.cancel(rec, w.Stream.idOf(rec))
 		case rec == nil || w.Stream.Ended[rec]:
-			if q.GetWatchId() >= unheardID { // any other may be that of a watch that goes on
+			if q.GetWatchId() >= earlyCancelIDBase { // any other may be that of a watch that goes on
 				w.Stream.send(cancelRequest(q.GetWatchId()))
 			}
 		case len(rec.Told) > 0:
@@ -77,33 +77,33 @@ func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 		return nil
 	}
 	name := e.Value("who")
-	source := func(what, begun string) *prng.Source {
-		if state, err := strconv.ParseUint(e.Value(begun), 16, 64); err == nil {
+	newRNG := func(stream, choice string) *prng.Source {
+		if state, err := strconv.ParseUint(e.Value(choice), 16, 64); err == nil {
 			return prng.At(state)
 		}
-		return r.World.Stream(what + " " + name + " " + strconv.FormatUint(r.Setup.Chance, 10))
+		return r.World.Stream(stream + " " + name + " " + strconv.FormatUint(r.Setup.Chance, 10))
 	}
-	w := &planWatcher{name: name, named: make(map[string]*watches.Record), Watcher: &Watcher{
-		Connection: Connection{Run: r, ID: WatcherIDs + len(r.Watchers), Chance: source("watcher", openedChoice), At: to},
-		Packs:      source("packs", packsChoice),
-		follows:    true,
-		workload:   workload.New(r.Setup.Mix, r.World.Stream("watches "+name)),
+	w := &planWatcher{name: name, byName: make(map[string]*watches.Record), Watcher: &Watcher{
+		Connection:  Connection{Run: r, ID: WatcherIDs + len(r.Watchers), Chance: newRNG("watcher", openedChoice), At: to},
+		Packs:       newRNG("packs", packsChoice),
+		followsPlan: true,
+		workload:    workload.New(r.Setup.Mix, r.World.Stream("watches "+name)),
 	}}
 	r.ActAs(&w.Connection, "watcher "+name, StaffUser, RootUser)
 	w.Stream = NewWatchStream(w.Watcher)
 	r.Watchers = append(r.Watchers, w.Watcher)
 	p.watchers[name] = w
-	p.lookAfter(w, w.Stream)
+	p.monitor(w, w.Stream)
 	return w
 }
 
-// lookAfter forgets a stream some time after it has broken.
-func (p *planCalls) lookAfter(w *planWatcher, s *watchStream) {
+// monitor forgets a stream some time after it has broken.
+func (p *planCalls) monitor(w *planWatcher, s *watchStream) {
 	s.Look(func() {
 		switch {
 		case w.Stream != s:
 		case s.Stands():
-			p.lookAfter(w, s)
+			p.monitor(w, s)
 		default:
 			w.Stream = nil
 			s.Close()
@@ -120,49 +120,49 @@ func (p *planCalls) lookAfter(w *planWatcher, s *watchStream) {
 // where the first of them stands at a line.)
 const openedChoice, packsChoice = "opened", "packs"
 
-// note notes what a client says about its watches.
-func (s *watchStream) note(r *pb.WatchRequest) {
-	notes := s.w.Run.Notes
-	if notes == nil || s.w.Run.Quiet {
+// recordInPlan notes what a client says about its watches.
+func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
+	notes := s.watcher.Run.Notes
+	if notes == nil || s.watcher.Run.Quiet {
 		return
 	}
-	at := slices.Index(s.w.Run.streams, s)
+	at := slices.Index(s.watcher.Run.streams, s)
 	if at < 0 {
-		at = len(s.w.Run.streams)
-		s.w.Run.streams = append(s.w.Run.streams, s)
+		at = len(s.watcher.Run.streams)
+		s.watcher.Run.streams = append(s.watcher.Run.streams, s)
 	}
-	n := &plan.Event{At: s.w.Run.World.Now(), What: plan.ClientEvent}
+	n := &plan.Event{At: s.watcher.Run.World.Now(), What: plan.ClientEvent}
 	n.Choose("who", "w"+strconv.Itoa(at))
 	n.Choose("at", s.To.Name)
-	n.Choose(plan.RestName, strconv.FormatUint(s.w.Chance.State(), 16))
-	name := func(rec *watches.Record) {
+	n.Choose(plan.RestName, strconv.FormatUint(s.watcher.Chance.State(), 16))
+	setName := func(rec *watches.Record) {
 		if i := slices.Index(s.Records, rec); i >= 0 {
-			n.Choose(watchName, strconv.Itoa(i))
+			n.Choose(watchChoice, strconv.Itoa(i))
 		}
 	}
 	switch {
 	case r.GetCreateRequest() != nil:
 		n.Request = proto.CloneOf(r.GetCreateRequest())
-		name(s.Records[len(s.Records)-1])
-		n.Choose(openedChoice, strconv.FormatUint(s.begun[0], 16)) // if it is the stream's first line
-		n.Choose(packsChoice, strconv.FormatUint(s.begun[1], 16))
+		setName(s.Records[len(s.Records)-1])
+		n.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16)) // if it is the stream's first line
+		n.Choose(packsChoice, strconv.FormatUint(s.initialRNG[1], 16))
 	case r.GetCancelRequest() != nil:
 		id := r.GetCancelRequest().GetWatchId()
 		n.Request = proto.CloneOf(r.GetCancelRequest())
 		if rec := s.byID[id]; rec != nil {
-			name(rec)
+			setName(rec)
 		} else {
-			name(s.asked(id))
+			setName(s.findByRequestedID(id))
 		}
 	default:
 		n.Request = &pb.WatchProgressRequest{}
 	}
-	s.w.Run.relate(n)
+	s.watcher.Run.makeRevisionRelative(n)
 	notes.InPlaceOf("watchers", n)
 }
 
-// asked returns the watch that was asked for with an id; nil: none was.
-func (s *watchStream) asked(id int64) *watches.Record {
+// findByRequestedID returns the watch that was asked for with an id; nil: none was.
+func (s *watchStream) findByRequestedID(id int64) *watches.Record {
 	for _, rec := range s.Records {
 		if id != 0 && rec.Request.GetWatchId() == id {
 			return rec

@@ -12,26 +12,26 @@ import (
 // that gives up hides nothing.
 const PromiseAnswered = "what a member has taken is answered or refused"
 
-// questions are what calls have asked of a member in one life.
-type questions struct {
-	taken []*question // oldest first; those that are answered go at the next look
-	// ran is for how long the member has run: the time in which it stood still is left out.
-	ran, lastTurn, nextLook time.Duration
+// waitTracker are what calls have asked of a member in one life.
+type waitTracker struct {
+	waits []*pendingWait // oldest first; those that are answered go at the next look
+	// runTime is for how long the member has run: the time in which it stood still is left out.
+	runTime, lastTurn, nextCheck time.Duration
 }
 
-type question struct {
-	link     *Link
-	about    string
-	at       time.Duration // by questions.ran
-	within   time.Duration // 0: see bound
-	answered bool
+type pendingWait struct {
+	link      *Link
+	name      string
+	startedAt time.Duration // by questions.ran
+	timeout   time.Duration // 0: see bound
+	answered  bool
 }
 
-// bound names a need, and says how many waits it has in a row, each of which ends by a timeout.
+// waitBound names a need, and says how many waits it has in a row, each of which ends by a timeout.
 // Requests that travel together time out with the first of them, which may have come later: so a
 // read or a proposal counts twice. 0: it is owed only when all is calm. No name: the need waits for
 // other clients, or for nothing.
-func bound(need call.Need) (about string, timeouts int) {
+func waitBound(need call.Need) (name string, timeouts int) {
 	switch need.Kind {
 	case call.Renew, call.TimeToLive:
 		return "a question about a lease", 1
@@ -53,43 +53,43 @@ func bound(need call.Need) (about string, timeouts int) {
 	return "", 0
 }
 
-// ask notes what a call asks. answered is to be called once the call has been told.
-func (k *carrier) ask(l *Link, need call.Need) (answered func()) {
-	about, timeouts := bound(need)
-	verdict.UnboundedWait.If(&k.clients.Counts, about != "" && timeouts == 0)
-	c := &k.clients.Setup
-	q := &question{link: l, about: about, at: k.ran,
-		within: time.Duration(timeouts) * max(c.RequestTimeout(), 2*c.ElectionTimeout())}
-	if l.questions++; about != "" {
-		k.taken = append(k.taken, q)
+// trackWait notes what a call asks. answered is to be called once the call has been told.
+func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
+	name, timeouts := waitBound(need)
+	verdict.UnboundedWait.If(&rt.clients.Counts, name != "" && timeouts == 0)
+	c := &rt.clients.Setup
+	q := &pendingWait{link: l, name: name, startedAt: rt.runTime,
+		timeout: time.Duration(timeouts) * max(c.RequestTimeout(), 2*c.ElectionTimeout())}
+	if l.pendingWaits++; name != "" {
+		rt.waits = append(rt.waits, q)
 	}
 	return func() {
 		q.answered = true
-		if l.questions--; l.questions == 0 && l.awaits && !l.due && !l.over && k.running == nil {
-			k.fail(l, PromiseAnswered, "the member has answered, and nothing is to wake the call")
+		if l.pendingWaits--; l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
+			rt.fail(l, PromiseAnswered, "the member has answered, and nothing is to wake the call")
 		}
 	}
 }
 
-// checkAnswers follows each turn. A member that runs has one at each tick.
-func (k *carrier) checkAnswers() {
-	now, tick := k.clients.World.Now(), k.clients.Setup.Node.TickInterval
-	k.ran, k.lastTurn = k.ran+min(now-k.lastTurn, tick), now
-	if k.ran < k.nextLook || k.res.Failed {
+// checkPendingWaits follows each turn. A member that runs has one at each tick.
+func (rt *callRuntime) checkPendingWaits() {
+	now, tick := rt.clients.World.Now(), rt.clients.Setup.Node.TickInterval
+	rt.runTime, rt.lastTurn = rt.runTime+min(now-rt.lastTurn, tick), now
+	if rt.runTime < rt.nextCheck || rt.process.Failed {
 		return
 	}
-	k.nextLook = k.ran + tick
-	k.checkBudget()
-	for _, q := range k.unanswered() {
+	rt.nextCheck = rt.runTime + tick
+	rt.checkBudget()
+	for _, q := range rt.unanswered() {
 		// A second is for ticks, and for a clock that is slow.
-		if waited := k.ran - q.at; q.within > 0 && waited > q.within+time.Second {
-			k.fail(q.link, PromiseAnswered, "%s has no answer, and the member has run for %v since",
-				q.about, waited.Round(time.Millisecond))
+		if waited := rt.runTime - q.startedAt; q.timeout > 0 && waited > q.timeout+time.Second {
+			rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has run for %v since",
+				q.name, waited.Round(time.Millisecond))
 		}
 	}
 }
 
-func (s *questions) unanswered() []*question {
-	s.taken = slices.DeleteFunc(s.taken, func(q *question) bool { return q.answered })
-	return s.taken
+func (s *waitTracker) unanswered() []*pendingWait {
+	s.waits = slices.DeleteFunc(s.waits, func(q *pendingWait) bool { return q.answered })
+	return s.waits
 }

@@ -41,132 +41,132 @@ func (s *Session) QueueUp(name []byte) *locks.Record {
 }
 
 // AwaitLock makes the call of a lock's record. rec says what came of it.
-func (s *Session) AwaitLock(rec *locks.Record, patience time.Duration, then func()) {
+func (s *Session) AwaitLock(rec *locks.Record, timeout time.Duration, done func()) {
 	r := s.Run
-	s.tellAsk(rec)
+	s.logAcquire(rec)
 	q := &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}
-	s.waitInQueue(rec, patience, q, func(p Reply) {
+	s.waitInQueue(rec, timeout, q, func(p Reply) {
 		if resp, ok := p.Value.(*v3lockpb.LockResponse); ok {
 			r.Counts.Locked++
-			s.holds(rec, resp.GetKey())
+			s.recordAcquired(rec, resp.GetKey())
 		} else {
-			s.failed(rec, p, "mutex: session is expired")
+			s.recordFailure(rec, p, "mutex: session is expired")
 		}
-		then()
+		done()
 	})
 }
 
 // AwaitElection makes the call of an election's record. leader is nil where the session was not elected.
-func (s *Session) AwaitElection(rec *locks.Record, value []byte, patience time.Duration, then func(leader *v3electionpb.LeaderKey)) {
-	r, own := s.Run, s.electionRecord(locks.Campaign)
-	own.Value = value
-	s.tellAsk(rec)
+func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Duration, done func(leader *v3electionpb.LeaderKey)) {
+	r, campaign := s.Run, s.newElectionRecord(locks.Campaign)
+	campaign.Value = value
+	s.logAcquire(rec)
 	q := &v3electionpb.CampaignRequest{Name: rec.Name, Lease: rec.Lease.ID, Value: value}
-	s.waitInQueue(rec, patience, q, func(p Reply) {
+	s.waitInQueue(rec, timeout, q, func(p Reply) {
 		resp, ok := p.Value.(*v3electionpb.CampaignResponse)
 		if !ok {
-			s.failed(rec, p, "election: not leader")
-			then(nil)
+			s.recordFailure(rec, p, "election: not leader")
+			done(nil)
 			return
 		}
 		r.Counts.Elected++
 		leader := resp.GetLeader()
-		s.holds(rec, leader.GetKey())
+		s.recordAcquired(rec, leader.GetKey())
 		rec.Revision = leader.GetRev()
-		own.Outcome, own.Return, own.Key, own.Revision = linearizability.Answered, rec.Return, leader.GetKey(), leader.GetRev()
-		then(leader)
+		campaign.Outcome, campaign.Return, campaign.Key, campaign.Revision = linearizability.Answered, rec.Return, leader.GetKey(), leader.GetRev()
+		done(leader)
 	})
 }
 
-func (s *Session) tellAsk(rec *locks.Record) {
-	s.say(rec.Lease, "asks %s for %s with lease %x", s.Calls.At.Name, rec.Name, rec.Lease.ID)
+func (s *Session) logAcquire(rec *locks.Record) {
+	s.logf(rec.Lease, "asks %s for %s with lease %x", s.Calls.At.Name, rec.Name, rec.Lease.ID)
 }
 
 // waitInQueue makes a call that waits for other clients. Where it ends before its time, the member has to
 // give the place in the queue back.
-func (s *Session) waitInQueue(rec *locks.Record, patience time.Duration, q proto.Message, over func(Reply)) {
-	e := s.Calls.Prepare(patience, q, over)
-	e.forOthers = true
-	e.cancelled = func() {
-		s.say(rec.Lease, "waits no more for %s, for which it asked at %s, and %s learns of that", rec.Name, linearizability.Clock(rec.Call), e.To.Name)
+func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.Message, done func(Reply)) {
+	e := s.Calls.Prepare(timeout, q, done)
+	e.waitsForClients = true
+	e.onCancel = func() {
+		s.logf(rec.Lease, "waits no more for %s, for which it asked at %s, and %s learns of that", rec.Name, linearizability.Clock(rec.Call), e.To.Name)
 	}
 	e.Planned(q)
 	e.SetOut()
 }
 
-func (s *Session) holds(rec *locks.Record, key []byte) {
+func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
 	r := s.Run
 	rec.Outcome, rec.Key, rec.From, rec.Over, rec.Return = linearizability.Answered, key, r.Now(), r.Now(), r.Stamp()
-	s.say(rec.Lease, "has %s, as it asked at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
+	s.logf(rec.Lease, "has %s, as it asked at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
 }
 
-// failed notes a call that was not granted. gone is what is said where its key had gone.
-func (s *Session) failed(rec *locks.Record, p Reply, gone string) {
-	s.say(rec.Lease, "does not get %s, for which it asked at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(p))
+// recordFailure notes a call that was not granted. gone is what is said where its key had gone.
+func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string) {
+	s.logf(rec.Lease, "does not get %s, for which it asked at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(reply))
 	rec.Over = s.Run.Now()
-	if Says(p.Value, gone) {
+	if Says(reply.Value, goneText) {
 		rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
 	}
 }
 
 // Unlock gives a lock back. answered says whether a member has said so.
-func (s *Session) Unlock(key []byte, then func(answered bool)) {
-	s.say(s.Lease, "unlocks %s", key)
+func (s *Session) Unlock(key []byte, done func(answered bool)) {
+	s.logf(s.Lease, "unlocks %s", key)
 	q := &v3lockpb.UnlockRequest{Key: key}
 	s.Calls.Invoke(2*time.Second, q, func(p Reply) {
-		if !s.refusedAsFull(p, func() { s.Unlock(key, then) }) {
-			then(Is[*v3lockpb.UnlockResponse](p.Value))
+		if !s.retryIfOverloaded(p, func() { s.Unlock(key, done) }) {
+			done(Is[*v3lockpb.UnlockResponse](p.Value))
 		}
 	})
 }
 
-// refusedAsFull has a client ask again, a moment later, where a member has refused to give its place back as too many requests wait. Else nobody would give it back.
-func (s *Session) refusedAsFull(p Reply, again func()) bool {
-	full := Says(p.Value, rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooManyRequests))
-	if full {
-		s.Run.World.After(50*time.Millisecond, world.Client, again)
+// retryIfOverloaded has a client ask again, a moment later, where a member has refused to give its place back as too many requests wait. Else nobody would give it back.
+func (s *Session) retryIfOverloaded(reply Reply, retry func()) bool {
+	overloaded := Says(reply.Value, rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooManyRequests))
+	if overloaded {
+		s.Run.World.After(50*time.Millisecond, world.Client, retry)
 	}
-	return full
+	return overloaded
 }
 
-func (s *Session) electionRecord(kind locks.ElectionKind) *locks.ElectionRecord {
+func (s *Session) newElectionRecord(kind locks.ElectionKind) *locks.ElectionRecord {
 	rec := &locks.ElectionRecord{Kind: kind, Client: s.Client.ID, Name: ElectionName, Call: s.Run.Stamp(), Return: linearizability.Never}
 	s.Run.Elections = append(s.Run.Elections, rec)
 	return rec
 }
 
 // Proclaim gives an election's leader a new value, if key still names it. refused says that it does not.
-func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, then func(refused bool)) {
-	rec := s.electionRecord(locks.Proclaim)
+func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(refused bool)) {
+	rec := s.newElectionRecord(locks.Proclaim)
 	rec.Key, rec.Revision, rec.Value = key.GetKey(), key.GetRev(), value
-	s.say(s.Lease, "proclaims %s with %s of revision %d", rec.Value, rec.Key, rec.Revision)
+	s.logf(s.Lease, "proclaims %s with %s of revision %d", rec.Value, rec.Key, rec.Revision)
 	q := &v3electionpb.ProclaimRequest{Leader: key, Value: value}
 	s.Calls.Invoke(4*time.Second, q, func(p Reply) {
 		refused := Says(p.Value, "election: not leader")
-		s.say(s.Lease, "is answered to its proclamation of %s: %v", rec.Value, OutcomeText(p))
+		s.logf(s.Lease, "is answered to its proclamation of %s: %v", rec.Value, OutcomeText(p))
 		switch {
 		case Is[*v3electionpb.ProclaimResponse](p.Value):
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
 		case refused:
 			rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
 		}
-		then(refused)
+		done(refused)
 	})
 }
 
 // Resign ends a leadership, if key still names it. answered says whether a member has said so.
-func (s *Session) Resign(key *v3electionpb.LeaderKey, then func(answered bool)) {
-	rec := s.electionRecord(locks.Resign)
+func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) {
+	rec := s.newElectionRecord(locks.Resign)
 	rec.Key, rec.Revision = key.GetKey(), key.GetRev()
-	s.say(s.Lease, "resigns %s of revision %d", rec.Key, rec.Revision)
+	s.logf(s.Lease, "resigns %s of revision %d", rec.Key, rec.Revision)
 	q := &v3electionpb.ResignRequest{Leader: key}
 	s.Calls.Invoke(4*time.Second, q, func(p Reply) {
 		if Is[*v3electionpb.ResignResponse](p.Value) {
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
 		}
-		if s.refusedAsFull(p, func() { s.Resign(key, then) }) {
+		if s.retryIfOverloaded(p, func() { s.Resign(key, done) }) {
 			return
 		}
-		then(rec.Outcome == linearizability.Answered)
+		done(rec.Outcome == linearizability.Answered)
 	})
 }

@@ -16,44 +16,44 @@ import (
 // The history has the range, and in a the chunks put together. They have to be what Range answers
 // of the state at the beginning.
 func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
-	run, l, all := c.Run, e.Link, &pb.RangeResponse{}
+	run, l, merged := c.Run, e.Link, &pb.RangeResponse{}
 	// pinned is the request with the revision that is read. Where the stream ends with an error, the
 	// history has this request: no header has told the client the revision.
 	var pinned *pb.RangeRequest
-	decided, finished := l.decided, l.Finished
-	l.decided = func(o *call.Outcome, err error) {
-		if decided(o, err); err != nil {
+	onDecided, finished := l.onDecided, l.Finished
+	l.onDecided = func(o *call.Outcome, err error) {
+		if onDecided(o, err); err != nil {
 			return
 		}
 		if pinned = proto.CloneOf(r.RangeRequest); pinned.Revision <= 0 {
 			pinned.Revision = o.View.Revision()
 		}
 	}
-	l.made = func(m proto.Message) {
-		run.figures.said(e.To, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, outset{term: termOfAnswer})
+	l.onResponse = func(m proto.Message) {
+		run.status.checkResponse(e.To, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, callStart{term: currentTerm})
 	}
 	l.Sent = func(m proto.Message) {
-		part := m.(*pb.RangeStreamResponse).GetRangeResponse()
-		if most := 2*cmp.Or(run.Gate.Limits.StreamBytes, run.Gate.Limits.MaxRequestBytes) + 128; len(part.GetKvs()) > 1 && proto.Size(part) > most {
-			run.Failf("chunks of one range", "a chunk has %d bytes, more than %d", proto.Size(part), most)
+		chunk := m.(*pb.RangeStreamResponse).GetRangeResponse()
+		if limit := 2*cmp.Or(run.Gate.Limits.StreamBytes, run.Gate.Limits.MaxRequestBytes) + 128; len(chunk.GetKvs()) > 1 && proto.Size(chunk) > limit {
+			run.Failf("chunks of one range", "a chunk has %d bytes, more than %d", proto.Size(chunk), limit)
 		}
-		if all.GetHeader() != nil || all.GetCount() != 0 || all.GetMore() {
+		if merged.GetHeader() != nil || merged.GetCount() != 0 || merged.GetMore() {
 			run.Fail(&cluster.Failure{Promise: "chunks of one range", Story: "a chunk that is not the last has a header or a count"})
 		}
-		e.part(m)
-		if proto.Merge(all, part); part.GetHeader() == nil {
+		e.sendMessage(m)
+		if proto.Merge(merged, chunk); chunk.GetHeader() == nil {
 			run.Counts.Chunks++
 			l.StallFor(c.Chance.Duration(0, 2*c.Delay()))
 		}
 	}
 	l.Finished = func(err error) {
-		if a.Response = all; err != nil && pinned != nil {
-			*a = Answer{Certain: true, index: appliedBy(e.To.Process.Member), asked: pinned}
+		if a.Response = merged; err != nil && pinned != nil {
+			*a = Answer{Certain: true, index: appliedIndex(e.To.Process.Member), request: pinned}
 			// Permissions were checked at the stream's start, and may have changed since.
-			if on, revision := authOf(e.To.Process); on {
-				a.by = &model.Caller{User: RootUser, Revision: revision}
+			if on, revision := authState(e.To.Process); on {
+				a.caller = &model.Caller{User: RootUser, Revision: revision}
 			}
-			if run.isUnread(e.To, err) || lacksMemory(err) {
+			if run.checkValueError(e.To, err) || isMemoryError(err) {
 				a.index = 0 // the answer says nothing of the state
 			}
 		}
@@ -61,7 +61,7 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	}
 }
 
-func authOf(p *cluster.Process) (enabled bool, revision uint64) {
+func authState(p *cluster.Process) (enabled bool, revision uint64) {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	return v.Auth()

@@ -9,84 +9,84 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// renewals are those of one client that go as bytes: over one stream.
-type renewals struct {
-	*byteStream
-	conn  *Connection
-	asked []*byteCall // for which the client waits
-	kept  *keepAlive  // at the member; nil: no request has come
-	ends  bool        // the client asks for no more
+// renewalStream are those of one client that go as bytes: over one stream.
+type renewalStream struct {
+	*http2Stream
+	owner      *Connection
+	pending    []*http2Call   // for which the client waits
+	keepAlive  *keepAliveCall // at the member; nil: no request has come
+	sendClosed bool           // the client asks for no more
 }
 
-// renew sends a renewal, over the stream that the client has for that, or a new one.
-func (s *byteCalls) renew(p *byteCall) {
-	at := slices.IndexFunc(s.renewals, func(r *renewals) bool {
-		return r.conn == p.conn && r.wire.to == p.To && !r.ends && !r.gone && !r.wire.client.Closes()
+// sendRenewal sends a renewal, over the stream that the client has for that, or a new one.
+func (s *http2Transport) sendRenewal(p *http2Call) {
+	at := slices.IndexFunc(s.renewals, func(r *renewalStream) bool {
+		return r.owner == p.conn && r.conn.to == p.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
 	})
-	var r *renewals
+	var r *renewalStream
 	if at >= 0 {
 		r = s.renewals[at]
 	} else {
-		r = &renewals{byteStream: s.open(p.conn, p.To, &said{path: p.said.path, shown: p.said.shown}), conn: p.conn}
-		r.ended = r.over
+		r = &renewalStream{http2Stream: s.openStream(p.conn, p.To, &rpcRequest{path: p.request.path, credential: p.request.credential}), owner: p.conn}
+		r.onClosed = r.failPending
 		s.renewals = append(s.renewals, r)
 	}
-	p.stream, p.renewals = r.byteStream, r
-	p.evenLate = true // a member renews whatever has come
-	r.asked = append(r.asked, p)
-	r.say(encode(p.said.message), p.Arrive)
+	p.stream, p.renewals = r.http2Stream, r
+	p.runIfAbandoned = true // a member renews whatever has come
+	r.pending = append(r.pending, p)
+	r.sendRequest(encode(p.request.message), p.Arrive)
 }
 
-// renew hands a request to the stream's call, in a turn. The first one begins that.
-func (r *renewals) renew(at *cluster.Process, who call.Caller, request proto.Message, done func(proto.Message, error)) {
-	if r.kept == nil {
-		r.kept = NewKeepAlive(r.conn.Link(at, KeepAlivePath, who), func(err error) { r.finish(err, func() {}) })
-		r.serve(r.kept.Link)
-		r.link.wanted = func() bool { return !r.gone }
+// handleRequest hands a request to the stream's call, in a turn. The first one begins that.
+func (r *renewalStream) handleRequest(process *cluster.Process, caller call.Caller, request proto.Message, done func(proto.Message, error)) {
+	if r.keepAlive == nil {
+		r.keepAlive = NewKeepAlive(r.owner.Link(process, KeepAlivePath, caller), func(err error) { r.finish(err, func() {}) })
+		r.attach(r.keepAlive.Link)
+		r.link.clientPresent = func() bool { return !r.clientClosed }
 		r.link.Quit = r.quit
 	}
-	r.kept.Owed = append(r.kept.Owed, done)
-	r.kept.take(request)
+	r.keepAlive.Owed = append(r.keepAlive.Owed, done)
+	r.keepAlive.deliver(request)
 }
 
-// tell sends what the member says to a renewal, in a turn. An error ends the stream.
-func (r *renewals) tell(p *byteCall) {
-	if err := p.given.failure(); err != nil {
-		r.finish(err, func() { r.came(p) })
+// respond sends what the member says to a renewal, in a turn. An error ends the stream.
+func (r *renewalStream) respond(p *http2Call) {
+	if err := p.reply.err(); err != nil {
+		r.finish(err, func() { r.handleResponse(p) })
 	} else {
-		r.answer(func() { r.came(p) })
+		r.sendResponse(func() { r.handleResponse(p) })
 	}
 }
 
-// came takes an answer to the client. Some say then that they need no more.
-func (r *renewals) came(p *byteCall) {
-	r.asked = slices.DeleteFunc(r.asked, func(o *byteCall) bool { return o == p })
-	p.End(*p.given)
-	if len(r.asked) == 0 && !r.gone && r.wire.chance.Permille(100) {
-		r.ends = true
-		r.saidAll()
+// handleResponse takes an answer to the client. Some say then that they need no more.
+func (r *renewalStream) handleResponse(p *http2Call) {
+	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
+	p.End(*p.reply)
+	if len(r.pending) == 0 && !r.clientClosed && r.conn.rng.Permille(100) {
+		r.sendClosed = true
+		r.closeSend()
 	}
 }
 
-// over ends what the client still waits for: it can't know what has come of that.
-func (r *renewals) over() {
-	r.wire.of.renewals = slices.DeleteFunc(r.wire.of.renewals, func(o *renewals) bool { return o == r })
-	asked := r.asked
-	r.asked = nil
-	for _, p := range asked {
+// failPending ends what the client still waits for: it can't know what has come of that.
+func (r *renewalStream) failPending() {
+	r.conn.transport.renewals = slices.DeleteFunc(r.conn.transport.renewals, func(o *renewalStream) bool { return o == r })
+	pending := r.pending
+	r.pending = nil
+	for _, p := range pending {
 		p.End(Reply{Lost: true})
 	}
 }
 
-// giveUp is called where a client has no patience left for a renewal. It may give up the whole stream.
-func (r *renewals) giveUp(p *byteCall) {
-	r.asked = slices.DeleteFunc(r.asked, func(o *byteCall) bool { return o == p })
-	if r.wire.chance.Permille(300) {
+// abandonCall is called where a client has no patience left for a renewal. It may give up the whole stream.
+func (r *renewalStream) abandonCall(p *http2Call) {
+	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
+	if r.conn.rng.Permille(300) {
 		r.quit()
 	}
 }
 
-func (r *renewals) quit() {
-	r.hangUp()
-	r.over()
+func (r *renewalStream) quit() {
+	r.cancel()
+	r.failPending()
 }

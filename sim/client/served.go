@@ -14,140 +14,140 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// service is what a story knows of a stream on the member's side: which watch an id stands for there, and how far each was.
-type service struct {
-	asked   int // how many watches the member was asked for
-	byID    map[int64]*watches.Record
-	cursors []watch.Cursor
+// serverWatches is what a story knows of a stream on the member's side: which watch an id stands for there, and how far each was.
+type serverWatches struct {
+	createRequests int // how many watches the member was asked for
+	byID           map[int64]*watches.Record
+	cursors        []watch.Cursor
 }
 
-// look notes how far the watches are now, and returns how far they were.
-func (s *service) look(w *watch.Stream) (before []watch.Cursor) {
+// updateCursors notes how far the watches are now, and returns how far they were.
+func (s *serverWatches) updateCursors(w *watch.Stream) (before []watch.Cursor) {
 	before, s.cursors = s.cursors, w.Cursors()
 	return before
 }
 
-// search is what a member did for a watch at a time: it went through some revisions, and told the client of some events there.
-type search struct {
-	of          *watches.Record
+// watchScan is what a member did for a watch at a time: it went through some revisions, and told the client of some events there.
+type watchScan struct {
+	watch       *watches.Record
 	first, last int64
-	told        []*mvccpb.Event
+	sent        []*mvccpb.Event
 }
 
-// leftOut tells what the log has for the watch in these revisions, and the client was not told of.
-func (g *search) leftOut(t *linearizability.Truth) string {
-	events := watches.LeftOut(t, g.of, g.first, g.last, g.told)
+// describeOmitted tells what the log has for the watch in these revisions, and the client was not told of.
+func (s *watchScan) describeOmitted(t *linearizability.Truth) string {
+	events := watches.LeftOut(t, s.watch, s.first, s.last, s.sent)
 	if len(events) == 0 {
 		return ""
 	}
 	return ". It LEAVES OUT " + eventsText(events)
 }
 
-// eventsShown is how many events are told of a search.
-const eventsShown = 4
+// maxEventsShown is how many events are told of a search.
+const maxEventsShown = 4
 
 func eventsText(events []*mvccpb.Event) string {
 	if len(events) == 0 {
 		return "nothing"
 	}
 	var texts []string
-	for _, e := range events[:min(len(events), eventsShown)] {
+	for _, e := range events[:min(len(events), maxEventsShown)] {
 		texts = append(texts, linearizability.Text(e))
 	}
-	if more := len(events) - eventsShown; more > 0 {
+	if more := len(events) - maxEventsShown; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(texts, " ")
 }
 
-// nameOfWatch names a watch as violations do.
-func (r *Clients) nameOfWatch(rec *watches.Record) string {
+// watchName names a watch as violations do.
+func (r *Clients) watchName(rec *watches.Record) string {
 	if rec == nil {
 		return "no watch that it has"
 	}
 	return fmt.Sprintf("watch %d", slices.Index(r.Watches, rec))
 }
 
-// tellCancel tells that the client asks for the end of a watch.
-func (s *watchStream) tellCancel(rec *watches.Record) {
-	if s.w.Run.Story.Telling {
-		s.w.Run.Story.SayOf(story.OfClients, "watcher %d asks %s to end %s", s.w.ID, s.To.Name, s.w.Run.nameOfWatch(rec))
+// logCancel tells that the client asks for the end of a watch.
+func (s *watchStream) logCancel(rec *watches.Record) {
+	if s.watcher.Run.Story.Telling {
+		s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d asks %s to end %s", s.watcher.ID, s.To.Name, s.watcher.Run.watchName(rec))
 	}
 }
 
-// toldText writes a response, without the number that the member has given to its watch.
-func toldText(resp *pb.WatchResponse) string {
+// responseText writes a response, without the number that the member has given to its watch.
+func responseText(resp *pb.WatchResponse) string {
 	return strings.TrimPrefix(linearizability.Text(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
 }
 
-// tellTold tells what has come to the client.
-func (s *watchStream) tellTold(resp *pb.WatchResponse) {
-	if !s.w.Run.Story.Telling {
+// logResponse tells what has come to the client.
+func (s *watchStream) logResponse(resp *pb.WatchResponse) {
+	if !s.watcher.Run.Story.Telling {
 		return
 	}
-	of, rec := "all its watches", s.watchOf(resp)
+	subject, rec := "all its watches", s.watchOf(resp)
 	if rec != nil {
-		of = s.w.Run.nameOfWatch(rec)
+		subject = s.watcher.Run.watchName(rec)
 	}
-	s.w.Run.Story.SayOf(story.OfClients, "watcher %d is told by %s of %s: %s", s.w.ID, s.To.Name, of, toldText(resp))
+	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d is told by %s of %s: %s", s.watcher.ID, s.To.Name, subject, responseText(resp))
 }
 
-// tellHandled tells what the member made of a request of the stream's client.
-func (s *watchStream) tellHandled(before []watch.Cursor, r *pb.WatchRequest) {
-	if !s.w.Run.Story.Telling {
+// logHandled tells what the member made of a request of the stream's client.
+func (s *watchStream) logHandled(before []watch.Cursor, r *pb.WatchRequest) {
+	if !s.watcher.Run.Story.Telling {
 		return
 	}
 	switch {
 	case r.GetCreateRequest() != nil:
-		rec := s.Records[s.served.asked]
-		s.served.asked++
-		for _, c := range s.served.cursors {
+		rec := s.Records[s.server.createRequests]
+		s.server.createRequests++
+		for _, c := range s.server.cursors {
 			if cursorOf(before, c.Watch) == nil {
-				s.served.byID[c.Watch] = rec
-				s.serves("begins %s at revision %d%s", s.w.Run.nameOfWatch(rec), c.Next, s.lag(&c, c.Next))
+				s.server.byID[c.Watch] = rec
+				s.logServerf("begins %s at revision %d%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(&c, c.Next))
 			}
 		}
 	case r.GetProgressRequest() != nil:
 		for i := range before {
 			c := &before[i]
-			s.serves("is asked how far the watches are. For %s it has yet to look at revision %d and later%s", s.w.Run.nameOfWatch(s.served.byID[c.Watch]), c.Next, s.lag(c, c.Next))
+			s.logServerf("is asked how far the watches are. For %s it has yet to look at revision %d and later%s", s.watcher.Run.watchName(s.server.byID[c.Watch]), c.Next, s.lagText(c, c.Next))
 		}
 	case r.GetCancelRequest() != nil:
 		id := r.GetCancelRequest().GetWatchId()
-		rec := s.served.byID[id]
-		if c := cursorOf(before, id); c != nil && cursorOf(s.served.cursors, id) == nil {
-			s.serves("ends %s, as its client asks. It had yet to look at revision %d and later%s", s.w.Run.nameOfWatch(rec), c.Next, s.lag(c, c.Next))
+		rec := s.server.byID[id]
+		if c := cursorOf(before, id); c != nil && cursorOf(s.server.cursors, id) == nil {
+			s.logServerf("ends %s, as its client asks. It had yet to look at revision %d and later%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(c, c.Next))
 		} else if rec != nil {
-			s.serves("does not end %s, as its client asks", s.w.Run.nameOfWatch(rec))
+			s.logServerf("does not end %s, as its client asks", s.watcher.Run.watchName(rec))
 		}
 	}
 }
 
-// tellStep tells how far a step took each watch.
-func (s *watchStream) tellStep(before []watch.Cursor, out []watch.Response) {
-	if !s.w.Run.Story.Telling {
+// logStep tells how far a step took each watch.
+func (s *watchStream) logStep(before []watch.Cursor, out []watch.Response) {
+	if !s.watcher.Run.Story.Telling {
 		return
 	}
 	for i := range before {
-		was, now := &before[i], cursorOf(s.served.cursors, before[i].Watch)
-		if now == nil || now.Next == was.Next {
+		prev, cur := &before[i], cursorOf(s.server.cursors, before[i].Watch)
+		if cur == nil || cur.Next == prev.Next {
 			continue
 		}
-		g := &search{of: s.served.byID[was.Watch], first: was.Next, last: now.Next - 1}
+		scan := &watchScan{watch: s.server.byID[prev.Watch], first: prev.Next, last: cur.Next - 1}
 		for n := range out {
-			if out[n].WatchID != was.Watch {
+			if out[n].WatchID != prev.Watch {
 				continue
 			}
 			for part := range out[n].Messages() {
-				g.told = append(g.told, part.Message(nil).GetEvents()...)
+				scan.sent = append(scan.sent, part.Message(nil).GetEvents()...)
 			}
 		}
-		if g.of == nil {
+		if scan.watch == nil {
 			continue
 		}
-		s.serves("has gone through %s for %s%s%s: %s", revisionsText(g.first, g.last), s.w.Run.nameOfWatch(g.of), s.lag(now, was.Next), s.company(was), eventsText(g.told))
-		lines := s.w.Run.Story.Lines
-		lines[len(lines)-1].Last = g.leftOut
+		s.logServerf("has gone through %s for %s%s%s: %s", revisionsText(scan.first, scan.last), s.watcher.Run.watchName(scan.watch), s.lagText(cur, prev.Next), s.cohortText(prev), eventsText(scan.sent))
+		lines := s.watcher.Run.Story.Lines
+		lines[len(lines)-1].Last = scan.describeOmitted
 	}
 }
 
@@ -158,27 +158,27 @@ func revisionsText(first, last int64) string {
 	return fmt.Sprintf("revisions %d to %d", first, last)
 }
 
-// lag says how far a watch is from the member's newest revision. from is the first revision that matters to it.
-func (s *watchStream) lag(c *watch.Cursor, from int64) string {
+// lagText says how far a watch is from the member's newest revision. from is the first revision that matters to it.
+func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 	v := s.Res.Member.AcquireView()
 	defer v.Release()
-	how := "catching up"
+	state := "catching up"
 	if c.Level {
-		how = "level"
+		state = "level"
 	}
-	text := fmt.Sprintf(" (%s; the newest is %d", how, v.Revision())
+	text := fmt.Sprintf(" (%s; the newest is %d", state, v.Revision())
 	if from < v.CompactRevision() {
 		text += fmt.Sprintf(", and all before %d is compacted", v.CompactRevision())
 	}
 	return text + ")"
 }
 
-// company names the other watches that a watch shares its cursor with while it catches up.
-func (s *watchStream) company(c *watch.Cursor) string {
+// cohortText names the other watches that a watch shares its cursor with while it catches up.
+func (s *watchStream) cohortText(c *watch.Cursor) string {
 	var names []string
 	for _, id := range c.Shared {
 		if id != c.Watch && !c.Level {
-			names = append(names, s.w.Run.nameOfWatch(s.served.byID[id]))
+			names = append(names, s.watcher.Run.watchName(s.server.byID[id]))
 		}
 	}
 	if len(names) == 0 {
@@ -187,9 +187,9 @@ func (s *watchStream) company(c *watch.Cursor) string {
 	return ", together with " + strings.Join(names, " and ")
 }
 
-// serves tells what the member does for a watch.
-func (s *watchStream) serves(format string, args ...any) {
-	s.w.Run.Story.SayOf(story.OfServing, "%s %s", s.To.Name, fmt.Sprintf(format, args...))
+// logServerf tells what the member does for a watch.
+func (s *watchStream) logServerf(format string, args ...any) {
+	s.watcher.Run.Story.SayOf(story.OfServing, "%s %s", s.To.Name, fmt.Sprintf(format, args...))
 }
 
 func cursorOf(all []watch.Cursor, id int64) *watch.Cursor {

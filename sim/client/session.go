@@ -25,8 +25,8 @@ type Session struct {
 	Keeping bool
 	Gone    bool // a member has said that the lease is gone
 	// Name, if not 0, is the id that its leases are to have.
-	Name   int64
-	rounds int
+	Name       int64
+	generation int
 }
 
 // AddSession makes a session's client; nothing happens until open.
@@ -38,27 +38,27 @@ func (r *Clients) AddSession(name string, id int) *Session {
 }
 
 // Ask makes a request that belongs in the history, and goes on with then: op is its place there.
-func (s *Session) Ask(group string, r proto.Message, then func(op int, ok bool)) {
+func (s *Session) Ask(group string, r proto.Message, done func(op int, ok bool)) {
 	op := -1
-	s.Client.Done = func(ok bool) { then(op, ok) }
+	s.Client.Done = func(ok bool) { done(op, ok) }
 	op = s.Client.Send(r, group)
 }
 
 // Open grants a lease of any kind, and begins to keep it alive.
-func (s *Session) Open(then func(ok bool)) {
+func (s *Session) Open(done func(ok bool)) {
 	c := s.Chance
-	request := &pb.LeaseGrantRequest{TTL: leaseTTL(&s.Run.Setup, c)}
+	request := &pb.LeaseGrantRequest{TTL: drawLeaseTTL(&s.Run.Setup, c)}
 	if c.Permille(200) {
 		request.ID = c.Between(1, 1<<40)
 	}
 	if s.Name != 0 {
 		request.ID, request.TTL = s.Name, 1
 	}
-	s.Grant(request, then)
+	s.Grant(request, done)
 }
 
 // Grant asks for a lease and begins to keep it alive.
-func (s *Session) Grant(request *pb.LeaseGrantRequest, then func(ok bool)) {
+func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Asked: request,
 		Grant: leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
 	rec := s.Lease
@@ -70,30 +70,30 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, then func(ok bool)) {
 			resp := o.Response.(*pb.LeaseGrantResponse)
 			rec.ID, rec.TTL, rec.Index, rec.Position = resp.GetID(), resp.GetTTL(), o.Index, o.Position
 			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Answered
-			s.keep()
+			s.startKeepAlive()
 		} else if o.Outcome == linearizability.Refused {
 			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Refused
 		}
-		then(ok)
+		done(ok)
 	})
 }
 
-// keep begins to renew the lease, three times or so in each TTL.
-func (s *Session) keep() {
+// startKeepAlive begins to renew the lease, three times or so in each TTL.
+func (s *Session) startKeepAlive() {
 	s.Keeping = true
-	s.rounds++
-	s.renewSoon(s.rounds, s.Lease, false)
+	s.generation++
+	s.scheduleRenewal(s.generation, s.Lease, false)
 }
 
-func (s *Session) renewSoon(round int, rec *leases.Record, hurry bool) {
+func (s *Session) scheduleRenewal(generation int, rec *leases.Record, urgent bool) {
 	ttl := time.Duration(rec.TTL) * time.Second
 	wait := s.Calls.Chance.Duration(ttl/6, ttl/2)
-	if hurry {
+	if urgent {
 		wait = s.Calls.Chance.Duration(0, 300*time.Millisecond)
 	}
 	s.Run.World.After(wait, world.Client, func() {
-		if s.Keeping && s.rounds == round && !s.Run.Quiet {
-			s.renew(round, rec)
+		if s.Keeping && s.generation == generation && !s.Run.Quiet {
+			s.renew(generation, rec)
 		}
 	})
 }
@@ -102,60 +102,60 @@ func (s *Session) renewSoon(round int, rec *leases.Record, hurry bool) {
 // the question, then it waits for the leader, and the leader may be held still, too.
 const UnknownFor = 90 * time.Second
 
-func (s *Session) renew(round int, rec *leases.Record) {
+func (s *Session) renew(generation int, rec *leases.Record) {
 	s.RenewOnce(rec, func(act *leases.Answer) {
-		hurry := false
+		urgent := false
 		switch {
 		case act.Outcome == linearizability.Unknown:
 			s.Calls.Move()
-			hurry = true
+			urgent = true
 		case act.Outcome == linearizability.Refused:
 			s.Gone, s.Keeping = true, false
 			return
 		}
-		s.renewSoon(round, rec, hurry)
+		s.scheduleRenewal(generation, rec, urgent)
 	})
 }
 
 // RenewOnce asks for one renewal of a lease. then is told what came of it.
-func (s *Session) RenewOnce(rec *leases.Record, then func(act *leases.Answer)) {
+func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
 	at := len(rec.Renewals)
-	asked := s.Run.Now()
+	requestedAt := s.Run.Now()
 	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
-		Asked: asked, Until: asked + int64(UnknownFor), Outcome: linearizability.Unknown}})
-	patience := s.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
+		Asked: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: linearizability.Unknown}})
+	timeout := s.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
 	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
-	s.Calls.Invoke(patience, r, func(p Reply) {
-		v, _ := p.Value.(*pb.LeaseKeepAliveResponse)
+	s.Calls.Invoke(timeout, r, func(p Reply) {
+		resp, _ := p.Value.(*pb.LeaseKeepAliveResponse)
 		act := &rec.Renewals[at]
-		s.Renewed(rec, act, p, v)
-		then(act)
+		s.Renewed(rec, act, p, resp)
+		done(act)
 	})
 }
 
 // Renewed notes what came of a renewal. v is nil where no answer came.
-func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, p Reply, v *pb.LeaseKeepAliveResponse) {
-	asked := act.Asked
+func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, resp *pb.LeaseKeepAliveResponse) {
+	requestedAt := act.Asked
 	switch {
-	case v == nil:
-		s.say(rec, "has no answer to its renewal of lease %x, asked for at %s: %v", rec.ID, linearizability.Clock(asked), p.Value)
+	case resp == nil:
+		s.logf(rec, "has no answer to its renewal of lease %x, asked for at %s: %v", rec.ID, linearizability.Clock(requestedAt), reply.Value)
 	default:
-		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Answered, v.GetTTL(), v.GetHeader().GetRevision()
-		if v.GetTTL() == 0 {
+		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Answered, resp.GetTTL(), resp.GetHeader().GetRevision()
+		if resp.GetTTL() == 0 {
 			act.Outcome = linearizability.Refused
-			s.say(rec, "is told that lease %x is gone", rec.ID)
+			s.logf(rec, "is told that lease %x is gone", rec.ID)
 			break
 		}
 		s.Run.Counts.Renewed++
-		s.say(rec, "has renewed lease %x, as it asked at %s: %d s", rec.ID, linearizability.Clock(asked), v.GetTTL())
+		s.logf(rec, "has renewed lease %x, as it asked at %s: %d s", rec.ID, linearizability.Clock(requestedAt), resp.GetTTL())
 	}
-	if p.Refused { // no member has seen it
+	if reply.Refused { // no member has seen it
 		act.Asked, act.Until = leases.Forever, leases.Forever
 	}
 }
 
-// say tells of a call that is about the session's lease.
-func (s *Session) say(rec *leases.Record, format string, args ...any) {
+// logf tells of a call that is about the session's lease.
+func (s *Session) logf(rec *leases.Record, format string, args ...any) {
 	if s.Run.Story.Telling {
 		s.Run.Story.SayOf(story.OfClients, "client %d %s", s.Client.ID, fmt.Sprintf(format, args...))
 	}
@@ -170,21 +170,21 @@ func (s *Session) Look() {
 
 // LookAt asks how much is left of a lease, and with keys also which keys it has.
 func (s *Session) LookAt(rec *leases.Record, keys bool) {
-	asked, called := s.Run.Now(), s.Run.Stamp()
+	requestedAt, called := s.Run.Now(), s.Run.Stamp()
 	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p Reply) {
-		v, ok := p.Value.(*pb.LeaseTimeToLiveResponse)
+		resp, ok := p.Value.(*pb.LeaseTimeToLiveResponse)
 		if !ok {
 			return
 		}
-		a := leases.Answer{Act: leases.Act{Asked: asked, Until: s.Run.Now(), Outcome: linearizability.Answered}, TTL: v.GetGrantedTTL(), Remaining: v.GetTTL(),
-			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: v.GetHeader().GetRevision()}
-		for _, k := range v.GetKeys() {
-			a.Keys = append(a.Keys, string(k))
+		a := leases.Answer{Act: leases.Act{Asked: requestedAt, Until: s.Run.Now(), Outcome: linearizability.Answered}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
+			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: resp.GetHeader().GetRevision()}
+		for _, rt := range resp.GetKeys() {
+			a.Keys = append(a.Keys, string(rt))
 		}
-		if v.GetTTL() < 0 {
+		if resp.GetTTL() < 0 {
 			a.Outcome = linearizability.Refused
 		}
-		s.say(rec, "is told that lease %x has %d of %d s left, as it asked at %s", rec.ID, v.GetTTL(), v.GetGrantedTTL(), linearizability.Clock(asked))
+		s.logf(rec, "is told that lease %x has %d of %d s left, as it asked at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.Clock(requestedAt))
 		rec.Looks = append(rec.Looks, a)
 	})
 }
@@ -192,11 +192,11 @@ func (s *Session) LookAt(rec *leases.Record, keys bool) {
 // Abandon stops to keep the lease alive: it is to end by itself.
 func (s *Session) Abandon() {
 	s.Keeping = false
-	s.rounds++
+	s.generation++
 }
 
 // Revoke ends the lease.
-func (s *Session) Revoke(then func()) {
+func (s *Session) Revoke(done func()) {
 	s.Abandon()
 	rec := s.Lease
 	at := len(rec.Revokes)
@@ -209,12 +209,12 @@ func (s *Session) Revoke(then func()) {
 		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Refused:
 			act.Until, act.Outcome = s.Run.Now(), linearizability.Refused
 		}
-		then()
+		done()
 	})
 }
 
-// leaseTTL draws a TTL in seconds.
-func leaseTTL(c *setup.Setup, s source) int64 {
+// drawLeaseTTL draws a TTL in seconds.
+func drawLeaseTTL(c *setup.Setup, s randSource) int64 {
 	if c.LongLeases {
 		return s.Between(25, 40)
 	}
@@ -224,8 +224,8 @@ func leaseTTL(c *setup.Setup, s source) int64 {
 	return s.Between(1, 12)
 }
 
-// source is what draws.
-type source interface {
+// randSource is what draws.
+type randSource interface {
 	Permille(int) bool
 	Between(lo, hi int64) int64
 }
@@ -248,11 +248,11 @@ func (s *Session) List() {
 		if !ok {
 			return
 		}
-		told := leases.List{Client: s.Client.ID, Call: called, Return: r.Stamp(), Revision: resp.GetHeader().GetRevision()}
+		list := leases.List{Client: s.Client.ID, Call: called, Return: r.Stamp(), Revision: resp.GetHeader().GetRevision()}
 		for _, l := range resp.GetLeases() {
-			told.IDs = append(told.IDs, l.GetID())
+			list.IDs = append(list.IDs, l.GetID())
 		}
-		r.leaseLists = append(r.leaseLists, told)
+		r.leaseLists = append(r.leaseLists, list)
 	})
 }
 

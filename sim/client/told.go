@@ -20,14 +20,14 @@ func (a Answer) String() string {
 }
 
 // OutcomeText says what came of a call that is not in the history.
-func OutcomeText(p Reply) string {
-	switch v := p.Value.(type) {
+func OutcomeText(reply Reply) string {
+	switch v := reply.Value.(type) {
 	case proto.Message:
 		return linearizability.Text(v)
 	case error:
 		return v.Error()
 	}
-	if p.Refused {
+	if reply.Refused {
 		return ErrConnection.Error()
 	}
 	return "no answer as long as it waited"

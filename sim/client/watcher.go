@@ -22,18 +22,18 @@ import (
 // each of them was, at this member or another.
 type Watcher struct {
 	Connection
-	Packs    *prng.Source // draws the bounds of packs
-	workload *workload.Generator
-	Stream   *watchStream // nil in between
-	seen     int64        // the newest revision it was told of
-	// resume are the watches of the last stream that are to go on.
-	resume []*watches.Record
+	Packs        *prng.Source // draws the bounds of packs
+	workload     *workload.Generator
+	Stream       *watchStream // nil in between
+	seenRevision int64        // the newest revision it was told of
+	// toResume are the watches of the last stream that are to go on.
+	toResume []*watches.Record
 	// Heard, unless nil, is given each response, and decides what follows.
 	Heard func(*pb.WatchResponse)
-	// follows: a plan tells all that it says, and when it connects.
-	follows bool
-	// once: it does not reconnect.
-	once bool
+	// followsPlan: a plan tells all that it says, and when it connects.
+	followsPlan bool
+	// noReconnect: it does not reconnect.
+	noReconnect bool
 }
 
 // AddWatchers adds as many as the set-up says.
@@ -45,7 +45,7 @@ func (r *Clients) AddWatchers() {
 		r.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
 		r.Watchers = append(r.Watchers, w)
 		w.At = r.Seats[w.Chance.Intn(len(r.Seats))]
-		w.openSoon()
+		w.scheduleConnect()
 		w.ActSoon()
 	}
 }
@@ -58,8 +58,8 @@ const (
 	ObserverIDs  = 4000
 )
 
-// openSoon has the client connect, to the same member or another one.
-func (w *Watcher) openSoon() {
+// scheduleConnect has the client connect, to the same member or another one.
+func (w *Watcher) scheduleConnect() {
 	wait := w.Chance.Duration(0, time.Second)
 	if w.Run.Healed {
 		wait = w.Chance.Duration(0, 200*time.Millisecond)
@@ -69,57 +69,57 @@ func (w *Watcher) openSoon() {
 			w.At = w.Run.Seats[w.Chance.Intn(len(w.Run.Seats))]
 		}
 		if w.At.Process == nil || w.At.Host.Paused() || !Serves(w.At) || Deserted(w.At) {
-			w.openSoon()
+			w.scheduleConnect()
 			return
 		}
-		w.open()
+		w.connect()
 	})
 }
 
-// open opens a stream, with the watches that the last one had, or new ones.
-func (w *Watcher) open() {
+// connect opens a stream, with the watches that the last one had, or new ones.
+func (w *Watcher) connect() {
 	w.Stream = NewWatchStream(w)
 	w.Run.Story.SayOf(story.OfClients, "watcher %d connects to %s", w.ID, w.At.Name)
-	w.checkSoon(w.Stream)
-	resume := w.resume
-	w.resume = nil
+	w.monitor(w.Stream)
+	resume := w.toResume
+	w.toResume = nil
 	for _, old := range resume {
 		r := proto.CloneOf(old.Request)
 		r.StartRevision, r.WatchId = old.Next(), 0
 		w.Create(r, old)
 	}
 	if len(resume) == 0 {
-		w.createNew()
+		w.createRandom()
 	}
 }
 
-// checkSoon notices, some time after, that the member is gone.
-func (w *Watcher) checkSoon(s *watchStream) {
+// monitor notices, some time after, that the member is gone.
+func (w *Watcher) monitor(s *watchStream) {
 	s.Look(func() {
 		switch {
 		case w.Stream != s:
 		case !s.Stands() || Deserted(s.To):
-			w.hangUp()
+			w.disconnect()
 		default:
-			w.checkSoon(s)
+			w.monitor(s)
 		}
 	})
 }
 
-// hangUp ends the stream, from the client's side or because there is no other side any more.
-func (w *Watcher) hangUp() {
+// disconnect ends the stream, from the client's side or because there is no other side any more.
+func (w *Watcher) disconnect() {
 	s := w.Stream
 	w.Stream = nil
 	s.Close()
 	for _, rec := range s.Records {
 		rec.Live = false
 		if rec.CancelCall == 0 && !rec.Wrong() && !s.Ended[rec] && w.Chance.Permille(800) {
-			w.resume = append(w.resume, rec)
+			w.toResume = append(w.toResume, rec)
 		}
 	}
 	w.Run.Story.SayOf(story.OfClients, "watcher %d hangs up", w.ID)
-	if !w.once {
-		w.openSoon()
+	if !w.noReconnect {
+		w.scheduleConnect()
 	}
 }
 
@@ -144,41 +144,41 @@ func (w *Watcher) act() {
 	switch c.Weighted([]int{5, 3, 1, 1, 4, 2, 2}) {
 	case 0:
 		for range 1 + c.Weighted([]int{4, 2, 1, 1}) {
-			w.createNew()
+			w.createRandom()
 		}
 		if c.Permille(300) { // as soon as that: its answer must not pass over what the watches have yet to see
 			s.AskProgress()
 		}
 	case 1:
-		if rec := s.pick(); rec != nil && !s.askedAgain(s.idOf(rec)) {
+		if rec := s.pick(); rec != nil && !s.isIDRequested(s.idOf(rec)) {
 			s.cancel(rec, s.idOf(rec))
 		}
 	case 2:
-		s.cancelUnheard()
+		s.createAndCancel()
 	case 3:
-		s.send(cancelRequest(unheardID)) // of no watch: no answer comes
+		s.send(cancelRequest(earlyCancelIDBase)) // of no watch: no answer comes
 	case 4:
-		for range 1 + len(s.account.ProgressAsked)%3 { // also several in a row
+		for range 1 + len(s.record.ProgressAsked)%3 { // also several in a row
 			s.AskProgress()
 		}
 	case 5:
-		w.hangUp()
+		w.disconnect()
 	case 6:
 		// The client reads nothing for a while.
-		s.slowFor(c.Duration(100*time.Millisecond, 15*time.Second))
+		s.stallFor(c.Duration(100*time.Millisecond, 15*time.Second))
 	}
 }
 
-// askedAgain says whether a request without an answer names the id of a watch. If the member has
+// isIDRequested says whether a request without an answer names the id of a watch. If the member has
 // ended that watch meanwhile, the new one gets the id, and a cancel would hit it.
-func (s *watchStream) askedAgain(id int64) bool {
+func (s *watchStream) isIDRequested(id int64) bool {
 	return id != 0 && slices.ContainsFunc(s.Records, func(rec *watches.Record) bool {
 		return len(rec.Told) == 0 && rec.Request.GetWatchId() == id
 	})
 }
 
-// createNew begins a watch of any kind.
-func (w *Watcher) createNew() {
+// createRandom begins a watch of any kind.
+func (w *Watcher) createRandom() {
 	s := w.Stream
 	if s.Live() >= WatchesMost {
 		return
@@ -189,20 +189,20 @@ func (w *Watcher) createNew() {
 			taken = append(taken, s.idOf(rec))
 		}
 	}
-	w.Create(w.workload.Watch(w.known(), taken), nil)
+	w.Create(w.workload.Watch(w.knownRevisions(), taken), nil)
 }
 
-func (w *Watcher) known() workload.Known {
-	return workload.Known{Revision: w.seen, Compacted: w.Run.Compacted}
+func (w *Watcher) knownRevisions() workload.Known {
+	return workload.Known{Revision: w.seenRevision, Compacted: w.Run.Compacted}
 }
 
-// unheardID is below the ids of watches that are asked for and ended at once. No other watch has such an id.
-const unheardID = 1 << 40
+// earlyCancelIDBase is below the ids of watches that are asked for and ended at once. No other watch has such an id.
+const earlyCancelIDBase = 1 << 40
 
-// cancelUnheard asks for a watch from the past on, and for its end right after that. So the end comes while the watch has much to tell.
-func (s *watchStream) cancelUnheard() {
-	r := s.w.workload.Watch(s.w.known(), nil)
-	r.StartRevision, r.WatchId = max(1, s.w.Run.Compacted), unheardID+1+int64(len(s.Records))
+// createAndCancel asks for a watch from the past on, and for its end right after that. So the end comes while the watch has much to tell.
+func (s *watchStream) createAndCancel() {
+	r := s.watcher.workload.Watch(s.watcher.knownRevisions(), nil)
+	r.StartRevision, r.WatchId = max(1, s.watcher.Run.Compacted), earlyCancelIDBase+1+int64(len(s.Records))
 	s.cancel(s.create(r, nil), r.GetWatchId())
 }
 
@@ -211,25 +211,25 @@ func (w *Watcher) Create(r *pb.WatchCreateRequest, resumes *watches.Record) {
 	w.Stream.create(r, resumes)
 }
 
-// told takes one response, on a stream that still stands.
-func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
+// handleResponse takes one response, on a stream that still stands.
+func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
 	r := w.Run
-	now := watches.Told{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
+	told := watches.Told{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
 	r.World.Note(world.Judged, uint64(s.To.Peer.ID), uint64(resp.GetWatchId()), hashOf(resp))
-	s.tellTold(resp)
+	s.logResponse(resp)
 	if w.Heard != nil {
 		w.Heard(resp)
 	}
-	w.seen = max(w.seen, resp.GetHeader().GetRevision())
+	w.seenRevision = max(w.seenRevision, resp.GetHeader().GetRevision())
 	r.Counts.Told += uint64(len(resp.GetEvents()))
 	s.countPacks(resp)
 	if resp.GetCreated() {
 		rec := s.pending[0]
 		s.pending = s.pending[1:]
-		rec.Told = append(rec.Told, now)
+		rec.Told = append(rec.Told, told)
 		if resp.GetCanceled() {
 			rec.Live, s.Ended[rec] = false, true
-			w.forbidden(s, resp)
+			w.handleInvalidToken(s, resp)
 			return
 		}
 		// The member may have ended a watch, and given its id to this one, before the client has read
@@ -243,24 +243,24 @@ func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uin
 	if resp.GetWatchId() == -1 {
 		for _, rec := range s.Records {
 			if len(rec.Told) > 0 && !s.Ended[rec] {
-				rec.Told = append(rec.Told, now)
+				rec.Told = append(rec.Told, told)
 			}
 		}
 		return
 	}
 	rec := s.byID[resp.GetWatchId()]
-	if rec != nil && rec.Release(now) {
+	if rec != nil && rec.Release(told) {
 		return
 	}
 	if rec == nil || s.Ended[rec] {
 		r.Fail(&cluster.Failure{Promise: "watch: a response has its watch", Story: "there is no watch " + linearizability.Text(resp)})
 		return
 	}
-	rec.Told = append(rec.Told, now)
+	rec.Told = append(rec.Told, told)
 	if resp.GetCanceled() {
 		rec.Live, s.Ended[rec] = false, true
-		w.forbidden(s, resp)
-		w.unread(s, rec, resp.GetCancelReason())
+		w.handleInvalidToken(s, resp)
+		w.maybeResumeElsewhere(s, rec, resp.GetCancelReason())
 		if resp.GetCompactRevision() > 0 {
 			r.Counts.Overtaken++
 			if len(rec.Told) > 2 && len(rec.Told[len(rec.Told)-2].Response.GetEvents()) > 0 {
@@ -271,48 +271,48 @@ func (w *Watcher) told(s *watchStream, resp *pb.WatchResponse, from, applied uin
 			if rec.CancelCall == 0 && len(s.Records)%2 == 0 { // as etcd's Go client does
 				s.cancel(rec, resp.GetWatchId())
 			}
-			again := proto.CloneOf(rec.Request)
-			again.StartRevision, again.WatchId = resp.GetCompactRevision(), 0
-			w.Create(again, nil)
+			retry := proto.CloneOf(rec.Request)
+			retry.StartRevision, retry.WatchId = resp.GetCompactRevision(), 0
+			w.Create(retry, nil)
 		}
 	}
 }
 
-// forbidden has the client come again, with a new token, where it was told that its token is void.
-func (w *Watcher) forbidden(s *watchStream, resp *pb.WatchResponse) {
-	for _, void := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
-		if resp.GetCancelReason() == void.Error() && w.Who != nil {
-			w.Who.Heard(void)
+// handleInvalidToken has the client come again, with a new token, where it was told that its token is void.
+func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
+	for _, authErr := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
+		if resp.GetCancelReason() == authErr.Error() && w.Who != nil {
+			w.Who.Heard(authErr)
 			w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
-				if w.Stream == s && !w.follows {
-					w.hangUp()
+				if w.Stream == s && !w.followsPlan {
+					w.disconnect()
 				}
 			})
 		}
 	}
 }
 
-// unread has the client go on elsewhere, where it was told that the next value can't be read, or
+// maybeResumeElsewhere has the client go on elsewhere, where it was told that the next value can't be read, or
 // that there is no memory for the next revision. So it does where a member that lags has switched
 // authentication on, and the stream's token is newer than all that this member knows.
-func (w *Watcher) unread(s *watchStream, rec *watches.Record, reason string) {
+func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reason string) {
 	damaged := s.To.ValuesDamaged && strings.Contains(reason, "can't be read")
-	unjudged := reason == watches.Behind && s.show.Token != ""
-	if !damaged && !unjudged && !strings.Contains(reason, noMemory) { // see watchStream.stepped
+	memberBehind := reason == watches.Behind && s.credential.Token != ""
+	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) { // see watchStream.stepped
 		return
 	}
 	rec.Unread = true
-	w.resume = append(w.resume, rec)
+	w.toResume = append(w.toResume, rec)
 	w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
 		if w.Stream == s {
-			w.hangUp()
+			w.disconnect()
 		}
 	})
 }
 
 // countPacks notes what kinds of packs a run reaches.
 func (s *watchStream) countPacks(resp *pb.WatchResponse) {
-	e, counts := resp.GetEvents(), &s.w.Run.Counts
+	e, counts := resp.GetEvents(), &s.watcher.Run.Counts
 	if len(e) == 0 || e[0].GetKv().GetModRevision() == e[len(e)-1].GetKv().GetModRevision() {
 		return
 	}
@@ -323,24 +323,24 @@ func (s *watchStream) countPacks(resp *pb.WatchResponse) {
 }
 
 // WatchKey watches one key at the client's member, which must be running, until cancel is called.
-func (c *Client) WatchKey(key []byte, heard func(*pb.WatchResponse)) (cancel func()) {
-	cancel, _ = c.WatchKeyUntilEnd(key, heard)
+func (c *Client) WatchKey(key []byte, onResponse func(*pb.WatchResponse)) (cancel func()) {
+	cancel, _ = c.WatchKeyUntilEnd(key, onResponse)
 	return cancel
 }
 
 // WatchKeyUntilEnd is WatchKey. open reports whether the stream has neither ended nor been lost.
 func (c *Client) WatchKeyUntilEnd(
-	key []byte, heard func(*pb.WatchResponse),
+	key []byte, onResponse func(*pb.WatchResponse),
 ) (cancel func(), open func() bool) {
 	r := c.Run
-	w := &Watcher{Connection: c.Connection, Packs: c.Chance, Heard: heard, once: true}
+	w := &Watcher{Connection: c.Connection, Packs: c.Chance, Heard: onResponse, noReconnect: true}
 	r.Watchers = append(r.Watchers, w)
 	w.Stream = NewWatchStream(w)
 	w.Create(&pb.WatchCreateRequest{Key: key}, nil)
 	cancel = func() {
 		r.Watchers = slices.DeleteFunc(r.Watchers, func(other *Watcher) bool { return other == w })
 		if w.Stream != nil {
-			w.hangUp()
+			w.disconnect()
 		}
 	}
 	return cancel, func() bool { return w.Stream != nil && w.Stream.Stands() }

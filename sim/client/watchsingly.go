@@ -7,16 +7,16 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// singly holds a stream to the promise that a live watch gets one response for each revision,
+// packingChecker holds a stream to the promise that a live watch gets one response for each revision,
 // unless the stream is far behind.
-type singly struct {
+type packingChecker struct {
 	farBehind int // after so many responses without a rest, a stream may be far behind
 	responses int // since it last had nothing to do
 }
 
 // check takes what a step has brought, and how far the watches were before it. It says what is
 // wrong, if anything is.
-func (s *singly) check(before []watch.Cursor, out []watch.Response, more bool) (story string) {
+func (s *packingChecker) check(before []watch.Cursor, out []watch.Response, more bool) (problem string) {
 	for _, r := range out {
 		live := slices.ContainsFunc(before, func(c watch.Cursor) bool { return c.Watch == r.WatchID && c.Level })
 		if !live || len(r.Events) == 0 || s.responses >= s.farBehind {

@@ -12,19 +12,19 @@ import (
 type Actors struct {
 	*client.Clients
 	// What several of them know of each other.
-	crowds      int
-	lockers     []*locker
-	executioner *executioner
-	operated    bool // somebody looks after the space
-	// repeats draws when operators ask for what is done already; nil: they never do.
-	repeats *prng.Source
+	bulkRenewers     int
+	lockers          []*locker
+	waiterRevoker    *waiterRevoker
+	hasQuotaOperator bool // somebody looks after the space
+	// repeatRNG draws when operators ask for what is done already; nil: they never do.
+	repeatRNG *prng.Source
 	// OperatorOnCall has the operator clear alarms although the other clients are quiet.
 	OperatorOnCall bool
 }
 
 // New returns a run's actors. None is there yet.
 func New(c *client.Clients) *Actors {
-	c.On.RoleChanged.Add(noteLeading)
+	c.On.RoleChanged.Add(recordStepDown)
 	return &Actors{Clients: c}
 }
 
@@ -42,30 +42,30 @@ const ExecutionerPart, TurnoverPart, CalmClients = "executioner", "turnover", "c
 // Kinds are the clients beside those of the mix. A new one goes to the end.
 var Kinds = []Kind{
 	{Name: "watchers", Add: (*Actors).AddWatchers},
-	{Name: "holders", Add: addHolders},
-	{Name: "crowd", Add: addCrowds},
+	{Name: "holders", Add: addLeaseHolders},
+	{Name: "crowd", Add: maybeAddBulkRenewer},
 	{Name: "lockers", Add: addLockers},
 	{Name: "candidates", Add: addCandidates},
-	{Name: "guessers", Add: addGuessers},
-	{Name: "operator", Add: addOperator},
-	{Name: "echoes", Add: addEchoes},
-	{Name: "reapers", Add: addReapers},
-	{Name: ExecutionerPart, Add: addExecutioner},
-	{Name: "strangers", Add: addStrangers},
-	{Name: "sharers", Add: addSharers},
+	{Name: "guessers", Add: addBatchCompactor},
+	{Name: "operator", Add: addQuotaOperator},
+	{Name: "echoes", Add: addReadAfterWrite},
+	{Name: "reapers", Add: addTombstoneCompactor},
+	{Name: ExecutionerPart, Add: addWaiterRevoker},
+	{Name: "strangers", Add: maybeAddLeaseProber},
+	{Name: "sharers", Add: addSharedLeaseClients},
 	{Name: "downgrader", Add: addDowngrader},
 	{Name: "administrator", Add: addAdministrator},
-	{Name: "snoop", Add: addSnoop},
-	{Name: "coowners", Add: addCoowners},
-	{Name: "tidier", Add: addTidier},
-	{Name: "archivist", Add: addArchivist},
-	{Name: "rivals", Add: addRivals},
-	{Name: "twins", Add: addTwins},
-	{Name: "rowdies", Add: addRowdies},
+	{Name: "snoop", Add: addPermissionProber},
+	{Name: "coowners", Add: addLeaseCoOwners},
+	{Name: "tidier", Add: addDefragmenter},
+	{Name: "archivist", Add: addBackupClient},
+	{Name: "rivals", Add: addHotKeyPair},
+	{Name: "twins", Add: addBatchedPutPair},
+	{Name: "rowdies", Add: addBurstListers},
 	{Name: "slow readers", Add: func(r *Actors) { r.Checks.AddSlowReaders() }, Silent: true},
-	{Name: TurnoverPart, Add: beginTurnover},
-	{Name: "inquirers", Add: addInquirers},
-	{Name: "laggard", Add: addLaggard},
+	{Name: TurnoverPart, Add: startMembershipChanges},
+	{Name: "inquirers", Add: addInspectors},
+	{Name: "laggard", Add: addSlowCompactor},
 	{Name: "repeats", Add: allowRepeats, Silent: true},
 	{Name: "load", Add: (*Actors).AddLoad},
 }
@@ -73,27 +73,29 @@ var Kinds = []Kind{
 // allowRepeats has the operators of half of the runs ask twice, and where there is nothing to do.
 func allowRepeats(r *Actors) {
 	if prng.New(r.Setup.Seed, "operators repeat").Permille(500) {
-		r.repeats = r.World.Stream("repeats")
+		r.repeatRNG = r.World.Stream("repeats")
 	}
 }
 
-// needless draws whether an operator's next request is such a one.
-func (r *Actors) needless() bool { return r.repeats != nil && !r.Healed && r.repeats.Permille(400) }
+// shouldRepeat draws whether an operator's next request is such a one.
+func (r *Actors) shouldRepeat() bool {
+	return r.repeatRNG != nil && !r.Healed && r.repeatRNG.Permille(400)
+}
 
 // FollowPlan has all requests made that the plan tells, if there is one.
 func FollowPlan(r *Actors) {
-	upkeep := &planUpkeep{run: r}
-	var changes *steward
+	maintenance := &planMaintenance{actors: r}
+	var membership *membershipOperator
 	r.Follow(func(e *plan.Event) func() {
 		if client.IsUpkeep(e.Request) {
-			return func() { upkeep.make(e) }
+			return func() { maintenance.send(e) }
 		}
-		if changes == nil {
+		if membership == nil {
 			r.AllowChanges()
-			changes = newSteward(r)
-			changes.follows = true
+			membership = newMembershipOperator(r)
+			membership.followsPlan = true
 		}
-		return func() { changes.follow(e) }
+		return func() { membership.sendPlanned(e) }
 	})
 }
 
@@ -109,13 +111,13 @@ func JoinCalm(r *Actors) {
 	for _, w := range r.Watchers {
 		w.ActSoon()
 	}
-	addStranger(r, 1)
-	addHolder(r, 10)
-	addCrowds(r)
+	addLeaseProber(r, 1)
+	addLeaseHolder(r, 10)
+	maybeAddBulkRenewer(r)
 	for i := range 2 {
 		addLocker(r, 10+i)
 		addCandidate(r, 10+i)
 	}
-	addSharer(r, 2, client.LockName)
-	addSharer(r, 3, client.ElectionName)
+	addSharedLeaseClient(r, 2, client.LockName)
+	addSharedLeaseClient(r, 3, client.ElectionName)
 }

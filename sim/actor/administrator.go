@@ -25,14 +25,14 @@ import (
 type administrator struct {
 	*client.Client
 	actors *Actors
-	// pretender is somebody who asks for the same, and may not have it.
-	pretender *client.Client
-	granted   []*pb.AuthRoleGrantPermissionRequest
-	coowned   *prng.Source // draws permissions for keys on the leases of several users
-	hashes    *prng.Source // draws how a password is changed
-	// settles: all faults have ended, and these are the last changes. settled: they are made.
-	settles, settled bool
-	begun            bool // a request has come into the log
+	// nonRoot is somebody who asks for the same, and may not have it.
+	nonRoot      *client.Client
+	granted      []*pb.AuthRoleGrantPermissionRequest
+	sharedKeyRNG *prng.Source // draws permissions for keys on the leases of several users
+	passwordRNG  *prng.Source // draws how a password is changed
+	// settling: all faults have ended, and these are the last changes. settled: they are made.
+	settling, settled bool
+	anyLogged         bool // a request has come into the log
 }
 
 // addAdministrator adds one to the runs that have users.
@@ -40,83 +40,83 @@ func addAdministrator(r *Actors) {
 	if !r.Setup.Users {
 		return
 	}
-	a := &administrator{Client: r.Add(), actors: r, pretender: r.Add(), coowned: r.World.Stream("permissions of coowners")}
-	a.hashes = r.World.Stream("password changes")
+	a := &administrator{Client: r.Add(), actors: r, nonRoot: r.Add(), sharedKeyRNG: r.World.Stream("permissions of coowners")}
+	a.passwordRNG = r.World.Stream("password changes")
 	r.ActAs(&a.Connection, "administrator", client.RootUser)
-	r.ActAs(&a.pretender.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
-	a.pretender.Done = func(bool) {}
+	r.ActAs(&a.nonRoot.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
+	a.nonRoot.Done = func(bool) {}
 	r.Unsettled = append(r.Unsettled, func() string {
 		if a.settled {
 			return ""
 		}
 		return "the administrator still changes users"
 	})
-	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.carryOut(a.foundation(true), a.rest) })
+	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.runSteps(a.setupSteps(true), a.scheduleNext) })
 }
 
-// olderBuilds is what a member says while some members can't store users.
-const olderBuilds = "detcd: users and roles need all members to run this version or a newer one; upgrade the others first"
+// errTextOlderBuilds is what a member says while some members can't store users.
+const errTextOlderBuilds = "detcd: users and roles need all members to run this version or a newer one; upgrade the others first"
 
 // roleOf is the role that a user has at first.
 func roleOf(user string) string { return user + "'s" }
 
-func (a *administrator) password() string {
+func (a *administrator) drawPassword() string {
 	return client.Passwords[a.Chance.Intn(len(client.Passwords))]
 }
 
-// foundation makes all users and roles as they are at first, whatever there is.
-func (a *administrator) foundation(on bool) []proto.Message {
+// setupSteps makes all users and roles as they are at first, whatever there is.
+func (a *administrator) setupSteps(enableAuth bool) []proto.Message {
 	steps := []proto.Message{
-		&pb.AuthUserAddRequest{Name: client.RootUser, Password: a.password()},
+		&pb.AuthUserAddRequest{Name: client.RootUser, Password: a.drawPassword()},
 		&pb.AuthUserGrantRoleRequest{User: client.RootUser, Role: client.RootUser},
-		&pb.AuthUserAddRequest{Name: client.StaffUser, Password: a.password()},
+		&pb.AuthUserAddRequest{Name: client.StaffUser, Password: a.drawPassword()},
 		&pb.AuthRoleAddRequest{Name: client.StaffUser},
 		&pb.AuthRoleGrantPermissionRequest{Name: client.StaffUser, Perm: &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte{0}, RangeEnd: []byte{0}}},
 		&pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser},
 	}
 	for _, g := range client.Guests {
-		steps = append(steps, &pb.AuthUserAddRequest{Name: g, Password: a.password()}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.grant(roleOf(g)),
+		steps = append(steps, &pb.AuthUserAddRequest{Name: g, Password: a.drawPassword()}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.drawGrant(roleOf(g)),
 			&pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	}
-	if on {
+	if enableAuth {
 		return append(steps, &pb.AuthEnableRequest{})
 	}
 	return append(steps, &pb.AuthDisableRequest{})
 }
 
-// carryOut makes requests one after the other. Each is made until it is certain what came of it.
-func (a *administrator) carryOut(steps []proto.Message, then func()) {
-	if a.Run.Healed && !a.settles {
+// runSteps makes requests one after the other. Each is made until it is certain what came of it.
+func (a *administrator) runSteps(steps []proto.Message, done func()) {
+	if a.Run.Healed && !a.settling {
 		a.settle()
 		return
 	}
 	if len(steps) == 0 {
-		then()
+		done()
 		return
 	}
-	if p := a.At.Process; a.Run.Healed && !a.begun && p != nil && p.Member.Status().Format < format.Users {
+	if p := a.At.Process; a.Run.Healed && !a.anyLogged && p != nil && p.Member.Status().Format < format.Users {
 		a.settled = true // some member can't store users, so there are none
 		return
 	}
-	a.ask(steps[0], func(certain bool) {
+	a.send(steps[0], func(certain bool) {
 		pause := 200 * time.Millisecond // it may have to log in
 		if certain {
-			a.begun, steps, pause = true, steps[1:], 50*time.Millisecond
+			a.anyLogged, steps, pause = true, steps[1:], 50*time.Millisecond
 		}
-		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.carryOut(steps, then) })
+		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.runSteps(steps, done) })
 	})
 }
 
-// heldBack reports that a member's build cannot store users. The refusal then takes a request
+// hasOlderBuild reports that a member's build cannot store users. The refusal then takes a request
 // timeout, which may be longer than this client waits.
-func (a *administrator) heldBack() bool {
+func (a *administrator) hasOlderBuild() bool {
 	return slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
 		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
 	})
 }
 
-// ask makes one request.
-func (a *administrator) ask(m proto.Message, then func(certain bool)) {
+// send makes one request.
+func (a *administrator) send(m proto.Message, done func(certain bool)) {
 	if a.Chance.Permille(200) {
 		a.Move()
 	}
@@ -125,24 +125,24 @@ func (a *administrator) ask(m proto.Message, then func(certain bool)) {
 	a.Done = func(ok bool) {
 		o := &r.History[op]
 		if ok {
-			a.noted(m)
-		} else if client.Says(o.Err, olderBuilds) || r.Healed && a.heldBack() {
+			a.recordPassword(m)
+		} else if client.Says(o.Err, errTextOlderBuilds) || r.Healed && a.hasOlderBuild() {
 			verdict.NoUsers.If(&r.Counts, true)
 			if a.settled = r.Healed; !a.settled {
-				a.rest()
+				a.scheduleNext()
 			}
 			return
 		} else if o.Index == 0 {
 			a.Move()
 		}
 		// What is refused at its place in the log was so for a reason: the user is there already, or is not.
-		then(ok || o.Outcome == linearizability.Refused && o.Index > 0 && !client.OfIdentity(o.Err))
+		done(ok || o.Outcome == linearizability.Refused && o.Index > 0 && !client.OfIdentity(o.Err))
 	}
 	op = a.Send(m, "")
 }
 
-// noted keeps what everybody is told of passwords.
-func (a *administrator) noted(m proto.Message) {
+// recordPassword keeps what everybody is told of passwords.
+func (a *administrator) recordPassword(m proto.Message) {
 	switch r := m.(type) {
 	case *pb.AuthUserAddRequest:
 		a.Run.Passwords[r.GetName()] = r.GetPassword()
@@ -156,18 +156,18 @@ func (a *administrator) noted(m proto.Message) {
 	}
 }
 
-func (a *administrator) rest() {
+func (a *administrator) scheduleNext() {
 	r := a.Run
-	most := 2 * time.Second
+	maxDelay := 2 * time.Second
 	if a.Chance.Permille(200) {
-		most = 6 * time.Second
+		maxDelay = 6 * time.Second
 	}
-	r.World.After(a.Chance.Duration(0, most), world.Client, func() {
+	r.World.After(a.Chance.Duration(0, maxDelay), world.Client, func() {
 		switch {
 		case r.Healed:
 			a.settle()
 		case r.HistoryFull():
-			a.rest()
+			a.scheduleNext()
 		default:
 			a.act()
 		}
@@ -176,33 +176,33 @@ func (a *administrator) rest() {
 
 // settle ends all changes, so that everybody may do again what the end of a run asks for.
 func (a *administrator) settle() {
-	a.settles = true
-	a.carryOut(a.foundation(a.Chance.Permille(700)), func() { a.settled = true })
+	a.settling = true
+	a.runSteps(a.setupSteps(a.Chance.Permille(700)), func() { a.settled = true })
 }
 
 // act makes one change, or a few that belong together.
 func (a *administrator) act() {
 	var steps []proto.Message
-	for _, step := range a.changes() {
-		if steps = append(steps, step); a.actors.needless() {
+	for _, step := range a.drawChanges() {
+		if steps = append(steps, step); a.actors.shouldRepeat() {
 			steps = append(steps, proto.Clone(step))
 		}
 	}
-	if p := a.pretender; len(steps) > 0 && p.Op < 0 && a.Chance.Permille(400) {
+	if p := a.nonRoot; len(steps) > 0 && p.Op < 0 && a.Chance.Permille(400) {
 		p.Move()
 		p.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")
 	}
-	a.carryOut(steps, a.rest)
+	a.runSteps(steps, a.scheduleNext)
 }
 
-// changes draws what is to be changed, or asked.
-func (a *administrator) changes() (steps []proto.Message) {
+// drawChanges draws what is to be changed, or asked.
+func (a *administrator) drawChanges() (steps []proto.Message) {
 	c := a.Chance
 	g := client.Guests[c.Intn(len(client.Guests))]
 	other := client.Guests[c.Intn(len(client.Guests))]
 	switch c.Weighted([]int{8, 8, 4, 4, 4, 2, 2, 2, 3, 4}) {
 	case 0:
-		steps = append(steps, a.grant(roleOf(g)))
+		steps = append(steps, a.drawGrant(roleOf(g)))
 	case 1:
 		if n := len(a.granted); n > 0 {
 			old := a.granted[c.Intn(n)]
@@ -216,28 +216,28 @@ func (a *administrator) changes() (steps []proto.Message) {
 		name := append([]string{client.RootUser, client.StaffUser}, client.Guests...)[c.Intn(2+len(client.Guests))]
 		steps = append(steps, a.passwordChanges(name)...)
 	case 5:
-		steps = append(steps, &pb.AuthUserDeleteRequest{Name: g}, a.newcomer(g), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
+		steps = append(steps, &pb.AuthUserDeleteRequest{Name: g}, a.drawUserAdd(g), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	case 6:
-		steps = append(steps, &pb.AuthRoleDeleteRequest{Role: roleOf(g)}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.grant(roleOf(g)), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
+		steps = append(steps, &pb.AuthRoleDeleteRequest{Role: roleOf(g)}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.drawGrant(roleOf(g)), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	case 7:
-		steps = append(steps, &pb.AuthDisableRequest{}, a.question(), &pb.AuthEnableRequest{})
+		steps = append(steps, &pb.AuthDisableRequest{}, a.drawQuery(), &pb.AuthEnableRequest{})
 	case 8:
-		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: client.StaffUser, Role: client.StaffUser}, a.question(), &pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser})
+		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: client.StaffUser, Role: client.StaffUser}, a.drawQuery(), &pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser})
 	case 9:
-		steps = append(steps, a.question())
+		steps = append(steps, a.drawQuery())
 	}
 	return steps
 }
 
 // passwordChanges sets a user's password, at times by its hash. A guest may be locked out first.
 func (a *administrator) passwordChanges(name string) []proto.Message {
-	r := &pb.AuthUserChangePasswordRequest{Name: name, Password: a.password()}
-	r.HashedPassword = a.claimed()
-	if a.hashes.Permille(400) {
+	r := &pb.AuthUserChangePasswordRequest{Name: name, Password: a.drawPassword()}
+	r.HashedPassword = a.drawForgedHash()
+	if a.passwordRNG.Permille(400) {
 		r.HashedPassword = encodedHash(r.Password)
 		r.Password = ""
 	}
-	if slices.Contains(client.Guests, name) && a.hashes.Permille(300) {
+	if slices.Contains(client.Guests, name) && a.passwordRNG.Permille(300) {
 		return []proto.Message{&pb.AuthUserChangePasswordRequest{Name: name}, r}
 	}
 	return []proto.Message{r}
@@ -247,24 +247,24 @@ func encodedHash(password string) string {
 	return base64.StdEncoding.EncodeToString([]byte(model.HashOf(password)))
 }
 
-// newcomer adds a user, who has no password at times.
-func (a *administrator) newcomer(name string) *pb.AuthUserAddRequest {
+// drawUserAdd adds a user, who has no password at times.
+func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
 	if a.Chance.Permille(150) {
 		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
 	}
-	return &pb.AuthUserAddRequest{Name: name, Password: a.password(), HashedPassword: a.claimed()}
+	return &pb.AuthUserAddRequest{Name: name, Password: a.drawPassword(), HashedPassword: a.drawForgedHash()}
 }
 
-// claimed is a hash that a client sends along. Members must make their own.
-func (a *administrator) claimed() string {
+// drawForgedHash is a hash that a client sends along. Members must make their own.
+func (a *administrator) drawForgedHash() string {
 	if a.Chance.Permille(200) {
 		return model.HashOf("")
 	}
 	return ""
 }
 
-// question asks for what there is.
-func (a *administrator) question() proto.Message {
+// drawQuery asks for what there is.
+func (a *administrator) drawQuery() proto.Message {
 	g := client.Guests[a.Chance.Intn(len(client.Guests))]
 	switch a.Chance.Intn(5) {
 	case 0:
@@ -279,8 +279,8 @@ func (a *administrator) question() proto.Message {
 	return &pb.AuthRoleGetRequest{Role: roleOf(g)}
 }
 
-// grant lets a role read or write some range of keys, or both.
-func (a *administrator) grant(role string) *pb.AuthRoleGrantPermissionRequest {
+// drawGrant lets a role read or write some range of keys, or both.
+func (a *administrator) drawGrant(role string) *pb.AuthRoleGrantPermissionRequest {
 	c := a.Chance
 	group := []string{"a", "b", "z", leaseGroup, client.LockGroup}[c.Weighted([]int{3, 2, 7, 1, 1})]
 	key := func(n int) []byte { return fmt.Appendf(nil, "%s/%02d", group, n) }
@@ -296,8 +296,8 @@ func (a *administrator) grant(role string) *pb.AuthRoleGrantPermissionRequest {
 	case 4:
 		p.Key, p.RangeEnd = []byte{0}, []byte{0}
 	}
-	if a.coowned.Permille(400) {
-		p.Key, p.RangeEnd = []byte(coownedKeys[a.coowned.Intn(len(coownedKeys))]), nil
+	if a.sharedKeyRNG.Permille(400) {
+		p.Key, p.RangeEnd = []byte(sharedLeaseKeys[a.sharedKeyRNG.Intn(len(sharedLeaseKeys))]), nil
 	}
 	r := &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: p}
 	a.granted = append(a.granted, r)

@@ -18,62 +18,62 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// archivistID is its number as a client.
-const archivistID = client.ObserverIDs + 600
+// backupClientID is its number as a client.
+const backupClientID = client.ObserverIDs + 600
 
-// archivist takes backups while there is trouble, piece by piece, from any member. It makes a state of each that comes to its end.
-type archivist struct {
+// backupClient takes backups while there is trouble, piece by piece, from any member. It makes a state of each that comes to its end.
+type backupClient struct {
 	*client.Connection
-	half    *prng.Source // see midway
-	follows bool         // a plan tells when it takes one
+	compactionRNG *prng.Source // see midway
+	followsPlan   bool         // a plan tells when it takes one
 }
 
-// addArchivist adds one to some of the runs.
-func addArchivist(r *Actors) {
+// addBackupClient adds one to some of the runs.
+func addBackupClient(r *Actors) {
 	if prng.New(r.Setup.Seed, "backups").Permille(350) {
-		newArchivist(r).rest()
+		newBackupClient(r).scheduleNext()
 	}
 }
 
-func newArchivist(r *Actors) *archivist {
-	c := &client.Connection{Run: r.Clients, ID: archivistID, Chance: r.World.Stream("archivist"), At: r.Seats[0],
+func newBackupClient(r *Actors) *backupClient {
+	c := &client.Connection{Run: r.Clients, ID: backupClientID, Chance: r.World.Stream("archivist"), At: r.Seats[0],
 		Part: r.Part}
 	r.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
-	return &archivist{Connection: c, half: r.World.Stream("unfinished compactions")}
+	return &backupClient{Connection: c, compactionRNG: r.World.Stream("unfinished compactions")}
 }
 
-func (a *archivist) rest() {
-	if a.follows {
+func (a *backupClient) scheduleNext() {
+	if a.followsPlan {
 		return
 	}
 	a.Run.World.After(a.Chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
 		if !a.Run.Settling() {
 			a.Move()
-			a.take()
+			a.takeBackup()
 		}
 	})
 }
 
-// taking is a backup on its way.
-type taking struct {
-	*archivist
-	to   *cluster.Seat
-	file []byte
-	last []byte // the last piece
+// backupDownload is a backup on its way.
+type backupDownload struct {
+	*backupClient
+	member    *cluster.Seat
+	file      []byte
+	lastChunk []byte // the last piece
 }
 
-// take has a member send a backup. Some pieces follow when those before have come to the client.
-func (a *archivist) take() {
-	t := &taking{archivist: a, to: a.At}
+// takeBackup has a member send a backup. Some pieces follow when those before have come to the client.
+func (a *backupClient) takeBackup() {
+	t := &backupDownload{backupClient: a, member: a.At}
 	r := &pb.SnapshotRequest{}
 	e := a.Prepare(a.Chance.Duration(time.Second, 20*time.Second), r, func(p client.Reply) {
 		if client.Is[*pb.SnapshotResponse](p.Value) {
 			t.restore()
 		}
-		a.rest()
+		a.scheduleNext()
 	})
 	e.Hears = func(m proto.Message) {
-		t.file, t.last = append(t.file, t.last...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
+		t.file, t.lastChunk = append(t.file, t.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
 		if a.Chance.Permille(500) {
 			e.Link.StallFor(a.Chance.Duration(0, 400*time.Millisecond))
 		}
@@ -83,21 +83,21 @@ func (a *archivist) take() {
 }
 
 // restore makes a state of a whole backup, and notes what it is like.
-func (t *taking) restore() {
+func (t *backupDownload) restore() {
 	run := t.Run
-	broken := func(what string, about any) {
-		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(t.file), t.to.Name, what, about)
+	fail := func(problem string, detail any) {
+		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(t.file), t.member.Name, problem, detail)
 	}
-	if sum := sha256.Sum256(t.file); !bytes.Equal(sum[:], t.last) {
-		broken("ends with another hash than its own", fmt.Sprintf("%x", t.last))
+	if sum := sha256.Sum256(t.file); !bytes.Equal(sum[:], t.lastChunk) {
+		fail("ends with another hash than its own", fmt.Sprintf("%x", t.lastChunk))
 		return
 	}
-	m, err := importFile(t.file, func(with *statemachine.Imported) error {
-		with.Auth.TokenKey = []byte("another")
+	m, err := importFile(t.file, func(imported *statemachine.Imported) error {
+		imported.Auth.TokenKey = []byte("another")
 		return nil
 	})
 	if err != nil {
-		broken("can't be restored", err)
+		fail("can't be restored", err)
 		return
 	}
 	v := m.Published()
@@ -109,12 +109,12 @@ func (t *taking) restore() {
 		return true
 	})
 	if b.Hash, _, err = v.HashKV(0); err != nil {
-		broken("has no hash of its newest revision", err)
+		fail("has no hash of its newest revision", err)
 		return
 	}
-	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", t.ID, t.to.Name, b.Index, b.Revision)
+	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", t.ID, t.member.Name, b.Index, b.Revision)
 	run.Counts.Backups++
 	at, _ := slices.BinarySearchFunc(run.Backups, b, func(a, b *replicas.Backup) int { return int(a.Index) - int(b.Index) })
 	run.Backups = slices.Insert(run.Backups, at, b)
-	t.midway(v)
+	t.checkMidCompaction(v)
 }

@@ -22,36 +22,36 @@ func addCandidates(r *Actors) {
 	if r.Setup.Candidates == 0 {
 		return
 	}
-	asker := &client.Connection{Run: r.Clients, ID: client.CandidateIDs + 100, Chance: r.World.Stream("asker"), At: r.Seats[0]}
-	r.ActAs(asker, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
-	askLeader(r, asker)
-	o := &onlooker{Connection: client.Connection{Run: r.Clients, ID: client.ObserverIDs, Chance: r.World.Stream("onlooker"), At: r.Seats[len(r.Seats)-1]}}
+	conn := &client.Connection{Run: r.Clients, ID: client.CandidateIDs + 100, Chance: r.World.Stream("asker"), At: r.Seats[0]}
+	r.ActAs(conn, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
+	pollLeader(r, conn)
+	o := &electionObserver{Connection: client.Connection{Run: r.Clients, ID: client.ObserverIDs, Chance: r.World.Stream("onlooker"), At: r.Seats[len(r.Seats)-1]}}
 	r.ActAs(&o.Connection, "onlooker", client.StaffUser, client.RootUser)
-	r.Unsettled = append(r.Unsettled, o.waits)
-	o.openSoon()
+	r.Unsettled = append(r.Unsettled, o.describePending)
+	o.scheduleConnect()
 }
 
 func addCandidate(r *Actors, i int) {
 	c := &candidate{Session: r.AddSession(fmt.Sprintf("candidate %d", i), client.CandidateIDs+i)}
-	c.begin()
+	c.start()
 }
 
 type candidate struct {
 	*client.Session
-	values int
+	valueCount int
 }
 
-func (c *candidate) over() bool { return c.Run.Ended() || c.Run.HistoryFull() }
+func (c *candidate) shouldStop() bool { return c.Run.Ended() || c.Run.HistoryFull() }
 
-func (c *candidate) begin() {
+func (c *candidate) start() {
 	c.Run.World.After(c.Chance.Duration(0, 3*time.Second), world.Client, func() {
-		if c.over() {
+		if c.shouldStop() {
 			return
 		}
 		c.Open(func(ok bool) {
 			if !ok {
 				c.Client.Move()
-				c.begin()
+				c.start()
 				return
 			}
 			c.campaign()
@@ -59,28 +59,28 @@ func (c *candidate) begin() {
 	})
 }
 
-func (c *candidate) value() []byte {
-	c.values++
-	return fmt.Appendf(nil, "candidate %d.%d", c.Client.ID, c.values)
+func (c *candidate) nextValue() []byte {
+	c.valueCount++
+	return fmt.Appendf(nil, "candidate %d.%d", c.Client.ID, c.valueCount)
 }
 
 func (c *candidate) campaign() {
-	place := c.QueueUp(client.ElectionName)
-	value := c.value()
+	rec := c.QueueUp(client.ElectionName)
+	value := c.nextValue()
 	if c.Chance.Permille(300) {
 		c.Calls.Move()
 	}
-	c.AwaitElection(place, value, c.Chance.Duration(time.Second, 25*time.Second), func(leader *v3electionpb.LeaderKey) {
+	c.AwaitElection(rec, value, c.Chance.Duration(time.Second, 25*time.Second), func(leader *v3electionpb.LeaderKey) {
 		if leader == nil {
-			c.leave(nil, place)
+			c.endSession(nil, rec)
 			return
 		}
-		c.lead(leader, place, c.Chance.Intn(4))
+		c.lead(leader, rec, c.Chance.Intn(4))
 	})
 }
 
 // lead proclaims values, and then ends the leadership.
-func (c *candidate) lead(key *v3electionpb.LeaderKey, place *locks.Record, more int) {
+func (c *candidate) lead(key *v3electionpb.LeaderKey, rec *locks.Record, remaining int) {
 	r := c.Run
 	wait := c.Chance.Duration(0, time.Second)
 	if c.Chance.Permille(200) {
@@ -90,42 +90,42 @@ func (c *candidate) lead(key *v3electionpb.LeaderKey, place *locks.Record, more 
 		}
 	}
 	r.World.After(wait, world.Client, func() {
-		if more == 0 {
-			c.leave(key, place)
+		if remaining == 0 {
+			c.endSession(key, rec)
 			return
 		}
-		c.Proclaim(key, c.value(), func(refused bool) {
+		c.Proclaim(key, c.nextValue(), func(refused bool) {
 			if refused {
-				place.Until = r.Now()
-				c.leave(nil, place)
+				rec.Until = r.Now()
+				c.endSession(nil, rec)
 				return
 			}
-			c.lead(key, place, more-1)
+			c.lead(key, rec, remaining-1)
 		})
 	})
 }
 
-// leave resigns, with a key, or vanishes, and begins anew.
-func (c *candidate) leave(key *v3electionpb.LeaderKey, place *locks.Record) {
+// endSession resigns, with a key, or vanishes, and begins anew.
+func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 	r := c.Run
 	if key == nil || c.Chance.Permille(300) {
-		if c.Chance.Permille(500) || c.Gone || c.over() {
+		if c.Chance.Permille(500) || c.Gone || c.shouldStop() {
 			c.Abandon()
-			c.begin()
+			c.start()
 			return
 		}
-		c.Revoke(c.begin)
+		c.Revoke(c.start)
 		return
 	}
-	place.Until = r.Now()
+	rec.Until = r.Now()
 	c.Resign(key, func(bool) {
 		c.Abandon()
-		c.begin()
+		c.start()
 	})
 }
 
-// askLeader has a client ask now and then who leads.
-func askLeader(r *Actors, c *client.Connection) {
+// pollLeader has a client ask now and then who leads.
+func pollLeader(r *Actors, c *client.Connection) {
 	r.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
 		if r.Ended() {
 			return
@@ -144,7 +144,7 @@ func askLeader(r *Actors, c *client.Connection) {
 					rec.Outcome, rec.Return = linearizability.Refused, r.Stamp()
 				}
 			}
-			askLeader(r, c)
+			pollLeader(r, c)
 		})
 	})
 }

@@ -13,43 +13,43 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// coowner is one of several users who put keys on the same leases. Each of them may read and write
+// leaseCoOwner is one of several users who put keys on the same leases. Each of them may read and write
 // other keys. So whoever renews such a lease, ends it, or asks for its keys touches what is others'.
-type coowner struct {
-	*stranger
-	values int
+type leaseCoOwner struct {
+	*leaseProber
+	valueCount int
 }
 
 // The leases of coowners. Nobody else asks for these ids.
 const (
-	coownedFirst = 1 << 45
-	coownedLast  = coownedFirst + 1
+	firstSharedLease = 1 << 45
+	lastSharedLease  = firstSharedLease + 1
 )
 
-// coownedKeys are those that they put there. Many users may do something with one of them, and not with
+// sharedLeaseKeys are those that they put there. Many users may do something with one of them, and not with
 // the others.
-var coownedKeys = []string{"a/one", "a/other", "a/third"}
+var sharedLeaseKeys = []string{"a/one", "a/other", "a/third"}
 
-// addCoowners adds some to the runs that have users. The first of them may write all keys, as a rule.
-func addCoowners(r *Actors) {
+// addLeaseCoOwners adds some to the runs that have users. The first of them may write all keys, as a rule.
+func addLeaseCoOwners(r *Actors) {
 	if !r.Setup.Users {
 		return
 	}
 	for i := range 3 {
 		name := fmt.Sprintf("coowner %d", i)
-		s := &stranger{Session: r.AddSession(name, client.SessionIDs+600+i), about: make(map[int64]*leases.Record),
-			make: workload.New(r.Setup.Mix, r.World.Stream("requests "+name))}
+		s := &leaseProber{Session: r.AddSession(name, client.SessionIDs+600+i), records: make(map[int64]*leases.Record),
+			workload: workload.New(r.Setup.Mix, r.World.Stream("requests "+name))}
 		if i == 0 {
 			r.ActAs(&s.Connection, name, client.StaffUser)
 		} else {
 			r.ActAs(&s.Connection, name, client.Guests...)
 		}
 		s.Calls.Who = s.Who
-		(&coowner{stranger: s}).begin()
+		(&leaseCoOwner{leaseProber: s}).start()
 	}
 }
 
-func (o *coowner) begin() {
+func (o *leaseCoOwner) start() {
 	o.Run.World.After(o.Calls.Chance.Duration(0, 3*time.Second), world.Client, func() {
 		if !o.Run.Ended() && !o.Run.HistoryFull() {
 			o.act()
@@ -57,43 +57,43 @@ func (o *coowner) begin() {
 	})
 }
 
-func (o *coowner) act() {
+func (o *leaseCoOwner) act() {
 	c := o.Calls.Chance
 	if c.Permille(200) {
 		o.Calls.Move()
 		o.Client.At = o.Calls.At
 	}
-	id := c.Between(coownedFirst, coownedLast)
+	id := c.Between(firstSharedLease, lastSharedLease)
 	switch c.Weighted([]int{3, 6, 3, 4, 2, 1}) {
 	case 0:
 		o.Grant(&pb.LeaseGrantRequest{ID: id, TTL: c.Between(10, 40)}, func(bool) {
 			o.Abandon()
-			o.begin()
+			o.start()
 		})
 		return
 	case 1:
 		o.put(id)
 		return
 	case 2:
-		o.RenewOnce(o.aboutLease(id), func(*leases.Answer) {})
+		o.RenewOnce(o.recordFor(id), func(*leases.Answer) {})
 	case 3:
-		o.LookAt(o.aboutLease(id), c.Permille(800))
+		o.LookAt(o.recordFor(id), c.Permille(800))
 	case 4:
-		o.Lease = o.aboutLease(id)
-		o.Revoke(o.begin)
+		o.Lease = o.recordFor(id)
+		o.Revoke(o.start)
 		return
 	case 5:
 		o.List()
 	}
-	o.begin()
+	o.start()
 }
 
 // put puts a key on a lease, or takes it off whatever lease it was on.
-func (o *coowner) put(lease int64) {
+func (o *leaseCoOwner) put(lease int64) {
 	c := o.Calls.Chance
-	o.values++
-	put := &pb.PutRequest{Key: []byte(coownedKeys[c.Intn(len(coownedKeys))]), Lease: lease,
-		Value: fmt.Appendf(nil, "coowner %d.%d", o.Client.ID, o.values), PrevKv: c.Permille(150)}
+	o.valueCount++
+	put := &pb.PutRequest{Key: []byte(sharedLeaseKeys[c.Intn(len(sharedLeaseKeys))]), Lease: lease,
+		Value: fmt.Appendf(nil, "coowner %d.%d", o.Client.ID, o.valueCount), PrevKv: c.Permille(150)}
 	if c.Permille(100) {
 		put.Lease = 0
 	}
@@ -101,5 +101,5 @@ func (o *coowner) put(lease int64) {
 	if c.Permille(500) {
 		m = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}
 	}
-	o.Ask("a", m, func(int, bool) { o.begin() })
+	o.Ask("a", m, func(int, bool) { o.start() })
 }

@@ -24,36 +24,36 @@ const downgraderID = client.ObserverIDs + 500
 type downgrader struct {
 	*client.Connection
 	enabled bool
-	// doubts: there was no answer to something, which may still come into effect.
-	doubts bool
+	// uncertain: there was no answer to something, which may still come into effect.
+	uncertain bool
 }
 
 // addDowngrader adds one to some of the runs.
 func addDowngrader(r *Actors) {
 	if prng.New(r.Setup.Seed, "downgrades").Permille(250) {
-		newDowngrader(r).act()
+		newDowngrader(r).scheduleNext()
 	}
 }
 
 func newDowngrader(r *Actors) *downgrader {
-	return &downgrader{Connection: newOperator(r, "downgrader", downgraderID)}
+	return &downgrader{Connection: newRootConnection(r, "downgrader", downgraderID)}
 }
 
-func (d *downgrader) act() {
+func (d *downgrader) scheduleNext() {
 	d.Run.World.After(d.Chance.Duration(200*time.Millisecond, 4*time.Second), world.Client, func() {
-		if d.Run.Settling() && !d.enabled && !d.doubts {
+		if d.Run.Settling() && !d.enabled && !d.uncertain {
 			if !d.Run.Healed {
-				d.act()
+				d.scheduleNext()
 			}
 			return
 		}
 		d.Move()
-		d.ask(d.request(), d.act)
+		d.send(d.nextRequest(), d.scheduleNext)
 	})
 }
 
-// request draws what is asked for.
-func (d *downgrader) request() *pb.DowngradeRequest {
+// nextRequest draws what is asked for.
+func (d *downgrader) nextRequest() *pb.DowngradeRequest {
 	if d.Run.Settling() {
 		return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
 	}
@@ -61,15 +61,15 @@ func (d *downgrader) request() *pb.DowngradeRequest {
 	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_DowngradeAction(d.Chance.Intn(3)), Version: versions[d.Chance.Weighted([]int{5, 5, 1, 1})]}
 }
 
-func (d *downgrader) ask(r *pb.DowngradeRequest, then func()) {
+func (d *downgrader) send(r *pb.DowngradeRequest, done func()) {
 	d.Connection.Invoke(3*time.Second, r, func(p client.Reply) {
-		d.hear(r, p)
-		then()
+		d.checkReply(r, p)
+		done()
 	})
 }
 
-// hear judges an answer.
-func (d *downgrader) hear(r *pb.DowngradeRequest, p client.Reply) {
+// checkReply judges an answer.
+func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
 	err, failed := p.Value.(error)
 	if p.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) { // one that does not know yet that it was promoted
 		return
@@ -78,11 +78,11 @@ func (d *downgrader) hear(r *pb.DowngradeRequest, p client.Reply) {
 		return
 	}
 	if !p.Got || failed && status.Code(err) != codes.InvalidArgument && status.Code(err) != codes.FailedPrecondition {
-		d.doubts = d.doubts || r.GetAction() != pb.DowngradeRequest_VALIDATE
+		d.uncertain = d.uncertain || r.GetAction() != pb.DowngradeRequest_VALIDATE
 		return
 	}
-	want := d.wants(r)
-	if !d.doubts && fmt.Sprint(err) != fmt.Sprint(want) {
+	want := d.expectedError(r)
+	if !d.uncertain && fmt.Sprint(err) != fmt.Sprint(want) {
 		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s answers %v to %v; it should be %v, as the last downgrade that was asked for is enabled: %t", d.At.Name, client.OutcomeText(p), r, want, d.enabled)
 	}
 	if failed {
@@ -93,17 +93,17 @@ func (d *downgrader) hear(r *pb.DowngradeRequest, p client.Reply) {
 		d.enabled = true
 	case pb.DowngradeRequest_CANCEL:
 		d.enabled = false
-		d.doubts = d.doubts && (!d.Run.Settling() || proposing(d.Run.Cluster))
+		d.uncertain = d.uncertain && (!d.Run.Settling() || hasPendingProposals(d.Run.Cluster))
 	}
 }
 
-// proposing says whether a member still has a request on its way to the log.
-func proposing(r *cluster.Cluster) bool {
+// hasPendingProposals says whether a member still has a request on its way to the log.
+func hasPendingProposals(r *cluster.Cluster) bool {
 	return slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
 }
 
-// wants is the error that belongs to a request; nil: none.
-func (d *downgrader) wants(r *pb.DowngradeRequest) error {
+// expectedError is the error that belongs to a request; nil: none.
+func (d *downgrader) expectedError(r *pb.DowngradeRequest) error {
 	switch {
 	case r.GetAction() == pb.DowngradeRequest_CANCEL:
 		return nil

@@ -11,53 +11,53 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// echoes are two clients that read a key which another client writes, at a member that the other one has not asked: one reads while the write is under way, the other as
+// readAfterWrite are two clients that read a key which another client writes, at a member that the other one has not asked: one reads while the write is under way, the other as
 // soon as it is acknowledged. So a read that is answered too early shows, and one that is answered with what was found out for the read before it.
-type echoes struct {
-	run    *Actors
-	chance *prng.Source
+type readAfterWrite struct {
+	actors *Actors
+	rng    *prng.Source
 	early  *client.Client
 	late   *client.Client
-	write  int           // the write that they follow; -1: none
-	at     *cluster.Seat // whom they ask
+	putOp  int           // the write that they follow; -1: none
+	member *cluster.Seat // whom they ask
 }
 
-func addEchoes(r *Actors) {
+func addReadAfterWrite(r *Actors) {
 	if !r.Setup.Echoes {
 		return
 	}
-	e := &echoes{run: r, chance: r.World.Stream("echoes"), early: r.Add(), late: r.Add(), write: -1}
+	e := &readAfterWrite{actors: r, rng: r.World.Stream("echoes"), early: r.Add(), late: r.Add(), putOp: -1}
 	e.early.Done, e.late.Done = func(bool) {}, func(bool) {}
-	r.OnPut, r.OnAnswer = e.sent, e.acknowledged
+	r.OnPut, r.OnAnswer = e.onPut, e.onAnswer
 }
 
-// sent sees that a client has sent a put.
-func (e *echoes) sent(c *client.Client, op int, put *pb.PutRequest) {
-	if e.run.Healed || e.early.Op >= 0 || e.late.Op >= 0 || !e.chance.Permille(400) {
+// onPut sees that a client has sent a put.
+func (e *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
+	if e.actors.Healed || e.early.Op >= 0 || e.late.Op >= 0 || !e.rng.Permille(400) {
 		return
 	}
-	e.write, e.at = op, e.run.Seats[e.chance.Intn(len(e.run.Seats))]
-	if e.at == c.At {
-		e.write = -1
+	e.putOp, e.member = op, e.actors.Seats[e.rng.Intn(len(e.actors.Seats))]
+	if e.member == c.At {
+		e.putOp = -1
 		return
 	}
-	e.run.World.After(e.chance.Duration(0, 4*e.run.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { e.read(e.early, put, op) })
+	e.actors.World.After(e.rng.Duration(0, 4*e.actors.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { e.read(e.early, put, op) })
 }
 
-// acknowledged sees that a client's request was answered.
-func (e *echoes) acknowledged(op int) {
-	if e.write != op {
+// onAnswer sees that a client's request was answered.
+func (e *readAfterWrite) onAnswer(op int) {
+	if e.putOp != op {
 		return
 	}
-	if put, ok := e.run.History[op].Request.(*pb.PutRequest); ok {
+	if put, ok := e.actors.History[op].Request.(*pb.PutRequest); ok {
 		e.read(e.late, put, op)
 	}
-	e.write = -1
+	e.putOp = -1
 }
 
-func (e *echoes) read(c *client.Client, put *pb.PutRequest, op int) {
-	if r := e.run; c.Op < 0 && !r.Quiet && !r.HistoryFull() {
-		c.At = e.at
+func (e *readAfterWrite) read(c *client.Client, put *pb.PutRequest, op int) {
+	if r := e.actors; c.Op < 0 && !r.Quiet && !r.HistoryFull() {
+		c.At = e.member
 		c.Send(&pb.RangeRequest{Key: put.GetKey()}, r.Groups[op])
 	}
 }

@@ -7,28 +7,28 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// executioner is a client that ends the lease of somebody who waits for the lock, just when the one who holds the lock gives it up. So a place in the queue goes
+// waiterRevoker is a client that ends the lease of somebody who waits for the lock, just when the one who holds the lock gives it up. So a place in the queue goes
 // as its turn comes: who loses it must not be told that he has the lock.
-type executioner struct {
+type waiterRevoker struct {
 	*client.Session
-	all *Actors
+	actors *Actors
 }
 
-func addExecutioner(r *Actors) {
+func addWaiterRevoker(r *Actors) {
 	if s := r.World.Stream("executioner"); r.Setup.Lockers > 1 && s.Permille(600) {
-		r.executioner = &executioner{r.AddSession("executioner's calls", client.SessionIDs+99), r}
+		r.waiterRevoker = &waiterRevoker{r.AddSession("executioner's calls", client.SessionIDs+99), r}
 	}
 }
 
-// unlocks sees that a client is about to give the lock up.
-func (x *executioner) unlocks(by *locker) {
+// beforeUnlock sees that a client is about to give the lock up.
+func (x *waiterRevoker) beforeUnlock(holder *locker) {
 	if x == nil || x.Op >= 0 || x.Run.Ended() || x.Run.HistoryFull() || !x.Chance.Permille(400) {
 		return
 	}
-	for _, l := range x.all.lockers {
-		if l != by && l.waits {
+	for _, l := range x.actors.lockers {
+		if l != holder && l.waiting {
 			x.Run.World.After(x.Chance.Duration(0, 2*x.Run.Setup.Fair.DelayMost+5*time.Millisecond), world.Client, func() {
-				if l.waits && x.Op < 0 && !x.Run.HistoryFull() {
+				if l.waiting && x.Op < 0 && !x.Run.HistoryFull() {
 					x.Lease = l.Lease
 					x.Revoke(func() {})
 				}

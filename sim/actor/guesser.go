@@ -10,46 +10,46 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// guesser is a group of clients whose requests reach one member in one turn. All but the last put. The last one compacts to a revision that it
+// batchCompactor is a group of clients whose requests reach one member in one turn. All but the last put. The last one compacts to a revision that it
 // guesses one of these puts will have. So one entry of the log holds changes and the compaction that hides them.
-type guesser struct {
-	run     *Actors
-	chance  *prng.Source
+type batchCompactor struct {
+	actors  *Actors
+	rng     *prng.Source
 	clients []*client.Client
-	waiting int // requests that are not over yet
+	pending int // requests that are not over yet
 }
 
-// guessersMost is how many clients of a guesser put, at most.
-const guessersMost = 4
+// maxBatchPuts is how many clients of a guesser put, at most.
+const maxBatchPuts = 4
 
-// addGuessers adds one to some of the runs that have watchers, whom this is about.
-func addGuessers(r *Actors) {
+// addBatchCompactor adds one to some of the runs that have watchers, whom this is about.
+func addBatchCompactor(r *Actors) {
 	s := r.World.Stream("guesser")
 	if r.Setup.Watchers == 0 || !s.Permille(600) {
 		return
 	}
-	g := &guesser{run: r, chance: s}
-	for range guessersMost + 1 {
+	g := &batchCompactor{actors: r, rng: s}
+	for range maxBatchPuts + 1 {
 		c := r.Add()
-		c.Done = func(bool) { g.over() }
+		c.Done = func(bool) { g.onDone() }
 		g.clients = append(g.clients, c)
 	}
-	g.think()
+	g.scheduleNext()
 }
 
-func (g *guesser) think() {
-	g.run.World.After(g.chance.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
-		if r := g.run; r.Healed || r.Quiet || r.HistoryFull() {
+func (g *batchCompactor) scheduleNext() {
+	g.actors.World.After(g.rng.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
+		if r := g.actors; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
-		g.speak()
+		g.sendBatch()
 	})
 }
 
-// speak sends the requests. The compaction's revision is chosen as they arrive, when the member's revision is known.
-func (g *guesser) speak() {
-	puts := 2 + g.chance.Intn(guessersMost-1)
-	at := g.run.Seats[g.chance.Intn(len(g.run.Seats))]
+// sendBatch sends the requests. The compaction's revision is chosen as they arrive, when the member's revision is known.
+func (g *batchCompactor) sendBatch() {
+	puts := 2 + g.rng.Intn(maxBatchPuts-1)
+	at := g.actors.Seats[g.rng.Intn(len(g.actors.Seats))]
 	var all []*client.Call
 	for _, c := range g.clients[:puts] {
 		c.At = at
@@ -60,9 +60,9 @@ func (g *guesser) speak() {
 	}
 	last := g.clients[puts]
 	last.At = at
-	guess, ahead := &pb.CompactionRequest{Revision: 1}, g.chance.Between(1, int64(puts))
+	guess, ahead := &pb.CompactionRequest{Revision: 1}, g.rng.Between(1, int64(puts))
 	all = append(all, last.Ask(guess, ""))
-	g.waiting = len(all)
+	g.pending = len(all)
 	first := all[0]
 	first.LostThere = false // all go the first one's way; answers may still be lost
 	first.Travel(func() {
@@ -82,9 +82,9 @@ func (g *guesser) speak() {
 	})
 }
 
-// over goes on when all requests have an end.
-func (g *guesser) over() {
-	if g.waiting--; g.waiting == 0 {
-		g.think()
+// onDone goes on when all requests have an end.
+func (g *batchCompactor) onDone() {
+	if g.pending--; g.pending == 0 {
+		g.scheduleNext()
 	}
 }

@@ -14,29 +14,29 @@ import (
 // leaseGroup is the group of the keys that holders attach to leases.
 const leaseGroup = "l"
 
-// addHolders adds clients that hold leases: they attach keys, move them from one lease to another, renew for a while, and then let the
+// addLeaseHolders adds clients that hold leases: they attach keys, move them from one lease to another, renew for a while, and then let the
 // lease end or end it.
-func addHolders(r *Actors) {
+func addLeaseHolders(r *Actors) {
 	for i := range r.Setup.Holders {
-		addHolder(r, i)
+		addLeaseHolder(r, i)
 	}
 	if prng.New(r.Setup.Seed, "namesakes").Permille(150) {
-		addNamesakes(r)
-		addHeirs(r)
+		addLeaseIDContenders(r)
+		addLeaseHandovers(r)
 	}
 }
 
-func addHolder(r *Actors, i int) {
-	h := &holder{Session: r.AddSession(fmt.Sprintf("holder %d", i), client.SessionIDs+i)}
-	h.begin()
+func addLeaseHolder(r *Actors, i int) {
+	h := &leaseHolder{Session: r.AddSession(fmt.Sprintf("holder %d", i), client.SessionIDs+i)}
+	h.start()
 }
 
-type holder struct {
+type leaseHolder struct {
 	*client.Session
-	values int
+	valueCount int
 }
 
-func (h *holder) begin() {
+func (h *leaseHolder) start() {
 	h.Run.World.After(h.Chance.Duration(0, 4*time.Second), world.Client, func() {
 		if h.Run.Ended() || h.Run.HistoryFull() {
 			return
@@ -47,40 +47,40 @@ func (h *holder) begin() {
 		h.Open(func(ok bool) {
 			if !ok {
 				h.Client.Move()
-				h.begin()
+				h.start()
 				return
 			}
 			if h.Run.Setup.LongLeases && h.Chance.Permille(600) {
 				h.Abandon() // an unanswered renewal leaves open for long when the lease has to end
 			}
-			h.use(h.Chance.Intn(4))
+			h.attachKeys(h.Chance.Intn(4))
 		})
 	})
 }
 
-// use attaches keys to the lease, some more times, and then lets it go.
-func (h *holder) use(more int) {
+// attachKeys attaches keys to the lease, some more times, and then lets it go.
+func (h *leaseHolder) attachKeys(remaining int) {
 	h.Run.World.After(h.Chance.Duration(0, 2*time.Second), world.Client, func() {
 		switch {
-		case more > 0 && !h.Gone && !h.Run.Ended():
-			h.values++
+		case remaining > 0 && !h.Gone && !h.Run.Ended():
+			h.valueCount++
 			if h.Chance.Permille(300) {
 				h.Look()
 			}
 			key := fmt.Appendf(nil, "%s/%d", leaseGroup, h.Chance.Intn(4))
-			put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "holder %d.%d", h.Client.ID, h.values), Lease: h.Lease.ID, PrevKv: h.Chance.Permille(300)}
+			put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "holder %d.%d", h.Client.ID, h.valueCount), Lease: h.Lease.ID, PrevKv: h.Chance.Permille(300)}
 			if h.Chance.Permille(150) {
 				put.Lease = 0 // away from whatever lease it was on
 			}
-			h.Ask(leaseGroup, put, func(int, bool) { h.use(more - 1) })
+			h.Ask(leaseGroup, put, func(int, bool) { h.attachKeys(remaining - 1) })
 		case h.Gone || h.Run.Ended() || h.Chance.Permille(600):
 			// Kept for a while, and then for no longer.
 			h.Run.World.After(h.Chance.Duration(0, 20*time.Second), world.Client, func() {
 				h.Abandon()
-				h.begin()
+				h.start()
 			})
 		default:
-			h.Revoke(h.begin)
+			h.Revoke(h.start)
 		}
 	})
 }

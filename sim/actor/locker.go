@@ -20,27 +20,27 @@ func addLockers(r *Actors) {
 }
 
 func addLocker(r *Actors, i int) {
-	l := &locker{all: r, Session: r.AddSession(fmt.Sprintf("locker %d", i), client.SessionIDs+100+i)}
+	l := &locker{actors: r, Session: r.AddSession(fmt.Sprintf("locker %d", i), client.SessionIDs+100+i)}
 	r.lockers = append(r.lockers, l)
-	l.begin()
+	l.start()
 }
 
 type locker struct {
 	*client.Session
-	all    *Actors
-	values int
-	waits  bool // for the lock
+	actors     *Actors
+	valueCount int
+	waiting    bool // for the lock
 }
 
-func (l *locker) begin() {
+func (l *locker) start() {
 	l.Run.World.After(l.Chance.Duration(0, 3*time.Second), world.Client, func() {
-		if l.over() {
+		if l.shouldStop() {
 			return
 		}
 		l.Open(func(ok bool) {
 			if !ok {
 				l.Client.Move()
-				l.begin()
+				l.start()
 				return
 			}
 			l.lock()
@@ -48,7 +48,7 @@ func (l *locker) begin() {
 	})
 }
 
-func (l *locker) over() bool { return l.Run.Ended() || l.Run.HistoryFull() }
+func (l *locker) shouldStop() bool { return l.Run.Ended() || l.Run.HistoryFull() }
 
 // lock takes the lock. Where no answer comes the locker begins anew with another lease. (See sharer for one that comes back with the same.)
 func (l *locker) lock() {
@@ -56,11 +56,11 @@ func (l *locker) lock() {
 	if l.Chance.Permille(300) {
 		l.Calls.Move()
 	}
-	l.waits = true
+	l.waiting = true
 	l.AwaitLock(rec, l.Chance.Duration(time.Second, 25*time.Second), func() {
-		l.waits = false
+		l.waiting = false
 		if rec.Outcome != linearizability.Answered {
-			l.leave()
+			l.endSession()
 			return
 		}
 		l.hold(rec, l.Chance.Intn(3))
@@ -79,11 +79,11 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 	}
 	r.World.After(wait, world.Client, func() {
 		if writes > 0 {
-			l.values++
+			l.valueCount++
 			l.Ask(client.LockGroup, l.fencedWrite(rec.Key), func(_ int, ok bool) {
 				if !ok {
 					// It may still be under way. With another lease the key that it compares is another one.
-					l.leave()
+					l.endSession()
 					return
 				}
 				l.hold(rec, writes-1)
@@ -91,17 +91,17 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 			return
 		}
 		if l.Chance.Permille(250) {
-			l.leave() // without a word: the lease is to end it
+			l.endSession() // without a word: the lease is to end it
 			return
 		}
 		rec.Until = r.Now()
-		l.all.executioner.unlocks(l)
+		l.actors.waiterRevoker.beforeUnlock(l)
 		l.Unlock(rec.Key, func(answered bool) {
-			if answered && !l.Gone && !l.over() && l.Chance.Permille(600) {
+			if answered && !l.Gone && !l.shouldStop() && l.Chance.Permille(600) {
 				l.lock()
 				return
 			}
-			l.leave()
+			l.endSession()
 		})
 	})
 }
@@ -111,16 +111,16 @@ func (l *locker) fencedWrite(key []byte) *pb.TxnRequest {
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, Result: pb.Compare_GREATER, TargetUnion: &pb.Compare_CreateRevision{}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{
-			Key: client.GuardedKey, Value: fmt.Appendf(nil, "locker %d.%d", l.Client.ID, l.values)}}}},
+			Key: client.GuardedKey, Value: fmt.Appendf(nil, "locker %d.%d", l.Client.ID, l.valueCount)}}}},
 	}
 }
 
-// leave gives the session up, and begins another.
-func (l *locker) leave() {
-	if l.Chance.Permille(500) || l.Gone || l.over() {
+// endSession gives the session up, and begins another.
+func (l *locker) endSession() {
+	if l.Chance.Permille(500) || l.Gone || l.shouldStop() {
 		l.Abandon()
-		l.begin()
+		l.start()
 		return
 	}
-	l.Revoke(l.begin)
+	l.Revoke(l.start)
 }

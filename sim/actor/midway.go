@@ -13,28 +13,28 @@ import (
 // Stock etcd makes backups also while it compacts. Such a file says which compaction is scheduled, and
 // lacks some of what that removes. Whoever restores it must come to what the whole compaction leaves.
 
-// midway restores a backup once more, as etcd would have made it in the midst of a compaction.
-func (t *taking) midway(v *statemachine.View) {
-	if v.CompactRevision() < 0 || !t.half.Permille(400) {
+// checkMidCompaction restores a backup once more, as etcd would have made it in the midst of a compaction.
+func (t *backupDownload) checkMidCompaction(v *statemachine.View) {
+	if v.CompactRevision() < 0 || !t.compactionRNG.Permille(400) {
 		return
 	}
-	to := t.half.Between(v.CompactRevision(), v.Revision())
-	done := t.half.Between(v.CompactRevision(), to)
-	want, err := stateHash(t.file, func(with *statemachine.Imported) { with.Compacted = to })
+	to := t.compactionRNG.Between(v.CompactRevision(), v.Revision())
+	removedBelow := t.compactionRNG.Between(v.CompactRevision(), to)
+	want, err := restoredHashes(t.file, func(imported *statemachine.Imported) { imported.Compacted = to })
 	got := [2]uint64{}
 	if err == nil {
-		got, err = stateHash(compacting(t.file, to, done), func(*statemachine.Imported) {})
+		got, err = restoredHashes(partiallyCompact(t.file, to, removedBelow), func(*statemachine.Imported) {})
 	}
 	if err != nil || got != want {
-		t.Run.Failf("what a backup restores is one state of the log", "a backup that etcd has made as it compacted to revision %d, and was at %d, restores another state than one that it made afterwards: %v", to, done, err)
+		t.Run.Failf("what a backup restores is one state of the log", "a backup that etcd has made as it compacted to revision %d, and was at %d, restores another state than one that it made afterwards: %v", to, removedBelow, err)
 	}
 }
 
-// stateHash restores a backup, and returns the hashes of what there is, and of what there was.
-func stateHash(file []byte, change func(*statemachine.Imported)) (hash [2]uint64, err error) {
-	m, err := importFile(file, func(with *statemachine.Imported) error {
-		with.Auth.TokenKey = []byte("another")
-		change(with)
+// restoredHashes restores a backup, and returns the hashes of what there is, and of what there was.
+func restoredHashes(file []byte, change func(*statemachine.Imported)) (hash [2]uint64, err error) {
+	m, err := importFile(file, func(imported *statemachine.Imported) error {
+		imported.Auth.TokenKey = []byte("another")
+		change(imported)
 		return nil
 	})
 	if err == nil {
@@ -46,22 +46,22 @@ func stateHash(file []byte, change func(*statemachine.Imported)) (hash [2]uint64
 
 // Pages and elements of a database file, as package backup draws them.
 const (
-	pageBytes    = 4096
-	elementBytes = 16
-	leafPage     = 2
-	bucketFlag   = 1
-	scheduledRow = "scheduledCompactRev"
+	pageBytes           = 4096
+	elementBytes        = 16
+	leafPage            = 2
+	bucketFlag          = 1
+	scheduledCompactKey = "scheduledCompactRev"
 )
 
 // leafRow is a row in a leaf of a database file.
 type leafRow struct {
 	page       []byte
-	at         int // among those of the page
+	index      int // among those of the page
 	key, value []byte
 }
 
-// version is a leafRow that has a version of a key.
-type version struct {
+// keyVersion is a leafRow that has a version of a key.
+type keyVersion struct {
 	leafRow
 	main     int64
 	deletion bool
@@ -71,17 +71,17 @@ type version struct {
 func leafRows(file []byte) (all []leafRow) {
 	for id := 0; (id+1)*pageBytes <= len(file); {
 		page := file[id*pageBytes:]
-		more := int(binary.LittleEndian.Uint32(page[12:]))
+		overflow := int(binary.LittleEndian.Uint32(page[12:]))
 		if binary.LittleEndian.Uint16(page[8:]) == leafPage {
 			for i := range int(binary.LittleEndian.Uint16(page[10:])) {
 				e := page[elementBytes*(i+1):]
-				from, key, value := binary.LittleEndian.Uint32(e[4:]), binary.LittleEndian.Uint32(e[8:]), binary.LittleEndian.Uint32(e[12:])
+				offset, key, value := binary.LittleEndian.Uint32(e[4:]), binary.LittleEndian.Uint32(e[8:]), binary.LittleEndian.Uint32(e[12:])
 				if binary.LittleEndian.Uint32(e)&bucketFlag == 0 {
-					all = append(all, leafRow{page, i, e[from : from+key], e[from+key : from+key+value]})
+					all = append(all, leafRow{page, i, e[offset : offset+key], e[offset+key : offset+key+value]})
 				}
 			}
 		}
-		id += 1 + more
+		id += 1 + overflow
 	}
 	return all
 }
@@ -89,7 +89,7 @@ func leafRows(file []byte) (all []leafRow) {
 // remove takes a row out of its page. Those behind it move up.
 func (r *leafRow) remove() {
 	count := int(binary.LittleEndian.Uint16(r.page[10:])) - 1
-	for i := r.at; i < count; i++ {
+	for i := r.index; i < count; i++ {
 		e := r.page[elementBytes*(i+1):]
 		copy(e[:elementBytes], e[elementBytes:])
 		binary.LittleEndian.PutUint32(e[4:], binary.LittleEndian.Uint32(e[4:])+elementBytes)
@@ -97,20 +97,20 @@ func (r *leafRow) remove() {
 	binary.LittleEndian.PutUint16(r.page[10:], uint16(count))
 }
 
-// compacting returns a database as etcd leaves it while it compacts to a revision: of what that removes,
+// partiallyCompact returns a database as etcd leaves it while it compacts to a revision: of what that removes,
 // it has removed what is older than done.
-func compacting(database []byte, to, done int64) []byte {
+func partiallyCompact(database []byte, to, removedBelow int64) []byte {
 	file := bytes.Clone(database)
-	var all []version
+	var all []keyVersion
 	newest := map[string]int{} // up to that revision, as a place in all; looked up, never ranged
 	for _, r := range leafRows(file) {
-		if string(r.key) == scheduledRow {
+		if string(r.key) == scheduledCompactKey {
 			binary.BigEndian.PutUint64(r.value, uint64(to))
 		}
 		if n := len(r.key); n != 17 && n != 18 || r.key[8] != '_' {
 			continue
 		}
-		v := version{leafRow: r, main: int64(binary.BigEndian.Uint64(r.key)), deletion: len(r.key) == 18}
+		v := keyVersion{leafRow: r, main: int64(binary.BigEndian.Uint64(r.key)), deletion: len(r.key) == 18}
 		v.key, _ = protowire.ConsumeBytes(r.value[1:])
 		if all = append(all, v); v.main <= to {
 			newest[string(v.key)] = len(all) - 1 // a revision may have several versions of a key
@@ -118,7 +118,7 @@ func compacting(database []byte, to, done int64) []byte {
 	}
 	for i := len(all) - 1; i >= 0; i-- { // so the places of those before stay as they are
 		v := &all[i]
-		if v.main < done && (i != newest[string(v.key)] || v.deletion) {
+		if v.main < removedBelow && (i != newest[string(v.key)] || v.deletion) {
 			v.remove()
 		}
 	}

@@ -8,37 +8,37 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// addNamesakes adds clients that all want a lease with the same id. One of them has it, and revokes it about when it would end by itself; another
+// addLeaseIDContenders adds clients that all want a lease with the same id. One of them has it, and revokes it about when it would end by itself; another
 // one is granted the id right after that. What was meant for the first lease, such as its end, must not befall the second.
-func addNamesakes(r *Actors) {
+func addLeaseIDContenders(r *Actors) {
 	for i := range 3 {
-		n := &namesake{Session: r.AddSession(fmt.Sprintf("namesake %d", i), client.SessionIDs+200+i)}
+		n := &leaseIDContender{Session: r.AddSession(fmt.Sprintf("namesake %d", i), client.SessionIDs+200+i)}
 		n.Name = 77
-		n.begin(time.Second)
+		n.start(time.Second)
 	}
 }
 
-type namesake struct{ *client.Session }
+type leaseIDContender struct{ *client.Session }
 
-func (n *namesake) begin(within time.Duration) {
-	n.Run.World.After(n.Chance.Duration(0, within), world.Client, func() {
+func (n *leaseIDContender) start(maxDelay time.Duration) {
+	n.Run.World.After(n.Chance.Duration(0, maxDelay), world.Client, func() {
 		if n.Run.Ended() || n.Run.HistoryFull() {
 			return
 		}
-		asked := n.Run.Now()
+		requestedAt := n.Run.Now()
 		n.Open(func(ok bool) {
 			if !ok {
 				if n.Chance.Permille(100) {
 					n.Client.Move()
 				}
-				n.begin(800 * time.Millisecond)
+				n.start(800 * time.Millisecond)
 				return
 			}
 			n.Abandon()
-			over := asked + n.Lease.TTL*int64(time.Second) - n.Run.Now()
-			wait := max(0, over-int64(n.Chance.Duration(0, 300*time.Millisecond)))
+			untilExpiry := requestedAt + n.Lease.TTL*int64(time.Second) - n.Run.Now()
+			wait := max(0, untilExpiry-int64(n.Chance.Duration(0, 300*time.Millisecond)))
 			n.Run.World.After(time.Duration(wait), world.Client, func() {
-				n.Revoke(func() { n.begin(300 * time.Millisecond) })
+				n.Revoke(func() { n.start(300 * time.Millisecond) })
 			})
 		})
 	})

@@ -15,16 +15,16 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// onlooker observes the election, at one member after the other.
-type onlooker struct {
+// electionObserver observes the election, at one member after the other.
+type electionObserver struct {
 	client.Connection
-	stream *client.Stream // nil in between
-	record *locks.ObserveRecord
-	call   *access.Call
-	opened time.Duration
+	stream     *client.Stream // nil in between
+	record     *locks.ObserveRecord
+	accessCall *access.Call
+	openedAt   time.Duration
 }
 
-func (o *onlooker) openSoon() {
+func (o *electionObserver) scheduleConnect() {
 	o.Run.World.After(o.Chance.Duration(0, 500*time.Millisecond), world.Client, func() {
 		if o.Chance.Permille(500) || o.At.Absent {
 			o.Move()
@@ -33,57 +33,57 @@ func (o *onlooker) openSoon() {
 			o.At = o.Run.Seats[o.Chance.Intn(len(o.Run.Seats))]
 		}
 		if o.At.Process == nil || o.At.Host.Paused() || !client.Serves(o.At) {
-			o.openSoon()
+			o.scheduleConnect()
 			return
 		}
-		o.open()
+		o.connect()
 	})
 }
 
-func (o *onlooker) open() {
+func (o *electionObserver) connect() {
 	r, s := o.Run, o.OpenStream()
 	rec := &locks.ObserveRecord{Client: o.ID, Name: client.ElectionName, Call: r.Stamp(), Live: true}
 	r.Observed = append(r.Observed, rec)
-	o.stream, o.record, o.opened = s, rec, r.World.Now()
+	o.stream, o.record, o.openedAt = s, rec, r.World.Now()
 	r.Story.SayOf(story.OfClients, "observer %d asks %s", o.ID, s.To.Name)
 	q := &v3electionpb.LeaderRequest{Name: rec.Name}
 	if r.Setup.Posts.Lines > 0 {
 		s.AsBytes(serve.Observe.Path, o.Who.Show())
 	}
 	s.Open = func() *client.Link {
-		in := o.Enter(s.Res, q)
-		if in.Call != nil {
-			o.call, in.Call.Stands = in.Call, true
+		auth := o.Enter(s.Res, q)
+		if auth.Call != nil {
+			o.accessCall, auth.Call.Stands = auth.Call, true
 		}
-		l := o.Link(s.Res, serve.Observe.Path, in.Who)
-		l.Quit = func() { o.ends(s, nil) }
+		l := o.Link(s.Res, serve.Observe.Path, auth.Who)
+		l.Quit = func() { o.handleStreamEnd(s, nil) }
 		l.Sent = func(m proto.Message) {
 			resp := proto.CloneOf(m.(*v3electionpb.LeaderResponse))
 			s.Answer(resp, func() {
 				if o.stream == s {
-					o.told(resp)
+					o.handleResponse(resp)
 				}
 			})
 		}
 		l.Finished = func(err error) {
-			in.Over(err)
-			s.Finish(err, func() { o.ends(s, err) })
+			auth.Over(err)
+			s.Finish(err, func() { o.handleStreamEnd(s, err) })
 		}
 		return l
 	}
 	s.Ask(q)
-	o.checkSoon(s)
+	o.monitor(s)
 }
 
-// ends gives a stream up, unless that was done.
-func (o *onlooker) ends(s *client.Stream, err error) {
+// handleStreamEnd gives a stream up, unless that was done.
+func (o *electionObserver) handleStreamEnd(s *client.Stream, err error) {
 	if o.stream == s {
 		o.Who.Heard(err)
-		o.broken()
+		o.reconnect()
 	}
 }
 
-func (o *onlooker) told(resp *v3electionpb.LeaderResponse) {
+func (o *electionObserver) handleResponse(resp *v3electionpb.LeaderResponse) {
 	r, kv := o.Run, resp.GetKv()
 	r.World.Note(world.Judged, uint64(o.stream.To.Peer.ID), uint64(o.ID), client.Answer{Response: resp}.Hash())
 	o.record.Told = append(o.record.Told, locks.LeaderTold{Stamp: r.Stamp(), KV: kv})
@@ -91,34 +91,34 @@ func (o *onlooker) told(resp *v3electionpb.LeaderResponse) {
 	r.Story.SayOf(story.OfClients, "observer %d is told by %s: %v", o.ID, o.stream.To.Name, story.Text{Message: kv})
 }
 
-// checkSoon notices that the member is gone, or goes away by itself now and then.
-func (o *onlooker) checkSoon(s *client.Stream) {
+// monitor notices that the member is gone, or goes away by itself now and then.
+func (o *electionObserver) monitor(s *client.Stream) {
 	s.Look(func() {
 		switch {
 		case o.stream != s:
 		case !s.Stands(), client.Deserted(s.To), !o.Run.Healed && o.Chance.Permille(10):
-			o.broken()
+			o.reconnect()
 		default:
-			o.checkSoon(s)
+			o.monitor(s)
 		}
 	})
 }
 
-// broken ends the stream, and begins another.
-func (o *onlooker) broken() {
+// reconnect ends the stream, and begins another.
+func (o *electionObserver) reconnect() {
 	o.stream.HangUp()
 	o.record.Live, o.stream = false, nil
-	if o.call != nil {
-		o.call.Stands, o.call = false, nil
+	if o.accessCall != nil {
+		o.accessCall.Stands, o.accessCall = false, nil
 	}
-	o.openSoon()
+	o.scheduleConnect()
 }
 
-// onlookerSettles is what it takes at most, without trouble, until an observer is told who leads. (Where nobody does, it is told nothing.)
-const onlookerSettles = 3 * time.Second
+// observerSettleTime is what it takes at most, without trouble, until an observer is told who leads. (Where nobody does, it is told nothing.)
+const observerSettleTime = 3 * time.Second
 
-func (o *onlooker) waits() string {
-	if o.stream != nil && o.stream.Settled() && o.Run.World.Now() >= o.opened+onlookerSettles {
+func (o *electionObserver) describePending() string {
+	if o.stream != nil && o.stream.Settled() && o.Run.World.Now() >= o.openedAt+observerSettleTime {
 		return ""
 	}
 	return fmt.Sprintf("onlooker %d waits", o.ID)

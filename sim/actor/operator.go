@@ -16,125 +16,125 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// operator is a person who looks after the space where it is scarce. When an alarm is up, the operator lets it be for a while, so that clients meet it. Then the
+// quotaOperator is a person who looks after the space where it is scarce. When an alarm is up, the operator lets it be for a while, so that clients meet it. Then the
 // operator deletes all keys, compacts, and ends the alarm. In most runs the members end that alarm by themselves. After that the cluster has to serve puts
 // again: every recovery of a run asks for that.
-type operator struct {
+type quotaOperator struct {
 	*client.Client
-	keeper *keeper
+	writer *kubeWriter
 	actors *Actors
 }
 
-func addOperator(r *Actors) {
+func addQuotaOperator(r *Actors) {
 	if r.Setup.Mix.Alarms {
-		o := &operator{Client: r.Add(), actors: r}
+		o := &quotaOperator{Client: r.Add(), actors: r}
 		r.ActAs(&o.Connection, "operator", client.RootUser)
-		o.lookWithin(5 * time.Second)
-		o.keeper, r.operated = addKeeper(r), true
+		o.scheduleAlarmCheck(5 * time.Second)
+		o.writer, r.hasQuotaOperator = addKubeWriter(r), true
 	}
 }
 
 // CallOperator has somebody end the alarms where a run has a quota and no operator.
 func CallOperator(r *Actors) {
-	if r.Setup.Limits.QuotaBytes == 0 || r.operated {
+	if r.Setup.Limits.QuotaBytes == 0 || r.hasQuotaOperator {
 		return
 	}
-	r.operated = true
-	o := &operator{Client: r.Add(), keeper: &keeper{}, actors: r}
+	r.hasQuotaOperator = true
+	o := &quotaOperator{Client: r.Add(), writer: &kubeWriter{}, actors: r}
 	r.ActAs(&o.Connection, "operator", client.RootUser)
-	o.lookWithin(time.Second)
+	o.scheduleAlarmCheck(time.Second)
 }
 
-// lookWithin has the operator look for alarms before long.
-func (o *operator) lookWithin(most time.Duration) {
-	o.Run.World.After(o.Chance.Duration(most/5, most), world.Client, func() {
+// scheduleAlarmCheck has the operator look for alarms before long.
+func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
+	o.Run.World.After(o.Chance.Duration(maxDelay/5, maxDelay), world.Client, func() {
 		if o.Run.Quiet && !o.actors.OperatorOnCall {
-			o.lookWithin(most)
+			o.scheduleAlarmCheck(maxDelay)
 			return
 		}
 		o.Move()
-		o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}, "", func(answer proto.Message) {
-			alarms := answer.(*pb.AlarmResponse).GetAlarms()
+		o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}, "", func(resp proto.Message) {
+			alarms := resp.(*pb.AlarmResponse).GetAlarms()
 			if len(alarms) == 0 {
-				o.lookWithin(5 * time.Second)
+				o.scheduleAlarmCheck(5 * time.Second)
 				return
 			}
 			o.Run.Counts.Alarms++
-			if o.doubts(alarms) {
+			if o.maybeRaiseCorruptAlarm(alarms) {
 				return
 			}
 			wait := o.Chance.Duration(0, 4*time.Second)
 			if o.Run.Healed {
 				wait = 0
 			}
-			o.keeper.hurry = keeperHurry
-			o.Run.World.After(wait, world.Client, func() { o.carryOut(o.remedy(alarms)) })
+			o.writer.burstLeft = kubeWriterBurst
+			o.Run.World.After(wait, world.Client, func() { o.runSteps(o.recoverySteps(alarms)) })
 		})
 	})
 }
 
 // try makes a request. Where it fails, the operator does not go on, but looks for alarms again.
-func (o *operator) try(m proto.Message, group string, then func(answer proto.Message)) {
+func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.Message)) {
 	var op int
 	o.Done = func(ok bool) {
-		made := &o.Run.History[op]
+		result := &o.Run.History[op]
 		// An earlier attempt may have come as far as the compaction, and have failed after it.
-		if ok || errors.Is(made.Err, rpctypes.ErrGRPCCompacted) {
-			then(made.Response)
+		if ok || errors.Is(result.Err, rpctypes.ErrGRPCCompacted) {
+			done(result.Response)
 			return
 		}
-		o.lookWithin(time.Second)
+		o.scheduleAlarmCheck(time.Second)
 	}
 	op = o.Send(m, group)
 }
 
-// doubts has the operator raise the alarm for corruption at times, for the whole cluster, while the one for space is up. Both must count.
-func (o *operator) doubts(alarms []*pb.AlarmMember) bool {
+// maybeRaiseCorruptAlarm has the operator raise the alarm for corruption at times, for the whole cluster, while the one for space is up. Both must count.
+func (o *quotaOperator) maybeRaiseCorruptAlarm(alarms []*pb.AlarmMember) bool {
 	if !o.Run.Setup.Doubts || o.Run.Healed || slices.ContainsFunc(alarms, isCorrupt) || !o.Chance.Permille(700) {
 		return false
 	}
 	o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}, "", func(proto.Message) {
 		o.Run.Counts.Doubts++
-		o.lookWithin(time.Second)
+		o.scheduleAlarmCheck(time.Second)
 	})
 	return true
 }
 
 func isCorrupt(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT }
 
-// remedy is what makes room and ends the alarms, in this order. A corrupt store can't be written, so that alarm ends first. The compaction has yet to be told its revision.
-func (o *operator) remedy(alarms []*pb.AlarmMember) (steps []workload.Request) {
-	end := func(which func(*pb.AlarmMember) bool) {
+// recoverySteps is what makes room and ends the alarms, in this order. A corrupt store can't be written, so that alarm ends first. The compaction has yet to be told its revision.
+func (o *quotaOperator) recoverySteps(alarms []*pb.AlarmMember) (steps []workload.Request) {
+	deactivate := func(match func(*pb.AlarmMember) bool) {
 		for _, a := range alarms {
-			if which(a) {
+			if match(a) {
 				steps = append(steps, workload.Request{Message: &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()}})
 			}
 		}
 	}
-	end(isCorrupt)
+	deactivate(isCorrupt)
 	steps = append(append(steps, workload.Clearance(&o.Run.Setup.Mix)...), workload.Request{Message: &pb.CompactionRequest{Physical: true}})
-	end(func(a *pb.AlarmMember) bool { return !isCorrupt(a) && !endsItself(o.Run.Cluster, a) })
+	deactivate(func(a *pb.AlarmMember) bool { return !isCorrupt(a) && !clearsAutomatically(o.Run.Cluster, a) })
 	return steps
 }
 
-func (o *operator) carryOut(steps []workload.Request) {
+func (o *quotaOperator) runSteps(steps []workload.Request) {
 	if len(steps) == 0 || o.Run.Quiet && !o.actors.OperatorOnCall {
-		o.lookWithin(time.Second)
+		o.scheduleAlarmCheck(time.Second)
 		return
 	}
 	if c, ok := steps[0].Message.(*pb.CompactionRequest); ok && c.Revision == 0 {
 		c.Revision = o.Seen
 	}
 	o.try(steps[0].Message, steps[0].Group, func(proto.Message) {
-		if !o.actors.needless() {
+		if !o.actors.shouldRepeat() {
 			steps = steps[1:]
 		}
-		o.carryOut(steps)
+		o.runSteps(steps)
 	})
 }
 
-// endsItself says whether an alarm ends without an operator.
-func endsItself(r *cluster.Cluster, a *pb.AlarmMember) bool {
+// clearsAutomatically says whether an alarm ends without an operator.
+func clearsAutomatically(r *cluster.Cluster, a *pb.AlarmMember) bool {
 	return r.Setup.Node.AlarmQuota > 0 && a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() != 0
 }
 
@@ -163,7 +163,7 @@ func Relieved(r *cluster.Cluster) bool {
 		stored, _ := v.Sizes()
 		outlived := node.Roomy(stored, r.Setup.Node.AlarmQuota) &&
 			slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
-				return endsItself(r, a) && ownerHasSpace(r, a)
+				return clearsAutomatically(r, a) && ownerHasSpace(r, a)
 			})
 		v.Release()
 		if outlived {

@@ -12,28 +12,28 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// follow makes a request that a plan tells, as long as there is trouble.
-func (s *steward) follow(e *plan.Event) {
+// sendPlanned makes a request that a plan tells, as long as there is trouble.
+func (s *membershipOperator) sendPlanned(e *plan.Event) {
 	r := s.Run
 	to, err := r.ToldSeat(e)
 	if err != nil || r.Healed {
 		return
 	}
-	request, about := proto.Clone(e.Request), toldMember(r.Cluster, e)
+	request, member := proto.Clone(e.Request), plannedMember(r.Cluster, e)
 	if id := client.MemberIn(request); id != nil {
-		*id = uint64(about.Peer.ID)
+		*id = uint64(member.Peer.ID)
 	}
 	s.At, s.Told = to, e
 	if _, moves := request.(*pb.MoveLeaderRequest); moves {
-		s.wantsToLead(&s.Connection, about, func() {})
+		s.requestTransfer(&s.Connection, member, func() {})
 	} else {
-		s.ask(request)
+		s.send(request)
 	}
 }
 
-// toldMember is the member that a line is about. Where a plan was changed, fewer may have been
+// plannedMember is the member that a line is about. Where a plan was changed, fewer may have been
 // added than it counts: then it is the last one.
-func toldMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
+func plannedMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
 	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
 		return r.Seats[min(r.Setup.Members+int(n), len(r.Seats)-1)]
 	}

@@ -10,62 +10,62 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// newOperator makes the connection of somebody who may do everything.
-func newOperator(r *Actors, name string, id int) *client.Connection {
+// newRootConnection makes the connection of somebody who may do everything.
+func newRootConnection(r *Actors, name string, id int) *client.Connection {
 	c := &client.Connection{Run: r.Clients, ID: id, Chance: r.World.Stream(name), At: r.Seats[0], Part: r.Part}
 	r.ActAs(c, name, client.RootUser)
 	return c
 }
 
-// planUpkeep are those who make such requests. Each is nil until the plan has one for it.
-type planUpkeep struct {
-	run        *Actors
-	tidier     *tidier
-	downgrader *downgrader
-	archivist  *archivist
-	// asking: a request about downgrades is under way. Of two at a time the downgrader could not
+// planMaintenance are those who make such requests. Each is nil until the plan has one for it.
+type planMaintenance struct {
+	actors       *Actors
+	defragmenter *defragmenter
+	downgrader   *downgrader
+	backupClient *backupClient
+	// downgradePending: a request about downgrades is under way. Of two at a time the downgrader could not
 	// tell which comes first, so the second one is left out.
-	asking bool
+	downgradePending bool
 }
 
-// make makes a request, as long as there is trouble.
-func (p *planUpkeep) make(e *plan.Event) {
-	r := p.run
+// send makes a request, as long as there is trouble.
+func (p *planMaintenance) send(e *plan.Event) {
+	r := p.actors
 	to, err := r.ToldSeat(e)
 	if err != nil || r.Settling() {
 		return
 	}
 	switch q := e.Request.(type) {
 	case *pb.DefragmentRequest:
-		if p.tidier == nil {
-			p.tidier = newTidier(r)
+		if p.defragmenter == nil {
+			p.defragmenter = newDefragmenter(r)
 		}
-		p.tidier.At, p.tidier.Told = to, e
-		p.tidier.tidy(func() {})
+		p.defragmenter.At, p.defragmenter.Told = to, e
+		p.defragmenter.defragment(func() {})
 	case *pb.SnapshotRequest:
-		if p.archivist == nil {
-			p.archivist = newArchivist(r)
-			p.archivist.follows = true
+		if p.backupClient == nil {
+			p.backupClient = newBackupClient(r)
+			p.backupClient.followsPlan = true
 		}
-		p.archivist.At, p.archivist.Told = to, e
-		p.archivist.take()
+		p.backupClient.At, p.backupClient.Told = to, e
+		p.backupClient.takeBackup()
 	case *pb.DowngradeRequest:
 		if p.downgrader == nil {
 			p.downgrader = newDowngrader(r)
 			r.World.At(r.Setup.Trouble, world.Client, p.endDowngrade)
 		}
-		if !p.asking {
-			p.asking, p.downgrader.At, p.downgrader.Told = true, to, e
-			p.downgrader.ask(q, func() { p.asking = false })
+		if !p.downgradePending {
+			p.downgradePending, p.downgrader.At, p.downgrader.Told = true, to, e
+			p.downgrader.send(q, func() { p.downgradePending = false })
 		}
 	}
 }
 
 // endDowngrade has the downgrader go on by itself once trouble is over. Then it only cancels.
-func (p *planUpkeep) endDowngrade() {
-	if p.asking || !p.run.Settling() {
-		p.run.World.After(200*time.Millisecond, world.Client, p.endDowngrade)
+func (p *planMaintenance) endDowngrade() {
+	if p.downgradePending || !p.actors.Settling() {
+		p.actors.World.After(200*time.Millisecond, world.Client, p.endDowngrade)
 		return
 	}
-	p.downgrader.act()
+	p.downgrader.scheduleNext()
 }

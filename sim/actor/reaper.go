@@ -10,18 +10,18 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// reaper is a client that deletes a key and compacts to the very revision of the deletion. Then a watcher begins there. It has to be told of the deletion still.
-type reaper struct{ *client.Client }
+// tombstoneCompactor is a client that deletes a key and compacts to the very revision of the deletion. Then a watcher begins there. It has to be told of the deletion still.
+type tombstoneCompactor struct{ *client.Client }
 
-// addReapers adds one to some of the runs that have watchers.
-func addReapers(r *Actors) {
+// addTombstoneCompactor adds one to some of the runs that have watchers.
+func addTombstoneCompactor(r *Actors) {
 	if s := r.World.Stream("reaper"); r.Setup.Watchers == 0 || !s.Permille(120) {
 		return
 	}
-	(&reaper{r.Add()}).think()
+	(&tombstoneCompactor{r.Add()}).scheduleNext()
 }
 
-func (p *reaper) think() {
+func (p *tombstoneCompactor) scheduleNext() {
 	p.Run.World.After(p.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
 		if r := p.Run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
@@ -30,11 +30,11 @@ func (p *reaper) think() {
 		put := p.Workload.Put()
 		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
 		p.try(put.Message, put.Group, func(proto.Message) {
-			p.try(deletion, put.Group, func(answer proto.Message) {
-				at := client.HeaderOf(answer).GetRevision()
+			p.try(deletion, put.Group, func(resp proto.Message) {
+				at := client.HeaderOf(resp).GetRevision()
 				p.try(&pb.CompactionRequest{Revision: at}, "", func(proto.Message) {
-					p.watch(at)
-					p.think()
+					p.watchFrom(at)
+					p.scheduleNext()
 				})
 			})
 		})
@@ -42,20 +42,20 @@ func (p *reaper) think() {
 }
 
 // try makes a request. Where it fails, the reaper begins anew.
-func (p *reaper) try(m proto.Message, group string, then func(answer proto.Message)) {
+func (p *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
 	var op int
 	p.Done = func(ok bool) {
 		if !ok {
-			p.think()
+			p.scheduleNext()
 			return
 		}
-		then(p.Run.History[op].Response)
+		done(p.Run.History[op].Response)
 	}
 	op = p.Send(m, group)
 }
 
-// watch has all watchers that are there begin a watch of everything at a revision.
-func (p *reaper) watch(from int64) {
+// watchFrom has all watchers that are there begin a watch of everything at a revision.
+func (p *tombstoneCompactor) watchFrom(from int64) {
 	for _, w := range p.Run.Watchers {
 		if w.Stream != nil && w.Stream.Live() < client.WatchesMost {
 			w.Create(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from}, nil)

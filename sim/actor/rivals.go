@@ -11,83 +11,83 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// rivals are two clients of one hot key. One puts it without rest. The other one makes requests that
+// hotKeyPair are two clients of one hot key. One puts it without rest. The other one makes requests that
 // depend on its value, so that what its member has read is out of date when the entry is applied.
-type rivals struct {
+type hotKeyPair struct {
 	writer, reader *client.Client
-	values         int
-	last           []byte // the value that the writer has sent last
-	busy           bool   // the reader waits for an answer
+	valueCount     int
+	lastValue      []byte // the value that the writer has sent last
+	readerPending  bool   // the reader waits for an answer
 }
 
 const (
-	rivalGroup = "z"
-	// rivalWrites bounds the writer's puts for one request of the reader: a history must stay short.
-	rivalWrites = 12
+	hotKeyGroup = "z"
+	// maxHotKeyWrites bounds the writer's puts for one request of the reader: a history must stay short.
+	maxHotKeyWrites = 12
 )
 
 var hotKey = []byte("z/hot")
 
-// addRivals adds them to some runs.
-func addRivals(r *Actors) {
+// addHotKeyPair adds them to some runs.
+func addHotKeyPair(r *Actors) {
 	if prng.New(r.Setup.Seed, "rivals").Permille(250) {
-		(&rivals{writer: r.Add(), reader: r.Add()}).rest()
+		(&hotKeyPair{writer: r.Add(), reader: r.Add()}).scheduleNext()
 	}
 }
 
-func (v *rivals) rest() {
+func (v *hotKeyPair) scheduleNext() {
 	r := v.reader.Run
 	r.World.After(v.reader.Chance.Duration(time.Second, 15*time.Second), world.Client, func() {
 		switch {
 		case r.Ended():
 		case r.HistoryFull() || r.Quiet:
-			v.rest()
+			v.scheduleNext()
 		default:
-			v.busy = true
-			v.reader.Done = func(bool) { v.busy = false }
-			v.reader.Send(v.request(), rivalGroup)
-			v.write(rivalWrites)
+			v.readerPending = true
+			v.reader.Done = func(bool) { v.readerPending = false }
+			v.reader.Send(v.nextRequest(), hotKeyGroup)
+			v.write(maxHotKeyWrites)
 		}
 	})
 }
 
 // write puts the hot key until the reader has its answer.
-func (v *rivals) write(left int) {
-	if r := v.writer.Run; left > 0 && v.busy && !r.Ended() {
-		v.last = v.value()
-		v.writer.Done = func(bool) { v.write(left - 1) }
-		v.writer.Send(&pb.PutRequest{Key: hotKey, Value: v.last}, rivalGroup)
-	} else if v.busy {
-		v.reader.Done = func(bool) { v.rest() }
+func (v *hotKeyPair) write(remaining int) {
+	if r := v.writer.Run; remaining > 0 && v.readerPending && !r.Ended() {
+		v.lastValue = v.nextValue()
+		v.writer.Done = func(bool) { v.write(remaining - 1) }
+		v.writer.Send(&pb.PutRequest{Key: hotKey, Value: v.lastValue}, hotKeyGroup)
+	} else if v.readerPending {
+		v.reader.Done = func(bool) { v.scheduleNext() }
 	} else {
-		v.rest()
+		v.scheduleNext()
 	}
 }
 
-// value makes one that no other put has. All are equally long, so that sizes decide no compare.
-func (v *rivals) value() []byte {
-	v.values++
-	return fmt.Appendf(nil, "%04d of rivals %04d %280s", v.values*7919%10000, v.writer.ID, "")
+// nextValue makes one that no other put has. All are equally long, so that sizes decide no compare.
+func (v *hotKeyPair) nextValue() []byte {
+	v.valueCount++
+	return fmt.Appendf(nil, "%04d of rivals %04d %280s", v.valueCount*7919%10000, v.writer.ID, "")
 }
 
-// request compares the hot key or a range around it, or keeps its value.
-func (v *rivals) request() *pb.TxnRequest {
-	chance := v.reader.Chance
+// nextRequest compares the hot key or a range around it, or keeps its value.
+func (v *hotKeyPair) nextRequest() *pb.TxnRequest {
+	rng := v.reader.Chance
 	put := func(r *pb.PutRequest) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 	}
-	signed := []*pb.RequestOp{put(&pb.PutRequest{Key: client.RivalKey, Value: v.value()})}
-	if chance.Permille(300) {
-		return &pb.TxnRequest{Success: append(signed, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true, PrevKv: true}))}
+	markerOps := []*pb.RequestOp{put(&pb.PutRequest{Key: client.RivalKey, Value: v.nextValue()})}
+	if rng.Permille(300) {
+		return &pb.TxnRequest{Success: append(markerOps, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true, PrevKv: true}))}
 	}
-	c := &pb.Compare{Key: hotKey, Target: pb.Compare_VALUE, Result: pb.Compare_CompareResult(chance.Intn(4)),
-		TargetUnion: &pb.Compare_Value{Value: v.last}}
-	if chance.Permille(300) {
+	c := &pb.Compare{Key: hotKey, Target: pb.Compare_VALUE, Result: pb.Compare_CompareResult(rng.Intn(4)),
+		TargetUnion: &pb.Compare_Value{Value: v.lastValue}}
+	if rng.Permille(300) {
 		c.RangeEnd = []byte("z/i")
 	}
-	txn := &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: signed, Failure: signed}
-	if v.values%2 == 0 { // the proposer has to predict whether the value is needed
-		txn.Success = append(signed, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true}))
+	txn := &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: markerOps, Failure: markerOps}
+	if v.valueCount%2 == 0 { // the proposer has to predict whether the value is needed
+		txn.Success = append(markerOps, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true}))
 	}
 	return txn
 }

@@ -13,61 +13,61 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// rowdyIDs are the numbers of rowdies as clients.
-const rowdyIDs = client.ObserverIDs + 900
+// burstListerIDs are the numbers of rowdies as clients.
+const burstListerIDs = client.ObserverIDs + 900
 
-// rowdy is a client that comes with bursts of lists, and has gone before many of them are answered.
+// burstLister is a client that comes with bursts of lists, and has gone before many of them are answered.
 // They are not in the history: other clients' calls beside them are.
-type rowdy struct{ client.Connection }
+type burstLister struct{ client.Connection }
 
-// addRowdies adds two to rough runs. Runs with scarce memory get one that reads its responses late,
+// addBurstListers adds two to rough runs. Runs with scarce memory get one that reads its responses late,
 // so that other calls wait for its memory.
-func addRowdies(r *Actors) {
+func addBurstListers(r *Actors) {
 	if r.Setup.Limits.LargeAnswer > 0 {
 		const name = "hoarder"
-		w := &rowdy{client.Connection{Run: r.Clients, ID: rowdyIDs + 2, Address: name,
+		w := &burstLister{client.Connection{Run: r.Clients, ID: burstListerIDs + 2, Address: name,
 			Chance: r.World.Stream(name), StallsFor: 5 * time.Second}}
 		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
-		w.rest()
+		w.scheduleNext()
 	}
 	if !r.Setup.Rough.On {
 		return
 	}
 	for i := range 2 {
 		name := "rowdy " + strconv.Itoa(i)
-		w := &rowdy{client.Connection{Run: r.Clients, ID: rowdyIDs + i, Chance: r.World.Stream(name), Address: name, Quits: 500}}
+		w := &burstLister{client.Connection{Run: r.Clients, ID: burstListerIDs + i, Chance: r.World.Stream(name), Address: name, Quits: 500}}
 		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
-		w.rest()
+		w.scheduleNext()
 	}
 }
 
-func (w *rowdy) rest() {
+func (w *burstLister) scheduleNext() {
 	w.Run.World.After(w.Chance.Duration(0, 20*time.Second), world.Client, func() {
 		if !w.Run.Healed {
 			w.burst()
-			w.rest()
+			w.scheduleNext()
 		}
 	})
 }
 
 // burst sends lists that come to one member in the same moment.
-func (w *rowdy) burst() {
+func (w *burstLister) burst() {
 	w.Move()
-	there, n := w.Delay(), 2+w.Chance.Intn(6)
+	delay, n := w.Delay(), 2+w.Chance.Intn(6)
 	if w.StallsFor > 0 {
 		n *= 3
 	}
 	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
 	for range n {
 		// A timeout below 1 ms is sent as 0, and the connection then answers in the member's place.
-		patience := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
-		e := w.Prepare(patience, w.list(), func(client.Reply) {})
-		e.There, e.Hasty = there, true
+		timeout := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
+		e := w.Prepare(timeout, w.drawList(), func(client.Reply) {})
+		e.There, e.Hasty = delay, true
 		e.SetOut()
 	}
 }
 
-func (w *rowdy) list() proto.Message {
+func (w *burstLister) drawList() proto.Message {
 	all := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c"), Serializable: w.Chance.Permille(500)}
 	switch w.Chance.Weighted([]int{12, 4, 3, 1}) {
 	case 1:

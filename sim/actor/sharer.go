@@ -13,40 +13,40 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// sharer is a client whose calls share one lease. It locks, or stands for election, several times at once and at several members, and waits longer for some
+// sharedLeaseClient is a client whose calls share one lease. It locks, or stands for election, several times at once and at several members, and waits longer for some
 // answers than for others. When it has given up it comes back with the same lease, perhaps before its former calls have ended. It uses keys of leaderships that
 // are over, which must have no effect.
-type sharer struct {
+type sharedLeaseClient struct {
 	*client.Session
 	name    []byte // lockName or electionName
-	waiting int    // calls under way
-	places  []*locks.Record
+	pending int    // calls under way
+	records []*locks.Record
 	// leader is the newest leader key of its lease, nil if there is none. former are those of leaderships that are over.
-	leader *v3electionpb.LeaderKey
-	former []*v3electionpb.LeaderKey
-	values int
+	leader     *v3electionpb.LeaderKey
+	staleKeys  []*v3electionpb.LeaderKey
+	valueCount int
 }
 
-// addSharers adds some to some of the runs that have lockers or candidates, whom they compete with.
-func addSharers(r *Actors) {
+// addSharedLeaseClients adds some to some of the runs that have lockers or candidates, whom they compete with.
+func addSharedLeaseClients(r *Actors) {
 	s := prng.New(r.Setup.Seed, "sharers")
-	if few := s.Permille(600); !few {
+	if enabled := s.Permille(600); !enabled {
 		return
 	}
 	if r.Setup.Lockers > 0 {
-		addSharer(r, 0, client.LockName)
+		addSharedLeaseClient(r, 0, client.LockName)
 	}
 	if r.Setup.Candidates > 0 {
-		addSharer(r, 1, client.ElectionName)
+		addSharedLeaseClient(r, 1, client.ElectionName)
 	}
 }
 
-func addSharer(r *Actors, i int, name []byte) {
-	s := &sharer{Session: r.AddSession(fmt.Sprintf("sharer %d", i), client.SessionIDs+400+i), name: name}
-	s.begin()
+func addSharedLeaseClient(r *Actors, i int, name []byte) {
+	s := &sharedLeaseClient{Session: r.AddSession(fmt.Sprintf("sharer %d", i), client.SessionIDs+400+i), name: name}
+	s.start()
 }
 
-func (s *sharer) begin() {
+func (s *sharedLeaseClient) start() {
 	s.Run.World.After(s.Chance.Duration(0, 3*time.Second), world.Client, func() {
 		if s.Run.Ended() || s.Run.HistoryFull() {
 			return
@@ -54,7 +54,7 @@ func (s *sharer) begin() {
 		s.Open(func(ok bool) {
 			if !ok {
 				s.Client.Move()
-				s.begin()
+				s.start()
 				return
 			}
 			s.round(1 + s.Chance.Intn(5))
@@ -63,69 +63,69 @@ func (s *sharer) begin() {
 }
 
 // round makes some calls at once, waits for the end of all, and makes use of what came of them.
-func (s *sharer) round(more int) {
-	if more == 0 || s.Gone || s.Run.Ended() || s.Run.HistoryFull() {
-		s.end()
+func (s *sharedLeaseClient) round(remaining int) {
+	if remaining == 0 || s.Gone || s.Run.Ended() || s.Run.HistoryFull() {
+		s.endSession()
 		return
 	}
-	s.places, s.waiting = nil, 1+s.Chance.Intn(3)
-	for range s.waiting {
-		s.Run.World.After(s.Chance.Duration(0, 500*time.Millisecond), world.Client, func() { s.call(more) })
+	s.records, s.pending = nil, 1+s.Chance.Intn(3)
+	for range s.pending {
+		s.Run.World.After(s.Chance.Duration(0, 500*time.Millisecond), world.Client, func() { s.acquire(remaining) })
 	}
 }
 
-func (s *sharer) call(more int) {
+func (s *sharedLeaseClient) acquire(remaining int) {
 	if s.Chance.Permille(400) {
 		s.Calls.Move()
 	}
-	patience := s.Chance.Duration(50*time.Millisecond, 6*time.Second)
+	timeout := s.Chance.Duration(50*time.Millisecond, 6*time.Second)
 	rec := s.QueueUp(s.name)
-	s.places = append(s.places, rec)
-	over := func() {
-		if s.waiting--; s.waiting == 0 {
-			s.hold(more)
+	s.records = append(s.records, rec)
+	onDone := func() {
+		if s.pending--; s.pending == 0 {
+			s.hold(remaining)
 		}
 	}
 	if string(s.name) == string(client.LockName) {
-		s.AwaitLock(rec, patience, over)
+		s.AwaitLock(rec, timeout, onDone)
 		return
 	}
-	s.AwaitElection(rec, s.value(), patience, func(leader *v3electionpb.LeaderKey) {
+	s.AwaitElection(rec, s.nextValue(), timeout, func(leader *v3electionpb.LeaderKey) {
 		if leader != nil {
 			if s.leader != nil && s.leader.GetRev() != leader.GetRev() {
-				s.former = append(s.former, s.leader)
+				s.staleKeys = append(s.staleKeys, s.leader)
 			}
 			s.leader = leader
 		}
-		over()
+		onDone()
 	})
 }
 
-func (s *sharer) value() []byte {
-	s.values++
-	return fmt.Appendf(nil, "sharer %d.%d", s.Client.ID, s.values)
+func (s *sharedLeaseClient) nextValue() []byte {
+	s.valueCount++
+	return fmt.Appendf(nil, "sharer %d.%d", s.Client.ID, s.valueCount)
 }
 
 // hold keeps what it got for a while, and gives it up.
-func (s *sharer) hold(more int) {
+func (s *sharedLeaseClient) hold(remaining int) {
 	s.Run.World.After(s.Chance.Duration(0, 2*time.Second), world.Client, func() {
-		if n := len(s.former); n > 0 && s.Chance.Permille(600) {
-			outdated := s.former[s.Chance.Intn(n)]
+		if n := len(s.staleKeys); n > 0 && s.Chance.Permille(600) {
+			stale := s.staleKeys[s.Chance.Intn(n)]
 			if s.Chance.Permille(500) {
-				s.Proclaim(outdated, s.value(), func(bool) { s.release(more) })
+				s.Proclaim(stale, s.nextValue(), func(bool) { s.release(remaining) })
 			} else {
-				s.Resign(outdated, func(bool) { s.release(more) })
+				s.Resign(stale, func(bool) { s.release(remaining) })
 			}
 			return
 		}
-		s.release(more)
+		s.release(remaining)
 	})
 }
 
 // release gives up what it got. What it did not get is given back by itself.
-func (s *sharer) release(more int) {
+func (s *sharedLeaseClient) release(remaining int) {
 	var key []byte
-	for _, rec := range s.places {
+	for _, rec := range s.records {
 		if rec.Outcome == linearizability.Answered {
 			key, rec.Until = rec.Key, s.Run.Now()
 		}
@@ -133,29 +133,29 @@ func (s *sharer) release(more int) {
 	next := func(answered bool) {
 		if !answered {
 			// It may still be under way. It would take away the next place of this lease as well, which has the same key.
-			s.end()
+			s.endSession()
 			return
 		}
-		s.round(more - 1)
+		s.round(remaining - 1)
 	}
 	switch leader := s.leader; {
 	case key == nil:
 		next(true)
 	case leader != nil:
-		s.leader, s.former = nil, append(s.former, leader)
+		s.leader, s.staleKeys = nil, append(s.staleKeys, leader)
 		s.Resign(leader, next)
 	default:
 		s.Unlock(key, next)
 	}
 }
 
-// end leaves the lease to its end, or ends it, and begins with another.
-func (s *sharer) end() {
+// endSession leaves the lease to its end, or ends it, and begins with another.
+func (s *sharedLeaseClient) endSession() {
 	s.leader = nil
 	if s.Chance.Permille(500) || s.Gone {
 		s.Abandon()
-		s.begin()
+		s.start()
 		return
 	}
-	s.Revoke(s.begin)
+	s.Revoke(s.start)
 }

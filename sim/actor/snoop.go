@@ -13,43 +13,43 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// snoop is a client that asks for what it may perhaps not have in a roundabout way: inside transactions, by the former value of what it writes, by the leases of others.
-type snoop struct {
+// permissionProber is a client that asks for what it may perhaps not have in a roundabout way: inside transactions, by the former value of what it writes, by the leases of others.
+type permissionProber struct {
 	*client.Client
-	values int
-	within *prng.Source // draws when it asks for one operation of any kind
+	valueCount int
+	innerRNG   *prng.Source // draws when it asks for one operation of any kind
 }
 
-// snoopGroup is the group of the keys that it asks for: the last one, which every run has.
-const snoopGroup = "z"
+// probedGroup is the group of the keys that it asks for: the last one, which every run has.
+const probedGroup = "z"
 
-// addSnoop adds one to the runs that have users.
-func addSnoop(r *Actors) {
+// addPermissionProber adds one to the runs that have users.
+func addPermissionProber(r *Actors) {
 	if r.Setup.Users {
-		s := &snoop{Client: r.Add(), within: r.World.Stream("snoop within")}
+		s := &permissionProber{Client: r.Add(), innerRNG: r.World.Stream("snoop within")}
 		r.ActAs(&s.Connection, "snoop", client.Guests...)
-		s.Done = func(bool) { s.rest() }
-		s.rest()
+		s.Done = func(bool) { s.scheduleNext() }
+		s.scheduleNext()
 	}
 }
 
-func (s *snoop) rest() {
+func (s *permissionProber) scheduleNext() {
 	s.Run.World.After(s.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
 		switch r := s.Run; {
 		case r.Ended() || r.Quiet:
 		case r.HistoryFull():
-			s.rest()
+			s.scheduleNext()
 		default:
 			if s.Chance.Permille(100) {
 				s.Move()
 			}
-			if s.within.Permille(600) {
+			if s.innerRNG.Permille(600) {
 				inner := s.Workload.Inner(workload.Known{Revision: s.Seen, Compacted: r.Compacted})
 				s.Send(inner.Message, inner.Group)
 				return
 			}
-			m := s.request()
-			group := snoopGroup
+			m := s.nextRequest()
+			group := probedGroup
 			if _, noKeys := m.(*pb.CompactionRequest); noKeys {
 				group = ""
 			}
@@ -58,14 +58,14 @@ func (s *snoop) rest() {
 	})
 }
 
-func (s *snoop) request() proto.Message {
+func (s *permissionProber) nextRequest() proto.Message {
 	c := s.Chance
-	key := fmt.Appendf(nil, "%s/%02d", snoopGroup, c.Intn(4))
-	s.values++
-	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", s.values)}
-	ranged := &pb.RangeRequest{Key: key}
+	key := fmt.Appendf(nil, "%s/%02d", probedGroup, c.Intn(4))
+	s.valueCount++
+	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", s.valueCount)}
+	rangeReq := &pb.RangeRequest{Key: key}
 	if c.Permille(500) {
-		ranged.RangeEnd = []byte{0}
+		rangeReq.RangeEnd = []byte{0}
 	}
 	wrap := func(ops ...*pb.RequestOp) *pb.TxnRequest {
 		if c.Permille(200) {
@@ -73,9 +73,9 @@ func (s *snoop) request() proto.Message {
 		}
 		return &pb.TxnRequest{Success: ops}
 	}
-	ofPut := func() *pb.RequestOp { return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}} }
-	ofRange := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: ranged}}
-	inside := func(t *pb.TxnRequest) *pb.RequestOp {
+	putOp := func() *pb.RequestOp { return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}} }
+	rangeOp := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: rangeReq}}
+	nest := func(t *pb.TxnRequest) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: t}}
 	}
 	lease := int64(0)
@@ -85,18 +85,18 @@ func (s *snoop) request() proto.Message {
 	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 1, 1}) {
 	case 0:
 		put.PrevKv = true
-		return wrap(ofPut())
+		return wrap(putOp())
 	case 1:
 		put.Lease = lease
-		return wrap(ofPut())
+		return wrap(putOp())
 	case 2:
-		return wrap(inside(wrap(ofPut())))
+		return wrap(nest(wrap(putOp())))
 	case 3:
-		return wrap(inside(wrap(ofRange)))
+		return wrap(nest(wrap(rangeOp)))
 	case 4:
-		return ranged
+		return rangeReq
 	case 5:
-		return workload.Streamed{RangeRequest: ranged}
+		return workload.Streamed{RangeRequest: rangeReq}
 	case 6:
 		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
 	}

@@ -10,44 +10,46 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// tidierID is its number as a client.
-const tidierID = client.ObserverIDs + 600
+// defragmenterID is its number as a client.
+const defragmenterID = client.ObserverIDs + 600
 
-// tidier is an operator who defragments one member after the other, as people do with etcd. Here that takes a new snapshot, and the log before it goes, while everybody goes on.
-type tidier struct {
+// defragmenter is an operator who defragments one member after the other, as people do with etcd. Here that takes a new snapshot, and the log before it goes, while everybody goes on.
+type defragmenter struct {
 	*client.Connection
 	actors *Actors
 }
 
-// addTidier adds one to some of the runs.
-func addTidier(r *Actors) {
+// addDefragmenter adds one to some of the runs.
+func addDefragmenter(r *Actors) {
 	if prng.New(r.Setup.Seed, "tidier").Permille(200) {
-		newTidier(r).act()
+		newDefragmenter(r).scheduleNext()
 	}
 }
 
-func newTidier(r *Actors) *tidier { return &tidier{newOperator(r, "tidier", tidierID), r} }
+func newDefragmenter(r *Actors) *defragmenter {
+	return &defragmenter{newRootConnection(r, "tidier", defragmenterID), r}
+}
 
-func (t *tidier) act() {
+func (t *defragmenter) scheduleNext() {
 	t.Run.World.After(t.Chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
 		if t.Run.Ended() {
 			return
 		}
 		t.Move()
-		if t.actors.needless() {
-			t.tidy(func() { t.tidy(t.act) })
+		if t.actors.shouldRepeat() {
+			t.defragment(func() { t.defragment(t.scheduleNext) })
 		} else {
-			t.tidy(t.act)
+			t.defragment(t.scheduleNext)
 		}
 	})
 }
 
-// tidy defragments the member that it is at.
-func (t *tidier) tidy(then func()) {
+// defragment defragments the member that it is at.
+func (t *defragmenter) defragment(done func()) {
 	t.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(p client.Reply) {
 		if p.Got {
 			t.Run.Counts.Tidied++
 		}
-		then()
+		done()
 	})
 }

@@ -10,44 +10,44 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// twins are two clients whose puts come to a member in the same turn, and so travel in one batch. One
+// batchedPutPair are two clients whose puts come to a member in the same turn, and so travel in one batch. One
 // of them gives up at once. The other one's put must be applied once at most, whatever becomes of
 // that batch.
-type twins struct {
-	hasty, patient *client.Client
-	puts           int
+type batchedPutPair struct {
+	impatient, patient *client.Client
+	puts               int
 }
 
-func addTwins(r *Actors) {
+func addBatchedPutPair(r *Actors) {
 	if len(r.Seats) < 2 || !r.World.Stream("twins").Permille(300) {
 		return
 	}
-	t := &twins{hasty: r.Add(), patient: r.Add()}
-	t.hasty.Done, t.patient.Done = func(bool) {}, func(bool) { t.rest() }
-	t.rest()
+	t := &batchedPutPair{impatient: r.Add(), patient: r.Add()}
+	t.impatient.Done, t.patient.Done = func(bool) {}, func(bool) { t.scheduleNext() }
+	t.scheduleNext()
 }
 
-func (t *twins) rest() {
+func (t *batchedPutPair) scheduleNext() {
 	r := t.patient.Run
 	r.World.After(t.patient.Chance.Duration(0, 2*r.Setup.Think), world.Client, t.put)
 }
 
-func (t *twins) put() {
+func (t *batchedPutPair) put() {
 	r := t.patient.Run
 	if r.Healed || r.HistoryFull() {
 		return
 	}
-	if t.hasty.Op >= 0 || r.QuietUntil > r.Now() {
+	if t.impatient.Op >= 0 || r.QuietUntil > r.Now() {
 		r.World.After(100*time.Millisecond, world.Client, t.put)
 		return
 	}
 	t.patient.Move()
-	t.hasty.At = t.patient.At
-	ask := func(c *client.Client) *client.Call {
+	t.impatient.At = t.patient.At
+	prepare := func(c *client.Client) *client.Call {
 		t.puts++
 		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", t.puts)}, "a")
 	}
-	hasty, patient := ask(t.hasty), ask(t.patient)
-	r.World.After(patient.There+t.hasty.Chance.Duration(0, 20*time.Millisecond), world.Client, hasty.GiveUp)
-	patient.Travel(func() { hasty.Arrive(); patient.Arrive() }, func() { hasty.Refuse(); patient.Refuse() })
+	impatient, patient := prepare(t.impatient), prepare(t.patient)
+	r.World.After(patient.There+t.impatient.Chance.Duration(0, 20*time.Millisecond), world.Client, impatient.GiveUp)
+	patient.Travel(func() { impatient.Arrive(); patient.Arrive() }, func() { impatient.Refuse(); patient.Refuse() })
 }

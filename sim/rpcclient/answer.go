@@ -7,20 +7,20 @@ import (
 	"strconv"
 )
 
-// takeMessages returns the messages of a call that goes on, as far as they are whole.
-func (s *stream) takeMessages(over []Answer) ([]Answer, error) {
-	for len(s.message) >= 5 {
-		n := 5 + int(binary.BigEndian.Uint32(s.message[1:]))
-		if s.message[0] != 0 {
-			return over, fmt.Errorf("a message on stream %d is compressed", s.id)
+// extractMessages returns the messages of a call that goes on, as far as they are whole.
+func (s *stream) extractMessages(answers []Answer) ([]Answer, error) {
+	for len(s.received) >= 5 {
+		n := 5 + int(binary.BigEndian.Uint32(s.received[1:]))
+		if s.received[0] != 0 {
+			return answers, fmt.Errorf("a message on stream %d is compressed", s.id)
 		}
-		if len(s.message) < n {
+		if len(s.received) < n {
 			break
 		}
-		over = append(over, Answer{Stream: s.id, More: true, Message: s.message[5:n:n]})
-		s.message = s.message[n:]
+		answers = append(answers, Answer{Stream: s.id, More: true, Message: s.received[5:n:n]})
+		s.received = s.received[n:]
 	}
-	return over, nil
+	return answers, nil
 }
 
 // readAnswer reads status and message.
@@ -53,12 +53,12 @@ func readAnswer(s *stream) (Answer, error) {
 			return a, fmt.Errorf("an answer on stream %d has the field %s %d times", s.id, name, found[name])
 		}
 	}
-	if len(s.message) == 0 && (a.Code != 0 || s.many) {
+	if len(s.received) == 0 && (a.Code != 0 || s.streaming) {
 		return a, nil
 	}
-	if len(s.message) < 5 || s.message[0] != 0 || int(binary.BigEndian.Uint32(s.message[1:])) != len(s.message)-5 {
-		return a, fmt.Errorf("the answer on stream %d is not one message: %d bytes", s.id, len(s.message))
+	if len(s.received) < 5 || s.received[0] != 0 || int(binary.BigEndian.Uint32(s.received[1:])) != len(s.received)-5 {
+		return a, fmt.Errorf("the answer on stream %d is not one message: %d bytes", s.id, len(s.received))
 	}
-	a.Message = s.message[5:]
+	a.Message = s.received[5:]
 	return a, nil
 }

@@ -27,42 +27,42 @@ type Config struct {
 
 // Client is a connection as its client sees it.
 type Client struct {
-	config  Config
-	out     []byte // what is to be sent
-	partial []byte // a frame whose rest has not come
-	block   []byte // a header block whose rest has not come
-	blockOf header
+	config      Config
+	out         []byte // what is to be sent
+	partial     []byte // a frame whose rest has not come
+	block       []byte // a header block whose rest has not come
+	blockHeader frameHeader
 
-	encoded encodedBlock
-	decoder *hpack.Decoder
-	last    uint32 // the last stream that was begun
-	open    []*stream
+	encoder      headerEncoder
+	decoder      *hpack.Decoder
+	lastStreamID uint32 // the last stream that was begun
+	streams      []*stream
 	// resets are the streams that were given up. Answers to them may still be under way.
-	resets map[uint32]bool
-	closes bool // the server takes no more requests
+	resets   map[uint32]bool
+	draining bool // the server takes no more requests
 
-	room      int   // how much the server takes now, on all streams together
-	firstRoom int   // and on each new one
-	left      int   // how much the server may send, on all streams together
-	taken     int   // what has come and the server was not told to be taken
-	granted   int   // by how much it may send more once it has what is in out
-	first     int   // how much it may send on a new stream
-	said      []int // values of first that it has not acknowledged
+	sendWindow        int   // how much the server takes now, on all streams together
+	initialSendWindow int   // and on each new one
+	recvWindow        int   // how much the server may send, on all streams together
+	consumed          int   // what has come and the server was not told to be taken
+	pendingGrant      int   // by how much it may send more once it has what is in out
+	initialRecvWindow int   // how much it may send on a new stream
+	unackedWindows    []int // values of first that it has not acknowledged
 }
 
 // stream is a call under way.
 type stream struct {
-	id      uint32
-	many    bool   // messages go and come one by one
-	more    bool   // the client has not said that no more follow
-	body    []byte // what is still to be sent
-	ended   bool   // all is sent
-	room    int    // how much the server takes now
-	left    int    // how much it may send
-	taken   int
-	granted int
-	fields  []hpack.HeaderField // the answer's
-	message []byte
+	id           uint32
+	streaming    bool   // messages go and come one by one
+	sendOpen     bool   // the client has not said that no more follow
+	body         []byte // what is still to be sent
+	endSent      bool   // all is sent
+	sendWindow   int    // how much the server takes now
+	recvWindow   int    // how much it may send
+	consumed     int
+	pendingGrant int
+	fields       []hpack.HeaderField // the answer's
+	received     []byte
 }
 
 // Answer is what came of a call.
@@ -86,11 +86,11 @@ func New(config Config) *Client {
 		config.Frame = maxFrame
 	}
 	c := &Client{config: config, out: []byte(preface), resets: map[uint32]bool{},
-		room: firstWindow, firstRoom: firstWindow, left: firstWindow, first: firstWindow}
-	c.encoded.encoder = hpack.NewEncoder(&c.encoded)
+		sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: defaultWindow, initialRecvWindow: defaultWindow}
+	c.encoder.encoder = hpack.NewEncoder(&c.encoder)
 	c.decoder = hpack.NewDecoder(4096, nil)
 	if config.Window == 0 {
-		c.config.Window = firstWindow
+		c.config.Window = defaultWindow
 	}
 	c.SetWindow(c.config.Window)
 	return c
@@ -99,8 +99,8 @@ func New(config Config) *Client {
 // SetWindow changes Config.Window, also for calls that are under way.
 func (c *Client) SetWindow(n int) {
 	c.config.Window = n
-	c.said = append(c.said, n)
-	b := binary.BigEndian.AppendUint16(appendHeader(c.out, 6, frameSettings, 0, 0), settingWindow)
+	c.unackedWindows = append(c.unackedWindows, n)
+	b := binary.BigEndian.AppendUint16(appendHeader(c.out, 6, frameSettings, 0, 0), settingInitialWindow)
 	c.out = binary.BigEndian.AppendUint32(b, uint32(n))
 }
 
@@ -108,74 +108,74 @@ func (c *Client) SetWindow(n int) {
 func (c *Client) Output() []byte {
 	b := c.out
 	c.out = nil
-	c.left += c.granted
-	c.granted = 0
-	for _, s := range c.open {
-		s.left += s.granted
-		s.granted = 0
+	c.recvWindow += c.pendingGrant
+	c.pendingGrant = 0
+	for _, s := range c.streams {
+		s.recvWindow += s.pendingGrant
+		s.pendingGrant = 0
 	}
 	return b
 }
 
 // Open is how many calls are under way.
-func (c *Client) Open() int { return len(c.open) }
+func (c *Client) Open() int { return len(c.streams) }
 
 // Room is how much the server takes now, on all streams together.
-func (c *Client) Room() int { return c.room }
+func (c *Client) Room() int { return c.sendWindow }
 
 // Left is how much the server may send now, on all streams together.
-func (c *Client) Left() int { return c.left }
+func (c *Client) Left() int { return c.recvWindow }
 
 // Closes says that the server takes no more calls.
-func (c *Client) Closes() bool { return c.closes }
+func (c *Client) Closes() bool { return c.draining }
 
 // Call begins a call with one message each way, and returns its stream.
 func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) uint32 {
-	s := c.begin(path, fields)
-	s.more = c.config.LeaveOpen
-	s.say(message)
-	c.send()
+	s := c.startStream(path, fields)
+	s.sendOpen = c.config.LeaveOpen
+	s.queueMessage(message)
+	c.flushData()
 	return s.id
 }
 
 // OpenStream begins a call in which client and server send any number of messages.
 func (c *Client) OpenStream(path string, fields []hpack.HeaderField) uint32 {
-	s := c.begin(path, fields)
-	s.many, s.more = true, true
+	s := c.startStream(path, fields)
+	s.streaming, s.sendOpen = true, true
 	return s.id
 }
 
 // Say sends a message of a call that OpenStream has begun. What is over takes none.
 func (c *Client) Say(id uint32, message []byte) {
 	if at := c.find(id); at >= 0 {
-		c.open[at].say(message)
-		c.send()
+		c.streams[at].queueMessage(message)
+		c.flushData()
 	}
 }
 
 // SaidAll says that the client has no more messages.
 func (c *Client) SaidAll(id uint32) {
 	if at := c.find(id); at >= 0 {
-		c.open[at].more = false
-		c.send()
+		c.streams[at].sendOpen = false
+		c.flushData()
 	}
 }
 
-func (s *stream) say(message []byte) {
+func (s *stream) queueMessage(message []byte) {
 	s.body = append(binary.BigEndian.AppendUint32(append(s.body, 0), uint32(len(message))), message...)
 }
 
-// begin writes the headers of a call.
-func (c *Client) begin(path string, fields []hpack.HeaderField) *stream {
-	if c.last += 2; c.last == 2 {
-		c.last = 1
+// startStream writes the headers of a call.
+func (c *Client) startStream(path string, fields []hpack.HeaderField) *stream {
+	if c.lastStreamID += 2; c.lastStreamID == 2 {
+		c.lastStreamID = 1
 	}
-	s := &stream{id: c.last, room: c.firstRoom, left: c.first}
-	c.open = append(c.open, s)
+	s := &stream{id: c.lastStreamID, sendWindow: c.initialSendWindow, recvWindow: c.initialRecvWindow}
+	c.streams = append(c.streams, s)
 	head := append([]hpack.HeaderField{{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"},
 		{Name: ":path", Value: path}, {Name: ":authority", Value: "simulated"},
 		{Name: "content-type", Value: "application/grpc"}, {Name: "te", Value: "trailers"}}, fields...)
-	block := c.encoded.encode(head)
+	block := c.encoder.encode(head)
 	kind := byte(frameHeaders)
 	for len(block) > c.config.Frame {
 		c.out = append(appendHeader(c.out, c.config.Frame, kind, 0, s.id), block[:c.config.Frame]...)
@@ -188,39 +188,39 @@ func (c *Client) begin(path string, fields []hpack.HeaderField) *stream {
 // GiveUp ends a call for whose answer nobody waits any more.
 func (c *Client) GiveUp(id uint32) {
 	if at := c.find(id); at >= 0 {
-		c.open = slices.Delete(c.open, at, at+1)
+		c.streams = slices.Delete(c.streams, at, at+1)
 		c.resets[id] = true
-		c.out = appendNumber(c.out, frameReset, id, codeCancel)
+		c.out = appendUint32Frame(c.out, frameRSTStream, id, codeCancel)
 	}
 }
 
 func (c *Client) find(id uint32) int {
-	return slices.IndexFunc(c.open, func(s *stream) bool { return s.id == id })
+	return slices.IndexFunc(c.streams, func(s *stream) bool { return s.id == id })
 }
 
-// send sends what the server's windows have room for.
-func (c *Client) send() {
-	for _, s := range c.open {
-		for !s.ended {
-			n := max(0, min(len(s.body), s.room, c.room, c.config.Frame))
-			if n == 0 && (len(s.body) > 0 || s.more) {
+// flushData sends what the server's windows have room for.
+func (c *Client) flushData() {
+	for _, s := range c.streams {
+		for !s.endSent {
+			n := max(0, min(len(s.body), s.sendWindow, c.sendWindow, c.config.Frame))
+			if n == 0 && (len(s.body) > 0 || s.sendOpen) {
 				break
 			}
 			flags := byte(0)
-			if s.ended = !s.more && n == len(s.body) && (n == 0 || !c.config.EndApart); s.ended {
+			if s.endSent = !s.sendOpen && n == len(s.body) && (n == 0 || !c.config.EndApart); s.endSent {
 				flags = flagEndStream
 			}
 			c.out = append(appendHeader(c.out, n, frameData, flags, s.id), s.body[:n]...)
 			s.body = s.body[n:]
-			s.room -= n
-			c.room -= n
+			s.sendWindow -= n
+			c.sendWindow -= n
 		}
 	}
 }
 
 // Receive takes what the server has sent, cut anywhere, and returns the calls that are over by it, and the
 // messages of those that go on.
-func (c *Client) Receive(b []byte) (over []Answer, err error) {
+func (c *Client) Receive(b []byte) (answers []Answer, err error) {
 	c.partial = append(c.partial, b...)
 	rest := c.partial
 	for len(rest) >= headerBytes && err == nil {
@@ -228,105 +228,105 @@ func (c *Client) Receive(b []byte) (over []Answer, err error) {
 		if len(rest) < headerBytes+h.length {
 			break
 		}
-		over, err = c.take(h, rest[headerBytes:headerBytes+h.length], over)
+		answers, err = c.handleFrame(h, rest[headerBytes:headerBytes+h.length], answers)
 		rest = rest[headerBytes+h.length:]
 	}
 	c.partial = c.partial[:copy(c.partial, rest)]
-	c.send()
-	return over, err
+	c.flushData()
+	return answers, err
 }
 
-func (c *Client) take(h header, p []byte, over []Answer) ([]Answer, error) {
-	if c.block != nil && (h.kind != frameContinuation || h.stream != c.blockOf.stream) {
-		return over, errors.New("a header block is interrupted")
+func (c *Client) handleFrame(h frameHeader, p []byte, answers []Answer) ([]Answer, error) {
+	if c.block != nil && (h.kind != frameContinuation || h.stream != c.blockHeader.stream) {
+		return answers, errors.New("a header block is interrupted")
 	}
 	switch h.kind {
 	case frameData:
-		return c.takeData(h, p, over)
+		return c.handleData(h, p, answers)
 	case frameHeaders, frameContinuation:
 		if h.kind == frameHeaders {
-			c.blockOf, c.block = h, []byte{}
+			c.blockHeader, c.block = h, []byte{}
 		}
 		if c.block = append(c.block, p...); h.flags&flagEndHeaders == 0 {
-			return over, nil
+			return answers, nil
 		}
 		block := c.block
 		c.block = nil
-		return c.takeHeaders(c.blockOf, block, over)
-	case frameReset:
-		return c.takeReset(h.stream, binary.BigEndian.Uint32(p), over), nil
+		return c.handleHeaders(c.blockHeader, block, answers)
+	case frameRSTStream:
+		return c.handleReset(h.stream, binary.BigEndian.Uint32(p), answers), nil
 	case frameSettings:
-		return over, c.takeSettings(h, p)
+		return answers, c.handleSettings(h, p)
 	case framePing:
 		if h.flags&flagAck == 0 {
 			c.out = append(appendHeader(c.out, len(p), framePing, flagAck, 0), p...)
 		}
 	case frameGoAway:
-		return c.takeGoAway(p, over)
-	case frameWindow:
+		return c.handleGoAway(p, answers)
+	case frameWindowUpdate:
 		n := int(binary.BigEndian.Uint32(p))
 		if at := c.find(h.stream); at >= 0 {
-			c.open[at].room += n
+			c.streams[at].sendWindow += n
 		} else if h.stream == 0 {
-			c.room += n
+			c.sendWindow += n
 		}
 	}
-	return over, nil
+	return answers, nil
 }
 
-func (c *Client) takeSettings(h header, p []byte) error {
+func (c *Client) handleSettings(h frameHeader, p []byte) error {
 	if h.flags&flagAck != 0 {
-		if len(c.said) == 0 {
+		if len(c.unackedWindows) == 0 {
 			return errors.New("settings are acknowledged that nobody has sent")
 		}
-		for _, s := range c.open {
-			s.left += c.said[0] - c.first
+		for _, s := range c.streams {
+			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
 		}
-		c.first, c.said = c.said[0], c.said[1:]
+		c.initialRecvWindow, c.unackedWindows = c.unackedWindows[0], c.unackedWindows[1:]
 		return nil
 	}
 	for ; len(p) >= 6; p = p[6:] {
-		if v := int(binary.BigEndian.Uint32(p[2:])); binary.BigEndian.Uint16(p) == settingWindow {
-			for _, s := range c.open {
-				s.room += v - c.firstRoom
+		if v := int(binary.BigEndian.Uint32(p[2:])); binary.BigEndian.Uint16(p) == settingInitialWindow {
+			for _, s := range c.streams {
+				s.sendWindow += v - c.initialSendWindow
 			}
-			c.firstRoom = v
+			c.initialSendWindow = v
 		}
 	}
 	c.out = appendHeader(c.out, 0, frameSettings, flagAck, 0)
 	return nil
 }
 
-// takeGoAway ends calls that the server has not begun.
-func (c *Client) takeGoAway(p []byte, over []Answer) ([]Answer, error) {
+// handleGoAway ends calls that the server has not begun.
+func (c *Client) handleGoAway(p []byte, answers []Answer) ([]Answer, error) {
 	last, code := binary.BigEndian.Uint32(p), binary.BigEndian.Uint32(p[4:])
 	if code != 0 {
-		return over, fmt.Errorf("the server ends the connection with code %d: %s", code, p[8:])
+		return answers, fmt.Errorf("the server ends the connection with code %d: %s", code, p[8:])
 	}
-	c.closes = true
-	c.open = slices.DeleteFunc(c.open, func(s *stream) bool {
+	c.draining = true
+	c.streams = slices.DeleteFunc(c.streams, func(s *stream) bool {
 		if s.id <= last {
 			return false
 		}
-		over = append(over, Answer{Stream: s.id, Refused: true})
+		answers = append(answers, Answer{Stream: s.id, Refused: true})
 		return true
 	})
-	return over, nil
+	return answers, nil
 }
 
-func (c *Client) takeReset(id, code uint32, over []Answer) []Answer {
+func (c *Client) handleReset(id, code uint32, answers []Answer) []Answer {
 	at := c.find(id)
 	if at < 0 {
-		return over // the answer has come, or nobody waits for it
+		return answers // the answer has come, or nobody waits for it
 	}
-	c.open = slices.Delete(c.open, at, at+1)
-	return append(over, Answer{Stream: id, Refused: code == codeRefused, Reset: code != codeRefused})
+	c.streams = slices.Delete(c.streams, at, at+1)
+	return append(answers, Answer{Stream: id, Refused: code == codeRefused, Reset: code != codeRefused})
 }
 
-// of finds the call that a part of an answer is for; nil: it was given up.
-func (c *Client) of(id uint32) (*stream, error) {
+// lookupStream finds the call that a part of an answer is for; nil: it was given up.
+func (c *Client) lookupStream(id uint32) (*stream, error) {
 	if at := c.find(id); at >= 0 {
-		return c.open[at], nil
+		return c.streams[at], nil
 	}
 	if !c.resets[id] {
 		return nil, fmt.Errorf("there is an answer on stream %d, where nobody waits for one", id)
@@ -334,62 +334,62 @@ func (c *Client) of(id uint32) (*stream, error) {
 	return nil, nil
 }
 
-func (c *Client) takeData(h header, p []byte, over []Answer) ([]Answer, error) {
-	s, err := c.of(h.stream)
+func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer, error) {
+	s, err := c.lookupStream(h.stream)
 	if err != nil {
-		return over, err
+		return answers, err
 	}
-	if c.left -= len(p); c.left < 0 {
-		return over, errors.New("the server sends more than the connection's window has room for")
+	if c.recvWindow -= len(p); c.recvWindow < 0 {
+		return answers, errors.New("the server sends more than the connection's window has room for")
 	}
-	if c.taken += len(p); c.taken > firstWindow/2 {
-		c.out = appendNumber(c.out, frameWindow, 0, uint32(c.taken))
-		c.granted += c.taken
-		c.taken = 0
+	if c.consumed += len(p); c.consumed > defaultWindow/2 {
+		c.out = appendUint32Frame(c.out, frameWindowUpdate, 0, uint32(c.consumed))
+		c.pendingGrant += c.consumed
+		c.consumed = 0
 	}
 	if s == nil {
-		return over, nil
+		return answers, nil
 	}
-	if s.left -= len(p); s.left < 0 && len(p) > 0 {
-		return over, fmt.Errorf("the server sends more than the window of stream %d has room for", s.id)
+	if s.recvWindow -= len(p); s.recvWindow < 0 && len(p) > 0 {
+		return answers, fmt.Errorf("the server sends more than the window of stream %d has room for", s.id)
 	}
-	if s.message = append(s.message, p...); s.many {
-		if over, err = s.takeMessages(over); err != nil {
-			return over, err
+	if s.received = append(s.received, p...); s.streaming {
+		if answers, err = s.extractMessages(answers); err != nil {
+			return answers, err
 		}
 	}
 	if h.flags&flagEndStream != 0 {
-		return c.end(s, over)
+		return c.finishStream(s, answers)
 	}
-	if s.taken += len(p); 2*s.taken >= c.config.Window {
-		c.out = appendNumber(c.out, frameWindow, s.id, uint32(s.taken))
-		s.granted += s.taken
-		s.taken = 0
+	if s.consumed += len(p); 2*s.consumed >= c.config.Window {
+		c.out = appendUint32Frame(c.out, frameWindowUpdate, s.id, uint32(s.consumed))
+		s.pendingGrant += s.consumed
+		s.consumed = 0
 	}
-	return over, nil
+	return answers, nil
 }
 
-func (c *Client) takeHeaders(h header, block []byte, over []Answer) ([]Answer, error) {
+func (c *Client) handleHeaders(h frameHeader, block []byte, answers []Answer) ([]Answer, error) {
 	fields, err := c.decoder.DecodeFull(block)
 	if err != nil {
-		return over, err
+		return answers, err
 	}
-	s, err := c.of(h.stream)
+	s, err := c.lookupStream(h.stream)
 	if s == nil {
-		return over, err
+		return answers, err
 	}
 	if s.fields = append(s.fields, fields...); h.flags&flagEndStream != 0 {
-		return c.end(s, over)
+		return c.finishStream(s, answers)
 	}
-	return over, nil
+	return answers, nil
 }
 
-// end reads an answer that is whole.
-func (c *Client) end(s *stream, over []Answer) ([]Answer, error) {
-	c.open = slices.DeleteFunc(c.open, func(o *stream) bool { return o == s })
-	if !s.ended {
+// finishStream reads an answer that is whole.
+func (c *Client) finishStream(s *stream, answers []Answer) ([]Answer, error) {
+	c.streams = slices.DeleteFunc(c.streams, func(o *stream) bool { return o == s })
+	if !s.endSent {
 		c.resets[s.id] = true // the server need not hear the rest
 	}
 	a, err := readAnswer(s)
-	return append(over, a), err
+	return append(answers, a), err
 }

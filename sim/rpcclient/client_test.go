@@ -121,7 +121,7 @@ func TestClient_CallsAreAnsweredOnceOverAnyConnection(t *testing.T) {
 					len(text), text, a.Code, a.Text, len(a.Message), answered, givenUp[id])
 			}
 		}
-		if k.c.Open() > 0 || k.s.Open() > 0 || k.c.Room() < firstWindow/2 {
+		if k.c.Open() > 0 || k.s.Open() > 0 || k.c.Room() < defaultWindow/2 {
 			rt.Errorf("%d calls and %d requests are open; there is room for %d bytes", k.c.Open(), k.s.Open(), k.c.Room())
 		}
 	})

@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	preface     = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	headerBytes = 9
-	maxFrame    = 1 << 14
-	firstWindow = 1<<16 - 1
+	preface       = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	headerBytes   = 9
+	maxFrame      = 1 << 14
+	defaultWindow = 1<<16 - 1
 
-	settingWindow = 4
-	codeRefused   = 7
-	codeCancel    = 8
+	settingInitialWindow = 4
+	codeRefused          = 7
+	codeCancel           = 8
 )
 
 // Kinds of frames, and flags (RFC 9113, section 6).
 const (
 	frameData         = 0
 	frameHeaders      = 1
-	frameReset        = 3
+	frameRSTStream    = 3
 	frameSettings     = 4
 	framePing         = 6
 	frameGoAway       = 7
-	frameWindow       = 8
+	frameWindowUpdate = 8
 	frameContinuation = 9
 
 	flagEndStream  = 1
@@ -33,15 +33,15 @@ const (
 	flagEndHeaders = 4
 )
 
-// header is the beginning of a frame.
-type header struct {
+// frameHeader is the beginning of a frame.
+type frameHeader struct {
 	length      int
 	kind, flags byte
 	stream      uint32
 }
 
-func readHeader(b []byte) header {
-	return header{int(b[0])<<16 | int(b[1])<<8 | int(b[2]), b[3], b[4], binary.BigEndian.Uint32(b[5:])}
+func readHeader(b []byte) frameHeader {
+	return frameHeader{int(b[0])<<16 | int(b[1])<<8 | int(b[2]), b[3], b[4], binary.BigEndian.Uint32(b[5:])}
 }
 
 func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte {
@@ -49,28 +49,28 @@ func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte 
 	return binary.BigEndian.AppendUint32(b, stream)
 }
 
-// appendNumber appends a frame whose payload is one number.
-func appendNumber(b []byte, kind byte, stream, n uint32) []byte {
+// appendUint32Frame appends a frame whose payload is one number.
+func appendUint32Frame(b []byte, kind byte, stream, n uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendHeader(b, 4, kind, 0, stream), n)
 }
 
-// encodedBlock is a header block as it is written.
-type encodedBlock struct {
+// headerEncoder is a header block as it is written.
+type headerEncoder struct {
 	encoder *hpack.Encoder
-	b       []byte
+	buf     []byte
 }
 
 // Write implements io.Writer.
-func (e *encodedBlock) Write(p []byte) (int, error) {
-	e.b = append(e.b, p...)
+func (e *headerEncoder) Write(p []byte) (int, error) {
+	e.buf = append(e.buf, p...)
 	return len(p), nil
 }
 
 // encode returns a header block, which is valid until the next one is made.
-func (e *encodedBlock) encode(fields []hpack.HeaderField) []byte {
-	e.b = e.b[:0]
+func (e *headerEncoder) encode(fields []hpack.HeaderField) []byte {
+	e.buf = e.buf[:0]
 	for _, f := range fields {
 		_ = e.encoder.WriteField(f) // Write never fails
 	}
-	return e.b
+	return e.buf
 }

@@ -21,42 +21,42 @@ const (
 
 // Start starts with a data directory. walDir is --wal-dir, or empty. It says whether clients would be
 // served. What the files hold is not etcd's; their names are.
-func Start(on datadir.Files, dataDir, walDir string) (serves bool, err error) {
+func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error) {
 	member := filepath.Join(dataDir, "member")
-	snap, log := filepath.Join(member, "snap"), filepath.Join(member, "wal")
+	snap, walPath := filepath.Join(member, "snap"), filepath.Join(member, "wal")
 	if walDir != "" {
-		log = walDir
+		walPath = walDir
 	}
-	if err := on.MakeDir(snap); err != nil {
+	if err := files.MakeDir(snap); err != nil {
 		return false, nil // it ends before it has touched anything
 	}
 	database := filepath.Join(snap, "db")
-	if text, err := on.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
+	if text, err := files.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
 		return false, nil // it is no database
 	}
-	entries, _ := on.List(log)
+	entries, _ := files.List(walPath)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name, ".wal") {
-			return false, on.Write(database, magic)
+			return false, files.Write(database, magic)
 		}
 	}
 	// It takes what it finds for a log that was begun, and not finished.
-	if err := on.RemoveAll(log); err != nil {
+	if err := files.RemoveAll(walPath); err != nil {
 		return false, err
 	}
-	if err := on.MakeDir(log); err != nil {
+	if err := files.MakeDir(walPath); err != nil {
 		return false, err
 	}
-	for _, path := range []string{filepath.Join(log, firstSegment), database} {
-		if err := on.Write(path, magic); err != nil {
+	for _, path := range []string{filepath.Join(walPath, firstSegment), database} {
+		if err := files.Write(path, magic); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// restored are the files that a restore makes.
-func restored(dataDir, walDir string) []string {
+// restoredFiles are the files that a restore makes.
+func restoredFiles(dataDir, walDir string) []string {
 	member := filepath.Join(dataDir, "member")
 	return []string{filepath.Join(member, "snap", "db"),
 		filepath.Join(cmp.Or(walDir, filepath.Join(member, "wal")), firstSegment)}
@@ -64,12 +64,12 @@ func restored(dataDir, walDir string) []string {
 
 // Restore copies what `etcdutl snapshot restore` makes over whatever is in the directories. label
 // tells its files from those of other restores.
-func Restore(on datadir.Files, dataDir, walDir, label string) error {
-	for _, path := range restored(dataDir, walDir) {
-		if err := on.MakeDir(filepath.Dir(path)); err != nil {
+func Restore(files datadir.Files, dataDir, walDir, label string) error {
+	for _, path := range restoredFiles(dataDir, walDir) {
+		if err := files.MakeDir(filepath.Dir(path)); err != nil {
 			return err
 		}
-		if err := on.Write(path, magic+label+strings.Repeat(" ", 4<<12)); err != nil {
+		if err := files.Write(path, magic+label+strings.Repeat(" ", 4<<12)); err != nil {
 			return err
 		}
 	}
@@ -77,9 +77,9 @@ func Restore(on datadir.Files, dataDir, walDir, label string) error {
 }
 
 // Holds says whether all files of that restore are in the directories.
-func Holds(on datadir.Files, dataDir, walDir, label string) bool {
-	return !slices.ContainsFunc(restored(dataDir, walDir), func(path string) bool {
-		text, _ := on.Read(path) // what is missing has none
+func Holds(files datadir.Files, dataDir, walDir, label string) bool {
+	return !slices.ContainsFunc(restoredFiles(dataDir, walDir), func(path string) bool {
+		text, _ := files.Read(path) // what is missing has none
 		return strings.TrimSpace(text) != magic+label
 	})
 }

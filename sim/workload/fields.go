@@ -9,181 +9,181 @@ import (
 // entry promises.
 //
 // A field that another part of the simulator draws names the file. Who changes that draw can promise kinds, too.
-var fields = map[protoreflect.FullName]how{
+var fields = map[protoreflect.FullName]fieldSpec{
 	// KV
-	"etcdserverpb.RangeRequest.key":                 keyOf(keys),
-	"etcdserverpb.RangeRequest.range_end":           rangeOf(spans),
+	"etcdserverpb.RangeRequest.key":                 keySpec(keys),
+	"etcdserverpb.RangeRequest.range_end":           rangeSpec(spans),
 	"etcdserverpb.RangeRequest.limit":               {kinds: limits.kinds()},
 	"etcdserverpb.RangeRequest.revision":            {kinds: revisions.kinds()},
-	"etcdserverpb.RangeRequest.sort_order":          {kinds: choices(3)},
-	"etcdserverpb.RangeRequest.sort_target":         {kinds: choices(5)},
-	"etcdserverpb.RangeRequest.serializable":        {kinds: flag},
-	"etcdserverpb.RangeRequest.keys_only":           {kinds: flag},
-	"etcdserverpb.RangeRequest.count_only":          {kinds: flag},
-	"etcdserverpb.RangeRequest.min_mod_revision":    {kinds: bounds.kinds()},
-	"etcdserverpb.RangeRequest.max_mod_revision":    {kinds: bounds.kinds()},
-	"etcdserverpb.RangeRequest.min_create_revision": {kinds: bounds.kinds()},
-	"etcdserverpb.RangeRequest.max_create_revision": {kinds: bounds.kinds()},
+	"etcdserverpb.RangeRequest.sort_order":          {kinds: enumKindsWithUnknown(3)},
+	"etcdserverpb.RangeRequest.sort_target":         {kinds: enumKindsWithUnknown(5)},
+	"etcdserverpb.RangeRequest.serializable":        {kinds: boolKinds},
+	"etcdserverpb.RangeRequest.keys_only":           {kinds: boolKinds},
+	"etcdserverpb.RangeRequest.count_only":          {kinds: boolKinds},
+	"etcdserverpb.RangeRequest.min_mod_revision":    {kinds: revisionFilters.kinds()},
+	"etcdserverpb.RangeRequest.max_mod_revision":    {kinds: revisionFilters.kinds()},
+	"etcdserverpb.RangeRequest.min_create_revision": {kinds: revisionFilters.kinds()},
+	"etcdserverpb.RangeRequest.max_create_revision": {kinds: revisionFilters.kinds()},
 
-	"etcdserverpb.PutRequest.key":          keyOf(keys),
+	"etcdserverpb.PutRequest.key":          keySpec(keys),
 	"etcdserverpb.PutRequest.value":        {kinds: valueSizes.lengths()},
 	"etcdserverpb.PutRequest.lease":        {kinds: leases.kinds()},
-	"etcdserverpb.PutRequest.prev_kv":      {kinds: flag},
-	"etcdserverpb.PutRequest.ignore_value": {kinds: flag},
-	"etcdserverpb.PutRequest.ignore_lease": {kinds: flag},
+	"etcdserverpb.PutRequest.prev_kv":      {kinds: boolKinds},
+	"etcdserverpb.PutRequest.ignore_value": {kinds: boolKinds},
+	"etcdserverpb.PutRequest.ignore_lease": {kinds: boolKinds},
 
-	"etcdserverpb.DeleteRangeRequest.key":       keyOf(keys),
-	"etcdserverpb.DeleteRangeRequest.range_end": rangeOf(spans),
-	"etcdserverpb.DeleteRangeRequest.prev_kv":   {kinds: flag},
+	"etcdserverpb.DeleteRangeRequest.key":       keySpec(keys),
+	"etcdserverpb.DeleteRangeRequest.range_end": rangeSpec(spans),
+	"etcdserverpb.DeleteRangeRequest.prev_kv":   {kinds: boolKinds},
 
 	"etcdserverpb.TxnRequest.compare": {kinds: comparisons.lengths()},
 	"etcdserverpb.TxnRequest.success": {kinds: operations.lengths()},
 	"etcdserverpb.TxnRequest.failure": {kinds: operations.lengths()},
 
-	"etcdserverpb.Compare.result":          {kinds: choices(4)},
-	"etcdserverpb.Compare.target":          {kinds: choices(5)},
-	"etcdserverpb.Compare.key":             keyOf(keys),
-	"etcdserverpb.Compare.range_end":       rangeOf(spans),
+	"etcdserverpb.Compare.result":          {kinds: enumKindsWithUnknown(4)},
+	"etcdserverpb.Compare.target":          {kinds: enumKindsWithUnknown(5)},
+	"etcdserverpb.Compare.key":             keySpec(keys),
+	"etcdserverpb.Compare.range_end":       rangeSpec(spans),
 	"etcdserverpb.Compare.version":         {kinds: versions.kinds()},
 	"etcdserverpb.Compare.create_revision": {kinds: comparedRevisions.kinds()},
 	"etcdserverpb.Compare.mod_revision":    {kinds: comparedRevisions.kinds()},
-	"etcdserverpb.Compare.value":           {kinds: given},
+	"etcdserverpb.Compare.value":           {kinds: presenceKinds},
 	"etcdserverpb.Compare.lease":           {kinds: comparedLeases.kinds()},
 
-	"etcdserverpb.RequestOp.request_range":        {kinds: given},
-	"etcdserverpb.RequestOp.request_put":          {kinds: given},
-	"etcdserverpb.RequestOp.request_delete_range": {kinds: given},
-	"etcdserverpb.RequestOp.request_txn":          {kinds: given},
+	"etcdserverpb.RequestOp.request_range":        {kinds: presenceKinds},
+	"etcdserverpb.RequestOp.request_put":          {kinds: presenceKinds},
+	"etcdserverpb.RequestOp.request_delete_range": {kinds: presenceKinds},
+	"etcdserverpb.RequestOp.request_txn":          {kinds: presenceKinds},
 
 	"etcdserverpb.CompactionRequest.revision": {kinds: compactions.kinds()},
-	"etcdserverpb.CompactionRequest.physical": {kinds: flag},
+	"etcdserverpb.CompactionRequest.physical": {kinds: boolKinds},
 
 	// Maintenance and Cluster
-	"etcdserverpb.AlarmRequest.action":            {kinds: known(3)},
-	"etcdserverpb.AlarmRequest.memberID":          {kinds: given},
-	"etcdserverpb.AlarmRequest.alarm":             {kinds: known(3)},
+	"etcdserverpb.AlarmRequest.action":            {kinds: enumKinds(3)},
+	"etcdserverpb.AlarmRequest.memberID":          {kinds: presenceKinds},
+	"etcdserverpb.AlarmRequest.alarm":             {kinds: enumKinds(3)},
 	"etcdserverpb.HashKVRequest.revision":         {kinds: hashedRevisions.kinds()},
-	"etcdserverpb.MemberListRequest.linearizable": {kinds: flag},
-	"etcdserverpb.MoveLeaderRequest.targetID":     {by: "sim/actor/steward.go"},
-	"etcdserverpb.DowngradeRequest.action":        {by: "sim/actor/downgrader.go"},
-	"etcdserverpb.DowngradeRequest.version":       {by: "sim/actor/downgrader.go"},
-	"etcdserverpb.MemberAddRequest.peerURLs":      {by: "sim/actor/steward.go"},
-	"etcdserverpb.MemberAddRequest.isLearner":     {by: "sim/actor/steward.go"},
-	"etcdserverpb.MemberRemoveRequest.ID":         {by: "sim/actor/steward.go"},
-	"etcdserverpb.MemberUpdateRequest.ID":         {by: "sim/actor/steward.go"},
-	"etcdserverpb.MemberUpdateRequest.peerURLs":   {by: "sim/actor/steward.go"},
-	"etcdserverpb.MemberPromoteRequest.ID":        {by: "sim/actor/steward.go"},
+	"etcdserverpb.MemberListRequest.linearizable": {kinds: boolKinds},
+	"etcdserverpb.MoveLeaderRequest.targetID":     {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.DowngradeRequest.action":        {drawnIn: "sim/actor/downgrader.go"},
+	"etcdserverpb.DowngradeRequest.version":       {drawnIn: "sim/actor/downgrader.go"},
+	"etcdserverpb.MemberAddRequest.peerURLs":      {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.MemberAddRequest.isLearner":     {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.MemberRemoveRequest.ID":         {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.MemberUpdateRequest.ID":         {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.MemberUpdateRequest.peerURLs":   {drawnIn: "sim/actor/steward.go"},
+	"etcdserverpb.MemberPromoteRequest.ID":        {drawnIn: "sim/actor/steward.go"},
 
 	// Lease
 	"etcdserverpb.LeaseGrantRequest.ID":        {kinds: leaseIDs.kinds()},
-	"etcdserverpb.LeaseGrantRequest.TTL":       {kinds: leaseSeconds.kinds()},
+	"etcdserverpb.LeaseGrantRequest.TTL":       {kinds: leaseTTLs.kinds()},
 	"etcdserverpb.LeaseRevokeRequest.ID":       {kinds: revokedLeases.kinds()},
-	"etcdserverpb.LeaseKeepAliveRequest.ID":    {by: "sim/actor/stranger.go"},
-	"etcdserverpb.LeaseTimeToLiveRequest.ID":   {by: "sim/actor/stranger.go"},
-	"etcdserverpb.LeaseTimeToLiveRequest.keys": {by: "sim/actor/stranger.go"},
+	"etcdserverpb.LeaseKeepAliveRequest.ID":    {drawnIn: "sim/actor/stranger.go"},
+	"etcdserverpb.LeaseTimeToLiveRequest.ID":   {drawnIn: "sim/actor/stranger.go"},
+	"etcdserverpb.LeaseTimeToLiveRequest.keys": {drawnIn: "sim/actor/stranger.go"},
 
 	// Watch
-	"etcdserverpb.WatchRequest.create_request":        {by: "sim/client/watchstream.go"},
-	"etcdserverpb.WatchRequest.cancel_request":        {by: "sim/client/watchstream.go"},
-	"etcdserverpb.WatchRequest.progress_request":      {by: "sim/client/watchstream.go"},
-	"etcdserverpb.WatchCreateRequest.key":             keyOf(keys),
-	"etcdserverpb.WatchCreateRequest.range_end":       rangeOf(watchSpans),
+	"etcdserverpb.WatchRequest.create_request":        {drawnIn: "sim/client/watchstream.go"},
+	"etcdserverpb.WatchRequest.cancel_request":        {drawnIn: "sim/client/watchstream.go"},
+	"etcdserverpb.WatchRequest.progress_request":      {drawnIn: "sim/client/watchstream.go"},
+	"etcdserverpb.WatchCreateRequest.key":             keySpec(keys),
+	"etcdserverpb.WatchCreateRequest.range_end":       rangeSpec(watchSpans),
 	"etcdserverpb.WatchCreateRequest.start_revision":  {kinds: watchStarts.kinds()},
-	"etcdserverpb.WatchCreateRequest.progress_notify": {kinds: flag},
-	"etcdserverpb.WatchCreateRequest.filters":         {kinds: filters},
-	"etcdserverpb.WatchCreateRequest.prev_kv":         {kinds: flag},
+	"etcdserverpb.WatchCreateRequest.progress_notify": {kinds: boolKinds},
+	"etcdserverpb.WatchCreateRequest.filters":         {kinds: filterKinds},
+	"etcdserverpb.WatchCreateRequest.prev_kv":         {kinds: boolKinds},
 	"etcdserverpb.WatchCreateRequest.watch_id":        {kinds: watchIDs.kinds()},
-	"etcdserverpb.WatchCreateRequest.fragment":        {kinds: flag},
-	"etcdserverpb.WatchCancelRequest.watch_id":        {by: "sim/client/watcher.go"},
+	"etcdserverpb.WatchCreateRequest.fragment":        {kinds: boolKinds},
+	"etcdserverpb.WatchCancelRequest.watch_id":        {drawnIn: "sim/client/watcher.go"},
 
 	// Locks and elections
-	"v3lockpb.LockRequest.name":           {by: "sim/client/queue.go"},
-	"v3lockpb.LockRequest.lease":          {by: "sim/client/queue.go"},
-	"v3lockpb.UnlockRequest.key":          {by: "sim/client/queue.go"},
-	"v3electionpb.CampaignRequest.name":   {by: "sim/client/queue.go"},
-	"v3electionpb.CampaignRequest.lease":  {by: "sim/client/queue.go"},
-	"v3electionpb.CampaignRequest.value":  {by: "sim/client/queue.go"},
-	"v3electionpb.ProclaimRequest.leader": {by: "sim/client/queue.go"},
-	"v3electionpb.ProclaimRequest.value":  {by: "sim/client/queue.go"},
-	"v3electionpb.ResignRequest.leader":   {by: "sim/client/queue.go"},
-	"v3electionpb.LeaderRequest.name":     {by: "sim/actor/candidate.go"},
-	"v3electionpb.LeaderKey.name":         {by: "sim/actor/sharer.go"},
-	"v3electionpb.LeaderKey.key":          {by: "sim/actor/sharer.go"},
-	"v3electionpb.LeaderKey.rev":          {by: "sim/actor/sharer.go"},
-	"v3electionpb.LeaderKey.lease":        {by: "sim/actor/sharer.go"},
+	"v3lockpb.LockRequest.name":           {drawnIn: "sim/client/queue.go"},
+	"v3lockpb.LockRequest.lease":          {drawnIn: "sim/client/queue.go"},
+	"v3lockpb.UnlockRequest.key":          {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.CampaignRequest.name":   {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.CampaignRequest.lease":  {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.CampaignRequest.value":  {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.ProclaimRequest.leader": {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.ProclaimRequest.value":  {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.ResignRequest.leader":   {drawnIn: "sim/client/queue.go"},
+	"v3electionpb.LeaderRequest.name":     {drawnIn: "sim/actor/candidate.go"},
+	"v3electionpb.LeaderKey.name":         {drawnIn: "sim/actor/sharer.go"},
+	"v3electionpb.LeaderKey.key":          {drawnIn: "sim/actor/sharer.go"},
+	"v3electionpb.LeaderKey.rev":          {drawnIn: "sim/actor/sharer.go"},
+	"v3electionpb.LeaderKey.lease":        {drawnIn: "sim/actor/sharer.go"},
 
 	// detcd's own
-	"detcd.v1.UsageRequest.prefix":           {by: "sim/actor/inquirer.go"},
-	"detcd.v1.UsageRequest.separator":        {by: "sim/actor/inquirer.go"},
-	"detcd.v1.UsageRequest.parts":            {by: "sim/actor/inquirer.go"},
-	"detcd.v1.UsageRequest.largest":          {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.pattern":           {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.prefix":            {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.from":              {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.limit":             {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.deleted":           {by: "sim/actor/inquirer.go"},
-	"detcd.v1.FindRequest.ignore_case":       {by: "sim/actor/inquirer.go"},
-	"detcd.v1.HistoryRequest.key":            {by: "sim/actor/inquirer.go"},
-	"detcd.v1.HistoryRequest.before":         {by: "sim/actor/inquirer.go"},
-	"detcd.v1.HistoryRequest.limit":          {by: "sim/actor/inquirer.go"},
-	"detcd.v1.HistoryRequest.without_values": {by: "sim/actor/inquirer.go"},
-	"detcd.v1.ActivityRequest.seconds":       {by: "sim/actor/inquirer.go"},
-	"detcd.v1.ActivityRequest.others":        {by: "sim/actor/inquirer.go"},
-	"detcd.v1.ShadowCommand.action":          {by: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.deadline_ms":     {by: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.stopped_members": {by: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.step":            {by: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.bump_revision":   {by: "sim/shadow/operator.go"},
+	"detcd.v1.UsageRequest.prefix":           {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.separator":        {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.parts":            {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.UsageRequest.largest":          {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.pattern":           {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.prefix":            {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.from":              {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.limit":             {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.deleted":           {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.FindRequest.ignore_case":       {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.key":            {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.before":         {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.limit":          {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.HistoryRequest.without_values": {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.ActivityRequest.seconds":       {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.ActivityRequest.others":        {drawnIn: "sim/actor/inquirer.go"},
+	"detcd.v1.ShadowCommand.action":          {drawnIn: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.deadline_ms":     {drawnIn: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.stopped_members": {drawnIn: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.step":            {drawnIn: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.bump_revision":   {drawnIn: "sim/shadow/operator.go"},
 
 	// Users and roles
-	"etcdserverpb.AuthUserAddRequest.name":                      {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserAddRequest.password":                  {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserAddRequest.options":                   {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserAddRequest.hashedPassword":            {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserGetRequest.name":                      {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserDeleteRequest.name":                   {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserChangePasswordRequest.name":           {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserChangePasswordRequest.password":       {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserChangePasswordRequest.hashedPassword": {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserGrantRoleRequest.user":                {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserGrantRoleRequest.role":                {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserRevokeRoleRequest.name":               {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthUserRevokeRoleRequest.role":               {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleAddRequest.name":                      {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleGetRequest.role":                      {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleDeleteRequest.role":                   {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleGrantPermissionRequest.name":          {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleGrantPermissionRequest.perm":          {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleRevokePermissionRequest.role":         {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleRevokePermissionRequest.key":          {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthRoleRevokePermissionRequest.range_end":    {by: "sim/actor/administrator.go"},
-	"authpb.UserAddOptions.no_password":                         {by: "sim/actor/administrator.go"},
-	"authpb.Permission.permType":                                {by: "sim/actor/administrator.go"},
-	"authpb.Permission.key":                                     {by: "sim/actor/administrator.go"},
-	"authpb.Permission.range_end":                               {by: "sim/actor/administrator.go"},
-	"etcdserverpb.AuthenticateRequest.name":                     {by: "sim/client/identity.go"},
-	"etcdserverpb.AuthenticateRequest.password":                 {by: "sim/client/identity.go"},
+	"etcdserverpb.AuthUserAddRequest.name":                      {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserAddRequest.password":                  {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserAddRequest.options":                   {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserAddRequest.hashedPassword":            {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserGetRequest.name":                      {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserDeleteRequest.name":                   {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserChangePasswordRequest.name":           {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserChangePasswordRequest.password":       {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserChangePasswordRequest.hashedPassword": {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserGrantRoleRequest.user":                {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserGrantRoleRequest.role":                {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserRevokeRoleRequest.name":               {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthUserRevokeRoleRequest.role":               {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleAddRequest.name":                      {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleGetRequest.role":                      {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleDeleteRequest.role":                   {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleGrantPermissionRequest.name":          {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleGrantPermissionRequest.perm":          {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleRevokePermissionRequest.role":         {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleRevokePermissionRequest.key":          {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthRoleRevokePermissionRequest.range_end":    {drawnIn: "sim/actor/administrator.go"},
+	"authpb.UserAddOptions.no_password":                         {drawnIn: "sim/actor/administrator.go"},
+	"authpb.Permission.permType":                                {drawnIn: "sim/actor/administrator.go"},
+	"authpb.Permission.key":                                     {drawnIn: "sim/actor/administrator.go"},
+	"authpb.Permission.range_end":                               {drawnIn: "sim/actor/administrator.go"},
+	"etcdserverpb.AuthenticateRequest.name":                     {drawnIn: "sim/client/identity.go"},
+	"etcdserverpb.AuthenticateRequest.password":                 {drawnIn: "sim/client/identity.go"},
 }
 
-// how says how a field is drawn: by whom, if not by this package, and what kinds of values it takes.
-type how struct {
-	by    string
-	kinds []kind
+// fieldSpec says how a field is drawn: by whom, if not by this package, and what kinds of values it takes.
+type fieldSpec struct {
+	drawnIn string
+	kinds   []valueKind
 }
 
-// kind is a kind of value that a field takes. has recognizes it in a message that g has made.
-type kind struct {
-	name string
-	has  func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool
+// valueKind is a kind of value that a field takes. has recognizes it in a message that g has made.
+type valueKind struct {
+	name    string
+	matches func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool
 }
 
 // kinds are the parts of a number.
-func (n number) kinds() []kind {
+func (n distribution) kinds() []valueKind {
 	return n.kindsOf(func(v protoreflect.Value) int64 { return v.Int() })
 }
 
 // lengths are the parts of a number that says how long a list or a text is.
-func (n number) lengths() []kind {
+func (n distribution) lengths() []valueKind {
 	return n.kindsOf(func(v protoreflect.Value) int64 {
 		if text, ok := v.Interface().([]byte); ok {
 			return int64(len(text))
@@ -192,38 +192,38 @@ func (n number) lengths() []kind {
 	})
 }
 
-func (n number) kindsOf(of func(protoreflect.Value) int64) (all []kind) {
+func (n distribution) kindsOf(measure func(protoreflect.Value) int64) (all []valueKind) {
 	for _, p := range n {
-		all = append(all, kind{p.name, func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
-			least, most := p.within(g)
-			got := of(m.Get(f))
-			return least <= got && got <= most
+		all = append(all, valueKind{p.name, func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+			lo, hi := p.bounds(g)
+			got := measure(m.Get(f))
+			return lo <= got && got <= hi
 		}})
 	}
 	return all
 }
 
-// keyOf are the forms of a key.
-func keyOf(f forms) (h how) {
-	for _, one := range f {
-		h.kinds = append(h.kinds, kind{one.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
-			return one.is(m.Get(f).Bytes(), nil)
+// keySpec are the forms of a key.
+func keySpec(f keyForms) (h fieldSpec) {
+	for _, form := range f {
+		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+			return form.matches(m.Get(f).Bytes(), nil)
 		}})
 	}
 	return h
 }
 
-// rangeOf are the forms of a range that ends with a field, and begins with the key beside it.
-func rangeOf(f forms) (h how) {
-	for _, one := range f {
-		h.kinds = append(h.kinds, kind{one.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
-			return one.is(m.Get(m.Descriptor().Fields().ByName("key")).Bytes(), m.Get(f).Bytes())
+// rangeSpec are the forms of a range that ends with a field, and begins with the key beside it.
+func rangeSpec(f keyForms) (h fieldSpec) {
+	for _, form := range f {
+		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+			return form.matches(m.Get(m.Descriptor().Fields().ByName("key")).Bytes(), m.Get(f).Bytes())
 		}})
 	}
 	return h
 }
 
-var flag = []kind{
+var boolKinds = []valueKind{
 	{"no", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 		return !m.Get(f).Bool()
 	}},
@@ -232,35 +232,35 @@ var flag = []kind{
 	}},
 }
 
-// given is a field of which the request has one or another.
-var given = []kind{
+// presenceKinds is a field of which the request has one or another.
+var presenceKinds = []valueKind{
 	{"given", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool { return m.Has(f) }},
 	{"not given", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool { return !m.Has(f) }},
 }
 
-// filters are the numbers and kinds of a watch's filters.
-var filters = []kind{
-	{"none", filtered(0, false)}, {"one", filtered(1, false)}, {"two", filtered(2, false)}, {"one that is unknown", filtered(1, true)},
+// filterKinds are the numbers and kinds of a watch's filters.
+var filterKinds = []valueKind{
+	{"none", hasFilters(0, false)}, {"one", hasFilters(1, false)}, {"two", hasFilters(2, false)}, {"one that is unknown", hasFilters(1, true)},
 }
 
-func filtered(n int, unknown bool) func(*Generator, protoreflect.Message, protoreflect.FieldDescriptor) bool {
+func hasFilters(n int, unknown bool) func(*Generator, protoreflect.Message, protoreflect.FieldDescriptor) bool {
 	return func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 		l := m.Get(f).List()
 		return l.Len() == n && (n == 0 || l.Get(0).Enum() > 1 == unknown)
 	}
 }
 
-// choices are those of an enumeration of n, and one that is unknown.
-func choices(n int) []kind {
-	return append(known(n), kind{"unknown", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+// enumKindsWithUnknown are those of an enumeration of n, and one that is unknown.
+func enumKindsWithUnknown(n int) []valueKind {
+	return append(enumKinds(n), valueKind{"unknown", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 		return m.Get(f).Enum() >= protoreflect.EnumNumber(n)
 	}})
 }
 
-// known are the choices of an enumeration of n.
-func known(n int) (all []kind) {
+// enumKinds are the choices of an enumeration of n.
+func enumKinds(n int) (all []valueKind) {
 	for i := range n {
-		all = append(all, kind{"choice " + string(rune('0'+i)), func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+		all = append(all, valueKind{"choice " + string(rune('0'+i)), func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 			return m.Get(f).Enum() == protoreflect.EnumNumber(i)
 		}})
 	}

@@ -49,7 +49,7 @@ func TestFields_EveryFieldOfTheAPIHasItsEntry(t *testing.T) {
 		for i := range s.Methods().Len() {
 			requestFields(s.Methods().Get(i), seen, func(f protoreflect.FieldDescriptor) {
 				there[f.FullName()] = true
-				if how, drawn := fields[f.FullName()]; !drawn || how.by == "" && len(how.kinds) == 0 {
+				if how, drawn := fields[f.FullName()]; !drawn || how.drawnIn == "" && len(how.kinds) == 0 {
 					t.Errorf("%s of %s is in no request: draw it, and say how in fields.go", f.FullName(), s.Methods().Get(i).FullName())
 				}
 			})
@@ -80,7 +80,7 @@ func TestFields_VaryAsTheTableSays(t *testing.T) {
 					if f.ContainingOneof() != nil && !m.Has(f) && k.name != "not given" {
 						continue
 					}
-					if k.has(g, m, f) {
+					if k.matches(g, m, f) {
 						got[f.FullName()][k.name]++
 					}
 				}

@@ -6,7 +6,7 @@ import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 // depth. So each is judged by itself: of several, the first that is refused hides the others.
 func (g *Generator) Inner(known Known) Request {
 	g.known = known
-	s := g.chance
+	s := g.rng
 	group := s.Intn(g.mix.Groups)
 	if s.Permille(500) {
 		group = g.mix.Groups - 1
@@ -16,25 +16,25 @@ func (g *Generator) Inner(known Known) Request {
 	case 0:
 		op.Request = &pb.RequestOp_RequestPut{RequestPut: g.put(group)}
 	case 1:
-		deletion := g.deletion(group)
+		deletion := g.deleteRange(group)
 		if s.Permille(500) {
-			deletion.Key, deletion.RangeEnd = g.usualKey(group), nil
+			deletion.Key, deletion.RangeEnd = g.regularKey(group), nil
 		}
 		deletion.PrevKv = s.Permille(700) // that tells most
 		op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: deletion}
 	case 2:
-		op.Request = &pb.RequestOp_RequestRange{RequestRange: g.ranged(group, revisionsInTxn)}
+		op.Request = &pb.RequestOp_RequestRange{RequestRange: g.rangeRequest(group, revisionsInTxn)}
 	}
-	txn := g.around(op)
+	txn := g.wrapInTxn(op)
 	for range s.Intn(3) {
-		txn = g.around(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: txn}})
+		txn = g.wrapInTxn(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: txn}})
 	}
 	return Request{Message: txn, Group: g.groupName(group)}
 }
 
-// around makes a transaction of one operation. At times that is in the branch which is not taken.
-func (g *Generator) around(op *pb.RequestOp) *pb.TxnRequest {
-	if g.chance.Permille(200) {
+// wrapInTxn makes a transaction of one operation. At times that is in the branch which is not taken.
+func (g *Generator) wrapInTxn(op *pb.RequestOp) *pb.TxnRequest {
+	if g.rng.Permille(200) {
 		return &pb.TxnRequest{Failure: []*pb.RequestOp{op}}
 	}
 	return &pb.TxnRequest{Success: []*pb.RequestOp{op}}

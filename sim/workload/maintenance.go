@@ -7,10 +7,10 @@ import (
 
 // maintenance makes a request about a member or the cluster, not about keys.
 func (g *Generator) maintenance() proto.Message {
-	if g.alarms.Permille(150) {
+	if g.alarmRNG.Permille(150) {
 		return g.alarm()
 	}
-	s := g.chance
+	s := g.rng
 	switch s.Weighted([]int{6, 3, 1, 2}) {
 	case 0:
 		return &pb.HashKVRequest{Revision: hashedRevisions.draw(g)}
@@ -25,7 +25,7 @@ func (g *Generator) maintenance() proto.Message {
 
 // alarm makes a request about alarms. Where nobody ends them, none is raised. None is for a corrupt store: from that there is no way back.
 func (g *Generator) alarm() *pb.AlarmRequest {
-	s := g.alarms
+	s := g.alarmRNG
 	r := &pb.AlarmRequest{Action: pb.AlarmRequest_AlarmAction(s.Intn(3)), Alarm: pb.AlarmType(s.Intn(3))}
 	if s.Permille(700) {
 		r.MemberID = s.Uint64() >> s.Intn(64)

@@ -8,42 +8,42 @@ type Known struct {
 	Compacted int64 // the newest that was compacted; 0: none
 }
 
-// number says how a number is drawn: from one of its parts, by weight, and evenly within that. The parts reach from one end of the type's range to the
+// distribution says how a number is drawn: from one of its parts, by weight, and evenly within that. The parts reach from one end of the type's range to the
 // other. Edges are parts of their own, so that they come up often.
-type number []part
+type distribution []bucket
 
-type part struct {
+type bucket struct {
 	name   string
 	weight int
-	// within returns the least and the greatest number of the part, for a generator and what its client knows.
-	within func(g *Generator) (least, most int64)
+	// bounds returns the least and the greatest number of the part, for a generator and what its client knows.
+	bounds func(g *Generator) (lo, hi int64)
 }
 
-func (n number) draw(g *Generator) int64 {
+func (n distribution) draw(g *Generator) int64 {
 	weights := make([]int, 0, 16)
 	for i := range n {
 		weights = append(weights, n[i].weight)
 	}
-	return g.chance.Between(n[g.chance.Weighted(weights)].within(g))
+	return g.rng.Between(n[g.rng.Weighted(weights)].bounds(g))
 }
 
-// chosen is like n, but the part of that name has another weight.
-func (n number) chosen(name string, weight int) number {
-	other := append(number(nil), n...)
-	for i := range other {
-		if other[i].name == name {
-			other[i].weight = weight
-			return other
+// withWeight is like n, but the part of that name has another weight.
+func (n distribution) withWeight(name string, weight int) distribution {
+	clone := append(distribution(nil), n...)
+	for i := range clone {
+		if clone[i].name == name {
+			clone[i].weight = weight
+			return clone
 		}
 	}
 	panic("workload: a number has no part " + name)
 }
 
-func between(least, most int64) func(*Generator) (int64, int64) {
-	return func(*Generator) (int64, int64) { return least, most }
+func between(lo, hi int64) func(*Generator) (int64, int64) {
+	return func(*Generator) (int64, int64) { return lo, hi }
 }
 
-func only(n int64) func(*Generator) (int64, int64) { return between(n, n) }
+func exactly(n int64) func(*Generator) (int64, int64) { return between(n, n) }
 
 // The workload's leases have ids from LeaseFirst to LeaseLast, or others that nobody else asks for. There are few, so that keys move between them, and
 // clients ask for one that is taken.
@@ -51,15 +51,15 @@ const (
 	LeaseFirst = 1 << 50
 	LeaseLast  = LeaseFirst + 3
 
-	longestLease = 9_000_000_000 // seconds; etcd grants no longer one
+	maxLeaseTTL = 9_000_000_000 // seconds; etcd grants no longer one
 )
 
 // Beyond huge nothing that counts something can come.
 const huge = 1 << 40
 
 var (
-	revisions = number{
-		{"the newest, by 0", 160, only(0)},
+	revisions = distribution{
+		{"the newest, by 0", 160, exactly(0)},
 		{"past", 12, func(g *Generator) (int64, int64) { return max(1, g.known.Compacted), max(1, g.known.Revision) }},
 		{"the compacted one", 3, func(g *Generator) (int64, int64) { return g.known.Compacted, g.known.Compacted }},
 		{"just compacted away", 2, func(g *Generator) (int64, int64) { return g.known.Compacted - 1, g.known.Compacted - 1 }},
@@ -69,90 +69,90 @@ var (
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 	// revisionsInTxn: one that can't be read refuses the whole transaction.
-	revisionsInTxn = revisions.chosen("the newest, by 0", 1000)
-	pastRevisions  = revisions.chosen("the newest, by 0", 0)
+	revisionsInTxn = revisions.withWeight("the newest, by 0", 1000)
+	pastRevisions  = revisions.withWeight("the newest, by 0", 0)
 
-	compactions = number{
+	compactions = distribution{
 		{"past", 60, func(g *Generator) (int64, int64) { return max(1, g.known.Revision-30), max(1, g.known.Revision) }},
 		{"the compacted one", 3, func(g *Generator) (int64, int64) { return g.known.Compacted, g.known.Compacted }},
 		{"the next to compact", 4, func(g *Generator) (int64, int64) { return g.known.Compacted + 1, g.known.Compacted + 1 }},
 		{"the newest", 6, func(g *Generator) (int64, int64) { return g.known.Revision, g.known.Revision }},
 		{"future", 3, func(g *Generator) (int64, int64) { return g.known.Revision + 1, g.known.Revision + 20 }},
-		{"zero", 1, only(0)},
+		{"zero", 1, exactly(0)},
 		{"negative", 1, between(math.MinInt64, -1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
 	// streamedRevisions: there are few streams, so each takes a rare revision more often.
-	streamedRevisions = revisions.chosen("the newest, by 0", 24).chosen("negative", 8)
-	hashedRevisions   = revisions.chosen("the newest, by 0", 12)
+	streamedRevisions = revisions.withWeight("the newest, by 0", 24).withWeight("negative", 8)
+	hashedRevisions   = revisions.withWeight("the newest, by 0", 12)
 
-	// bounds are those of filters on revisions.
-	bounds = number{
-		{"none", 180, only(0)},
+	// revisionFilters are those of filters on revisions.
+	revisionFilters = distribution{
+		{"none", 180, exactly(0)},
 		{"past", 30, func(g *Generator) (int64, int64) { return 1, max(1, g.known.Revision) }},
 		{"around the newest", 6, func(g *Generator) (int64, int64) { return g.known.Revision - 1, g.known.Revision + 1 }},
 		{"negative", 1, between(math.MinInt64, -1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
-	limits = number{
-		{"none", 60, only(0)},
-		{"one", 12, only(1)},
+	limits = distribution{
+		{"none", 60, exactly(0)},
+		{"one", 12, exactly(1)},
 		{"some", 12, between(2, 4)},
 		{"about all keys", 8, func(g *Generator) (int64, int64) { return int64(g.mix.Keys) - 1, int64(g.mix.Keys) + 1 }},
 		{"negative", 2, between(math.MinInt64, -1)},
 		{"huge", 2, between(huge, math.MaxInt64)},
-		{"the greatest", 2, only(math.MaxInt64)},
+		{"the greatest", 2, exactly(math.MaxInt64)},
 	}
 
 	// versions are those in compares.
-	versions = number{
-		{"no key", 30, only(0)},
+	versions = distribution{
+		{"no key", 30, exactly(0)},
 		{"small", 60, between(1, 5)},
 		{"negative", 1, between(math.MinInt64, -1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
 	// comparedRevisions are those in compares.
-	comparedRevisions = number{
-		{"no key", 50, only(0)},
+	comparedRevisions = distribution{
+		{"no key", 50, exactly(0)},
 		{"past", 50, func(g *Generator) (int64, int64) { return 1, g.known.Revision + 1 }},
 		{"negative", 1, between(math.MinInt64, -1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
 	// leases are those that puts name. LeaseFirst says which are granted.
-	leases = number{
-		{"none", 450, only(0)},
+	leases = distribution{
+		{"none", 450, exactly(0)},
 		{"granted, perhaps", 50, between(LeaseFirst, LeaseLast)},
 		{"negative, granted, perhaps", 10, between(-2, -1)},
 		{"never granted", 1, between(1<<60, math.MaxInt64-1)},
 	}
-	comparedLeases = leases.chosen("none", 60)
-	revokedLeases  = leases.chosen("none", 1)
+	comparedLeases = leases.withWeight("none", 60)
+	revokedLeases  = leases.withWeight("none", 1)
 
 	// leaseIDs are the ids in requests for leases.
-	leaseIDs = number{
-		{"the member's choice", 5, only(0)},
+	leaseIDs = distribution{
+		{"the member's choice", 5, exactly(0)},
 		{"taken, perhaps", 60, between(LeaseFirst, LeaseLast)},
 		{"negative", 15, between(-2, -1)},
-		{"the least", 1, only(math.MinInt64)},
-		{"the greatest", 1, only(math.MaxInt64)},
+		{"the least", 1, exactly(math.MinInt64)},
+		{"the greatest", 1, exactly(math.MaxInt64)},
 	}
-	// leaseSeconds are times to live.
-	leaseSeconds = number{
+	// leaseTTLs are times to live.
+	leaseTTLs = distribution{
 		{"short", 40, between(1, 4)},
 		{"usual", 40, between(5, 30)},
-		{"zero", 3, only(0)},
+		{"zero", 3, exactly(0)},
 		{"negative", 3, between(math.MinInt64, -1)},
-		{"about the longest", 3, between(longestLease-1, longestLease+1)},
+		{"about the longest", 3, between(maxLeaseTTL-1, maxLeaseTTL+1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
 	// valueSizes are in bytes. A value is never shorter than what makes it unlike all others, unless it is empty.
-	valueSizes = number{
-		{"empty", 2, only(0)},
+	valueSizes = distribution{
+		{"empty", 2, exactly(0)},
 		{"short", 140, between(1, 16)},
 		{"long", 60, func(g *Generator) (int64, int64) { return 17, int64(g.mix.ValueMost) }},
 		{"about as large as a request may be", 1, func(g *Generator) (int64, int64) {
@@ -161,15 +161,15 @@ var (
 	}
 
 	// comparisons and operations are the lengths of a transaction's lists.
-	comparisons = number{
-		{"none", 12, only(0)},
-		{"one", 56, only(1)},
+	comparisons = distribution{
+		{"none", 12, exactly(0)},
+		{"one", 56, exactly(1)},
 		{"some", 30, between(2, 3)},
 		{"about as many as may be", 2, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
 	}
-	operations = number{
-		{"none", 12, only(0)},
-		{"one", 45, only(1)},
+	operations = distribution{
+		{"none", 12, exactly(0)},
+		{"one", 45, exactly(1)},
 		{"some", 42, between(2, 3)},
 		{"about as many as may be", 1, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
 	}

@@ -10,16 +10,16 @@ import (
 
 var (
 	// watchIDs are the ids in requests for watches. None is -1, which in an answer stands for all watches.
-	watchIDs = number{
-		{"the member's choice", 60, only(0)},
+	watchIDs = distribution{
+		{"the member's choice", 60, exactly(0)},
 		{"one that the member comes by, as it counts", 12, between(1, 12)},
 		{"negative", 3, between(-9, -2)},
-		{"the greatest", 2, only(math.MaxInt64)},
-		{"the least", 2, only(math.MinInt64)},
+		{"the greatest", 2, exactly(math.MaxInt64)},
+		{"the least", 2, exactly(math.MinInt64)},
 	}
 	// watchStarts are the revisions that watches begin with.
-	watchStarts = number{
-		{"now, by 0", 70, only(0)},
+	watchStarts = distribution{
+		{"now, by 0", 70, exactly(0)},
 		{"past", 60, func(g *Generator) (int64, int64) {
 			return max(1, g.known.Compacted), max(1, g.known.Compacted, g.known.Revision)
 		}},
@@ -37,11 +37,11 @@ var (
 
 // watchSpans are the ranges of watches: those of all requests, a single key more often, and all keys.
 var watchSpans = append(slices.Clone(spans),
-	form{"one key", 30, func(g *Generator, group int) (key, end []byte) { return g.key(group), nil },
+	keyForm{"one key", 30, func(g *Generator, group int) (key, end []byte) { return g.key(group), nil },
 		func(_, end []byte) bool { return len(end) == 0 }},
-	form{"all keys", 20, func(g *Generator, _ int) (key, end []byte) { return []byte{0}, []byte{0} },
+	keyForm{"all keys", 20, func(g *Generator, _ int) (key, end []byte) { return []byte{0}, []byte{0} },
 		func(key, end []byte) bool { return len(key) == 1 && len(end) == 1 }},
-	form{"all keys, without a key", 5, func(g *Generator, _ int) (key, end []byte) { return nil, []byte{0} },
+	keyForm{"all keys, without a key", 5, func(g *Generator, _ int) (key, end []byte) { return nil, []byte{0} },
 		func(key, end []byte) bool { return len(key) == 0 && len(end) == 1 }},
 )
 
@@ -49,19 +49,19 @@ var watchSpans = append(slices.Clone(spans),
 // with other options.
 func (g *Generator) Watch(known Known, taken []int64) *pb.WatchCreateRequest {
 	g.known = known
-	s := g.chance
+	s := g.rng
 	r := &pb.WatchCreateRequest{WatchId: watchIDs.draw(g), PrevKv: s.Permille(500), ProgressNotify: s.Permille(500), Fragment: s.Permille(500),
 		Filters: g.filters()}
 	if len(taken) > 0 && s.Permille(80) {
 		r.WatchId = taken[s.Intn(len(taken))]
 	}
-	if g.watched != nil && s.Permille(350) {
-		r.Key, r.RangeEnd, r.StartRevision = g.watched.GetKey(), g.watched.GetRangeEnd(), g.watched.GetStartRevision()
+	if g.lastWatch != nil && s.Permille(350) {
+		r.Key, r.RangeEnd, r.StartRevision = g.lastWatch.GetKey(), g.lastWatch.GetRangeEnd(), g.lastWatch.GetStartRevision()
 	} else {
 		r.Key, r.RangeEnd = watchSpans.draw(g, s.Intn(g.mix.Groups))
 		r.StartRevision = watchStarts.draw(g)
 	}
-	g.watched = proto.CloneOf(r)
+	g.lastWatch = proto.CloneOf(r)
 	return r
 }
 
@@ -69,5 +69,5 @@ func (g *Generator) Watch(known Known, taken []int64) *pb.WatchCreateRequest {
 func (g *Generator) filters() []pb.WatchCreateRequest_FilterType {
 	const noPut, noDelete = pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE
 	all := [][]pb.WatchCreateRequest_FilterType{nil, {noPut}, {noDelete}, {noPut, noDelete}, {noDelete, noDelete}, {9}}
-	return slices.Clone(all[g.chance.Weighted([]int{12, 3, 3, 2, 1, 1})])
+	return slices.Clone(all[g.rng.Weighted([]int{12, 3, 3, 2, 1, 1})])
 }

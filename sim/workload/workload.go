@@ -64,31 +64,31 @@ type Streamed struct{ *pb.RangeRequest }
 
 // Generator makes requests.
 type Generator struct {
-	mix    Mix
-	chance *prng.Source
-	// plain and alarms decide on what came later, so that the other requests stay as they were.
-	plain, alarms *prng.Source
+	mix Mix
+	rng *prng.Source
+	// plainRNG and alarms decide on what came later, so that the other requests stay as they were.
+	plainRNG, alarmRNG *prng.Source
 
-	known  Known
-	values uint64
-	prefix string
-	// watched is the last request for a watch; nil: there was none.
-	watched *pb.WatchCreateRequest
+	known       Known
+	valueCount  uint64
+	valuePrefix string
+	// lastWatch is the last request for a watch; nil: there was none.
+	lastWatch *pb.WatchCreateRequest
 }
 
 // New returns a generator that draws from s.
 func New(mix Mix, s *prng.Source) *Generator {
-	return &Generator{mix: mix, chance: s, plain: s.Branch("plain ranges"), alarms: s.Branch("alarms")}
+	return &Generator{mix: mix, rng: s, plainRNG: s.Branch("plain ranges"), alarmRNG: s.Branch("alarms")}
 }
 
 // NameValues gives all values of this generator a prefix, so that no other makes the same ones. By convention it is the
 // client's number and a point: compares ask for the values of the first four clients.
-func (g *Generator) NameValues(prefix string) { g.prefix = prefix }
+func (g *Generator) NameValues(prefix string) { g.valuePrefix = prefix }
 
 // Next makes a request.
 func (g *Generator) Next(known Known) Request {
 	g.known = known
-	m, s := &g.mix, g.chance
+	m, s := &g.mix, g.rng
 	group := s.Intn(m.Groups)
 	r := Request{Group: g.groupName(group)}
 	switch s.Weighted([]int{m.Put, m.Get, m.Range, m.Delete, m.DeleteRange, m.Txn, m.Past, m.Stale, m.Compact, m.Grant, m.Revoke, m.Stream, m.Maintain}) {
@@ -97,36 +97,36 @@ func (g *Generator) Next(known Known) Request {
 	case 1:
 		r.Message = g.get(group)
 	case 2:
-		ranged := g.ranged(group, revisions)
-		if g.plain.Permille(400) { // what most clients ask for. Its answers also cut a history into parts that can be judged by themselves.
-			ranged = new(pb.RangeRequest)
-			ranged.Key, ranged.RangeEnd = g.wholeGroup(group)
+		req := g.rangeRequest(group, revisions)
+		if g.plainRNG.Permille(400) { // what most clients ask for. Its answers also cut a history into parts that can be judged by themselves.
+			req = new(pb.RangeRequest)
+			req.Key, req.RangeEnd = g.wholeGroup(group)
 		}
-		if r.Message = ranged; s.Permille(30) {
-			r.Group = everything(ranged)
+		if r.Message = req; s.Permille(30) {
+			r.Group = setAllKeys(req)
 		}
 	case 3:
 		r.Message = &pb.DeleteRangeRequest{Key: g.key(group), PrevKv: s.Permille(500)}
 	case 4:
-		r.Message = g.deletion(group)
+		r.Message = g.deleteRange(group)
 	case 5:
 		r.Message = g.txn(group, m.NestMost)
 	case 6:
-		r.Message = g.ranged(group, pastRevisions)
+		r.Message = g.rangeRequest(group, pastRevisions)
 	case 7:
-		stale := g.ranged(group, revisions)
+		stale := g.rangeRequest(group, revisions)
 		stale.Serializable = true
 		r.Message = stale
 	case 8:
 		r.Message, r.Group = &pb.CompactionRequest{Revision: compactions.draw(g), Physical: s.Permille(500)}, ""
 	case 9:
-		r.Message, r.Group = &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseSeconds.draw(g)}, ""
+		r.Message, r.Group = &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseTTLs.draw(g)}, ""
 	case 10:
 		r.Message, r.Group = &pb.LeaseRevokeRequest{ID: revokedLeases.draw(g)}, ""
 	case 11:
-		ranged := g.ranged(group, streamedRevisions)
-		if r.Message = (Streamed{ranged}); s.Permille(500) {
-			r.Group = everything(ranged)
+		req := g.rangeRequest(group, streamedRevisions)
+		if r.Message = (Streamed{req}); s.Permille(500) {
+			r.Group = setAllKeys(req)
 		}
 	case 12:
 		r.Message, r.Group = g.maintenance(), ""
@@ -139,8 +139,8 @@ func (g *Generator) value(size int64) []byte {
 	if size == 0 {
 		return nil
 	}
-	g.values++
-	v := strconv.AppendUint([]byte(g.prefix), g.values, 10)
+	g.valueCount++
+	v := strconv.AppendUint([]byte(g.valuePrefix), g.valueCount, 10)
 	for int64(len(v)) < size {
 		v = append(v, byte('A'+len(v)%26))
 	}
@@ -149,12 +149,12 @@ func (g *Generator) value(size int64) []byte {
 
 // Put makes a put of a key of some group.
 func (g *Generator) Put() Request {
-	group := g.chance.Intn(g.mix.Groups)
+	group := g.rng.Intn(g.mix.Groups)
 	return Request{Message: g.put(group), Group: g.groupName(group)}
 }
 
 func (g *Generator) put(group int) *pb.PutRequest {
-	s := g.chance
+	s := g.rng
 	p := &pb.PutRequest{Key: g.key(group), PrevKv: s.Permille(250), IgnoreValue: s.Permille(40), IgnoreLease: s.Permille(80)}
 	if !p.IgnoreValue || s.Permille(50) {
 		p.Value = g.value(valueSizes.draw(g))
@@ -167,67 +167,67 @@ func (g *Generator) put(group int) *pb.PutRequest {
 
 // get makes the request that most clients make: of one key, as it is now.
 func (g *Generator) get(group int) *pb.RangeRequest {
-	return &pb.RangeRequest{Key: g.key(group), KeysOnly: g.chance.Permille(50), CountOnly: g.chance.Permille(30)}
+	return &pb.RangeRequest{Key: g.key(group), KeysOnly: g.rng.Permille(50), CountOnly: g.rng.Permille(30)}
 }
 
-// ranged makes a range with any of the options.
-func (g *Generator) ranged(group int, at number) *pb.RangeRequest {
-	s := g.chance
-	r := &pb.RangeRequest{Revision: at.draw(g), Limit: limits.draw(g), Serializable: s.Permille(150), KeysOnly: s.Permille(100), CountOnly: s.Permille(80)}
+// rangeRequest makes a range with any of the options.
+func (g *Generator) rangeRequest(group int, revs distribution) *pb.RangeRequest {
+	s := g.rng
+	r := &pb.RangeRequest{Revision: revs.draw(g), Limit: limits.draw(g), Serializable: s.Permille(150), KeysOnly: s.Permille(100), CountOnly: s.Permille(80)}
 	r.Key, r.RangeEnd = g.span(group)
 	if s.Permille(350) {
-		r.SortOrder, r.SortTarget = pb.RangeRequest_SortOrder(choice(s, 3)), pb.RangeRequest_SortTarget(choice(s, 5))
+		r.SortOrder, r.SortTarget = pb.RangeRequest_SortOrder(drawEnum(s, 3)), pb.RangeRequest_SortTarget(drawEnum(s, 5))
 	}
 	if s.Permille(150) {
-		r.MinModRevision, r.MaxModRevision = bounds.draw(g), bounds.draw(g)
-		r.MinCreateRevision, r.MaxCreateRevision = bounds.draw(g), bounds.draw(g)
+		r.MinModRevision, r.MaxModRevision = revisionFilters.draw(g), revisionFilters.draw(g)
+		r.MinCreateRevision, r.MaxCreateRevision = revisionFilters.draw(g), revisionFilters.draw(g)
 	}
 	return r
 }
 
-// everything makes a range be about all keys, of whatever group. It returns the group of such a request: none.
-func everything(r *pb.RangeRequest) (group string) {
+// setAllKeys makes a range be about all keys, of whatever group. It returns the group of such a request: none.
+func setAllKeys(r *pb.RangeRequest) (group string) {
 	r.Key, r.RangeEnd = []byte{0}, []byte{0}
 	return ""
 }
 
-// choice draws one of n choices of an enumeration or, rarely, one that nobody knows.
-func choice(s *prng.Source, n int) int {
+// drawEnum draws one of n choices of an enumeration or, rarely, one that nobody knows.
+func drawEnum(s *prng.Source, n int) int {
 	if s.Permille(8) {
 		return n + s.Intn(5)
 	}
 	return s.Intn(n)
 }
 
-func (g *Generator) deletion(group int) *pb.DeleteRangeRequest {
-	del := &pb.DeleteRangeRequest{PrevKv: g.chance.Permille(300)}
+func (g *Generator) deleteRange(group int) *pb.DeleteRangeRequest {
+	del := &pb.DeleteRangeRequest{PrevKv: g.rng.Permille(300)}
 	del.Key, del.RangeEnd = g.span(group)
 	return del
 }
 
 // txn makes a transaction with others nested in it, up to a depth.
-func (g *Generator) txn(group, nest int) *pb.TxnRequest {
+func (g *Generator) txn(group, depth int) *pb.TxnRequest {
 	t := &pb.TxnRequest{}
 	for range comparisons.draw(g) {
 		t.Compare = append(t.Compare, g.compare(group))
 	}
-	reads := g.chance.Permille(200)
-	t.Success = g.ops(group, nest, reads)
-	t.Failure = g.ops(group, nest, reads)
+	readOnly := g.rng.Permille(200)
+	t.Success = g.ops(group, depth, readOnly)
+	t.Failure = g.ops(group, depth, readOnly)
 	return t
 }
 
 func (g *Generator) compare(group int) *pb.Compare {
-	s := g.chance
-	c := &pb.Compare{Key: g.key(group), Result: pb.Compare_CompareResult(choice(s, 4)), Target: pb.Compare_CompareTarget(choice(s, 5))}
+	s := g.rng
+	c := &pb.Compare{Key: g.key(group), Result: pb.Compare_CompareResult(drawEnum(s, 4)), Target: pb.Compare_CompareTarget(drawEnum(s, 5))}
 	if s.Permille(150) {
 		c.Key, c.RangeEnd = g.span(group)
 	}
-	of := c.Target
+	target := c.Target
 	if s.Permille(10) {
-		of = pb.Compare_CompareTarget(s.Intn(6)) // a number for another target, or none
+		target = pb.Compare_CompareTarget(s.Intn(6)) // a number for another target, or none
 	}
-	switch of {
+	switch target {
 	case pb.Compare_VERSION:
 		c.TargetUnion = &pb.Compare_Version{Version: versions.draw(g)}
 	case pb.Compare_CREATE:
@@ -235,7 +235,7 @@ func (g *Generator) compare(group int) *pb.Compare {
 	case pb.Compare_MOD:
 		c.TargetUnion = &pb.Compare_ModRevision{ModRevision: comparedRevisions.draw(g)}
 	case pb.Compare_VALUE:
-		c.TargetUnion = &pb.Compare_Value{Value: []byte(strconv.Itoa(s.Intn(4)) + "." + strconv.FormatUint(1+s.Below(g.values+1), 10))}
+		c.TargetUnion = &pb.Compare_Value{Value: []byte(strconv.Itoa(s.Intn(4)) + "." + strconv.FormatUint(1+s.Below(g.valueCount+1), 10))}
 	case pb.Compare_LEASE:
 		c.TargetUnion = &pb.Compare_Lease{Lease: comparedLeases.draw(g)}
 	}
@@ -243,38 +243,38 @@ func (g *Generator) compare(group int) *pb.Compare {
 }
 
 // ops makes a branch of a transaction; with reads set, one that writes nothing.
-func (g *Generator) ops(group, nest int, reads bool) []*pb.RequestOp {
-	s := g.chance
+func (g *Generator) ops(group, depth int, readOnly bool) []*pb.RequestOp {
+	s := g.rng
 	n := operations.draw(g)
 	many := n > 4 // a branch may put no key twice, so only reads can be that many
 	var ops []*pb.RequestOp
-	var put [][]byte
+	var putKeys [][]byte
 	for range n {
 		op := &pb.RequestOp{}
 		ops = append(ops, op)
 		kind := s.Weighted([]int{50, 40, 10, 12, 1})
-		if reads && (kind == 0 || kind == 2) || many {
+		if readOnly && (kind == 0 || kind == 2) || many {
 			kind = 1
 		}
 		switch kind {
 		case 0:
 			p := g.put(group)
-			if slices.ContainsFunc(put, func(k []byte) bool { return bytes.Equal(k, p.Key) }) && !s.Permille(200) {
+			if slices.ContainsFunc(putKeys, func(k []byte) bool { return bytes.Equal(k, p.Key) }) && !s.Permille(200) {
 				op.Request = &pb.RequestOp_RequestRange{RequestRange: g.get(group)} // a key put twice is refused
 				continue
 			}
-			put = append(put, p.Key)
+			putKeys = append(putKeys, p.Key)
 			op.Request = &pb.RequestOp_RequestPut{RequestPut: p}
 		case 3:
-			if nest > 0 {
-				op.Request = &pb.RequestOp_RequestTxn{RequestTxn: g.txn(group, nest-1)}
+			if depth > 0 {
+				op.Request = &pb.RequestOp_RequestTxn{RequestTxn: g.txn(group, depth-1)}
 				continue
 			}
 			fallthrough
 		case 1:
-			op.Request = &pb.RequestOp_RequestRange{RequestRange: g.ranged(group, revisionsInTxn)}
+			op.Request = &pb.RequestOp_RequestRange{RequestRange: g.rangeRequest(group, revisionsInTxn)}
 		case 2:
-			op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: g.deletion(group)}
+			op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: g.deleteRange(group)}
 		}
 	}
 	return ops

@@ -1,5 +1,7 @@
-// Package actor is what the clients of a simulated run want: each file has one kind, which keeps its
-// own state and reaches the members through package client.
+// Package actor defines the behaviour of simulated clients. Each file has one kind, which keeps its
+// own state and calls the members through package client. Kinds maps the names in plans to them.
+//
+// All code runs on the simulator's goroutine, and draws only from seeded streams.
 package actor
 
 import (
@@ -8,38 +10,39 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Actors are those of one run.
+// Actors holds the actors of one run.
 type Actors struct {
 	*client.Clients
-	// What several of them know of each other.
+	// State that several actors share.
 	bulkRenewers     int
 	lockers          []*locker
 	waiterRevoker    *waiterRevoker
-	hasQuotaOperator bool // somebody looks after the space
-	// repeatRNG draws when operators ask for what is done already; nil: they never do.
+	hasQuotaOperator bool
+	// repeatRNG draws when operators repeat a request; nil: never.
 	repeatRNG *prng.Source
-	// OperatorOnCall has the operator clear alarms although the other clients are quiet.
+	// OperatorOnCall lets the operator clear alarms while the other clients are quiet.
 	OperatorOnCall bool
 }
 
-// New returns a run's actors. None is there yet.
+// New returns an empty set of actors.
 func New(c *client.Clients) *Actors {
 	c.On.RoleChanged.Add(recordStepDown)
 	return &Actors{Clients: c}
 }
 
-// Kind is a row of Kinds. A plan names those that it has. Most draw for themselves whether they come.
+// Kind is a kind of actor, which a plan enables by name. Most Add functions draw whether to add it.
 type Kind struct {
 	Name string
 	Add  func(*Actors)
-	// Silent: it makes no requests.
+	// Silent marks a kind that sends no requests.
 	Silent bool
 }
 
-// Names of parts that know more than their requests say. CalmClients are those of JoinCalm.
+// Names of the parts with state that their requests do not capture. CalmClients are added by
+// JoinCalm.
 const ExecutionerPart, TurnoverPart, CalmClients = "executioner", "turnover", "clients in calm"
 
-// Kinds are the clients beside those of the mix. A new one goes to the end.
+// Kinds lists the clients besides those of the mix. Append new ones at the end.
 var Kinds = []Kind{
 	{Name: "watchers", Add: (*Actors).AddWatchers},
 	{Name: "holders", Add: addLeaseHolders},
@@ -70,19 +73,19 @@ var Kinds = []Kind{
 	{Name: "load", Add: (*Actors).AddLoad},
 }
 
-// allowRepeats has the operators of half of the runs ask twice, and where there is nothing to do.
+// allowRepeats makes operators send repeated, redundant requests in half of the runs.
 func allowRepeats(r *Actors) {
 	if prng.New(r.Setup.Seed, "operators repeat").Permille(500) {
 		r.repeatRNG = r.World.Stream("repeats")
 	}
 }
 
-// shouldRepeat draws whether an operator's next request is such a one.
+// shouldRepeat draws whether an operator repeats its request.
 func (r *Actors) shouldRepeat() bool {
 	return r.repeatRNG != nil && !r.Healed && r.repeatRNG.Permille(400)
 }
 
-// FollowPlan has all requests made that the plan tells, if there is one.
+// FollowPlan schedules all requests of the plan, if there is one.
 func FollowPlan(r *Actors) {
 	maintenance := &planMaintenance{actors: r}
 	var membership *membershipOperator
@@ -99,7 +102,7 @@ func FollowPlan(r *Actors) {
 	})
 }
 
-// JoinCalm has clients of each kind do in the calm time what they did while there was trouble.
+// JoinCalm adds clients of each kind for the steady-state phase.
 func JoinCalm(r *Actors) {
 	if !r.Plan.Has(CalmClients) {
 		return

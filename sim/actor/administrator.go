@@ -20,19 +20,20 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// administrator is a person who makes users and roles, switches authentication on, and then changes all that again and again while there is trouble. In the end staff may do
-// what clients do.
+// administrator creates users and roles, enables authentication, and keeps changing them during the
+// fault phase. Afterwards it restores staff's permissions.
 type administrator struct {
 	*client.Client
 	actors *Actors
-	// nonRoot is somebody who asks for the same, and may not have it.
+	// nonRoot sends the same requests without the permission for them.
 	nonRoot      *client.Client
 	granted      []*pb.AuthRoleGrantPermissionRequest
-	sharedKeyRNG *prng.Source // draws permissions for keys on the leases of several users
+	sharedKeyRNG *prng.Source // draws permissions for sharedLeaseKeys
 	passwordRNG  *prng.Source // draws how a password is changed
-	// settling: all faults have ended, and these are the last changes. settled: they are made.
+	// settling is set when the final changes start, after all faults, and settled when they are
+	// done.
 	settling, settled bool
-	anyLogged         bool // a request has come into the log
+	anyLogged         bool // a request has reached the Raft log
 }
 
 // addAdministrator adds one to the runs that have users.
@@ -54,17 +55,17 @@ func addAdministrator(r *Actors) {
 	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.runSteps(a.setupSteps(true), a.scheduleNext) })
 }
 
-// errTextOlderBuilds is what a member says while some members can't store users.
+// errTextOlderBuilds is the error while some members cannot store users.
 const errTextOlderBuilds = "detcd: users and roles need all members to run this version or a newer one; upgrade the others first"
 
-// roleOf is the role that a user has at first.
+// roleOf returns a user's initial role.
 func roleOf(user string) string { return user + "'s" }
 
 func (a *administrator) drawPassword() string {
 	return client.Passwords[a.Chance.Intn(len(client.Passwords))]
 }
 
-// setupSteps makes all users and roles as they are at first, whatever there is.
+// setupSteps returns the requests that create the initial users and roles, from any state.
 func (a *administrator) setupSteps(enableAuth bool) []proto.Message {
 	steps := []proto.Message{
 		&pb.AuthUserAddRequest{Name: client.RootUser, Password: a.drawPassword()},
@@ -84,7 +85,7 @@ func (a *administrator) setupSteps(enableAuth bool) []proto.Message {
 	return append(steps, &pb.AuthDisableRequest{})
 }
 
-// runSteps makes requests one after the other. Each is made until it is certain what came of it.
+// runSteps sends requests in order, and retries each until its outcome is certain.
 func (a *administrator) runSteps(steps []proto.Message, done func()) {
 	if a.Run.Healed && !a.settling {
 		a.settle()
@@ -95,7 +96,7 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 		return
 	}
 	if p := a.At.Process; a.Run.Healed && !a.anyLogged && p != nil && p.Member.Status().Format < format.Users {
-		a.settled = true // some member can't store users, so there are none
+		a.settled = true // some member cannot store users, so there are none
 		return
 	}
 	a.send(steps[0], func(certain bool) {
@@ -107,15 +108,15 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 	})
 }
 
-// hasOlderBuild reports that a member's build cannot store users. The refusal then takes a request
-// timeout, which may be longer than this client waits.
+// hasOlderBuild reports whether a member's build cannot store users. The refusal then takes a
+// request timeout, which may exceed this client's.
 func (a *administrator) hasOlderBuild() bool {
 	return slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
 		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
 	})
 }
 
-// send makes one request.
+// send sends one request. certain reports whether it was applied.
 func (a *administrator) send(m proto.Message, done func(certain bool)) {
 	if a.Chance.Permille(200) {
 		a.Move()
@@ -135,13 +136,13 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 		} else if o.Index == 0 {
 			a.Move()
 		}
-		// What is refused at its place in the log was so for a reason: the user is there already, or is not.
+		// A refusal at apply time is final: the user already exists, or does not.
 		done(ok || o.Outcome == linearizability.Refused && o.Index > 0 && !client.OfIdentity(o.Err))
 	}
 	op = a.Send(m, "")
 }
 
-// recordPassword keeps what everybody is told of passwords.
+// recordPassword shares a new password with all clients.
 func (a *administrator) recordPassword(m proto.Message) {
 	switch r := m.(type) {
 	case *pb.AuthUserAddRequest:
@@ -174,13 +175,13 @@ func (a *administrator) scheduleNext() {
 	})
 }
 
-// settle ends all changes, so that everybody may do again what the end of a run asks for.
+// settle restores the permissions that the later phases need.
 func (a *administrator) settle() {
 	a.settling = true
 	a.runSteps(a.setupSteps(a.Chance.Permille(700)), func() { a.settled = true })
 }
 
-// act makes one change, or a few that belong together.
+// act makes one change, or a few related ones.
 func (a *administrator) act() {
 	var steps []proto.Message
 	for _, step := range a.drawChanges() {
@@ -195,7 +196,7 @@ func (a *administrator) act() {
 	a.runSteps(steps, a.scheduleNext)
 }
 
-// drawChanges draws what is to be changed, or asked.
+// drawChanges draws a change or a query.
 func (a *administrator) drawChanges() (steps []proto.Message) {
 	c := a.Chance
 	g := client.Guests[c.Intn(len(client.Guests))]
@@ -229,7 +230,8 @@ func (a *administrator) drawChanges() (steps []proto.Message) {
 	return steps
 }
 
-// passwordChanges sets a user's password, at times by its hash. A guest may be locked out first.
+// passwordChanges returns requests that set a user's password, sometimes by its hash. A guest may
+// be locked out first.
 func (a *administrator) passwordChanges(name string) []proto.Message {
 	r := &pb.AuthUserChangePasswordRequest{Name: name, Password: a.drawPassword()}
 	r.HashedPassword = a.drawForgedHash()
@@ -247,7 +249,7 @@ func encodedHash(password string) string {
 	return base64.StdEncoding.EncodeToString([]byte(model.HashOf(password)))
 }
 
-// drawUserAdd adds a user, who has no password at times.
+// drawUserAdd returns a request that adds a user, sometimes without a password.
 func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
 	if a.Chance.Permille(150) {
 		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
@@ -255,7 +257,7 @@ func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
 	return &pb.AuthUserAddRequest{Name: name, Password: a.drawPassword(), HashedPassword: a.drawForgedHash()}
 }
 
-// drawForgedHash is a hash that a client sends along. Members must make their own.
+// drawForgedHash sometimes returns a hash to send with a password. Members must compute their own.
 func (a *administrator) drawForgedHash() string {
 	if a.Chance.Permille(200) {
 		return model.HashOf("")
@@ -263,7 +265,7 @@ func (a *administrator) drawForgedHash() string {
 	return ""
 }
 
-// drawQuery asks for what there is.
+// drawQuery draws a read of users or roles.
 func (a *administrator) drawQuery() proto.Message {
 	g := client.Guests[a.Chance.Intn(len(client.Guests))]
 	switch a.Chance.Intn(5) {
@@ -279,7 +281,7 @@ func (a *administrator) drawQuery() proto.Message {
 	return &pb.AuthRoleGetRequest{Role: roleOf(g)}
 }
 
-// drawGrant lets a role read or write some range of keys, or both.
+// drawGrant draws a role's read or write permission for a key range.
 func (a *administrator) drawGrant(role string) *pb.AuthRoleGrantPermissionRequest {
 	c := a.Chance
 	group := []string{"a", "b", "z", leaseGroup, client.LockGroup}[c.Weighted([]int{3, 2, 7, 1, 1})]
@@ -290,7 +292,7 @@ func (a *administrator) drawGrant(role string) *pb.AuthRoleGrantPermissionReques
 		p.Key, p.RangeEnd = key(c.Intn(6)), nil
 	case 2:
 		p.Key = key(c.Intn(4))
-		p.RangeEnd = key(c.Intn(8)) // perhaps none is in it
+		p.RangeEnd = key(c.Intn(8)) // possibly empty
 	case 3:
 		p.Key, p.RangeEnd = key(c.Intn(3)), []byte{0}
 	case 4:

@@ -18,17 +18,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// backupClientID is its number as a client.
 const backupClientID = client.ObserverIDs + 600
 
-// backupClient takes backups while there is trouble, piece by piece, from any member. It makes a state of each that comes to its end.
+// backupClient ("archivist" in plans) streams snapshots from random members during the fault phase,
+// and restores each complete one.
 type backupClient struct {
 	*client.Connection
-	compactionRNG *prng.Source // see midway
-	followsPlan   bool         // a plan tells when it takes one
+	compactionRNG *prng.Source // see checkMidCompaction
+	followsPlan   bool         // a plan dictates the backups
 }
 
-// addBackupClient adds one to some of the runs.
+// addBackupClient adds one to some runs.
 func addBackupClient(r *Actors) {
 	if prng.New(r.Setup.Seed, "backups").Permille(350) {
 		newBackupClient(r).scheduleNext()
@@ -54,15 +54,15 @@ func (a *backupClient) scheduleNext() {
 	})
 }
 
-// backupDownload is a backup on its way.
+// backupDownload is a backup being received.
 type backupDownload struct {
 	*backupClient
 	member    *cluster.Seat
 	file      []byte
-	lastChunk []byte // the last piece
+	lastChunk []byte // the checksum, once the backup is complete
 }
 
-// takeBackup has a member send a backup. Some pieces follow when those before have come to the client.
+// takeBackup streams a snapshot. The client stalls after some chunks.
 func (a *backupClient) takeBackup() {
 	t := &backupDownload{backupClient: a, member: a.At}
 	r := &pb.SnapshotRequest{}
@@ -82,7 +82,7 @@ func (a *backupClient) takeBackup() {
 	e.SetOut()
 }
 
-// restore makes a state of a whole backup, and notes what it is like.
+// restore restores a complete backup, and records its state for the final checks.
 func (t *backupDownload) restore() {
 	run := t.Run
 	fail := func(problem string, detail any) {

@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// addCandidates adds clients that campaign against each other, proclaim values while they lead, and resign or vanish; and, if there are
-// any, one that asks who leads.
+// addCandidates adds clients that campaign, proclaim values while they lead, and resign or vanish.
+// If there are any, it also adds an observer and a client that polls the leader.
 func addCandidates(r *Actors) {
 	for i := range r.Setup.Candidates {
 		addCandidate(r, i)
@@ -105,7 +105,7 @@ func (c *candidate) lead(key *v3electionpb.LeaderKey, rec *locks.Record, remaini
 	})
 }
 
-// endSession resigns, with a key, or vanishes, and begins anew.
+// endSession resigns with key, or abandons or revokes the lease, and starts over.
 func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 	r := c.Run
 	if key == nil || c.Chance.Permille(300) {
@@ -124,7 +124,7 @@ func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 	})
 }
 
-// pollLeader has a client ask now and then who leads.
+// pollLeader calls Election.Leader at random intervals.
 func pollLeader(r *Actors, c *client.Connection) {
 	r.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
 		if r.Ended() {

@@ -13,24 +13,24 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// leaseCoOwner is one of several users who put keys on the same leases. Each of them may read and write
-// other keys. So whoever renews such a lease, ends it, or asks for its keys touches what is others'.
+// leaseCoOwner is one of several users with different permissions that attach keys to the same
+// leases. Renewing, revoking or listing such a lease thus touches other users' keys.
 type leaseCoOwner struct {
 	*leaseProber
 	valueCount int
 }
 
-// The leases of coowners. Nobody else asks for these ids.
+// The ids of the shared leases. No other actor requests them.
 const (
 	firstSharedLease = 1 << 45
 	lastSharedLease  = firstSharedLease + 1
 )
 
-// sharedLeaseKeys are those that they put there. Many users may do something with one of them, and not with
-// the others.
+// sharedLeaseKeys are attached to the shared leases. Many users have permissions for only one of
+// them.
 var sharedLeaseKeys = []string{"a/one", "a/other", "a/third"}
 
-// addLeaseCoOwners adds some to the runs that have users. The first of them may write all keys, as a rule.
+// addLeaseCoOwners adds three to runs with users. The first can usually write all keys.
 func addLeaseCoOwners(r *Actors) {
 	if !r.Setup.Users {
 		return
@@ -88,7 +88,7 @@ func (o *leaseCoOwner) act() {
 	o.start()
 }
 
-// put puts a key on a lease, or takes it off whatever lease it was on.
+// put attaches a key to a lease, or detaches it.
 func (o *leaseCoOwner) put(lease int64) {
 	c := o.Calls.Chance
 	o.valueCount++

@@ -15,15 +15,15 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// bulkRenewer is a client with many leases. It renews all of them in the same moment, as the clients of a
-// proxy do that has just found the cluster again.
+// bulkRenewer ("crowd" in plans) holds many leases and renews them all at once, like the clients of
+// a proxy that has just reconnected.
 type bulkRenewer struct {
 	*client.Session
-	target int // leases that it wants to have
+	target int // number of leases to hold
 	held   []*leases.Record
 }
 
-// maybeAddBulkRenewer adds one to some of the runs, and another one in their calm time.
+// maybeAddBulkRenewer adds one to some runs. JoinCalm calls it again.
 func maybeAddBulkRenewer(r *Actors) {
 	if r.Plan.Has("crowd") && prng.New(r.Setup.Seed, "crowds").Permille(250) {
 		addBulkRenewer(r)
@@ -38,7 +38,7 @@ func addBulkRenewer(r *Actors) {
 	r.World.After(c.Chance.Duration(0, 5*time.Second), world.Client, c.grantLeases)
 }
 
-// grantLeases grants leases, one after the other, until there are as many as it wants.
+// grantLeases grants leases one by one, up to the target.
 func (c *bulkRenewer) grantLeases() {
 	if c.Run.Ended() {
 		return
@@ -50,7 +50,7 @@ func (c *bulkRenewer) grantLeases() {
 	c.Grant(&pb.LeaseGrantRequest{TTL: c.Chance.Between(10, 60)}, func(ok bool) {
 		if c.Abandon(); !ok {
 			c.Client.Move()
-			c.scheduleNext() // those that it has wait to be renewed
+			c.scheduleNext() // the held leases need renewal
 			return
 		}
 		c.held = append(c.held, c.Lease)
@@ -58,7 +58,7 @@ func (c *bulkRenewer) grantLeases() {
 	})
 }
 
-// scheduleNext waits a little, or so long that the leader has noted what is left of the leases.
+// scheduleNext waits briefly, or long enough for a lease checkpoint.
 func (c *bulkRenewer) scheduleNext() {
 	wait := c.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
 	if c.Calls.Chance.Permille(300) {

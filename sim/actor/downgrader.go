@@ -17,18 +17,18 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// downgraderID is its number as a client.
 const downgraderID = client.ObserverIDs + 500
 
-// downgrader is an operator who enables downgrades, and ends them. Nobody else does, so it knows what it must be told, as long as it has an answer to all that it has asked for.
+// downgrader enables and cancels downgrades. No other client does, so it can predict each response
+// while all its requests were answered.
 type downgrader struct {
 	*client.Connection
 	enabled bool
-	// uncertain: there was no answer to something, which may still come into effect.
+	// uncertain is set if an unanswered request may still take effect.
 	uncertain bool
 }
 
-// addDowngrader adds one to some of the runs.
+// addDowngrader adds one to some runs.
 func addDowngrader(r *Actors) {
 	if prng.New(r.Setup.Seed, "downgrades").Permille(250) {
 		newDowngrader(r).scheduleNext()
@@ -52,7 +52,6 @@ func (d *downgrader) scheduleNext() {
 	})
 }
 
-// nextRequest draws what is asked for.
 func (d *downgrader) nextRequest() *pb.DowngradeRequest {
 	if d.Run.Settling() {
 		return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
@@ -68,10 +67,11 @@ func (d *downgrader) send(r *pb.DowngradeRequest, done func()) {
 	})
 }
 
-// checkReply judges an answer.
+// checkReply checks a reply, and updates the expected state.
 func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
 	err, failed := p.Value.(error)
-	if p.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) { // one that does not know yet that it was promoted
+	// it has not yet applied its promotion
+	if p.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return
 	}
 	if failed && client.OfIdentity(err) {
@@ -97,12 +97,12 @@ func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
 	}
 }
 
-// hasPendingProposals says whether a member still has a request on its way to the log.
+// hasPendingProposals reports whether any member may have a proposal in flight.
 func hasPendingProposals(r *cluster.Cluster) bool {
 	return slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
 }
 
-// expectedError is the error that belongs to a request; nil: none.
+// expectedError returns the error that a request must get, or nil.
 func (d *downgrader) expectedError(r *pb.DowngradeRequest) error {
 	switch {
 	case r.GetAction() == pb.DowngradeRequest_CANCEL:

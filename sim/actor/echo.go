@@ -11,15 +11,16 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// readAfterWrite are two clients that read a key which another client writes, at a member that the other one has not asked: one reads while the write is under way, the other as
-// soon as it is acknowledged. So a read that is answered too early shows, and one that is answered with what was found out for the read before it.
+// readAfterWrite ("echoes" in plans) reads a key that another client puts, at a different member.
+// One client reads during the put, and one right after its acknowledgement. That exposes a read
+// that is served too early, or that reuses the previous read's index.
 type readAfterWrite struct {
 	actors *Actors
 	rng    *prng.Source
 	early  *client.Client
 	late   *client.Client
-	putOp  int           // the write that they follow; -1: none
-	member *cluster.Seat // whom they ask
+	putOp  int           // history index of the put; -1: none
+	member *cluster.Seat // the member that they read from
 }
 
 func addReadAfterWrite(r *Actors) {
@@ -31,7 +32,7 @@ func addReadAfterWrite(r *Actors) {
 	r.OnPut, r.OnAnswer = e.onPut, e.onAnswer
 }
 
-// onPut sees that a client has sent a put.
+// onPut is called when a client has sent a put.
 func (e *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
 	if e.actors.Healed || e.early.Op >= 0 || e.late.Op >= 0 || !e.rng.Permille(400) {
 		return
@@ -44,7 +45,7 @@ func (e *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
 	e.actors.World.After(e.rng.Duration(0, 4*e.actors.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { e.read(e.early, put, op) })
 }
 
-// onAnswer sees that a client's request was answered.
+// onAnswer is called when a request has succeeded.
 func (e *readAfterWrite) onAnswer(op int) {
 	if e.putOp != op {
 		return

@@ -7,8 +7,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// waiterRevoker is a client that ends the lease of somebody who waits for the lock, just when the one who holds the lock gives it up. So a place in the queue goes
-// as its turn comes: who loses it must not be told that he has the lock.
+// waiterRevoker ("executioner" in plans) revokes a lock waiter's lease just as the holder unlocks.
+// The waiter's key is thus deleted as it reaches the head of the queue, and the waiter must not get
+// the lock.
 type waiterRevoker struct {
 	*client.Session
 	actors *Actors
@@ -20,7 +21,7 @@ func addWaiterRevoker(r *Actors) {
 	}
 }
 
-// beforeUnlock sees that a client is about to give the lock up.
+// beforeUnlock is called when holder is about to unlock.
 func (x *waiterRevoker) beforeUnlock(holder *locker) {
 	if x == nil || x.Op >= 0 || x.Run.Ended() || x.Run.HistoryFull() || !x.Chance.Permille(400) {
 		return

@@ -10,19 +10,19 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// batchCompactor is a group of clients whose requests reach one member in one turn. All but the last put. The last one compacts to a revision that it
-// guesses one of these puts will have. So one entry of the log holds changes and the compaction that hides them.
+// batchCompactor ("guessers" in plans) is a group of clients whose requests reach one member in one
+// turn. All but the last put. The last compacts to the predicted revision of one of the puts. One
+// Raft entry thus holds both writes and the compaction that hides them.
 type batchCompactor struct {
 	actors  *Actors
 	rng     *prng.Source
 	clients []*client.Client
-	pending int // requests that are not over yet
+	pending int // requests in flight
 }
 
-// maxBatchPuts is how many clients of a guesser put, at most.
 const maxBatchPuts = 4
 
-// addBatchCompactor adds one to some of the runs that have watchers, whom this is about.
+// addBatchCompactor adds one to some runs with watchers, which it is meant to test.
 func addBatchCompactor(r *Actors) {
 	s := r.World.Stream("guesser")
 	if r.Setup.Watchers == 0 || !s.Permille(600) {
@@ -46,7 +46,8 @@ func (g *batchCompactor) scheduleNext() {
 	})
 }
 
-// sendBatch sends the requests. The compaction's revision is chosen as they arrive, when the member's revision is known.
+// sendBatch sends the requests. The compaction's revision is chosen on arrival, from the member's
+// revision.
 func (g *batchCompactor) sendBatch() {
 	puts := 2 + g.rng.Intn(maxBatchPuts-1)
 	at := g.actors.Seats[g.rng.Intn(len(g.actors.Seats))]
@@ -64,7 +65,7 @@ func (g *batchCompactor) sendBatch() {
 	all = append(all, last.Ask(guess, ""))
 	g.pending = len(all)
 	first := all[0]
-	first.LostThere = false // all go the first one's way; answers may still be lost
+	first.LostThere = false // all travel with the first; responses may still be lost
 	first.Travel(func() {
 		if first.To.Process == nil {
 			return
@@ -82,7 +83,7 @@ func (g *batchCompactor) sendBatch() {
 	})
 }
 
-// onDone goes on when all requests have an end.
+// onDone schedules the next batch once all requests have ended.
 func (g *batchCompactor) onDone() {
 	if g.pending--; g.pending == 0 {
 		g.scheduleNext()

@@ -10,9 +10,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// leaseHandover are two clients that pass the id of a long lease to each other, about when its first
-// checkpoint is due. One revokes it, and the other asks for the id without waiting for that. So the
-// log has the next lease before the leader has applied the end of the last one.
+// leaseHandover is two clients that pass a long lease's id back and forth, around the time of its
+// first checkpoint. One revokes it while the other requests the id. The Raft log thus has the new
+// grant before the leader has applied the revocation.
 type leaseHandover struct {
 	holder, next *client.Session
 	lease        int64
@@ -20,7 +20,7 @@ type leaseHandover struct {
 
 func addLeaseHandovers(r *Actors) {
 	if r.Setup.Node.LeaseCheckpointInterval > time.Minute {
-		return // the run is over before
+		return // the run ends before a checkpoint
 	}
 	newSession := func(i int) *client.Session { return r.AddSession(fmt.Sprintf("heir %d", i), client.SessionIDs+210+i) }
 	for i := range 3 {
@@ -29,7 +29,7 @@ func addLeaseHandovers(r *Actors) {
 	}
 }
 
-// handOver has the next one ask for the id. Where the holder has it, that one revokes it.
+// handOver makes next request the id. If held, holder revokes it concurrently.
 func (h *leaseHandover) handOver(held bool) {
 	r, rng := h.next.Run, h.next.Chance
 	if r.Ended() || r.HistoryFull() {
@@ -37,7 +37,7 @@ func (h *leaseHandover) handOver(held bool) {
 	}
 	interval := r.Setup.Node.LeaseCheckpointInterval
 	var granted bool
-	var due int64 // the checkpoint of the new lease
+	var due int64 // when the new lease's checkpoint is due
 	pending := 1
 	finish := func() {
 		if pending--; pending > 0 {
@@ -46,7 +46,7 @@ func (h *leaseHandover) handOver(held bool) {
 		wait := rng.Duration(0, 800*time.Millisecond)
 		if granted {
 			h.holder, h.next = h.next, h.holder
-			h.next.Client.At = h.holder.Client.At // so both requests take the same way
+			h.next.Client.At = h.holder.Client.At // so both requests take the same route
 			wait = time.Duration(max(0, due-r.Now()))
 		} else {
 			h.next.Client.Move()
@@ -60,7 +60,7 @@ func (h *leaseHandover) handOver(held bool) {
 	r.World.After(rng.Duration(0, 5*time.Millisecond), world.Client, func() {
 		requestedAt, ttl := r.Now(), int64(interval/time.Second)+rng.Between(2, 6)
 		h.next.Grant(&pb.LeaseGrantRequest{ID: h.lease, TTL: ttl}, func(ok bool) {
-			h.next.Abandon() // a renewal would put the checkpoint off
+			h.next.Abandon() // a renewal would postpone the checkpoint
 			granted, due = ok, requestedAt+int64(interval+rng.Duration(0, r.Setup.Node.TickInterval))
 			finish()
 		})

@@ -11,11 +11,11 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// leaseGroup is the group of the keys that holders attach to leases.
+// leaseGroup is the group of the keys that lease holders attach.
 const leaseGroup = "l"
 
-// addLeaseHolders adds clients that hold leases: they attach keys, move them from one lease to another, renew for a while, and then let the
-// lease end or end it.
+// addLeaseHolders adds clients that attach keys to leases, move keys between leases, renew for a
+// while, and then revoke or abandon the lease.
 func addLeaseHolders(r *Actors) {
 	for i := range r.Setup.Holders {
 		addLeaseHolder(r, i)
@@ -51,14 +51,14 @@ func (h *leaseHolder) start() {
 				return
 			}
 			if h.Run.Setup.LongLeases && h.Chance.Permille(600) {
-				h.Abandon() // an unanswered renewal leaves open for long when the lease has to end
+				h.Abandon() // an unanswered renewal leaves the expiry time uncertain for long
 			}
 			h.attachKeys(h.Chance.Intn(4))
 		})
 	})
 }
 
-// attachKeys attaches keys to the lease, some more times, and then lets it go.
+// attachKeys puts the remaining keys, and then abandons or revokes the lease.
 func (h *leaseHolder) attachKeys(remaining int) {
 	h.Run.World.After(h.Chance.Duration(0, 2*time.Second), world.Client, func() {
 		switch {
@@ -70,11 +70,11 @@ func (h *leaseHolder) attachKeys(remaining int) {
 			key := fmt.Appendf(nil, "%s/%d", leaseGroup, h.Chance.Intn(4))
 			put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "holder %d.%d", h.Client.ID, h.valueCount), Lease: h.Lease.ID, PrevKv: h.Chance.Permille(300)}
 			if h.Chance.Permille(150) {
-				put.Lease = 0 // away from whatever lease it was on
+				put.Lease = 0 // detach the key
 			}
 			h.Ask(leaseGroup, put, func(int, bool) { h.attachKeys(remaining - 1) })
 		case h.Gone || h.Run.Ended() || h.Chance.Permille(600):
-			// Kept for a while, and then for no longer.
+			// Keep the lease for a while, and then let it expire.
 			h.Run.World.After(h.Chance.Duration(0, 20*time.Second), world.Client, func() {
 				h.Abandon()
 				h.start()

@@ -13,13 +13,13 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// inspector is a client that makes detcd's own calls: du, find, blame, top and report. At times it
-// writes a key with more to it than those of the mix have: levels, capitals, letters beyond ASCII.
+// inspector ("inquirers" in plans) makes detcd's own calls: du, find, blame, top and report. It
+// sometimes writes keys with features that the mix lacks: nesting, capitals and non-ASCII letters.
 type inspector struct{ *client.Client }
 
 var inspectedKeys = []string{"z/pods", "z/pods/web-1", "z/pods/Web-2", "z/pods/db/É", "z/01/é-1"}
 
-// addInspectors adds one to half of the runs, and one with few rights to all that have users.
+// addInspectors adds one to half of the runs, and one with few permissions to all runs with users.
 func addInspectors(r *Actors) {
 	add := func(name string, users ...string) {
 		q := &inspector{r.Add()}
@@ -76,7 +76,7 @@ func (q *inspector) nextRequest() proto.Message {
 	return &inspectpb.ReportRequest{}
 }
 
-// drawKey draws a key that somebody writes.
+// drawKey draws a key that some client writes.
 func (q *inspector) drawKey() []byte {
 	if q.Chance.Permille(300) {
 		return []byte(oneOf(q.Chance, oneOf(q.Chance, inspectedKeys...),
@@ -85,14 +85,14 @@ func (q *inspector) drawKey() []byte {
 	return q.Workload.Put().Message.(*pb.PutRequest).GetKey()
 }
 
-// drawPrefix draws the beginning of a key: often none, at times one that ends with the greatest byte.
+// drawPrefix draws a key prefix, which is often empty and sometimes ends in 0xff.
 func (q *inspector) drawPrefix() []byte {
 	key := q.drawKey()
 	return oneOf(q.Chance, nil, nil, key[:q.Chance.Intn(len(key)+1)], key[:min(len(key), 2)],
 		[]byte("z/\xff"))
 }
 
-// drawPattern draws a key, and then cuts it, changes its case, or puts wildcards into it.
+// drawPattern draws a key, and truncates it, changes its case, or inserts wildcards.
 func (q *inspector) drawPattern() string {
 	c, text := q.Chance, []rune(string(q.drawKey()))
 	if c.Permille(500) {
@@ -101,7 +101,7 @@ func (q *inspector) drawPattern() string {
 	}
 	var b strings.Builder
 	for _, r := range text[:min(len(text), 12)] {
-		if r == '\ufffd' { // a pattern is text, and this was none
+		if r == '\ufffd' { // a pattern must be valid UTF-8
 			r = '?'
 		}
 		b.WriteString([]string{string(r), "?", "*", ""}[c.Weighted([]int{8, 3, 3, 1})])

@@ -12,27 +12,27 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// kubeWriter is a client that has one object, and writes it as Kubernetes does: in a transaction, at
-// the revision that it has read. It renews the object again and again, as a heartbeat, and deletes
-// it gracefully: an update that adds when, and then the deletion. It goes on while the space is
-// used up, and faster then, so that a reserve comes to its end. At times it compacts as an API
-// server does: to where the history ended as it did so before.
+// kubeWriter writes one object as Kubernetes does, in transactions that compare its mod revision.
+// It updates the object repeatedly, like a heartbeat, and deletes it gracefully: an update that
+// adds the deletion time, and then the delete. Under a NOSPACE alarm it writes faster, to exhaust
+// the reserve. Like an API server, it sometimes compacts to the revision that it saw at its
+// previous compaction.
 type kubeWriter struct {
 	*client.Client
 	group string
 	key   []byte
-	// revision is that of the object as the keeper knows it; 0: there is none.
+	// revision is the object's last known mod revision, or 0 if it does not exist.
 	revision       int64
 	size           int // of its value
 	valueCount     int
-	burstLeft      int   // so many requests are made without much rest
+	burstLeft      int   // requests left to send in quick succession
 	nextCompaction int64 // the revision to compact to next
 }
 
-// kubeWriterBurst is how many requests a keeper makes in a hurry. What they store is more than the reserve.
+// kubeWriterBurst is the number of requests in a burst. They store more than the reserve.
 const kubeWriterBurst = 25
 
-// addKubeWriter adds one where space is scarce.
+// addKubeWriter adds one, for runs with a tight quota.
 func addKubeWriter(r *Actors) *kubeWriter {
 	k := &kubeWriter{Client: r.Add(), group: "z", key: []byte("z/node")}
 	k.scheduleNext()
@@ -56,7 +56,7 @@ func (k *kubeWriter) scheduleNext() {
 	})
 }
 
-// act creates the object, renews it or deletes it.
+// act compacts, or creates, updates or deletes the object.
 func (k *kubeWriter) act() {
 	switch {
 	case k.Chance.Permille(50):
@@ -90,7 +90,7 @@ func (k *kubeWriter) compact() {
 	k.Send(&pb.CompactionRequest{Revision: to}, "")
 }
 
-// putOp makes a put of a value that no other has.
+// putOp returns a put with a unique value.
 func (k *kubeWriter) putOp() *pb.RequestOp {
 	k.valueCount++
 	value := fmt.Appendf(nil, "keeper %d.%d ", k.ID, k.valueCount)
@@ -98,7 +98,7 @@ func (k *kubeWriter) putOp() *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: k.key, Value: value}}}
 }
 
-// write changes the object if it still is as it was read. Else the keeper learns how it is now.
+// write applies op if the object is unchanged, and otherwise reads it.
 func (k *kubeWriter) write(op *pb.RequestOp, done func(ok bool)) {
 	unchanged := &pb.Compare{Key: k.key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: k.revision}}
 	read := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: k.key}}}
@@ -117,7 +117,7 @@ func (k *kubeWriter) write(op *pb.RequestOp, done func(ok bool)) {
 	opIndex = k.Send(&pb.TxnRequest{Compare: []*pb.Compare{unchanged}, Success: []*pb.RequestOp{op}, Failure: []*pb.RequestOp{read}}, k.group)
 }
 
-// updateRevision takes what an answer says of the object.
+// updateRevision takes the object's revision from a response.
 func (k *kubeWriter) updateRevision(resp proto.Message) {
 	txn := resp.(*pb.TxnResponse)
 	switch first := txn.GetResponses()[0]; {

@@ -12,20 +12,19 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// slowCompactor is an operator who compacts often, and hardly gets on: to the same revision again, or to
-// one of the next. So its compactions lag far behind. It hurries as soon as an alarm for space is
-// up, and then also updates a large key. That uses up the alarm's reserve, and only then does it
-// show what a compaction has given back.
+// slowCompactor ("laggard" in plans) compacts often, but to the same or a slightly later revision,
+// so it lags far behind. Under a NOSPACE alarm it sends a burst, which also updates a large key.
+// That exhausts the alarm's reserve, and only then does the space freed by a compaction show.
 type slowCompactor struct {
 	*client.Client
-	burstLeft int  // so many more requests are made without rest under this alarm
+	burstLeft int  // requests left in the burst under this alarm
 	hasKey    bool // it has put its key since the last alarm
 }
 
-// slowCompactorBurst is how many requests it makes in a hurry. What they store is more than a reserve.
+// slowCompactorBurst is the number of requests in a burst. They store more than the reserve.
 const slowCompactorBurst = 30
 
-// addSlowCompactor adds one to some of the runs, and to most of those where space is scarce.
+// addSlowCompactor adds one to some runs, and to most with a tight quota.
 func addSlowCompactor(r *Actors) {
 	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms &&
 		s.Permille(700) {
@@ -65,13 +64,13 @@ func (l *slowCompactor) act() {
 		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
 			"z")
 	default:
-		// Members may have compacted by themselves, and no client knows. So some steps are long.
+		// Clients do not see auto-compactions, so some steps are long.
 		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
 		l.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
 	}
 }
 
-// alarms are those for space at its member, as monitoring would show them.
+// alarms returns the NOSPACE alarms at the client's member, as monitoring would show them.
 func (l *slowCompactor) alarms() []*pb.AlarmMember {
 	if !l.Run.Setup.Mix.Alarms || l.At.Process == nil {
 		return nil
@@ -81,8 +80,8 @@ func (l *slowCompactor) alarms() []*pb.AlarmMember {
 	return slices.DeleteFunc(v.Alarms(), isCorrupt)
 }
 
-// drawNoOpAlarmRequest draws what must leave an alarm as it is, with what is left of its reserve: to raise it
-// again, or to end one of another member, or of no kind.
+// drawNoOpAlarmRequest draws a request that must change neither an alarm nor its remaining reserve.
+// It raises the alarm again, or clears one of another member or of no type.
 func drawNoOpAlarmRequest(c *prng.Source, a *pb.AlarmMember) *pb.AlarmRequest {
 	raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.MemberID,
 		Alarm: a.Alarm}

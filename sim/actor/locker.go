@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// addLockers adds clients that take one lock from each other, write what it guards, and give it up in good order or not.
+// addLockers adds clients that contend for one lock, write the guarded key, and unlock or vanish.
 func addLockers(r *Actors) {
 	for i := range r.Setup.Lockers {
 		addLocker(r, i)
@@ -50,7 +50,8 @@ func (l *locker) start() {
 
 func (l *locker) shouldStop() bool { return l.Run.Ended() || l.Run.HistoryFull() }
 
-// lock takes the lock. Where no answer comes the locker begins anew with another lease. (See sharer for one that comes back with the same.)
+// lock acquires the lock. On failure the locker starts over with a new lease, unlike
+// sharedLeaseClient.
 func (l *locker) lock() {
 	rec := l.QueueUp(client.LockName)
 	if l.Chance.Permille(300) {
@@ -67,7 +68,7 @@ func (l *locker) lock() {
 	})
 }
 
-// hold writes under the lock, and then gives it up.
+// hold writes under the lock, and then releases it.
 func (l *locker) hold(rec *locks.Record, writes int) {
 	r := l.Run
 	wait := l.Chance.Duration(0, 500*time.Millisecond)
@@ -82,7 +83,7 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 			l.valueCount++
 			l.Ask(client.LockGroup, l.fencedWrite(rec.Key), func(_ int, ok bool) {
 				if !ok {
-					// It may still be under way. With another lease the key that it compares is another one.
+					// The write may still be in flight. A new lease has a different lock key.
 					l.endSession()
 					return
 				}
@@ -91,7 +92,7 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 			return
 		}
 		if l.Chance.Permille(250) {
-			l.endSession() // without a word: the lease is to end it
+			l.endSession() // no unlock: the end of the lease releases it
 			return
 		}
 		rec.Until = r.Now()
@@ -106,7 +107,7 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 	})
 }
 
-// fencedWrite writes what the lock guards only while the lock's key is there.
+// fencedWrite returns a write of the guarded key that requires the lock's key to exist.
 func (l *locker) fencedWrite(key []byte) *pb.TxnRequest {
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, Result: pb.Compare_GREATER, TargetUnion: &pb.Compare_CreateRevision{}}},
@@ -115,7 +116,7 @@ func (l *locker) fencedWrite(key []byte) *pb.TxnRequest {
 	}
 }
 
-// endSession gives the session up, and begins another.
+// endSession abandons or revokes the lease, and starts over.
 func (l *locker) endSession() {
 	if l.Chance.Permille(500) || l.Gone || l.shouldStop() {
 		l.Abandon()

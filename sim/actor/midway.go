@@ -10,10 +10,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Stock etcd makes backups also while it compacts. Such a file says which compaction is scheduled, and
-// lacks some of what that removes. Whoever restores it must come to what the whole compaction leaves.
+// etcd also takes snapshots during a compaction. Such a file names the scheduled compaction, and
+// lacks some of the versions that it removes. A restore must yield the state after the whole
+// compaction.
 
-// checkMidCompaction restores a backup once more, as etcd would have made it in the midst of a compaction.
+// checkMidCompaction restores a backup again, as etcd would have written it during a compaction.
 func (t *backupDownload) checkMidCompaction(v *statemachine.View) {
 	if v.CompactRevision() < 0 || !t.compactionRNG.Permille(400) {
 		return
@@ -30,7 +31,7 @@ func (t *backupDownload) checkMidCompaction(v *statemachine.View) {
 	}
 }
 
-// restoredHashes restores a backup, and returns the hashes of what there is, and of what there was.
+// restoredHashes restores a backup, and returns the hashes of its state and its revision history.
 func restoredHashes(file []byte, change func(*statemachine.Imported)) (hash [2]uint64, err error) {
 	m, err := importFile(file, func(imported *statemachine.Imported) error {
 		imported.Auth.TokenKey = []byte("another")
@@ -44,7 +45,7 @@ func restoredHashes(file []byte, change func(*statemachine.Imported)) (hash [2]u
 	return hash, err
 }
 
-// Pages and elements of a database file, as package backup draws them.
+// The layout of a bbolt file, as package backup describes it.
 const (
 	pageBytes           = 4096
 	elementBytes        = 16
@@ -53,14 +54,14 @@ const (
 	scheduledCompactKey = "scheduledCompactRev"
 )
 
-// leafRow is a row in a leaf of a database file.
+// leafRow is a key-value pair in a leaf page.
 type leafRow struct {
 	page       []byte
-	index      int // among those of the page
+	index      int // within the page
 	key, value []byte
 }
 
-// keyVersion is a leafRow that has a version of a key.
+// keyVersion is a leafRow that holds a version of a key.
 type keyVersion struct {
 	leafRow
 	main     int64
@@ -86,7 +87,7 @@ func leafRows(file []byte) (all []leafRow) {
 	return all
 }
 
-// remove takes a row out of its page. Those behind it move up.
+// remove deletes a row from its page, and moves the later ones up.
 func (r *leafRow) remove() {
 	count := int(binary.LittleEndian.Uint16(r.page[10:])) - 1
 	for i := r.index; i < count; i++ {
@@ -97,12 +98,12 @@ func (r *leafRow) remove() {
 	binary.LittleEndian.PutUint16(r.page[10:], uint16(count))
 }
 
-// partiallyCompact returns a database as etcd leaves it while it compacts to a revision: of what that removes,
-// it has removed what is older than done.
+// partiallyCompact returns a database as etcd leaves it during a compaction to revision to. Only
+// the obsolete versions before removedBelow are removed.
 func partiallyCompact(database []byte, to, removedBelow int64) []byte {
 	file := bytes.Clone(database)
 	var all []keyVersion
-	newest := map[string]int{} // up to that revision, as a place in all; looked up, never ranged
+	newest := map[string]int{} // index in all of each key's last version up to to; never iterated
 	for _, r := range leafRows(file) {
 		if string(r.key) == scheduledCompactKey {
 			binary.BigEndian.PutUint64(r.value, uint64(to))
@@ -116,7 +117,7 @@ func partiallyCompact(database []byte, to, removedBelow int64) []byte {
 			newest[string(v.key)] = len(all) - 1 // a revision may have several versions of a key
 		}
 	}
-	for i := len(all) - 1; i >= 0; i-- { // so the places of those before stay as they are
+	for i := len(all) - 1; i >= 0; i-- { // backwards, so that earlier indexes stay valid
 		v := &all[i]
 		if v.main < removedBelow && (i != newest[string(v.key)] || v.deletion) {
 			v.remove()
@@ -125,7 +126,7 @@ func partiallyCompact(database []byte, to, removedBelow int64) []byte {
 	return file
 }
 
-// importFile makes a state of a database.
+// importFile builds a state machine from a database file.
 func importFile(file []byte, change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	f, err := backup.Open(bytes.NewReader(file), int64(len(file)))
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// addLeaseIDContenders adds clients that all want a lease with the same id. One of them has it, and revokes it about when it would end by itself; another
-// one is granted the id right after that. What was meant for the first lease, such as its end, must not befall the second.
+// addLeaseIDContenders adds clients that all request the same lease id. The owner revokes it around
+// its expiry, and another is granted the id right afterwards. An action meant for the first lease,
+// such as its expiry, must not affect the second.
 func addLeaseIDContenders(r *Actors) {
 	for i := range 3 {
 		n := &leaseIDContender{Session: r.AddSession(fmt.Sprintf("namesake %d", i), client.SessionIDs+200+i)}

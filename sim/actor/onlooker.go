@@ -15,10 +15,10 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// electionObserver observes the election, at one member after the other.
+// electionObserver observes the election, at one member at a time.
 type electionObserver struct {
 	client.Connection
-	stream     *client.Stream // nil in between
+	stream     *client.Stream // nil while disconnected
 	record     *locks.ObserveRecord
 	accessCall *access.Call
 	openedAt   time.Duration
@@ -29,7 +29,7 @@ func (o *electionObserver) scheduleConnect() {
 		if o.Chance.Permille(500) || o.At.Absent {
 			o.Move()
 		}
-		if o.At.Absent { // all members that clients know of may be (Setup.Asked): another one will do
+		if o.At.Absent { // all known endpoints (Setup.Asked) may be absent
 			o.At = o.Run.Seats[o.Chance.Intn(len(o.Run.Seats))]
 		}
 		if o.At.Process == nil || o.At.Host.Paused() || !client.Serves(o.At) {
@@ -75,7 +75,7 @@ func (o *electionObserver) connect() {
 	o.monitor(s)
 }
 
-// handleStreamEnd gives a stream up, unless that was done.
+// handleStreamEnd reconnects, if s is still the current stream.
 func (o *electionObserver) handleStreamEnd(s *client.Stream, err error) {
 	if o.stream == s {
 		o.Who.Heard(err)
@@ -91,7 +91,7 @@ func (o *electionObserver) handleResponse(resp *v3electionpb.LeaderResponse) {
 	r.Story.SayOf(story.OfClients, "observer %d is told by %s: %v", o.ID, o.stream.To.Name, story.Text{Message: kv})
 }
 
-// monitor notices that the member is gone, or goes away by itself now and then.
+// monitor polls the stream, and reconnects when it breaks, or at random.
 func (o *electionObserver) monitor(s *client.Stream) {
 	s.Look(func() {
 		switch {
@@ -104,7 +104,6 @@ func (o *electionObserver) monitor(s *client.Stream) {
 	})
 }
 
-// reconnect ends the stream, and begins another.
 func (o *electionObserver) reconnect() {
 	o.stream.HangUp()
 	o.record.Live, o.stream = false, nil
@@ -114,7 +113,8 @@ func (o *electionObserver) reconnect() {
 	o.scheduleConnect()
 }
 
-// observerSettleTime is what it takes at most, without trouble, until an observer is told who leads. (Where nobody does, it is told nothing.)
+// observerSettleTime bounds how long an observer waits to learn the leader, without faults. If
+// there is no leader, it gets no response.
 const observerSettleTime = 3 * time.Second
 
 func (o *electionObserver) describePending() string {

@@ -16,9 +16,10 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// quotaOperator is a person who looks after the space where it is scarce. When an alarm is up, the operator lets it be for a while, so that clients meet it. Then the
-// operator deletes all keys, compacts, and ends the alarm. In most runs the members end that alarm by themselves. After that the cluster has to serve puts
-// again: every recovery of a run asks for that.
+// quotaOperator handles NOSPACE alarms. It leaves an alarm active for a while, so that clients hit
+// it. Then it deletes all keys, compacts, and clears the alarm, unless the members do that
+// themselves, as in most runs. The cluster must then accept puts again, which every recovery
+// checks.
 type quotaOperator struct {
 	*client.Client
 	writer *kubeWriter
@@ -34,7 +35,7 @@ func addQuotaOperator(r *Actors) {
 	}
 }
 
-// CallOperator has somebody end the alarms where a run has a quota and no operator.
+// CallOperator adds an operator to clear alarms, if the run has a quota and none yet.
 func CallOperator(r *Actors) {
 	if r.Setup.Limits.QuotaBytes == 0 || r.hasQuotaOperator {
 		return
@@ -45,7 +46,7 @@ func CallOperator(r *Actors) {
 	o.scheduleAlarmCheck(time.Second)
 }
 
-// scheduleAlarmCheck has the operator look for alarms before long.
+// scheduleAlarmCheck lists the alarms within maxDelay, and handles any.
 func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 	o.Run.World.After(o.Chance.Duration(maxDelay/5, maxDelay), world.Client, func() {
 		if o.Run.Quiet && !o.actors.OperatorOnCall {
@@ -73,12 +74,12 @@ func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 	})
 }
 
-// try makes a request. Where it fails, the operator does not go on, but looks for alarms again.
+// try sends a request. On failure the operator starts over with an alarm check.
 func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.Message)) {
 	var op int
 	o.Done = func(ok bool) {
 		result := &o.Run.History[op]
-		// An earlier attempt may have come as far as the compaction, and have failed after it.
+		// An earlier attempt may have compacted and then failed.
 		if ok || errors.Is(result.Err, rpctypes.ErrGRPCCompacted) {
 			done(result.Response)
 			return
@@ -88,7 +89,8 @@ func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.
 	op = o.Send(m, group)
 }
 
-// maybeRaiseCorruptAlarm has the operator raise the alarm for corruption at times, for the whole cluster, while the one for space is up. Both must count.
+// maybeRaiseCorruptAlarm sometimes raises a cluster-wide CORRUPT alarm during a NOSPACE alarm, and
+// reports whether it did. Both must take effect.
 func (o *quotaOperator) maybeRaiseCorruptAlarm(alarms []*pb.AlarmMember) bool {
 	if !o.Run.Setup.Doubts || o.Run.Healed || slices.ContainsFunc(alarms, isCorrupt) || !o.Chance.Permille(700) {
 		return false
@@ -102,7 +104,8 @@ func (o *quotaOperator) maybeRaiseCorruptAlarm(alarms []*pb.AlarmMember) bool {
 
 func isCorrupt(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_CORRUPT }
 
-// recoverySteps is what makes room and ends the alarms, in this order. A corrupt store can't be written, so that alarm ends first. The compaction has yet to be told its revision.
+// recoverySteps returns the requests that free space and then clear the alarms. A CORRUPT alarm
+// blocks writes, so it is cleared first. runSteps sets the compaction's revision.
 func (o *quotaOperator) recoverySteps(alarms []*pb.AlarmMember) (steps []workload.Request) {
 	deactivate := func(match func(*pb.AlarmMember) bool) {
 		for _, a := range alarms {
@@ -133,7 +136,7 @@ func (o *quotaOperator) runSteps(steps []workload.Request) {
 	})
 }
 
-// clearsAutomatically says whether an alarm ends without an operator.
+// clearsAutomatically reports whether an alarm is cleared without an operator.
 func clearsAutomatically(r *cluster.Cluster, a *pb.AlarmMember) bool {
 	return r.Setup.Node.AlarmQuota > 0 && a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() != 0
 }
@@ -153,7 +156,8 @@ func ownerHasSpace(r *cluster.Cluster, a *pb.AlarmMember) bool {
 	return true
 }
 
-// Relieved says whether no alarm has outlived its cause: there is none for space that ends by itself, or there is no room yet.
+// Relieved reports whether no automatically cleared NOSPACE alarm remains although there is free
+// space.
 func Relieved(r *cluster.Cluster) bool {
 	for _, s := range r.Present() {
 		if s.Process == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// sendPlanned makes a request that a plan tells, as long as there is trouble.
+// sendPlanned sends a planned request, during the fault phase only.
 func (s *membershipOperator) sendPlanned(e *plan.Event) {
 	r := s.Run
 	to, err := r.ToldSeat(e)
@@ -31,8 +31,8 @@ func (s *membershipOperator) sendPlanned(e *plan.Event) {
 	}
 }
 
-// plannedMember is the member that a line is about. Where a plan was changed, fewer may have been
-// added than it counts: then it is the last one.
+// plannedMember returns the member that an event refers to. An edited plan may add fewer members
+// than it counts; the last one is then used.
 func plannedMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
 	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
 		return r.Seats[min(r.Setup.Members+int(n), len(r.Seats)-1)]

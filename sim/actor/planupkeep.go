@@ -10,25 +10,25 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// newRootConnection makes the connection of somebody who may do everything.
+// newRootConnection returns a connection that acts as root.
 func newRootConnection(r *Actors, name string, id int) *client.Connection {
 	c := &client.Connection{Run: r.Clients, ID: id, Chance: r.World.Stream(name), At: r.Seats[0], Part: r.Part}
 	r.ActAs(c, name, client.RootUser)
 	return c
 }
 
-// planMaintenance are those who make such requests. Each is nil until the plan has one for it.
+// planMaintenance sends a plan's maintenance requests. Each actor is created on first use.
 type planMaintenance struct {
 	actors       *Actors
 	defragmenter *defragmenter
 	downgrader   *downgrader
 	backupClient *backupClient
-	// downgradePending: a request about downgrades is under way. Of two at a time the downgrader could not
-	// tell which comes first, so the second one is left out.
+	// downgradePending is set while a downgrade request is in flight. A second one is dropped, as
+	// the downgrader could not know their order.
 	downgradePending bool
 }
 
-// send makes a request, as long as there is trouble.
+// send sends a planned request, during the fault phase only.
 func (p *planMaintenance) send(e *plan.Event) {
 	r := p.actors
 	to, err := r.ToldSeat(e)
@@ -61,7 +61,7 @@ func (p *planMaintenance) send(e *plan.Event) {
 	}
 }
 
-// endDowngrade has the downgrader go on by itself once trouble is over. Then it only cancels.
+// endDowngrade starts the downgrader after the fault phase, when it only cancels.
 func (p *planMaintenance) endDowngrade() {
 	if p.downgradePending || !p.actors.Settling() {
 		p.actors.World.After(200*time.Millisecond, world.Client, p.endDowngrade)

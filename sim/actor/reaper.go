@@ -10,10 +10,11 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// tombstoneCompactor is a client that deletes a key and compacts to the very revision of the deletion. Then a watcher begins there. It has to be told of the deletion still.
+// tombstoneCompactor ("reapers" in plans) deletes a key, compacts to the deletion's revision, and
+// starts watches there. They must still receive the deletion.
 type tombstoneCompactor struct{ *client.Client }
 
-// addTombstoneCompactor adds one to some of the runs that have watchers.
+// addTombstoneCompactor adds one to some runs with watchers.
 func addTombstoneCompactor(r *Actors) {
 	if s := r.World.Stream("reaper"); r.Setup.Watchers == 0 || !s.Permille(120) {
 		return
@@ -41,7 +42,7 @@ func (p *tombstoneCompactor) scheduleNext() {
 	})
 }
 
-// try makes a request. Where it fails, the reaper begins anew.
+// try sends a request, and starts over on failure.
 func (p *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
 	var op int
 	p.Done = func(ok bool) {
@@ -54,7 +55,7 @@ func (p *tombstoneCompactor) try(m proto.Message, group string, done func(resp p
 	op = p.Send(m, group)
 }
 
-// watchFrom has all watchers that are there begin a watch of everything at a revision.
+// watchFrom makes all connected watchers watch all keys from a revision.
 func (p *tombstoneCompactor) watchFrom(from int64) {
 	for _, w := range p.Run.Watchers {
 		if w.Stream != nil && w.Stream.Live() < client.WatchesMost {

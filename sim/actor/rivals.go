@@ -11,24 +11,25 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// hotKeyPair are two clients of one hot key. One puts it without rest. The other one makes requests that
-// depend on its value, so that what its member has read is out of date when the entry is applied.
+// hotKeyPair ("rivals" in plans) is two clients of one hot key. The writer puts it continuously.
+// The reader's transactions depend on its value, so the member's read set is stale when the entry
+// is applied.
 type hotKeyPair struct {
 	writer, reader *client.Client
 	valueCount     int
-	lastValue      []byte // the value that the writer has sent last
-	readerPending  bool   // the reader waits for an answer
+	lastValue      []byte // the writer's latest value
+	readerPending  bool
 }
 
 const (
 	hotKeyGroup = "z"
-	// maxHotKeyWrites bounds the writer's puts for one request of the reader: a history must stay short.
+	// maxHotKeyWrites bounds the puts per request of the reader, to keep the history short.
 	maxHotKeyWrites = 12
 )
 
 var hotKey = []byte("z/hot")
 
-// addHotKeyPair adds them to some runs.
+// addHotKeyPair adds one to some runs.
 func addHotKeyPair(r *Actors) {
 	if prng.New(r.Setup.Seed, "rivals").Permille(250) {
 		(&hotKeyPair{writer: r.Add(), reader: r.Add()}).scheduleNext()
@@ -51,7 +52,7 @@ func (v *hotKeyPair) scheduleNext() {
 	})
 }
 
-// write puts the hot key until the reader has its answer.
+// write puts the hot key until the reader has its response.
 func (v *hotKeyPair) write(remaining int) {
 	if r := v.writer.Run; remaining > 0 && v.readerPending && !r.Ended() {
 		v.lastValue = v.nextValue()
@@ -64,13 +65,14 @@ func (v *hotKeyPair) write(remaining int) {
 	}
 }
 
-// nextValue makes one that no other put has. All are equally long, so that sizes decide no compare.
+// nextValue returns a unique value. All have the same length, so that sizes decide no compare.
 func (v *hotKeyPair) nextValue() []byte {
 	v.valueCount++
 	return fmt.Appendf(nil, "%04d of rivals %04d %280s", v.valueCount*7919%10000, v.writer.ID, "")
 }
 
-// nextRequest compares the hot key or a range around it, or keeps its value.
+// nextRequest returns a transaction that compares the hot key or a range around it, or keeps its
+// value.
 func (v *hotKeyPair) nextRequest() *pb.TxnRequest {
 	rng := v.reader.Chance
 	put := func(r *pb.PutRequest) *pb.RequestOp {

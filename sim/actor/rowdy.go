@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// burstListerIDs are the numbers of rowdies as clients.
+// burstListerIDs is the first client id of the burst listers.
 const burstListerIDs = client.ObserverIDs + 900
 
-// burstLister is a client that comes with bursts of lists, and has gone before many of them are answered.
-// They are not in the history: other clients' calls beside them are.
+// burstLister ("rowdies" in plans) sends bursts of list requests, and cancels many of them. They
+// are not in the operation history, but other clients' concurrent calls are.
 type burstLister struct{ client.Connection }
 
-// addBurstListers adds two to rough runs. Runs with scarce memory get one that reads its responses late,
-// so that other calls wait for its memory.
+// addBurstListers adds two to runs with Setup.Rough. Runs with scarce memory get one that reads its
+// responses late, so that other calls wait for its memory.
 func addBurstListers(r *Actors) {
 	if r.Setup.Limits.LargeAnswer > 0 {
 		const name = "hoarder"
@@ -50,7 +50,7 @@ func (w *burstLister) scheduleNext() {
 	})
 }
 
-// burst sends lists that come to one member in the same moment.
+// burst sends list requests that reach one member at the same time.
 func (w *burstLister) burst() {
 	w.Move()
 	delay, n := w.Delay(), 2+w.Chance.Intn(6)
@@ -59,7 +59,8 @@ func (w *burstLister) burst() {
 	}
 	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
 	for range n {
-		// A timeout below 1 ms is sent as 0, and the connection then answers in the member's place.
+		// A timeout below 1 ms is sent as 0, and the connection then responds instead of the
+		// member.
 		timeout := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
 		e := w.Prepare(timeout, w.drawList(), func(client.Reply) {})
 		e.There, e.Hasty = delay, true

@@ -13,21 +13,22 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// sharedLeaseClient is a client whose calls share one lease. It locks, or stands for election, several times at once and at several members, and waits longer for some
-// answers than for others. When it has given up it comes back with the same lease, perhaps before its former calls have ended. It uses keys of leaderships that
-// are over, which must have no effect.
+// sharedLeaseClient ("sharers" in plans) locks or campaigns with one lease in concurrent calls, at
+// several members and with different timeouts. After a timeout it retries with the same lease,
+// perhaps before the earlier calls have ended. It also uses stale leader keys, which must have no
+// effect.
 type sharedLeaseClient struct {
 	*client.Session
-	name    []byte // lockName or electionName
-	pending int    // calls under way
+	name    []byte // client.LockName or client.ElectionName
+	pending int    // calls in flight
 	records []*locks.Record
-	// leader is the newest leader key of its lease, nil if there is none. former are those of leaderships that are over.
+	// leader is the lease's newest leader key, or nil. staleKeys are those of ended leaderships.
 	leader     *v3electionpb.LeaderKey
 	staleKeys  []*v3electionpb.LeaderKey
 	valueCount int
 }
 
-// addSharedLeaseClients adds some to some of the runs that have lockers or candidates, whom they compete with.
+// addSharedLeaseClients adds competitors for the lockers and candidates of some runs.
 func addSharedLeaseClients(r *Actors) {
 	s := prng.New(r.Setup.Seed, "sharers")
 	if enabled := s.Permille(600); !enabled {
@@ -62,7 +63,7 @@ func (s *sharedLeaseClient) start() {
 	})
 }
 
-// round makes some calls at once, waits for the end of all, and makes use of what came of them.
+// round makes concurrent calls, and continues with hold once all have ended.
 func (s *sharedLeaseClient) round(remaining int) {
 	if remaining == 0 || s.Gone || s.Run.Ended() || s.Run.HistoryFull() {
 		s.endSession()
@@ -106,7 +107,7 @@ func (s *sharedLeaseClient) nextValue() []byte {
 	return fmt.Appendf(nil, "sharer %d.%d", s.Client.ID, s.valueCount)
 }
 
-// hold keeps what it got for a while, and gives it up.
+// hold waits, may use a stale leader key, and then releases.
 func (s *sharedLeaseClient) hold(remaining int) {
 	s.Run.World.After(s.Chance.Duration(0, 2*time.Second), world.Client, func() {
 		if n := len(s.staleKeys); n > 0 && s.Chance.Permille(600) {
@@ -122,7 +123,7 @@ func (s *sharedLeaseClient) hold(remaining int) {
 	})
 }
 
-// release gives up what it got. What it did not get is given back by itself.
+// release unlocks or resigns if a call succeeded. The member cleans up after failed calls.
 func (s *sharedLeaseClient) release(remaining int) {
 	var key []byte
 	for _, rec := range s.records {
@@ -132,7 +133,8 @@ func (s *sharedLeaseClient) release(remaining int) {
 	}
 	next := func(answered bool) {
 		if !answered {
-			// It may still be under way. It would take away the next place of this lease as well, which has the same key.
+			// The release may still be in flight, and would also delete this lease's next queue
+			// key, which is the same.
 			s.endSession()
 			return
 		}
@@ -149,7 +151,7 @@ func (s *sharedLeaseClient) release(remaining int) {
 	}
 }
 
-// endSession leaves the lease to its end, or ends it, and begins with another.
+// endSession abandons or revokes the lease, and starts over.
 func (s *sharedLeaseClient) endSession() {
 	s.leader = nil
 	if s.Chance.Permille(500) || s.Gone {

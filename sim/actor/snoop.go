@@ -13,17 +13,18 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// permissionProber is a client that asks for what it may perhaps not have in a roundabout way: inside transactions, by the former value of what it writes, by the leases of others.
+// permissionProber ("snoop" in plans) accesses possibly forbidden keys indirectly: in transactions,
+// through PrevKv, and through other users' leases.
 type permissionProber struct {
 	*client.Client
 	valueCount int
-	innerRNG   *prng.Source // draws when it asks for one operation of any kind
+	innerRNG   *prng.Source // draws when to use Generator.Inner
 }
 
-// probedGroup is the group of the keys that it asks for: the last one, which every run has.
+// probedGroup is the last key group, which every run has.
 const probedGroup = "z"
 
-// addPermissionProber adds one to the runs that have users.
+// addPermissionProber adds one to runs with users.
 func addPermissionProber(r *Actors) {
 	if r.Setup.Users {
 		s := &permissionProber{Client: r.Add(), innerRNG: r.World.Stream("snoop within")}

@@ -20,27 +20,26 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// membershipOperator is a person who changes the cluster's members while there is trouble: adds voters and
-// learners, promotes, moves and removes them. It makes no change that would leave too few intact
-// voters.
+// membershipOperator ("steward" in plans) adds, promotes, updates and removes voters and learners
+// during the fault phase. It makes no change that would leave too few intact voters.
 type membershipOperator struct {
 	client.Connection
 	actors   *Actors
-	urlCount int // where new members were put
-	// secondConn is another person, who knows nothing of the first one.
+	urlCount int // peer URLs created so far
+	// secondConn belongs to a second, independent operator.
 	secondConn client.Connection
-	// urlRNG draws whether a new member comes to an old place.
+	// urlRNG draws whether a new member reuses a removed member's URLs.
 	urlRNG *prng.Source
-	// followsPlan: a plan tells what it asks for (plansteward.go).
+	// followsPlan is set if a plan dictates the requests.
 	followsPlan bool
 	grown       bool
 }
 
 const (
 	StewardID = 9000
-	// maxMembers is how many members a cluster grows to.
+	// maxMembers limits the cluster's growth.
 	maxMembers = 6
-	// movedURLPrefix is how the URLs begin that members are moved to. Each is for one member only.
+	// movedURLPrefix starts the URLs of MemberUpdate requests. Each URL is for one member only.
 	movedURLPrefix = "http://moved"
 )
 
@@ -56,7 +55,7 @@ func newMembershipOperator(r *Actors) *membershipOperator {
 
 func (s *membershipOperator) scheduleNext() { s.scheduleWithin(2 * s.Run.Setup.Turnover) }
 
-// retrySoon has the steward try something else soon, as the last change was refused or came to nothing.
+// retrySoon schedules another change after one was refused or failed.
 func (s *membershipOperator) retrySoon() {
 	s.scheduleWithin(min(2*s.Run.Setup.Turnover, 2*time.Second))
 }
@@ -81,7 +80,7 @@ func (s *membershipOperator) growing() bool {
 	return !s.grown
 }
 
-// act makes one change, of members that the cluster has or had.
+// act makes one change, to a current or former member.
 func (s *membershipOperator) act() {
 	if s.Move(); s.Chance.Permille(60) {
 		s.moveLeader()
@@ -109,7 +108,8 @@ func (s *membershipOperator) act() {
 	}
 	if s.Chance.Permille(50) {
 		member = members[0]
-		member.ID = uint64(s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))].Peer.ID) // perhaps one that was removed
+		// possibly a removed member
+		member.ID = uint64(s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))].Peer.ID)
 	}
 	grow := 4
 	if len(members) >= maxMembers {
@@ -132,7 +132,7 @@ func (s *membershipOperator) act() {
 	}
 }
 
-// send asks for a change of the members.
+// send requests a membership change.
 func (s *membershipOperator) send(request proto.Message) {
 	switch r := request.(type) {
 	case *pb.MemberAddRequest:
@@ -149,7 +149,7 @@ func (s *membershipOperator) send(request proto.Message) {
 	}
 }
 
-// drawPeerURLs is where the next new member will be: often at the place of one that was removed.
+// drawPeerURLs returns the next new member's URLs, often those of a removed member.
 func (s *membershipOperator) drawPeerURLs() []string {
 	var freeURLs [][]string
 	for _, o := range s.Run.Seats {
@@ -164,8 +164,9 @@ func (s *membershipOperator) drawPeerURLs() []string {
 	return []string{"http://spot" + strconv.Itoa(s.urlCount) + ".simulated:2380"}
 }
 
-// requestChange asks for a change. Where it is acknowledged, who says which member it was about, and that one votes, learns, or belongs to the cluster no more. 0: it says nothing
-// of that.
+// requestChange requests a membership change, if the cluster survives it. On success, the member
+// that memberID returns must have the role given by isVoter and isLearner, or be removed if both
+// are false. An id of 0 skips that check.
 func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID func(Resp) uint64, isVoter, isLearner bool) {
 	run := s.Run
 	endChange, survivable := run.Damage.BeginChange(r)
@@ -205,7 +206,7 @@ func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID fu
 	})
 }
 
-// checkRepeatedChange says what is wrong with an answer, if the change had been made before.
+// checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".
 func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client.Reply) string {
 	before := s.Run.Rosters.At(max(p.Entry, 1) - 1)
 	switch r := request.(type) {
@@ -232,15 +233,16 @@ func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client
 	return ""
 }
 
-// moveLeader asks the leader to make way for somebody. Mostly another person asks it to make way for
-// somebody else, in the same moment: then one of the two has to hear that it came otherwise.
+// moveLeader requests a leadership transfer. Usually a second operator concurrently requests one
+// with its own target, and a request whose target does not lead must fail.
 func (s *membershipOperator) moveLeader() {
 	if l := s.Run.Leader(); l != nil {
 		s.At = l
 	}
 	voters := s.Run.Voters()
 	if len(voters) == 0 || s.secondConn.Chance.Permille(200) {
-		s.requestTransfer(&s.Connection, s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))], s.scheduleNext) // perhaps one that can't
+		// possibly ineligible
+		s.requestTransfer(&s.Connection, s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))], s.scheduleNext)
 		return
 	}
 	s.secondConn.At = s.At
@@ -248,7 +250,7 @@ func (s *membershipOperator) moveLeader() {
 	s.requestTransfer(&s.secondConn, voters[s.secondConn.Chance.Intn(len(voters))], func() {})
 }
 
-// requestTransfer asks the leader to make way for one member, and holds the answer to the truth.
+// requestTransfer calls MoveLeader, and checks that the target has led if the call succeeds.
 func (s *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
 	requestedAt, starts := s.Run.Now(), to.Starts
 	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(p client.Reply) {
@@ -259,7 +261,7 @@ func (s *membershipOperator) requestTransfer(c *client.Connection, to *cluster.S
 	})
 }
 
-// hasLedSince says whether the member has led at some moment since a time.
+// hasLedSince reports whether the member may have led at any time since the given one.
 func hasLedSince(s *cluster.Seat, since int64) bool {
 	return s.Process == nil || s.Process.Role == node.Leader || *ledUntilOf(s.Process) >= since
 }
@@ -271,7 +273,7 @@ func startMembershipChanges(r *Actors) {
 	}
 }
 
-// ledUntil is when a member ceased to lead; 0: it never did.
+// ledUntil is when a process last stepped down as leader, or 0.
 type ledUntil int64
 
 func ledUntilOf(p *cluster.Process) *int64 { return (*int64)(cluster.Local[ledUntil](p)) }

@@ -12,16 +12,17 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// leaseProber asks about leases that may be anybody's, or nobody's: it lists them, looks at them, renews them, several at a time. It asks for leases of all
-// kinds, with ids that others have. It ends only those that it was granted itself, and such as nobody has.
+// leaseProber ("strangers" in plans) lists, queries and renews arbitrary leases, several at a time.
+// It also requests leases with ids that may be taken. It revokes only its own leases and
+// nonexistent ones.
 type leaseProber struct {
 	*client.Session
 	workload *workload.Generator
-	// records are its records of leases that it only asks about, by id; looked up, never ranged.
+	// records holds the leases that it only queries, by id. It is never iterated.
 	records map[int64]*leases.Record
 }
 
-// maybeAddLeaseProber adds one to some of the runs.
+// maybeAddLeaseProber adds one to some runs.
 func maybeAddLeaseProber(r *Actors) {
 	if prng.New(r.Setup.Seed, "strangers").Permille(500) {
 		addLeaseProber(r, 0)
@@ -58,14 +59,14 @@ func (s *leaseProber) act() {
 		s.LookAt(s.recordFor(s.workload.Lease(known)), c.Permille(700))
 	case 2:
 		rec := s.recordFor(s.workload.Lease(known))
-		for range 1 + c.Intn(3) { // the last of them may overtake the first
+		for range 1 + c.Intn(3) { // the renewals may be reordered
 			s.RenewOnce(rec, func(*leases.Answer) {})
 		}
 	case 3:
 		s.Grant(s.workload.LeaseGrant(known), func(ok bool) {
 			switch {
 			case !ok:
-				s.Lease = nil // another may have the id
+				s.Lease = nil // another client may own the id
 			case c.Permille(500):
 				s.Abandon()
 			}
@@ -74,7 +75,7 @@ func (s *leaseProber) act() {
 		return
 	case 4:
 		if s.Lease == nil || c.Permille(300) {
-			s.Lease = s.recordFor(-c.Between(100, 200)) // nobody's
+			s.Lease = s.recordFor(-c.Between(100, 200)) // never granted
 		}
 		s.Revoke(s.start)
 		return
@@ -82,7 +83,7 @@ func (s *leaseProber) act() {
 	s.start()
 }
 
-// recordFor is the record of what the stranger asks about a lease that is not its own.
+// recordFor returns the record of the prober's calls for a lease that it does not own.
 func (s *leaseProber) recordFor(id int64) *leases.Record {
 	rec := s.records[id]
 	if rec == nil {

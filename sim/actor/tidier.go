@@ -10,16 +10,16 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// defragmenterID is its number as a client.
 const defragmenterID = client.ObserverIDs + 600
 
-// defragmenter is an operator who defragments one member after the other, as people do with etcd. Here that takes a new snapshot, and the log before it goes, while everybody goes on.
+// defragmenter ("tidier" in plans) defragments one member after another, as etcd's operators do. In
+// detcd that takes a snapshot and drops the earlier WAL, without blocking clients.
 type defragmenter struct {
 	*client.Connection
 	actors *Actors
 }
 
-// addDefragmenter adds one to some of the runs.
+// addDefragmenter adds one to some runs.
 func addDefragmenter(r *Actors) {
 	if prng.New(r.Setup.Seed, "tidier").Permille(200) {
 		newDefragmenter(r).scheduleNext()
@@ -44,7 +44,6 @@ func (t *defragmenter) scheduleNext() {
 	})
 }
 
-// defragment defragments the member that it is at.
 func (t *defragmenter) defragment(done func()) {
 	t.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(p client.Reply) {
 		if p.Got {

@@ -10,9 +10,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// batchedPutPair are two clients whose puts come to a member in the same turn, and so travel in one batch. One
-// of them gives up at once. The other one's put must be applied once at most, whatever becomes of
-// that batch.
+// batchedPutPair ("twins" in plans) is two clients whose puts reach a member in one turn, and so
+// share a batch. One cancels at once. The other's put must be applied at most once, whatever
+// happens to the batch.
 type batchedPutPair struct {
 	impatient, patient *client.Client
 	puts               int

@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// NoteAuthors keeps what a state says of who has written its keys. When the run is over, that is held to
-// the log: see requests.CheckAuthors.
+// NoteAuthors records the author of each key version in v, for requests.CheckAuthors at the end of
+// the run.
 func (r *Clients) NoteAuthors(v *statemachine.View) {
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	if err != nil {
@@ -26,7 +26,7 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
 		for more := true; more; {
 			var versions []statemachine.Past
-			versions, more, _ = v.Past(q) // without values it reads no disk
+			versions, more, _ = v.Past(q) // a keys-only query reads no disk
 			for _, p := range versions {
 				a := requests.Authored{Key: q.Key, Revision: p.GetModRevision(), Known: p.Author != nil}
 				if a.Known {
@@ -39,8 +39,8 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 	}
 }
 
-// observedAuthors is what was noted, and what clients were told who asked for the history of a key.
-// Each time is corrected by the error of the clock that it was read from.
+// observedAuthors returns the authors from NoteAuthors and from History responses. Each time is
+// corrected by the error of the clock that it was read from.
 func (r *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored {
 	all := slices.Clone(r.authored)
 	for _, o := range r.History {

@@ -12,10 +12,10 @@ import (
 // In runs with scarce memory each member has a serve.Budget so small that calls wait for it.
 
 const (
-	// defaultBudget and lowMemoryBudget are its sizes, in multiples of what counts as small there.
-	// Calm times have an ample one, as no request may be refused then.
+	// Budget sizes, in multiples of budget.small. The steady state has an ample budget, as no
+	// request may be refused then.
 	defaultBudget, lowMemoryBudget, steadyBudget = 32, 12, 1 << 16
-	// stallTimeout is less than some clients stall.
+	// stallTimeout is shorter than some clients' stalls.
 	stallTimeout = time.Second
 
 	invariantBudget       = "calls hold no more memory than the budget, and return all of it"
@@ -27,11 +27,11 @@ const (
 	invariantEviction     = "only a read whose client has stalled is ended to free memory"
 )
 
-// budget is that of one life of a member. Its zero value is for runs without one.
+// budget is the memory budget of one process. It is zero in runs without one.
 type budget struct {
 	*serve.Budget
 	small int64
-	// maxSize is the largest that the pool has been, and largest the most that a call has held.
+	// maxSize is the pool's peak size, and maxCallBytes the peak reservation of one call.
 	maxSize, maxCallBytes int64
 }
 
@@ -56,7 +56,8 @@ func (b *budget) usage() (sum, size int64) {
 	return sum, size
 }
 
-// checkBudget follows the shortages, and compares the budget's books with those of the calls.
+// checkBudget checks the budget's accounting against that of the calls, and resizes the budget for
+// the current phase.
 func (rt *callRuntime) checkBudget() {
 	b := &rt.budget
 	if b.Budget == nil {
@@ -69,7 +70,7 @@ func (rt *callRuntime) checkBudget() {
 		b.maxCallBytes = max(b.maxCallBytes, rt.clients.transport.maxRequestBytes) // an upload has no call yet
 	}
 	anyWaiting := false
-	for _, l := range rt.links { // a sum has no order
+	for _, l := range rt.links { // a sum is independent of map order
 		m := l.front.Call.Memory()
 		held += m.Total
 		if anyWaiting = anyWaiting || m.Waits; !m.Waits || m.Response > 0 {
@@ -105,7 +106,7 @@ func (rt *callRuntime) checkBudget() {
 	b.maxSize = max(b.maxSize, size)
 }
 
-// checkSmallCallWait follows each run of a call.
+// checkSmallCallWait checks that a small read waits only while the reserve is in use.
 func (rt *callRuntime) checkSmallCallWait(l *Link) {
 	m := l.front.Call.Memory()
 	if m.Waits && m.AwaitedShare == serve.SmallReads && rt.budget.ReserveUsed() == 0 {
@@ -113,7 +114,7 @@ func (rt *callRuntime) checkSmallCallWait(l *Link) {
 	}
 }
 
-// receiveChecked has a connection receive some bytes.
+// receiveChecked calls receive, and checks that no upload is refused with half the budget free.
 func (rt *callRuntime) receiveChecked(receive func()) {
 	b := &rt.budget
 	if b.Budget == nil {
@@ -128,7 +129,7 @@ func (rt *callRuntime) receiveChecked(receive func()) {
 	}
 }
 
-// blockingStall is since when, by questions.ran, one stall of a call has held up others.
+// blockingStall records since when, in waitTracker.runTime, a call's stall has blocked others.
 type blockingStall struct {
 	stalledAt port.Instant
 	since     time.Duration
@@ -150,15 +151,15 @@ func (rt *callRuntime) failBudget(invariant, format string, args ...any) {
 // Request implements serve.Meter.
 func (l *Link) Request() (size int64, reserved serve.Reservation) { return l.front.Request() }
 
-// Progress implements serve.Meter. A message moves only when Push says so.
+// Progress implements serve.Meter. A message advances only in Push.
 func (l *Link) Progress() (sent int64, blocked bool) { return 0, true }
 
-// isMemoryError reports whether an error is the budget's, and so says nothing about the state.
+// isMemoryError reports whether err comes from the budget, and so is independent of the state.
 func isMemoryError(err error) bool {
 	return errors.Is(err, call.ErrMemory) || errors.Is(err, serve.ErrStalled)
 }
 
-// checkReserved is told the size of the key-values or events that are being sent.
+// checkReserved checks that memory is reserved for key-values or events of this size.
 func (l *Link) checkReserved(bytes int) {
 	b := &l.runtime.budget
 	if b.Budget != nil && int64(bytes) > b.small/64 && l.front.Call.Memory().Response == 0 {
@@ -166,7 +167,7 @@ func (l *Link) checkReserved(bytes int) {
 	}
 }
 
-// checkEviction is told how the call ends.
+// checkEviction checks that only a stalled read ends with ErrStalled.
 func (l *Link) checkEviction(err error) {
 	if !errors.Is(err, serve.ErrStalled) {
 		return

@@ -16,19 +16,18 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// In some runs calls go as bytes, over connections as real clients have them. What a member does with
-// a call stays the same. What it answers is kept beside the bytes, so that a run knows whether they
-// say the same.
+// In some runs, calls travel over HTTP/2 connections. The member handles them as in other runs. Its
+// reply is also kept outside the connection, to check the bytes that arrive.
 
-// rpcRequest is what a client says with a call.
+// rpcRequest is a request with its metadata.
 type rpcRequest struct {
 	message        proto.Message
-	path           string // of its method
+	path           string // the gRPC method
 	credential     credential
 	requiresLeader bool
 }
 
-// headerFields are the header fields that say so.
+// headerFields returns the metadata as HTTP/2 header fields.
 func (s *rpcRequest) headerFields() (f []hpack.HeaderField) {
 	if s.credential.Token != "" {
 		f = append(f, hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: s.credential.Token})
@@ -39,28 +38,28 @@ func (s *rpcRequest) headerFields() (f []hpack.HeaderField) {
 	return f
 }
 
-// http2Call is a call as bytes.
+// http2Call is a call that travels over HTTP/2.
 type http2Call struct {
 	*Call
 	stream *http2Stream
-	// renewals has the stream, if the call is a renewal of a lease. Other calls have their own.
+	// renewals is the shared stream of a lease renewal. Other calls have their own.
 	renewals *renewalStream
-	// reply is what the member has answered.
+	// reply is the member's reply, or nil.
 	reply     *Reply
 	repliedAt time.Duration
 }
 
-// http2Transport are the calls that go as bytes.
+// http2Transport holds a run's HTTP/2 connections and streams.
 type http2Transport struct {
 	run             *Clients
-	conns           []*http2Conn // those that clients use
-	dialed          int          // connections, all in all
+	conns           []*http2Conn // open on the client's side
+	dialed          int          // connections created so far
 	serverConfig    rpc.Config
-	maxRequestBytes int64 // of the requests so far
-	// streams are those that were opened, by number, and renewals those of them that go on and are for that.
+	maxRequestBytes int64 // largest request so far
+	// streams holds every stream by number, and renewals the open keep-alive streams.
 	streams  []*http2Stream
 	renewals []*renewalStream
-	// delivering is what a member begins.
+	// delivering is the stream whose request the member is handling.
 	delivering *http2Stream
 }
 
@@ -71,11 +70,12 @@ func newHTTP2Transport(r *Clients) *http2Transport {
 	p := &http2Transport{run: r, serverConfig: r.Setup.Posts.Server}
 	p.serverConfig.MaxMessage = cmp.Or(p.serverConfig.MaxMessage, 8<<20)
 	p.serverConfig.Find = frontend.Find
-	p.serverConfig.InitialWindow = r.Setup.Limits.LargeAnswer / 2 // what counts as small, as in production
+	// the limit of a small call, as in production
+	p.serverConfig.InitialWindow = r.Setup.Limits.LargeAnswer / 2
 	return p
 }
 
-// trySend sends a call as bytes. It returns false if that can't be.
+// trySend sends a call over HTTP/2, and reports whether that was possible.
 func (s *http2Transport) trySend(call *Call) bool {
 	if s == nil || call.request == nil {
 		return false
@@ -96,7 +96,8 @@ func (s *http2Transport) trySend(call *Call) bool {
 	return true
 }
 
-// encodePadded encodes a request. While memory is scarce, an unknown field makes some of them uploads.
+// encodePadded encodes a request. In runs with scarce memory, an unknown field pads some into
+// uploads.
 func (w *http2Conn) encodePadded(m proto.Message) []byte {
 	b, small := encode(m), w.transport.serverConfig.InitialWindow
 	paddable := Is[*pb.PutRequest](m) || Is[*pb.RangeRequest](m)
@@ -115,7 +116,8 @@ func encode(m proto.Message) []byte {
 	return b
 }
 
-// caller is what a member knows of the caller, as it begins a call: what the header fields say.
+// caller returns the caller from the headers of the request being delivered, or its argument
+// without HTTP/2.
 func (s *http2Transport) caller(caller call.Caller) call.Caller {
 	if s == nil || s.delivering == nil {
 		return caller
@@ -123,8 +125,8 @@ func (s *http2Transport) caller(caller call.Caller) call.Caller {
 	return frontend.Caller(s.delivering.stream, caller.Address)
 }
 
-// credential is the token with which a call comes that a member begins. Where calls don't go as bytes, a
-// client chooses it as late as that.
+// credential returns the token of the request being delivered. Without HTTP/2, the client chooses
+// it only now.
 func (s *http2Transport) credential(id *identity) credential {
 	if s == nil || s.delivering == nil {
 		return id.Show()
@@ -134,7 +136,7 @@ func (s *http2Transport) credential(id *identity) credential {
 
 const invariantDelivery = "each call comes once and whole, and is answered once, with what the member has said to it"
 
-// respond is what the member says to the call, in a turn.
+// respond sends the member's reply. It runs in a turn.
 func (c *http2Call) respond(r Reply) {
 	c.reply, c.repliedAt = &r, c.conn.Run.World.Now()
 	if c.renewals != nil {
@@ -147,7 +149,7 @@ func (c *http2Call) respond(r Reply) {
 	}
 }
 
-// err is the error that a reply has; nil: there is none.
+// err returns the reply's error, or nil.
 func (r *Reply) err() error {
 	if a, ok := r.Value.(Answer); ok {
 		return a.Err
@@ -161,7 +163,7 @@ func (r *Reply) err() error {
 	return nil
 }
 
-// handleGiveUp tells the member that nobody waits for the answer any more.
+// handleGiveUp cancels the call on its stream. It fails the run if a reply is overdue.
 func (c *http2Call) handleGiveUp() {
 	if c.renewals != nil {
 		c.renewals.abandonCall(c)
@@ -174,7 +176,7 @@ func (c *http2Call) handleGiveUp() {
 	b.cancel()
 }
 
-// deadlinePassed says whether the member may have given the call up, as its time is over by any clock.
+// deadlinePassed reports whether the call may have timed out by the member's clock, which drifts.
 func (c *http2Call) deadlinePassed() bool {
 	return time.Duration(c.conn.Run.Now()-c.startedAt) >= c.timeout-c.timeout*setup.DriftMost/1_000_000-time.Millisecond
 }

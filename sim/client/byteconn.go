@@ -19,38 +19,38 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// http2Conn is a connection between some clients and a member. Its bytes come late, and in pieces, but in
-// order. It may be lost at any time, with calls under way.
+// http2Conn is a connection that several clients share to one member. Its bytes arrive delayed and
+// fragmented, but in order. It may break at any time, with calls in flight.
 type http2Conn struct {
 	transport *http2Transport
-	slot      int // which of the connections to the member it is
+	slot      int // index among the connections to the member
 	to        *cluster.Seat
 	rng       *prng.Source
 
 	client *rpcclient.Client
-	// streams are those that the client has.
+	// streams are open on the client's side.
 	streams      []*http2Stream
-	clientClosed bool // the client knows that the connection is lost
-	// When the last bytes arrive that are under way to the member, and to the client.
+	clientClosed bool // the client has seen the connection end
+	// Arrival times of the last bytes in flight, in each direction.
 	lastToServerAt, lastToClientAt time.Duration
 
-	// The member's side. res is the life that has taken the connection; nil: none has yet.
+	// The member's side. process is nil until one accepts the connection.
 	process *cluster.Process
 	front   *frontend.Conn
 	server  *rpc.Conn // front.RPC
-	refused bool      // nobody is there who reads what comes
+	refused bool      // no process reads the connection
 	batch   frontend.Batch
 	tasks   []frontend.Task
 	reading bool
-	// onDrained is called once the connection has ended, as its member stops; nil: it does not.
+	// onDrained is non-nil while the member shuts down, and is called when the connection ends.
 	onDrained func()
-	unread    []byte // what waits until the writer has room
-	writing   bool   // the writer waits until the client has what was written
+	unread    []byte // input held back while the output is full
+	writing   bool   // a write is in flight
 	buffer    []byte
-	timerAt   port.Instant // when the connection is to be told the time; 0: never
+	timerAt   port.Instant // when the server's timer fires; 0: never
 }
 
-// connFor finds the connection that a client's calls to a member take, or makes one.
+// connFor returns a client's connection to a member, and dials one if needed.
 func (s *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
 	w := s.findOrDial(c, to)
 	if s.run.Calm.On {
@@ -59,13 +59,14 @@ func (s *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
 	return w
 }
 
-// steadyWindow is that of clients in a calm time. With a tiny one an answer takes longer than is owed.
+// steadyWindow is the clients' window in the steady state. With a tiny one, responses would miss
+// their deadlines.
 const steadyWindow = 1 << 16
 
-// steadyByteTime is how long the socket of such a time takes to accept a byte.
+// steadyByteTime is how long a socket takes to accept a byte in the steady state.
 const steadyByteTime = time.Microsecond
 
-// WidenWindows is for the beginning of a calm time.
+// WidenWindows enlarges the clients' flow control windows for the steady state.
 func (r *Clients) WidenWindows() {
 	if r.transport == nil {
 		return
@@ -84,7 +85,7 @@ func (s *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 			continue
 		}
 		if r.Healed && w.process != nil && w.process != w.to.Process && w.onDrained == nil {
-			w.disconnect() // a client's own pings have found that out
+			w.disconnect() // keepalive pings have detected the restart
 			continue
 		}
 		return w
@@ -97,12 +98,12 @@ func (s *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 	return w
 }
 
-// breakSoon loses the connection in a moment.
+// breakSoon breaks the connection after a short delay.
 func (w *http2Conn) breakSoon() {
 	w.transport.run.World.After(w.rng.Duration(0, 3*w.transport.run.Setup.Fair.DelayMost), world.Client, w.disconnect)
 }
 
-// disconnect ends the connection for its clients. They don't know what comes of their calls.
+// disconnect closes the client's side. Calls in flight have an unknown outcome.
 func (w *http2Conn) disconnect() { w.closeWith(Reply{Lost: true}) }
 
 func (w *http2Conn) closeWith(reply Reply) {
@@ -129,7 +130,8 @@ func (w *http2Conn) dropStream(b *http2Stream) {
 	w.streams = slices.DeleteFunc(w.streams, func(o *http2Stream) bool { return o == b })
 }
 
-// transmit hands on bytes in pieces, each at its time. What is on its way arrives after last.
+// transmit splits b into random pieces, and calls deliver with each one's delay. No piece arrives
+// before *last, which it advances.
 func (w *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after time.Duration, piece []byte, end bool)) {
 	r := w.transport.run
 	for len(b) > 0 {
@@ -143,7 +145,7 @@ func (w *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after t
 	}
 }
 
-// flushClient sends what the client has to say.
+// flushClient sends the client's pending output.
 func (w *http2Conn) flushClient() {
 	w.transmit(w.client.Output(), &w.lastToServerAt, func(after time.Duration, piece []byte, _ bool) {
 		deliver := func() { w.deliverToServer(piece) }
@@ -157,8 +159,8 @@ func (w *http2Conn) flushClient() {
 	})
 }
 
-// refuse is called where there is no member, or another life of it than the one that has taken the
-// connection. The client is told. If no life has taken it, no call has had an effect.
+// refuse closes the connection if the member is down or has restarted. If no process ever accepted
+// it, no call has had an effect.
 func (w *http2Conn) refuse() {
 	if w.refused {
 		return
@@ -168,12 +170,12 @@ func (w *http2Conn) refuse() {
 	w.transport.run.World.After(w.rng.Duration(w.transport.run.Setup.Fair.DelayLeast, w.transport.run.Setup.Fair.DelayMost), world.Answer, func() { w.closeWith(reply) })
 }
 
-// deliverToServer takes bytes to the member, in a turn.
+// deliverToServer passes bytes to the member. It runs in a turn.
 func (w *http2Conn) deliverToServer(b []byte) {
 	switch {
 	case w.clientClosed || w.refused:
 		return
-	case w.onDrained != nil: // the process is still there
+	case w.onDrained != nil: // the process is still draining
 	case w.to.Process == nil, w.process == nil && !IsOpen(w.to), w.process != nil && w.process != w.to.Process:
 		w.refuse()
 		return
@@ -190,7 +192,7 @@ func (w *http2Conn) deliverToServer(b []byte) {
 	w.read(b)
 }
 
-// read has the member's side take in bytes, and the time.
+// read feeds bytes and the current time to the server.
 func (w *http2Conn) read(b []byte) {
 	w.reading = true
 	stateOf(w.process).runtime.receiveChecked(func() { w.front.Receive(w.Now(), b, &w.batch) })
@@ -201,7 +203,7 @@ func (w *http2Conn) read(b []byte) {
 		n, _ := strconv.Atoi(s.Field(streamField))
 		w.transport.streams[n].accept(w, s)
 	}
-	clear(b) // nothing may be kept of it
+	clear(b) // the server must not retain b
 	w.runTasks()
 	w.armTimer()
 }
@@ -225,7 +227,8 @@ func (w *http2Conn) runTasks() {
 	w.Flush()
 }
 
-// runInTurn calls fn in the process that has the connection. One that is exiting has no more turns.
+// runInTurn schedules fn in the connection's process. An exiting process has no turns, so fn is
+// then a plain event.
 func (w *http2Conn) runInTurn(fn func()) {
 	if w.onDrained != nil {
 		w.transport.run.World.After(0, world.Answer, fn)
@@ -238,7 +241,7 @@ func (w *http2Conn) fail(format string, args ...any) {
 	w.transport.run.Fail(&cluster.Failure{Promise: invariantDelivery, Story: "connection to " + w.to.Name + ": " + fmt.Sprintf(format, args...)})
 }
 
-// armTimer has the member's side told the time when it wants to be.
+// armTimer schedules a read for the server's next deadline.
 func (w *http2Conn) armTimer() {
 	at := w.server.Wake()
 	if w.timerAt != 0 && w.timerAt <= at {
@@ -255,15 +258,15 @@ func (w *http2Conn) armTimer() {
 			w.read(nil)
 		}
 	}
-	if w.onDrained != nil { // the member has no timers any more
+	if w.onDrained != nil { // an exiting member has no timers
 		w.transport.run.World.After(at.Sub(clock.Now()), world.Answer, fire)
 		return
 	}
 	clock.After(at.Sub(clock.Now()), fire)
 }
 
-// Flush sends what the member has to say, as soon as the socket has taken what was sent before.
-// Outside calm times, that is only when the client has it.
+// Flush sends the server's output once the previous write has completed. Outside the steady state,
+// a write completes only when the client receives it.
 func (w *http2Conn) Flush() {
 	if w.clientClosed || w.writing {
 		return
@@ -276,7 +279,7 @@ func (w *http2Conn) Flush() {
 	}
 	out := w.front.Output(w.buffer)
 	w.buffer, w.writing = nil, true
-	// With a tiny output, a wait for each delivery would allow only some KB/s.
+	// With a tiny output buffer, waiting for each delivery would allow only a few KB/s.
 	buffered := w.transport.run.Calm.On && w.transport.serverConfig.MaxOutput > 0 && w.transport.serverConfig.MaxOutput < steadyWindow/16
 	if buffered {
 		w.transport.run.World.After(time.Duration(len(out))*steadyByteTime, world.Answer, func() {
@@ -298,7 +301,6 @@ func (w *http2Conn) Flush() {
 	})
 }
 
-// deliverToClient takes bytes to the client.
 func (w *http2Conn) deliverToClient(b []byte) {
 	answers, err := w.client.Receive(b)
 	if err != nil {
@@ -313,7 +315,7 @@ func (w *http2Conn) deliverToClient(b []byte) {
 	}
 }
 
-// resumeServer has the member's side go on that has waited for its writer.
+// resumeServer continues writing and reading after a write completes.
 func (w *http2Conn) resumeServer() {
 	if w.onDrained == nil && w.process != w.to.Process {
 		return
@@ -328,8 +330,8 @@ func (w *http2Conn) resumeServer() {
 	}
 }
 
-// drain ends the connections of a member that has stopped, as its process does before it ends: whoever
-// has asked is answered. Then it goes on.
+// drain gracefully closes the connections of a stopped member, as its process does before it exits:
+// every call gets a response. Then it calls done.
 func (s *http2Transport) drain(process *cluster.Process, done func()) {
 	remaining := 1
 	onDrained := func() {
@@ -348,8 +350,7 @@ func (s *http2Transport) drain(process *cluster.Process, done func()) {
 	onDrained()
 }
 
-// handleRestart is called when a member is started again: the process before it has ended by then, whoever it
-// was waiting for.
+// handleRestart cuts the connections that a member's previous process was still draining.
 func (s *http2Transport) handleRestart(seat *cluster.Seat) {
 	if s == nil {
 		return
@@ -361,8 +362,8 @@ func (s *http2Transport) handleRestart(seat *cluster.Seat) {
 	}
 }
 
-// drainTimeout is how long a process waits for its clients as it ends. Those that wait for others are
-// cut off then.
+// drainTimeout is how long an exiting process waits for its clients. Calls that wait for other
+// clients are then cut off.
 const drainTimeout = 3 * time.Second
 
 func (w *http2Conn) drain(onDrained func()) {
@@ -378,7 +379,7 @@ func (w *http2Conn) drain(onDrained func()) {
 	w.transport.run.World.After(drainTimeout, world.Client, w.disconnect)
 }
 
-// finishShutdown ends a connection that its member has ended in good order: nobody waits for anything any more.
+// finishShutdown closes a connection after a graceful shutdown. No unary call may be left.
 func (w *http2Conn) finishShutdown() {
 	w.transport.run.Counts.Goodbyes++
 	for _, b := range w.streams {
@@ -389,8 +390,8 @@ func (w *http2Conn) finishShutdown() {
 	w.disconnect()
 }
 
-// maxDeliveryTime bounds the time that answers are under way which the member has given, where it is well. All
-// that clients wait for on the connection may take turns, and the windows may be small.
+// maxDeliveryTime bounds how long a healthy member's responses are in flight. All streams may
+// interleave, and the windows may be small.
 func (w *http2Conn) maxDeliveryTime() time.Duration {
 	window, bytes := w.transport.run.Setup.Posts.Client.Window, 0
 	if window == 0 {
@@ -406,13 +407,13 @@ func (w *http2Conn) maxDeliveryTime() time.Duration {
 }
 
 const (
-	// quiesceTimeout is how long calls may take to end that are under way when a calm time is over.
+	// quiesceTimeout is how long calls in flight at the end of the steady state may take.
 	quiesceTimeout    = 20 * time.Second
-	initialConnWindow = 1<<16 - 1 // of each connection, by the protocol
+	initialConnWindow = 1<<16 - 1 // HTTP/2's default
 )
 
-// RestConnections waits until nobody waits for an answer. Then no connection has anything left of a call,
-// and both sides agree on the windows to the byte.
+// RestConnections waits until no call is in flight. Then no connection may hold state of a call,
+// and both sides must agree exactly on the windows.
 func (r *Clients) RestConnections() {
 	s := r.transport
 	if s == nil {
@@ -424,7 +425,7 @@ func (r *Clients) RestConnections() {
 	}
 }
 
-// describeLeftovers says what is left on a connection.
+// describeLeftovers describes a connection that is not quiescent, or returns "".
 func (s *http2Transport) describeLeftovers() string {
 	for _, w := range s.conns {
 		if w.process == nil || w.process != w.to.Process {

@@ -19,34 +19,34 @@ import (
 	"github.com/detcd/detcd/sim/rpcclient"
 )
 
-// http2Stream is a stream as bytes: one gRPC call, in which client and member send any number of
-// messages. What they say is kept beside the bytes, and must be what comes, in its order.
+// http2Stream is one gRPC call over HTTP/2, with any number of messages in each direction. Sent
+// messages are also queued here, to check that they arrive intact and in order.
 type http2Stream struct {
 	conn    *http2Conn
 	name    string
 	method  *frontend.Method
-	call    *http2Call  // nil unless the stream is that of one call
-	request *rpcRequest // with the header fields
+	call    *http2Call  // nil unless the stream carries a single call
+	request *rpcRequest // supplies the header fields
 	id      uint32
-	process *cluster.Process // the life that may serve it; nil: any
+	process *cluster.Process // the process that may serve it; nil: any
 
 	// The client's side.
-	clientClosed bool            // it knows that the stream is over
-	onClosed     func()          // called then, unless the client has ended it itself; may be nil
-	toClient     []queuedMessage // what the member has said and has not come, in order
-	trailer      *trailer        // with what the member has ended it
+	clientClosed bool            // the client has seen the stream end
+	onClosed     func()          // called then, unless the client cancelled; may be nil
+	toClient     []queuedMessage // responses in flight, in order
+	trailer      *trailer        // set when the member ends the stream
 
 	// The member's side.
 	accepted    bool
-	stream      *frontend.Stream // nil: it has not come, or is over
-	lastRequest []byte           // the last request
-	toServer    []queuedMessage  // what the client has said and has not come
-	unsent      []queuedMessage  // what waits until the client's windows have room
-	blocked     bool             // a message has left in part
-	link        *Link            // the call; nil: it has not begun
+	stream      *frontend.Stream // nil before accept and after close
+	lastRequest []byte
+	toServer    []queuedMessage // requests in flight
+	unsent      []queuedMessage // responses that wait for the client's windows
+	blocked     bool            // a response is partly sent
+	link        *Link           // nil until the call starts
 }
 
-// queuedMessage is a message on its way, and what is done where it comes.
+// queuedMessage is a message in flight, with its arrival callback.
 type queuedMessage struct {
 	bytes     []byte
 	onArrival func()
@@ -58,10 +58,9 @@ type trailer struct {
 	onArrival func()
 }
 
-// streamField is the header field with a stream's number, by which the run finds it.
+// streamField is the header field that carries a stream's index in http2Transport.streams.
 const streamField = "simulated-stream"
 
-// openStream opens a stream to a member as bytes.
 func (s *http2Transport) openStream(c *Connection, to *cluster.Seat, request *rpcRequest) *http2Stream {
 	b := &http2Stream{conn: s.connFor(c, to), name: strconv.Itoa(len(s.streams)), method: frontend.Lookup(request.path), request: request}
 	s.streams = append(s.streams, b)
@@ -81,7 +80,7 @@ func (b *http2Stream) headerFields() []hpack.HeaderField {
 	return append(b.request.headerFields(), hpack.HeaderField{Name: streamField, Value: b.name})
 }
 
-// sendRequest takes a message to the member, and has arrive called there in a turn.
+// sendRequest sends a message to the member, where onArrival runs in a turn.
 func (b *http2Stream) sendRequest(message []byte, onArrival func()) {
 	if b.clientClosed {
 		return
@@ -98,13 +97,13 @@ func (b *http2Stream) sendRequest(message []byte, onArrival func()) {
 	b.conn.flushClient()
 }
 
-// closeSend tells the member that no more messages follow.
+// closeSend half-closes the stream.
 func (b *http2Stream) closeSend() {
 	b.conn.client.SaidAll(b.id)
 	b.conn.flushClient()
 }
 
-// cancel ends the stream from the client's side.
+// cancel resets the stream from the client's side.
 func (b *http2Stream) cancel() {
 	if !b.clientClosed {
 		b.clientClosed = true
@@ -114,7 +113,7 @@ func (b *http2Stream) cancel() {
 	}
 }
 
-// closeClient tells the client that the stream is over.
+// closeClient notifies the client that the stream has ended.
 func (b *http2Stream) closeClient(r Reply) {
 	if !b.clientClosed {
 		b.clientClosed = true
@@ -127,7 +126,7 @@ func (b *http2Stream) closeClient(r Reply) {
 	}
 }
 
-// handleAnswer takes what has come to the client.
+// handleAnswer checks and delivers a message or status that the client has received.
 func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 	reset := a.Refused || a.Reset
 	if a.More || b.method.Unary && !reset && len(b.toClient) > 0 {
@@ -146,7 +145,7 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 	case !b.accepted && a.Refused:
 		b.closeClient(Reply{Refused: true})
 	case !b.accepted && a.Code == uint32(codes.Unavailable):
-		b.closeClient(Reply{Refused: true}) // see carrier.receiveChecked
+		b.closeClient(Reply{Refused: true}) // see callRuntime.receiveChecked
 	case a.Refused && b.trailer != nil && b.trailer.Code() == codes.Unavailable:
 		b.trailer.onArrival()
 	case reset || b.accepted && b.stream == nil && b.trailer == nil:
@@ -161,7 +160,7 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 	b.closeClient(Reply{Lost: true})
 }
 
-// accept has the member take the stream, in a turn.
+// accept binds the stream to its server side. It runs in a turn.
 func (b *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
 	token := frontend.Caller(s, "").Token
 	if b.conn != w || b.accepted || s.Method().Owner != b.method || token != b.request.credential.Token {
@@ -183,7 +182,7 @@ func (b *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
 // Wake implements frontend.Waker.
 func (b *http2Stream) Wake() { b.conn.Soon(b, true) }
 
-// Run hands what has happened on the stream to its call, in a turn.
+// Run passes the stream's requests and events to its call. It runs in a turn.
 func (b *http2Stream) Run() {
 	if b.stream != nil && b.stream.Ended() != nil {
 		b.abandon()
@@ -213,11 +212,11 @@ func (b *http2Stream) Run() {
 	}
 }
 
-// attach has a call answer the stream.
+// attach makes l the call that serves the stream.
 func (b *http2Stream) attach(l *Link) { b.link, l.wire = l, b }
 
-// sendResponse takes the call's last message to the client, and has arrive called there. It is called in
-// a turn.
+// sendResponse sends the call's latest response to the client, where onArrival runs. It is called
+// in a turn.
 func (b *http2Stream) sendResponse(onArrival func()) {
 	if b.stream != nil && b.trailer == nil {
 		b.unsent = append(b.unsent, queuedMessage{b.link.encoded.Bytes(), onArrival})
@@ -233,7 +232,8 @@ func (b *http2Stream) finish(err error, onArrival func()) {
 	}
 }
 
-// flush sends what there is room for. The status follows all messages, unless the call is evicted.
+// flush sends as much as the windows allow. The status follows all messages, unless the call is
+// evicted.
 func (b *http2Stream) flush() {
 	for progress := port.Moving; progress != port.Stalled && (b.blocked || len(b.unsent) > 0); {
 		if b.stream.Ended() != nil {
@@ -254,7 +254,7 @@ func (b *http2Stream) flush() {
 	b.conn.Flush()
 }
 
-// closeServer ends what the member knows of the stream.
+// closeServer finishes the member's side of the stream.
 func (b *http2Stream) closeServer(s *status.Status) {
 	stream := b.stream
 	b.stream, b.unsent, b.blocked = nil, nil, false
@@ -262,7 +262,7 @@ func (b *http2Stream) closeServer(s *status.Status) {
 	b.link.cancel()
 }
 
-// abandon is called in a turn when the member knows that nobody is there any more.
+// abandon ends a stream whose client has gone. It runs in a turn.
 func (b *http2Stream) abandon() {
 	if b.trailer = nil; b.call != nil {
 		b.call.cancel()

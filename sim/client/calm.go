@@ -9,27 +9,29 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// Calm is a time, after all trouble, in which clients go on and nothing goes wrong: no fault, no lost message, a leader that stands. So whatever is asked
-// then, or owed, has to come within a bound. Nothing else in a run can tell an answer that never comes from one that a fault has cost.
+// Calm is the steady-state phase: clients keep working, with no faults, no lost messages and a
+// stable leader. Every response must then arrive within a bound. No other phase can distinguish a
+// response that is never sent from one lost to a fault.
 type Calm struct {
 	linearizability.Calm
 	On      bool
-	OpsMost int // of the whole history
+	OpsMost int // limit on the length of the whole history
 	waits   []requests.Wait
-	// Stalls is until when a member is to stand still for a moment; 0: none is.
+	// Stalls is when a member's brief pause ends, or 0.
 	Stalls int64
 }
 
 const (
-	// CalmWithin is the bound. A lost message is not sent again before an election timeout, but none is lost. What takes longest is a log's write on a slow
-	// disk, several of them in a row, on two members.
+	// CalmWithin is the latency bound. It need not cover retransmission after an election timeout,
+	// as no message is lost. The worst case is several consecutive WAL writes on the slow disks of
+	// two members.
 	CalmWithin = 3 * time.Second
-	// CalmOps is how many requests clients make in that time, at most.
+	// CalmOps is the maximum number of requests in the phase.
 	CalmOps = 80
 )
 
-// extendTimeout is how long a client waits, from now on, that wanted to wait for d. In calm times it waits at
-// least until the answer has to be there, which may be later where a member stands still.
+// extendTimeout returns a client's timeout d, extended in the steady state to outlast the latency
+// bound and any member's pause.
 func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
 	if !c.On {
 		return d
@@ -37,7 +39,7 @@ func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
 	return max(d, time.Duration(max(c.Stalls-now, 0))+CalmWithin+time.Second)
 }
 
-// recordReply notes what came of a call.
+// recordReply records a call's latency and outcome.
 func (c *Calm) recordReply(e *Call, reply Reply, now int64) {
 	if !c.On || e.startedAt < c.From || e.waitsForClients || e.Hasty {
 		return
@@ -50,7 +52,9 @@ func (c *Calm) recordReply(e *Call, reply Reply, now int64) {
 		w.Refuse = v.Err
 	}
 	if verdict.StalledDisk.If(&e.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
-		w.Refuse = nil // a disk can be that slow without a fault. Then the member refuses reads soon, so that clients ask another one
+		// even a healthy disk can be that slow; the member then refuses reads early, so that
+		// clients fail over
+		w.Refuse = nil
 	}
 	c.waits = append(c.waits, w)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// callRuntime is the process around a member in one life, as production's serve.Carrier sees it. What
-// goroutines do there are events here.
+// callRuntime is the host of production's serve.Carrier in one process of a member. It replaces
+// goroutines with events.
 type callRuntime struct {
 	*node.Member
 	clients *Clients
@@ -30,21 +30,21 @@ type callRuntime struct {
 	rng     *prng.Source
 
 	waitTracker
-	links     map[*serve.Call]*Link // those that are not finished
+	links     map[*serve.Call]*Link // unfinished calls
 	callCount int
-	// runnable are the calls that are woken and have not run since. prompt are those of them that run
-	// as soon as this turn is over.
+	// runnable are the calls that were woken and have not run since. Those in immediate run right
+	// after this turn.
 	runnable, immediate []*Link
 	running             *Link
-	// memberCalled says that the member was called since the end of its last turn.
+	// memberCalled is set if a call has used the member since its last turn ended.
 	memberCalled bool
-	// computeTime is the time that calls have taken. It passes for the carrier alone.
+	// computeTime is the calls' simulated CPU time. It advances only this runtime's clock.
 	computeTime time.Duration
-	// lastQueuedAt is when the last thing is done that waits for a turn.
+	// lastQueuedAt is when the last function passed to runInTurn runs.
 	lastQueuedAt time.Duration
-	// closing: the member has stopped, and its calls give their last answers.
+	// closing is set while a stopped member's calls send their last responses.
 	closing bool
-	// wasUnhealthy reports that the member has had cause to redirect a stream.
+	// wasUnhealthy is set once the member has had cause to redirect a stream.
 	wasUnhealthy bool
 }
 
@@ -53,7 +53,7 @@ var (
 	_ serve.Member = (*callRuntime)(nil)
 )
 
-// largePinned is serve.Config.LargePinned: less than some clients stall.
+// largePinned is serve.Config.LargePinned. It is shorter than some clients' stalls.
 const largePinned = 2 * time.Second
 
 func newCallRuntime(r *Clients, process *cluster.Process) *callRuntime {
@@ -87,7 +87,7 @@ func (rt *callRuntime) recordHealth() {
 
 func (rt *callRuntime) alive() bool { return rt.process.Seat.Process == rt.process }
 
-// perturbsCalls says whether calls are held up, and cut short, by chance.
+// perturbsCalls reports whether calls are randomly delayed and cancelled.
 func (rt *callRuntime) perturbsCalls() bool {
 	r := rt.process.Seat.Cluster
 	return r.Setup.Rough.On && !r.Healed && !rt.closing
@@ -128,7 +128,7 @@ func (rt *callRuntime) Attach(i *watch.Interest, from int64) {
 // Detach implements watch.Port.
 func (rt *callRuntime) Detach(i *watch.Interest) { rt.runInTurn(func() { rt.Watch().Detach(i) }) }
 
-// runInTurn has fn called in a turn that comes soon, after all that was asked for before.
+// runInTurn schedules fn in an upcoming turn, in FIFO order.
 func (rt *callRuntime) runInTurn(fn func()) {
 	if s := rt.running.watches; s != nil {
 		s.runSoon(fn)
@@ -156,19 +156,19 @@ func (rt *callRuntime) Aside(c *serve.Call) { rt.schedule(rt.links[c], true) }
 // Yield implements serve.Host.
 func (rt *callRuntime) Yield() {}
 
-// Lock implements serve.Host. Calls get in each other's way only where they turn to their links.
+// Lock implements serve.Host. No lock is needed, as calls interleave only in Link's methods.
 func (rt *callRuntime) Lock() {}
 
 // Unlock implements serve.Host.
 func (rt *callRuntime) Unlock() {}
 
-// Panicked implements serve.Host. What costs production one call fails a run.
+// Panicked implements serve.Host. A panic fails one call in production, but the whole run here.
 func (rt *callRuntime) Panicked(value any) {
 	r := rt.process.Seat.Cluster
 	r.Fail(r.Panicked(value))
 }
 
-// schedulingDelay is how long it takes until a goroutine gets to run.
+// schedulingDelay draws how long a goroutine waits to run.
 func (rt *callRuntime) schedulingDelay() time.Duration {
 	if !rt.perturbsCalls() {
 		return 0
@@ -177,7 +177,7 @@ func (rt *callRuntime) schedulingDelay() time.Duration {
 	return rt.rng.Duration(0, maxDelays[rt.rng.Weighted([]int{20, 10, 9, 1})])
 }
 
-// schedule has a call run that was woken.
+// schedule queues a woken call.
 func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 	if l == nil || l.scheduled {
 		rt.fail(l, "a call is run by one at a time, until it is finished", "it is to run once more")
@@ -196,7 +196,7 @@ func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 	rt.process.Seat.Host.Do(wait, world.Request, func() { rt.runIfScheduled(l) })
 }
 
-// runImmediate is called when a turn is over. It says whether another one has begun.
+// runImmediate runs the immediate calls after a turn. It reports whether they began another turn.
 func (rt *callRuntime) runImmediate() bool {
 	rt.checkPendingWaits()
 	rt.memberCalled = false
@@ -216,11 +216,11 @@ func (rt *callRuntime) runIfScheduled(l *Link) {
 	}
 }
 
-// run has a call go on until it waits, and looks at what it holds then.
+// run resumes a call until it blocks, and then checks its permit and memory.
 func (rt *callRuntime) run(l *Link, resume func()) {
 	outer := rt.running
 	if rt.running = l; l.watches != nil {
-		rt.api.Watch = l.watches.options // each stream has sizes of its own
+		rt.api.Watch = l.watches.options // each stream has its own limits
 	}
 	resume()
 	if rt.running = outer; outer == nil {
@@ -240,18 +240,18 @@ func (rt *callRuntime) run(l *Link, resume func()) {
 	}
 }
 
-// checkPermits is called when no call runs. A place is taken only by one that was handed it, and woken.
+// checkPermits checks, while no call runs, that only runnable calls hold permits.
 func (rt *callRuntime) checkPermits(last *Link) {
 	if len(rt.runnable) == 0 && rt.api.PlacesTaken() > 0 {
 		rt.fail(last, invariantPermits, "after it has stopped, %d calls have a place or wait for one, and none is to run", rt.api.PlacesTaken())
 	}
 }
 
-// maxInterleavedCalls bounds how many calls run while one is in the middle of its work.
+// maxInterleavedCalls bounds how many calls run in the middle of another's work.
 const maxInterleavedCalls = 6
 
-// interleave has other calls run in the middle of one that runs aside, as other processors do. So
-// they find its place taken.
+// interleave runs other calls in the middle of an offloaded one, as other CPUs would. They then
+// find its permit taken.
 func (rt *callRuntime) interleave(l *Link) {
 	if !l.offloaded || !rt.process.Seat.Cluster.Setup.Rough.On {
 		return
@@ -262,10 +262,10 @@ func (rt *callRuntime) interleave(l *Link) {
 	}
 }
 
-// Close has the calls of a member that has stopped say what they have left to say.
+// Close lets the calls of a stopped member send their last responses.
 func (rt *callRuntime) Close() {
 	rt.closing = true
-	rt.EndTurn() // its last one may have stayed open
+	rt.EndTurn() // its last turn may still be open
 	for _, q := range rt.unanswered() {
 		rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has stopped", q.name)
 	}
@@ -276,7 +276,7 @@ func (rt *callRuntime) Close() {
 	rt.runImmediate()
 }
 
-// activeCalls returns the calls that are not finished, oldest first.
+// activeCalls returns the unfinished calls, oldest first.
 func (rt *callRuntime) activeCalls() []*Link {
 	all := make([]*Link, 0, len(rt.links))
 	for _, l := range rt.links {
@@ -286,7 +286,7 @@ func (rt *callRuntime) activeCalls() []*Link {
 	return all
 }
 
-// describeLeaks says what is left that no client has a use for; empty: nothing is.
+// describeLeaks describes a resource that is held for no client, or returns "".
 func (rt *callRuntime) describeLeaks() string {
 	streams, watchers := 0, 0
 	for _, l := range rt.activeCalls() {

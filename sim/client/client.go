@@ -25,38 +25,38 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Is says whether the value of a reply has a type.
+// Is reports whether the value of a reply has type T.
 func Is[T any](v any) bool {
 	_, ok := v.(T)
 	return ok
 }
 
-// Says says whether an answer is the error with that text.
+// Says reports whether v is an error with the given gRPC message.
 func Says(v any, text string) bool {
 	err, ok := v.(error)
 	return ok && status.Convert(err).Message() == text
 }
 
-// Client is a client of the cluster. It has one request under way at a time. All its requests are in
-// the history.
+// Client is a client of the cluster, with one request in flight at a time. All its requests are in
+// the operation history.
 type Client struct {
 	Connection
-	authRevision uint64 // of users and roles, in the last answer that came from a view
+	authRevision uint64 // from the last response that came from a view
 	Workload     *workload.Generator
-	Op           int   // index in the history of the request under way; -1: none
-	Seen         int64 // the newest revision in an answer
+	Op           int   // history index of the request in flight; -1: none
+	Seen         int64 // the newest revision in a response
 	lastRequest  workload.Request
-	Done         func(ok bool) // what follows a request; nil: the client goes on by itself
-	Audits       uint64        // requests that were made through done
-	// requiresLeader: it wants no answer from a member that knows of no leader.
+	Done         func(ok bool) // called after each request; nil: the client continues by itself
+	Audits       uint64        // requests made through Done
+	// requiresLeader makes a member without a leader refuse the client's requests.
 	requiresLeader bool
-	firstAttempt   bool          // the request that sets out is no earlier one, tried again
+	firstAttempt   bool          // the request being sent is not a retry
 	isLoad         bool          // it belongs to Setup.Load
-	plannable      bool          // a plan can tell its requests, one by one
-	plannedQueue   []*plan.Event // those that wait for it
+	plannable      bool          // a plan can dictate its requests
+	plannedQueue   []*plan.Event // planned requests behind the one in flight
 }
 
-// Add makes a client that may do everything, where there are users, unless somebody takes that away.
+// Add adds a client. In runs with users it has all permissions, unless they are revoked.
 func (r *Clients) Add() *Client {
 	c := r.addAnonymous()
 	names := []string{RootUser, StaffUser, StaffUser}
@@ -67,7 +67,7 @@ func (r *Clients) Add() *Client {
 	return c
 }
 
-// addAnonymous makes a client that never says who it is.
+// addAnonymous adds a client that never authenticates.
 func (r *Clients) addAnonymous() *Client {
 	id := len(r.clients)
 	s := r.World.Stream("client " + strconv.Itoa(id))
@@ -81,19 +81,19 @@ func (r *Clients) addAnonymous() *Client {
 	return c
 }
 
-// RequireLeader sets whether the client wants no response from a member without a leader.
+// RequireLeader sets whether a member without a leader must refuse the client's requests.
 func (c *Client) RequireLeader(on bool) { c.requiresLeader = on }
 
-// Think has the client make its next request after a while.
+// Think schedules the client's next request after a random think time.
 func (c *Client) Think() {
 	d := c.Chance.Duration(0, 2*c.Run.Setup.Think)
 	if c.Chance.Permille(300) {
-		d = c.Chance.Duration(0, 20*time.Millisecond) // bursts are when requests meet
+		d = c.Chance.Duration(0, 20*time.Millisecond) // bursts make requests overlap
 	}
 	c.Run.World.After(d, world.Client, c.sendNext)
 }
 
-// sendNext makes the next request, after a lull if there is one.
+// sendNext sends the next random request, after any quiet period.
 func (c *Client) sendNext() {
 	r := c.Run
 	if wait := r.QuietUntil - r.Now(); wait > 0 {
@@ -116,7 +116,7 @@ func (c *Client) sendNext() {
 	}
 }
 
-// maybeMoveToLearner has a client come to a learner now and then, which refuses most of what it is asked.
+// maybeMoveToLearner occasionally points the client at a learner, which refuses most requests.
 func (c *Client) maybeMoveToLearner() {
 	if c.Run.MembersChange() && c.Run.learnerRNG.Permille(20) {
 		if at := slices.IndexFunc(c.Run.Seats, func(s *cluster.Seat) bool { return s.Learner }); at >= 0 {
@@ -125,7 +125,7 @@ func (c *Client) maybeMoveToLearner() {
 	}
 }
 
-// Send makes a request of the client's member, and returns its place in the history.
+// Send sends a request to the client's member, and returns its index in the history.
 func (c *Client) Send(msg proto.Message, group string) int {
 	e := c.Ask(msg, group)
 	c.Travels(e, msg, group)
@@ -133,7 +133,7 @@ func (c *Client) Send(msg proto.Message, group string) int {
 	return c.Op
 }
 
-// Ask notes a request in the history. It has yet to set out.
+// Ask records a request in the history, and returns its call without sending it.
 func (c *Client) Ask(msg proto.Message, group string) *Call {
 	r := c.Run
 	c.Op = len(r.History)
@@ -163,23 +163,25 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	e.runIfAbandoned = true
 	e.request = &rpcRequest{message: unwrapRequest(msg), path: methodPath(msg), credential: cred, requiresLeader: c.requiresLeader}
 	if compaction, ok := msg.(*pb.CompactionRequest); ok {
-		e.waitsForClients = compaction.GetPhysical() // its answer waits for all that is to be removed, and for those who still read it
+		// it waits for the removal of all versions, and for their readers
+		e.waitsForClients = compaction.GetPhysical()
 	}
 	return e
 }
 
-// startCall has the member serve the request op, in a turn.
+// startCall starts request op at the member. It runs in a turn.
 func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) {
 	r, process := c.Run, e.To.Process
 	cred.recordUse(r)
 	l := e.Open(methodPath(msg), r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address, RequiresLeader: c.requiresLeader}))
 	g, start := &admissionChecker{Client: c, op: op, process: process}, r.status.captureStart(process)
 	start.term = currentTerm
-	checkAbandoned := process.Member.Status().Format >= format.Departures // before that, a copy may come to any leader
+	// in older formats, a copy may reach any leader
+	checkAbandoned := process.Member.Status().Format >= format.Departures
 	var a Answer
 	l.onRequest = func() { g.observeRequest(msg) }
 	l.onResult = func(need call.Need, got call.Result) {
-		// An alarm that is raised in place of the request is not the client's to give up.
+		// The client cannot abandon an alarm that is raised in place of its request.
 		ownRequest := need.Request.GetAlarm() == nil || Is[*pb.AlarmRequest](msg)
 		if g.observeError(got.Err); got.Applied.Index != 0 && checkAbandoned && ownRequest {
 			r.Checks.NotAbandoned(op, got.Applied.Index, e.abandonedAt)
@@ -198,7 +200,7 @@ func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) 
 			a.Response = nil
 		}
 		if errors.Is(err, serve.ErrStalled) {
-			a.index, a.Certain = 0, true // only reads end so
+			a.index, a.Certain = 0, true // only reads are evicted
 		}
 		e.Answer(a)
 	}
@@ -208,7 +210,7 @@ func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) 
 	l.Ask(unwrapRequest(msg))
 }
 
-// handleAnswer takes an answer from a life of a member.
+// handleAnswer records the outcome of request op in the history.
 func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 	r := c.Run
 	o := &r.History[op]
@@ -220,7 +222,8 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 	}
 	o.Err, o.Index, o.Position, o.Incarnation = a.Err, a.index, a.position, uint64(incarnation)
 	if isAnyOf(a.Err, rpctypes.ErrGRPCUserEmpty) && r.tokenMayBeExpired(o.By, r.Now()) {
-		o.By = model.Caller{} // a member that does not know yet that authentication is on takes no notice of such a token
+		// a member that has not yet applied AuthEnable ignores an expired token
+		o.By = model.Caller{}
 	}
 	c.authRevision = a.authRevision
 	switch {
@@ -257,8 +260,9 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 	c.finishOp(op, a.Err == nil)
 }
 
-// retryAfterRestart makes the last request again as soon as the member is back; with leader set, and only one member in the cluster, as soon as it leads. A
-// member that has just started may not know yet what it had promised, so that is a good time to ask it.
+// retryAfterRestart resends the last request as soon as the member is back. With needLeader, it
+// waits until a single member leads. A member that has just started may not have applied all
+// acknowledged writes, so this moment is worth testing.
 func (c *Client) retryAfterRestart(needLeader bool) {
 	var singleMember bool
 	var poll func()
@@ -281,7 +285,7 @@ func (c *Client) retryAfterRestart(needLeader bool) {
 	wait()
 }
 
-// finishOp ends the request under way.
+// finishOp ends the request in flight, and continues with the next.
 func (c *Client) finishOp(op int, ok bool) {
 	c.Op = -1
 	r := c.Run
@@ -300,7 +304,7 @@ func (c *Client) finishOp(op int, ok bool) {
 	if notLogged && c.Chance.Permille(600) {
 		c.Move()
 		if c.Chance.Permille(400) && !r.Quiet && !r.HistoryFull() {
-			// Tries again elsewhere, as client libraries do: a request of its own.
+			// Retry elsewhere, as client libraries do. The retry is a separate operation.
 			c.Send(proto.Clone(c.lastRequest.Message), c.lastRequest.Group)
 			return
 		}
@@ -308,17 +312,17 @@ func (c *Client) finishOp(op int, ok bool) {
 	c.Think()
 }
 
-// Answer is what came of a request.
+// Answer is the outcome of a request.
 type Answer struct {
 	Response    proto.Message
 	Err         error
-	Certain     bool // with err: the request certainly had no effect
-	connRefused bool // there was no member to take the request
+	Certain     bool // with Err: the request certainly had no effect
+	connRefused bool // no member accepted the request
 	index       uint64
 	position    uint32
-	// authRevision is that of users and roles in the view that the answer was made from.
+	// authRevision is that of the view from which the response was read.
 	authRevision uint64
-	// asked, if not nil, is what the answer is to, where the request left that open.
+	// request, if not nil, replaces the request in the history.
 	request proto.Message
 	// by, if not nil, replaces the caller in the history.
 	caller *model.Caller
@@ -328,10 +332,10 @@ type connectionError struct{}
 
 func (connectionError) Error() string { return "connection refused" }
 
-// ErrConnection says that there was no member to take a call.
+// ErrConnection means that no member accepted a call.
 var ErrConnection = connectionError{}
 
-// Hash is what the fingerprint gets of the answer.
+// Hash returns the answer's contribution to the fingerprint.
 func (a Answer) Hash() uint64 {
 	if a.Err != nil {
 		return xxhash.Sum64String(a.Err.Error())
@@ -339,10 +343,10 @@ func (a Answer) Hash() uint64 {
 	return hashOf(a.Response)
 }
 
-// hashBuf is the memory in which hashOf encodes. There is one run at a time.
+// hashBuf is hashOf's buffer. Only one run executes at a time.
 var hashBuf []byte
 
-// hashOf is what a fingerprint gets of an answer.
+// hashOf returns a hash of m's deterministic encoding.
 func hashOf(m proto.Message) uint64 {
 	var err error
 	hashBuf, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(hashBuf[:0], m)
@@ -352,7 +356,7 @@ func hashOf(m proto.Message) uint64 {
 	return xxhash.Sum64(hashBuf)
 }
 
-// unwrapRequest is a request as the history has it.
+// unwrapRequest returns a request as the history records it.
 func unwrapRequest(m proto.Message) proto.Message {
 	if s, ok := m.(workload.Streamed); ok {
 		return s.RangeRequest
@@ -360,7 +364,7 @@ func unwrapRequest(m proto.Message) proto.Message {
 	return m
 }
 
-// newAnswer is how a call has come through the gate. It lacks the response.
+// newAnswer converts a call's outcome to an Answer, without the response.
 func (r *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnly bool) Answer {
 	a := Answer{Err: err, index: o.Applied.Index, position: o.Applied.Position}
 	if o.View != nil {
@@ -371,17 +375,17 @@ func (r *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnl
 	if err == nil {
 		return a
 	}
-	refused := o.Status.ID == 0 // by validation: there is no outcome at all
+	refused := o.Status.ID == 0 // failed validation, so there is no outcome
 	noSpace := errors.Is(err, rpctypes.ErrGRPCNoSpace)
 	if noSpace && o.Applied.Response != nil {
-		a.index, a.position = 0, 0 // what stands there is the alarm, in place of the request
+		a.index, a.position = 0, 0 // that entry is the alarm, not the request
 	}
 	if isMemoryError(err) {
-		a.index = 0 // it says nothing of the state
+		a.index = 0 // independent of the state
 	}
 	a.Certain = readOnly || refused || noSpace || o.Applied.Index != 0 || node.CertainlyNotApplied(err)
 	if r.checkValueError(s, err) {
-		a.index, a.Certain = 0, readOnly // what was to be written is written, and only the answer lacks a value
+		a.index, a.Certain = 0, readOnly // any write was applied; only the response lacks a value
 	}
 	return a
 }

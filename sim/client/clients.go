@@ -1,6 +1,8 @@
-// Package client is how clients reach the members of a simulated run, and what they saw there:
-// connections, calls and streams, the door's side of each call, and the records that Judge holds to
-// the log. What clients want is in package actor.
+// Package client connects simulated clients to the members, and records their observations. It has
+// the connections, calls and streams, the server side of each call, and the operation history that
+// Judge checks against the Raft log. Package actor defines the clients' behaviour.
+//
+// All code runs on the simulator's goroutine. Code that enters a member runs in one of its turns.
 package client
 
 import (
@@ -32,7 +34,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Clients are those of one run.
+// Clients holds all clients of one run.
 type Clients struct {
 	*cluster.Cluster
 	Checks *check.Checks
@@ -40,56 +42,58 @@ type Clients struct {
 	Damage *damage.Ledger
 	records
 
-	// Gate is that of all members, but for their tokens. MemoryShort shrinks their budgets.
+	// Gate admits calls at all members, which differ only in their tokens. MemoryShort shrinks
+	// their budgets.
 	Gate        *call.Gate
 	MemoryShort bool
 
-	// Quiet has clients make no requests. So does QuietUntil, up to that time.
+	// Quiet stops new requests. QuietUntil stops them until that time.
 	Quiet      bool
 	QuietUntil int64
 	Calm       Calm
-	// Compacted is the newest revision that a client was told to be compacted. All clients make
-	// requests about it.
+	// Compacted is the newest compaction revision acknowledged to any client. All clients draw
+	// revisions around it.
 	Compacted int64
 
-	// Plan decides in the place of a seed; nil: none does. Part is the one that is being added.
+	// Plan, if not nil, replaces the seed's choices. Part names the part of the run being added.
 	Plan  *plan.Plan
 	Notes *plan.Notes
 	Part  string
 	planState
 
-	// OnPut and OnAnswer, unless nil, are told of each new put of the mix, and of each success.
+	// OnPut and OnAnswer, unless nil, are called for each new put of the mix and each successful
+	// request.
 	OnPut    func(c *Client, op int, put *pb.PutRequest)
 	OnAnswer func(op int)
-	// Unsettled each say what some client still waits for; empty: nothing.
+	// Unsettled functions describe a client's pending work, or return "".
 	Unsettled []func() string
 
 	clients        []*Client
 	Watchers       []*Watcher
 	Sessions       []*Session
 	status         *statusChecker
-	transport      *http2Transport // nil: no call goes as bytes
-	learnerRNG     *prng.Source    // draws which clients come to a learner
+	transport      *http2Transport // nil in runs without HTTP/2
+	learnerRNG     *prng.Source    // draws which clients call a learner
 	conflictAborts map[string]int
 
-	// Passwords are those that the administrator has set last. proved is when somebody was first
-	// given a token that says so. tokens has the last use of each: who logs in twice in a second gets
-	// the same one. All are looked up, never ranged.
+	// Passwords are the latest that the administrator has set. firstLogin is when each caller first
+	// requested a token. tokenLastUse is by token, as two logins in one second yield the same one.
+	// None of the maps is iterated.
 	Passwords    map[string]string
 	firstLogin   map[model.Caller]int64
 	tokenLastUse map[string]*int64
 	secrets      fakeSecrets
-	// Refounded is when the members began a new cluster, in which old tokens are void; 0: never.
+	// Refounded is when a new cluster was bootstrapped, which invalidates old tokens; 0: never.
 	Refounded int64
 }
 
-// records are what clients saw.
+// records holds the clients' observations.
 type records struct {
 	History linearizability.History
 	// sent and succeeded count the requests that use up Setup.OpsMost: all but detcd's own calls
 	// and the load.
 	sent, succeeded int
-	// Groups are those of the keys of each operation in the history.
+	// Groups has the key group of each operation in the history.
 	Groups     []string
 	Watches    []*watches.Record
 	Leases     []*leases.Record
@@ -103,7 +107,7 @@ type records struct {
 	accesses []*access.Call
 }
 
-// New lets clients reach a cluster that has no seats yet.
+// New returns the clients of a cluster, which must not have members yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
 	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
@@ -141,17 +145,17 @@ func New(checks *check.Checks) *Clients {
 	return r
 }
 
-// processState is the door of a member in one life.
+// processState is the client API state of one process.
 type processState struct {
 	runtime *callRuntime
 	leader  leaderState
-	// encodings are what the streams of watches share.
+	// encodings are shared by the watch streams.
 	encodings watch.Encodings
 }
 
 func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }
 
-// CloseDoor ends a member that has stopped, as its process does: whoever has asked is answered.
+// CloseDoor gracefully shuts down a stopped member's client API server: every call gets a response.
 func (r *Clients) CloseDoor(p *cluster.Process, done func()) {
 	stateOf(p).runtime.Close()
 	p.Seat.Process, p.Seat.Stopping = nil, false
@@ -159,7 +163,7 @@ func (r *Clients) CloseDoor(p *cluster.Process, done func()) {
 	r.transport.drain(p, done)
 }
 
-// Holds says what a member has left that no client has a use for; empty: nothing.
+// Holds describes a resource that a member has leaked, or returns "".
 func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
 // AddMix adds the clients that make the requests of the mix.
@@ -176,7 +180,7 @@ func (r *Clients) AddMix() {
 	}
 }
 
-// Idle says whether no client waits for anything.
+// Idle reports whether no client has pending work.
 func (r *Clients) Idle() bool {
 	return !slices.ContainsFunc(r.clients, func(c *Client) bool { return c.Op >= 0 }) &&
 		!slices.ContainsFunc(r.Watchers,
@@ -184,11 +188,11 @@ func (r *Clients) Idle() bool {
 		!slices.ContainsFunc(r.Unsettled, func(describe func() string) bool { return describe() != "" })
 }
 
-// Ended says whether clients are to begin nothing more, as trouble is over.
+// Ended reports whether clients must start no new work, outside the fault and steady-state phases.
 func (r *Clients) Ended() bool { return r.Healed && !r.Calm.On }
 
-// HistoryFull says whether the workload has used up its requests. Failed ones count only against
-// a much larger limit, which ends a run whose cluster is down for most of the time.
+// HistoryFull reports whether the workload has used up its requests. Failed ones count only against
+// a much larger limit, which ends a run whose cluster is mostly down.
 func (r *Clients) HistoryFull() bool {
 	if r.Calm.On {
 		return len(r.History) >= r.Calm.OpsMost
@@ -196,20 +200,22 @@ func (r *Clients) HistoryFull() bool {
 	return r.succeeded >= r.Setup.OpsMost || r.sent >= 4*r.Setup.OpsMost
 }
 
-// Settling says whether the members are to come to the same state, and to the newest format version: no downgrade may hold that up.
+// Settling reports whether the members must converge on one state and the newest format version. No
+// downgrade may delay that.
 func (r *Clients) Settling() bool { return r.Healed || r.Quiet }
 
-// serveWithin is how long after the last fault every member must serve. agreeWithin is how long after the last request all members must have the
-// same state. Both leave time for several elections, time-outs and snapshots.
+// ServeWithin is how soon after the last fault every member must serve. AgreeWithin is how soon
+// after the last request all must have the same state. Both allow several elections, timeouts and
+// snapshots.
 const (
 	ServeWithin = 60 * time.Second
 	AgreeWithin = 30 * time.Second
 )
 
-// AuditKey is what audits write.
+// AuditKey is the key that audits write.
 const AuditKey = "a/audit"
 
-// Waiting are the operations that have no end yet.
+// Waiting returns the operations in flight.
 func (r *Clients) Waiting() (s linearizability.Subject) {
 	for _, c := range r.clients {
 		if c.Op >= 0 {
@@ -219,7 +225,8 @@ func (r *Clients) Waiting() (s linearizability.Subject) {
 	return s
 }
 
-// Positions says how far each member is and who waits, where a run does not come to rest.
+// Positions describes each member's progress and each waiting client, for a run that does not
+// settle.
 func (r *Clients) Positions() (text string) {
 	for _, s := range r.Seats {
 		if s.Process == nil {
@@ -256,7 +263,8 @@ func (r *Clients) Positions() (text string) {
 	return text
 }
 
-// checkValueError says whether a member has answered that it can't read a value, and holds it to that.
+// checkValueError reports whether err is about an unreadable value. If the member's values are
+// undamaged, it fails the run.
 func (r *Clients) checkValueError(s *cluster.Seat, err error) bool {
 	var valueErr *statemachine.ValueError
 	if !errors.As(err, &valueErr) {

@@ -14,38 +14,38 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Connection is a client's way to the members. What it carries comes late, or not at all. A Call ends with its answer; a stream is
-// what stays open.
+// Connection is a client's route to the members. It delays and loses messages. It carries calls,
+// which end with their reply, and streams, which stay open.
 type Connection struct {
 	Run    *Clients
 	ID     int // the client's number
 	Chance *prng.Source
-	At     *cluster.Seat // the member that it leads to
+	At     *cluster.Seat // the current endpoint
 	Who    *identity
-	Part   string      // of the run that has added it; empty: the run itself
-	Told   *plan.Event // the line of the plan for the call that comes next; nil: there is none
-	// Address is where members see it come from. quits is how many of a thousand of its calls it
-	// gives up at some step, in a rough run.
+	Part   string      // the part of the run that added it, if any
+	Told   *plan.Event // the plan's event for the next call, or nil
+	// Address is the client's address as members see it. Quits is the permille of its calls that it
+	// cancels at a random step, with Setup.Rough.
 	Address string
 	Quits   int
-	// StallsFor is for how long at most the client leaves each response unread.
+	// StallsFor is the longest that the client leaves a response unread.
 	StallsFor time.Duration
-	// MinPatience is the least time for which the client waits for a response.
+	// MinPatience is the minimum timeout of a call.
 	MinPatience time.Duration
 	// Retries marks a client that identifies as clientv3, which an unhealthy member redirects.
 	// WatchRequiresLeader makes its watches require a leader.
 	Retries, WatchRequiresLeader bool
 }
 
-// Move has the connection lead to another member, or to the same one again.
+// Move picks a random endpoint, possibly the same.
 func (c *Connection) Move() { c.At = c.Run.PickMember(c.Chance) }
 
-// PickMember draws the member that a client goes to: any of them, or one of the few that clients know of (Setup.Asked).
+// PickMember draws an endpoint from all members, or from the first Setup.Asked.
 func (r *Clients) PickMember(rng *prng.Source) *cluster.Seat {
 	n := rng.Intn(len(r.Seats))
 	if r.Setup.Asked > 0 {
 		n %= r.Setup.Asked
-		for range r.Seats { // all that they know of may stay down
+		for range r.Seats { // all known endpoints may stay down
 			if !r.Seats[n].Absent && !r.Seats[n].Closed {
 				break
 			}
@@ -68,71 +68,71 @@ func (r *Clients) PickMember(rng *prng.Source) *cluster.Seat {
 
 func isAbsent(s *cluster.Seat) bool { return s.Absent }
 
-// Delay is how long a message is under way.
+// Delay draws the latency of a message.
 func (c *Connection) Delay() time.Duration {
 	fair := &c.Run.Setup.Fair
 	return c.Chance.Duration(fair.DelayLeast, fair.DelayMost)
 }
 
-// drawLoss says whether a message is lost: now and then, while there is trouble.
+// drawLoss draws whether a message is lost. None is once the faults are healed.
 func (c *Connection) drawLoss() bool {
 	lost := c.Chance.Permille(c.Run.Setup.ClientLoss)
 	return lost && !c.Run.Healed
 }
 
-// Reply is what came of a call. Where it is neither got nor refused nor lost, the client's patience ended before anything came.
+// Reply is the outcome of a call. If none of Got, Refused and Lost is set, the client timed out.
 type Reply struct {
-	Value       any    // what the member answered
-	Got         bool   // it did
-	Refused     bool   // there was no member to take the call, so it certainly had no effect
-	Lost        bool   // the connection was lost, or the member has given the call up
-	incarnation uint32 // the life of the member that answered
-	Entry       uint64 // of the log, that a visit was applied with; 0: none
-	diskStalled bool   // in a calm time: its disk had not finished a write of the log for an election timeout
+	Value       any    // the response or error
+	Got         bool   // the member replied
+	Refused     bool   // no member accepted the call, so it had no effect
+	Lost        bool   // the connection broke, or the member abandoned the call
+	incarnation uint32 // of the member that replied
+	Entry       uint64 // Raft log index at which the call was applied, or 0
+	diskStalled bool   // steady state only: a WAL write was pending for an election timeout
 }
 
-// Call is one call on its way to a member, and the answer on its way back.
+// Call is one RPC, from the client to a member and back.
 type Call struct {
 	conn *Connection
 	To   *cluster.Seat
-	// start begins the call in a turn of the member. answer follows, unless the member ends.
+	// start runs in a turn of the member. Answer follows, unless the member exits.
 	start func(*Call)
-	// Over is told what came of the call, once. After that it is nil.
+	// Over is called once with the outcome, and is nil afterwards.
 	Over func(Reply)
-	// Leaves, unless nil, sees the answer as it sets out.
+	// Leaves, unless nil, is called when the member sends the reply.
 	Leaves func(Reply)
-	// runIfAbandoned: the member carries the call out also where it comes when the client has given up. Others are dropped then, as by a door that finds
-	// the stream gone.
+	// runIfAbandoned executes the call even if it arrives after the client gave up. Other calls are
+	// then dropped, like a reset stream.
 	runIfAbandoned bool
-	// waitsForClients: the call waits for other clients, so it may take any time.
+	// waitsForClients exempts the call from latency bounds, as it waits for other clients.
 	waitsForClients bool
-	// Hasty: its client does not wait for long enough to be owed an answer.
+	// Hasty marks a call whose timeout is too short to expect a response.
 	Hasty bool
-	// Hears, unless nil, is given each message of the answer as it leaves the member.
+	// Hears, unless nil, is called with each response message as the member sends it.
 	Hears func(proto.Message)
-	// cancelled, unless nil, is called as the member learns that the client has gone.
+	// onCancel, unless nil, is called when the member learns that the client has gone.
 	onCancel         func()
-	startedAt        int64         // when the client's patience began
+	startedAt        int64         // when the timeout began
 	startIncarnation uint32        // of the member, at that time
-	minHeader        replicas.Told // the least that the answer's header may say
+	minHeader        replicas.Told // lower bounds for the response header
 
 	There, Back         time.Duration
 	LostThere, lostBack bool
 
-	// request is what the client says, for a call that can go as bytes. bytes is the call as bytes; nil: it goes as it is.
+	// request is set if the call can use HTTP/2, and wire if it does.
 	request *rpcRequest
 	wire    *http2Call
 	timeout time.Duration
 
-	Link         *Link  // once the call has begun
-	Epoch        uint32 // the life of the member in which it began
-	appliedIndex uint64 // of the log, that the call was applied with; 0: none
-	// abandonedAt is when the client's patience ended, after the call had begun; 0: it has not.
+	Link         *Link  // nil until the call starts
+	Epoch        uint32 // the incarnation in which it started
+	appliedIndex uint64 // Raft log index at which it was applied, or 0
+	// abandonedAt is when the client gave up on the started call, or 0.
 	abandonedAt int64
 }
 
-// Ended implements node.Patience. The member knows at once, as it does of a deadline.
-// End tells the client what came of the call, unless it was told before.
+// Ended implements node.Patience. The member sees at once that the client gave up, as with a
+// deadline.
 func (e *Call) Ended() error {
 	if e.abandonedAt != 0 {
 		return call.ErrClientLate
@@ -145,7 +145,7 @@ func (e *Call) TimeLeft() time.Duration {
 	return max(e.timeout-time.Duration(e.conn.Run.Now()-e.startedAt), 1)
 }
 
-// NewCall makes a call ready that has yet to set out. The client's patience begins now.
+// NewCall prepares a call without sending it. The timeout starts now.
 func (c *Connection) NewCall(timeout time.Duration, begin func(*Call), done func(Reply)) *Call {
 	e := &Call{conn: c, To: c.At, start: begin, Over: done, startedAt: c.Run.Now(), startIncarnation: c.At.Host.Epoch()}
 	e.minHeader = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(e.startIncarnation))
@@ -156,21 +156,22 @@ func (c *Connection) NewCall(timeout time.Duration, begin func(*Call), done func
 	return e
 }
 
-// SetOut takes the call to its member.
+// SetOut sends the call to its member.
 func (e *Call) SetOut() {
 	if !e.conn.Run.transport.trySend(e) {
 		e.Travel(e.Arrive, e.Refuse)
 	}
 }
 
-// Travel has arrive called in a turn of the member, or refuse if there is no member then.
+// Travel schedules the request's arrival in a turn of the member, or refuse if the member is down
+// then.
 func (e *Call) Travel(onArrival, refuse func()) {
 	if !e.LostThere {
 		e.To.Host.Visit(e.There, world.Request, onArrival, refuse)
 	}
 }
 
-// Arrive has the member carry the call out. It is called in a turn.
+// Arrive starts the call at the member. It runs in a turn.
 func (e *Call) Arrive() {
 	if e.To.Process == nil || e.Over == nil && !e.runIfAbandoned {
 		return
@@ -183,7 +184,7 @@ func (e *Call) Arrive() {
 	e.start(e)
 }
 
-// Open makes the call at its member, in a turn.
+// Open creates the call's server side. It runs in a turn.
 func (e *Call) Open(path string, caller call.Caller) *Link {
 	l := e.conn.Link(e.To.Process, path, caller)
 	e.Link, l.deadline, l.Quit = l, e, e.GiveUp
@@ -195,7 +196,7 @@ func (e *Call) Open(path string, caller call.Caller) *Link {
 	return l
 }
 
-// sendMessage takes one message of the answer to the client, in a turn.
+// sendMessage sends one response message to the client. It runs in a turn.
 func (e *Call) sendMessage(m proto.Message) {
 	if e.wire != nil && e.wire.renewals == nil {
 		e.wire.stream.sendResponse(func() {})
@@ -205,7 +206,7 @@ func (e *Call) sendMessage(m proto.Message) {
 	}
 }
 
-// Answer takes what came of the call to the client, in a turn.
+// Answer sends the call's outcome to the client. It runs in a turn.
 func (e *Call) Answer(value any) {
 	r, m := e.conn.Run, e.To.Process.Member
 	if err, failed := value.(error); failed {
@@ -220,7 +221,7 @@ func (e *Call) Answer(value any) {
 	}
 }
 
-// cancel tells the call that its client has gone, in a turn.
+// cancel notifies the server side that the client has gone. It runs in a turn.
 func (e *Call) cancel() {
 	if e.Link != nil && !e.Link.finished && e.onCancel != nil {
 		e.onCancel()
@@ -228,7 +229,7 @@ func (e *Call) cancel() {
 	e.Link.cancel()
 }
 
-// Refuse tells the client that there is no member.
+// Refuse fails the call with a refused connection.
 func (e *Call) Refuse() {
 	if e.wire != nil {
 		e.wire.respond(Reply{Refused: true})
@@ -244,7 +245,7 @@ func (e *Call) sendReply(reply Reply) {
 	e.conn.Run.World.After(e.Back, world.Answer, func() { e.End(reply) })
 }
 
-// GiveUp ends the client's patience.
+// GiveUp cancels the call, as on a timeout.
 func (e *Call) GiveUp() {
 	if e.Epoch != 0 && e.abandonedAt == 0 {
 		e.abandonedAt = e.conn.Run.Now()
@@ -257,7 +258,7 @@ func (e *Call) GiveUp() {
 	e.End(Reply{})
 }
 
-// End tells the client what came of the call, unless it was told before.
+// End delivers the outcome to the client, at most once.
 func (e *Call) End(reply Reply) {
 	if done := e.Over; done != nil {
 		e.Over = nil
@@ -266,26 +267,26 @@ func (e *Call) End(reply Reply) {
 	}
 }
 
-// Stream is a connection that stays open, to a member in one life of it. What goes one way keeps its order.
+// Stream is a streaming call to one process of a member. Each direction preserves order.
 type Stream struct {
 	conn           *Connection
 	To             *cluster.Seat
 	Res            *cluster.Process
-	lastRequestAt  time.Duration // when the last request arrives at the member
-	lastResponseAt time.Duration // when the last answer arrives at the client
-	inFlight       int           // requests and answers on their way
-	wire           *http2Stream  // the stream as bytes; nil: it goes as it is
-	// Open makes the call at the member, as the first request comes there. link is nil until then.
+	lastRequestAt  time.Duration // arrival time at the member
+	lastResponseAt time.Duration // arrival time at the client
+	inFlight       int           // requests and responses
+	wire           *http2Stream  // nil without HTTP/2
+	// Open creates the server side when the first request arrives. link is nil until then.
 	Open func() *Link
 	link *Link
-	// closedByClient: the client has hung up. cut: it knows that the member has ended the stream.
+	// closedByServer is set only when the client learns of it.
 	closedByClient, closedByServer bool
 }
 
-// OpenStream opens a stream to the connection's member, which must be there.
+// OpenStream opens a stream to the connection's member, which must be running.
 func (c *Connection) OpenStream() *Stream { return &Stream{conn: c, To: c.At, Res: c.At.Process} }
 
-// AsBytes has the stream go as bytes, in runs where calls do, to a method of the API.
+// AsBytes moves the stream to HTTP/2, in runs that use it. path is the gRPC method.
 func (s *Stream) AsBytes(path string, cred credential) {
 	if transport := s.conn.Run.transport; transport != nil {
 		s.wire = transport.openStream(s.conn, s.To, &rpcRequest{path: path, credential: cred})
@@ -293,15 +294,15 @@ func (s *Stream) AsBytes(path string, cred credential) {
 	}
 }
 
-// processAlive says whether the member does.
+// processAlive reports whether the stream's process still runs.
 func (s *Stream) processAlive() bool { return s.To.Process == s.Res }
 
-// Stands says whether it does, and the client has not lost the stream.
+// Stands reports whether the stream is still open and its process runs.
 func (s *Stream) Stands() bool {
 	return s.processAlive() && !s.closedByServer && (s.wire == nil || !s.wire.clientClosed)
 }
 
-// Ask takes a request to the member, if that still lives then.
+// Ask sends a request, which is lost if the process exits first.
 func (s *Stream) Ask(r proto.Message) {
 	if s.wire != nil {
 		s.inFlight++
@@ -315,7 +316,7 @@ func (s *Stream) Ask(r proto.Message) {
 	s.runInTurn(s.lastRequestAt, func() { s.handleRequest(r) })
 }
 
-// handleRequest hands a request to the stream's call, in a turn.
+// handleRequest passes a request to the stream's call. It runs in a turn.
 func (s *Stream) handleRequest(r proto.Message) {
 	if s.closedByClient {
 		return
@@ -330,7 +331,7 @@ func (s *Stream) handleRequest(r proto.Message) {
 	s.link.deliver(r)
 }
 
-// Finish has the member end the stream, and tells the client.
+// Finish ends the stream from the member's side, and notifies the client.
 func (s *Stream) Finish(err error, onArrival func()) {
 	if s.wire != nil {
 		s.wire.finish(err, onArrival)
@@ -352,12 +353,12 @@ func (s *Stream) HangUp() {
 	}
 }
 
-// Settled says whether the stream stands, and nothing is on its way.
+// Settled reports whether the stream is open and idle.
 func (s *Stream) Settled() bool {
 	return s.Stands() && s.inFlight == 0 && (s.link == nil || s.link.idle())
 }
 
-// runInTurn has fn called in a turn of the member at a time, if it still lives then.
+// runInTurn schedules fn in a turn of the member, unless its process exits first.
 func (s *Stream) runInTurn(at time.Duration, fn func()) {
 	s.inFlight++
 	s.To.Host.Do(at-s.conn.Run.World.Now(), world.Request, func() {
@@ -366,7 +367,7 @@ func (s *Stream) runInTurn(at time.Duration, fn func()) {
 	})
 }
 
-// Answer takes the response that the call has just sent to the client.
+// Answer delivers the call's latest response to the client.
 func (s *Stream) Answer(_ proto.Message, onArrival func()) {
 	if s.wire != nil {
 		s.inFlight++
@@ -384,17 +385,18 @@ func (s *Stream) Answer(_ proto.Message, onArrival func()) {
 	})
 }
 
-// nextArrival returns the time d from now, but not before an earlier one: what goes one way keeps its order.
+// nextArrival returns the time d from now, but not before last, which preserves order.
 func (s *Stream) nextArrival(last, d time.Duration) time.Duration {
 	return max(last, s.conn.Run.World.Now()+d)
 }
 
-// Look looks after the stream some time later.
+// Look schedules the client's next poll of the stream.
 func (s *Stream) Look(done func()) {
 	s.conn.Run.World.After(s.conn.Chance.Duration(10*time.Millisecond, 500*time.Millisecond), world.Client, done)
 }
 
-// IsOpen says whether clients are let in: to a new member they are once its own state says that it is one. Else its door is closed.
+// IsOpen reports whether a member accepts clients. A joining member does once its own state lists
+// it.
 func IsOpen(s *cluster.Seat) bool {
 	if s.Closed {
 		return false
@@ -408,8 +410,9 @@ func IsOpen(s *cluster.Seat) bool {
 	return member
 }
 
-// Serves says whether the member takes streams: learners do not.
+// Serves reports whether the member accepts streams. Learners do not.
 func Serves(s *cluster.Seat) bool { return IsOpen(s) && !s.Process.Member.Status().Learner }
 
-// Deserted says whether clients stay away from the member, since it was removed. One that can't find out goes on, and never hears anything new. While there is trouble, clients go there, too.
+// Deserted reports whether clients avoid a removed member, which may keep running with stale state
+// if it never learns of its removal. In the fault phase they still call it.
 func Deserted(s *cluster.Seat) bool { return s.Cluster.Healed && s.Removed }

@@ -12,31 +12,31 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// statusChecker is what is known of the members, and what they say of themselves is held to.
+// statusChecker checks the members' reports about themselves against the simulator's knowledge.
 type statusChecker struct {
 	run          *Clients
-	leaderByTerm map[uint64]uint64 // by term; looked up, never ranged
+	leaderByTerm map[uint64]uint64 // never iterated
 }
 
 const invariantStatus = "a member tells the truth about itself"
 
-// callStart is how a member was as a call began.
+// callStart is a member's state when a call started.
 type callStart struct {
-	// term is the oldest that a header may have: a call takes several steps, and its header may be
-	// of any of them. It is 0 at a member that has yet to join or found its cluster.
+	// term is the oldest that the response header may have, as the header may come from any step of
+	// the call. It is 0 before the member joins or bootstraps.
 	term      uint64
 	published int // see cluster.Process
 }
 
-// currentTerm is an outset's term where the header has to be of the moment of the answer.
+// currentTerm, as callStart.term, requires the term at the time of the response.
 const currentTerm = math.MaxUint64
 
 func (f *statusChecker) captureStart(process *cluster.Process) callStart {
 	return callStart{process.Member.Status().Term, process.Published}
 }
 
-// checkResponse sees an answer as a member gives it, in a turn. index is the last entry applied in the state
-// that the answer was made from; 0: nobody says.
+// checkResponse checks a response as the member sends it, in a turn. index is the applied index of
+// the state that it was read from, or 0 if unknown.
 func (f *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, start callStart) {
 	m, ok := value.(proto.Message)
 	if !ok || s.Process == nil {
@@ -90,7 +90,8 @@ func (f *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 	}
 }
 
-// checkMemberList holds a list of all members to what is known of them. Its answer is at least as new as what the member has applied, also what it has published itself.
+// checkMemberList checks a member list against the membership at index. The list must also reflect
+// the client URLs that the member has published.
 func (f *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResponse, index uint64, published int, failf func(string, ...any)) {
 	roster := f.run.Rosters.At(index)
 	if len(r.GetMembers()) != len(roster.Voters)+len(roster.Learners) {
@@ -102,7 +103,7 @@ func (f *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResp
 		}
 	}
 	if f.run.MembersChange() {
-		return // members are moved, too
+		return // peer URLs change too
 	}
 	for _, m := range r.GetMembers() {
 		if !slices.ContainsFunc(f.run.Seats, func(s *cluster.Seat) bool {

@@ -14,11 +14,11 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// leaderState is what a member knew of leaders in one life, by its own clock.
+// leaderState is one process's knowledge of the leader, by its own clock.
 type leaderState struct {
 	leader  port.MemberID
-	since   port.Instant // when it came to know this one, or lost the last one, or began
-	changes int          // how often it has come to know one
+	since   port.Instant // when it started, lost its leader, or found one again
+	changes int          // how often it has learned of a new leader
 }
 
 func (s *leaderState) update(leader port.MemberID, now port.Instant) {
@@ -33,32 +33,32 @@ func (s *leaderState) update(leader port.MemberID, now port.Instant) {
 	}
 }
 
-// admissionChecker holds a member to what a client has asked for, and to what a learner refuses.
+// admissionChecker checks one request's require-leader option, and that learners refuse it if they
+// must.
 type admissionChecker struct {
 	*Client
 	op      int
 	process *cluster.Process
-	// As the member took the request: it had to refuse it as a learner, and knew this of leaders.
+	// The member's state when it received the request.
 	learnerMustRefuse bool
 	leaderAtRequest   leaderState
-	// When the member said that there is no leader, if it has, and what it knew then.
+	// When the member reported ErrGRPCNoLeader, if it did, and its state then.
 	refusedAt       port.Instant
 	leaderAtRefusal leaderState
 }
 
-// observeRequest is called as the member takes the request.
+// observeRequest is called when the member receives the request.
 func (g *admissionChecker) observeRequest(msg proto.Message) {
 	g.learnerMustRefuse, g.leaderAtRequest = g.process.Member.Status().Learner && !servedByLearners(msg), stateOf(g.process).leader
 }
 
-// observeError is given the member's word at the end of a wait. The call may take it much later.
+// observeError is called with the member's result of a wait. The call may consume it much later.
 func (g *admissionChecker) observeError(err error) {
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 		g.refusedAt, g.leaderAtRefusal = g.process.Seat.Host.Clock().Now(), stateOf(g.process).leader
 	}
 }
 
-// check is given the answer.
 func (g *admissionChecker) check(a Answer) {
 	subject := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
 	if problem := g.checkRequireLeader(a); problem != "" {
@@ -71,8 +71,7 @@ func (g *admissionChecker) check(a Answer) {
 	}
 }
 
-// checkRequireLeader says what is wrong with an answer, if the client asks for a leader, or is refused
-// for want of one.
+// checkRequireLeader describes how an answer violates the require-leader rules, or returns "".
 func (g *admissionChecker) checkRequireLeader(a Answer) string {
 	if g.refusedAt == 0 {
 		g.observeError(a.Err)
@@ -96,7 +95,7 @@ func (g *admissionChecker) checkRequireLeader(a Answer) string {
 	return ""
 }
 
-// servedByLearners says whether learners have to serve a request.
+// servedByLearners reports whether learners must serve a request.
 func servedByLearners(msg proto.Message) bool {
 	switch r := msg.(type) {
 	case *pb.RangeRequest:

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// observeReply sees what came of a call of any service.
+// observeReply records the outcome of any call, and checks its response header.
 func (r *Clients) observeReply(e *Call, reply Reply) {
 	r.Calm.recordReply(e, reply, r.Now())
 	response, _ := reply.Value.(proto.Message)
@@ -32,7 +32,7 @@ func (r *Clients) observeReply(e *Call, reply Reply) {
 	}
 }
 
-// leaseIDsIn are the leases that an answer names.
+// leaseIDsIn returns the lease ids in a response.
 func leaseIDsIn(response proto.Message) []int64 {
 	if l, is := response.(interface{ GetID() int64 }); is {
 		return []int64{l.GetID()}
@@ -40,7 +40,8 @@ func leaseIDsIn(response proto.Message) []int64 {
 	return nil
 }
 
-// isMembershipResponse says whether an answer is of the Cluster service, or of a request for another leader. These tell no revision.
+// isMembershipResponse reports whether a response is from the Cluster service or MoveLeader. These
+// carry no revision.
 func isMembershipResponse(response proto.Message) bool {
 	switch response.(type) {
 	case *pb.MemberListResponse, *pb.MemberAddResponse, *pb.MemberPromoteResponse, *pb.MemberUpdateResponse, *pb.MemberRemoveResponse, *pb.MoveLeaderResponse:
@@ -49,7 +50,8 @@ func isMembershipResponse(response proto.Message) bool {
 	return false
 }
 
-// dependsOnLeader says whether an answer depends on a leader. Reads and transactions may do, or be from a state that is at hand; they are not judged by that.
+// dependsOnLeader reports whether a response always requires a leader. Reads and transactions may
+// be served from local state, so they do not count.
 func dependsOnLeader(response proto.Message) bool {
 	switch response.(type) {
 	case *pb.PutResponse, *pb.DeleteRangeResponse, *pb.CompactionResponse, *pb.LeaseGrantResponse, *pb.LeaseRevokeResponse, *pb.LeaseKeepAliveResponse,

@@ -23,39 +23,39 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Passwords are those that anybody ever has.
+// Passwords lists all passwords that users can have.
 var Passwords = []string{"open", "sesame", "12345"}
 
-// The users of a run. Root and staff may do everything that clients do, if nobody takes it away from staff; the others may do this and that.
+// The privileged users. Both have all permissions that clients need, unless staff's are revoked.
 const (
 	RootUser  = "root"
 	StaffUser = "staff"
 )
 
-// Guests are the users with few rights.
+// Guests are the users with few permissions.
 var Guests = []string{"ann", "bob", "eve"}
 
-// identity is a user that a client acts as: it shows the token that it was given last, and logs in again where that is void. Nil: the run has no users.
+// identity is the user that a client acts as. It sends its latest token, and logs in again when
+// that is invalid. It is nil in runs without users.
 type identity struct {
 	run     *Clients
 	rng     *prng.Source
 	name    string
 	current credential
 	old     []credential
-	// loginClient makes the logins. busy: one is under way, or comes soon.
+	// loginClient sends the logins. loginPending is set while one is scheduled or in flight.
 	loginClient  *Client
 	loginPending bool
-	// loginFailed: the last login had no success.
-	loginFailed bool
+	loginFailed  bool
 	// unavailable is the member that failed the last login as unavailable, or nil.
 	unavailable *cluster.Seat
 }
 
-// credential is a token, and what it proves.
+// credential is a token and the caller that it identifies.
 type credential struct {
 	Token   string
 	caller  model.Caller
-	lastUse *int64 // true time of its last use, or of its first where that is what counts; nil: there is no token
+	lastUse *int64 // simulated time of the last use, or of issue for a signed token; nil: no token
 }
 
 // ActAs gives a client a user, in runs that have any.
@@ -67,7 +67,7 @@ func (r *Clients) ActAs(c *Connection, stream string, names ...string) {
 	c.Who = &identity{run: r, rng: s, name: names[s.Intn(len(names))]}
 }
 
-// Show is the token that a client sends with a call: at times an old one.
+// Show returns the token for the next call, occasionally an old one.
 func (i *identity) Show() credential {
 	if i == nil {
 		return credential{}
@@ -87,27 +87,28 @@ func (i *identity) Show() credential {
 }
 
 const (
-	// tokenSlack is how much shorter than it should a token may last: members count whole seconds.
+	// tokenSlack is how early a token may expire, as members count whole seconds.
 	tokenSlack = 2 * time.Second
-	// tokenCheckDelay is how long after a call has come its member may still look at the token.
+	// tokenCheckDelay is how long after a call's arrival the member may still check its token.
 	tokenCheckDelay = 12 * time.Second
 )
 
-// recordUse notes that a member sees the token. It lasts for longer then, unless it says itself when it ends.
+// recordUse records that a member sees the token. That extends its lifetime, unless it is signed.
 func (c credential) recordUse(r *Clients) {
 	if c.lastUse != nil && !r.Setup.SignedTokens {
 		*c.lastUse = r.Now()
 	}
 }
 
-// tokenMayBeExpired says whether a token may have run out by a true time. A member knows only of the uses that it has seen.
+// tokenMayBeExpired reports whether a token may have expired by the simulated time at. A member
+// knows only the uses that it has seen.
 func (r *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
 	issuedAt, known := r.firstLogin[caller]
 	expired := known && (at-issuedAt > int64(r.Setup.TokenTTL-tokenSlack) || issuedAt <= r.Refounded)
 	return verdict.ExpiredToken.If(&r.Counts, expired || caller.Revision == 0 && caller.User != "")
 }
 
-// Introduce has a client log in, where there are users, so that its next request is not refused for that.
+// Introduce logs a client in, in runs with users, so that its next request is authenticated.
 func (r *Clients) Introduce(c *Client) bool {
 	if !r.Setup.Users {
 		return true
@@ -126,7 +127,7 @@ func (r *Clients) Introduce(c *Client) bool {
 	return loggedIn
 }
 
-// Heard has the client log in where it was told that it is nobody.
+// Heard schedules a login if err reports a missing or invalid token.
 func (i *identity) Heard(err error) {
 	if i == nil || i.loginPending || !isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty) {
 		return
@@ -139,7 +140,7 @@ func (i *identity) scheduleLogin(maxDelay time.Duration) {
 	i.run.World.After(i.rng.Duration(0, maxDelay), world.Client, i.login)
 }
 
-// login shows a password: the one that the administrator has set last, or at times another one.
+// login authenticates with the latest password, or occasionally a random one.
 func (i *identity) login() {
 	r := i.run
 	if r.HistoryFull() && !r.Healed {
@@ -161,7 +162,7 @@ func (i *identity) login() {
 	req := &pb.AuthenticateRequest{Name: i.name, Password: r.Passwords[i.name]}
 	guessPermille := 150
 	if i.loginFailed {
-		guessPermille = 500 // nobody may know whether the last change of the password had an effect
+		guessPermille = 500 // the last password change may have an unknown outcome
 	}
 	if i.rng.Permille(guessPermille) || req.Password == "" {
 		req.Password = Passwords[i.rng.Intn(len(Passwords))]
@@ -195,7 +196,7 @@ func (i *identity) login() {
 	op = c.Send(req, "")
 }
 
-// fakeSecrets is the part of the gate that needs chance and time. Here it needs neither.
+// fakeSecrets is a deterministic and instant call.Secrets.
 type fakeSecrets struct{ rng *prng.Source }
 
 var _ call.Secrets = fakeSecrets{}
@@ -221,7 +222,7 @@ func (s fakeSecrets) Key() string {
 	return hex.EncodeToString(b)
 }
 
-// newGate is the gate of one life of a member: it knows of the tokens that it has seen.
+// newGate returns the gate of one process, which has its own token cache.
 func (r *Clients) newGate() *call.Gate {
 	if !r.Setup.Users {
 		return r.Gate
@@ -239,20 +240,20 @@ func (r *Clients) newGate() *call.Gate {
 	return &g
 }
 
-// callAuth is how a call that is not in the history comes into a member, in a turn.
+// callAuth is the caller and the access record of a call outside the operation history.
 type callAuth struct {
 	Who call.Caller
-	// Over notes what came of the call. The first word counts.
+	// Over records the call's outcome. Only its first use counts.
 	Over func(err error)
 	Call *access.Call // nil in a run without users
 }
 
-// Enter takes a request to a member.
+// Enter records a request's arrival at a member, for the access check. It runs in a turn.
 func (c *Connection) Enter(process *cluster.Process, request proto.Message) callAuth {
 	return c.EnterWith(c.Shown(), process, request)
 }
 
-// EnterWith is Enter for a request whose stream has shown its token already.
+// EnterWith is Enter for a request whose stream has already sent its token.
 func (c *Connection) EnterWith(cred credential, process *cluster.Process, request proto.Message) callAuth {
 	r := c.Run
 	if c.Who == nil {
@@ -275,15 +276,16 @@ func appliedIndex(m *node.Member) uint64 {
 	return index
 }
 
-// OfIdentity says whether an error is about who the caller is, or what it may do.
+// OfIdentity reports whether err is an authentication or permission error.
 func OfIdentity(err error) bool {
 	return isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// isAnyOf says whether an error is one of etcd's, with whatever code: the services for locks and elections have their own.
+// isAnyOf reports whether err has the message of one of targets. It ignores the code, as the lock
+// and election services use their own.
 func isAnyOf(err error, targets ...error) bool {
 	return err != nil && slices.ContainsFunc(targets, func(target error) bool { return rpctypes.ErrorDesc(target) == rpctypes.ErrorDesc(err) })
 }
 
-// Shown is the token with which the call comes that a member begins now.
+// Shown returns the token of the call that the member is starting.
 func (c *Connection) Shown() credential { return c.Run.transport.credential(c.Who) }

@@ -11,15 +11,15 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Invoke makes a call that is not in the history of requests, such as a renewal of a lease, or one
-// of the lock or election service. The value of its reply is an error, or the last message.
+// Invoke makes a call outside the operation history, such as a lease renewal or a lock or election
+// call. The reply's value is an error or the last message.
 func (c *Connection) Invoke(timeout time.Duration, r proto.Message, done func(Reply)) {
 	e := c.Prepare(timeout, r, done)
 	e.Planned(r)
 	e.SetOut()
 }
 
-// Prepare is visit for a call that has yet to set out.
+// Prepare is like Invoke, but does not send the call.
 func (c *Connection) Prepare(timeout time.Duration, r proto.Message, done func(Reply)) *Call {
 	e := c.NewCall(timeout, func(e *Call) {
 		process := e.To.Process
@@ -57,24 +57,24 @@ func (c *Connection) Prepare(timeout time.Duration, r proto.Message, done func(R
 	return e
 }
 
-// ServeHere makes a call for a client on the member's own machine, in a turn.
+// ServeHere makes a call from the member's own host. It runs in a turn.
 func (r *Clients) ServeHere(p *cluster.Process, caller call.Caller, request proto.Message, done func(error)) {
 	l := (&Connection{Run: r, ID: localClientID}).Link(p, methodPath(request), caller)
 	l.Finished = done
 	l.Ask(request)
 }
 
-// localClientID is the number of such clients.
+// localClientID is the client id of ServeHere's calls.
 const localClientID = ObserverIDs + 991
 
-// keepAliveCall is a stream of renewals at its member.
+// keepAliveCall is the server side of a LeaseKeepAlive stream.
 type keepAliveCall struct {
 	*Link
-	// Owed are told what comes of each request, in order. An error ends the stream.
+	// Owed has a callback for each pending request, in order. An error ends the stream.
 	Owed []func(proto.Message, error)
 }
 
-// NewKeepAlive makes l such a stream. ended is called last.
+// NewKeepAlive wraps l as a LeaseKeepAlive stream. onFinished is called last.
 func NewKeepAlive(l *Link, onFinished func(error)) *keepAliveCall {
 	ka := &keepAliveCall{Link: l}
 	next := func(m proto.Message, err error) {
@@ -94,5 +94,5 @@ func NewKeepAlive(l *Link, onFinished func(error)) *keepAliveCall {
 	return ka
 }
 
-// KeepAlivePath is the method of a stream of renewals.
+// KeepAlivePath is the gRPC method of lease renewals.
 const KeepAlivePath = pb.Lease_LeaseKeepAlive_FullMethodName

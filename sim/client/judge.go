@@ -27,11 +27,11 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// porcupineTimeout is never reached. The limit on steps ends a search, alike on every machine.
+// porcupineTimeout is never reached. A step limit ends the search, identically on every machine.
 const porcupineTimeout = 24 * time.Hour
 
-// Judge holds the whole history to what was promised. picture draws one that porcupine has found
-// wrong.
+// Judge checks the whole operation history against the API's guarantees. visualize draws a history
+// that porcupine has rejected.
 func (r *Clients) Judge() (visualize func(io.Writer) error) {
 	c := r.Checks
 	r.Judging = true
@@ -81,7 +81,7 @@ func (r *Clients) Judge() (visualize func(io.Writer) error) {
 			r.Violated(check())
 		}
 	}
-	// Also where the witness has found something: a picture helps.
+	// Run porcupine even after a violation, as its visualization helps.
 	ops := requests.Settle(truth.Effective(), requests.WithServed(truth, r.History))
 	ops = slices.DeleteFunc(ops, func(o linearizability.Operation) bool { return isFloodPut(o.Request) })
 	report, v := requests.CheckPorcupine(ops, func(i int) string {
@@ -112,9 +112,10 @@ func (r *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability.
 	return v
 }
 
-// leaseSlack is how long a leader that can commit may take to learn of a lease and to have its end, or a checkpoint, applied: some ticks and a commit.
-// With slow disks a commit takes several times as long as the pause between two entries: it waits for the write under way and for its own, on
-// the leader and on a follower.
+// leaseSlack is how long a leader that can commit may take to learn of a lease and apply its expiry
+// or checkpoint: some ticks and a commit. With slow disks a commit takes several times the gap
+// between two entries, as it waits for the write in flight and its own, on the leader and on a
+// follower.
 const leaseSlack = 6 * check.TenureGap
 
 func (r *Clients) leaseBounds() leases.Bounds {
@@ -123,10 +124,11 @@ func (r *Clients) leaseBounds() leases.Bounds {
 		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: r.Now()}
 }
 
-// isServiceRequest says whether a request in the log may be one that a member makes on behalf of a call of the lock or election service.
+// isServiceRequest reports whether a member may have proposed r for a lock or election call, or a
+// lease expiry.
 func isServiceRequest(r *pb.InternalRaftRequest) bool {
 	switch {
-	case r.GetLeaseRevoke() != nil: // leases end by themselves
+	case r.GetLeaseRevoke() != nil: // leases expire
 		return true
 	case r.GetTxn() != nil:
 		return comparesQueueKey(r.GetTxn().GetCompare())
@@ -140,24 +142,24 @@ func comparesQueueKey(compares []*pb.Compare) bool {
 	return len(compares) == 1 && IsQueueKey(compares[0].GetKey())
 }
 
-// IsQueueKey says whether a key is one of the lock's or the election's queue.
+// IsQueueKey reports whether a key is in the lock's or the election's queue.
 func IsQueueKey(key []byte) bool {
 	return bytes.HasPrefix(key, LockName) || bytes.HasPrefix(key, ElectionName)
 }
 
-// memberRequestGroup is the group of the keys of a request that a member has made.
+// memberRequestGroup returns the key group of a request that a member proposed.
 func memberRequestGroup(m proto.Message) string {
 	key := []byte(nil)
 	switch r := m.(type) {
 	case *pb.TxnRequest:
 		if len(r.GetCompare()) == 0 {
-			return "" // none of theirs: the run has failed already
+			return "" // not a member's request: the run has already failed
 		}
 		key = r.GetCompare()[0].GetKey()
 	case *pb.DeleteRangeRequest:
 		key = r.GetKey()
 	default:
-		return "" // the end of a lease
+		return "" // a lease expiry
 	}
 	if bytes.HasPrefix(key, LockName) {
 		return LockGroup
@@ -165,22 +167,22 @@ func memberRequestGroup(m proto.Message) string {
 	return electionGroup
 }
 
-// FloodKey is where the keys begin that only a flood writes, and those who ask beside it.
+// FloodKey is the prefix of the keys that only a flood and its concurrent probes write.
 var FloodKey = []byte("flood/")
 
-// IsFlood says whether a request in the log is of a flood, or of those who ask beside it.
+// IsFlood reports whether a logged request belongs to a flood or its concurrent probes.
 func IsFlood(r *pb.InternalRaftRequest) bool {
 	return bytes.HasPrefix(r.GetPut().GetKey(), FloodKey) || r.Alarm != nil
 }
 
-// isFloodPut is isFlood for a request as the history has it.
+// isFloodPut is IsFlood for a request in the history.
 func isFloodPut(m proto.Message) bool {
 	put, ok := m.(*pb.PutRequest)
 	return ok && bytes.HasPrefix(put.GetKey(), FloodKey)
 }
 
-// isAutomaticRequest says whether a request of the log may be one that a member has made by itself, to keep the store small or to raise or end the alarm for space. The oldest format versions don't tell
-// whose a request is.
+// isAutomaticRequest reports whether r may be an auto-compaction, or a member's own change of a
+// NOSPACE alarm. The oldest format versions do not record a request's origin.
 func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 	compacts := c.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
 	clearsAlarm := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
@@ -189,7 +191,8 @@ func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 	return (compacts || clearsAlarm || raisesAlarm) && model.CallerOf(r).User == ""
 }
 
-// compactionSlack is how long a leader that can commit may take for a compaction that is due. Where it can't be proposed for a moment, it is tried again after a tenth of the interval.
+// compactionSlack is how long a leader that can commit may take for a due compaction. A failed
+// proposal is retried after a tenth of the interval.
 const compactionSlack = 2 * leaseSlack
 
 func (r *Clients) compactionBounds() space.History {
@@ -198,11 +201,12 @@ func (r *Clients) compactionBounds() space.History {
 		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
 }
 
-// maxConflictAborts is how often a request may be put off. Each time its keys are contested for four times
-// as long as its way has taken, and a run has not that many revisions.
+// maxConflictAborts is how often a request may be aborted on a conflict. Each abort reserves its
+// keys for four times as long as the attempt took, and no run has that many revisions.
 const maxConflictAborts = 4
 
-// countConflictAbort counts how often a request of the rivals was put off. Each is known by what it puts.
+// countConflictAbort counts the aborts of a hot-key transaction, identified by the value that it
+// puts.
 func (r *Clients) countConflictAbort(a linearizability.Applied) {
 	ops := a.Request.GetTxn().GetSuccess()
 	if len(ops) == 0 || !bytes.Equal(ops[0].GetRequestPut().GetKey(), RivalKey) {
@@ -216,5 +220,5 @@ func (r *Clients) countConflictAbort(a linearizability.Applied) {
 	}
 }
 
-// RivalKey is what each request of the rivals puts.
+// RivalKey is the key that each hot-key transaction puts.
 var RivalKey = []byte("z/rival")

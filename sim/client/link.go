@@ -18,8 +18,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Link adds checks and a rough client to a frontend.Link. Its owner sets the functions that it
-// needs, and then gives it the client's first message. All of it happens in turns.
+// Link is the server side of a call: a frontend.Link with checks, and a client that may stall or
+// cancel. Its owner sets the callbacks, and then delivers the first request. All methods run in
+// turns.
 type Link struct {
 	front   frontend.Link
 	runtime *callRuntime
@@ -27,17 +28,17 @@ type Link struct {
 	method  *frontend.Method
 	caller  call.Caller
 	seq     int
-	watches *watchStream // nil: it is no stream of watches
-	wire    *http2Stream // whose windows it has to mind; nil: there are none
+	watches *watchStream // nil except for watch streams
+	wire    *http2Stream // applies flow control; nil without HTTP/2
 
-	// deadline may end before the member is told that the client has left; nil: it does not.
+	// deadline, if not nil, may expire before the member learns that the client has gone.
 	deadline node.Patience
-	// clientPresent says whether the client is still there.
+	// clientPresent reports whether the client still wants the call.
 	clientPresent func() bool
-	// Quit has the client go away; nil: it is not one that does.
+	// Quit makes the client cancel the call. It is nil if the client never does.
 	Quit func()
-	// These may be nil. taken is told that the call takes a request, and heard what its member
-	// answers, also when the call is over. made sees an answer as the call hands it over, and sent
+	// Callbacks; only Finished is required. onResult gets the member's result of each wait, even
+	// after the call has finished. onResponse gets a response when the call produces it, and Sent
 	// when its last piece has left.
 	onRequest        func()
 	onResult         func(call.Need, call.Result)
@@ -46,31 +47,32 @@ type Link struct {
 	Finished         func(error)
 
 	inbox [][]byte
-	// sendClosed: no more requests come. left: the member knows that the client has gone.
+	// sendClosed means that no more requests follow, and cancelled that the member knows the client
+	// has gone.
 	started, sendClosed, cancelled, finished bool
-	// scheduled: it is to run. aside: it does so aside.
+	// offloaded is set if the call was scheduled through serve.Host.Aside.
 	scheduled, offloaded bool
-	// waiting: it has said what it waits for or works at, and not yet that this is over.
+	// waiting is set between Awaits and Resumed.
 	waiting bool
-	// pendingWaits is how many things it has asked that its member has not answered.
+	// pendingWaits counts the call's waits that the member has not answered.
 	pendingWaits int
-	// The response that is being sent moves from unread to encoded, and is then decoded into out.
+	// The response being sent moves from unread to encoded, and is then decoded.
 	unread  frontend.Message
 	encoded *bytes.Buffer
 	decoded proto.Message
 	sending bool
-	// The client reads nothing until stalled. alarm is when the call is woken for that.
+	// The client reads nothing until stalledUntil. The call's wakeup is scheduled for wakeAt.
 	stalledUntil, wakeAt time.Duration
 	// stalledAt is since when Push has found the client stalled, or 0.
 	stalledAt port.Instant
 	blocking  blockingStall
-	// stepsUntilQuit is after how many more steps the client goes away; 0: it does not.
+	// stepsUntilQuit counts down to the client's cancellation; 0: never.
 	stepsUntilQuit int
 }
 
 var _ serve.Link = (*Link)(nil)
 
-// Link makes a call of a client's ready, at a member that lives.
+// Link creates the server side of a call, in a running process.
 func (c *Connection) Link(process *cluster.Process, path string, caller call.Caller) *Link {
 	rt := stateOf(process).runtime
 	rt.callCount++
@@ -90,13 +92,13 @@ func (c *Connection) Link(process *cluster.Process, path string, caller call.Cal
 	return l
 }
 
-// Ask hands over the client's only request, or its last ones.
+// Ask delivers the client's last requests, and half-closes the call.
 func (l *Link) Ask(requests ...proto.Message) {
 	l.sendClosed = true
 	l.deliver(requests...)
 }
 
-// deliver hands over requests. The first one begins the call.
+// deliver queues requests. The first one starts the call.
 func (l *Link) deliver(requests ...proto.Message) {
 	for _, r := range requests {
 		if l.wire != nil {
@@ -118,14 +120,14 @@ func (l *Link) deliver(requests ...proto.Message) {
 	rt.run(l, func() { rt.api.Begin([]*serve.Call{&l.front.Call}, nil) })
 }
 
-// wake does nothing where there is no call, or no member any more.
+// wake wakes the call, unless l is nil or its process has exited.
 func (l *Link) wake() {
 	if l != nil && l.runtime.alive() {
 		l.front.Call.Wake()
 	}
 }
 
-// cancel tells the call, if there is one, that its client has gone.
+// cancel notifies the call, if any, that its client has gone.
 func (l *Link) cancel() {
 	if l != nil {
 		l.cancelled = true
@@ -133,8 +135,8 @@ func (l *Link) cancel() {
 	}
 }
 
-// maybeQuit is a moment at which a rough client may go away. That happens more often to a call that has
-// a place for long work, or waits for one.
+// maybeQuit is a point at which the client may cancel. That is more likely while the call holds or
+// awaits a permit, or awaits memory.
 func (l *Link) maybeQuit() {
 	if l.Quit == nil || l.cancelled || l.finished || !l.runtime.perturbsCalls() {
 		return
@@ -147,24 +149,25 @@ func (l *Link) maybeQuit() {
 	}
 }
 
-// yield is step for a moment in the middle of the call's work.
+// yield is a point in the call's work at which the client may cancel and other calls may run.
 func (l *Link) yield() {
 	l.maybeQuit()
 	l.runtime.interleave(l)
 }
 
-// idle says whether the call has nothing to do that it knows of.
+// idle reports whether the call has no pending work.
 func (l *Link) idle() bool {
 	_, waits := l.front.Call.Place()
 	return !l.scheduled && !l.sending && !waits && !l.front.Call.Memory().Waits && len(l.inbox) == 0
 }
 
-// StallFor has the client read nothing for a while.
+// StallFor stops the client from reading for d.
 func (l *Link) StallFor(d time.Duration) {
 	l.stalledUntil = max(l.stalledUntil, l.conn.Run.World.Now()+d)
 }
 
-// pollStall says whether the client takes nothing now. Then the call is woken when it does.
+// pollStall reports whether the client is not reading, and may start a random stall. It schedules a
+// wakeup for the stall's end.
 func (l *Link) pollStall() bool {
 	rt, now := l.runtime, l.conn.Run.World.Now()
 	switch {
@@ -243,7 +246,7 @@ func (l *Link) Tell(out []watch.Response) (int, error) {
 	return l.front.Tell(out[:1])
 }
 
-// readSome takes a piece of the response, and decodes that once it is whole.
+// readSome reads a piece of the response, and decodes the response once it is complete.
 func (l *Link) readSome() error {
 	if err := l.unread.WriteSome(l.encoded); err != nil || l.unread.Left() > 0 {
 		return err
@@ -327,7 +330,7 @@ func (l *Link) Resumed(uint64) {
 	l.maybeQuit()
 }
 
-// checkWaitPairing holds a call to what a door that traces it relies on.
+// checkWaitPairing checks that Awaits and Resumed alternate, as tracing relies on that.
 func (l *Link) checkWaitPairing(waiting bool) {
 	if l.waiting == waiting {
 		l.runtime.fail(l, "each wait of a call begins once, and ends once", "one begins (%v), or ends, for the second time", waiting)
@@ -342,8 +345,8 @@ func (l *Link) Decided(o *call.Outcome, err error) {
 	}
 }
 
-// linkStream is the frontend.ByteStream below a Link. Clients see what they decode from the product's
-// bytes, whether or not these cross a connection.
+// linkStream is the frontend.ByteStream below a Link. Clients decode production's bytes, whether or
+// not these cross a connection.
 type linkStream struct{ *Link }
 
 func (t linkStream) Receive() (message []byte, received bool, err error) {

@@ -19,7 +19,7 @@ const loadGroups = 64
 type load struct {
 	run *Clients
 	rng *prng.Source
-	// conn holds the member and the login that all its clients share.
+	// conn holds the endpoint and the user that all its clients share.
 	conn Connection
 	idle []*Client
 	// created counts the keys that each group has so far.
@@ -85,7 +85,8 @@ func (l *load) send(c *Client) {
 	c.Send(request, fmt.Sprint("L", group))
 }
 
-// nextRequest draws a request. Transactions fill a group's keys first; creates is how many it has then.
+// nextRequest draws a request. Transactions first fill a group's keys; creates is the resulting
+// count.
 func (l *load) nextRequest(group int) (request proto.Message, creates int) {
 	s := &l.run.Setup
 	keys := (s.Load.Keys + loadGroups - 1) / loadGroups

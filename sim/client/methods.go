@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// responseTypes is by frontend.Method.Index. methodsByRequest has the methods with one response per
-// request; it is looked up, never ranged.
+// responseTypes is indexed by frontend.Method.Index. methodsByRequest has the methods with one
+// response per request, and is never iterated.
 var responseTypes, methodsByRequest = func() (
 	types []protoreflect.MessageType, byRequest map[protoreflect.FullName]*frontend.Method,
 ) {
@@ -26,7 +26,7 @@ var responseTypes, methodsByRequest = func() (
 	return types, byRequest
 }()
 
-// methodPath is the method that a call with this request calls.
+// methodPath returns the gRPC method for a request.
 func methodPath(request proto.Message) string {
 	switch request.(type) {
 	case workload.Streamed:
@@ -37,7 +37,7 @@ func methodPath(request proto.Message) string {
 	return methodsByRequest[request.ProtoReflect().Descriptor().FullName()].Path
 }
 
-// isReadOnly says whether a request has no effect, however it ends.
+// isReadOnly reports whether a request has no effect, whatever its outcome.
 func isReadOnly(request proto.Message) bool {
 	switch request.(type) {
 	case *pb.RangeRequest, workload.Streamed, *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest,
@@ -48,12 +48,13 @@ func isReadOnly(request proto.Message) bool {
 	return isInspectRequest(request)
 }
 
-// isInspectRequest says whether a request is one of detcd's own calls.
+// isInspectRequest reports whether a request belongs to detcd's own API.
 func isInspectRequest(request proto.Message) bool {
 	return request.ProtoReflect().Descriptor().ParentFile() == inspectpb.File_inspect_proto
 }
 
-// nopRecorder implements call.Recorder for a member without metrics, to which all writes are recent.
+// nopRecorder implements call.Recorder for a member without metrics, to which all writes are
+// recent.
 type nopRecorder struct{}
 
 func (nopRecorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
@@ -64,7 +65,7 @@ func (nopRecorder) Others() []*inspectpb.Numbers { return nil }
 
 func (nopRecorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
-// stackPool implements serve.Pool. The last one that was put is the next.
+// stackPool is a LIFO serve.Pool.
 type stackPool []any
 
 func (s *stackPool) Put(x any) { *s = append(*s, x) }

@@ -11,14 +11,14 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// A plan tells changes of the members, and moves of the leader:
+// A plan can hold membership changes and leadership transfers:
 //
 //	4s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
 //	6s client who=steward at=m1 added=0 MemberPromoteRequest
 //	8s client who=steward at=m0 member=m2 MemberRemoveRequest
 //
-// Ids change with what was before. So a line names a founder by its name, and another member by how
-// many were added before it.
+// Member ids depend on earlier events. So a line identifies an initial member by name, and a later
+// one by the number added before it.
 
 const membershipOperatorName, MemberChoice, AddedChoice = "steward", "member", "added"
 
@@ -27,7 +27,7 @@ func isMembershipRequest(m proto.Message) bool {
 	return adds || MemberIn(m) != nil
 }
 
-// MemberIn returns the field by which a request names a member; nil: it has none.
+// MemberIn returns a request's member id field, or nil.
 func MemberIn(m proto.Message) *uint64 {
 	switch r := m.(type) {
 	case *pb.MemberPromoteRequest:
@@ -42,7 +42,7 @@ func MemberIn(m proto.Message) *uint64 {
 	return nil
 }
 
-// membershipEvent is the line of a plan for a steward's call.
+// membershipEvent returns the plan event for a membership call.
 func (e *Call) membershipEvent(request proto.Message) *plan.Event {
 	r, n := e.conn.Run, e.planEvent(membershipOperatorName, proto.Clone(request))
 	id := MemberIn(n.Request)
@@ -58,14 +58,14 @@ func (e *Call) membershipEvent(request proto.Message) *plan.Event {
 	return n
 }
 
-// A plan tells an operator's downgrades, defragmentations and backups, too:
+// A plan can also hold downgrades, defragmentations and backups:
 //
 //	4s client who=operator at=m1 DefragmentRequest
 
-// operatorName is what a plan calls who asks for these.
+// operatorName is the sender of maintenance requests in a plan.
 const operatorName = "operator"
 
-// IsUpkeep says whether a request of a plan is an operator's.
+// IsUpkeep reports whether m is an operator's maintenance request.
 func IsUpkeep(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.DowngradeRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:

@@ -18,23 +18,22 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// Beside the requests that are in the history, a plan tells calls of the services for leases, locks
-// and elections. Each is about a lease, and so belongs to the session that has it. (watches: see
-// planwatch.go.)
+// Besides the requests in the operation history, a plan holds lease, lock and election calls. Each
+// belongs to the session that owns its lease. For watches, see planwatch.go.
 
-// planCalls are the sessions that make the calls of a plan.
+// planCalls sends a plan's session and watch calls. Its maps are never iterated.
 type planCalls struct {
 	run *Clients
-	// sessions are looked up by their leases, leaders by their keys; never ranged.
+	// sessions is keyed by lease id.
 	sessions map[int64]*Session
-	leaders  map[string][]*v3electionpb.LeaderKey // those that were elected with a key, in order
-	// releasing are the leases whose place in a queue is being given up. That may take away the next
-	// one, too, so they ask for none until it is answered. Looked up only.
+	leaders  map[string][]*v3electionpb.LeaderKey // by key, in order of election
+	// releasing has the leases with an unlock or resignation in flight. That may also delete the
+	// lease's next queue key, so the lease does not queue again until the response.
 	releasing map[int64]bool
-	watchers  map[string]*planWatcher // looked up by the names that the plan gives them, never ranged
+	watchers  map[string]*planWatcher // by their names in the plan
 }
 
-// isSessionRequest says whether a request belongs to one of these services.
+// isSessionRequest reports whether m is a lease, lock or election call outside the history.
 func isSessionRequest(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.LeaseKeepAliveRequest, *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest,
@@ -45,21 +44,21 @@ func isSessionRequest(m proto.Message) bool {
 	return false
 }
 
-// heldChoice marks the request for a lease by a session, which is held to what it sees of it.
+// heldChoice marks a session's lease grant. The session's observations of the lease are checked.
 const heldChoice = "held"
 
-// grant has a session of its own ask for a lease, for a planned client.
+// grant requests a lease in a new session, for a planned client.
 func (p *planCalls) grant(c *Client, r *pb.LeaseGrantRequest) {
 	s := p.newSession(c, r.GetID())
 	p.sessions[r.GetID()] = s
 	s.Grant(r, func(bool) {
-		s.Abandon() // the plan tells the renewals
+		s.Abandon() // the plan dictates the renewals
 		c.Done = nil
 		c.sendNextPlanned()
 	})
 }
 
-// revoke has the session of a lease end it. It returns false where there is none.
+// revoke revokes a lease through its session. It returns false if there is none.
 func (p *planCalls) revoke(c *Client, r *pb.LeaseRevokeRequest) bool {
 	s := p.sessions[r.GetID()]
 	if s != nil {
@@ -78,7 +77,8 @@ func (p *planCalls) newSession(c *Client, lease int64) *Session {
 	return &Session{Client: c, Calls: calls}
 }
 
-// sessionFor returns the session of a lease. Where nobody was granted that, somebody only asks about it.
+// sessionFor returns a lease's session. For a lease that was never granted, it creates one that
+// only queries.
 func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 	s := p.sessions[lease]
 	if s == nil {
@@ -90,7 +90,7 @@ func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 	return s
 }
 
-// send makes a call.
+// send makes the call of a plan event.
 func (p *planCalls) send(e *plan.Event) {
 	r := p.run
 	to, err := r.ToldSeat(e)
@@ -150,30 +150,30 @@ func (p *planCalls) send(e *plan.Event) {
 		l := p.leaderKey(e, q.GetLeader())
 		if lease, held := p.release(l.GetKey(), l.GetRev()); held {
 			session(lease).Resign(l, p.releaseCallback(lease))
-		} else if lease != 0 { // that is over, and must have no effect
+		} else if lease != 0 { // a stale key, which must have no effect
 			session(lease).Resign(l, func(bool) {})
 		}
 	}
 }
 
-// timeoutChoice is how long a client waits for a lock, or to be elected.
+// timeoutChoice is how long a client waits for a lock or an election.
 const timeoutChoice = "for"
 
-// formerChoice is how many elections ago somebody was elected who still says so. (A plan does not go
-// by the revision, which changes with what was before.)
+// formerChoice selects a stale leader key, by the number of elections since. A plan cannot use the
+// revision, which depends on earlier events.
 const formerChoice = "former"
 
-// leaderKey is the leader key that an event means.
+// leaderKey returns the leader key that an event refers to.
 func (p *planCalls) leaderKey(e *plan.Event, key *v3electionpb.LeaderKey) *v3electionpb.LeaderKey {
 	all := p.leaders[string(key.GetKey())]
-	former, _ := strconv.Atoi(e.Value(formerChoice)) // none: the last one
+	former, _ := strconv.Atoi(e.Value(formerChoice)) // absent: the latest
 	if n := len(all) - 1 - former; n >= 0 && n < len(all) {
 		return all[n]
 	}
 	return key
 }
 
-// electionsSince is how many times a lease was elected after the election that a leader key names.
+// electionsSince returns how often key's lease was elected after key's revision.
 func (r *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 	later := make(map[int64]bool)
 	for _, rec := range r.Locks {
@@ -184,9 +184,9 @@ func (r *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 	return len(later)
 }
 
-// release notes that whoever has a place in a queue gives it up now. It returns the lease in question;
-// held says whether it had the place, and waits for no other. The revision is that of an election; a
-// lock has none.
+// release records that the owner of a queue key releases it now, and returns its lease. held
+// reports whether the lease owned the key and has no other acquisition pending. revision is that of
+// an election, or 0 for a lock.
 func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool) {
 	answered := func(rec *locks.Record) bool {
 		return rec.Outcome == linearizability.Answered && bytes.Equal(rec.Key, key)
@@ -210,7 +210,7 @@ func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool)
 	return lease, held
 }
 
-// releaseCallback is what follows when a place was given up.
+// releaseCallback returns the callback of an unlock or resignation.
 func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 	return func(answered bool) {
 		if answered {
@@ -219,7 +219,7 @@ func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 	}
 }
 
-// ToldSeat is the member that a plan's event names.
+// ToldSeat returns the member that a plan event names.
 func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 	name := e.Value("at")
 	if name == "" {
@@ -232,7 +232,8 @@ func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 	return s, err
 }
 
-// Planned has a call that is not in the history be as its plan says, or notes it.
+// Planned applies the plan to a call outside the operation history, or records the call in the
+// plan.
 func (e *Call) Planned(request proto.Message) {
 	if event := e.conn.Told; event != nil {
 		e.conn.Told = nil
@@ -267,14 +268,14 @@ func (e *Call) Planned(request proto.Message) {
 	r.Notes.InPlaceOf(r.Sessions[at].Part, n)
 }
 
-// applyPlan has a call travel as its plan says.
+// applyPlan sets the call's latencies and losses from a plan event.
 func (e *Call) applyPlan(event *plan.Event) {
 	minDelay := e.conn.Run.Setup.Fair.DelayLeast
 	e.There, e.Back = event.Time("there", minDelay), event.Time("back", minDelay)
 	e.LostThere, e.lostBack = event.Value("lost-there") == plan.Yes, event.Value("lost-back") == plan.Yes
 }
 
-// planEvent is the line of a plan for a call.
+// planEvent returns the plan event that describes the call.
 func (e *Call) planEvent(name string, request proto.Message) *plan.Event {
 	r := e.conn.Run
 	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}

@@ -15,10 +15,10 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// followsPlan says whether a plan tells what the client does.
+// followsPlan reports whether a plan dictates the client's requests.
 func (c *Client) followsPlan() bool { return c.plannable && c.Run.Plan != nil }
 
-// sendPlanned makes a request that the plan tells, as soon as the one before it is over.
+// sendPlanned sends a planned request, as soon as the previous one has ended.
 func (c *Client) sendPlanned(e *plan.Event) {
 	r := c.Run
 	if c.Op >= 0 {
@@ -51,7 +51,7 @@ func (c *Client) sendPlanned(e *plan.Event) {
 	}
 }
 
-// sendNextPlanned makes the next request that has waited for the one before.
+// sendNextPlanned sends the next queued request of the plan.
 func (c *Client) sendNextPlanned() {
 	if len(c.plannedQueue) > 0 {
 		e := c.plannedQueue[0]
@@ -60,7 +60,7 @@ func (c *Client) sendNextPlanned() {
 	}
 }
 
-// Travels has a call of a client be as its plan says, or notes how it is.
+// Travels applies the plan to a client's call, or records the call in the plan.
 func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 	r := c.Run
 	if c.followsPlan() {
@@ -81,10 +81,10 @@ func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 		n.Choose("group", group)
 	}
 	if _, put := msg.(*pb.PutRequest); put && c.firstAttempt && r.OnPut != nil {
-		n.Choose("echo", plan.Yes) // others may read what it writes
+		n.Choose("echo", plan.Yes) // other clients may read the key back
 	}
 	if _, streamed := msg.(workload.Streamed); streamed {
-		// It decides how long each piece is under way.
+		// The RNG state decides each chunk's latency.
 		n.Choose(plan.RestName, strconv.FormatUint(c.Chance.State(), 16))
 	}
 	r.makeRevisionRelative(n)
@@ -100,16 +100,16 @@ func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 	r.Notes.InPlaceOf(c.Part, n)
 }
 
-// isSession says whether a client is that of a session.
+// isSession reports whether a client belongs to a session.
 func (r *Clients) isSession(c *Client) bool {
 	return slices.ContainsFunc(r.Sessions, func(s *Session) bool { return s.Client == c })
 }
 
-// behindChoice is how many revisions before the newest one the revision lies that a request names.
-// So a plan makes sense also when there are fewer writes before the request.
+// behindChoice gives a request's revision as a distance from the newest one. A plan thus stays
+// meaningful when earlier writes are removed.
 const behindChoice = "behind"
 
-// makeRevisionRelative has an event name its revision by behindChoice.
+// makeRevisionRelative replaces an event's revision with behindChoice.
 func (r *Clients) makeRevisionRelative(n *plan.Event) {
 	m := proto.Clone(n.Request)
 	field := revisionField(m)
@@ -121,7 +121,7 @@ func (r *Clients) makeRevisionRelative(n *plan.Event) {
 	n.Request = As(n.Request, m)
 }
 
-// resolveRequest is the request of an event, with the revision that it means now.
+// resolveRequest returns an event's request, with an absolute revision.
 func (r *Clients) resolveRequest(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
@@ -131,7 +131,7 @@ func (r *Clients) resolveRequest(e *plan.Event) proto.Message {
 	return As(e.Request, m)
 }
 
-// As gives a copy of a request the type that the request has.
+// As wraps copied in workload.Streamed if request is.
 func As(request, copied proto.Message) proto.Message {
 	if _, streamed := request.(workload.Streamed); streamed {
 		return workload.Streamed{RangeRequest: copied.(*pb.RangeRequest)}
@@ -139,7 +139,7 @@ func As(request, copied proto.Message) proto.Message {
 	return copied
 }
 
-// revisionField returns the field by which a request names a revision; nil: it has none.
+// revisionField returns a request's revision field, or nil.
 func revisionField(m proto.Message) protoreflect.FieldDescriptor {
 	fields := m.ProtoReflect().Descriptor().Fields()
 	if f := fields.ByName("start_revision"); f != nil {
@@ -148,7 +148,7 @@ func revisionField(m proto.Message) protoreflect.FieldDescriptor {
 	return fields.ByName("revision")
 }
 
-// NewestTold is the newest revision that a client was told of.
+// NewestTold returns the newest revision that any client has seen.
 func (r *Clients) NewestTold() (revision int64) {
 	for _, c := range r.clients {
 		revision = max(revision, c.Seen)
@@ -156,23 +156,23 @@ func (r *Clients) NewestTold() (revision int64) {
 	return revision
 }
 
-// planState is what clients keep to follow a plan, and to note one.
+// planState is the state for following or recording a plan.
 type planState struct {
 	services *planCalls
-	// grants are the requests for leases of sessions, by their places in the history.
+	// grants are the sessions' lease grants, by history index.
 	grants  map[int]*pb.LeaseGrantRequest
 	streams []*watchStream
 }
 
-// TakeNotes has all that is decided be noted.
+// TakeNotes starts recording the run's choices as a plan.
 func (r *Clients) TakeNotes() {
 	r.Notes, r.grants = new(plan.Notes), map[int]*pb.LeaseGrantRequest{}
 }
 
-// Noted is the plan of a run that had these fields and parts. Other lines name the leases that were
-// granted, so the requests for them do, too.
+// Noted returns the recorded plan, with the given setup fields and parts. It writes the granted
+// lease ids into their requests, as other lines refer to them.
 func (r *Clients) Noted(set, with []string) *plan.Plan {
-	for op, q := range r.grants { // each by itself
+	for op, q := range r.grants { // order does not matter
 		if a, ok := r.History[op].Response.(*pb.LeaseGrantResponse); ok {
 			q.ID = a.GetID()
 		}
@@ -180,8 +180,8 @@ func (r *Clients) Noted(set, with []string) *plan.Plan {
 	return r.Notes.Plan(set, with)
 }
 
-// Follow has clients make the requests that the plan tells. For those of operators, it asks
-// operators what is to be done.
+// Follow schedules the plan's requests. operators returns the action for a maintenance or
+// membership event.
 func (r *Clients) Follow(operators func(*plan.Event) func()) {
 	if r.Plan == nil {
 		return
@@ -189,7 +189,7 @@ func (r *Clients) Follow(operators func(*plan.Event) func()) {
 	p := &planCalls{run: r, sessions: map[int64]*Session{}, leaders: map[string][]*v3electionpb.LeaderKey{},
 		releasing: map[int64]bool{}, watchers: map[string]*planWatcher{}}
 	r.services = p
-	var deferred []*plan.Event // of two lines of one time, that of the history is first
+	var deferred []*plan.Event // at equal times, history requests come first
 	for i := range r.Plan.Events {
 		e := &r.Plan.Events[i]
 		if m := e.Request; isSessionRequest(m) || isWatchRequest(m) || IsUpkeep(m) || isMembershipRequest(m) {

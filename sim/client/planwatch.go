@@ -13,12 +13,12 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// planWatcher is a stream of watches that a plan tells: it names the stream, and each watch on it.
-// When the stream breaks, the next line that names it opens another.
+// planWatcher is a watch stream that a plan drives. The plan names the stream and each of its
+// watches. After the stream breaks, the next line that names it opens another.
 type planWatcher struct {
 	*Watcher
 	name   string
-	byName map[string]*watches.Record // looked up, never ranged
+	byName map[string]*watches.Record // never iterated
 }
 
 func isWatchRequest(m proto.Message) bool {
@@ -29,10 +29,10 @@ func isWatchRequest(m proto.Message) bool {
 	return false
 }
 
-// watchChoice is what a plan calls a watch.
+// watchChoice names a watch in a plan.
 const watchChoice = "watch"
 
-// sendWatchRequest has a client say something about its watches.
+// sendWatchRequest sends the watch request of a plan event.
 func (p *planCalls) sendWatchRequest(e *plan.Event) {
 	r := p.run
 	if r.Quiet {
@@ -55,7 +55,7 @@ func (p *planCalls) sendWatchRequest(e *plan.Event) {
 		case rec != nil && rec.Compacted() && rec.CancelCall == 0:
 			w.Stream.cancel(rec, w.Stream.idOf(rec))
 		case rec == nil || w.Stream.Ended[rec]:
-			if q.GetWatchId() >= earlyCancelIDBase { // any other may be that of a watch that goes on
+			if q.GetWatchId() >= earlyCancelIDBase { // any other id may belong to a live watch
 				w.Stream.send(cancelRequest(q.GetWatchId()))
 			}
 		case len(rec.Told) > 0:
@@ -69,7 +69,7 @@ func (p *planCalls) sendWatchRequest(e *plan.Event) {
 	}
 }
 
-// openWatcher opens a stream; nil: there is nobody who would take it.
+// openWatcher opens a stream, or returns nil if the member cannot accept it.
 func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 	r := p.run
 	to, err := r.ToldSeat(e)
@@ -97,7 +97,7 @@ func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 	return w
 }
 
-// monitor forgets a stream some time after it has broken.
+// monitor polls a stream, and forgets it once it has broken.
 func (p *planCalls) monitor(w *planWatcher, s *watchStream) {
 	s.Look(func() {
 		switch {
@@ -116,11 +116,11 @@ func (p *planCalls) monitor(w *planWatcher, s *watchStream) {
 	})
 }
 
-// openedChoice and packsChoice are where the sources stand that a stream begins with. (restName is
-// where the first of them stands at a line.)
+// openedChoice and packsChoice are a stream's initial RNG states. plan.RestName is the state of the
+// first RNG at each line.
 const openedChoice, packsChoice = "opened", "packs"
 
-// recordInPlan notes what a client says about its watches.
+// recordInPlan records a watch request in the plan.
 func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	notes := s.watcher.Run.Notes
 	if notes == nil || s.watcher.Run.Quiet {
@@ -144,7 +144,8 @@ func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	case r.GetCreateRequest() != nil:
 		n.Request = proto.CloneOf(r.GetCreateRequest())
 		setName(s.Records[len(s.Records)-1])
-		n.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16)) // if it is the stream's first line
+		// used on the stream's first line
+		n.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16))
 		n.Choose(packsChoice, strconv.FormatUint(s.initialRNG[1], 16))
 	case r.GetCancelRequest() != nil:
 		id := r.GetCancelRequest().GetWatchId()
@@ -161,7 +162,7 @@ func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	notes.InPlaceOf("watchers", n)
 }
 
-// findByRequestedID returns the watch that was asked for with an id; nil: none was.
+// findByRequestedID returns the watch that was requested with id, or nil.
 func (s *watchStream) findByRequestedID(id int64) *watches.Record {
 	for _, rec := range s.Records {
 		if id != 0 && rec.Request.GetWatchId() == id {

@@ -8,29 +8,29 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// PromiseAnswered holds whatever goes wrong. It is judged where a call asks its member, so a client
-// that gives up hides nothing.
+// PromiseAnswered is an invariant that holds under all faults. It is checked between a call and its
+// member, so a client's timeout hides no violation.
 const PromiseAnswered = "what a member has taken is answered or refused"
 
-// waitTracker are what calls have asked of a member in one life.
+// waitTracker tracks the calls' waits for one process of a member.
 type waitTracker struct {
-	waits []*pendingWait // oldest first; those that are answered go at the next look
-	// runTime is for how long the member has run: the time in which it stood still is left out.
+	waits []*pendingWait // oldest first; answered ones are dropped at the next check
+	// runTime is how long the member has run, excluding pauses.
 	runTime, lastTurn, nextCheck time.Duration
 }
 
 type pendingWait struct {
 	link      *Link
 	name      string
-	startedAt time.Duration // by questions.ran
-	timeout   time.Duration // 0: see bound
+	startedAt time.Duration // in waitTracker.runTime
+	timeout   time.Duration // 0: see waitBound
 	answered  bool
 }
 
-// waitBound names a need, and says how many waits it has in a row, each of which ends by a timeout.
-// Requests that travel together time out with the first of them, which may have come later: so a
-// read or a proposal counts twice. 0: it is owed only when all is calm. No name: the need waits for
-// other clients, or for nothing.
+// waitBound names a need, and returns how many consecutive timeouts it may take. Batched requests
+// time out with the batch's first, which may have arrived later, so a read or proposal counts
+// twice. Zero timeouts mean a bound only in the steady state. An empty name means that the need
+// waits for other clients, or not at all.
 func waitBound(need call.Need) (name string, timeouts int) {
 	switch need.Kind {
 	case call.Renew, call.TimeToLive:
@@ -41,19 +41,19 @@ func waitBound(need call.Need) (name string, timeouts int) {
 		return "a read", 2
 	case call.Propose, call.ChangeMembers:
 		if need.Request.GetTxn() != nil {
-			return "a transaction", 9 // values are read before it, and it may be put off
+			return "a transaction", 9 // it reads values first, and may be retried on a conflict
 		}
 		if need.Request.GetCompaction().GetPhysical() {
 			return "a physical compaction", 0
 		}
-		return "a proposal", 4 // values are read after it, or the leader is asked before it
+		return "a proposal", 4 // it reads values afterwards, or consults the leader first
 	case call.AwaitValue:
 		return "a wait for a damaged value", 0
 	}
 	return "", 0
 }
 
-// trackWait notes what a call asks. answered is to be called once the call has been told.
+// trackWait records a call's wait. answered must be called once the call has its result.
 func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	name, timeouts := waitBound(need)
 	verdict.UnboundedWait.If(&rt.clients.Counts, name != "" && timeouts == 0)
@@ -71,7 +71,8 @@ func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	}
 }
 
-// checkPendingWaits follows each turn. A member that runs has one at each tick.
+// checkPendingWaits checks for overdue waits after each turn. A running member has a turn at each
+// tick.
 func (rt *callRuntime) checkPendingWaits() {
 	now, tick := rt.clients.World.Now(), rt.clients.Setup.Node.TickInterval
 	rt.runTime, rt.lastTurn = rt.runTime+min(now-rt.lastTurn, tick), now
@@ -81,7 +82,7 @@ func (rt *callRuntime) checkPendingWaits() {
 	rt.nextCheck = rt.runTime + tick
 	rt.checkBudget()
 	for _, q := range rt.unanswered() {
-		// A second is for ticks, and for a clock that is slow.
+		// The extra second allows for ticks and a slow clock.
 		if waited := rt.runTime - q.startedAt; q.timeout > 0 && waited > q.timeout+time.Second {
 			rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has run for %v since",
 				q.name, waited.Round(time.Millisecond))

@@ -14,24 +14,24 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// electionGroup is the group of the keys of elections.
+// electionGroup is the key group of elections.
 const electionGroup = "e"
 
-// ElectionName is the election that all stand for.
+// ElectionName is the election in which all candidates campaign.
 var ElectionName = []byte(electionGroup + "/leader")
 
-// LockGroup is the group of the keys of locks and of what they guard.
+// LockGroup is the key group of the lock and the key that it guards.
 const LockGroup = "k"
 
-// lockName is the lock that all want, and guardedKey what it guards.
+// LockName is the lock that all clients contend for, and GuardedKey the key that it guards.
 var (
 	LockName   = []byte(LockGroup + "/lock")
 	GuardedKey = []byte(LockGroup + "/guarded")
 )
 
-// The calls of the lock and the election service, with their records. A lock and an election are both a queue, so a campaign has the record of a lock, too.
+// Locks and elections are both queues, so a campaign also has a locks.Record.
 
-// QueueUp notes that the session asks for a lock, or stands for an election, with its lease.
+// QueueUp records that the session requests a lock, or campaigns, with its lease.
 func (s *Session) QueueUp(name []byte) *locks.Record {
 	r := s.Run
 	rec := &locks.Record{Client: s.Client.ID, Name: name, Lease: s.Lease, Call: r.Stamp(), Return: linearizability.Never, Asked: r.Now(), Over: leases.Forever,
@@ -40,7 +40,7 @@ func (s *Session) QueueUp(name []byte) *locks.Record {
 	return rec
 }
 
-// AwaitLock makes the call of a lock's record. rec says what came of it.
+// AwaitLock calls Lock, and stores the outcome in rec.
 func (s *Session) AwaitLock(rec *locks.Record, timeout time.Duration, done func()) {
 	r := s.Run
 	s.logAcquire(rec)
@@ -56,7 +56,7 @@ func (s *Session) AwaitLock(rec *locks.Record, timeout time.Duration, done func(
 	})
 }
 
-// AwaitElection makes the call of an election's record. leader is nil where the session was not elected.
+// AwaitElection calls Campaign. leader is nil if the session was not elected.
 func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Duration, done func(leader *v3electionpb.LeaderKey)) {
 	r, campaign := s.Run, s.newElectionRecord(locks.Campaign)
 	campaign.Value = value
@@ -82,8 +82,8 @@ func (s *Session) logAcquire(rec *locks.Record) {
 	s.logf(rec.Lease, "asks %s for %s with lease %x", s.Calls.At.Name, rec.Name, rec.Lease.ID)
 }
 
-// waitInQueue makes a call that waits for other clients. Where it ends before its time, the member has to
-// give the place in the queue back.
+// waitInQueue makes a call that waits for other clients. If it is cancelled, the member must delete
+// its queue key.
 func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.Message, done func(Reply)) {
 	e := s.Calls.Prepare(timeout, q, done)
 	e.waitsForClients = true
@@ -100,7 +100,7 @@ func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
 	s.logf(rec.Lease, "has %s, as it asked at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
 }
 
-// recordFailure notes a call that was not granted. gone is what is said where its key had gone.
+// recordFailure records a failed acquisition. goneText is the error for a deleted queue key.
 func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string) {
 	s.logf(rec.Lease, "does not get %s, for which it asked at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(reply))
 	rec.Over = s.Run.Now()
@@ -109,7 +109,7 @@ func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string)
 	}
 }
 
-// Unlock gives a lock back. answered says whether a member has said so.
+// Unlock releases a lock. answered reports whether a member confirmed that.
 func (s *Session) Unlock(key []byte, done func(answered bool)) {
 	s.logf(s.Lease, "unlocks %s", key)
 	q := &v3lockpb.UnlockRequest{Key: key}
@@ -120,7 +120,8 @@ func (s *Session) Unlock(key []byte, done func(answered bool)) {
 	})
 }
 
-// retryIfOverloaded has a client ask again, a moment later, where a member has refused to give its place back as too many requests wait. Else nobody would give it back.
+// retryIfOverloaded schedules retry and returns true if a release was refused with "too many
+// requests". Otherwise the queue key would never be deleted.
 func (s *Session) retryIfOverloaded(reply Reply, retry func()) bool {
 	overloaded := Says(reply.Value, rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooManyRequests))
 	if overloaded {
@@ -135,7 +136,7 @@ func (s *Session) newElectionRecord(kind locks.ElectionKind) *locks.ElectionReco
 	return rec
 }
 
-// Proclaim gives an election's leader a new value, if key still names it. refused says that it does not.
+// Proclaim sets the leader's value. refused reports that key no longer names the leader.
 func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(refused bool)) {
 	rec := s.newElectionRecord(locks.Proclaim)
 	rec.Key, rec.Revision, rec.Value = key.GetKey(), key.GetRev(), value
@@ -154,7 +155,8 @@ func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(
 	})
 }
 
-// Resign ends a leadership, if key still names it. answered says whether a member has said so.
+// Resign ends a leadership, if key still names it. answered reports whether a member confirmed
+// that.
 func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) {
 	rec := s.newElectionRecord(locks.Resign)
 	rec.Key, rec.Revision = key.GetKey(), key.GetRev()

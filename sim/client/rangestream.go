@@ -12,13 +12,12 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// readInChunks has the client read a KV.RangeStream chunk by chunk, while others write and compact.
-// The history has the range, and in a the chunks put together. They have to be what Range answers
-// of the state at the beginning.
+// readInChunks reads a KV.RangeStream chunk by chunk, while other clients write and compact. It
+// merges the chunks into a, which must equal a Range of the state at the stream's start.
 func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	run, l, merged := c.Run, e.Link, &pb.RangeResponse{}
-	// pinned is the request with the revision that is read. Where the stream ends with an error, the
-	// history has this request: no header has told the client the revision.
+	// pinned is the request with the revision that is read. The history records it if the stream
+	// fails, as no header has then carried the revision.
 	var pinned *pb.RangeRequest
 	onDecided, finished := l.onDecided, l.Finished
 	l.onDecided = func(o *call.Outcome, err error) {
@@ -54,7 +53,7 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 				a.caller = &model.Caller{User: RootUser, Revision: revision}
 			}
 			if run.checkValueError(e.To, err) || isMemoryError(err) {
-				a.index = 0 // the answer says nothing of the state
+				a.index = 0 // independent of the state
 			}
 		}
 		finished(err)

@@ -9,16 +9,16 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// renewalStream are those of one client that go as bytes: over one stream.
+// renewalStream is one client's LeaseKeepAlive stream over HTTP/2.
 type renewalStream struct {
 	*http2Stream
 	owner      *Connection
-	pending    []*http2Call   // for which the client waits
-	keepAlive  *keepAliveCall // at the member; nil: no request has come
-	sendClosed bool           // the client asks for no more
+	pending    []*http2Call   // renewals that the client waits for
+	keepAlive  *keepAliveCall // the server side; nil before the first request
+	sendClosed bool
 }
 
-// sendRenewal sends a renewal, over the stream that the client has for that, or a new one.
+// sendRenewal sends a renewal on the client's stream, and opens one if needed.
 func (s *http2Transport) sendRenewal(p *http2Call) {
 	at := slices.IndexFunc(s.renewals, func(r *renewalStream) bool {
 		return r.owner == p.conn && r.conn.to == p.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
@@ -32,12 +32,12 @@ func (s *http2Transport) sendRenewal(p *http2Call) {
 		s.renewals = append(s.renewals, r)
 	}
 	p.stream, p.renewals = r.http2Stream, r
-	p.runIfAbandoned = true // a member renews whatever has come
+	p.runIfAbandoned = true // a member executes every renewal that arrives
 	r.pending = append(r.pending, p)
 	r.sendRequest(encode(p.request.message), p.Arrive)
 }
 
-// handleRequest hands a request to the stream's call, in a turn. The first one begins that.
+// handleRequest passes a request to the stream's call, in a turn. The first one starts the call.
 func (r *renewalStream) handleRequest(process *cluster.Process, caller call.Caller, request proto.Message, done func(proto.Message, error)) {
 	if r.keepAlive == nil {
 		r.keepAlive = NewKeepAlive(r.owner.Link(process, KeepAlivePath, caller), func(err error) { r.finish(err, func() {}) })
@@ -49,7 +49,7 @@ func (r *renewalStream) handleRequest(process *cluster.Process, caller call.Call
 	r.keepAlive.deliver(request)
 }
 
-// respond sends what the member says to a renewal, in a turn. An error ends the stream.
+// respond sends the member's reply to a renewal, in a turn. An error ends the stream.
 func (r *renewalStream) respond(p *http2Call) {
 	if err := p.reply.err(); err != nil {
 		r.finish(err, func() { r.handleResponse(p) })
@@ -58,7 +58,7 @@ func (r *renewalStream) respond(p *http2Call) {
 	}
 }
 
-// handleResponse takes an answer to the client. Some say then that they need no more.
+// handleResponse delivers a reply to the client, which may then half-close an idle stream.
 func (r *renewalStream) handleResponse(p *http2Call) {
 	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
 	p.End(*p.reply)
@@ -68,7 +68,7 @@ func (r *renewalStream) handleResponse(p *http2Call) {
 	}
 }
 
-// failPending ends what the client still waits for: it can't know what has come of that.
+// failPending ends the pending renewals with an unknown outcome.
 func (r *renewalStream) failPending() {
 	r.conn.transport.renewals = slices.DeleteFunc(r.conn.transport.renewals, func(o *renewalStream) bool { return o == r })
 	pending := r.pending
@@ -78,7 +78,7 @@ func (r *renewalStream) failPending() {
 	}
 }
 
-// abandonCall is called where a client has no patience left for a renewal. It may give up the whole stream.
+// abandonCall drops a renewal that has timed out, and may cancel the whole stream.
 func (r *renewalStream) abandonCall(p *http2Call) {
 	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
 	if r.conn.rng.Permille(300) {

@@ -14,27 +14,30 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// serverWatches is what a story knows of a stream on the member's side: which watch an id stands for there, and how far each was.
+// serverWatches mirrors the member's side of a watch stream for the story: the watch behind each
+// id, and its cursor.
 type serverWatches struct {
-	createRequests int // how many watches the member was asked for
+	createRequests int // handled so far
 	byID           map[int64]*watches.Record
 	cursors        []watch.Cursor
 }
 
-// updateCursors notes how far the watches are now, and returns how far they were.
+// updateCursors saves the current cursors, and returns the previous ones.
 func (s *serverWatches) updateCursors(w *watch.Stream) (before []watch.Cursor) {
 	before, s.cursors = s.cursors, w.Cursors()
 	return before
 }
 
-// watchScan is what a member did for a watch at a time: it went through some revisions, and told the client of some events there.
+// watchScan is one step of a watch: the revisions that the member scanned, and the events that it
+// sent.
 type watchScan struct {
 	watch       *watches.Record
 	first, last int64
 	sent        []*mvccpb.Event
 }
 
-// describeOmitted tells what the log has for the watch in these revisions, and the client was not told of.
+// describeOmitted describes the events in these revisions that the watch should have received, but
+// did not.
 func (s *watchScan) describeOmitted(t *linearizability.Truth) string {
 	events := watches.LeftOut(t, s.watch, s.first, s.last, s.sent)
 	if len(events) == 0 {
@@ -43,7 +46,7 @@ func (s *watchScan) describeOmitted(t *linearizability.Truth) string {
 	return ". It LEAVES OUT " + eventsText(events)
 }
 
-// maxEventsShown is how many events are told of a search.
+// maxEventsShown limits the events printed for one scan.
 const maxEventsShown = 4
 
 func eventsText(events []*mvccpb.Event) string {
@@ -68,19 +71,19 @@ func (r *Clients) watchName(rec *watches.Record) string {
 	return fmt.Sprintf("watch %d", slices.Index(r.Watches, rec))
 }
 
-// logCancel tells that the client asks for the end of a watch.
+// logCancel adds a cancel request to the story.
 func (s *watchStream) logCancel(rec *watches.Record) {
 	if s.watcher.Run.Story.Telling {
 		s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d asks %s to end %s", s.watcher.ID, s.To.Name, s.watcher.Run.watchName(rec))
 	}
 }
 
-// responseText writes a response, without the number that the member has given to its watch.
+// responseText formats a response without its watch id.
 func responseText(resp *pb.WatchResponse) string {
 	return strings.TrimPrefix(linearizability.Text(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
 }
 
-// logResponse tells what has come to the client.
+// logResponse adds a received response to the story.
 func (s *watchStream) logResponse(resp *pb.WatchResponse) {
 	if !s.watcher.Run.Story.Telling {
 		return
@@ -92,7 +95,7 @@ func (s *watchStream) logResponse(resp *pb.WatchResponse) {
 	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d is told by %s of %s: %s", s.watcher.ID, s.To.Name, subject, responseText(resp))
 }
 
-// logHandled tells what the member made of a request of the stream's client.
+// logHandled adds the member's handling of a request to the story.
 func (s *watchStream) logHandled(before []watch.Cursor, r *pb.WatchRequest) {
 	if !s.watcher.Run.Story.Telling {
 		return
@@ -123,7 +126,7 @@ func (s *watchStream) logHandled(before []watch.Cursor, r *pb.WatchRequest) {
 	}
 }
 
-// logStep tells how far a step took each watch.
+// logStep adds each watch's progress in a step to the story.
 func (s *watchStream) logStep(before []watch.Cursor, out []watch.Response) {
 	if !s.watcher.Run.Story.Telling {
 		return
@@ -158,7 +161,8 @@ func revisionsText(first, last int64) string {
 	return fmt.Sprintf("revisions %d to %d", first, last)
 }
 
-// lagText says how far a watch is from the member's newest revision. from is the first revision that matters to it.
+// lagText describes how far a watch is behind the member's newest revision. from is the first
+// revision that it needs.
 func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 	v := s.Res.Member.AcquireView()
 	defer v.Release()
@@ -173,7 +177,7 @@ func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 	return text + ")"
 }
 
-// cohortText names the other watches that a watch shares its cursor with while it catches up.
+// cohortText names the other watches that share a catching-up watch's cursor.
 func (s *watchStream) cohortText(c *watch.Cursor) string {
 	var names []string
 	for _, id := range c.Shared {
@@ -187,7 +191,7 @@ func (s *watchStream) cohortText(c *watch.Cursor) string {
 	return ", together with " + strings.Join(names, " and ")
 }
 
-// logServerf tells what the member does for a watch.
+// logServerf adds a line about the member's side to the story.
 func (s *watchStream) logServerf(format string, args ...any) {
 	s.watcher.Run.Story.SayOf(story.OfServing, "%s %s", s.To.Name, fmt.Sprintf(format, args...))
 }

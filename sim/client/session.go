@@ -16,20 +16,20 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Session is a client with a lease: it keeps that alive for as long as it cares to.
+// Session is a client with a lease, which it keeps alive until it abandons or revokes it.
 type Session struct {
 	*Client
 	Calls *Connection
 	Lease *leases.Record
-	// Keeping: renewals go on.
+	// Keeping is set while renewals continue.
 	Keeping bool
-	Gone    bool // a member has said that the lease is gone
-	// Name, if not 0, is the id that its leases are to have.
+	Gone    bool // a member has reported that the lease is gone
+	// Name, if not 0, is the lease id to request.
 	Name       int64
 	generation int
 }
 
-// AddSession makes a session's client; nothing happens until open.
+// AddSession adds a session, which is idle until Open or Grant.
 func (r *Clients) AddSession(name string, id int) *Session {
 	c := r.Add()
 	s := &Session{Client: c, Calls: &Connection{Run: r, ID: id, Chance: r.World.Stream(name), At: c.At, Who: c.Who}}
@@ -37,14 +37,14 @@ func (r *Clients) AddSession(name string, id int) *Session {
 	return s
 }
 
-// Ask makes a request that belongs in the history, and goes on with then: op is its place there.
+// Ask sends a request that is recorded in the history, and calls done with its index there.
 func (s *Session) Ask(group string, r proto.Message, done func(op int, ok bool)) {
 	op := -1
 	s.Client.Done = func(ok bool) { done(op, ok) }
 	op = s.Client.Send(r, group)
 }
 
-// Open grants a lease of any kind, and begins to keep it alive.
+// Open grants a random lease, and starts to keep it alive.
 func (s *Session) Open(done func(ok bool)) {
 	c := s.Chance
 	request := &pb.LeaseGrantRequest{TTL: drawLeaseTTL(&s.Run.Setup, c)}
@@ -57,7 +57,7 @@ func (s *Session) Open(done func(ok bool)) {
 	s.Grant(request, done)
 }
 
-// Grant asks for a lease and begins to keep it alive.
+// Grant requests a lease, and starts to keep it alive.
 func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Asked: request,
 		Grant: leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
@@ -78,7 +78,7 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 	})
 }
 
-// startKeepAlive begins to renew the lease, three times or so in each TTL.
+// startKeepAlive renews the lease about three times per TTL.
 func (s *Session) startKeepAlive() {
 	s.Keeping = true
 	s.generation++
@@ -98,8 +98,8 @@ func (s *Session) scheduleRenewal(generation int, rec *leases.Record, urgent boo
 	})
 }
 
-// UnknownFor bounds how long after the question a renewal of unknown outcome can still take effect. The member may be held still before it takes
-// the question, then it waits for the leader, and the leader may be held still, too.
+// UnknownFor bounds how long after its request a renewal of unknown outcome can take effect. It
+// allows for a paused member, its wait for the leader, and a paused leader.
 const UnknownFor = 90 * time.Second
 
 func (s *Session) renew(generation int, rec *leases.Record) {
@@ -117,7 +117,7 @@ func (s *Session) renew(generation int, rec *leases.Record) {
 	})
 }
 
-// RenewOnce asks for one renewal of a lease. then is told what came of it.
+// RenewOnce sends one renewal, and calls done with its outcome.
 func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
 	at := len(rec.Renewals)
 	requestedAt := s.Run.Now()
@@ -133,7 +133,7 @@ func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
 	})
 }
 
-// Renewed notes what came of a renewal. v is nil where no answer came.
+// Renewed records the outcome of a renewal. resp is nil if no response arrived.
 func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, resp *pb.LeaseKeepAliveResponse) {
 	requestedAt := act.Asked
 	switch {
@@ -154,21 +154,21 @@ func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, r
 	}
 }
 
-// logf tells of a call that is about the session's lease.
+// logf adds a line about the session's lease to the story.
 func (s *Session) logf(rec *leases.Record, format string, args ...any) {
 	if s.Run.Story.Telling {
 		s.Run.Story.SayOf(story.OfClients, "client %d %s", s.Client.ID, fmt.Sprintf(format, args...))
 	}
 }
 
-// Look asks how much is left of the session's lease.
+// Look calls LeaseTimeToLive for the session's lease.
 func (s *Session) Look() {
 	if s.Lease.ID != 0 {
 		s.LookAt(s.Lease, true)
 	}
 }
 
-// LookAt asks how much is left of a lease, and with keys also which keys it has.
+// LookAt calls LeaseTimeToLive for a lease, optionally with its keys.
 func (s *Session) LookAt(rec *leases.Record, keys bool) {
 	requestedAt, called := s.Run.Now(), s.Run.Stamp()
 	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p Reply) {
@@ -189,13 +189,13 @@ func (s *Session) LookAt(rec *leases.Record, keys bool) {
 	})
 }
 
-// Abandon stops to keep the lease alive: it is to end by itself.
+// Abandon stops the renewals, so that the lease expires.
 func (s *Session) Abandon() {
 	s.Keeping = false
 	s.generation++
 }
 
-// Revoke ends the lease.
+// Revoke revokes the session's lease.
 func (s *Session) Revoke(done func()) {
 	s.Abandon()
 	rec := s.Lease
@@ -224,13 +224,12 @@ func drawLeaseTTL(c *setup.Setup, s randSource) int64 {
 	return s.Between(1, 12)
 }
 
-// randSource is what draws.
 type randSource interface {
 	Permille(int) bool
 	Between(lo, hi int64) int64
 }
 
-// LeaseIDs are the ids of all leases that somebody was granted, in order.
+// LeaseIDs returns the ids of all granted leases, in order.
 func (r *Clients) LeaseIDs() (ids []int64) {
 	for _, rec := range r.Leases {
 		if rec.Grant.Outcome == linearizability.Answered {
@@ -240,7 +239,7 @@ func (r *Clients) LeaseIDs() (ids []int64) {
 	return ids
 }
 
-// List asks for all leases.
+// List calls LeaseLeases, and records the response.
 func (s *Session) List() {
 	r, called := s.Run, s.Run.Stamp()
 	s.Calls.Invoke(4*time.Second, &pb.LeaseLeasesRequest{}, func(p Reply) {

@@ -19,7 +19,7 @@ func (a Answer) String() string {
 	return fmt.Sprintf("%v (entry %d.%d)", story.Text{Message: a.Response}, a.index, a.position)
 }
 
-// OutcomeText says what came of a call that is not in the history.
+// OutcomeText describes the outcome of a call outside the operation history.
 func OutcomeText(reply Reply) string {
 	switch v := reply.Value.(type) {
 	case proto.Message:

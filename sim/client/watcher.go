@@ -18,25 +18,24 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Watcher is a client that watches: it has one stream at a time, with some watches on it, and when the stream breaks it goes on from where
-// each of them was, at this member or another.
+// Watcher is a client with one watch stream at a time. When the stream breaks, it resumes its
+// watches on any member.
 type Watcher struct {
 	Connection
-	Packs        *prng.Source // draws the bounds of packs
+	Packs        *prng.Source // draws the limits for packing revisions into a response
 	workload     *workload.Generator
-	Stream       *watchStream // nil in between
-	seenRevision int64        // the newest revision it was told of
-	// toResume are the watches of the last stream that are to go on.
+	Stream       *watchStream // nil while disconnected
+	seenRevision int64        // the newest revision in a response
+	// toResume are the watches to recreate on the next stream.
 	toResume []*watches.Record
-	// Heard, unless nil, is given each response, and decides what follows.
+	// Heard, unless nil, gets each response. Compacted watches are then not recreated.
 	Heard func(*pb.WatchResponse)
-	// followsPlan: a plan tells all that it says, and when it connects.
+	// followsPlan is set if a plan dictates all requests and connections.
 	followsPlan bool
-	// noReconnect: it does not reconnect.
 	noReconnect bool
 }
 
-// AddWatchers adds as many as the set-up says.
+// AddWatchers adds Setup.Watchers watchers.
 func (r *Clients) AddWatchers() {
 	for id := range r.Setup.Watchers {
 		name := string(rune('A' + id))
@@ -50,7 +49,7 @@ func (r *Clients) AddWatchers() {
 	}
 }
 
-// Clients that are not in the history of requests have numbers of their own.
+// First client ids of the clients outside the operation history.
 const (
 	WatcherIDs   = 1000
 	SessionIDs   = 2000
@@ -58,7 +57,7 @@ const (
 	ObserverIDs  = 4000
 )
 
-// scheduleConnect has the client connect, to the same member or another one.
+// scheduleConnect connects after a delay, to the same member or another.
 func (w *Watcher) scheduleConnect() {
 	wait := w.Chance.Duration(0, time.Second)
 	if w.Run.Healed {
@@ -76,7 +75,7 @@ func (w *Watcher) scheduleConnect() {
 	})
 }
 
-// connect opens a stream, with the watches that the last one had, or new ones.
+// connect opens a stream, and resumes the previous watches or creates a new one.
 func (w *Watcher) connect() {
 	w.Stream = NewWatchStream(w)
 	w.Run.Story.SayOf(story.OfClients, "watcher %d connects to %s", w.ID, w.At.Name)
@@ -93,7 +92,7 @@ func (w *Watcher) connect() {
 	}
 }
 
-// monitor notices, some time after, that the member is gone.
+// monitor polls the stream, and disconnects once it is broken or its member deserted.
 func (w *Watcher) monitor(s *watchStream) {
 	s.Look(func() {
 		switch {
@@ -106,7 +105,7 @@ func (w *Watcher) monitor(s *watchStream) {
 	})
 }
 
-// disconnect ends the stream, from the client's side or because there is no other side any more.
+// disconnect closes the stream, picks the watches to resume, and schedules a reconnect.
 func (w *Watcher) disconnect() {
 	s := w.Stream
 	w.Stream = nil
@@ -123,7 +122,7 @@ func (w *Watcher) disconnect() {
 	}
 }
 
-// ActSoon has the client do something about its watches, again and again while there is trouble.
+// ActSoon repeats random watch actions until Clients.Ended.
 func (w *Watcher) ActSoon() {
 	w.Run.World.After(w.Chance.Duration(0, 3*time.Second), world.Client, func() {
 		if w.Run.Ended() {
@@ -136,7 +135,7 @@ func (w *Watcher) ActSoon() {
 	})
 }
 
-// WatchesMost is how many watches a stream has at most.
+// WatchesMost is the maximum number of watches on a stream.
 const WatchesMost = 10
 
 func (w *Watcher) act() {
@@ -146,7 +145,7 @@ func (w *Watcher) act() {
 		for range 1 + c.Weighted([]int{4, 2, 1, 1}) {
 			w.createRandom()
 		}
-		if c.Permille(300) { // as soon as that: its answer must not pass over what the watches have yet to see
+		if c.Permille(300) { // the progress response must not skip the new watches' events
 			s.AskProgress()
 		}
 	case 1:
@@ -156,7 +155,7 @@ func (w *Watcher) act() {
 	case 2:
 		s.createAndCancel()
 	case 3:
-		s.send(cancelRequest(earlyCancelIDBase)) // of no watch: no answer comes
+		s.send(cancelRequest(earlyCancelIDBase)) // no such watch, so no response
 	case 4:
 		for range 1 + len(s.record.ProgressAsked)%3 { // also several in a row
 			s.AskProgress()
@@ -169,15 +168,15 @@ func (w *Watcher) act() {
 	}
 }
 
-// isIDRequested says whether a request without an answer names the id of a watch. If the member has
-// ended that watch meanwhile, the new one gets the id, and a cancel would hit it.
+// isIDRequested reports whether a pending create request names id. If the member has meanwhile
+// ended the old watch, the new one gets the id, and a cancel would hit it.
 func (s *watchStream) isIDRequested(id int64) bool {
 	return id != 0 && slices.ContainsFunc(s.Records, func(rec *watches.Record) bool {
 		return len(rec.Told) == 0 && rec.Request.GetWatchId() == id
 	})
 }
 
-// createRandom begins a watch of any kind.
+// createRandom creates a random watch, unless the stream is full.
 func (w *Watcher) createRandom() {
 	s := w.Stream
 	if s.Live() >= WatchesMost {
@@ -196,22 +195,23 @@ func (w *Watcher) knownRevisions() workload.Known {
 	return workload.Known{Revision: w.seenRevision, Compacted: w.Run.Compacted}
 }
 
-// earlyCancelIDBase is below the ids of watches that are asked for and ended at once. No other watch has such an id.
+// earlyCancelIDBase is below the ids of createAndCancel's watches. No other watch has such an id.
 const earlyCancelIDBase = 1 << 40
 
-// createAndCancel asks for a watch from the past on, and for its end right after that. So the end comes while the watch has much to tell.
+// createAndCancel creates a watch at an old revision and cancels it at once, so that the cancel
+// arrives during the catch-up.
 func (s *watchStream) createAndCancel() {
 	r := s.watcher.workload.Watch(s.watcher.knownRevisions(), nil)
 	r.StartRevision, r.WatchId = max(1, s.watcher.Run.Compacted), earlyCancelIDBase+1+int64(len(s.Records))
 	s.cancel(s.create(r, nil), r.GetWatchId())
 }
 
-// Create asks for a watch, which may go on where another one has ended.
+// Create requests a watch, which may resume an earlier one.
 func (w *Watcher) Create(r *pb.WatchCreateRequest, resumes *watches.Record) {
 	w.Stream.create(r, resumes)
 }
 
-// handleResponse takes one response, on a stream that still stands.
+// handleResponse records a response on the current stream.
 func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
 	r := w.Run
 	told := watches.Told{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
@@ -232,8 +232,8 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 			w.handleInvalidToken(s, resp)
 			return
 		}
-		// The member may have ended a watch, and given its id to this one, before the client has read
-		// of either. A request for the end of that one is then a request for the end of this one.
+		// The member may have ended a watch and reused its id before the client read either
+		// response. A cancel of the old watch then cancels this one.
 		if old := s.byID[resp.GetWatchId()]; s.Ended[old] && old.CancelCall > rec.Call && rec.CancelCall == 0 {
 			rec.CancelCall, rec.CancelAsked, rec.Live = old.CancelCall, old.CancelAsked, false
 		}
@@ -278,7 +278,8 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 	}
 }
 
-// handleInvalidToken has the client come again, with a new token, where it was told that its token is void.
+// handleInvalidToken logs in and reconnects if a watch was cancelled for a missing or invalid
+// token.
 func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 	for _, authErr := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
 		if resp.GetCancelReason() == authErr.Error() && w.Who != nil {
@@ -292,13 +293,14 @@ func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 	}
 }
 
-// maybeResumeElsewhere has the client go on elsewhere, where it was told that the next value can't be read, or
-// that there is no memory for the next revision. So it does where a member that lags has switched
-// authentication on, and the stream's token is newer than all that this member knows.
+// maybeResumeElsewhere reconnects if a watch was cancelled for an unreadable value, for lack of
+// memory, or because a lagging member enabled authentication and the stream's token is newer than
+// its state.
 func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reason string) {
 	damaged := s.To.ValuesDamaged && strings.Contains(reason, "can't be read")
 	memberBehind := reason == watches.Behind && s.credential.Token != ""
-	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) { // see watchStream.stepped
+	// see watchStream.onStepped
+	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) {
 		return
 	}
 	rec.Unread = true
@@ -310,7 +312,7 @@ func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reas
 	})
 }
 
-// countPacks notes what kinds of packs a run reaches.
+// countPacks counts responses that span several revisions.
 func (s *watchStream) countPacks(resp *pb.WatchResponse) {
 	e, counts := resp.GetEvents(), &s.watcher.Run.Counts
 	if len(e) == 0 || e[0].GetKv().GetModRevision() == e[len(e)-1].GetKv().GetModRevision() {

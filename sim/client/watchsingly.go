@@ -7,15 +7,15 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// packingChecker holds a stream to the promise that a live watch gets one response for each revision,
-// unless the stream is far behind.
+// packingChecker checks that a synced watch gets one response per revision, unless the stream is
+// far behind.
 type packingChecker struct {
-	farBehind int // after so many responses without a rest, a stream may be far behind
-	responses int // since it last had nothing to do
+	farBehind int // consecutive responses after which a stream may be far behind
+	responses int // since the stream was last idle
 }
 
-// check takes what a step has brought, and how far the watches were before it. It says what is
-// wrong, if anything is.
+// check describes a violation in a step's responses, or returns "". before has the cursors before
+// the step.
 func (s *packingChecker) check(before []watch.Cursor, out []watch.Response, more bool) (problem string) {
 	for _, r := range out {
 		live := slices.ContainsFunc(before, func(c watch.Cursor) bool { return c.Watch == r.WatchID && c.Level })

@@ -22,35 +22,35 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// watchStream is a client's stream of watches to one life of a member.
+// watchStream is a client's watch stream to one process of a member.
 type watchStream struct {
 	*Stream
 	watcher *Watcher
 
 	Records []*watches.Record
-	pending []*watches.Record // asked for and not yet created, in order
+	pending []*watches.Record // requested and not yet created, in order
 	byID    map[int64]*watches.Record
-	Ended   map[*watches.Record]bool // looked up, never ranged
+	Ended   map[*watches.Record]bool // never iterated
 	record  *watches.Stream
 	server  serverWatches
 
-	credential credential // what the client has shown
-	// appliedAtCreate is the last entry that the member had applied as it took each request for a watch that it has yet to answer.
+	credential credential // sent when the stream opened
+	// appliedAtCreate has the member's applied index at each unanswered create request.
 	appliedAtCreate []uint64
 
-	// initialRNG is where the watcher's sources stood as the stream began, for a plan.
+	// initialRNG has the watcher's RNG states when the stream opened, for a plan.
 	initialRNG [2]uint64
 
 	options watch.Options
 	packing packingChecker
-	// applied is the last entry that the member had applied at the last step, which was at steppedAt.
+	// applied is the member's applied index at the last step, which ran at steppedAt.
 	applied      uint64
 	steppedAt    time.Duration
-	lastQueuedAt time.Duration // when the last attach or detach is carried out
+	lastQueuedAt time.Duration // when the last attach or detach runs
 	stalledUntil time.Duration
 }
 
-// NewWatchStream opens a stream to the watcher's member, which must be there.
+// NewWatchStream opens a stream to the watcher's member, which must be running.
 func NewWatchStream(w *Watcher) *watchStream {
 	s := &watchStream{Stream: w.OpenStream(), watcher: w, byID: make(map[int64]*watches.Record),
 		Ended: make(map[*watches.Record]bool), record: &watches.Stream{}, server: serverWatches{byID: make(map[int64]*watches.Record)},
@@ -63,7 +63,7 @@ func NewWatchStream(w *Watcher) *watchStream {
 	return s
 }
 
-// startCall makes the stream's call at the member, in a turn.
+// startCall creates the stream's server side. It runs in a turn.
 func (s *watchStream) startCall() *Link {
 	l := s.watcher.Link(s.Res, serve.Watch.Path,
 		call.Caller{Token: s.credential.Token, RequiresLeader: s.watcher.WatchRequiresLeader})
@@ -79,7 +79,7 @@ func (s *watchStream) startCall() *Link {
 	return l
 }
 
-// onAttached is called when the member has begun to look out for a range of keys.
+// onAttached is called when the member has registered a watched range.
 func (s *watchStream) onAttached(from int64) {
 	v := s.Res.Member.AcquireView()
 	defer v.Release()
@@ -94,29 +94,29 @@ func (s *watchStream) onAttached(from int64) {
 	}
 }
 
-// markUnsure notes that the member can't know what the watches that it has now have missed.
+// markUnsure records that the member cannot know which events the current watches have missed.
 func (s *watchStream) markUnsure() {
 	for _, rec := range s.Records {
 		rec.Unsure = true
 	}
 }
 
-// runSoon has fn called in a turn that comes soon.
+// runSoon schedules fn in an upcoming turn, in FIFO order.
 func (s *watchStream) runSoon(fn func()) {
 	wait := s.watcher.Chance.Duration(0, 2*time.Millisecond)
 	if s.watcher.Chance.Permille(150) {
-		wait = s.watcher.Chance.Duration(0, 100*time.Millisecond) // a member with much to do
+		wait = s.watcher.Chance.Duration(0, 100*time.Millisecond) // a busy member
 	}
 	s.lastQueuedAt = s.nextArrival(s.lastQueuedAt, wait)
 	s.runInTurn(s.lastQueuedAt, fn)
 }
 
-// schedulingDelay is how long the stream's call takes to run when it is woken.
+// schedulingDelay draws how long the woken call waits to run.
 func (s *watchStream) schedulingDelay() time.Duration {
 	return s.watcher.Chance.Duration(0, 3*time.Millisecond)
 }
 
-// onHandled sees the stream after it has taken a request.
+// onHandled is called after the stream has handled a request.
 func (s *watchStream) onHandled(w *watch.Stream, r *pb.WatchRequest) {
 	if s.watcher.Who != nil && r.GetCreateRequest() != nil {
 		s.credential.recordUse(s.watcher.Run)
@@ -125,10 +125,10 @@ func (s *watchStream) onHandled(w *watch.Stream, r *pb.WatchRequest) {
 	s.logHandled(s.server.updateCursors(w), r)
 }
 
-// noMemoryReason is part of the reason why a watch ends whose next revision is too large.
+// noMemoryReason is part of the cancel reason when a watch's next revision is too large.
 const noMemoryReason = "has no memory for such a message"
 
-// onStepped sees what a step has brought.
+// onStepped checks the responses of a step.
 func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool) {
 	run, before := s.watcher.Run, s.server.updateCursors(w)
 	if problem := s.packing.check(before, out, more); problem != "" {
@@ -149,7 +149,7 @@ func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool
 	s.logStep(before, out)
 }
 
-// sendResponse takes a response to the client.
+// sendResponse sends a response to the client.
 func (s *watchStream) sendResponse(m proto.Message) {
 	resp, from, applied := m.(*pb.WatchResponse), s.applied, s.applied
 	if resp.GetCreated() && len(s.appliedAtCreate) > 0 {
@@ -162,7 +162,7 @@ func (s *watchStream) sendResponse(m proto.Message) {
 	})
 }
 
-// onFinished is called as the member ends the stream. It needs a reason while the client is there.
+// onFinished checks that the member has a valid reason to end the stream, and notifies the client.
 func (s *watchStream) onFinished(err error) {
 	run, st := s.watcher.Run, s.Res.Member.Status()
 	noMemory := errors.Is(err, call.ErrStreamMemory) && run.Setup.Limits.LargeAnswer > 0
@@ -178,13 +178,13 @@ func (s *watchStream) onFinished(err error) {
 	s.Finish(err, func() {})
 }
 
-// send takes a request of the client's to the member.
+// send sends a request to the member.
 func (s *watchStream) send(r *pb.WatchRequest) {
 	s.recordInPlan(r)
 	s.Ask(r)
 }
 
-// create asks for a watch.
+// create requests a watch.
 func (s *watchStream) create(r *pb.WatchCreateRequest, resumes *watches.Record) *watches.Record {
 	run := s.watcher.Run
 	rec := &watches.Record{Client: s.watcher.ID, By: s.credential.caller, Member: uint64(s.To.Peer.ID), Incarnation: uint64(s.To.Host.Epoch()), Request: r,
@@ -197,7 +197,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest, resumes *watches.Record) 
 	return rec
 }
 
-// cancel asks for the end of a watch.
+// cancel requests the cancellation of a watch.
 func (s *watchStream) cancel(rec *watches.Record, id int64) {
 	rec.CancelCall, rec.CancelAsked, rec.Live = s.watcher.Run.Stamp(), s.watcher.Run.Now(), false
 	s.logCancel(rec)
@@ -208,14 +208,14 @@ func cancelRequest(id int64) *pb.WatchRequest {
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}
 }
 
-// AskProgress asks how far the stream's watches are.
+// AskProgress sends a progress request.
 func (s *watchStream) AskProgress() {
 	s.record.ProgressAsked = append(s.record.ProgressAsked, s.watcher.Run.Now())
 	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d asks %s how far its watches are", s.watcher.ID, s.To.Name)
 	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
-// progressInterval draws the time to the next periodic notification of progress.
+// progressInterval draws the time to the next periodic progress notification.
 func (s *watchStream) progressInterval() time.Duration {
 	d := s.watcher.Chance.Duration(300*time.Millisecond, 6*time.Second)
 	s.To.Host.Do(d, world.Request, func() {
@@ -239,7 +239,7 @@ func (s *watchStream) Close() {
 	s.HangUp()
 }
 
-// activeWatches is the number of watches that the client was told to have begun, and not to have ended.
+// activeWatches counts the watches that the client has seen created and not yet cancelled.
 func (s *watchStream) activeWatches() (n int) {
 	for _, rec := range s.Records {
 		if len(rec.Told) > 0 && !s.Ended[rec] {
@@ -249,7 +249,7 @@ func (s *watchStream) activeWatches() (n int) {
 	return n
 }
 
-// Live is the number of watches that stand.
+// Live returns the number of live watches.
 func (s *watchStream) Live() (n int) {
 	for _, rec := range s.Records {
 		if rec.Live {
@@ -259,7 +259,7 @@ func (s *watchStream) Live() (n int) {
 	return n
 }
 
-// pick returns a watch that stands and was created, nil if there is none.
+// pick returns a random live, created watch, or nil.
 func (s *watchStream) pick() *watches.Record {
 	for _, rec := range s.Records {
 		if rec.Live && len(rec.Told) > 0 && s.watcher.Chance.Permille(500) {
@@ -273,7 +273,7 @@ func (s *watchStream) idOf(rec *watches.Record) int64 {
 	return rec.Told[0].Response.GetWatchId()
 }
 
-// watchOf is the watch that a response is for; nil: all of the stream's, or none.
+// watchOf returns a response's watch, or nil for a broadcast or an unknown id.
 func (s *watchStream) watchOf(resp *pb.WatchResponse) *watches.Record {
 	if resp.GetCreated() && len(s.pending) > 0 {
 		return s.pending[0]
@@ -281,7 +281,7 @@ func (s *watchStream) watchOf(resp *pb.WatchResponse) *watches.Record {
 	return s.byID[resp.GetWatchId()]
 }
 
-// Settled says whether the stream stands, and nothing is on its way.
+// Settled reports whether the stream is open and idle, with no create request pending.
 func (s *watchStream) Settled() bool {
 	return s.Stream.Settled() && len(s.pending) == 0
 }

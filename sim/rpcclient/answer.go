@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// extractMessages returns the messages of a call that goes on, as far as they are whole.
+// extractMessages appends the complete messages of a streaming call to answers.
 func (s *stream) extractMessages(answers []Answer) ([]Answer, error) {
 	for len(s.received) >= 5 {
 		n := 5 + int(binary.BigEndian.Uint32(s.received[1:]))
@@ -23,7 +23,7 @@ func (s *stream) extractMessages(answers []Answer) ([]Answer, error) {
 	return answers, nil
 }
 
-// readAnswer reads status and message.
+// readAnswer parses a finished stream's status and message.
 func readAnswer(s *stream) (Answer, error) {
 	a := Answer{Stream: s.id}
 	found := map[string]int{}

@@ -1,7 +1,7 @@
-// Package rpcclient is the client's side of gRPC over HTTP/2, as far as simulated clients need it:
-// calls with one message each way or with any number, over a connection that is only bytes. Like
-// package node/rpc, which is on the other side, it has no socket, clock or goroutine. It holds the
-// server to the protocol: what comes twice, to the wrong request or beyond a window is an error.
+// Package rpcclient is a minimal gRPC client over HTTP/2 for the simulator, with unary and
+// streaming calls. Like its peer node/rpc, it has no socket, clock or goroutine, and is not safe
+// for concurrent use. It checks the server: duplicate, misdirected or window-exceeding frames are
+// errors.
 package rpcclient
 
 import (
@@ -13,68 +13,68 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// Config is how a client uses the protocol.
+// Config sets how a client uses the protocol.
 type Config struct {
-	// Window is how much of each answer may be under way, at least 1. 0: the protocol's default.
+	// Window is each stream's receive window. 0 means the protocol's default.
 	Window int
-	// Frame is the most that a frame has of headers or of a message. 0: the protocol's default.
+	// Frame is the maximum payload of a header or data frame. 0 means the protocol's default.
 	Frame int
-	// EndApart: the end of a request comes by a frame of its own.
+	// EndApart sends END_STREAM in a separate frame.
 	EndApart bool
-	// LeaveOpen: Call never half-closes its stream.
+	// LeaveOpen stops Call from half-closing its stream.
 	LeaveOpen bool
 }
 
-// Client is a connection as its client sees it.
+// Client is the client's side of one connection.
 type Client struct {
 	config      Config
-	out         []byte // what is to be sent
-	partial     []byte // a frame whose rest has not come
-	block       []byte // a header block whose rest has not come
+	out         []byte // pending output
+	partial     []byte // an incomplete frame
+	block       []byte // an incomplete header block
 	blockHeader frameHeader
 
 	encoder      headerEncoder
 	decoder      *hpack.Decoder
-	lastStreamID uint32 // the last stream that was begun
+	lastStreamID uint32
 	streams      []*stream
-	// resets are the streams that were given up. Answers to them may still be under way.
+	// resets are the abandoned streams, whose responses may still be in flight.
 	resets   map[uint32]bool
-	draining bool // the server takes no more requests
+	draining bool // the server has sent GOAWAY
 
-	sendWindow        int   // how much the server takes now, on all streams together
-	initialSendWindow int   // and on each new one
-	recvWindow        int   // how much the server may send, on all streams together
-	consumed          int   // what has come and the server was not told to be taken
-	pendingGrant      int   // by how much it may send more once it has what is in out
-	initialRecvWindow int   // how much it may send on a new stream
-	unackedWindows    []int // values of first that it has not acknowledged
+	sendWindow        int   // of the connection
+	initialSendWindow int   // of each new stream
+	recvWindow        int   // of the connection
+	consumed          int   // bytes received since the last WINDOW_UPDATE
+	pendingGrant      int   // window increments still in out
+	initialRecvWindow int   // of each new stream
+	unackedWindows    []int // values of initialRecvWindow that the server has not acknowledged
 }
 
-// stream is a call under way.
+// stream is a call in flight.
 type stream struct {
 	id           uint32
-	streaming    bool   // messages go and come one by one
-	sendOpen     bool   // the client has not said that no more follow
-	body         []byte // what is still to be sent
-	endSent      bool   // all is sent
-	sendWindow   int    // how much the server takes now
-	recvWindow   int    // how much it may send
+	streaming    bool   // messages are delivered one by one
+	sendOpen     bool   // more requests may follow
+	body         []byte // unsent bytes
+	endSent      bool   // END_STREAM is sent
+	sendWindow   int
+	recvWindow   int
 	consumed     int
 	pendingGrant int
-	fields       []hpack.HeaderField // the answer's
+	fields       []hpack.HeaderField // response headers and trailers
 	received     []byte
 }
 
-// Answer is what came of a call.
+// Answer is the outcome of a call, or one message of a streaming call.
 type Answer struct {
 	Stream uint32
-	// More: it is one Message of a call that OpenStream has begun, and the call goes on.
+	// More marks one Message of a streaming call that continues.
 	More bool
-	// Refused: the server has not begun the call.
+	// Refused means that the server did not start the call.
 	Refused bool
-	// Reset: the server has ended it without an answer.
+	// Reset means that the server reset the stream without a status.
 	Reset bool
-	// Code and Text are the status, and Message is the message, if there is one.
+	// Code and Text are the gRPC status. Message is the response, if any.
 	Code    uint32
 	Text    string
 	Message []byte
@@ -96,7 +96,7 @@ func New(config Config) *Client {
 	return c
 }
 
-// SetWindow changes Config.Window, also for calls that are under way.
+// SetWindow changes Config.Window, also for calls in flight.
 func (c *Client) SetWindow(n int) {
 	c.config.Window = n
 	c.unackedWindows = append(c.unackedWindows, n)
@@ -104,7 +104,7 @@ func (c *Client) SetWindow(n int) {
 	c.out = binary.BigEndian.AppendUint32(b, uint32(n))
 }
 
-// Output returns what is to be sent.
+// Output returns and clears the bytes to send.
 func (c *Client) Output() []byte {
 	b := c.out
 	c.out = nil
@@ -117,19 +117,19 @@ func (c *Client) Output() []byte {
 	return b
 }
 
-// Open is how many calls are under way.
+// Open returns the number of calls in flight.
 func (c *Client) Open() int { return len(c.streams) }
 
-// Room is how much the server takes now, on all streams together.
+// Room returns the connection's send window.
 func (c *Client) Room() int { return c.sendWindow }
 
-// Left is how much the server may send now, on all streams together.
+// Left returns the connection's receive window.
 func (c *Client) Left() int { return c.recvWindow }
 
-// Closes says that the server takes no more calls.
+// Closes reports whether the server has sent GOAWAY.
 func (c *Client) Closes() bool { return c.draining }
 
-// Call begins a call with one message each way, and returns its stream.
+// Call starts a unary call, and returns its stream id.
 func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) uint32 {
 	s := c.startStream(path, fields)
 	s.sendOpen = c.config.LeaveOpen
@@ -138,14 +138,14 @@ func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) u
 	return s.id
 }
 
-// OpenStream begins a call in which client and server send any number of messages.
+// OpenStream starts a streaming call, and returns its stream id.
 func (c *Client) OpenStream(path string, fields []hpack.HeaderField) uint32 {
 	s := c.startStream(path, fields)
 	s.streaming, s.sendOpen = true, true
 	return s.id
 }
 
-// Say sends a message of a call that OpenStream has begun. What is over takes none.
+// Say sends a message on a streaming call. It does nothing if the call has ended.
 func (c *Client) Say(id uint32, message []byte) {
 	if at := c.find(id); at >= 0 {
 		c.streams[at].queueMessage(message)
@@ -153,7 +153,7 @@ func (c *Client) Say(id uint32, message []byte) {
 	}
 }
 
-// SaidAll says that the client has no more messages.
+// SaidAll half-closes a stream.
 func (c *Client) SaidAll(id uint32) {
 	if at := c.find(id); at >= 0 {
 		c.streams[at].sendOpen = false
@@ -185,7 +185,7 @@ func (c *Client) startStream(path string, fields []hpack.HeaderField) *stream {
 	return s
 }
 
-// GiveUp ends a call for whose answer nobody waits any more.
+// GiveUp cancels a call with RST_STREAM.
 func (c *Client) GiveUp(id uint32) {
 	if at := c.find(id); at >= 0 {
 		c.streams = slices.Delete(c.streams, at, at+1)
@@ -198,7 +198,7 @@ func (c *Client) find(id uint32) int {
 	return slices.IndexFunc(c.streams, func(s *stream) bool { return s.id == id })
 }
 
-// flushData sends what the server's windows have room for.
+// flushData sends as much as the server's windows allow.
 func (c *Client) flushData() {
 	for _, s := range c.streams {
 		for !s.endSent {
@@ -218,8 +218,8 @@ func (c *Client) flushData() {
 	}
 }
 
-// Receive takes what the server has sent, cut anywhere, and returns the calls that are over by it, and the
-// messages of those that go on.
+// Receive consumes bytes from the server, split anywhere. It returns the finished calls, and the
+// messages of streaming calls.
 func (c *Client) Receive(b []byte) (answers []Answer, err error) {
 	c.partial = append(c.partial, b...)
 	rest := c.partial
@@ -297,7 +297,7 @@ func (c *Client) handleSettings(h frameHeader, p []byte) error {
 	return nil
 }
 
-// handleGoAway ends calls that the server has not begun.
+// handleGoAway refuses the calls that the server has not started.
 func (c *Client) handleGoAway(p []byte, answers []Answer) ([]Answer, error) {
 	last, code := binary.BigEndian.Uint32(p), binary.BigEndian.Uint32(p[4:])
 	if code != 0 {
@@ -317,13 +317,13 @@ func (c *Client) handleGoAway(p []byte, answers []Answer) ([]Answer, error) {
 func (c *Client) handleReset(id, code uint32, answers []Answer) []Answer {
 	at := c.find(id)
 	if at < 0 {
-		return answers // the answer has come, or nobody waits for it
+		return answers // the call has finished or was cancelled
 	}
 	c.streams = slices.Delete(c.streams, at, at+1)
 	return append(answers, Answer{Stream: id, Refused: code == codeRefused, Reset: code != codeRefused})
 }
 
-// lookupStream finds the call that a part of an answer is for; nil: it was given up.
+// lookupStream returns the stream of a response frame, or nil if it was abandoned.
 func (c *Client) lookupStream(id uint32) (*stream, error) {
 	if at := c.find(id); at >= 0 {
 		return c.streams[at], nil
@@ -384,11 +384,11 @@ func (c *Client) handleHeaders(h frameHeader, block []byte, answers []Answer) ([
 	return answers, nil
 }
 
-// finishStream reads an answer that is whole.
+// finishStream removes a finished stream, and parses its response.
 func (c *Client) finishStream(s *stream, answers []Answer) ([]Answer, error) {
 	c.streams = slices.DeleteFunc(c.streams, func(o *stream) bool { return o == s })
 	if !s.endSent {
-		c.resets[s.id] = true // the server need not hear the rest
+		c.resets[s.id] = true // the rest of the request is dropped
 	}
 	a, err := readAnswer(s)
 	return append(answers, a), err

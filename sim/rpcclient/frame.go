@@ -17,7 +17,7 @@ const (
 	codeCancel           = 8
 )
 
-// Kinds of frames, and flags (RFC 9113, section 6).
+// Frame types and flags (RFC 9113, section 6).
 const (
 	frameData         = 0
 	frameHeaders      = 1
@@ -33,7 +33,6 @@ const (
 	flagEndHeaders = 4
 )
 
-// frameHeader is the beginning of a frame.
 type frameHeader struct {
 	length      int
 	kind, flags byte
@@ -49,12 +48,12 @@ func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte 
 	return binary.BigEndian.AppendUint32(b, stream)
 }
 
-// appendUint32Frame appends a frame whose payload is one number.
+// appendUint32Frame appends a frame whose payload is n.
 func appendUint32Frame(b []byte, kind byte, stream, n uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendHeader(b, 4, kind, 0, stream), n)
 }
 
-// headerEncoder is a header block as it is written.
+// headerEncoder encodes header blocks into a reused buffer.
 type headerEncoder struct {
 	encoder *hpack.Encoder
 	buf     []byte
@@ -66,7 +65,7 @@ func (e *headerEncoder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// encode returns a header block, which is valid until the next one is made.
+// encode returns a header block, which is valid until the next call.
 func (e *headerEncoder) encode(fields []hpack.HeaderField) []byte {
 	e.buf = e.buf[:0]
 	for _, f := range fields {

@@ -1,7 +1,7 @@
-// Package stock does to a data directory what stock etcd (3.4 to 3.7) does when it starts there. The
-// simulator's operators need it; a test of netio/e2e holds it to the real one.
+// Package stock simulates the effect of stock etcd (3.4 to 3.7) on a data directory, for the
+// simulator's operators. A test in netio/e2e compares it with the real etcd.
 //
-// Concurrency: a directory is for one caller at a time.
+// Calls on one directory must not run concurrently.
 package stock
 
 import (
@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// magic begins the text of each file of etcd's.
+	// magic starts the contents of each simulated etcd file.
 	magic        = "etcd's"
 	firstSegment = "0000000000000000-0000000000000000.wal"
 )
 
-// Start starts with a data directory. walDir is --wal-dir, or empty. It says whether clients would be
-// served. What the files hold is not etcd's; their names are.
+// Start simulates etcd's startup, and reports whether it would serve clients. walDir is --wal-dir,
+// or empty. The files have etcd's names, but not its contents.
 func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error) {
 	member := filepath.Join(dataDir, "member")
 	snap, walPath := filepath.Join(member, "snap"), filepath.Join(member, "wal")
@@ -28,11 +28,11 @@ func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error)
 		walPath = walDir
 	}
 	if err := files.MakeDir(snap); err != nil {
-		return false, nil // it ends before it has touched anything
+		return false, nil // etcd exits without changing anything
 	}
 	database := filepath.Join(snap, "db")
 	if text, err := files.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
-		return false, nil // it is no database
+		return false, nil // not a database
 	}
 	entries, _ := files.List(walPath)
 	for _, e := range entries {
@@ -40,7 +40,7 @@ func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error)
 			return false, files.Write(database, magic)
 		}
 	}
-	// It takes what it finds for a log that was begun, and not finished.
+	// etcd treats a directory without segments as an unfinished WAL.
 	if err := files.RemoveAll(walPath); err != nil {
 		return false, err
 	}
@@ -55,15 +55,15 @@ func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error)
 	return true, nil
 }
 
-// restoredFiles are the files that a restore makes.
+// restoredFiles returns the paths that a restore creates.
 func restoredFiles(dataDir, walDir string) []string {
 	member := filepath.Join(dataDir, "member")
 	return []string{filepath.Join(member, "snap", "db"),
 		filepath.Join(cmp.Or(walDir, filepath.Join(member, "wal")), firstSegment)}
 }
 
-// Restore copies what `etcdutl snapshot restore` makes over whatever is in the directories. label
-// tells its files from those of other restores.
+// Restore writes the files of `etcdutl snapshot restore` over the directories' contents. label
+// distinguishes them from those of other restores.
 func Restore(files datadir.Files, dataDir, walDir, label string) error {
 	for _, path := range restoredFiles(dataDir, walDir) {
 		if err := files.MakeDir(filepath.Dir(path)); err != nil {
@@ -76,10 +76,10 @@ func Restore(files datadir.Files, dataDir, walDir, label string) error {
 	return nil
 }
 
-// Holds says whether all files of that restore are in the directories.
+// Holds reports whether the directories have all files of the restore with this label.
 func Holds(files datadir.Files, dataDir, walDir, label string) bool {
 	return !slices.ContainsFunc(restoredFiles(dataDir, walDir), func(path string) bool {
-		text, _ := files.Read(path) // what is missing has none
+		text, _ := files.Read(path) // a missing file reads as empty
 		return strings.TrimSpace(text) != magic+label
 	})
 }

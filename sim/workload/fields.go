@@ -4,11 +4,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// fields is the table of every field of every request of the API, and of the messages in them, with how it is drawn. Tests hold it to the protocol's own
-// descriptors: a field that nobody draws has no place here, and fails. Where this package draws a field, they also make many requests, and want each kind of value that the
-// entry promises.
+// fields specifies how every field of every API request is drawn, including nested messages. Tests
+// compare it with the protocol's descriptors, so a field without an entry fails. For fields that
+// this package draws, they also generate many requests and expect each listed kind of value.
 //
-// A field that another part of the simulator draws names the file. Who changes that draw can promise kinds, too.
+// An entry for a field that is drawn elsewhere names the file, and may list kinds too.
 var fields = map[protoreflect.FullName]fieldSpec{
 	// KV
 	"etcdserverpb.RangeRequest.key":                 keySpec(keys),
@@ -165,24 +165,24 @@ var fields = map[protoreflect.FullName]fieldSpec{
 	"etcdserverpb.AuthenticateRequest.password":                 {drawnIn: "sim/client/identity.go"},
 }
 
-// fieldSpec says how a field is drawn: by whom, if not by this package, and what kinds of values it takes.
+// fieldSpec gives the file that draws a field, if not in this package, and its kinds of values.
 type fieldSpec struct {
 	drawnIn string
 	kinds   []valueKind
 }
 
-// valueKind is a kind of value that a field takes. has recognizes it in a message that g has made.
+// valueKind is a kind of value that a field takes. matches recognizes it in a message from g.
 type valueKind struct {
 	name    string
 	matches func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool
 }
 
-// kinds are the parts of a number.
+// kinds returns a valueKind for each bucket.
 func (n distribution) kinds() []valueKind {
 	return n.kindsOf(func(v protoreflect.Value) int64 { return v.Int() })
 }
 
-// lengths are the parts of a number that says how long a list or a text is.
+// lengths is like kinds, for the length of a list or byte string.
 func (n distribution) lengths() []valueKind {
 	return n.kindsOf(func(v protoreflect.Value) int64 {
 		if text, ok := v.Interface().([]byte); ok {
@@ -203,7 +203,7 @@ func (n distribution) kindsOf(measure func(protoreflect.Value) int64) (all []val
 	return all
 }
 
-// keySpec are the forms of a key.
+// keySpec returns the spec of a key field.
 func keySpec(f keyForms) (h fieldSpec) {
 	for _, form := range f {
 		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
@@ -213,7 +213,7 @@ func keySpec(f keyForms) (h fieldSpec) {
 	return h
 }
 
-// rangeSpec are the forms of a range that ends with a field, and begins with the key beside it.
+// rangeSpec returns the spec of a range_end field, whose range starts at the message's key.
 func rangeSpec(f keyForms) (h fieldSpec) {
 	for _, form := range f {
 		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
@@ -232,13 +232,13 @@ var boolKinds = []valueKind{
 	}},
 }
 
-// presenceKinds is a field of which the request has one or another.
+// presenceKinds are the kinds of a field that may be set or unset.
 var presenceKinds = []valueKind{
 	{"given", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool { return m.Has(f) }},
 	{"not given", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool { return !m.Has(f) }},
 }
 
-// filterKinds are the numbers and kinds of a watch's filters.
+// filterKinds are the kinds of a watch's filter list.
 var filterKinds = []valueKind{
 	{"none", hasFilters(0, false)}, {"one", hasFilters(1, false)}, {"two", hasFilters(2, false)}, {"one that is unknown", hasFilters(1, true)},
 }
@@ -250,14 +250,14 @@ func hasFilters(n int, unknown bool) func(*Generator, protoreflect.Message, prot
 	}
 }
 
-// enumKindsWithUnknown are those of an enumeration of n, and one that is unknown.
+// enumKindsWithUnknown is enumKinds plus an undefined value.
 func enumKindsWithUnknown(n int) []valueKind {
 	return append(enumKinds(n), valueKind{"unknown", func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 		return m.Get(f).Enum() >= protoreflect.EnumNumber(n)
 	}})
 }
 
-// enumKinds are the choices of an enumeration of n.
+// enumKinds returns a valueKind for each of an enum's n values.
 func enumKinds(n int) (all []valueKind) {
 	for i := range n {
 		all = append(all, valueKind{"choice " + string(rune('0'+i)), func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {

@@ -2,8 +2,8 @@ package workload
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// Inner makes a transaction with a single operation, of any kind and with any of its options, at some
-// depth. So each is judged by itself: of several, the first that is refused hides the others.
+// Inner returns a transaction with a single random operation, at a random depth. Each operation is
+// thus checked alone: among several, the first refusal would hide the others.
 func (g *Generator) Inner(known Known) Request {
 	g.known = known
 	s := g.rng
@@ -20,7 +20,7 @@ func (g *Generator) Inner(known Known) Request {
 		if s.Permille(500) {
 			deletion.Key, deletion.RangeEnd = g.regularKey(group), nil
 		}
-		deletion.PrevKv = s.Permille(700) // that tells most
+		deletion.PrevKv = s.Permille(700) // PrevKv reveals the most
 		op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: deletion}
 	case 2:
 		op.Request = &pb.RequestOp_RequestRange{RequestRange: g.rangeRequest(group, revisionsInTxn)}
@@ -32,7 +32,7 @@ func (g *Generator) Inner(known Known) Request {
 	return Request{Message: txn, Group: g.groupName(group)}
 }
 
-// wrapInTxn makes a transaction of one operation. At times that is in the branch which is not taken.
+// wrapInTxn returns a transaction with one operation, sometimes in the branch that is not taken.
 func (g *Generator) wrapInTxn(op *pb.RequestOp) *pb.TxnRequest {
 	if g.rng.Permille(200) {
 		return &pb.TxnRequest{Failure: []*pb.RequestOp{op}}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Keys are in groups. "b/3" is one of group b, and all of them are from "b/" to "b0". No key of the store comes after those of the last group, which is "z": so a range
-// from a key on, without an end, keeps to that group.
+// Keys are in groups: group b spans "b/" to "b0". The last group is "z", and no key of the store
+// sorts after it, so an open-ended range stays within that group.
 
 func (g *Generator) groupName(group int) string {
 	if group == g.mix.Groups-1 {
@@ -18,13 +18,12 @@ func (g *Generator) groupName(group int) string {
 
 func (g *Generator) isLastGroup(group int) bool { return group == g.mix.Groups-1 }
 
-// keyForm is one form that a key, or a range of keys, can have.
+// keyForm is one shape of a key or key range.
 type keyForm struct {
 	name     string
 	weight   int
 	generate func(g *Generator, group int) (key, end []byte)
-	// matches recognizes the form.
-	matches func(key, end []byte) bool
+	matches  func(key, end []byte) bool
 }
 
 type keyForms []keyForm
@@ -37,14 +36,14 @@ func (f keyForms) draw(g *Generator, group int) (key, end []byte) {
 	return f[g.rng.Weighted(weights)].generate(g, group)
 }
 
-// longKeyBytes is how many bytes the longest keys have, about.
+// longKeyBytes is the approximate length of the longest keys.
 const longKeyBytes = 400
 
 var keys = keyForms{
 	{"usual", 500, func(g *Generator, group int) (key, end []byte) {
 		return g.regularKey(group), nil
 	}, func(key, _ []byte) bool { return len(key) == len("z/00") }},
-	// Right behind a usual one, where a range of a single key may go wrong.
+	// The successor of a regular key, which a single-key range must exclude.
 	{"with a zero byte", 6, func(g *Generator, group int) (key, end []byte) {
 		return append(g.regularKey(group), 0), nil
 	}, func(key, _ []byte) bool { return bytes.HasSuffix(key, []byte{0}) }},

@@ -6,7 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// probedLeases are ids of leases that a client asks about without having heard of them. Ids that Next asks for are not among them: those leases may end at any time.
+// probedLeases are ids that a client queries without having seen them. They exclude the ids that
+// Next requests, as those leases may end at any time.
 var probedLeases = distribution{
 	{"never granted, or to who asks", 10, between(1, 5)},
 	{"negative", 6, between(-9, -4)},
@@ -14,7 +15,7 @@ var probedLeases = distribution{
 	{"never granted", 4, between(1<<60, math.MaxInt64-1)},
 }
 
-// Lease is the id of a lease: mostly one of those that are known, and the last of them more often.
+// Lease draws a lease id, usually one of the most recent known ones.
 func (g *Generator) Lease(known []int64) int64 {
 	const recent = 12
 	if s := g.rng; len(known) > 0 && s.Permille(700) {
@@ -23,8 +24,8 @@ func (g *Generator) Lease(known []int64) int64 {
 	return probedLeases.draw(g)
 }
 
-// LeaseGrant asks for a lease with an id of the member's choice or any other, for any time. known are the ids of leases that the client has heard of, whether they still live or
-// not.
+// LeaseGrant returns a grant with a random TTL, and a random id or none. known are the ids that the
+// client has seen, live or not.
 func (g *Generator) LeaseGrant(known []int64) *pb.LeaseGrantRequest {
 	r := &pb.LeaseGrantRequest{TTL: leaseTTLs.draw(g)}
 	if g.rng.Permille(600) {

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// maintenance makes a request about a member or the cluster, not about keys.
+// maintenance returns a request about a member or the cluster.
 func (g *Generator) maintenance() proto.Message {
 	if g.alarmRNG.Permille(150) {
 		return g.alarm()
@@ -23,7 +23,8 @@ func (g *Generator) maintenance() proto.Message {
 	}
 }
 
-// alarm makes a request about alarms. Where nobody ends them, none is raised. None is for a corrupt store: from that there is no way back.
+// alarm returns an alarm request. It raises an alarm only if the run has an operator to clear it,
+// and never CORRUPT, from which the run could not recover.
 func (g *Generator) alarm() *pb.AlarmRequest {
 	s := g.alarmRNG
 	r := &pb.AlarmRequest{Action: pb.AlarmRequest_AlarmAction(s.Intn(3)), Alarm: pb.AlarmType(s.Intn(3))}
@@ -36,7 +37,7 @@ func (g *Generator) alarm() *pb.AlarmRequest {
 	return r
 }
 
-// Clearance deletes all keys of the mix.
+// Clearance returns requests that delete all keys of the mix.
 func Clearance(m *Mix) (all []Request) {
 	g := Generator{mix: *m}
 	for group := range m.Groups {

@@ -2,20 +2,21 @@ package workload
 
 import "math"
 
-// Known is what a client knows as it makes a request. Revisions are drawn around it.
+// Known is the revisions that a client has seen. Requests draw theirs around them.
 type Known struct {
-	Revision  int64 // the newest that an answer had
+	Revision  int64 // the newest in a response
 	Compacted int64 // the newest that was compacted; 0: none
 }
 
-// distribution says how a number is drawn: from one of its parts, by weight, and evenly within that. The parts reach from one end of the type's range to the
-// other. Edges are parts of their own, so that they come up often.
+// distribution draws an integer by picking a bucket by weight, and then a value in it uniformly.
+// The buckets span the type's whole range. Edge cases have their own buckets, so that they occur
+// often.
 type distribution []bucket
 
 type bucket struct {
 	name   string
 	weight int
-	// bounds returns the least and the greatest number of the part, for a generator and what its client knows.
+	// bounds returns the bucket's inclusive range, which may depend on the generator's state.
 	bounds func(g *Generator) (lo, hi int64)
 }
 
@@ -27,7 +28,7 @@ func (n distribution) draw(g *Generator) int64 {
 	return g.rng.Between(n[g.rng.Weighted(weights)].bounds(g))
 }
 
-// withWeight is like n, but the part of that name has another weight.
+// withWeight returns a copy of n with a new weight for the named bucket.
 func (n distribution) withWeight(name string, weight int) distribution {
 	clone := append(distribution(nil), n...)
 	for i := range clone {
@@ -45,16 +46,16 @@ func between(lo, hi int64) func(*Generator) (int64, int64) {
 
 func exactly(n int64) func(*Generator) (int64, int64) { return between(n, n) }
 
-// The workload's leases have ids from LeaseFirst to LeaseLast, or others that nobody else asks for. There are few, so that keys move between them, and
-// clients ask for one that is taken.
+// The workload's leases have ids from LeaseFirst to LeaseLast, or others that no other client
+// requests. There are few, so that keys move between them and grants collide.
 const (
 	LeaseFirst = 1 << 50
 	LeaseLast  = LeaseFirst + 3
 
-	maxLeaseTTL = 9_000_000_000 // seconds; etcd grants no longer one
+	maxLeaseTTL = 9_000_000_000 // seconds; etcd's maximum
 )
 
-// Beyond huge nothing that counts something can come.
+// huge exceeds every counter in a run.
 const huge = 1 << 40
 
 var (
@@ -68,7 +69,7 @@ var (
 		{"negative", 1, between(math.MinInt64, -1)},
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
-	// revisionsInTxn: one that can't be read refuses the whole transaction.
+	// revisionsInTxn is mostly 0, as one unreadable revision fails the whole transaction.
 	revisionsInTxn = revisions.withWeight("the newest, by 0", 1000)
 	pastRevisions  = revisions.withWeight("the newest, by 0", 0)
 
@@ -83,11 +84,11 @@ var (
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
-	// streamedRevisions: there are few streams, so each takes a rare revision more often.
+	// streamedRevisions favours rare revisions, as there are few streams.
 	streamedRevisions = revisions.withWeight("the newest, by 0", 24).withWeight("negative", 8)
 	hashedRevisions   = revisions.withWeight("the newest, by 0", 12)
 
-	// revisionFilters are those of filters on revisions.
+	// revisionFilters are the minimum and maximum revisions of a range.
 	revisionFilters = distribution{
 		{"none", 180, exactly(0)},
 		{"past", 30, func(g *Generator) (int64, int64) { return 1, max(1, g.known.Revision) }},
@@ -122,7 +123,7 @@ var (
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
-	// leases are those that puts name. LeaseFirst says which are granted.
+	// leases are the lease ids in puts. See LeaseFirst.
 	leases = distribution{
 		{"none", 450, exactly(0)},
 		{"granted, perhaps", 50, between(LeaseFirst, LeaseLast)},
@@ -150,7 +151,7 @@ var (
 		{"huge", 1, between(huge, math.MaxInt64)},
 	}
 
-	// valueSizes are in bytes. A value is never shorter than what makes it unlike all others, unless it is empty.
+	// valueSizes are in bytes. A nonempty value is never shorter than its unique prefix.
 	valueSizes = distribution{
 		{"empty", 2, exactly(0)},
 		{"short", 140, between(1, 16)},

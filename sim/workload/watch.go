@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	// watchIDs are the ids in requests for watches. None is -1, which in an answer stands for all watches.
+	// watchIDs are the ids in create requests. None is -1, which in a response means all watches.
 	watchIDs = distribution{
 		{"the member's choice", 60, exactly(0)},
 		{"one that the member comes by, as it counts", 12, between(1, 12)},
@@ -35,7 +35,7 @@ var (
 	}
 )
 
-// watchSpans are the ranges of watches: those of all requests, a single key more often, and all keys.
+// watchSpans extends spans for watches, with more single keys and with all keys.
 var watchSpans = append(slices.Clone(spans),
 	keyForm{"one key", 30, func(g *Generator, group int) (key, end []byte) { return g.key(group), nil },
 		func(_, end []byte) bool { return len(end) == 0 }},
@@ -45,8 +45,8 @@ var watchSpans = append(slices.Clone(spans),
 		func(key, end []byte) bool { return len(key) == 0 && len(end) == 1 }},
 )
 
-// Watch asks for a watch on a stream that has watches with some ids already. Now and then it is a twin of the one before: the same range from the same revision on,
-// with other options.
+// Watch returns a create request for a stream whose watches have the ids in taken. It sometimes
+// repeats the previous range and start revision, with other options.
 func (g *Generator) Watch(known Known, taken []int64) *pb.WatchCreateRequest {
 	g.known = known
 	s := g.rng
@@ -65,7 +65,7 @@ func (g *Generator) Watch(known Known, taken []int64) *pb.WatchCreateRequest {
 	return r
 }
 
-// filters are none, either, both, one twice, or one that no member knows.
+// filters draws no filter, either, both, a duplicate, or an undefined one.
 func (g *Generator) filters() []pb.WatchCreateRequest_FilterType {
 	const noPut, noDelete = pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE
 	all := [][]pb.WatchCreateRequest_FilterType{nil, {noPut}, {noDelete}, {noPut, noDelete}, {noDelete, noDelete}, {9}}

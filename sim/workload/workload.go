@@ -1,12 +1,14 @@
-// Package workload makes up the requests that simulated clients send: everything that the API's services for keys and maintenance can be asked, over few keys, so that
-// clients meet. It knows the API's types and nothing of members.
+// Package workload generates the requests of simulated clients: all KV and maintenance requests,
+// over few keys, so that clients conflict. It depends on the API's types, not on members.
 //
-// Each field of a request is drawn over its whole range, edges more often (number.go, keys.go), and apart from the others, so that all combinations come. Most requests are
-// useful all the same: what is refused, or does nothing, is rare in each field. fields.go is the table of all fields of the API.
+// Each field is drawn independently over its whole range, with a bias to edge cases (number.go,
+// keys.go), so that all combinations occur. Invalid and no-op values are rare in each field, so
+// most requests are still useful. fields.go lists all fields of the API.
 //
-// All keys of a request are of one group, so that a history can be judged group by group. Only reads may be about all keys.
+// All keys of a request are in one group, so that a history can be checked group by group. Only
+// reads may span all keys.
 //
-// Concurrency: none; a generator is used by one goroutine.
+// A Generator is not safe for concurrent use.
 package workload
 
 import (
@@ -20,16 +22,17 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Mix is what the requests of a run are like. The weights are relative.
+// Mix describes the requests of a run. The weights are relative.
 type Mix struct {
 	Put, Get, Range, Delete, DeleteRange, Txn, Past, Stale, Compact, Grant, Revoke, Stream, Maintain int
 
 	Groups, Keys int // groups of keys, and keys in each
-	ValueMost    int // bytes of the largest values but for a few; most are small
-	NestMost     int // depth of txns in txns
-	// TxnMost and RequestMost are the members' limits: operations in a transaction, and bytes of a request.
+	ValueMost    int // maximum value size, with rare exceptions; most are small
+	NestMost     int // maximum nesting of transactions
+	// TxnMost and RequestMost are the members' limits on operations per transaction and bytes per
+	// request.
 	TxnMost, RequestMost int
-	// Alarms may be raised: somebody ends them.
+	// Alarms allows raising alarms, as an operator clears them.
 	Alarms bool
 }
 
@@ -53,26 +56,26 @@ func PickMix(s *prng.Source) Mix {
 	return m
 }
 
-// Request is one request, and the group of its keys; empty when it has none, such as a compaction, or reads all.
+// Request is a request with its key group. Group is empty if the request has no keys, or reads all.
 type Request struct {
 	Message proto.Message
 	Group   string
 }
 
-// Streamed is a range that is asked for with KV.RangeStream, not with KV.Range.
+// Streamed is a range request that is sent with KV.RangeStream.
 type Streamed struct{ *pb.RangeRequest }
 
-// Generator makes requests.
+// Generator generates requests.
 type Generator struct {
 	mix Mix
 	rng *prng.Source
-	// plainRNG and alarms decide on what came later, so that the other requests stay as they were.
+	// plainRNG and alarmRNG are separate streams, so that their draws shift no other request.
 	plainRNG, alarmRNG *prng.Source
 
 	known       Known
 	valueCount  uint64
 	valuePrefix string
-	// lastWatch is the last request for a watch; nil: there was none.
+	// lastWatch is the last create request, or nil.
 	lastWatch *pb.WatchCreateRequest
 }
 
@@ -81,11 +84,11 @@ func New(mix Mix, s *prng.Source) *Generator {
 	return &Generator{mix: mix, rng: s, plainRNG: s.Branch("plain ranges"), alarmRNG: s.Branch("alarms")}
 }
 
-// NameValues gives all values of this generator a prefix, so that no other makes the same ones. By convention it is the
-// client's number and a point: compares ask for the values of the first four clients.
+// NameValues sets a prefix that makes this generator's values unique. By convention it is the
+// client's number and a dot, as compares use the values of the first four clients.
 func (g *Generator) NameValues(prefix string) { g.valuePrefix = prefix }
 
-// Next makes a request.
+// Next returns a random request.
 func (g *Generator) Next(known Known) Request {
 	g.known = known
 	m, s := &g.mix, g.rng
@@ -98,7 +101,8 @@ func (g *Generator) Next(known Known) Request {
 		r.Message = g.get(group)
 	case 2:
 		req := g.rangeRequest(group, revisions)
-		if g.plainRNG.Permille(400) { // what most clients ask for. Its answers also cut a history into parts that can be judged by themselves.
+		// the most common range; its responses also split a history into independent parts
+		if g.plainRNG.Permille(400) {
 			req = new(pb.RangeRequest)
 			req.Key, req.RangeEnd = g.wholeGroup(group)
 		}
@@ -134,7 +138,7 @@ func (g *Generator) Next(known Known) Request {
 	return r
 }
 
-// value makes a value of about that many bytes. No other put of the run has it, unless it is empty.
+// value returns a value of about size bytes. It is unique in the run, unless empty.
 func (g *Generator) value(size int64) []byte {
 	if size == 0 {
 		return nil
@@ -147,7 +151,7 @@ func (g *Generator) value(size int64) []byte {
 	return v
 }
 
-// Put makes a put of a key of some group.
+// Put returns a put in a random group.
 func (g *Generator) Put() Request {
 	group := g.rng.Intn(g.mix.Groups)
 	return Request{Message: g.put(group), Group: g.groupName(group)}
@@ -165,12 +169,12 @@ func (g *Generator) put(group int) *pb.PutRequest {
 	return p
 }
 
-// get makes the request that most clients make: of one key, as it is now.
+// get returns the most common request: a read of one key at the current revision.
 func (g *Generator) get(group int) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: g.key(group), KeysOnly: g.rng.Permille(50), CountOnly: g.rng.Permille(30)}
 }
 
-// rangeRequest makes a range with any of the options.
+// rangeRequest returns a range with random options.
 func (g *Generator) rangeRequest(group int, revs distribution) *pb.RangeRequest {
 	s := g.rng
 	r := &pb.RangeRequest{Revision: revs.draw(g), Limit: limits.draw(g), Serializable: s.Permille(150), KeysOnly: s.Permille(100), CountOnly: s.Permille(80)}
@@ -185,13 +189,13 @@ func (g *Generator) rangeRequest(group int, revs distribution) *pb.RangeRequest 
 	return r
 }
 
-// setAllKeys makes a range be about all keys, of whatever group. It returns the group of such a request: none.
+// setAllKeys extends r to all keys, and returns the empty group.
 func setAllKeys(r *pb.RangeRequest) (group string) {
 	r.Key, r.RangeEnd = []byte{0}, []byte{0}
 	return ""
 }
 
-// drawEnum draws one of n choices of an enumeration or, rarely, one that nobody knows.
+// drawEnum draws one of an enum's n values or, rarely, an undefined one.
 func drawEnum(s *prng.Source, n int) int {
 	if s.Permille(8) {
 		return n + s.Intn(5)
@@ -205,7 +209,7 @@ func (g *Generator) deleteRange(group int) *pb.DeleteRangeRequest {
 	return del
 }
 
-// txn makes a transaction with others nested in it, up to a depth.
+// txn returns a transaction with others nested up to depth.
 func (g *Generator) txn(group, depth int) *pb.TxnRequest {
 	t := &pb.TxnRequest{}
 	for range comparisons.draw(g) {
@@ -225,7 +229,7 @@ func (g *Generator) compare(group int) *pb.Compare {
 	}
 	target := c.Target
 	if s.Permille(10) {
-		target = pb.Compare_CompareTarget(s.Intn(6)) // a number for another target, or none
+		target = pb.Compare_CompareTarget(s.Intn(6)) // a value for another target, or none
 	}
 	switch target {
 	case pb.Compare_VERSION:
@@ -242,7 +246,7 @@ func (g *Generator) compare(group int) *pb.Compare {
 	return c
 }
 
-// ops makes a branch of a transaction; with reads set, one that writes nothing.
+// ops returns a branch of a transaction.
 func (g *Generator) ops(group, depth int, readOnly bool) []*pb.RequestOp {
 	s := g.rng
 	n := operations.draw(g)
@@ -260,7 +264,8 @@ func (g *Generator) ops(group, depth int, readOnly bool) []*pb.RequestOp {
 		case 0:
 			p := g.put(group)
 			if slices.ContainsFunc(putKeys, func(k []byte) bool { return bytes.Equal(k, p.Key) }) && !s.Permille(200) {
-				op.Request = &pb.RequestOp_RequestRange{RequestRange: g.get(group)} // a key put twice is refused
+				// a duplicate put is refused
+				op.Request = &pb.RequestOp_RequestRange{RequestRange: g.get(group)}
 				continue
 			}
 			putKeys = append(putKeys, p.Key)

@@ -201,8 +201,8 @@ func (r *Clients) compactionBounds() space.History {
 		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
 }
 
-// maxConflictAborts is how often a request may be aborted on a conflict. Each abort reserves its
-// keys for four times as long as the attempt took, and no run has that many revisions.
+// maxConflictAborts is how often a request may be aborted on a conflict. Each abort marks its
+// keys as contested for four times as long as the attempt took, and no run has that many revisions.
 const maxConflictAborts = 4
 
 // countConflictAbort counts the aborts of a hot-key transaction, identified by the value that it

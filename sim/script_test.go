@@ -262,8 +262,8 @@ func (s *script) listen() {
 func (s *script) worthTelling(text string) string {
 	for name, a := range s.actors {
 		if w := a.watcher; w != nil {
-			if told, is := strings.CutPrefix(text, fmt.Sprintf("watcher %d is told by ", w.ID)); is {
-				return name + " is told by " + told
+			if told, is := strings.CutPrefix(text, fmt.Sprintf("watcher %d receives from ", w.ID)); is {
+				return name + " receives from " + told
 			}
 		}
 	}

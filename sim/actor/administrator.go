@@ -50,7 +50,7 @@ func addAdministrator(r *Actors) {
 		if a.settled {
 			return ""
 		}
-		return "the administrator still changes users"
+		return "the administrator is still changing users"
 	})
 	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.runSteps(a.setupSteps(true), a.scheduleNext) })
 }

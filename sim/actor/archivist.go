@@ -89,7 +89,7 @@ func (t *backupDownload) restore() {
 		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(t.file), t.member.Name, problem, detail)
 	}
 	if sum := sha256.Sum256(t.file); !bytes.Equal(sum[:], t.lastChunk) {
-		fail("ends with another hash than its own", fmt.Sprintf("%x", t.lastChunk))
+		fail("ends with a wrong checksum", fmt.Sprintf("%x", t.lastChunk))
 		return
 	}
 	m, err := importFile(t.file, func(imported *statemachine.Imported) error {

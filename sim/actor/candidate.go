@@ -135,7 +135,7 @@ func pollLeader(r *Actors, c *client.Connection) {
 		r.Elections = append(r.Elections, rec)
 		q := &v3electionpb.LeaderRequest{Name: rec.Name}
 		c.Invoke(4*time.Second, q, func(p client.Reply) {
-			r.Story.SayOf(story.OfClients, "client %d is told who leads, as it asked %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(p))
+			r.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(p))
 			switch v := p.Value.(type) {
 			case *v3electionpb.LeaderResponse:
 				rec.Outcome, rec.KV, rec.Return = linearizability.Answered, v.GetKv(), r.Stamp()

@@ -83,7 +83,7 @@ func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
 	}
 	want := d.expectedError(r)
 	if !d.uncertain && fmt.Sprint(err) != fmt.Sprint(want) {
-		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s answers %v to %v; it should be %v, as the last downgrade that was asked for is enabled: %t", d.At.Name, client.OutcomeText(p), r, want, d.enabled)
+		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s responds %v to %v; want %v (downgrade enabled: %t)", d.At.Name, client.OutcomeText(p), r, want, d.enabled)
 	}
 	if failed {
 		return

@@ -27,7 +27,7 @@ func (t *backupDownload) checkMidCompaction(v *statemachine.View) {
 		got, err = restoredHashes(partiallyCompact(t.file, to, removedBelow), func(*statemachine.Imported) {})
 	}
 	if err != nil || got != want {
-		t.Run.Failf("what a backup restores is one state of the log", "a backup that etcd has made as it compacted to revision %d, and was at %d, restores another state than one that it made afterwards: %v", to, removedBelow, err)
+		t.Run.Failf("what a backup restores is one state of the log", "an etcd backup taken during a compaction to revision %d, at revision %d, restores a different state than one taken afterwards: %v", to, removedBelow, err)
 	}
 }
 

@@ -45,7 +45,7 @@ func (o *electionObserver) connect() {
 	rec := &locks.ObserveRecord{Client: o.ID, Name: client.ElectionName, Call: r.Stamp(), Live: true}
 	r.Observed = append(r.Observed, rec)
 	o.stream, o.record, o.openedAt = s, rec, r.World.Now()
-	r.Story.SayOf(story.OfClients, "observer %d asks %s", o.ID, s.To.Name)
+	r.Story.SayOf(story.OfClients, "observer %d connects to %s", o.ID, s.To.Name)
 	q := &v3electionpb.LeaderRequest{Name: rec.Name}
 	if r.Setup.Posts.Lines > 0 {
 		s.AsBytes(serve.Observe.Path, o.Who.Show())
@@ -88,7 +88,7 @@ func (o *electionObserver) handleResponse(resp *v3electionpb.LeaderResponse) {
 	r.World.Note(world.Judged, uint64(o.stream.To.Peer.ID), uint64(o.ID), client.Answer{Response: resp}.Hash())
 	o.record.Told = append(o.record.Told, locks.LeaderTold{Stamp: r.Stamp(), KV: kv})
 	r.Counts.Told++
-	r.Story.SayOf(story.OfClients, "observer %d is told by %s: %v", o.ID, o.stream.To.Name, story.Text{Message: kv})
+	r.Story.SayOf(story.OfClients, "observer %d receives from %s: %v", o.ID, o.stream.To.Name, story.Text{Message: kv})
 }
 
 // monitor polls the stream, and reconnects when it breaks, or at random.
@@ -121,5 +121,5 @@ func (o *electionObserver) describePending() string {
 	if o.stream != nil && o.stream.Settled() && o.Run.World.Now() >= o.openedAt+observerSettleTime {
 		return ""
 	}
-	return fmt.Sprintf("onlooker %d waits", o.ID)
+	return fmt.Sprintf("observer %d is waiting", o.ID)
 }

@@ -57,7 +57,7 @@ func (w *burstLister) burst() {
 	if w.StallsFor > 0 {
 		n *= 3
 	}
-	w.Run.Story.SayOf(story.OfClients, "client %d asks %s for %d lists at once", w.ID, w.At.Name, n)
+	w.Run.Story.SayOf(story.OfClients, "client %d sends %s %d list requests at once", w.ID, w.At.Name, n)
 	for range n {
 		// A timeout below 1 ms is sent as 0, and the connection then responds instead of the
 		// member.

@@ -174,7 +174,7 @@ func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID fu
 		s.retrySoon()
 		return
 	}
-	run.Story.Say("the steward asks %s: %T %v", s.At.Name, r, r)
+	run.Story.Say("the membership operator sends to %s: %T %v", s.At.Name, r, r)
 	s.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(p client.Reply) {
 		resp, ok := p.Value.(Resp)
 		if err, _ := p.Value.(error); ok || p.Refused || p.Entry != 0 ||
@@ -182,16 +182,16 @@ func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID fu
 			endChange()
 		}
 		if index := p.Entry; ok {
-			run.Story.Say("the steward is answered: %v, by entry %d", resp, index)
+			run.Story.Say("the membership operator receives: %v, from entry %d", resp, index)
 			run.Counts.Changes++
 			if id := memberID(resp); id != 0 {
 				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Rosters.At(index)))
 			}
 		} else {
-			run.Story.Say("the steward has no success: %v", p.Value)
+			run.Story.Say("the membership change fails: %v", p.Value)
 		}
 		if problem := s.checkRepeatedChange(r, p); problem != "" {
-			run.Failf("a change of the members that is asked for again does nothing more", "%v is answered %v: %s",
+			run.Failf("a change of the members that is asked for again does nothing more", "%v returns %v: %s",
 				story.Text{Message: r}, client.OutcomeText(p), problem)
 		}
 		switch {
@@ -212,11 +212,11 @@ func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client
 	switch r := request.(type) {
 	case *pb.MemberPromoteRequest:
 		if client.Is[*pb.MemberPromoteResponse](p.Value) && !slices.Contains(before.Learners, r.ID) {
-			return "it was no learner"
+			return "it was not a learner"
 		}
 	case *pb.MemberRemoveRequest:
 		if client.Is[*pb.MemberRemoveResponse](p.Value) && !before.Has(r.ID) {
-			return "it was no member"
+			return "it was not a member"
 		}
 	case *pb.MemberAddRequest:
 		added, _ := p.Value.(*pb.MemberAddResponse)
@@ -255,7 +255,7 @@ func (s *membershipOperator) requestTransfer(c *client.Connection, to *cluster.S
 	requestedAt, starts := s.Run.Now(), to.Starts
 	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(p client.Reply) {
 		if _, ok := p.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
-			s.Run.Failf("what an administrator is told is so", "%s was to lead, it was said to be done, and it has not led since", to.Name)
+			s.Run.Failf("what an administrator is told is so", "the leadership transfer to %s succeeded, but it has not led since", to.Name)
 		}
 		done()
 	})

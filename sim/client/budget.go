@@ -84,7 +84,7 @@ func (rt *callRuntime) checkBudget() {
 			reserved, b.maxSize, held)
 	}
 	if anyWaiting && releasable == 0 {
-		rt.failBudget(invariantMemoryWait, "all calls that hold memory wait for more")
+		rt.failBudget(invariantMemoryWait, "every call that holds memory is waiting for more")
 	}
 	for _, l := range rt.activeCalls() {
 		m := l.front.Call.Memory()
@@ -92,7 +92,7 @@ func (rt *callRuntime) checkBudget() {
 		if !blocks || l.blocking.stalledAt != l.stalledAt {
 			l.blocking = blockingStall{stalledAt: l.stalledAt, since: rt.runTime}
 		} else if rt.runTime-l.blocking.since > 2*stallTimeout {
-			rt.fail(l, invariantStalledReads, "it has done so for %v", rt.runTime-l.blocking.since)
+			rt.fail(l, invariantStalledReads, "it has blocked other calls for %v", rt.runTime-l.blocking.since)
 		}
 	}
 	size := defaultBudget * b.small
@@ -163,7 +163,7 @@ func isMemoryError(err error) bool {
 func (l *Link) checkReserved(bytes int) {
 	b := &l.runtime.budget
 	if b.Budget != nil && int64(bytes) > b.small/64 && l.front.Call.Memory().Response == 0 {
-		l.runtime.fail(l, invariantReserved, "it sends %d bytes, and holds none", bytes)
+		l.runtime.fail(l, invariantReserved, "it sends %d bytes without a reservation", bytes)
 	}
 }
 
@@ -174,6 +174,6 @@ func (l *Link) checkEviction(err error) {
 	}
 	stalled := l.runtime.Now().Sub(l.stalledAt)
 	if l.front.Call.Writes() || l.stalledAt == 0 || stalled < stallTimeout {
-		l.runtime.fail(l, invariantEviction, "it is ended after %v. It writes: %v", stalled, l.front.Call.Writes())
+		l.runtime.fail(l, invariantEviction, "it was evicted after %v (write: %v)", stalled, l.front.Call.Writes())
 	}
 }

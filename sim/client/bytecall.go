@@ -111,7 +111,7 @@ func (w *http2Conn) encodePadded(m proto.Message) []byte {
 func encode(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
-		panic("sim: a message can't be encoded: " + err.Error())
+		panic("sim: cannot encode a message: " + err.Error())
 	}
 	return b
 }
@@ -171,7 +171,7 @@ func (c *http2Call) handleGiveUp() {
 	}
 	b, waited := c.stream, c.conn.Run.World.Now()-c.repliedAt
 	if !b.clientClosed && c.reply != nil && waited > b.conn.maxDeliveryTime() && c.To.Host.Calm() > waited {
-		b.fail("the member has answered it %v ago, and nothing has come", waited)
+		b.fail("the member responded %v ago, but nothing has arrived", waited)
 	}
 	b.cancel()
 }

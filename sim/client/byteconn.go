@@ -197,7 +197,7 @@ func (w *http2Conn) read(b []byte) {
 	w.reading = true
 	stateOf(w.process).runtime.receiveChecked(func() { w.front.Receive(w.Now(), b, &w.batch) })
 	if err := w.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
-		w.fail("the member ends it: %v", err)
+		w.fail("closed by the member: %v", err)
 	}
 	for _, s := range w.batch.Streams {
 		n, _ := strconv.Atoi(s.Field(streamField))
@@ -304,7 +304,7 @@ func (w *http2Conn) Flush() {
 func (w *http2Conn) deliverToClient(b []byte) {
 	answers, err := w.client.Receive(b)
 	if err != nil {
-		w.fail("its client finds that the protocol is broken: %v", err)
+		w.fail("the client found a protocol error: %v", err)
 		return
 	}
 	w.flushClient()
@@ -384,7 +384,7 @@ func (w *http2Conn) finishShutdown() {
 	w.transport.run.Counts.Goodbyes++
 	for _, b := range w.streams {
 		if b.method.Unary {
-			b.fail("its connection has ended in good order, and it has no answer")
+			b.fail("no response before the graceful shutdown")
 		}
 	}
 	w.disconnect()
@@ -440,11 +440,11 @@ func (s *http2Transport) describeLeftovers() string {
 			}
 		}
 		if calls > 0 || open > 0 || w.writing || w.server.Pending() > 0 || sendWindow < max(w.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
-			return fmt.Sprintf("a connection to %s: clients wait for %d answers, %d requests are open, %d bytes wait for the writer, and clients may send %d bytes",
+			return fmt.Sprintf("a connection to %s: %d calls pending, %d streams open, %d bytes unwritten, client send window %d",
 				w.to.Name, calls, open, w.server.Pending(), sendWindow)
 		}
 		if in, held, out := w.server.Windows(); in != sendWindow || held != 0 || out != w.client.Left() {
-			return fmt.Sprintf("a connection to %s: it takes %d bytes, has not consumed %d, and may send %d. Its clients count %d, 0 and %d",
+			return fmt.Sprintf("a connection to %s: the server has receive window %d, %d bytes unconsumed and send window %d; the client expects %d, 0 and %d",
 				w.to.Name, in, held, out, sendWindow, w.client.Left())
 		}
 	}

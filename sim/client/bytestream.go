@@ -131,7 +131,7 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 	reset := a.Refused || a.Reset
 	if a.More || b.method.Unary && !reset && len(b.toClient) > 0 {
 		if len(b.toClient) == 0 || !bytes.Equal(a.Message, b.toClient[0].bytes) {
-			b.fail("a message of %d bytes has come to the client, and %d others are under way",
+			b.fail("the client received an unexpected message of %d bytes, with %d in flight",
 				len(a.Message), len(b.toClient))
 			return
 		}
@@ -150,10 +150,10 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 		b.trailer.onArrival()
 	case reset || b.accepted && b.stream == nil && b.trailer == nil:
 		if b.method.Unary && !b.call.deadlinePassed() {
-			b.fail("it was reset. The member has begun it: %v", b.accepted)
+			b.fail("unexpected reset (accepted by the member: %v)", b.accepted)
 		}
 	case b.trailer == nil || len(b.toClient) > 0 || a.Code != uint32(b.trailer.Code()) || a.Text != b.trailer.Message():
-		b.fail("it ends with code %d, %q, and %d messages have not come. The member has ended it: %v", a.Code, a.Text, len(b.toClient), b.trailer)
+		b.fail("ended with code %d, %q, and %d messages missing; the member's status: %v", a.Code, a.Text, len(b.toClient), b.trailer)
 	default:
 		b.trailer.onArrival()
 	}
@@ -164,7 +164,7 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 func (b *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
 	token := frontend.Caller(s, "").Token
 	if b.conn != w || b.accepted || s.Method().Owner != b.method || token != b.request.credential.Token {
-		b.fail("it has come to %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
+		b.fail("unexpectedly arrived at %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
 		return
 	}
 	b.accepted, b.stream = true, s
@@ -196,7 +196,7 @@ func (b *http2Stream) Run() {
 			break
 		}
 		if len(b.toServer) == 0 || !bytes.Equal(message, b.toServer[0].bytes) {
-			b.fail("a message of %d bytes has come to the member, and %d others are under way: %v",
+			b.fail("the member received an unexpected message of %d bytes, with %d in flight: %v",
 				len(message), len(b.toServer), err)
 			return
 		}

@@ -180,7 +180,7 @@ func (rt *callRuntime) schedulingDelay() time.Duration {
 // schedule queues a woken call.
 func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 	if l == nil || l.scheduled {
-		rt.fail(l, "a call is run by one at a time, until it is finished", "it is to run once more")
+		rt.fail(l, "a call is run by one at a time, until it is finished", "it was scheduled again")
 		return
 	}
 	l.scheduled, l.offloaded = true, offloaded
@@ -232,9 +232,9 @@ func (rt *callRuntime) run(l *Link, resume func()) {
 	}
 	switch hasPermit, waits := l.front.Call.Place(); {
 	case hasPermit || waits && l.finished:
-		rt.fail(l, invariantPermits, "it has stopped with a place (%v), or in the queue for one", hasPermit)
+		rt.fail(l, invariantPermits, "it blocked while holding a permit (%v), or finished while queued for one", hasPermit)
 	case l.cancelled && !l.finished:
-		rt.fail(l, invariantCancellation, "it waits, and nothing is to wake it")
+		rt.fail(l, invariantCancellation, "it is blocked with no pending wakeup")
 	default:
 		l.maybeQuit()
 	}
@@ -243,7 +243,7 @@ func (rt *callRuntime) run(l *Link, resume func()) {
 // checkPermits checks, while no call runs, that only runnable calls hold permits.
 func (rt *callRuntime) checkPermits(last *Link) {
 	if len(rt.runnable) == 0 && rt.api.PlacesTaken() > 0 {
-		rt.fail(last, invariantPermits, "after it has stopped, %d calls have a place or wait for one, and none is to run", rt.api.PlacesTaken())
+		rt.fail(last, invariantPermits, "after it blocked, %d calls hold or await a permit, but none is runnable", rt.api.PlacesTaken())
 	}
 }
 
@@ -267,7 +267,7 @@ func (rt *callRuntime) Close() {
 	rt.closing = true
 	rt.EndTurn() // its last turn may still be open
 	for _, q := range rt.unanswered() {
-		rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has stopped", q.name)
+		rt.fail(q.link, PromiseAnswered, "%s has no result, and the member has stopped", q.name)
 	}
 	for _, l := range rt.activeCalls() {
 		l.wake()
@@ -291,7 +291,7 @@ func (rt *callRuntime) describeLeaks() string {
 	streams, watchers := 0, 0
 	for _, l := range rt.activeCalls() {
 		if !l.clientPresent() {
-			return fmt.Sprintf("the call %s of client %d, who has gone", l.method.Path, l.conn.ID)
+			return fmt.Sprintf("the call %s of disconnected client %d", l.method.Path, l.conn.ID)
 		}
 		if m := l.front.Call.Memory(); m.Waits || m.Response > 0 {
 			return fmt.Sprintf("memory for the call %s of client %d: %+v", l.method.Path, l.conn.ID, m)
@@ -301,18 +301,18 @@ func (rt *callRuntime) describeLeaks() string {
 		}
 	}
 	if left := rt.unanswered(); len(left) > 0 {
-		return fmt.Sprintf("%s of client %d, without an answer", left[0].name, left[0].link.conn.ID)
+		return fmt.Sprintf("%s of client %d, without a result", left[0].name, left[0].link.conn.ID)
 	}
 	n := &rt.api.Watches
 	got := [...]int64{n.Streams.Load(), n.Watchers.Load(), n.Behind.Load(), n.Pending.Load()}
 	if want := [...]int64{int64(streams), int64(watchers), 0, 0}; got != want {
-		return fmt.Sprintf("%v streams, watchers, watchers that are behind and unsent events by its own count, and clients have %v", got, want)
+		return fmt.Sprintf("%v streams, watchers, lagging watchers and unsent events by its own count, but %v by the clients'", got, want)
 	}
 	if rt.budget.Budget != nil && rt.holdsResponses() {
 		return "memory for responses"
 	}
 	if n := rt.api.PlacesTaken(); n > 0 {
-		return fmt.Sprintf("%d places for long work, or waits for one", n)
+		return fmt.Sprintf("%d held or awaited permits", n)
 	}
 	return ""
 }
@@ -325,7 +325,7 @@ const (
 
 func (rt *callRuntime) fail(l *Link, invariant, format string, args ...any) {
 	s, f := rt.process.Seat, &cluster.Failure{Promise: invariant}
-	subject := "a call that is finished"
+	subject := "a finished call"
 	if l != nil {
 		subject, f.Clients = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID), []int{l.conn.ID}
 	}

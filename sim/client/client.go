@@ -145,7 +145,7 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	if !c.isLoad && !isInspectRequest(msg) {
 		r.sent++
 	}
-	r.Story.SayOf(story.OfClients, "op %d: client %d asks %s: %v", op, c.ID, s.Name, story.Text{Message: unwrapRequest(msg)})
+	r.Story.SayOf(story.OfClients, "op %d: client %d sends to %s: %v", op, c.ID, s.Name, story.Text{Message: unwrapRequest(msg)})
 	e := c.NewCall(r.Setup.Patience, func(e *Call) { c.startCall(e, op, msg, cred) }, func(p Reply) {
 		switch {
 		case p.Got:
@@ -153,10 +153,10 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 		case p.Refused:
 			c.handleAnswer(op, Answer{Err: ErrConnection, Certain: true, connRefused: true}, 0)
 		case p.Lost:
-			r.Story.SayOf(story.OfClients, "op %d: client %d has lost its connection", op, c.ID)
+			r.Story.SayOf(story.OfClients, "op %d: client %d loses its connection", op, c.ID)
 			c.finishOp(op, false)
 		default:
-			r.Story.SayOf(story.OfClients, "op %d: client %d has no patience left", op, c.ID)
+			r.Story.SayOf(story.OfClients, "op %d: client %d times out", op, c.ID)
 			c.finishOp(op, false)
 		}
 	})
@@ -251,7 +251,7 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 		r.Counts.Unknown++
 	}
 	r.World.Note(world.Judged, o.Member, a.index, a.Hash())
-	r.Story.SayOf(story.OfClients, "op %d: client %d is answered: %v", op, c.ID, a)
+	r.Story.SayOf(story.OfClients, "op %d: client %d receives: %v", op, c.ID, a)
 	if a.connRefused && c.Done == nil && !c.followsPlan() && c.Chance.Permille(400) {
 		c.Op = -1
 		c.retryAfterRestart(c.Chance.Permille(600))
@@ -351,7 +351,7 @@ func hashOf(m proto.Message) uint64 {
 	var err error
 	hashBuf, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(hashBuf[:0], m)
 	if err != nil {
-		panic("sim: an answer can't be encoded: " + err.Error())
+		panic("sim: cannot encode a response: " + err.Error())
 	}
 	return xxhash.Sum64(hashBuf)
 }

@@ -242,7 +242,7 @@ func (r *Clients) Positions() (text string) {
 	}
 	for _, c := range r.clients {
 		if c.Op >= 0 {
-			text += fmt.Sprintf("op %d of client %d is under way; ", c.Op, c.ID)
+			text += fmt.Sprintf("op %d of client %d is in flight; ", c.Op, c.ID)
 		}
 	}
 	for _, w := range r.Watchers {
@@ -251,7 +251,7 @@ func (r *Clients) Positions() (text string) {
 			text += fmt.Sprintf("watcher %d has no stream; ", w.ID)
 		case !w.Stream.Settled():
 			text += fmt.Sprintf(
-				"watcher %d waits for %d watches to be created, %d messages are on their way; ",
+				"watcher %d waits for %d watches to be created, %d messages are in flight; ",
 				w.ID, len(w.Stream.pending), w.Stream.inFlight)
 		}
 	}
@@ -272,7 +272,7 @@ func (r *Clients) checkValueError(s *cluster.Seat, err error) bool {
 	}
 	if !verdict.DamagedValue.If(&r.Counts, s.ValuesDamaged) {
 		r.Failf("damage is real",
-			"%s says that it can't read a value, and its disk gives back all that was written: %v",
+			"%s reports an unreadable value, but its disk is undamaged: %v",
 			s.Name, err)
 	}
 	return true

@@ -43,7 +43,7 @@ func (f *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, 
 		return
 	}
 	failf := func(format string, args ...any) {
-		f.run.Failf(invariantStatus, "%s answers %v: %s", s.Name, story.Text{Message: m}, fmt.Sprintf(format, args...))
+		f.run.Failf(invariantStatus, "%s responds %v: %s", s.Name, story.Text{Message: m}, fmt.Sprintf(format, args...))
 	}
 	h, term := HeaderOf(m), s.Process.Member.Status().Term
 	switch {
@@ -54,7 +54,7 @@ func (f *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, 
 	case h.GetMemberId() != uint64(s.Peer.ID):
 		failf("its header names member %x, not %x", h.GetMemberId(), s.Peer.ID)
 	case h.GetRaftTerm() < min(start.term, term) || h.GetRaftTerm() > term:
-		failf("its header has term %d, and it is in %d", h.GetRaftTerm(), term)
+		failf("its header has term %d, but it is in term %d", h.GetRaftTerm(), term)
 	}
 	switch r := m.(type) {
 	case *pb.StatusResponse:
@@ -86,7 +86,7 @@ func (f *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 	case r.GetDbSizeQuota() != f.run.Gate.Limits.QuotaBytes:
 		failf("its quota is %d", f.run.Gate.Limits.QuotaBytes)
 	case applied > 0 && r.GetIsLearner() != roster.ListsAsLearner(uint64(s.Peer.ID)):
-		failf("it learns or votes")
+		failf("its learner flag is wrong")
 	}
 }
 
@@ -112,7 +112,7 @@ func (f *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResp
 			failf("there is no member %v", m)
 		}
 		if published > 0 && m.GetID() == uint64(from.Peer.ID) && !slices.Equal(m.GetClientURLs(), from.ClientURLs(published)) {
-			failf("it has published %v, and was answered", from.ClientURLs(published))
+			failf("it has already published the client URLs %v", from.ClientURLs(published))
 		}
 	}
 }

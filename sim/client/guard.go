@@ -63,11 +63,11 @@ func (g *admissionChecker) check(a Answer) {
 	subject := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
 	if problem := g.checkRequireLeader(a); problem != "" {
 		g.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
-			Story: fmt.Sprintf("op %d is answered %v. Its client asks for a leader: %v. %s", g.op, a.Err, g.requiresLeader, problem)})
+			Story: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", g.op, a.Err, g.requiresLeader, problem)})
 	}
 	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != g.learnerMustRefuse {
 		g.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
-			Story: fmt.Sprintf("op %d is answered %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learnerMustRefuse)})
+			Story: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learnerMustRefuse)})
 	}
 }
 
@@ -80,7 +80,7 @@ func (g *admissionChecker) checkRequireLeader(a Answer) string {
 	electionTimeout := g.Run.Setup.ElectionTimeout()
 	if !errors.Is(a.Err, rpctypes.ErrGRPCNoLeader) {
 		if g.requiresLeader && a.Err == nil && g.leaderAtRequest.leader == 0 && stateOf(g.process).leader.changes == g.leaderAtRequest.changes {
-			return "The member has known of no leader since the request came"
+			return "The member has had no leader since the request arrived"
 		}
 		return ""
 	}

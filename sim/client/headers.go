@@ -26,7 +26,7 @@ func (r *Clients) observeReply(e *Call, reply Reply) {
 		member := uint64(e.To.Peer.ID)
 		v := r.Checks.Headers.Answer(member, uint64(reply.incarnation), header, e.minHeader, replicas.Kind{SameRun: reply.incarnation == e.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
 		if v != nil {
-			v.Story += fmt.Sprintf("\nIt is the answer to a call that was made at %s: %v", linearizability.Clock(e.startedAt), story.Text{Message: response})
+			v.Story += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.Clock(e.startedAt), story.Text{Message: response})
 			r.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(e.startedAt)}))
 		}
 	}

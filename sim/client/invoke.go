@@ -85,7 +85,7 @@ func NewKeepAlive(l *Link, onFinished func(error)) *keepAliveCall {
 	l.Sent = func(m proto.Message) { next(m, nil) }
 	l.Finished = func(err error) {
 		if len(ka.Owed) > 0 && err == nil {
-			l.runtime.fail(l, invariantResponseOrder, "it ends well, and owes %d answers", len(ka.Owed))
+			l.runtime.fail(l, invariantResponseOrder, "it succeeded with %d responses missing", len(ka.Owed))
 		} else if len(ka.Owed) > 0 {
 			next(nil, err)
 		}

@@ -216,7 +216,7 @@ func (r *Clients) countConflictAbort(a linearizability.Applied) {
 	if r.conflictAborts[name]++; r.conflictAborts[name] > maxConflictAborts {
 		r.Fail(&cluster.Failure{Promise: "a hot key starves no request",
 			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
-			Story:   fmt.Sprintf("entry %d puts off a request that was put off %d times before", a.Index, maxConflictAborts)})
+			Story:   fmt.Sprintf("entry %d aborts a request that was already aborted %d times on a conflict", a.Index, maxConflictAborts)})
 	}
 }
 

@@ -272,7 +272,7 @@ func (l *Link) Push() (port.Progress, error) {
 
 func (l *Link) push() (port.Progress, error) {
 	if l.finished || !l.sending {
-		l.runtime.fail(l, invariantResponseOrder, "it pushes, and has no answer. It is finished: %v", l.finished)
+		l.runtime.fail(l, invariantResponseOrder, "Push without a response (finished: %v)", l.finished)
 	}
 	if l.yield(); l.pollStall() {
 		return port.Stalled, nil
@@ -301,7 +301,7 @@ func (l *Link) Flush() { l.yield() }
 // Finish implements serve.Link.
 func (l *Link) Finish(err error) {
 	if l.finished || l.sending && err == nil {
-		l.runtime.fail(l, invariantResponseOrder, "it is finished with %v. It was before: %v", err, l.finished)
+		l.runtime.fail(l, invariantResponseOrder, "unexpected Finish with %v (already finished: %v)", err, l.finished)
 		return
 	}
 	l.checkEviction(err)
@@ -318,7 +318,7 @@ func (l *Link) Soon(c *serve.Call) { l.runtime.schedule(l.runtime.links[c], fals
 func (l *Link) Awaits(need call.Need) {
 	needsPermit := need.Effort >= call.Long || need.Kind == call.Work && need.Bytes > 0
 	if hasPermit, _ := l.front.Call.Place(); hasPermit != needsPermit || need.Effort > call.Brief && !l.offloaded {
-		l.runtime.fail(l, invariantPermits, "it begins work of effort %d. It has a place: %v. It runs aside: %v", need.Effort, hasPermit, l.offloaded)
+		l.runtime.fail(l, invariantPermits, "it starts work of effort %d (permit: %v, offloaded: %v)", need.Effort, hasPermit, l.offloaded)
 	}
 	l.checkWaitPairing(true)
 	l.yield()
@@ -333,7 +333,7 @@ func (l *Link) Resumed(uint64) {
 // checkWaitPairing checks that Awaits and Resumed alternate, as tracing relies on that.
 func (l *Link) checkWaitPairing(waiting bool) {
 	if l.waiting == waiting {
-		l.runtime.fail(l, "each wait of a call begins once, and ends once", "one begins (%v), or ends, for the second time", waiting)
+		l.runtime.fail(l, "each wait of a call begins once, and ends once", "a wait begins (%v) or ends twice", waiting)
 	}
 	l.waiting = waiting
 }
@@ -360,7 +360,7 @@ func (t linkStream) Receive() (message []byte, received bool, err error) {
 
 func (t linkStream) Send(m frontend.Message) error {
 	if t.finished || t.sending {
-		t.runtime.fail(t.Link, invariantResponseOrder, "it sends an answer. It is finished: %v", t.finished)
+		t.runtime.fail(t.Link, invariantResponseOrder, "unexpected Send (finished: %v)", t.finished)
 	}
 	t.unread, t.encoded, t.sending = m, bytes.NewBuffer(make([]byte, 0, m.Left())), true
 	return nil

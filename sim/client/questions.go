@@ -34,7 +34,7 @@ type pendingWait struct {
 func waitBound(need call.Need) (name string, timeouts int) {
 	switch need.Kind {
 	case call.Renew, call.TimeToLive:
-		return "a question about a lease", 1
+		return "a lease request", 1
 	case call.AwaitLeader, call.HandOver:
 		return "a wait for a leader", 1
 	case call.Linearize:
@@ -66,7 +66,7 @@ func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	return func() {
 		q.answered = true
 		if l.pendingWaits--; l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
-			rt.fail(l, PromiseAnswered, "the member has answered, and nothing is to wake the call")
+			rt.fail(l, PromiseAnswered, "the member has delivered its result, but the call was not woken")
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (rt *callRuntime) checkPendingWaits() {
 	for _, q := range rt.unanswered() {
 		// The extra second allows for ticks and a slow clock.
 		if waited := rt.runTime - q.startedAt; q.timeout > 0 && waited > q.timeout+time.Second {
-			rt.fail(q.link, PromiseAnswered, "%s has no answer, and the member has run for %v since",
+			rt.fail(q.link, PromiseAnswered, "%s has no result after the member has run for %v",
 				q.name, waited.Round(time.Millisecond))
 		}
 	}

@@ -79,7 +79,7 @@ func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Du
 }
 
 func (s *Session) logAcquire(rec *locks.Record) {
-	s.logf(rec.Lease, "asks %s for %s with lease %x", s.Calls.At.Name, rec.Name, rec.Lease.ID)
+	s.logf(rec.Lease, "sends %s a request for %s with lease %x", s.Calls.At.Name, rec.Name, rec.Lease.ID)
 }
 
 // waitInQueue makes a call that waits for other clients. If it is cancelled, the member must delete
@@ -88,7 +88,7 @@ func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.
 	e := s.Calls.Prepare(timeout, q, done)
 	e.waitsForClients = true
 	e.onCancel = func() {
-		s.logf(rec.Lease, "waits no more for %s, for which it asked at %s, and %s learns of that", rec.Name, linearizability.Clock(rec.Call), e.To.Name)
+		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.Clock(rec.Call), e.To.Name)
 	}
 	e.Planned(q)
 	e.SetOut()
@@ -97,12 +97,12 @@ func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.
 func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
 	r := s.Run
 	rec.Outcome, rec.Key, rec.From, rec.Over, rec.Return = linearizability.Answered, key, r.Now(), r.Now(), r.Stamp()
-	s.logf(rec.Lease, "has %s, as it asked at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
+	s.logf(rec.Lease, "acquires %s, requested at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
 }
 
 // recordFailure records a failed acquisition. goneText is the error for a deleted queue key.
 func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string) {
-	s.logf(rec.Lease, "does not get %s, for which it asked at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(reply))
+	s.logf(rec.Lease, "fails to acquire %s, requested at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(reply))
 	rec.Over = s.Run.Now()
 	if Says(reply.Value, goneText) {
 		rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
@@ -144,7 +144,7 @@ func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(
 	q := &v3electionpb.ProclaimRequest{Leader: key, Value: value}
 	s.Calls.Invoke(4*time.Second, q, func(p Reply) {
 		refused := Says(p.Value, "election: not leader")
-		s.logf(s.Lease, "is answered to its proclamation of %s: %v", rec.Value, OutcomeText(p))
+		s.logf(s.Lease, "receives the result of proclaiming %s: %v", rec.Value, OutcomeText(p))
 		switch {
 		case Is[*v3electionpb.ProclaimResponse](p.Value):
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()

@@ -43,7 +43,7 @@ func (s *watchScan) describeOmitted(t *linearizability.Truth) string {
 	if len(events) == 0 {
 		return ""
 	}
-	return ". It LEAVES OUT " + eventsText(events)
+	return ". It OMITS " + eventsText(events)
 }
 
 // maxEventsShown limits the events printed for one scan.
@@ -66,7 +66,7 @@ func eventsText(events []*mvccpb.Event) string {
 // watchName names a watch as violations do.
 func (r *Clients) watchName(rec *watches.Record) string {
 	if rec == nil {
-		return "no watch that it has"
+		return "an unknown watch"
 	}
 	return fmt.Sprintf("watch %d", slices.Index(r.Watches, rec))
 }
@@ -74,7 +74,7 @@ func (r *Clients) watchName(rec *watches.Record) string {
 // logCancel adds a cancel request to the story.
 func (s *watchStream) logCancel(rec *watches.Record) {
 	if s.watcher.Run.Story.Telling {
-		s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d asks %s to end %s", s.watcher.ID, s.To.Name, s.watcher.Run.watchName(rec))
+		s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d sends %s a cancel for %s", s.watcher.ID, s.To.Name, s.watcher.Run.watchName(rec))
 	}
 }
 
@@ -92,7 +92,7 @@ func (s *watchStream) logResponse(resp *pb.WatchResponse) {
 	if rec != nil {
 		subject = s.watcher.Run.watchName(rec)
 	}
-	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d is told by %s of %s: %s", s.watcher.ID, s.To.Name, subject, responseText(resp))
+	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d receives from %s for %s: %s", s.watcher.ID, s.To.Name, subject, responseText(resp))
 }
 
 // logHandled adds the member's handling of a request to the story.
@@ -107,21 +107,21 @@ func (s *watchStream) logHandled(before []watch.Cursor, r *pb.WatchRequest) {
 		for _, c := range s.server.cursors {
 			if cursorOf(before, c.Watch) == nil {
 				s.server.byID[c.Watch] = rec
-				s.logServerf("begins %s at revision %d%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(&c, c.Next))
+				s.logServerf("starts %s at revision %d%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(&c, c.Next))
 			}
 		}
 	case r.GetProgressRequest() != nil:
 		for i := range before {
 			c := &before[i]
-			s.logServerf("is asked how far the watches are. For %s it has yet to look at revision %d and later%s", s.watcher.Run.watchName(s.server.byID[c.Watch]), c.Next, s.lagText(c, c.Next))
+			s.logServerf("receives a progress request; %s is at next revision %d%s", s.watcher.Run.watchName(s.server.byID[c.Watch]), c.Next, s.lagText(c, c.Next))
 		}
 	case r.GetCancelRequest() != nil:
 		id := r.GetCancelRequest().GetWatchId()
 		rec := s.server.byID[id]
 		if c := cursorOf(before, id); c != nil && cursorOf(s.server.cursors, id) == nil {
-			s.logServerf("ends %s, as its client asks. It had yet to look at revision %d and later%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(c, c.Next))
+			s.logServerf("cancels %s on request, at next revision %d%s", s.watcher.Run.watchName(rec), c.Next, s.lagText(c, c.Next))
 		} else if rec != nil {
-			s.logServerf("does not end %s, as its client asks", s.watcher.Run.watchName(rec))
+			s.logServerf("ignores a cancel for %s", s.watcher.Run.watchName(rec))
 		}
 	}
 }
@@ -148,7 +148,7 @@ func (s *watchStream) logStep(before []watch.Cursor, out []watch.Response) {
 		if scan.watch == nil {
 			continue
 		}
-		s.logServerf("has gone through %s for %s%s%s: %s", revisionsText(scan.first, scan.last), s.watcher.Run.watchName(scan.watch), s.lagText(cur, prev.Next), s.cohortText(prev), eventsText(scan.sent))
+		s.logServerf("has scanned %s for %s%s%s: %s", revisionsText(scan.first, scan.last), s.watcher.Run.watchName(scan.watch), s.lagText(cur, prev.Next), s.cohortText(prev), eventsText(scan.sent))
 		lines := s.watcher.Run.Story.Lines
 		lines[len(lines)-1].Last = scan.describeOmitted
 	}
@@ -168,7 +168,7 @@ func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 	defer v.Release()
 	state := "catching up"
 	if c.Level {
-		state = "level"
+		state = "synced"
 	}
 	text := fmt.Sprintf(" (%s; the newest is %d", state, v.Revision())
 	if from < v.CompactRevision() {

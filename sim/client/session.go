@@ -138,16 +138,16 @@ func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, r
 	requestedAt := act.Asked
 	switch {
 	case resp == nil:
-		s.logf(rec, "has no answer to its renewal of lease %x, asked for at %s: %v", rec.ID, linearizability.Clock(requestedAt), reply.Value)
+		s.logf(rec, "gets no response to its renewal of lease %x, requested at %s: %v", rec.ID, linearizability.Clock(requestedAt), reply.Value)
 	default:
 		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Answered, resp.GetTTL(), resp.GetHeader().GetRevision()
 		if resp.GetTTL() == 0 {
 			act.Outcome = linearizability.Refused
-			s.logf(rec, "is told that lease %x is gone", rec.ID)
+			s.logf(rec, "learns that lease %x is gone", rec.ID)
 			break
 		}
 		s.Run.Counts.Renewed++
-		s.logf(rec, "has renewed lease %x, as it asked at %s: %d s", rec.ID, linearizability.Clock(requestedAt), resp.GetTTL())
+		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, linearizability.Clock(requestedAt), resp.GetTTL())
 	}
 	if reply.Refused { // no member has seen it
 		act.Asked, act.Until = leases.Forever, leases.Forever
@@ -184,7 +184,7 @@ func (s *Session) LookAt(rec *leases.Record, keys bool) {
 		if resp.GetTTL() < 0 {
 			a.Outcome = linearizability.Refused
 		}
-		s.logf(rec, "is told that lease %x has %d of %d s left, as it asked at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.Clock(requestedAt))
+		s.logf(rec, "learns that lease %x has %d of %d s left, requested at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.Clock(requestedAt))
 		rec.Looks = append(rec.Looks, a)
 	})
 }

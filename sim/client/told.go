@@ -30,5 +30,5 @@ func OutcomeText(reply Reply) string {
 	if reply.Refused {
 		return ErrConnection.Error()
 	}
-	return "no answer as long as it waited"
+	return "no response before the timeout"
 }

@@ -116,7 +116,7 @@ func (w *Watcher) disconnect() {
 			w.toResume = append(w.toResume, rec)
 		}
 	}
-	w.Run.Story.SayOf(story.OfClients, "watcher %d hangs up", w.ID)
+	w.Run.Story.SayOf(story.OfClients, "watcher %d disconnects", w.ID)
 	if !w.noReconnect {
 		w.scheduleConnect()
 	}

@@ -24,7 +24,7 @@ func (s *packingChecker) check(before []watch.Cursor, out []watch.Response, more
 		}
 		// The header of a fragment has the last revision of all fragments.
 		if first := r.Message(nil).GetEvents()[0].GetKv().GetModRevision(); first != r.Revision {
-			return fmt.Sprintf("tells watch %d of the revisions %d to %d at once, and is only %d responses behind",
+			return fmt.Sprintf("sends watch %d revisions %d to %d in one response, but is only %d responses behind",
 				r.WatchID, first, r.Revision, s.responses)
 		}
 	}

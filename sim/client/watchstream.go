@@ -137,10 +137,10 @@ func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool
 	for i := range out {
 		if r, limit := &out[i], cmp.Or(s.options.PackBytes, watch.PackBytesDefault); r.EventCount > 1 && len(r.Events) > limit {
 			run.Failf("a watch takes no memory by the size of a revision",
-				"%s has gathered %d bytes of events up to revision %d, and may gather %d", s.To.Name, len(r.Events), r.Revision, limit)
+				"%s has buffered %d bytes of events up to revision %d; the limit is %d", s.To.Name, len(r.Events), r.Revision, limit)
 		}
 		if strings.Contains(out[i].CancelReason, noMemoryReason) && (!run.MemoryShort || s.link.caller.Copies == 0) {
-			run.Failf("a watch ends for want of memory only if that is short, and its answers are made in one piece", "%s tells watcher %d: %s", s.To.Name, s.watcher.ID, out[i].CancelReason)
+			run.Failf("a watch ends for want of memory only if that is short, and its answers are made in one piece", "%s sends watcher %d: %s", s.To.Name, s.watcher.ID, out[i].CancelReason)
 		}
 	}
 	if s.steppedAt = run.World.Now(); s.watcher.Who != nil && len(out) > 0 {
@@ -192,7 +192,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest, resumes *watches.Record) 
 	run.Watches = append(run.Watches, rec)
 	s.Records = append(s.Records, rec)
 	s.pending = append(s.pending, rec)
-	run.Story.SayOf(story.OfClients, "watcher %d asks %s for watch %d: %v", s.watcher.ID, s.To.Name, len(run.Watches)-1, story.Text{Message: r})
+	run.Story.SayOf(story.OfClients, "watcher %d sends %s a request for watch %d: %v", s.watcher.ID, s.To.Name, len(run.Watches)-1, story.Text{Message: r})
 	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: proto.CloneOf(r)}})
 	return rec
 }
@@ -211,7 +211,7 @@ func cancelRequest(id int64) *pb.WatchRequest {
 // AskProgress sends a progress request.
 func (s *watchStream) AskProgress() {
 	s.record.ProgressAsked = append(s.record.ProgressAsked, s.watcher.Run.Now())
-	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d asks %s how far its watches are", s.watcher.ID, s.To.Name)
+	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d sends %s a progress request", s.watcher.ID, s.To.Name)
 	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
@@ -230,7 +230,7 @@ func (s *watchStream) stallFor(d time.Duration) {
 	if s.stalledUntil = s.watcher.Run.World.Now() + d; s.link != nil {
 		s.link.StallFor(d)
 	}
-	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d reads nothing for %v", s.watcher.ID, d)
+	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d stops reading for %v", s.watcher.ID, d)
 }
 
 // Close ends the stream. The member learns of it in a turn.

@@ -32,7 +32,7 @@ func readAnswer(s *stream) (Answer, error) {
 		switch f.Name {
 		case ":status":
 			if f.Value != "200" {
-				return a, fmt.Errorf("stream %d is answered with HTTP status %s", s.id, f.Value)
+				return a, fmt.Errorf("stream %d has HTTP status %s", s.id, f.Value)
 			}
 		case "grpc-status":
 			code, err := strconv.ParseUint(f.Value, 10, 32)
@@ -50,14 +50,14 @@ func readAnswer(s *stream) (Answer, error) {
 	}
 	for _, name := range []string{":status", "content-type", "grpc-status"} {
 		if found[name] != 1 {
-			return a, fmt.Errorf("an answer on stream %d has the field %s %d times", s.id, name, found[name])
+			return a, fmt.Errorf("the response on stream %d has the field %s %d times", s.id, name, found[name])
 		}
 	}
 	if len(s.received) == 0 && (a.Code != 0 || s.streaming) {
 		return a, nil
 	}
 	if len(s.received) < 5 || s.received[0] != 0 || int(binary.BigEndian.Uint32(s.received[1:])) != len(s.received)-5 {
-		return a, fmt.Errorf("the answer on stream %d is not one message: %d bytes", s.id, len(s.received))
+		return a, fmt.Errorf("the response on stream %d is not one message: %d bytes", s.id, len(s.received))
 	}
 	a.Message = s.received[5:]
 	return a, nil

@@ -277,7 +277,7 @@ func (c *Client) handleFrame(h frameHeader, p []byte, answers []Answer) ([]Answe
 func (c *Client) handleSettings(h frameHeader, p []byte) error {
 	if h.flags&flagAck != 0 {
 		if len(c.unackedWindows) == 0 {
-			return errors.New("settings are acknowledged that nobody has sent")
+			return errors.New("unexpected SETTINGS acknowledgement")
 		}
 		for _, s := range c.streams {
 			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
@@ -329,7 +329,7 @@ func (c *Client) lookupStream(id uint32) (*stream, error) {
 		return c.streams[at], nil
 	}
 	if !c.resets[id] {
-		return nil, fmt.Errorf("there is an answer on stream %d, where nobody waits for one", id)
+		return nil, fmt.Errorf("unexpected response on stream %d", id)
 	}
 	return nil, nil
 }
@@ -340,7 +340,7 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer
 		return answers, err
 	}
 	if c.recvWindow -= len(p); c.recvWindow < 0 {
-		return answers, errors.New("the server sends more than the connection's window has room for")
+		return answers, errors.New("the server exceeds the connection's window")
 	}
 	if c.consumed += len(p); c.consumed > defaultWindow/2 {
 		c.out = appendUint32Frame(c.out, frameWindowUpdate, 0, uint32(c.consumed))
@@ -351,7 +351,7 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer
 		return answers, nil
 	}
 	if s.recvWindow -= len(p); s.recvWindow < 0 && len(p) > 0 {
-		return answers, fmt.Errorf("the server sends more than the window of stream %d has room for", s.id)
+		return answers, fmt.Errorf("the server exceeds the window of stream %d", s.id)
 	}
 	if s.received = append(s.received, p...); s.streaming {
 		if answers, err = s.extractMessages(answers); err != nil {

@@ -173,7 +173,7 @@ func TestClient_HoldsTheServerToTheProtocol(t *testing.T) {
 		return append(appendHeader(nil, n, frameData, 0, id), make([]byte, n)...)
 	}
 	for want, sent := range map[string][]byte{
-		"nobody waits":        headers(5, 0, head),
+		"unexpected response": headers(5, 0, head),
 		"window of stream 1":  bytes.Repeat(data(1, 12_001), 5),
 		"connection's window": bytes.Repeat(append(data(1, 12_000), data(3, 12_000)...), 3),
 		"is not one message":  append(headers(1, 0, head), headers(1, flagEndStream, good)...),

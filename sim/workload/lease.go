@@ -9,7 +9,7 @@ import (
 // probedLeases are ids that a client queries without having seen them. They exclude the ids that
 // Next requests, as those leases may end at any time.
 var probedLeases = distribution{
-	{"never granted, or to who asks", 10, between(1, 5)},
+	{"never granted, or to the requester", 10, between(1, 5)},
 	{"negative", 6, between(-9, -4)},
 	{"none", 1, exactly(0)},
 	{"never granted", 4, between(1<<60, math.MaxInt64-1)},

@@ -37,7 +37,7 @@ func (n distribution) withWeight(name string, weight int) distribution {
 			return clone
 		}
 	}
-	panic("workload: a number has no part " + name)
+	panic("workload: a distribution has no bucket " + name)
 }
 
 func between(lo, hi int64) func(*Generator) (int64, int64) {
@@ -156,7 +156,7 @@ var (
 		{"empty", 2, exactly(0)},
 		{"short", 140, between(1, 16)},
 		{"long", 60, func(g *Generator) (int64, int64) { return 17, int64(g.mix.ValueMost) }},
-		{"about as large as a request may be", 1, func(g *Generator) (int64, int64) {
+		{"near the request size limit", 1, func(g *Generator) (int64, int64) {
 			return int64(g.mix.RequestMost) - 60, int64(g.mix.RequestMost) + 20
 		}},
 	}
@@ -166,12 +166,12 @@ var (
 		{"none", 12, exactly(0)},
 		{"one", 56, exactly(1)},
 		{"some", 30, between(2, 3)},
-		{"about as many as may be", 2, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
+		{"near the limit", 2, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
 	}
 	operations = distribution{
 		{"none", 12, exactly(0)},
 		{"one", 45, exactly(1)},
 		{"some", 42, between(2, 3)},
-		{"about as many as may be", 1, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
+		{"near the limit", 1, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
 	}
 )

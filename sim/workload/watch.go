@@ -12,7 +12,7 @@ var (
 	// watchIDs are the ids in create requests. None is -1, which in a response means all watches.
 	watchIDs = distribution{
 		{"the member's choice", 60, exactly(0)},
-		{"one that the member comes by, as it counts", 12, between(1, 12)},
+		{"one that the member's counter reaches", 12, between(1, 12)},
 		{"negative", 3, between(-9, -2)},
 		{"the greatest", 2, exactly(math.MaxInt64)},
 		{"the least", 2, exactly(math.MinInt64)},

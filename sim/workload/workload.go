@@ -1,9 +1,9 @@
 // Package workload generates the requests of simulated clients: all KV and maintenance requests,
 // over few keys, so that clients conflict. It depends on the API's types, not on members.
 //
-// Each field is drawn independently over its whole range, with a bias to edge cases (number.go,
-// keys.go), so that all combinations occur. Invalid and no-op values are rare in each field, so
-// most requests are still useful. fields.go lists all fields of the API.
+// Each field is drawn independently over its whole range, with a bias to edge cases
+// (distribution.go, keys.go), so that all combinations occur. Invalid and no-op values are rare in
+// each field, so most requests are still useful. fields.go lists all fields of the API.
 //
 // All keys of a request are in one group, so that a history can be checked group by group. Only
 // reads may span all keys.

@@ -48,7 +48,8 @@ func (c *bulkRenewer) grantLeases() {
 		return
 	}
 	c.Grant(&pb.LeaseGrantRequest{TTL: c.Chance.Between(10, 60)}, func(ok bool) {
-		if c.Abandon(); !ok {
+		c.Abandon()
+		if !ok {
 			c.Client.Move()
 			c.scheduleNext() // the held leases need renewal
 			return
@@ -103,7 +104,8 @@ func (c *bulkRenewer) renewAll() {
 			if !p.Got {
 				responses[i] = nil
 			}
-			if c.Renewed(rec, act, p, responses[i]); act.Outcome != linearizability.Refused {
+			c.Renewed(rec, act, p, responses[i])
+			if act.Outcome != linearizability.Refused {
 				c.held = append(c.held, rec)
 			}
 		}

@@ -82,7 +82,8 @@ func (s *membershipOperator) growing() bool {
 
 // act makes one change, to a current or former member.
 func (s *membershipOperator) act() {
-	if s.Move(); s.Chance.Permille(60) {
+	s.Move()
+	if s.Chance.Permille(60) {
 		s.moveLeader()
 		return
 	}

@@ -183,7 +183,8 @@ func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) 
 	l.onResult = func(need call.Need, got call.Result) {
 		// The client cannot abandon an alarm that is raised in place of its request.
 		ownRequest := need.Request.GetAlarm() == nil || Is[*pb.AlarmRequest](msg)
-		if g.observeError(got.Err); got.Applied.Index != 0 && checkAbandoned && ownRequest {
+		g.observeError(got.Err)
+		if got.Applied.Index != 0 && checkAbandoned && ownRequest {
 			r.Checks.NotAbandoned(op, got.Applied.Index, e.abandonedAt)
 		}
 	}

@@ -345,7 +345,8 @@ func (s *Stream) Finish(err error, onArrival func()) {
 
 // HangUp ends the stream from the client's side. The member learns of it in a turn.
 func (s *Stream) HangUp() {
-	switch s.closedByClient = true; {
+	s.closedByClient = true
+	switch {
 	case s.wire != nil:
 		s.wire.cancel()
 	case s.processAlive():

@@ -272,7 +272,8 @@ func (w *http2Conn) Flush() {
 		return
 	}
 	if w.server.Pending() == 0 {
-		if w.front.Drained(); w.server.Err() != nil {
+		w.front.Drained()
+		if w.server.Err() != nil {
 			w.finishShutdown()
 		}
 		return
@@ -420,7 +421,11 @@ func (r *Clients) RestConnections() {
 		return
 	}
 	var problem string
-	if !s.run.Advance(s.run.World.Now()+quiesceTimeout, func() bool { problem = s.describeLeftovers(); return problem == "" }) && problem != "" {
+	quiescent := func() bool {
+		problem = s.describeLeftovers()
+		return problem == ""
+	}
+	if !s.run.Advance(s.run.World.Now()+quiesceTimeout, quiescent) && problem != "" {
 		s.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: problem})
 	}
 }

@@ -91,8 +91,11 @@ func (b *http2Stream) sendRequest(message []byte, onArrival func()) {
 		timeout := strconv.FormatInt(b.call.timeout.Milliseconds(), 10) + "m"
 		fields := append(b.headerFields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})
 		b.id = client.Call(b.method.Path, fields, message)
-	} else if client.Say(b.id, message); b.method.Single {
-		client.SaidAll(b.id)
+	} else {
+		client.Say(b.id, message)
+		if b.method.Single {
+			client.SaidAll(b.id)
+		}
 	}
 	b.conn.flushClient()
 }
@@ -137,7 +140,8 @@ func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
 		}
 		p := b.toClient[0]
 		b.toClient = b.toClient[1:]
-		if p.onArrival(); a.More {
+		p.onArrival()
+		if a.More {
 			return
 		}
 	}
@@ -206,7 +210,8 @@ func (b *http2Stream) Run() {
 		b.conn.transport.delivering = nil
 	}
 	if b.blocked {
-		if b.flush(); !b.blocked {
+		b.flush()
+		if !b.blocked {
 			b.link.wake()
 		}
 	}

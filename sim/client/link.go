@@ -274,7 +274,8 @@ func (l *Link) push() (port.Progress, error) {
 	if l.finished || !l.sending {
 		l.runtime.fail(l, invariantResponseOrder, "Push without a response (finished: %v)", l.finished)
 	}
-	if l.yield(); l.pollStall() {
+	l.yield()
+	if l.pollStall() {
 		return port.Stalled, nil
 	}
 	if l.unread.Left() > 0 {

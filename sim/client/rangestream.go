@@ -21,7 +21,8 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	var pinned *pb.RangeRequest
 	onDecided, finished := l.onDecided, l.Finished
 	l.onDecided = func(o *call.Outcome, err error) {
-		if onDecided(o, err); err != nil {
+		onDecided(o, err)
+		if err != nil {
 			return
 		}
 		if pinned = proto.CloneOf(r.RangeRequest); pinned.Revision <= 0 {
@@ -40,7 +41,8 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 			run.Fail(&cluster.Failure{Promise: "chunks of one range", Story: "a chunk that is not the last has a header or a count"})
 		}
 		e.sendMessage(m)
-		if proto.Merge(merged, chunk); chunk.GetHeader() == nil {
+		proto.Merge(merged, chunk)
+		if chunk.GetHeader() == nil {
 			run.Counts.Chunks++
 			l.StallFor(c.Chance.Duration(0, 2*c.Delay()))
 		}

@@ -1,7 +1,7 @@
-// Package stock does to a data directory what stock etcd (3.4 to 3.7) does when it starts there. The
-// simulator's operators need it; a test of netio/e2e holds it to the real one.
+// Package stock simulates the effect of stock etcd (3.4 to 3.7) on a data directory, for the
+// simulator's operators. A test in netio/e2e compares it with the real etcd.
 //
-// Concurrency: a directory is for one caller at a time.
+// Calls on one directory must not run concurrently.
 package stock
 
 import (
@@ -14,72 +14,72 @@ import (
 )
 
 const (
-	// magic begins the text of each file of etcd's.
+	// magic starts the contents of each simulated etcd file.
 	magic        = "etcd's"
 	firstSegment = "0000000000000000-0000000000000000.wal"
 )
 
-// Start starts with a data directory. walDir is --wal-dir, or empty. It says whether clients would be
-// served. What the files hold is not etcd's; their names are.
-func Start(on datadir.Files, dataDir, walDir string) (serves bool, err error) {
+// Start simulates etcd's startup, and reports whether it would serve clients. walDir is --wal-dir,
+// or empty. The files have etcd's names, but not its contents.
+func Start(files datadir.Files, dataDir, walDir string) (serves bool, err error) {
 	member := filepath.Join(dataDir, "member")
-	snap, log := filepath.Join(member, "snap"), filepath.Join(member, "wal")
+	snap, walPath := filepath.Join(member, "snap"), filepath.Join(member, "wal")
 	if walDir != "" {
-		log = walDir
+		walPath = walDir
 	}
-	if err := on.MakeDir(snap); err != nil {
-		return false, nil // it ends before it has touched anything
+	if err := files.MakeDir(snap); err != nil {
+		return false, nil // etcd exits without changing anything
 	}
 	database := filepath.Join(snap, "db")
-	if text, err := on.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
-		return false, nil // it is no database
+	if text, err := files.Read(database); err == nil && text != "" && !strings.HasPrefix(text, magic) {
+		return false, nil // not a database
 	}
-	entries, _ := on.List(log)
+	entries, _ := files.List(walPath)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name, ".wal") {
-			return false, on.Write(database, magic)
+			return false, files.Write(database, magic)
 		}
 	}
-	// It takes what it finds for a log that was begun, and not finished.
-	if err := on.RemoveAll(log); err != nil {
+	// etcd treats a directory without segments as an unfinished WAL.
+	if err := files.RemoveAll(walPath); err != nil {
 		return false, err
 	}
-	if err := on.MakeDir(log); err != nil {
+	if err := files.MakeDir(walPath); err != nil {
 		return false, err
 	}
-	for _, path := range []string{filepath.Join(log, firstSegment), database} {
-		if err := on.Write(path, magic); err != nil {
+	for _, path := range []string{filepath.Join(walPath, firstSegment), database} {
+		if err := files.Write(path, magic); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// restored are the files that a restore makes.
-func restored(dataDir, walDir string) []string {
+// restoredFiles returns the paths that a restore creates.
+func restoredFiles(dataDir, walDir string) []string {
 	member := filepath.Join(dataDir, "member")
 	return []string{filepath.Join(member, "snap", "db"),
 		filepath.Join(cmp.Or(walDir, filepath.Join(member, "wal")), firstSegment)}
 }
 
-// Restore copies what `etcdutl snapshot restore` makes over whatever is in the directories. label
-// tells its files from those of other restores.
-func Restore(on datadir.Files, dataDir, walDir, label string) error {
-	for _, path := range restored(dataDir, walDir) {
-		if err := on.MakeDir(filepath.Dir(path)); err != nil {
+// Restore writes the files of `etcdutl snapshot restore` over the directories' contents. label
+// distinguishes them from those of other restores.
+func Restore(files datadir.Files, dataDir, walDir, label string) error {
+	for _, path := range restoredFiles(dataDir, walDir) {
+		if err := files.MakeDir(filepath.Dir(path)); err != nil {
 			return err
 		}
-		if err := on.Write(path, magic+label+strings.Repeat(" ", 4<<12)); err != nil {
+		if err := files.Write(path, magic+label+strings.Repeat(" ", 4<<12)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Holds says whether all files of that restore are in the directories.
-func Holds(on datadir.Files, dataDir, walDir, label string) bool {
-	return !slices.ContainsFunc(restored(dataDir, walDir), func(path string) bool {
-		text, _ := on.Read(path) // what is missing has none
+// Holds reports whether the directories have all files of the restore with this label.
+func Holds(files datadir.Files, dataDir, walDir, label string) bool {
+	return !slices.ContainsFunc(restoredFiles(dataDir, walDir), func(path string) bool {
+		text, _ := files.Read(path) // a missing file reads as empty
 		return strings.TrimSpace(text) != magic+label
 	})
 }

@@ -1,0 +1,120 @@
+package actor
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+const backupClientID = client.ObserverIDs + 600
+
+// backupClient ("archivist" in plans) streams snapshots from random members during the fault phase,
+// and restores each complete one.
+type backupClient struct {
+	*client.Connection
+	compactionRNG *prng.Source // see checkMidCompaction
+	followsPlan   bool         // a plan dictates the backups
+}
+
+// addBackupClient adds one to some runs.
+func addBackupClient(r *Actors) {
+	if prng.New(r.Setup.Seed, "backups").Permille(350) {
+		newBackupClient(r).scheduleNext()
+	}
+}
+
+func newBackupClient(r *Actors) *backupClient {
+	c := &client.Connection{Run: r.Clients, ID: backupClientID, Chance: r.World.Stream("archivist"), At: r.Seats[0],
+		Part: r.Part}
+	r.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
+	return &backupClient{Connection: c, compactionRNG: r.World.Stream("unfinished compactions")}
+}
+
+func (a *backupClient) scheduleNext() {
+	if a.followsPlan {
+		return
+	}
+	a.Run.World.After(a.Chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
+		if !a.Run.Settling() {
+			a.Move()
+			a.takeBackup()
+		}
+	})
+}
+
+// backupDownload is a backup being received.
+type backupDownload struct {
+	*backupClient
+	member    *cluster.Seat
+	file      []byte
+	lastChunk []byte // the checksum, once the backup is complete
+}
+
+// takeBackup streams a snapshot. The client stalls after some chunks.
+func (a *backupClient) takeBackup() {
+	t := &backupDownload{backupClient: a, member: a.At}
+	r := &pb.SnapshotRequest{}
+	e := a.Prepare(a.Chance.Duration(time.Second, 20*time.Second), r, func(p client.Reply) {
+		if client.Is[*pb.SnapshotResponse](p.Value) {
+			t.restore()
+		}
+		a.scheduleNext()
+	})
+	e.Hears = func(m proto.Message) {
+		t.file, t.lastChunk = append(t.file, t.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
+		if a.Chance.Permille(500) {
+			e.Link.StallFor(a.Chance.Duration(0, 400*time.Millisecond))
+		}
+	}
+	e.Planned(r)
+	e.SetOut()
+}
+
+// restore restores a complete backup, and records its state for the final checks.
+func (t *backupDownload) restore() {
+	run := t.Run
+	fail := func(problem string, detail any) {
+		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(t.file), t.member.Name, problem, detail)
+	}
+	if sum := sha256.Sum256(t.file); !bytes.Equal(sum[:], t.lastChunk) {
+		fail("ends with a wrong checksum", fmt.Sprintf("%x", t.lastChunk))
+		return
+	}
+	m, err := importFile(t.file, func(imported *statemachine.Imported) error {
+		imported.Auth.TokenKey = []byte("another")
+		return nil
+	})
+	if err != nil {
+		fail("can't be restored", err)
+		return
+	}
+	v := m.Published()
+	b := &replicas.Backup{Client: t.ID, Revision: v.Revision(), CompactRevision: v.CompactRevision(), Alarms: len(v.Alarms())}
+	b.Index, _ = v.Applied()
+	b.AuthEnabled, b.AuthRevision = v.Auth()
+	v.Leases(func(l statemachine.Lease) bool {
+		b.Leases = append(b.Leases, l.ID)
+		return true
+	})
+	if b.Hash, _, err = v.HashKV(0); err != nil {
+		fail("has no hash of its newest revision", err)
+		return
+	}
+	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", t.ID, t.member.Name, b.Index, b.Revision)
+	run.Counts.Backups++
+	at, _ := slices.BinarySearchFunc(run.Backups, b, func(a, b *replicas.Backup) int { return int(a.Index) - int(b.Index) })
+	run.Backups = slices.Insert(run.Backups, at, b)
+	t.checkMidCompaction(v)
+}

@@ -1,0 +1,91 @@
+package actor
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// batchCompactor ("guessers" in plans) is a group of clients whose requests reach one member in one
+// turn. All but the last put. The last compacts to the predicted revision of one of the puts. One
+// Raft entry thus holds both writes and the compaction that hides them.
+type batchCompactor struct {
+	actors  *Actors
+	rng     *prng.Source
+	clients []*client.Client
+	pending int // requests in flight
+}
+
+const maxBatchPuts = 4
+
+// addBatchCompactor adds one to some runs with watchers, which it is meant to test.
+func addBatchCompactor(r *Actors) {
+	s := r.World.Stream("guesser")
+	if r.Setup.Watchers == 0 || !s.Permille(600) {
+		return
+	}
+	g := &batchCompactor{actors: r, rng: s}
+	for range maxBatchPuts + 1 {
+		c := r.Add()
+		c.Done = func(bool) { g.onDone() }
+		g.clients = append(g.clients, c)
+	}
+	g.scheduleNext()
+}
+
+func (g *batchCompactor) scheduleNext() {
+	g.actors.World.After(g.rng.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
+		if r := g.actors; r.Healed || r.Quiet || r.HistoryFull() {
+			return
+		}
+		g.sendBatch()
+	})
+}
+
+// sendBatch sends the requests. The compaction's revision is chosen on arrival, from the member's
+// revision.
+func (g *batchCompactor) sendBatch() {
+	puts := 2 + g.rng.Intn(maxBatchPuts-1)
+	at := g.actors.Seats[g.rng.Intn(len(g.actors.Seats))]
+	var all []*client.Call
+	for _, c := range g.clients[:puts] {
+		c.At = at
+		put := c.Workload.Put()
+		e := c.Ask(put.Message, put.Group)
+		c.Travels(e, put.Message, put.Group)
+		all = append(all, e)
+	}
+	last := g.clients[puts]
+	last.At = at
+	guess, ahead := &pb.CompactionRequest{Revision: 1}, g.rng.Between(1, int64(puts))
+	all = append(all, last.Ask(guess, ""))
+	g.pending = len(all)
+	first := all[0]
+	first.LostThere = false // all travel with the first; responses may still be lost
+	first.Travel(func() {
+		if first.To.Process == nil {
+			return
+		}
+		v := first.To.Process.Member.AcquireView()
+		guess.Revision = v.Revision() + ahead
+		v.Release()
+		for _, e := range all {
+			e.Arrive()
+		}
+	}, func() {
+		for _, e := range all {
+			e.Refuse()
+		}
+	})
+}
+
+// onDone schedules the next batch once all requests have ended.
+func (g *batchCompactor) onDone() {
+	if g.pending--; g.pending == 0 {
+		g.scheduleNext()
+	}
+}

@@ -1,0 +1,286 @@
+package actor
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// membershipOperator ("steward" in plans) adds, promotes, updates and removes voters and learners
+// during the fault phase. It makes no change that would leave too few intact voters.
+type membershipOperator struct {
+	client.Connection
+	actors   *Actors
+	urlCount int // peer URLs created so far
+	// secondConn belongs to a second, independent operator.
+	secondConn client.Connection
+	// urlRNG draws whether a new member reuses a removed member's URLs.
+	urlRNG *prng.Source
+	// followsPlan is set if a plan dictates the requests.
+	followsPlan bool
+	grown       bool
+}
+
+const (
+	StewardID = 9000
+	// maxMembers limits the cluster's growth.
+	maxMembers = 6
+	// movedURLPrefix starts the URLs of MemberUpdate requests. Each URL is for one member only.
+	movedURLPrefix = "http://moved"
+)
+
+func newMembershipOperator(r *Actors) *membershipOperator {
+	s := &membershipOperator{Connection: client.Connection{Run: r.Clients, ID: StewardID, Chance: r.World.Stream("steward")}, actors: r,
+		urlRNG: r.World.Stream("old places")}
+	s.secondConn = client.Connection{Run: r.Clients, ID: StewardID + 2, Chance: r.World.Stream("another steward")}
+	s.Part, s.secondConn.Part = r.Part, r.Part
+	r.ActAs(&s.Connection, "steward", client.RootUser, client.RootUser, client.StaffUser)
+	r.ActAs(&s.secondConn, "another steward", client.RootUser, client.RootUser, client.StaffUser)
+	return s
+}
+
+func (s *membershipOperator) scheduleNext() { s.scheduleWithin(2 * s.Run.Setup.Turnover) }
+
+// retrySoon schedules another change after one was refused or failed.
+func (s *membershipOperator) retrySoon() {
+	s.scheduleWithin(min(2*s.Run.Setup.Turnover, 2*time.Second))
+}
+
+func (s *membershipOperator) scheduleWithin(maxDelay time.Duration) {
+	if s.followsPlan {
+		return
+	}
+	if s.growing() {
+		maxDelay = min(maxDelay, time.Second)
+	}
+	s.Run.World.After(s.Chance.Duration(0, maxDelay), world.Client, func() {
+		if !s.Run.Healed {
+			s.act()
+		}
+	})
+}
+
+// growing reports whether a cluster that began with one member has yet to reach its size.
+func (s *membershipOperator) growing() bool {
+	s.grown = s.grown || len(s.Run.Voters()) >= s.Run.Setup.GrowTo
+	return !s.grown
+}
+
+// act makes one change, to a current or former member.
+func (s *membershipOperator) act() {
+	s.Move()
+	if s.Chance.Permille(60) {
+		s.moveLeader()
+		return
+	}
+	members := s.Run.Members
+	if len(members) == 0 {
+		s.scheduleNext()
+		return
+	}
+	member := members[s.Chance.Intn(len(members))]
+	learner := member
+	for _, m := range members {
+		if m.Learner {
+			learner = m
+		}
+	}
+	if s.growing() && learner.Learner {
+		s.send(&pb.MemberPromoteRequest{ID: learner.ID})
+		return
+	}
+	if s.growing() {
+		s.send(&pb.MemberAddRequest{PeerURLs: s.drawPeerURLs(), IsLearner: s.Chance.Permille(600)})
+		return
+	}
+	if s.Chance.Permille(50) {
+		member = members[0]
+		// possibly a removed member
+		member.ID = uint64(s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))].Peer.ID)
+	}
+	grow := 4
+	if len(members) >= maxMembers {
+		grow = 0
+	}
+	shrink := 4
+	if len(s.Run.Voters()) <= 3 {
+		shrink = 2 // most faults need three voters
+	}
+	switch s.Chance.Weighted([]int{grow, grow, 5, shrink, 1}) {
+	case 0, 1:
+		s.send(&pb.MemberAddRequest{PeerURLs: s.drawPeerURLs(), IsLearner: s.Chance.Permille(600)})
+	case 2:
+		s.send(&pb.MemberPromoteRequest{ID: learner.ID})
+	case 3:
+		s.send(&pb.MemberRemoveRequest{ID: member.ID})
+	case 4:
+		moved := fmt.Sprintf("%s%d.simulated:2380", movedURLPrefix, s.Run.Now())
+		s.send(&pb.MemberUpdateRequest{ID: member.ID, PeerURLs: []string{moved}})
+	}
+}
+
+// send requests a membership change.
+func (s *membershipOperator) send(request proto.Message) {
+	switch r := request.(type) {
+	case *pb.MemberAddRequest:
+		added := func(a *pb.MemberAddResponse) uint64 { return a.GetMember().GetID() }
+		requestChange(s, r, added, !r.IsLearner, r.IsLearner)
+	case *pb.MemberPromoteRequest:
+		promoted := func(*pb.MemberPromoteResponse) uint64 { return r.ID }
+		requestChange(s, r, promoted, true, false)
+	case *pb.MemberRemoveRequest:
+		removed := func(*pb.MemberRemoveResponse) uint64 { return r.ID }
+		requestChange(s, r, removed, false, false)
+	case *pb.MemberUpdateRequest:
+		requestChange(s, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
+	}
+}
+
+// drawPeerURLs returns the next new member's URLs, often those of a removed member.
+func (s *membershipOperator) drawPeerURLs() []string {
+	var freeURLs [][]string
+	for _, o := range s.Run.Seats {
+		if urls := o.Peer.PeerURLs; o.Removed && !slices.ContainsFunc(s.Run.Members, func(m statemachine.MemberInfo) bool { return slices.Equal(m.PeerURLs, urls) }) {
+			freeURLs = append(freeURLs, urls)
+		}
+	}
+	if n := len(freeURLs); n > 0 && s.urlRNG.Permille(500) {
+		return freeURLs[s.urlRNG.Intn(n)]
+	}
+	s.urlCount++
+	return []string{"http://spot" + strconv.Itoa(s.urlCount) + ".simulated:2380"}
+}
+
+// requestChange requests a membership change, if the cluster survives it. On success, the member
+// that memberID returns must have the role given by isVoter and isLearner, or be removed if both
+// are false. An id of 0 skips that check.
+func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID func(Resp) uint64, isVoter, isLearner bool) {
+	run := s.Run
+	endChange, survivable := run.Damage.BeginChange(r)
+	if !survivable {
+		s.retrySoon()
+		return
+	}
+	run.Story.Say("the membership operator sends to %s: %T %v", s.At.Name, r, r)
+	s.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(p client.Reply) {
+		resp, ok := p.Value.(Resp)
+		if err, _ := p.Value.(error); ok || p.Refused || p.Entry != 0 ||
+			node.CertainlyNotApplied(err) {
+			endChange()
+		}
+		if index := p.Entry; ok {
+			run.Story.Say("the membership operator receives: %v, from entry %d", resp, index)
+			run.Counts.Changes++
+			if id := memberID(resp); id != 0 {
+				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Rosters.At(index)))
+			}
+		} else {
+			run.Story.Say("the membership change fails: %v", p.Value)
+		}
+		if problem := s.checkRepeatedChange(r, p); problem != "" {
+			run.Failf("a change of the members that is asked for again does nothing more", "%v returns %v: %s",
+				story.Text{Message: r}, client.OutcomeText(p), problem)
+		}
+		switch {
+		case !s.followsPlan && s.actors.shouldRepeat():
+			s.Move()
+			s.send(r)
+		case ok:
+			s.scheduleNext()
+		default:
+			s.retrySoon()
+		}
+	})
+}
+
+// checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".
+func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client.Reply) string {
+	before := s.Run.Rosters.At(max(p.Entry, 1) - 1)
+	switch r := request.(type) {
+	case *pb.MemberPromoteRequest:
+		if client.Is[*pb.MemberPromoteResponse](p.Value) && !slices.Contains(before.Learners, r.ID) {
+			return "it was not a learner"
+		}
+	case *pb.MemberRemoveRequest:
+		if client.Is[*pb.MemberRemoveResponse](p.Value) && !before.Has(r.ID) {
+			return "it was not a member"
+		}
+	case *pb.MemberAddRequest:
+		added, _ := p.Value.(*pb.MemberAddResponse)
+		if slices.ContainsFunc(added.GetMembers(), func(m *pb.Member) bool {
+			return m.ID != added.GetMember().GetID() && slices.Equal(m.PeerURLs, r.PeerURLs)
+		}) {
+			return "another member has these URLs"
+		}
+	case *pb.MemberUpdateRequest:
+		if client.Says(p.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURLPrefix) {
+			return "no other member has these URLs"
+		}
+	}
+	return ""
+}
+
+// moveLeader requests a leadership transfer. Usually a second operator concurrently requests one
+// with its own target, and a request whose target does not lead must fail.
+func (s *membershipOperator) moveLeader() {
+	if l := s.Run.Leader(); l != nil {
+		s.At = l
+	}
+	voters := s.Run.Voters()
+	if len(voters) == 0 || s.secondConn.Chance.Permille(200) {
+		// possibly ineligible
+		s.requestTransfer(&s.Connection, s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))], s.scheduleNext)
+		return
+	}
+	s.secondConn.At = s.At
+	s.requestTransfer(&s.Connection, voters[s.Chance.Intn(len(voters))], s.scheduleNext)
+	s.requestTransfer(&s.secondConn, voters[s.secondConn.Chance.Intn(len(voters))], func() {})
+}
+
+// requestTransfer calls MoveLeader, and checks that the target has led if the call succeeds.
+func (s *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
+	requestedAt, starts := s.Run.Now(), to.Starts
+	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(p client.Reply) {
+		if _, ok := p.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
+			s.Run.Failf("what an administrator is told is so", "the leadership transfer to %s succeeded, but it has not led since", to.Name)
+		}
+		done()
+	})
+}
+
+// hasLedSince reports whether the member may have led at any time since the given one.
+func hasLedSince(s *cluster.Seat, since int64) bool {
+	return s.Process == nil || s.Process.Role == node.Leader || *ledUntilOf(s.Process) >= since
+}
+
+func startMembershipChanges(r *Actors) {
+	if r.Setup.Turnover > 0 {
+		r.AllowChanges()
+		newMembershipOperator(r).scheduleNext()
+	}
+}
+
+// ledUntil is when a process last stepped down as leader, or 0.
+type ledUntil int64
+
+func ledUntilOf(p *cluster.Process) *int64 { return (*int64)(cluster.Local[ledUntil](p)) }
+
+func recordStepDown(p *cluster.Process, next node.Standing) {
+	if p.Role == node.Leader && next.Role != node.Leader {
+		*ledUntilOf(p) = p.Seat.Cluster.Now()
+	}
+}

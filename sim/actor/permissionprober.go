@@ -1,0 +1,105 @@
+package actor
+
+import (
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// permissionProber ("snoop" in plans) accesses possibly forbidden keys indirectly: in transactions,
+// through PrevKv, and through other users' leases.
+type permissionProber struct {
+	*client.Client
+	valueCount int
+	innerRNG   *prng.Source // draws when to use Generator.Inner
+}
+
+// probedGroup is the last key group, which every run has.
+const probedGroup = "z"
+
+// addPermissionProber adds one to runs with users.
+func addPermissionProber(r *Actors) {
+	if r.Setup.Users {
+		s := &permissionProber{Client: r.Add(), innerRNG: r.World.Stream("snoop within")}
+		r.ActAs(&s.Connection, "snoop", client.Guests...)
+		s.Done = func(bool) { s.scheduleNext() }
+		s.scheduleNext()
+	}
+}
+
+func (s *permissionProber) scheduleNext() {
+	s.Run.World.After(s.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
+		switch r := s.Run; {
+		case r.Ended() || r.Quiet:
+		case r.HistoryFull():
+			s.scheduleNext()
+		default:
+			if s.Chance.Permille(100) {
+				s.Move()
+			}
+			if s.innerRNG.Permille(600) {
+				inner := s.Workload.Inner(workload.Known{Revision: s.Seen, Compacted: r.Compacted})
+				s.Send(inner.Message, inner.Group)
+				return
+			}
+			m := s.nextRequest()
+			group := probedGroup
+			if _, noKeys := m.(*pb.CompactionRequest); noKeys {
+				group = ""
+			}
+			s.Send(m, group)
+		}
+	})
+}
+
+func (s *permissionProber) nextRequest() proto.Message {
+	c := s.Chance
+	key := fmt.Appendf(nil, "%s/%02d", probedGroup, c.Intn(4))
+	s.valueCount++
+	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", s.valueCount)}
+	rangeReq := &pb.RangeRequest{Key: key}
+	if c.Permille(500) {
+		rangeReq.RangeEnd = []byte{0}
+	}
+	wrap := func(ops ...*pb.RequestOp) *pb.TxnRequest {
+		if c.Permille(200) {
+			return &pb.TxnRequest{Failure: ops}
+		}
+		return &pb.TxnRequest{Success: ops}
+	}
+	putOp := func() *pb.RequestOp { return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}} }
+	rangeOp := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: rangeReq}}
+	nest := func(t *pb.TxnRequest) *pb.RequestOp {
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: t}}
+	}
+	lease := int64(0)
+	if known := s.Run.LeaseIDs(); len(known) > 0 {
+		lease = known[len(known)-1-c.Intn(min(len(known), 4))]
+	}
+	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 1, 1}) {
+	case 0:
+		put.PrevKv = true
+		return wrap(putOp())
+	case 1:
+		put.Lease = lease
+		return wrap(putOp())
+	case 2:
+		return wrap(nest(wrap(putOp())))
+	case 3:
+		return wrap(nest(wrap(rangeOp)))
+	case 4:
+		return rangeReq
+	case 5:
+		return workload.Streamed{RangeRequest: rangeReq}
+	case 6:
+		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
+	}
+	return &pb.CompactionRequest{Revision: max(1, s.Run.Compacted)}
+}

@@ -1,0 +1,46 @@
+package actor
+
+import (
+	"cmp"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
+)
+
+// sendPlanned sends a planned request, during the fault phase only.
+func (s *membershipOperator) sendPlanned(e *plan.Event) {
+	r := s.Run
+	to, err := r.ToldSeat(e)
+	if err != nil || r.Healed {
+		return
+	}
+	request, member := proto.Clone(e.Request), plannedMember(r.Cluster, e)
+	if id := client.MemberIn(request); id != nil {
+		*id = uint64(member.Peer.ID)
+	}
+	s.At, s.Told = to, e
+	if _, moves := request.(*pb.MoveLeaderRequest); moves {
+		s.requestTransfer(&s.Connection, member, func() {})
+	} else {
+		s.send(request)
+	}
+}
+
+// plannedMember returns the member that an event refers to. An edited plan may add fewer members
+// than it counts; the last one is then used.
+func plannedMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
+	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
+		return r.Seats[min(r.Setup.Members+int(n), len(r.Seats)-1)]
+	}
+	s, err := r.SeatOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
+	if err != nil {
+		r.Failf(plan.Promise, "%v: %s: %v", e, client.MemberChoice, err)
+		return r.Seats[0]
+	}
+	return s
+}

@@ -1,0 +1,92 @@
+package actor
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// slowCompactor ("laggard" in plans) compacts often, but to the same or a slightly later revision,
+// so it lags far behind. Under a NOSPACE alarm it sends a burst, which also updates a large key.
+// That exhausts the alarm's reserve, and only then does the space freed by a compaction show.
+type slowCompactor struct {
+	*client.Client
+	burstLeft int  // requests left in the burst under this alarm
+	hasKey    bool // it has put its key since the last alarm
+}
+
+// slowCompactorBurst is the number of requests in a burst. They store more than the reserve.
+const slowCompactorBurst = 30
+
+// addSlowCompactor adds one to some runs, and to most with a tight quota.
+func addSlowCompactor(r *Actors) {
+	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms &&
+		s.Permille(700) {
+		l := &slowCompactor{Client: r.Add()}
+		r.ActAs(&l.Connection, "laggard", client.RootUser)
+		l.Done = func(ok bool) {
+			if !ok && l.Chance.Permille(300) {
+				l.Move()
+			}
+			l.scheduleNext()
+		}
+		l.scheduleNext()
+	}
+}
+
+func (l *slowCompactor) scheduleNext() {
+	l.Run.World.After(l.Chance.Duration(0, 100*time.Millisecond), world.Client, l.act)
+}
+
+func (l *slowCompactor) act() {
+	r, c, alarms := l.Run, l.Chance, l.alarms()
+	if len(alarms) == 0 {
+		l.burstLeft = slowCompactorBurst
+	}
+	bursting := len(alarms) > 0 && l.burstLeft > 0
+	if bursting {
+		l.burstLeft, l.hasKey = l.burstLeft-1, false
+	}
+	switch {
+	case r.Healed || r.HistoryFull():
+	case r.Quiet || r.Now() < r.QuietUntil || !bursting && !c.Permille(25):
+		l.scheduleNext()
+	case bursting && c.Permille(150):
+		l.Send(drawNoOpAlarmRequest(c, oneOf(c, alarms...)), "")
+	case bursting && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !l.hasKey:
+		l.hasKey = !bursting
+		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
+			"z")
+	default:
+		// Clients do not see auto-compactions, so some steps are long.
+		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
+		l.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
+	}
+}
+
+// alarms returns the NOSPACE alarms at the client's member, as monitoring would show them.
+func (l *slowCompactor) alarms() []*pb.AlarmMember {
+	if !l.Run.Setup.Mix.Alarms || l.At.Process == nil {
+		return nil
+	}
+	v := l.At.Process.Member.AcquireView()
+	defer v.Release()
+	return slices.DeleteFunc(v.Alarms(), isCorrupt)
+}
+
+// drawNoOpAlarmRequest draws a request that must change neither an alarm nor its remaining reserve.
+// It raises the alarm again, or clears one of another member or of no type.
+func drawNoOpAlarmRequest(c *prng.Source, a *pb.AlarmMember) *pb.AlarmRequest {
+	raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: a.MemberID,
+		Alarm: a.Alarm}
+	return oneOf(c, raise, raise,
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID + 1,
+			Alarm: a.Alarm},
+		&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID})
+}

@@ -1,0 +1,65 @@
+package actor
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// tombstoneCompactor ("reapers" in plans) deletes a key, compacts to the deletion's revision, and
+// starts watches there. They must still receive the deletion.
+type tombstoneCompactor struct{ *client.Client }
+
+// addTombstoneCompactor adds one to some runs with watchers.
+func addTombstoneCompactor(r *Actors) {
+	if s := r.World.Stream("reaper"); r.Setup.Watchers == 0 || !s.Permille(120) {
+		return
+	}
+	(&tombstoneCompactor{r.Add()}).scheduleNext()
+}
+
+func (p *tombstoneCompactor) scheduleNext() {
+	p.Run.World.After(p.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
+		if r := p.Run; r.Healed || r.Quiet || r.HistoryFull() {
+			return
+		}
+		p.Move()
+		put := p.Workload.Put()
+		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
+		p.try(put.Message, put.Group, func(proto.Message) {
+			p.try(deletion, put.Group, func(resp proto.Message) {
+				at := client.HeaderOf(resp).GetRevision()
+				p.try(&pb.CompactionRequest{Revision: at}, "", func(proto.Message) {
+					p.watchFrom(at)
+					p.scheduleNext()
+				})
+			})
+		})
+	})
+}
+
+// try sends a request, and starts over on failure.
+func (p *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
+	var op int
+	p.Done = func(ok bool) {
+		if !ok {
+			p.scheduleNext()
+			return
+		}
+		done(p.Run.History[op].Response)
+	}
+	op = p.Send(m, group)
+}
+
+// watchFrom makes all connected watchers watch all keys from a revision.
+func (p *tombstoneCompactor) watchFrom(from int64) {
+	for _, w := range p.Run.Watchers {
+		if w.Stream != nil && w.Stream.Live() < client.WatchesMost {
+			w.Create(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from}, nil)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package actor
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// waiterRevoker ("executioner" in plans) revokes a lock waiter's lease just as the holder unlocks.
+// The waiter's key is thus deleted as it reaches the head of the queue, and the waiter must not get
+// the lock.
+type waiterRevoker struct {
+	*client.Session
+	actors *Actors
+}
+
+func addWaiterRevoker(r *Actors) {
+	if s := r.World.Stream("executioner"); r.Setup.Lockers > 1 && s.Permille(600) {
+		r.waiterRevoker = &waiterRevoker{r.AddSession("executioner's calls", client.SessionIDs+99), r}
+	}
+}
+
+// beforeUnlock is called when holder is about to unlock.
+func (x *waiterRevoker) beforeUnlock(holder *locker) {
+	if x == nil || x.Op >= 0 || x.Run.Ended() || x.Run.HistoryFull() || !x.Chance.Permille(400) {
+		return
+	}
+	for _, l := range x.actors.lockers {
+		if l != holder && l.waiting {
+			x.Run.World.After(x.Chance.Duration(0, 2*x.Run.Setup.Fair.DelayMost+5*time.Millisecond), world.Client, func() {
+				if l.waiting && x.Op < 0 && !x.Run.HistoryFull() {
+					x.Lease = l.Lease
+					x.Revoke(func() {})
+				}
+			})
+			return
+		}
+	}
+}

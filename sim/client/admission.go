@@ -1,0 +1,108 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// leaderState is one process's knowledge of the leader, by its own clock.
+type leaderState struct {
+	leader  port.MemberID
+	since   port.Instant // when it started, lost its leader, or found one again
+	changes int          // how often it has learned of a new leader
+}
+
+func (s *leaderState) update(leader port.MemberID, now port.Instant) {
+	if leader == s.leader {
+		return
+	}
+	if s.leader == 0 || leader == 0 {
+		s.since = now
+	}
+	if s.leader = leader; leader != 0 {
+		s.changes++
+	}
+}
+
+// admissionChecker checks one request's require-leader option, and that learners refuse it if they
+// must.
+type admissionChecker struct {
+	*Client
+	op      int
+	process *cluster.Process
+	// The member's state when it received the request.
+	learnerMustRefuse bool
+	leaderAtRequest   leaderState
+	// When the member reported ErrGRPCNoLeader, if it did, and its state then.
+	refusedAt       port.Instant
+	leaderAtRefusal leaderState
+}
+
+// observeRequest is called when the member receives the request.
+func (g *admissionChecker) observeRequest(msg proto.Message) {
+	g.learnerMustRefuse, g.leaderAtRequest = g.process.Member.Status().Learner && !servedByLearners(msg), stateOf(g.process).leader
+}
+
+// observeError is called with the member's result of a wait. The call may consume it much later.
+func (g *admissionChecker) observeError(err error) {
+	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+		g.refusedAt, g.leaderAtRefusal = g.process.Seat.Host.Clock().Now(), stateOf(g.process).leader
+	}
+}
+
+func (g *admissionChecker) check(a Answer) {
+	subject := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
+	if problem := g.checkRequireLeader(a); problem != "" {
+		g.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
+			Story: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", g.op, a.Err, g.requiresLeader, problem)})
+	}
+	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != g.learnerMustRefuse {
+		g.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
+			Story: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learnerMustRefuse)})
+	}
+}
+
+// checkRequireLeader describes how an answer violates the require-leader rules, or returns "".
+func (g *admissionChecker) checkRequireLeader(a Answer) string {
+	if g.refusedAt == 0 {
+		g.observeError(a.Err)
+	}
+	now, state := g.refusedAt, g.leaderAtRefusal
+	electionTimeout := g.Run.Setup.ElectionTimeout()
+	if !errors.Is(a.Err, rpctypes.ErrGRPCNoLeader) {
+		if g.requiresLeader && a.Err == nil && g.leaderAtRequest.leader == 0 && stateOf(g.process).leader.changes == g.leaderAtRequest.changes {
+			return "The member has had no leader since the request arrived"
+		}
+		return ""
+	}
+	switch leaderless := now.Sub(state.since); {
+	case !g.requiresLeader || g.learnerMustRefuse:
+		return "It had to be served, or refused for another reason"
+	case state.leader != 0 && state.since < now:
+		return "The member knows of a leader"
+	case state.leader == 0 && leaderless < electionTimeout:
+		return fmt.Sprintf("The member has been without a leader for %v, and an election timeout is %v", leaderless, electionTimeout)
+	}
+	return ""
+}
+
+// servedByLearners reports whether learners must serve a request.
+func servedByLearners(msg proto.Message) bool {
+	switch r := msg.(type) {
+	case *pb.RangeRequest:
+		return r.GetSerializable()
+	case *pb.StatusRequest, *inspectpb.UsageRequest, *inspectpb.FindRequest,
+		*inspectpb.ActivityRequest, *inspectpb.ReportRequest:
+		return true
+	}
+	return false
+}

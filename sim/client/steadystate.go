@@ -1,0 +1,60 @@
+package client
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/requests"
+	"github.com/detcd/detcd/sim/internal/verdict"
+)
+
+// Calm is the steady-state phase: clients keep working, with no faults, no lost messages and a
+// stable leader. Every response must then arrive within a bound. No other phase can distinguish a
+// response that is never sent from one lost to a fault.
+type Calm struct {
+	linearizability.Calm
+	On      bool
+	OpsMost int // limit on the length of the whole history
+	waits   []requests.Wait
+	// Stalls is when a member's brief pause ends, or 0.
+	Stalls int64
+}
+
+const (
+	// CalmWithin is the latency bound. It need not cover retransmission after an election timeout,
+	// as no message is lost. The worst case is several consecutive WAL writes on the slow disks of
+	// two members.
+	CalmWithin = 3 * time.Second
+	// CalmOps is the maximum number of requests in the phase.
+	CalmOps = 80
+)
+
+// extendTimeout returns a client's timeout d, extended in the steady state to outlast the latency
+// bound and any member's pause.
+func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
+	if !c.On {
+		return d
+	}
+	return max(d, time.Duration(max(c.Stalls-now, 0))+CalmWithin+time.Second)
+}
+
+// recordReply records a call's latency and outcome.
+func (c *Calm) recordReply(e *Call, reply Reply, now int64) {
+	if !c.On || e.startedAt < c.From || e.waitsForClients || e.Hasty {
+		return
+	}
+	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.ID, e.To.Name), Asked: e.startedAt, Ended: now, Came: reply.Got || reply.Refused}
+	switch v := reply.Value.(type) {
+	case error:
+		w.Refuse = v
+	case Answer:
+		w.Refuse = v.Err
+	}
+	if verdict.StalledDisk.If(&e.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
+		// even a healthy disk can be that slow; the member then refuses reads early, so that
+		// clients fail over
+		w.Refuse = nil
+	}
+	c.waits = append(c.waits, w)
+}

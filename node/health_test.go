@@ -2,6 +2,8 @@ package node
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -241,19 +243,67 @@ func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
 	f.apply(put("k", 0))
 }
 
-// Slow disks must delay a catch-up, and not prevent it by endless elections.
+// After another election, the leader could commit nothing in its term, and so serve no renewal.
+func TestHandover_AStalledLeaderStaysIfNoOtherCanLead(t *testing.T) {
+	c := newCluster(t, 3, keepOnDisk)
+	l := c.elect(1).raised()
+	l.apply(grant(7, 600))
+	lagBehind(l, c.seat(3), time.Hour, l)
+	c.seat(2).kill()
+	l.propose(put("k", 0))
+	for range 30 {
+		renewal := l.renew(7)
+		c.run(time.Second)
+		if !renewal.come() || renewal.err != nil {
+			t.Fatalf("at %v, a renewal has %+v", c.now(), renewal)
+		}
+	}
+}
+
+// Slow disks must delay a long snapshot transfer, and not prevent it by endless elections.
 func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
-	for _, quorumNeedsIt := range []bool{false, true} {
-		c := newCluster(t, 3, keepOnDisk)
+	random := rand.NewChaCha8([32]byte{})
+	pauses := func(every int, d time.Duration) func(int) time.Duration {
+		return func(second int) time.Duration {
+			if second%every == every-1 {
+				return d
+			}
+			return 700 * time.Millisecond
+		}
+	}
+	for name, readAt := range map[string]func(second int) time.Duration{
+		"slow": func(int) time.Duration {
+			return 4*time.Second + time.Duration(random.Uint64()%uint64(time.Second))
+		},
+		"frequent pauses": pauses(10, 8*time.Second),
+		"rare pauses":     pauses(60, 8*time.Second),
+	} {
+		c := newCluster(t, 3, func(c *Config) {
+			keepLittle(c)
+			c.ChunkBytes = 256
+			c.Limits.ChunksUnderWay = 1
+		})
 		l, f := c.elect(1).raised(), c.seat(3)
-		term := l.member.Status().Term
-		lagBehind(l, f, 5*time.Second, c.seats...)
-		c.seat(2).cut = quorumNeedsIt
-		l.propose(put("k", 0))
-		c.run(2 * time.Minute)
-		f.apply(put("k", 0))
-		if elections := f.member.Status().Term - term; elections > 2 {
-			t.Errorf("there were %d elections", elections)
+		f.cut = true
+		for i := range 200 {
+			r := put(fmt.Sprint(i), 0)
+			r.Put.Value = make([]byte, 256)
+			_, _ = random.Read(r.Put.Value)
+			l.apply(r)
+		}
+		c.run(5 * time.Second)
+		before := l.member.Status()
+		f.cut = false
+		for second := 0; second < 3600 && f.member.Status().Applied < before.Applied; second++ {
+			for _, s := range c.seats {
+				s.lanes[3].SetWait(readAt(second))
+			}
+			c.run(time.Second)
+		}
+		after := f.member.Status()
+		if after.Applied < before.Applied || after.Term > before.Term+2 {
+			t.Errorf("%s: the follower has %d of %d entries, after %d elections", name,
+				after.Applied, before.Applied, after.Term-before.Term)
 		}
 	}
 }

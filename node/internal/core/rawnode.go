@@ -33,8 +33,8 @@ func (r *RawNode) StartElection(logger port.Logger) {
 // TransferLeadership starts a leadership transfer.
 func (r *RawNode) TransferLeadership(to port.MemberID) { r.TransferLeader(uint64(to)) }
 
-// StepDown makes a leader a follower in the same term. Raft has no call for this. But each quorum
-// check marks all followers as inactive, so the second of two fails.
+// StepDown makes a leader a follower in the same term, unless it is the only voter. Raft has no
+// call for this. But each quorum check marks all followers as inactive, so the second of two fails.
 func (r *RawNode) StepDown() {
 	for range 2 {
 		r.StepLocal(&raftpb.Message{

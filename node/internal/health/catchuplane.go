@@ -6,46 +6,46 @@ import "github.com/detcd/detcd/node/port"
 // and detects that it hangs. Such a member serves its own clients, so its Verdict stays healthy.
 // But as leader it cannot catch up a follower.
 //
-// It counts ticks instead of time, so that a pause of the whole process is no stall.
+// All durations are in ticks, so that a pause of the whole process is no stall.
 type CatchUpLane struct {
 	port.Lane
-	// pending counts the unfinished jobs, and ticks is for how long the first of them has run.
-	pending, ticks int
-	// slowest is the duration of the slowest recent job, and slowestAge the ticks since it ended.
-	slowest, slowestAge int
+	// pending counts the unfinished jobs. running is for how long the first of them has run, and
+	// idle for how long there has been none.
+	pending, running, idle int
+	// slowest is the duration of the slowest finished job, and total that of all, with the gaps
+	// between them. Both are reset after a long gap.
+	slowest, total int
 }
 
-// Durations in election timeouts.
-const (
-	// stallTimeouts is generous, as these reads are large and run at a low priority.
-	stallTimeouts = 3
-	// slowestTimeouts is for how long a slow job is remembered.
-	slowestTimeouts = 300
-)
+// stallTimeouts is how many election timeouts any job may take. Jobs read megabytes.
+const stallTimeouts = 3
 
 // Run implements port.Lane.
 func (l *CatchUpLane) Run(work, done func()) {
 	l.pending++
+	l.total += l.idle
+	l.idle = 0
 	l.Lane.Run(work, func() {
-		if l.ticks >= l.slowest {
-			l.slowest = l.ticks
-			l.slowestAge = 0
-		}
 		l.pending--
-		l.ticks = 0
+		l.slowest = max(l.slowest, l.running)
+		l.total += l.running
+		l.running = 0
 		done()
 	})
 }
 
-// tick reports whether the lane is stalled. A job may take twice as long as a recent one. Otherwise
-// members with equally slow disks would pass leadership around, and none would finish a catch-up.
+// tick reports whether the lane is stalled. A new leader starts a snapshot transfer over, so the
+// limit grows with the time already spent, and with the slowest job. Otherwise members whose disks
+// are slow, or pause now and then, would pass leadership around and never finish a catch-up.
 func (l *CatchUpLane) tick(electionTicks int) (stalled bool) {
+	limit := max(stallTimeouts*electionTicks, 2*l.slowest)
 	if l.pending > 0 {
-		l.ticks++
+		l.running++
+		return l.running > max(limit, l.total/4)
 	}
-	l.slowestAge++
-	if l.slowestAge > slowestTimeouts*electionTicks {
-		l.slowest = 0
+	l.idle++
+	if l.idle > 4*limit {
+		*l = CatchUpLane{Lane: l.Lane}
 	}
-	return l.ticks > max(stallTimeouts*electionTicks, 2*l.slowest)
+	return false
 }

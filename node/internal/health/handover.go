@@ -53,10 +53,8 @@ const (
 	restTimeouts = 5
 	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
 	stableTimeouts = 10
-	// abstainTimeouts lets the followers miss their leader, and then campaign at least once.
-	abstainTimeouts = 3
-	minBackoff      = 10
-	maxBackoff      = 320
+	minBackoff     = 10
+	maxBackoff     = 320
 )
 
 // slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
@@ -76,11 +74,9 @@ var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
 	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on " +
 		"a disk")
-	markSlowLeader     = mark.Rare("a slow leader hands leadership to a faster member")
-	markNoneFaster     = mark.Rare("a survey finds no better leader")
-	markCatchUpStalled = mark.Rare("a leader's catch-up reads hang")
-	markStepDown       = mark.Rare("a leader that cannot catch up a quorum steps down")
-	markAvoidLeader    = mark.Rare("a leader that avoids leadership hands it over")
+	markSlowLeader  = mark.Rare("a slow leader hands leadership to a faster member")
+	markNoneFaster  = mark.Rare("a survey finds no better leader")
+	markAvoidLeader = mark.Rare("a leader that avoids leadership hands it over")
 )
 
 // BeginTerm implements core.Task.
@@ -126,15 +122,14 @@ func (h *Handover) Tick(now port.Instant) {
 	if cause == Healthy && m.hooks.LowOnDisk() {
 		cause = DiskFull // another leader may find a quorum with space
 	}
-	if cause == Healthy && m.catchUpStalled {
-		markCatchUpStalled.Hit()
-		cause = ReadStalled
-	}
 	h.trackCommit(now)
+	if cause != WALStalled && m.catchUpStalled && h.hasLaggingFollower() {
+		h.leaveStalled(now)
+		return
+	}
 	if cause != Healthy {
 		m.survey = survey{}
 		h.leaveUnhealthy(now, cause)
-		h.maybeStepDown(now, cause)
 		return
 	}
 	slow := m.quorumRTT > h.slowRTT()
@@ -182,45 +177,6 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 		"cause", cause.String())
 	h.begin(to)
 }
-
-func (h *Handover) trackCommit(now port.Instant) {
-	commit := h.env.Raft().BasicStatus().GetCommit()
-	if commit != h.commit || commit == h.lastIndex() {
-		h.commit = commit
-		h.progressAt = now
-	}
-}
-
-// maybeStepDown gives up leadership without a successor, if nothing commits while the catch-up lane
-// hangs. The lagging followers still respond to heartbeats, so Raft would keep this leader. A voter
-// that this member cannot reach may be able to catch them up.
-func (h *Handover) maybeStepDown(now port.Instant, cause Cause) {
-	timeout := h.env.ElectionTimeout()
-	if !h.monitor.catchUpStalled || cause == WALStalled || h.attempt.to != 0 ||
-		now.Sub(h.progressAt) < timeout || !h.hasLaggingVoter() {
-		return
-	}
-	markStepDown.Hit()
-	h.env.Log(port.Warn, "stepping down because disk reads for lagging followers hang, and "+
-		"nothing commits; check this member's disk")
-	h.campaignAt = now.Add(abstainTimeouts * timeout)
-	h.raft.StepDown()
-}
-
-// hasLaggingVoter reports whether a responsive voter lacks committed entries.
-func (h *Handover) hasLaggingVoter() bool {
-	for _, voter := range h.env.ConfState().GetVoters() {
-		id := port.MemberID(voter)
-		if h.monitor.isFresh(h.monitor.peer(id)) && h.env.MatchIndex(id) < h.commit {
-			return true
-		}
-	}
-	return false
-}
-
-// Abstains reports whether Raft's election timer must rest. A member that has just stepped down has
-// the longest log, and would often win again.
-func (h *Handover) Abstains() bool { return h.env.Leader() == 0 && h.env.Now() < h.campaignAt }
 
 // leaveSurveyed hands over if the survey shows a better follower. The margins keep the reasons from
 // alternating: a preferred follower will not find this member twice as fast.

@@ -65,6 +65,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		walLatency: m.walLatency.value,
 		flags: lowOnDisk.when(m.hooks.LowOnDisk()) |
 			catchUpStalled.when(m.catchUpStalled) |
+			otherQuorum.when(m.reachesOtherQuorum(now)) |
 			avoidsLeadership.when(m.env.Config().AvoidLeadership) |
 			surveyed.when(m.survey.complete(now, m.env.ElectionTimeout())),
 	}

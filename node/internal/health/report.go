@@ -40,6 +40,8 @@ const (
 	pong
 	// catchUpStalled means that the sender's CatchUpLane hangs.
 	catchUpStalled
+	// otherQuorum means that a surveyed follower reaches a quorum without the leader.
+	otherQuorum
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }

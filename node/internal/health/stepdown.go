@@ -1,0 +1,93 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+)
+
+// This file has the handover of a leader whose CatchUpLane hangs.
+
+// abstainTimeouts lets the followers miss their leader, and then campaign at least once.
+const abstainTimeouts = 3
+
+var (
+	markCatchUpStalled = mark.Rare("a leader whose catch-up reads hang transfers leadership")
+	markStepDown       = mark.Rare("a leader that cannot catch up a quorum steps down")
+)
+
+func (h *Handover) trackCommit(now port.Instant) {
+	commit := h.env.Raft().BasicStatus().GetCommit()
+	if commit != h.commit || commit == h.lastIndex() {
+		h.commit = commit
+		h.progressAt = now
+	}
+}
+
+// hasLaggingFollower reports whether a responsive follower is unhealthy for lack of entries.
+func (h *Handover) hasLaggingFollower() bool {
+	lags := func(id uint64) bool {
+		p := h.monitor.peer(port.MemberID(id))
+		return h.monitor.isFresh(p) && p.report.cause == Lagging &&
+			h.env.MatchIndex(port.MemberID(id)) < h.commit
+	}
+	conf := h.env.ConfState()
+	return slices.ContainsFunc(conf.GetVoters(), lags) ||
+		slices.ContainsFunc(conf.GetLearners(), lags)
+}
+
+// leaveStalled transfers leadership to a member that can catch up the lagging follower.
+//
+// If this member reaches none, the lagging follower may be part of its only quorum. Nothing commits
+// then, but heartbeats succeed, so Raft keeps the leader. It steps down if a survey shows a quorum
+// without it. Otherwise it stays: it still serves reads and renewals, which it could not after
+// winning another election.
+func (h *Handover) leaveStalled(now port.Instant) {
+	m := h.monitor
+	timeout := h.env.ElectionTimeout()
+	to := h.successor(0, func(p *peer) bool { return p.hasReport && isFit(p) && h.hasFastDisk(p) })
+	switch {
+	case to != 0 && now >= h.retryAt:
+		markCatchUpStalled.Hit()
+		h.retryAt = now.Add(retryTimeouts * timeout)
+		h.env.Log(port.Warn, "transferring leadership because disk reads for a lagging follower "+
+			"hang; check this member's disk", "to", to)
+		h.begin(to)
+	case now.Sub(h.progressAt) < timeout || h.hasOlderVoter():
+		m.survey = survey{}
+	case !m.survey.active:
+		m.survey = survey{active: true, since: now}
+	case slices.ContainsFunc(h.env.ConfState().GetVoters(), h.reportsOtherQuorum):
+		markStepDown.Hit()
+		h.env.Log(port.Warn, "stepping down because disk reads for a lagging follower hang, and "+
+			"nothing commits; check this member's disk")
+		m.survey = survey{}
+		h.campaignAt = now.Add(abstainTimeouts * timeout)
+		h.raft.StepDown()
+	}
+}
+
+func (h *Handover) reportsOtherQuorum(id uint64) bool {
+	p := h.monitor.peer(port.MemberID(id))
+	return h.monitor.isFresh(p) && p.report.flags.has(otherQuorum)
+}
+
+// reachesOtherQuorum reports whether a quorum without the leader responds to this follower's survey.
+func (m *Monitor) reachesOtherQuorum(now port.Instant) bool {
+	if !m.survey.active || m.env.IsLeader() {
+		return false
+	}
+	leader := m.peer(m.env.Leader())
+	return m.quorumMax(func(p *peer) time.Duration {
+		if p == leader || p.echoedAt == 0 {
+			return Forever
+		}
+		return now.Sub(p.echoedAt)
+	}) <= m.env.ElectionTimeout()
+}
+
+// Abstains reports whether Raft's election timer must rest. A member that has just stepped down has
+// the longest log, and would often win again.
+func (h *Handover) Abstains() bool { return h.env.Leader() == 0 && h.env.Now() < h.campaignAt }

@@ -14,19 +14,19 @@ import (
 // Explain tells what a failed run was about: it runs the seed again to hear the story. Where porcupine found the history wrong, it
 // is drawn as a page of HTML into the file that create makes.
 func Explain(r Result, create func(name string) (path string, file io.WriteCloser, err error)) string {
-	told := Simulate(Options{Seed: r.Seed, Plan: r.Plan, Story: io.Discard, Mixed: r.Mixed, Without: r.Without})
+	rerun := Simulate(Options{Seed: r.Seed, Plan: r.Plan, Story: io.Discard, Mixed: r.Mixed, Without: r.Without})
 	var b strings.Builder
-	who := fmt.Sprintf("seed %d", r.Seed)
+	subject := fmt.Sprintf("seed %d", r.Seed)
 	if r.Plan != nil {
-		who = "the plan"
+		subject = "the plan"
 	}
-	fmt.Fprintf(&b, "%s broke the promise of %s\n%s\n", who, r.Failure.Promise, r.Failure)
-	if told.Fingerprint != r.Fingerprint {
-		fmt.Fprintf(&b, "It is not deterministic: run again, its fingerprint is %016x, not %016x.\n", told.Fingerprint, r.Fingerprint)
+	fmt.Fprintf(&b, "%s broke the promise of %s\n%s\n", subject, r.Failure.Promise, r.Failure)
+	if rerun.Fingerprint != r.Fingerprint {
+		fmt.Fprintf(&b, "It is not deterministic: run again, its fingerprint is %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
 	}
-	b.WriteString(told.Story)
+	b.WriteString(rerun.Story)
 	if r.Picture != nil {
-		path, err := draw(r, create)
+		path, err := writeVisualization(r, create)
 		if err != nil {
 			fmt.Fprintf(&b, "the history can't be drawn: %v\n", err)
 		} else {
@@ -47,12 +47,12 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 func (r *Result) Replay() string { return r.command() }
 
 // command is one that is about this run.
-func (r *Result) command(words ...string) string {
+func (r *Result) command(args ...string) string {
 	command := "go run "
 	if tags := buildTags(); tags != "" {
 		command += "-tags=" + tags + " "
 	}
-	command += strings.Join(append([]string{"./cmd/detcd-sim"}, words...), " ")
+	command += strings.Join(append([]string{"./cmd/detcd-sim"}, args...), " ")
 	if r.Plan != nil {
 		command += " -plan=" + cmp.Or(r.Plan.Path, "FILE")
 	} else {
@@ -79,14 +79,14 @@ func buildTags() string {
 	return ""
 }
 
-func draw(r Result, create func(name string) (string, io.WriteCloser, error)) (string, error) {
-	promise := strings.Map(func(c rune) rune {
+func writeVisualization(r Result, create func(name string) (string, io.WriteCloser, error)) (string, error) {
+	invariant := strings.Map(func(c rune) rune {
 		if c >= 'a' && c <= 'z' {
 			return c
 		}
 		return '-'
 	}, strings.ToLower(r.Failure.Promise))
-	path, file, err := create(fmt.Sprintf("detcd-seed-%d-%s.html", r.Seed, strings.Trim(promise, "-")))
+	path, file, err := create(fmt.Sprintf("detcd-seed-%d-%s.html", r.Seed, strings.Trim(invariant, "-")))
 	if err != nil {
 		return "", err
 	}

@@ -26,8 +26,8 @@ type MarkTotal struct {
 	Lowest []uint64
 }
 
-// lowestKept is how many seeds are remembered of a mark.
-const lowestKept = 3
+// maxLowestSeeds is how many seeds are remembered of a mark.
+const maxLowestSeeds = 3
 
 // add adds a run that has reached these.
 func (l *Marks) add(seed uint64, reached []string) {
@@ -46,7 +46,7 @@ func (l *Marks) add(seed uint64, reached []string) {
 		m.Seeds++
 		at, _ := slices.BinarySearch(m.Lowest, seed)
 		m.Lowest = slices.Insert(m.Lowest, at, seed)
-		m.Lowest = m.Lowest[:min(len(m.Lowest), lowestKept)]
+		m.Lowest = m.Lowest[:min(len(m.Lowest), maxLowestSeeds)]
 	}
 }
 
@@ -61,33 +61,33 @@ func (l Marks) Missing(many bool) Marks {
 	})
 }
 
-// rarestShown is how many marks the short table has beside those that were never reached.
-const rarestShown = 8
+// maxRarestMarks is how many marks the short table has beside those that were never reached.
+const maxRarestMarks = 8
 
 // Table lists the marks, those on top that no run has reached, then the rarest. It is short unless all are asked for.
-func (l Marks) Table(whole bool) string {
+func (l Marks) Table(full bool) string {
 	sorted := slices.Clone(l)
 	slices.SortStableFunc(sorted, func(a, b MarkTotal) int { return cmp.Compare(a.Seeds, b.Seeds) })
-	never := sort.Search(len(sorted), func(i int) bool { return sorted[i].Seeds > 0 })
+	unreached := sort.Search(len(sorted), func(i int) bool { return sorted[i].Seeds > 0 })
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d of %d reached", len(l)-never, len(l))
-	if !whole {
-		sorted = sorted[:min(len(sorted), never+rarestShown)]
+	fmt.Fprintf(&b, "%d of %d reached", len(l)-unreached, len(l))
+	if !full {
+		sorted = sorted[:min(len(sorted), unreached+maxRarestMarks)]
 		b.WriteString("; the rarest, with the number of seeds that reached them (-marks lists all):")
 	}
 	b.WriteString("\n")
 	for _, m := range sorted {
-		fmt.Fprintf(&b, "%13d  %s (%s%s)\n", m.Seeds, m.Name, m.Where, m.which())
+		fmt.Fprintf(&b, "%13d  %s (%s%s)\n", m.Seeds, m.Name, m.Where, m.seedsNote())
 	}
 	return b.String()
 }
 
-// which names the seeds that have reached a mark, where they are few.
-func (m *MarkTotal) which() string {
+// seedsNote names the seeds that have reached a mark, where they are few.
+func (m *MarkTotal) seedsNote() string {
 	if m.Seeds == 0 && m.Staged {
 		return "; a test reaches it"
 	}
-	if m.Seeds == 0 || m.Seeds > lowestKept {
+	if m.Seeds == 0 || m.Seeds > maxLowestSeeds {
 		return ""
 	}
 	return "; seeds " + strings.Trim(fmt.Sprint(m.Lowest), "[]")
@@ -97,7 +97,7 @@ func (m *MarkTotal) which() string {
 func (l Marks) WriteRare(to io.Writer) error {
 	names := map[uint64][]string{}
 	for _, m := range l {
-		if m.Seeds > lowestKept {
+		if m.Seeds > maxLowestSeeds {
 			continue
 		}
 		for _, seed := range m.Lowest {

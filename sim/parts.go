@@ -35,14 +35,14 @@ const (
 	Looks                   // it lets time pass, or looks at what there is
 )
 
-// beginnings are what befalls a cluster as it begins.
-var beginnings = []Part{
+// bootstrapFaults are what befalls a cluster as it begins.
+var bootstrapFaults = []Part{
 	{Name: "two builds", Kind: Strikes, do: func(r *run) { fault.PickMixed(r.Faults, r.mixed) }},
 	{Name: "late starts", Kind: Strikes, do: func(r *run) { fault.PickLate(r.Faults) }},
 	{Name: "infancy", Kind: Strikes, do: func(r *run) { fault.PickInfancy(r.Faults) }},
 }
 
-func actors() (all []Part) {
+func actorParts() (all []Part) {
 	for _, k := range actor.Kinds {
 		p := Part{Name: k.Name, do: func(r *run) { k.Add(r.Actors) }}
 		if k.Silent {
@@ -53,7 +53,7 @@ func actors() (all []Part) {
 	return all
 }
 
-func later(name string, kind PartKind, do func(*scenario.Run)) Part {
+func recoveryPart(name string, kind PartKind, do func(*scenario.Run)) Part {
 	return Part{Name: name, Kind: kind, Later: true, do: func(r *run) {
 		r.played = append(r.played, name) // first, as a panic must not drop it from the noted plan
 		if !r.Play(name, do) {
@@ -62,79 +62,79 @@ func later(name string, kind PartKind, do func(*scenario.Run)) Part {
 	}}
 }
 
-func drawn(weight uint64, name string, kind PartKind, do func(*scenario.Run)) Part {
-	p := later(name, kind, do)
+func weightedPart(weight uint64, name string, kind PartKind, do func(*scenario.Run)) Part {
+	p := recoveryPart(name, kind, do)
 	p.weight = weight
 	return p
 }
 
-var livenessMode = []Part{
+var livenessPhase = []Part{
 	{Name: fault.StayDown, Kind: Strikes, Later: true,
 		do: func(r *run) { liveness.Check(r.Clients) }},
 }
 
 // steadyChecks observe the repaired cluster, without faults.
 var steadyChecks = []Part{
-	later("calm", Looks, scenario.Calm),
-	later("expiries", Looks, scenario.AwaitExpiries),
-	later("ships", Asks, scenario.Ships),
-	later("remains", Looks, scenario.Remains),
+	recoveryPart("calm", Looks, scenario.Calm),
+	recoveryPart("expiries", Looks, scenario.AwaitExpiries),
+	recoveryPart("ships", Asks, scenario.Ships),
+	recoveryPart("remains", Looks, scenario.Remains),
 }
 
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
 // the most.
 var scenarios = []Part{
-	drawn(100, "travels", Strikes, scenario.Travels),
-	drawn(1, "without some", Strikes, scenario.WithoutSome),
-	drawn(4, "dies within a change", Strikes, scenario.DiesWithinChange),
-	drawn(3, "replaced", Strikes, scenario.Replaced),
-	drawn(3, "removed under load", Strikes, scenario.RemovedUnderLoad),
-	drawn(3, "reverted disk", Strikes, scenario.RevertedDisk),
-	drawn(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
-	drawn(2, "learners", Strikes, scenario.Learners),
-	drawn(4, "emptied bucket", Strikes, scenario.EmptiesBucket),
-	drawn(10, "scrubs", Strikes, scenario.Scrub),
-	drawn(2, "unproved", Strikes, scenario.Unproved),
-	drawn(2, "late renewal", Strikes, scenario.LateRenewal),
-	drawn(5, "failover", Strikes, scenario.Failover),
-	drawn(3, "hung leader", Strikes, scenario.HungLeader),
-	drawn(300, "flood", Asks, scenario.Flood),
-	drawn(100, "lag", Asks, scenario.Lag),
-	drawn(5, "clean stop", Strikes, scenario.StopsCleanly),
+	weightedPart(100, "travels", Strikes, scenario.Travels),
+	weightedPart(1, "without some", Strikes, scenario.WithoutSome),
+	weightedPart(4, "dies within a change", Strikes, scenario.DiesWithinChange),
+	weightedPart(3, "replaced", Strikes, scenario.Replaced),
+	weightedPart(3, "removed under load", Strikes, scenario.RemovedUnderLoad),
+	weightedPart(3, "reverted disk", Strikes, scenario.RevertedDisk),
+	weightedPart(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
+	weightedPart(2, "learners", Strikes, scenario.Learners),
+	weightedPart(4, "emptied bucket", Strikes, scenario.EmptiesBucket),
+	weightedPart(10, "scrubs", Strikes, scenario.Scrub),
+	weightedPart(2, "unproved", Strikes, scenario.Unproved),
+	weightedPart(2, "late renewal", Strikes, scenario.LateRenewal),
+	weightedPart(5, "failover", Strikes, scenario.Failover),
+	weightedPart(3, "hung leader", Strikes, scenario.HungLeader),
+	weightedPart(300, "flood", Asks, scenario.Flood),
+	weightedPart(100, "lag", Asks, scenario.Lag),
+	weightedPart(5, "clean stop", Strikes, scenario.StopsCleanly),
 }
 
 // dataChecks examine what the disks and the bucket hold.
 var dataChecks = []Part{
-	later("power loss", Strikes, scenario.LosesPower),
-	later("past", Looks, scenario.PastLeads),
-	later("shipped", Looks, scenario.ShippedLeads),
-	later("salvage", Strikes, scenario.Salvage),
-	later("anew", Strikes, scenario.BeginsAnew),
-	later("rest", Asks, scenario.Rest),
+	recoveryPart("power loss", Strikes, scenario.LosesPower),
+	recoveryPart("past", Looks, scenario.PastLeads),
+	recoveryPart("shipped", Looks, scenario.ShippedLeads),
+	recoveryPart("salvage", Strikes, scenario.Salvage),
+	recoveryPart("anew", Strikes, scenario.BeginsAnew),
+	recoveryPart("rest", Asks, scenario.Rest),
 }
 
 // disasters exceed what a cluster survives, and each states its own outcome. A seed ends with one.
 var disasters = []Part{
-	drawn(8, "lost value", Strikes, scenario.LosesValue),
-	drawn(3, "stretches", Strikes, scenario.LosesStretches),
-	drawn(3, "second history", Strikes, scenario.SecondHistory),
-	drawn(4, "first member", Strikes, scenario.FirstMember),
-	drawn(3, "last ones", Strikes, scenario.TwistsOrLoses),
-	drawn(2, "wiped majority", Strikes, scenario.WipedMajority),
-	drawn(6, "sequel", Strikes, scenario.Sequel),
+	weightedPart(8, "lost value", Strikes, scenario.LosesValue),
+	weightedPart(3, "stretches", Strikes, scenario.LosesStretches),
+	weightedPart(3, "second history", Strikes, scenario.SecondHistory),
+	weightedPart(4, "first member", Strikes, scenario.FirstMember),
+	weightedPart(3, "last ones", Strikes, scenario.TwistsOrLoses),
+	weightedPart(2, "wiped majority", Strikes, scenario.WipedMajority),
+	weightedPart(6, "sequel", Strikes, scenario.Sequel),
 }
 
 // migrations run on clusters of their own.
-var migrations = []Part{later("move", Strikes, shadow.Move)}
+var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 
 // Parts are all that there are. The calm clients belong to another, which looks whether the plan
 // has them.
-var Parts = slices.Concat(beginnings, actors(), livenessMode,
-	[]Part{later(actor.CalmClients, Asks, nil)},
+var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
+	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
 	steadyChecks, scenarios, dataChecks, disasters, migrations)
 
-// names are the words that plans may use.
-func names() (known plan.Names) {
+// planNames are the words that plans may use.
+func planNames() (known plan.Names) {
 	for _, p := range Parts {
 		known.Parts = append(known.Parts, p.Name)
 	}
@@ -145,10 +145,10 @@ func names() (known plan.Names) {
 }
 
 // ReadPlan reads a plan's text.
-func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, names()) }
+func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, planNames()) }
 
-// pass does parts of the run one after the other, as far as it has them.
-func (r *run) pass(parts []Part) {
+// runParts does parts of the run one after the other, as far as it has them.
+func (r *run) runParts(parts []Part) {
 	for _, p := range parts {
 		if r.Failure == nil && r.Clients.Plan.Has(p.Name) {
 			r.Clients.Part = p.Name
@@ -158,22 +158,22 @@ func (r *run) pass(parts []Part) {
 	}
 }
 
-// passOne plays one of the scenarios whose precondition holds. A plan plays all that it names.
-func (r *run) passOne(parts []Part) {
+// runOnePart plays one of the scenarios whose precondition holds. A plan plays all that it names.
+func (r *run) runOnePart(parts []Part) {
 	if r.Clients.Plan != nil {
-		r.pass(parts)
+		r.runParts(parts)
 		return
 	}
 	rank := func(p Part) uint64 { return r.World.Stream("rank of "+p.Name).Uint64() / p.weight }
 	parts = slices.Clone(parts)
 	slices.SortFunc(parts, func(a, b Part) int { return cmp.Compare(rank(a), rank(b)) })
 	for before := len(r.played); len(parts) > 0 && len(r.played) == before; parts = parts[1:] {
-		r.pass(parts[:1])
+		r.runParts(parts[:1])
 	}
 }
 
-// leftOut reports whether a part is a scenario that the run has not played.
-func (r *run) leftOut(name string) bool {
+// skipped reports whether a part is a scenario that the run has not played.
+func (r *run) skipped(name string) bool {
 	return !slices.Contains(r.played, name) &&
 		slices.ContainsFunc(Parts, func(p Part) bool { return p.Name == name && p.weight > 0 })
 }

@@ -23,7 +23,7 @@ func (r *Result) Line() string {
 
 // NeverStruck lists the kinds of faults that have not struck. The fixed set of seeds has all.
 func (t *Totals) NeverStruck() (never []string) {
-	for _, name := range names().Faults {
+	for _, name := range planNames().Faults {
 		if t.Counts.Struck[name] == 0 {
 			never = append(never, name)
 		}
@@ -49,15 +49,15 @@ func (t *Totals) Add(r Result) {
 	if r.Failure != nil {
 		t.Failed++
 	}
-	for _, had := range []struct {
+	for _, counter := range []struct {
 		n  uint64
 		to *uint64
 	}{
 		{r.World.Crashes, &t.WithCrashes}, {r.Counts.Partitions, &t.WithPartitions}, {r.World.TornWrites, &t.WithTornWrites},
 		{r.Counts.Installed, &t.WithInstalled}, {r.World.DiskFull, &t.WithFull}, {r.Counts.Changes, &t.WithChanges},
 	} {
-		if had.n > 0 {
-			*had.to++
+		if counter.n > 0 {
+			*counter.to++
 		}
 	}
 	t.Events += r.Events

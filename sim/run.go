@@ -88,8 +88,8 @@ type run struct {
 
 // Simulate runs one seed.
 func Simulate(o Options) Result {
-	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
-	drawn, err := o.setup()
+	defer func(prev io.Reader) { rand.Reader = prev }(rand.Reader)
+	config, err := o.setup()
 	if err != nil {
 		return Result{
 			Plan:    o.Plan,
@@ -100,7 +100,7 @@ func Simulate(o Options) Result {
 	if o.Trace != nil {
 		tracer = world.NewTracer(o.Trace)
 	}
-	r := &run{Run: scenario.New(drawn, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
+	r := &run{Run: scenario.New(config, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
 	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
 		r.Until = o.Plan.Until
@@ -115,16 +115,16 @@ func Simulate(o Options) Result {
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
 	}
-	result := Result{Seed: drawn.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	result := Result{Seed: config.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
 	defer current.Store(current.Swap(&Running{result: result, world: r.World}))
 	mark.Begin()
-	r.Guarded(r.live)
+	r.Guarded(r.runPhases)
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
 		r.Guarded(func() { result.Picture = r.Clients.Judge() })
 	}
-	if r.write(tracer, o.Story); o.Noted {
-		result.Noted = r.Clients.Noted(drawn.Fields(), slices.DeleteFunc(names().Parts, r.leftOut))
+	if r.writeOutputs(tracer, o.Story); o.Noted {
+		result.Noted = r.Clients.Noted(config.Fields(), slices.DeleteFunc(planNames().Parts, r.skipped))
 	}
 	if narrator != nil {
 		result.Story = narrator.Account()
@@ -150,42 +150,42 @@ func (o *Options) setup() (setup.Setup, error) {
 	return s, err
 }
 
-// write writes the trace and the story, where they are wanted.
-func (r *run) write(tracer *world.Tracer, told io.Writer) {
+// writeOutputs writes the trace and the story, where they are wanted.
+func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 	if tracer != nil {
 		if err := tracer.Flush(); err != nil {
 			r.Failf("trace", "the trace can't be written: %v", err)
 		}
 	}
-	if told != nil {
+	if storyOut != nil {
 		r.Story.Finish(r.Checks.Truth)
-		if err := r.Story.WriteAll(told); err != nil {
+		if err := r.Story.WriteAll(storyOut); err != nil {
 			r.Failf("story", "the story can't be written: %v", err)
 		}
 	}
 }
 
-// live is the course of a run. DESIGN.md explains its phases.
-func (r *run) live() {
-	r.pass(beginnings)
+// runPhases is the course of a run. DESIGN.md explains its phases.
+func (r *run) runPhases() {
+	r.runParts(bootstrapFaults)
 	fault.StartFounders(r.Faults)
 	r.Clients.AddMix()
 	actor.FollowPlan(r.Actors)
-	r.pass(actors())
+	r.runParts(actorParts())
 	r.Faults.Begin()
 	r.injectFaults()
 	r.Faults.Freeze()
 	if r.Setup.HasQuota() {
 		actor.CallOperator(r.Actors) // a plan may set a quota, and leave the operator out
 	}
-	r.pass(livenessMode)
+	r.runParts(livenessPhase)
 	r.Faults.Heal()
 	scenario.Repair(r.Run, "after the faults end")
-	r.pass(steadyChecks)
-	r.passOne(scenarios)
-	r.pass(dataChecks)
-	r.passOne(disasters)
-	r.pass(migrations)
+	r.runParts(steadyChecks)
+	r.runOnePart(scenarios)
+	r.runParts(dataChecks)
+	r.runOnePart(disasters)
+	r.runParts(migrations)
 }
 
 // busyRate is the rate of acknowledged writes during faults from which a run counts as busy.

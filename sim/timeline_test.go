@@ -73,7 +73,7 @@ func TestTimeline_EndsAtTheViolation(t *testing.T) {
 	r := &run{Run: scenario.New(setup.Draw(32, fault.Rates()), nil, false)}
 	defer r.Close()
 	r.timeline = timeline.Record(r.Clients)
-	r.live()
+	r.runPhases()
 	op := slices.IndexFunc(r.Clients.History, func(o linearizability.Operation) bool {
 		return o.Outcome == linearizability.Answered
 	})

@@ -48,12 +48,12 @@ func (s *Seat) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
 
 // ClockSpread bounds by how much a seat's wall clock can get an age wrong.
 func (s *Seat) ClockSpread() time.Duration {
-	var least, most time.Duration
+	var lo, hi time.Duration
 	for _, step := range s.calendar.steps {
-		least = min(least, step.offset)
-		most = max(most, step.offset)
+		lo = min(lo, step.offset)
+		hi = max(hi, step.offset)
 	}
-	return most - least
+	return hi - lo
 }
 
 // LatestDate returns the latest date that any wall clock has shown. Retention by age may delete

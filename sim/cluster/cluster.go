@@ -44,9 +44,9 @@ type Cluster struct {
 	// Rosters are the voters and learners after each entry, as members have told them.
 	Rosters replicas.Members
 	// Members are the present ones. They are known only where they may change.
-	Members []statemachine.MemberInfo
-	listed  []statemachine.MemberInfo // the same, also while they may not change
-	changes *prng.Source              // draws when new members start; nil: the members stay
+	Members       []statemachine.MemberInfo
+	latestMembers []statemachine.MemberInfo // the same, also while they may not change
+	changeRNG     *prng.Source              // draws when new members start; nil: the members stay
 
 	// Healed says that trouble is over, and Judging that the whole run is.
 	Healed, Judging bool
@@ -66,8 +66,8 @@ type Cluster struct {
 	// rival is the second history on this one's hosts, and origin the reverse. Mostly both are nil.
 	rival, origin *Cluster
 
-	stamps uint64            // the last one
-	names  *strings.Replacer // of members, for their ids
+	lastStamp    uint64            // the last one
+	nameReplacer *strings.Replacer // of members, for their ids
 }
 
 // New returns a cluster without members, so that listeners can join first. It takes over the source
@@ -89,7 +89,7 @@ func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	if s.Backups {
 		c.Bucket = c.World.NewBucket()
 	}
-	c.Excuses = []Excuse{removal, notLetIn}
+	c.Excuses = []Excuse{memberRemoved, peersUnavailable}
 	return c
 }
 
@@ -99,8 +99,8 @@ func (c *Cluster) Now() int64 { return int64(c.World.Now()) }
 // Stamp is the true time for what has an order: a little later than the last stamp, where that had
 // the same time.
 func (c *Cluster) Stamp() uint64 {
-	c.stamps = max(c.stamps+1, uint64(c.Now()))
-	return c.stamps
+	c.lastStamp = max(c.lastStamp+1, uint64(c.Now()))
+	return c.lastStamp
 }
 
 // After has something befall the members in a while.
@@ -134,16 +134,16 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 }
 
 // Leader returns the seat of a member that leads, as far as it knows; nil if there is none.
-func (c *Cluster) Leader() (best *Seat) {
+func (c *Cluster) Leader() (leader *Seat) {
 	var term uint64
 	for _, s := range c.Seats {
 		if s.Process != nil && s.Process.Role == node.Leader {
-			if t := s.Process.Member.Status().Term; best == nil || t > term {
-				best, term = s, t
+			if t := s.Process.Member.Status().Term; leader == nil || t > term {
+				leader, term = s, t
 			}
 		}
 	}
-	return best
+	return leader
 }
 
 // Present are the members that are not left out. Who was removed is no member.
@@ -171,8 +171,8 @@ func (c *Cluster) StartAll() {
 // SeatOf returns the seat that a plan names. Where that was changed there may be fewer members than
 // it names: then another one has the part.
 func (c *Cluster) SeatOf(name string) (*Seat, error) {
-	number, is := strings.CutPrefix(name, "m")
-	if !is {
+	number, ok := strings.CutPrefix(name, "m")
+	if !ok {
 		return nil, fmt.Errorf("%q is no member: they are m0, m1 and so on", name)
 	}
 	n, err := strconv.ParseUint(number, 10, 31)
@@ -198,15 +198,15 @@ func (c *Cluster) seatOf(id port.MemberID) *Seat {
 
 // Named puts the names that a run has for its members in the place of their ids.
 func (c *Cluster) Named(text string) string {
-	if c.names == nil {
+	if c.nameReplacer == nil {
 		var pairs []string
 		for _, s := range c.Seats {
 			hex, decimal := fmt.Sprintf("%x", uint64(s.Peer.ID)), fmt.Sprint(uint64(s.Peer.ID))
 			pairs = append(pairs, "member "+hex, s.Name, hex, s.Name, decimal, s.Name)
 		}
-		c.names = strings.NewReplacer(pairs...)
+		c.nameReplacer = strings.NewReplacer(pairs...)
 	}
-	return c.names.Replace(text)
+	return c.nameReplacer.Replace(text)
 }
 
 func (c *Cluster) hostName(h *world.Host) string {

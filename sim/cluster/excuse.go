@@ -24,8 +24,8 @@ type Excuse struct {
 	Exited func(*Seat)
 }
 
-// excuse finds the excuse for a failure; nil: there is none.
-func (s *Seat) excuse(err error, starting bool) *Excuse {
+// findExcuse finds the excuse for a failure; nil: there is none.
+func (s *Seat) findExcuse(err error, starting bool) *Excuse {
 	for _, e := range s.Cluster.Excuses {
 		if (verdict.Exemption{Name: e.Why}).If(&s.Cluster.Counts, e.Applies(s, err, starting)) {
 			return &e
@@ -34,14 +34,14 @@ func (s *Seat) excuse(err error, starting bool) *Excuse {
 	return nil
 }
 
-// removal ends a member for good.
-var removal = Excuse{
+// memberRemoved ends a member for good.
+var memberRemoved = Excuse{
 	Why: verdict.Removed.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {
 		// A first start that failed before it wrote IDENTITY has left a WAL. The next one finds a
 		// successor at its address, and rightly refuses that WAL.
-		succeeded := starting && !s.Began && errors.Is(err, wal.ErrIdentity)
-		if !s.Removed || !succeeded && (starting || !errors.Is(err, node.ErrRemoved)) {
+		hasSuccessor := starting && !s.Began && errors.Is(err, wal.ErrIdentity)
+		if !s.Removed || !hasSuccessor && (starting || !errors.Is(err, node.ErrRemoved)) {
 			return false
 		}
 		s.Gone, s.Absent = true, true
@@ -49,11 +49,11 @@ var removal = Excuse{
 	},
 }
 
-// otherMembers is what a start says where the members are not those that it was told of.
-var otherMembers = regexp.MustCompile(`error validating peerURLs|names no other member`)
+// memberMismatchPattern is what a start says where the members are not those that it was told of.
+var memberMismatchPattern = regexp.MustCompile(`error validating peerURLs|names no other member`)
 
-// rightMembers is the way out that it names.
-var rightMembers = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
+// initialClusterAdvicePattern is the way out that it names.
+var initialClusterAdvicePattern = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
 
 // mistakenForPredecessor reports whether a new member is refused as the removed one whose address
 // it has. With --repair-from-peers it takes a lagging peer's word for that, until one is current.
@@ -66,22 +66,22 @@ func (s *Seat) mistakenForPredecessor(err error) bool {
 	})
 }
 
-// notLetIn has a member try again that has to ask others who it is. That it comes in once all is
+// peersUnavailable has a member try again that has to ask others who it is. That it comes in once all is
 // well is a promise of its own.
-var notLetIn = Excuse{
+var peersUnavailable = Excuse{
 	Why: verdict.PeersUnavailable.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {
-		is := starting && (errors.Is(err, errImpatient) || errors.Is(err, call.ErrRemovedBefore) ||
-			otherMembers.MatchString(err.Error()) || s.mistakenForPredecessor(err))
-		if words := rightMembers.FindStringSubmatch(err.Error()); words != nil && s.Cluster.Healed {
-			s.advised = words[1]
+		ok := starting && (errors.Is(err, errStartTimeout) || errors.Is(err, call.ErrRemovedBefore) ||
+			memberMismatchPattern.MatchString(err.Error()) || s.mistakenForPredecessor(err))
+		if match := initialClusterAdvicePattern.FindStringSubmatch(err.Error()); match != nil && s.Cluster.Healed {
+			s.advisedInitialCluster = match[1]
 		}
-		if is && s.Cluster.Healed && strings.Contains(err.Error(), "List the other members") {
+		if ok && s.Cluster.Healed && strings.Contains(err.Error(), "List the other members") {
 			s.Flags.JoinExisting = true // see Seat.flags
 		}
-		if is && s.Removed {
+		if ok && s.Removed {
 			s.Gone, s.Absent = true, true
 		}
-		return is
+		return ok
 	},
 }

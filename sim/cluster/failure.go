@@ -42,8 +42,8 @@ func (c *Cluster) Fail(f *Failure) {
 }
 
 // Failf is Fail for a failure that is about nobody in particular.
-func (c *Cluster) Failf(promise, format string, args ...any) {
-	c.Fail(&Failure{Promise: promise, Story: fmt.Sprintf(format, args...)})
+func (c *Cluster) Failf(invariant, format string, args ...any) {
+	c.Fail(&Failure{Promise: invariant, Story: fmt.Sprintf(format, args...)})
 }
 
 // Violated is Fail for what a check of package linearizability has found, if it has.
@@ -76,7 +76,7 @@ func (f *Failure) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "  field\tgot\thad to be\tbecause of\n")
 	for i, d := range f.Differences {
-		if i == differencesShown {
+		if i == maxDifferences {
 			fmt.Fprintf(w, "  … %d more\t\t\t\n", len(f.Differences)-i)
 			break
 		}
@@ -93,28 +93,28 @@ func (f *Failure) Kind() string {
 		return f.Promise
 	}
 	_, frames, _ := strings.Cut(f.Story, "\n  ")
-	where, _, _ := strings.Cut(frames, "  ")
-	return f.Promise + ": " + where
+	location, _, _ := strings.Cut(frames, "  ")
+	return f.Promise + ": " + location
 }
 
 // noPanic is the promise that nothing panics.
 const noPanic = "no panic"
 
-// differencesShown is how many fields of a wrong answer are told.
-const differencesShown = 12
+// maxDifferences is how many fields of a wrong answer are told.
+const maxDifferences = 12
 
 // Panicked is the failure of a member that panics: where it did, without what led there outside of detcd.
 func (c *Cluster) Panicked(p any) *Failure {
 	var b strings.Builder
-	who := "the checks panic"
+	subject := "the checks panic"
 	if h := c.World.Acting(); h != nil && !c.Judging {
-		who = c.hostName(h) + " panics"
+		subject = c.hostName(h) + " panics"
 	}
-	fmt.Fprintf(&b, "%s: %v", who, p)
+	fmt.Fprintf(&b, "%s: %v", subject, p)
 	callers := make([]uintptr, 100)
 	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers)])
 	panicking := false
-	for shown := 0; shown < framesShown; {
+	for shown := 0; shown < maxFrames; {
 		f, more := frames.Next()
 		if shown > 0 && strings.HasPrefix(f.Function, module+"sim/world.") {
 			break // how the event came to the member
@@ -134,6 +134,6 @@ func (c *Cluster) Panicked(p any) *Failure {
 
 const (
 	module = "github.com/detcd/detcd/"
-	// framesShown is how many calls are told that led to a panic.
-	framesShown = 12
+	// maxFrames is how many calls are told that led to a panic.
+	maxFrames = 12
 )

@@ -51,9 +51,9 @@ type Hooks struct {
 	Writing            hook[func(p *Process, first, last uint64, durable bool)]
 	Committed          hook[func(*Process, node.LogEntry)]
 	Applied, Installed hook[func(*Process, node.StateMark)]
-	PutOff             hook[func(p *Process, index uint64, places []int)]
+	PutOff             hook[func(p *Process, index uint64, positions []int)]
 	CatchingUp         hook[func(follower port.MemberID, snapshot bool)]
-	Damaged            hook[func(p *Process, file string, offset int64, mended bool)]
+	Damaged            hook[func(p *Process, file string, offset int64, repaired bool)]
 	Cleaned            hook[func(p *Process, files []uint32)]
 	Elected            hook[func(*Process)]
 	RoleChanged        hook[func(*Process, node.Standing)]
@@ -64,33 +64,33 @@ type hook[F any] []F
 // Add adds a listener.
 func (h *hook[F]) Add(f F) { *h = append(*h, f) }
 
-func tell[T any](h hook[func(T)], of T) {
+func notify[T any](h hook[func(T)], arg T) {
 	for _, f := range h {
-		f(of)
+		f(arg)
 	}
 }
 
-func tell2[T, U any](h hook[func(T, U)], of T, what U) {
+func notify2[T, U any](h hook[func(T, U)], a T, b U) {
 	for _, f := range h {
-		f(of, what)
+		f(a, b)
 	}
 }
 
 // locals are what listeners keep of a seat or a process, by type; looked up, never ranged.
 type locals struct{ byType map[any]any }
 
-func (l *locals) kept() *locals { return l }
+func (l *locals) localState() *locals { return l }
 
 // Local returns what a listener keeps of a seat, or of a process. It begins as the zero value. With
 // a type that its package does not export, nobody else can touch it.
-func Local[T any](of interface{ kept() *locals }) *T {
-	l := of.kept()
-	own, is := l.byType[(*T)(nil)].(*T)
-	if !is {
-		if own = new(T); l.byType == nil {
+func Local[T any](owner interface{ localState() *locals }) *T {
+	l := owner.localState()
+	value, ok := l.byType[(*T)(nil)].(*T)
+	if !ok {
+		if value = new(T); l.byType == nil {
 			l.byType = map[any]any{}
 		}
-		l.byType[(*T)(nil)] = own
+		l.byType[(*T)(nil)] = value
 	}
-	return own
+	return value
 }

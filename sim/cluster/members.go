@@ -29,17 +29,17 @@ func (c *Cluster) AddSeats() {
 func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 	w := c.World
 	s := &Seat{Cluster: c, Peer: p, Host: w.AddHost(p.ID, drift), Name: p.Name,
-		chance: w.Stream("boots " + p.Name), runs: w.Stream("runs " + p.Name),
-		fuses: w.Stream("fuses " + p.Name)}
-	s.Flags = s.firstFlags()
+		startRNG: w.Stream("boots " + p.Name), idRNG: w.Stream("runs " + p.Name),
+		crashRNG: w.Stream("fuses " + p.Name)}
+	s.Flags = s.initialFlags()
 	s.calendar = calendar{cluster: c, steps: []clockStep{{}}}
 	c.Story.Tracer.Name(uint64(p.ID), p.Name)
 	s.Host.Disk("wal").Tight(c.Setup.TightDisks)
 	if c.Setup.Joined > 0 {
 		s.Host.JoinTurns(c.Setup.Joined)
 	}
-	c.Seats, c.names = append(c.Seats, s), nil
-	tell(c.On.Seated, s)
+	c.Seats, c.nameReplacer = append(c.Seats, s), nil
+	notify(c.On.Seated, s)
 	for _, o := range c.Seats {
 		w.Net().SetLinkWeather(s.Host, o.Host, c.Setup.Fair)
 		w.Net().SetLinkWeather(o.Host, s.Host, c.Setup.Fair)
@@ -49,15 +49,15 @@ func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 
 // AllowChanges has the run follow the members' coming and going from now on.
 func (c *Cluster) AllowChanges() {
-	if c.changes == nil {
+	if c.changeRNG == nil {
 		c.Setup.Publishing = true // else no voter could be added after the first
-		c.changes = c.World.Stream("turnover")
-		c.Members = c.listed
+		c.changeRNG = c.World.Stream("turnover")
+		c.Members = c.latestMembers
 	}
 }
 
 // MembersChange says whether members may come and go.
-func (c *Cluster) MembersChange() bool { return c.changes != nil }
+func (c *Cluster) MembersChange() bool { return c.changeRNG != nil }
 
 // Change is a change of the members, as one of them applies it.
 type Change struct {
@@ -69,10 +69,10 @@ type Change struct {
 }
 
 // Reconfigured implements node.Observer.
-func (p observer) Reconfigured(to node.Configuration) {
+func (p observer) Reconfigured(config node.Configuration) {
 	c := p.Seat.Cluster
-	change := Change{Configuration: to, Before: c.Rosters.Now()}
-	for _, m := range to.Members {
+	change := Change{Configuration: config, Before: c.Rosters.Now()}
+	for _, m := range config.Members {
 		if m.Votes() {
 			change.Now.Voters = append(change.Now.Voters, m.ID)
 		} else {
@@ -82,73 +82,73 @@ func (p observer) Reconfigured(to node.Configuration) {
 			change.Now.Pending = append(change.Now.Pending, m.ID)
 		}
 	}
-	ofRaft := replicas.Roster{
+	raftRoster := replicas.Roster{
 		Voters: slices.Sorted(
-			slices.Values(to.Voters)), Learners: slices.Sorted(slices.Values(to.Learners)),
+			slices.Values(config.Voters)), Learners: slices.Sorted(slices.Values(config.Learners)),
 	}
-	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), to.Index, change.Now, ofRaft)
+	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), config.Index, change.Now, raftRoster)
 	c.Violated(v)
 	change.Newest = newest
 	if newest {
-		c.listed = to.Members
+		c.latestMembers = config.Members
 	}
 	if newest && c.MembersChange() {
-		c.follow(to.Members)
+		c.syncSeats(config.Members)
 	}
-	for _, m := range to.Members {
+	for _, m := range config.Members {
 		if s := c.seatOf(port.MemberID(m.ID)); newest && s != nil {
 			s.Pending = m.Pending
 			s.Admitted = m.Disk != 0
-			s.listedAt = m.PeerURLs
+			s.listedURLs = m.PeerURLs
 		}
 	}
-	tell2(c.On.Reconfigured, p.Process, change)
+	notify2(c.On.Reconfigured, p.Process, change)
 }
 
-// follow gives new members a seat, and takes notice of those who are members no more.
-func (c *Cluster) follow(members []statemachine.MemberInfo) {
+// syncSeats gives new members a seat, and takes notice of those who are members no more.
+func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
 	c.Members = members
 	for _, s := range c.Seats {
 		id := uint64(s.Peer.ID)
 		at := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
 		// The first entries add one founder after the other.
-		wasIn := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
-		if at < 0 && !s.Removed && wasIn {
+		wasMember := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
+		if at < 0 && !s.Removed && wasMember {
 			s.Removed = true
 			c.Counts.Removed++
 			c.Story.Say("%s is removed", s.Name)
-			s.callSoon()
-			tell(c.On.Removed, s)
+			s.scheduleDial()
+			notify(c.On.Removed, s)
 		}
 		s.Learner = at >= 0 && members[at].Learner
 	}
 	for _, m := range members {
 		if !slices.ContainsFunc(c.Seats, func(s *Seat) bool { return uint64(s.Peer.ID) == m.ID }) {
-			c.admit(m)
+			c.addMember(m)
 		}
 	}
 }
 
-// callSoon has a removed member call the others, until it has found out.
-func (s *Seat) callSoon() {
+// scheduleDial has a removed member call the others, until it has found out.
+func (s *Seat) scheduleDial() {
 	s.Cluster.After(time.Second, func() {
 		if !s.Gone {
 			if s.Process != nil && !s.Host.Paused() {
 				s.Cluster.World.Net().Call(s.Host)
 			}
-			s.callSoon()
+			s.scheduleDial()
 		}
 	})
 }
 
-// admit makes a seat for a new member, and starts it some time later.
-func (c *Cluster) admit(m statemachine.MemberInfo) {
+// addMember makes a seat for a new member, and starts it some time later.
+func (c *Cluster) addMember(m statemachine.MemberInfo) {
 	peer := node.Peer{
 		ID:       port.MemberID(m.ID),
 		Name:     "m" + strconv.Itoa(len(c.Seats)),
 		PeerURLs: m.PeerURLs,
 	}
-	s := c.newSeat(peer, c.changes.Between(-setup.DriftMost, setup.DriftMost))
+	s := c.newSeat(peer, c.changeRNG.Between(-setup.DriftMost, setup.DriftMost))
 	s.Learner, s.Flags.JoinExisting = m.Learner, true
 	for _, o := range c.Members {
 		if o.ID != m.ID {
@@ -161,9 +161,9 @@ func (c *Cluster) admit(m statemachine.MemberInfo) {
 		s.Host.SetDrift(0)
 		return
 	}
-	wait := c.changes.Duration(0, 300*time.Millisecond)
-	if c.changes.Permille(400) && !c.Healed {
-		wait = c.changes.Duration(0, 10*time.Second)
+	wait := c.changeRNG.Duration(0, 300*time.Millisecond)
+	if c.changeRNG.Permille(400) && !c.Healed {
+		wait = c.changeRNG.Duration(0, 10*time.Second)
 	}
 	c.Story.Say("%s is added, and starts in %v", s.Name, wait)
 	c.After(wait, func() { s.Start(false) })

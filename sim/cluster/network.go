@@ -11,32 +11,32 @@ type Message struct {
 	To      port.MemberID
 	Class   port.Class
 	Payload []byte
-	door    *world.Door
+	net     *world.Door
 }
 
 // Send sends the message past all listeners. If its sender has crashed since, it is lost.
-func (m Message) Send() { m.door.Send(m.To, m.Class, m.Payload) }
+func (m Message) Send() { m.net.Send(m.To, m.Class, m.Payload) }
 
 // network takes a member's messages to the world, unless a listener keeps them.
 type network struct {
 	*world.Door
-	of *Process
+	process *Process
 }
 
 // Send implements port.Network.
 func (n *network) Send(to port.MemberID, class port.Class, payload []byte) {
-	on, m := &n.of.Seat.Cluster.On, Message{n.of, to, class, payload, n.Door}
-	for _, keeps := range on.Sending {
-		if keeps(m) {
+	on, m := &n.process.Seat.Cluster.On, Message{n.process, to, class, payload, n.Door}
+	for _, intercept := range on.Sending {
+		if intercept(m) {
 			return
 		}
 	}
 	m.Send()
-	tell(on.Sent, m)
+	notify(on.Sent, m)
 }
 
 // SetPeers implements port.Network.
 func (n *network) SetPeers(peers []port.Peer) {
-	tell2(n.of.Seat.Cluster.On.Peers, n.of, peers)
+	notify2(n.process.Seat.Cluster.On.Peers, n.process, peers)
 	n.Door.SetPeers(peers)
 }

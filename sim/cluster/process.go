@@ -20,8 +20,8 @@ type Process struct {
 	// Published is the life whose addresses the member has published; 0: none yet.
 	Published int
 
-	start    *boot.Start // nil: a tool applies the log
-	repaired bool        // a repair is finished, or there is none
+	start      *boot.Start // nil: a tool applies the log
+	repairDone bool        // a repair is finished, or there is none
 }
 
 // Gone tells the member, in a turn, that the process of another one has ended.
@@ -31,11 +31,11 @@ func (p *Process) Gone(peer port.MemberID) {
 	p.Member.Gone(peer)
 }
 
-// inbox takes the host's events to the member.
-type inbox struct{ *Process }
+// processAdapter takes the host's events to the member.
+type processAdapter struct{ *Process }
 
 // Receive implements world.Process.
-func (p inbox) Receive(from port.MemberID, payload []byte) {
+func (p processAdapter) Receive(from port.MemberID, payload []byte) {
 	for _, f := range p.Seat.Cluster.On.Receiving {
 		payload = f(p.Process, from, payload)
 	}
@@ -43,26 +43,26 @@ func (p inbox) Receive(from port.MemberID, payload []byte) {
 }
 
 // Greeted implements world.Process.
-func (p inbox) Greeted(from port.MemberID, f port.Formats) {
+func (p processAdapter) Greeted(from port.MemberID, f port.Formats) {
 	c := p.Seat.Cluster
 	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
 		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
-	tell2(c.On.Greeted, p.Process, from)
+	notify2(c.On.Greeted, p.Process, from)
 	p.Member.Greeted(from, f)
 }
 
 // Dismissed implements world.Process.
-func (p inbox) Dismissed(by port.MemberID) {
+func (p processAdapter) Dismissed(by port.MemberID) {
 	c := p.Seat.Cluster
 	c.Story.Say("%s tells %s that it was removed", c.NameOf(by), p.Seat.Name)
 	p.Member.Dismissed(by)
 }
 
 // EndTurn implements world.Process.
-func (p inbox) EndTurn() {
+func (p processAdapter) EndTurn() {
 	on := &p.Seat.Cluster.On
 	for again := true; again; {
-		tell(on.TurnEnding, p.Process)
+		notify(on.TurnEnding, p.Process)
 		p.Member.EndTurn()
 		again = false
 		for _, f := range on.TurnEnded {
@@ -85,12 +85,12 @@ func (p observer) Writing(first, last uint64, durable bool) {
 // Committed implements node.Observer.
 func (p observer) Committed(e node.LogEntry) {
 	if p.Seat.WrongFrom == 0 {
-		tell2(p.Seat.Cluster.On.Committed, p.Process, e)
+		notify2(p.Seat.Cluster.On.Committed, p.Process, e)
 	}
 }
 
 // Applied implements node.Observer.
-func (p observer) Applied(s node.StateMark) { p.reaches(s, p.Seat.Cluster.On.Applied) }
+func (p observer) Applied(s node.StateMark) { p.recordApplied(s, p.Seat.Cluster.On.Applied) }
 
 // Installed implements node.Observer.
 func (p observer) Installed(s node.StateMark) {
@@ -98,24 +98,24 @@ func (p observer) Installed(s node.StateMark) {
 	c.Counts.Installed++
 	p.Seat.Installed = s.Index
 	c.Story.Say("%s takes over a snapshot of entry %d", p.Seat.Name, s.Index)
-	p.reaches(s, c.On.Installed)
+	p.recordApplied(s, c.On.Installed)
 }
 
-func (p observer) reaches(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
-	if s.Index > p.Seat.reached+1 { // the member may have ended just as it installed a snapshot
+func (p observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+	if s.Index > p.Seat.maxApplied+1 { // the member may have ended just as it installed a snapshot
 		p.Seat.Installed = max(p.Seat.Installed, s.Index-1)
 	}
-	p.Seat.reached = max(p.Seat.reached, s.Index)
+	p.Seat.maxApplied = max(p.Seat.maxApplied, s.Index)
 	p.Seat.Cluster.World.Note(world.Applied, uint64(p.Seat.Peer.ID), s.Index, s.Hash)
 	if p.Seat.WrongFrom == 0 {
-		tell2(listeners, p.Process, s)
+		notify2(listeners, p.Process, s)
 	}
 }
 
 // PutOff implements node.Observer.
-func (p observer) PutOff(index uint64, places []int) {
+func (p observer) PutOff(index uint64, positions []int) {
 	for _, f := range p.Seat.Cluster.On.PutOff {
-		f(p.Process, index, places)
+		f(p.Process, index, positions)
 	}
 }
 
@@ -127,16 +127,16 @@ func (p observer) CatchingUp(follower port.MemberID, snapshot bool) {
 	} else {
 		c.Counts.LogsSent++
 	}
-	tell2(c.On.CatchingUp, follower, snapshot)
+	notify2(c.On.CatchingUp, follower, snapshot)
 }
 
 // SnapshotSent implements node.Observer.
 func (observer) SnapshotSent(port.MemberID, bool) {}
 
 // Damaged implements node.Observer.
-func (p observer) Damaged(file string, offset int64, mended bool) {
+func (p observer) Damaged(file string, offset int64, repaired bool) {
 	s, c := p.Seat, p.Seat.Cluster
-	if mended {
+	if repaired {
 		c.Story.Say("%s has mended %s", s.Name, file)
 		c.Counts.Scrubbed++
 	} else {
@@ -144,12 +144,12 @@ func (p observer) Damaged(file string, offset int64, mended bool) {
 		s.FoundDamage = true
 	}
 	for _, f := range p.Seat.Cluster.On.Damaged {
-		f(p.Process, file, offset, mended)
+		f(p.Process, file, offset, repaired)
 	}
 }
 
 // Cleaned implements node.Observer.
-func (p observer) Cleaned(files []uint32) { tell2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
+func (p observer) Cleaned(files []uint32) { notify2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
 
 // RoleChanged implements node.Observer.
 func (p observer) RoleChanged(s node.Standing) {
@@ -157,9 +157,9 @@ func (p observer) RoleChanged(s node.Standing) {
 	c.Story.Say("%s is %v in term %d, leader %s", p.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
 	if s.Role == node.Leader && p.Role != node.Leader {
 		c.Counts.Leaders++
-		tell(c.On.Elected, p.Process)
+		notify(c.On.Elected, p.Process)
 	}
-	tell2(c.On.RoleChanged, p.Process, s)
+	notify2(c.On.RoleChanged, p.Process, s)
 	p.Role, p.Term = s.Role, s.Term
 }
 
@@ -173,8 +173,8 @@ func (p observer) Failed(err error) {
 			c.Failf("recoverability", "%s: %v", s.Name, err)
 		}
 	}
-	tell2(c.On.Failed, p.Process, err)
-	excuse, exited := s.excuse(err, false), (*Seat).StartSoon
+	notify2(c.On.Failed, p.Process, err)
+	excuse, exited := s.findExcuse(err, false), (*Seat).StartSoon
 	if excuse == nil {
 		c.Failf("availability", "%s failed without a fault of its disk: %v", s.Name, err)
 	} else if excuse.Exited != nil {

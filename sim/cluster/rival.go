@@ -22,7 +22,7 @@ func (c *Cluster) NewRival() *Cluster {
 func (c *Cluster) Occupy(old *Seat) *Seat {
 	s := c.Adopt(old)
 	s.Host.Wipe()
-	s.Flags = s.firstFlags()
+	s.Flags = s.initialFlags()
 	return s
 }
 
@@ -36,9 +36,9 @@ func (c *Cluster) Adopt(old *Seat) *Seat {
 		Host:     old.Host,
 		Flags:    old.Flags,
 		calendar: old.calendar,
-		chance:   c.World.Stream("rival boots " + old.Name),
-		runs:     c.World.Stream("rival runs " + old.Name),
-		fuses:    c.World.Stream("rival fuses " + old.Name),
+		startRNG: c.World.Stream("rival boots " + old.Name),
+		idRNG:    c.World.Stream("rival runs " + old.Name),
+		crashRNG: c.World.Stream("rival fuses " + old.Name),
 	}
 	c.Seats = append(c.Seats, s)
 	return s

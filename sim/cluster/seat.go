@@ -47,15 +47,15 @@ type Seat struct {
 	// RefusalsAtStart are the Refusals before this life.
 	RefusalsAtStart uint64
 
-	calendar   calendar
-	starting   *start          // the one that waits for other members; nil: none does
-	listedAt   []string        // its last peer URLs in the member list
-	advised    string          // the --initial-cluster that a refusal has named for the next start
-	fuses      *prng.Source    // draws where its host dies before the member is opened
-	isolations []effect.Handle // those of Isolate
-	repairURLs []string        // those for which it has asked to be replaced
-	chance     *prng.Source    // draws when and how it starts
-	runs       *prng.Source    // draws node.Config.Life
+	calendar              calendar
+	pendingStart          *startAttempt   // the one that waits for other members; nil: none does
+	listedURLs            []string        // its last peer URLs in the member list
+	advisedInitialCluster string          // the --initial-cluster that a refusal has named for the next start
+	crashRNG              *prng.Source    // draws where its host dies before the member is opened
+	isolations            []effect.Handle // those of Isolate
+	repairURLs            []string        // those for which it has asked to be replaced
+	startRNG              *prng.Source    // draws when and how it starts
+	idRNG                 *prng.Source    // draws node.Config.Life
 }
 
 // Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
@@ -79,8 +79,8 @@ type Losses struct {
 	// FoundDamage: a member has found damage on these disks.
 	FoundDamage bool
 	// Installed is the last entry of the snapshot that it has taken over last. It has no log before.
-	Installed uint64
-	reached   uint64 // the last entry that any of its runs has applied
+	Installed  uint64
+	maxApplied uint64 // the last entry that any of its runs has applied
 	// Closed keeps clients out. WrongFrom is the first entry that may be wrong here; 0: none.
 	Closed    bool
 	WrongFrom uint64
@@ -120,24 +120,24 @@ func (s *Seat) Config() node.Config {
 
 // ClientURLs are where clients find a member in one of its lives. Each has its own, as if the
 // member had been moved.
-func (s *Seat) ClientURLs(life int) []string {
-	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, life)}
+func (s *Seat) ClientURLs(incarnation int) []string {
+	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, incarnation)}
 }
 
 func (p *Process) ports() node.Ports {
 	s, c := p.Seat, p.Seat.Cluster
-	least, most := c.Setup.DiskLeast, c.Setup.DiskMost
+	minLatency, maxLatency := c.Setup.DiskLeast, c.Setup.DiskMost
 	ports := node.Ports{
 		Clock:        s.Host.Clock(),
 		Network:      &network{s.Host.Network(), p},
 		WALDisk:      s.Host.Disk("wal"),
 		SnapshotDisk: s.Host.Disk("snap"),
-		WALLane:      s.Host.Lane(least, most),
-		SnapshotLane: s.Host.Lane(least, 4*most),
-		ReachLane:    s.Host.Lane(least, most),
-		HistoryLane:  s.Host.Lane(least, most),
-		ScrubLane:    s.Host.LaneApart("scrub", least, most),
-		ValueLane:    s.Host.LaneApart("values", least, most),
+		WALLane:      s.Host.Lane(minLatency, maxLatency),
+		SnapshotLane: s.Host.Lane(minLatency, 4*maxLatency),
+		ReachLane:    s.Host.Lane(minLatency, maxLatency),
+		HistoryLane:  s.Host.Lane(minLatency, maxLatency),
+		ScrubLane:    s.Host.LaneApart("scrub", minLatency, maxLatency),
+		ValueLane:    s.Host.LaneApart("values", minLatency, maxLatency),
 		Logger:       s.Logger(),
 		Observer:     observer{p},
 		Calendar:     &s.calendar,
@@ -148,13 +148,13 @@ func (p *Process) ports() node.Ports {
 	if b := c.Bucket; b != nil {
 		ports.Backup = &node.BackupPorts{Bucket: b,
 			LogLane: b.Lane(s.Host, "shipping"), BaseLane: b.Lane(s.Host, "bases"),
-			NewHistory: func() string { return fmt.Sprintf("%016x", s.runs.Uint64()) }}
+			NewHistory: func() string { return fmt.Sprintf("%016x", s.idRNG.Uint64()) }}
 	}
-	if life := s.Starts; c.Setup.Publishing {
-		ports.Joined = func() { p.Published = life }
-		ports.TokenKey = func() string { return fmt.Sprint(s.fuses.Uint64()) }
+	if incarnation := s.Starts; c.Setup.Publishing {
+		ports.Joined = func() { p.Published = incarnation }
+		ports.TokenKey = func() string { return fmt.Sprint(s.crashRNG.Uint64()) }
 	}
-	tell2(c.On.Wiring, p, &ports)
+	notify2(c.On.Wiring, p, &ports)
 	return ports
 }
 
@@ -165,13 +165,13 @@ func (s *Seat) StartSoon() {
 		return
 	}
 	s.StartPlanned = true
-	wait := s.chance.Duration(50*time.Millisecond, 2*time.Second)
-	if s.chance.Permille(300) {
-		wait = s.chance.Duration(time.Second, 20*time.Second)
+	wait := s.startRNG.Duration(50*time.Millisecond, 2*time.Second)
+	if s.startRNG.Permille(300) {
+		wait = s.startRNG.Duration(time.Second, 20*time.Second)
 	}
 	wait = c.Setup.FaultTime(wait)
 	if c.Healed {
-		wait = s.chance.Duration(0, 500*time.Millisecond)
+		wait = s.startRNG.Duration(0, 500*time.Millisecond)
 	}
 	c.After(wait, func() { s.Start(!c.Healed) })
 }
@@ -183,8 +183,8 @@ func (s *Seat) StartAfter(d time.Duration) {
 }
 
 // Restart crashes the member, and schedules its next start.
-func (s *Seat) Restart(power bool) {
-	s.Crash(power)
+func (s *Seat) Restart(powerLoss bool) {
+	s.Crash(powerLoss)
 	s.StartSoon()
 }
 
@@ -196,12 +196,12 @@ func (s *Seat) Retire() {
 }
 
 // Stagger draws a time that is shorter than most, so that members don't start in the same moment.
-func (s *Seat) Stagger(most time.Duration) time.Duration { return s.chance.Duration(0, most) }
+func (s *Seat) Stagger(limit time.Duration) time.Duration { return s.startRNG.Duration(0, limit) }
 
 // Crash ends the member's life at once. Without power, its disks lose what they please of what is
 // not synced.
-func (s *Seat) Crash(power bool) {
-	if s.giveUp() {
+func (s *Seat) Crash(powerLoss bool) {
+	if s.abortStart() {
 		s.StartSoon()
 	}
 	if !s.Host.Up() {
@@ -209,16 +209,16 @@ func (s *Seat) Crash(power bool) {
 	}
 	c := s.Cluster
 	s.Process, s.Stopping = nil, false
-	tell(c.On.Crashing, s)
-	was, now := c.World.Counts, &c.World.Counts
-	s.Host.Crash(power)
-	lost, torn := now.LostWrites-was.LostWrites, now.TornWrites-was.TornWrites
-	if undone := now.UndoneNames - was.UndoneNames; lost+torn+undone > 0 {
+	notify(c.On.Crashing, s)
+	before, now := c.World.Counts, &c.World.Counts
+	s.Host.Crash(powerLoss)
+	lost, torn := now.LostWrites-before.LostWrites, now.TornWrites-before.TornWrites
+	if undone := now.UndoneNames - before.UndoneNames; lost+torn+undone > 0 {
 		c.Story.SayOf(story.OfDisk,
 			"%s loses what was not synced: %d writes, a part of %d more, %d changes of names",
 			s.Name, lost, torn, undone)
 	}
-	tell(c.On.Crashed, s)
+	notify(c.On.Crashed, s)
 }
 
 // Resume lets a member go on that is held still, unless another life of it has begun since.
@@ -230,8 +230,8 @@ func (s *Seat) Resume(epoch uint32) {
 }
 
 // Isolate cuts a member off from all others, or ends that. Members that are added meanwhile reach it.
-func (s *Seat) Isolate(cut bool) {
-	if cut {
+func (s *Seat) Isolate(isolate bool) {
+	if isolate {
 		s.isolations = append(s.isolations, s.Cluster.Effects.Isolate(s.Host))
 		return
 	}

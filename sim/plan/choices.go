@@ -14,16 +14,16 @@ func (e *Event) Client() int {
 	if err != nil || n < 0 {
 		return 0
 	}
-	return min(n, clientsMost-1)
+	return min(n, maxClients-1)
 }
 
-// clientsMost bounds the clients of a plan.
-const clientsMost = 1000
+// maxClients bounds the clients of a plan.
+const maxClients = 1000
 
 // Time is a choice that is a time.
-func (e *Event) Time(name string, otherwise time.Duration) time.Duration {
+func (e *Event) Time(name string, fallback time.Duration) time.Duration {
 	if d, err := time.ParseDuration(e.Value(name)); err == nil {
 		return d
 	}
-	return otherwise
+	return fallback
 }

@@ -123,21 +123,21 @@ func (e *Event) String() string {
 	return b.String()
 }
 
-// streamed comes before the name of a request that is answered in pieces.
-const streamed = "Streamed"
+// streamedPrefix comes before the name of a request that is answered in pieces.
+const streamedPrefix = "Streamed"
 
 func requestText(m proto.Message) string {
 	prefix := ""
-	if s, is := m.(workload.Streamed); is {
-		prefix, m = streamed, s.RangeRequest
+	if s, ok := m.(workload.Streamed); ok {
+		prefix, m = streamedPrefix, s.RangeRequest
 	}
-	text := singleSpaces(prototext.MarshalOptions{Multiline: false}.Format(m))
+	text := collapseSpaces(prototext.MarshalOptions{Multiline: false}.Format(m))
 	return strings.TrimSpace(prefix + string(m.ProtoReflect().Descriptor().Name()) + " " + text)
 }
 
-// singleSpaces leaves one of several spaces between words, but within quotes. How many there are
+// collapseSpaces leaves one of several spaces between words, but within quotes. How many there are
 // differs between builds.
-func singleSpaces(text string) string {
+func collapseSpaces(text string) string {
 	var b strings.Builder
 	quoted, last := false, rune(0)
 	for _, c := range text {
@@ -156,23 +156,23 @@ func singleSpaces(text string) string {
 }
 
 func parseRequest(name, text string) (proto.Message, error) {
-	name, inPieces := strings.CutPrefix(name, streamed)
-	var kind protoreflect.MessageType
+	name, isStreamed := strings.CutPrefix(name, streamedPrefix)
+	var msgType protoreflect.MessageType
 	for _, service := range []string{"etcdserverpb.", "v3lockpb.", "v3electionpb.", "detcd.v1."} {
 		full := protoreflect.FullName(service + name)
 		if found, err := protoregistry.GlobalTypes.FindMessageByName(full); err == nil {
-			kind = found
+			msgType = found
 			break
 		}
 	}
-	if kind == nil {
+	if msgType == nil {
 		return nil, fmt.Errorf("there is no request %s", name)
 	}
-	m := kind.New().Interface()
+	m := msgType.New().Interface()
 	if err := prototext.Unmarshal([]byte(text), m); err != nil {
 		return nil, err
 	}
-	if r, is := m.(*pb.RangeRequest); is && inPieces {
+	if r, ok := m.(*pb.RangeRequest); ok && isStreamed {
 		return workload.Streamed{RangeRequest: r}, nil
 	}
 	return m, nil
@@ -203,9 +203,9 @@ type Names struct{ Parts, Faults []string }
 func Read(from io.Reader, known Names) (*Plan, error) {
 	p := &Plan{}
 	lines := bufio.NewScanner(from)
-	lines.Buffer(nil, planLineMost)
+	lines.Buffer(nil, maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
-		if err := p.read(strings.TrimSpace(lines.Text()), known); err != nil {
+		if err := p.parseLine(strings.TrimSpace(lines.Text()), known); err != nil {
 			return nil, fmt.Errorf("line %d of the plan: %w", n, err)
 		}
 	}
@@ -217,10 +217,10 @@ func Read(from io.Reader, known Names) (*Plan, error) {
 	return p, err
 }
 
-// planLineMost bounds a line, in bytes: the largest request is a fraction of it.
-const planLineMost = 8 << 20
+// maxLineBytes bounds a line, in bytes: the largest request is a fraction of it.
+const maxLineBytes = 8 << 20
 
-func (p *Plan) read(line string, known Names) error {
+func (p *Plan) parseLine(line string, known Names) error {
 	first, rest, _ := strings.Cut(line, " ")
 	rest = strings.TrimSpace(rest)
 	switch {
@@ -254,12 +254,12 @@ func (p *Plan) read(line string, known Names) error {
 	for rest != "" {
 		var word string
 		word, rest, _ = strings.Cut(rest, " ")
-		name, value, given := strings.Cut(word, "=")
-		if e.What == ClientEvent && !given && name != strings.ToLower(name) {
+		name, value, hasValue := strings.Cut(word, "=")
+		if e.What == ClientEvent && !hasValue && name != strings.ToLower(name) {
 			e.Request, err = parseRequest(name, rest)
 			break
 		}
-		if !given {
+		if !hasValue {
 			value = Yes
 		}
 		if name != "" {

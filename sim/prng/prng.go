@@ -29,7 +29,7 @@ func At(state uint64) *Source { return &Source{state: state} }
 
 const gamma = 0x9e3779b97f4a7c15
 
-func finish(z uint64) uint64 {
+func mix(z uint64) uint64 {
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return z ^ z>>31
@@ -41,13 +41,13 @@ func New(seed uint64, name string) *Source {
 	for i := 0; i < len(name); i++ {
 		h = (h ^ uint64(name[i])) * 0x100000001b3
 	}
-	return &Source{state: finish(seed+gamma) ^ finish(h)}
+	return &Source{state: mix(seed+gamma) ^ mix(h)}
 }
 
 // Uint64 returns 64 random bits.
 func (s *Source) Uint64() uint64 {
 	s.state += gamma
-	return finish(s.state)
+	return mix(s.state)
 }
 
 // Below returns a number in [0, n). It panics if n is zero. The bias is below n/2^64, which no run can notice.

@@ -20,12 +20,12 @@ func (c *Setup) pickBackups() {
 	if s.Permille(800) {
 		c.Node.BackupKeep = s.Duration(time.Second, time.Minute)
 	}
-	b, l := &bounds{seed: c.Seed, scaled: 750}, &c.Node.Limits
+	b, l := &limitScaler{seed: c.Seed, scaleRate: 750}, &c.Node.Limits
 	scale(b, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
 	scale(b, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
 	scale(b, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
 	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
-	c.Scaled = append(c.Scaled, b.told...)
+	c.Scaled = append(c.Scaled, b.descriptions...)
 }
 
 // ShipInterval is the least time between two uploads of the log, also where that is the default.

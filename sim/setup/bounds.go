@@ -13,77 +13,77 @@ import (
 // Production's bounds are so large that a short run reaches none of them: nothing is ever full, and nothing comes in two pieces. So most runs have some bounds
 // that are far smaller, down to the least that works. All of them are drawn here, but for those that pickNode has always drawn. bounds_test.go finds bounds that nobody draws.
 
-// bounds draws the bounds of a run.
-type bounds struct {
+// limitScaler draws the bounds of a run.
+type limitScaler struct {
 	seed uint64
-	// scaled is how many bounds of 1,000 are smaller than production's, and large how many of those that pickNode draws are as large as production's.
-	scaled, large int
-	told          []string
+	// scaleRate is how many bounds of 1,000 are smaller than production's, and large how many of those that pickNode draws are as large as production's.
+	scaleRate, productionRate int
+	descriptions              []string
 }
 
-// pickBounds draws the bounds within the members. In nearly half of all runs they are as in production.
-func (c *Setup) pickBounds() {
-	chance := prng.New(c.Seed, "bounds")
-	b := &bounds{seed: c.Seed, scaled: []int{0, 100, 400, 1000}[chance.Weighted([]int{9, 5, 4, 2})]}
-	if b.scaled == 0 {
+// pickMemberLimits draws the bounds within the members. In nearly half of all runs they are as in production.
+func (c *Setup) pickMemberLimits() {
+	rng := prng.New(c.Seed, "bounds")
+	b := &limitScaler{seed: c.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
+	if b.scaleRate == 0 {
 		return
 	}
-	b.large = 100
+	b.productionRate = 100
 	c.scaleQueues(b)
 	c.scaleSteps(b)
 	c.scaleFiles(b)
 	c.scaleWatches(b)
-	defer func() { c.Scaled = b.told }()
+	defer func() { c.Scaled = b.descriptions }()
 	if c.Lag.Rounds == 0 {
 		// A follower that lags has its own bounds, and a time in which it must be level.
-		c.scalePace(b)
-		c.enlarge(b)
+		c.scaleReplication(b)
+		c.useProductionLimits(b)
 	}
 }
 
-// pickNumbers draws from which number on members count what they send, in some runs. So numbers get
+// pickFirstSequence draws from which number on members count what they send, in some runs. So numbers get
 // another length, and those that always were alike differ.
-func (c *Setup) pickNumbers() {
-	if chance := prng.New(c.Seed, "numbers"); chance.Permille(400) {
-		c.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[chance.Intn(4)] - 1 - chance.Intn(200)
+func (c *Setup) pickFirstSequence() {
+	if rng := prng.New(c.Seed, "numbers"); rng.Permille(400) {
+		c.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
 		c.Scaled = append(c.Scaled, fmt.Sprintf("numbers from %d on", c.Node.Limits.NumberedFrom))
 	}
 }
 
-// pickValues draws which values leave the memory for files. In half of all runs these are many: the
+// pickValueFiles draws which values leave the memory for files. In half of all runs these are many: the
 // workload's values are small.
-func (c *Setup) pickValues() {
-	chance := prng.New(c.Seed, "values")
-	if chance.Permille(500) {
+func (c *Setup) pickValueFiles() {
+	rng := prng.New(c.Seed, "values")
+	if rng.Permille(500) {
 		return
 	}
 	l := &c.Node.Limits
-	l.ValuesFrom = 1 + chance.Intn(12)
-	l.ValueMemory = 1 + chance.Intn([]int{1, 100, 1000}[chance.Intn(3)])
-	l.ValueFileBytes = int(chance.Between(200, 4000))
+	l.ValuesFrom = 1 + rng.Intn(12)
+	l.ValueMemory = 1 + rng.Intn([]int{1, 100, 1000}[rng.Intn(3)])
+	l.ValueFileBytes = int(rng.Between(200, 4000))
 	c.Scaled = append(c.Scaled, fmt.Sprintf("values from %d bytes, memory %d, files %d", l.ValuesFrom, l.ValueMemory, l.ValueFileBytes))
-	if chance.Permille(500) {
-		l.StoreBytes, l.SmallFrom = chance.Between(1, 100_000), 1+chance.Intn(l.ValuesFrom)
+	if rng.Permille(500) {
+		l.StoreBytes, l.SmallFrom = rng.Between(1, 100_000), 1+rng.Intn(l.ValuesFrom)
 		c.Scaled = append(c.Scaled, fmt.Sprintf("values from %d bytes above %d bytes in memory", l.SmallFrom, l.StoreBytes))
 	}
 }
 
-// pickAging draws how much history keeps its values in memory. In a third of all runs that is
+// pickHistoryMemory draws how much history keeps its values in memory. In a third of all runs that is
 // little.
-func (c *Setup) pickAging() {
-	chance := prng.New(c.Seed, "aging")
-	if !chance.Permille(330) {
+func (c *Setup) pickHistoryMemory() {
+	rng := prng.New(c.Seed, "aging")
+	if !rng.Permille(330) {
 		return
 	}
 	l := &c.Node.Limits
-	l.HistoryBytes, l.HistoryFrom = chance.Between(1, 6000), 1+chance.Intn(4)*chance.Intn(4)
-	l.ValueFileBytes = cmp.Or(l.ValueFileBytes, int(chance.Between(200, 4000)))
+	l.HistoryBytes, l.HistoryFrom = rng.Between(1, 6000), 1+rng.Intn(4)*rng.Intn(4)
+	l.ValueFileBytes = cmp.Or(l.ValueFileBytes, int(rng.Between(200, 4000)))
 	c.Scaled = append(c.Scaled, fmt.Sprintf("history %d, of values from %d bytes, files %d",
 		l.HistoryBytes, l.HistoryFrom, l.ValueFileBytes))
 }
 
 // scaleQueues draws how much waits, and how much of it travels together.
-func (c *Setup) scaleQueues(b *bounds) {
+func (c *Setup) scaleQueues(b *limitScaler) {
 	n, l := &c.Node, &c.Node.Limits
 	scale(b, "pending requests", &n.MaxPendingRequests, 1, 20000)
 	scale(b, "pending bytes", &n.MaxPendingBytes, 1, 256<<20)
@@ -100,7 +100,7 @@ func (c *Setup) scaleQueues(b *bounds) {
 }
 
 // scaleSteps draws how much is done at a time of what takes several steps.
-func (c *Setup) scaleSteps(b *bounds) {
+func (c *Setup) scaleSteps(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "apply bytes", &l.ApplyBytes, 1, 16<<20)
 	scale(b, "expiries", &l.ExpiriesPerTick, 1, 512)
@@ -113,7 +113,7 @@ func (c *Setup) scaleSteps(b *bounds) {
 }
 
 // scaleFiles draws how much is read and written at a time.
-func (c *Setup) scaleFiles(b *bounds) {
+func (c *Setup) scaleFiles(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "log read", &l.LogReadBytes, 1, 1<<20)
 	scale(b, "log scan", &l.LogScanBytes, 512, 64<<10)
@@ -129,14 +129,14 @@ func (c *Setup) scaleFiles(b *bounds) {
 	scale(b, "snapshot sync", &l.SnapshotSyncBytes, 1<<10, 16<<20)
 }
 
-// scalePace draws what decides how fast a follower gets what it lacks.
-func (c *Setup) scalePace(b *bounds) {
+// scaleReplication draws what decides how fast a follower gets what it lacks.
+func (c *Setup) scaleReplication(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "append bytes", &l.AppendBytes, 1, 1<<20)
 	scale(b, "appends under way", &l.AppendsUnderWay, 1, 512)
 	scale(b, "append bytes under way", &l.AppendsUnderWayBytes, 1, 32<<20)
-	if most := l.AppendsUnderWayBytes; most > 0 {
-		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), most)
+	if inflight := l.AppendsUnderWayBytes; inflight > 0 {
+		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), inflight)
 	}
 	scale(b, "run ahead", &l.RunAheadBytes, 1, 32<<10)
 	scale(b, "swamped", &l.SwampedBytes, 1, 4<<10)
@@ -146,9 +146,9 @@ func (c *Setup) scalePace(b *bounds) {
 	scale(b, "chunk retry", &l.ChunkRetryTicks, 2, 5)
 }
 
-// usualPace has as much under way at a time as in production. Where the disks are slow, each answer takes long. If one thing waited for the other then, followers would be for
+// resetPipelineLimits has as much under way at a time as in production. Where the disks are slow, each answer takes long. If one thing waited for the other then, followers would be for
 // ever behind, and clients would wait for seconds in a calm time, too.
-func (c *Setup) usualPace() {
+func (c *Setup) resetPipelineLimits() {
 	n, l := &c.Node, &c.Node.Limits
 	n.MaxPendingBytes, n.MaxBatchRequests, n.MaxBatchBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds = 0, 0, 0, 0, 0, 0
 	l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.SwampedBytes = 0, 0, 0, 0
@@ -156,40 +156,40 @@ func (c *Setup) usualPace() {
 	c.Scaled = append(c.Scaled, "usual pace")
 }
 
-// enlarge has bounds that are small in other runs as in production.
-func (c *Setup) enlarge(b *bounds) {
+// useProductionLimits has bounds that are small in other runs as in production.
+func (c *Setup) useProductionLimits(b *limitScaler) {
 	n := &c.Node
-	enlarge(b, "tick", &n.TickInterval, 100*time.Millisecond)
-	enlarge(b, "election", &n.ElectionTicks, 10)
-	enlarge(b, "request timeout", &n.RequestTimeout, 0)
-	enlarge(b, "checkpoint interval", &n.LeaseCheckpointInterval, 5*time.Minute)
-	enlarge(b, "snapshot bytes", &n.SnapshotBytes, 0)
-	enlarge(b, "retained bytes", &n.RetainBytes, 0)
-	enlarge(b, "chunk", &n.ChunkBytes, 0)
+	useProduction(b, "tick", &n.TickInterval, 100*time.Millisecond)
+	useProduction(b, "election", &n.ElectionTicks, 10)
+	useProduction(b, "request timeout", &n.RequestTimeout, 0)
+	useProduction(b, "checkpoint interval", &n.LeaseCheckpointInterval, 5*time.Minute)
+	useProduction(b, "snapshot bytes", &n.SnapshotBytes, 0)
+	useProduction(b, "retained bytes", &n.RetainBytes, 0)
+	useProduction(b, "chunk", &n.ChunkBytes, 0)
 	// A start reads the last segment to its end. In one of 64 MiB that takes longer than the rest of the run; this one is not full in a run either.
-	enlarge(b, "segment", &n.SegmentBytes, 1<<20)
+	useProduction(b, "segment", &n.SegmentBytes, 1<<20)
 }
 
 // scale draws a bound between least and most, the least itself often, and otherwise each order of magnitude as often as any other. In many runs it leaves it as it is
 // in production, for which zero stands.
-func scale[T int | time.Duration](b *bounds, name string, bound *T, least, most T) {
+func scale[T int | time.Duration](b *limitScaler, name string, limit *T, lo, hi T) {
 	s := prng.New(b.seed, "bound "+name)
-	if !s.Permille(b.scaled) {
+	if !s.Permille(b.scaleRate) {
 		return
 	}
-	*bound = least
+	*limit = lo
 	if !s.Permille(300) {
-		low := int64(least) << s.Intn(bits.Len64(uint64(most/least)))
-		*bound = T(min(s.Between(low, 2*low-1), int64(most)))
+		low := int64(lo) << s.Intn(bits.Len64(uint64(hi/lo)))
+		*limit = T(min(s.Between(low, 2*low-1), int64(hi)))
 	}
-	b.told = append(b.told, fmt.Sprintf("%s %v", name, *bound))
+	b.descriptions = append(b.descriptions, fmt.Sprintf("%s %v", name, *limit))
 }
 
-// enlarge gives a bound production's value in some runs.
-func enlarge[T int | int64 | time.Duration](b *bounds, name string, bound *T, production T) {
-	if prng.New(b.seed, "large "+name).Permille(b.large) {
-		*bound = production
-		b.told = append(b.told, name+" as in production")
+// useProduction gives a bound production's value in some runs.
+func useProduction[T int | int64 | time.Duration](b *limitScaler, name string, limit *T, production T) {
+	if prng.New(b.seed, "large "+name).Permille(b.productionRate) {
+		*limit = production
+		b.descriptions = append(b.descriptions, name+" as in production")
 	}
 }
 
@@ -199,9 +199,9 @@ type WatchBounds struct {
 	Large   bool
 }
 
-func (c *Setup) scaleWatches(b *bounds) {
+func (c *Setup) scaleWatches(b *limitScaler) {
 	w := &c.Watches
-	w.Large = prng.New(b.seed, "large packs").Permille(b.large)
+	w.Large = prng.New(b.seed, "large packs").Permille(b.productionRate)
 	scale(b, "watch seek", &w.Options.Seek.EventsMin, 1, 64)
 	scale(b, "watch versions", &w.Options.Seek.VersionsMax, 1, 4096)
 	scale(b, "watch walk", &w.Options.WalkPerLook, 1, 32)
@@ -209,10 +209,10 @@ func (c *Setup) scaleWatches(b *bounds) {
 }
 
 // Draw draws the options of a stream of watches.
-func (w *WatchBounds) Draw(chance, packs *prng.Source) watch.Options {
+func (w *WatchBounds) Draw(rng, packRNG *prng.Source) watch.Options {
 	o := w.Options
-	o.FragmentBytes, o.ChunkBytes = 200+chance.Intn(3000), 100+chance.Intn(8000)
-	o.PackBytes, o.PackEvents = 50+packs.Intn(5000), 1+packs.Intn(30)
+	o.FragmentBytes, o.ChunkBytes = 200+rng.Intn(3000), 100+rng.Intn(8000)
+	o.PackBytes, o.PackEvents = 50+packRNG.Intn(5000), 1+packRNG.Intn(30)
 	if w.Large {
 		o.FragmentBytes, o.ChunkBytes, o.PackBytes, o.PackEvents = 2<<20, 0, 0, 0
 	}

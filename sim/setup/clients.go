@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/sim/rpcclient"
 )
 
-// pickEchoes has two more clients in some of the runs. They go to any member, so not where some must not be asked.
-func (c *Setup) pickEchoes() {
+// pickReadAfterWrite has two more clients in some of the runs. They go to any member, so not where some must not be asked.
+func (c *Setup) pickReadAfterWrite() {
 	c.Echoes = prng.New(c.Seed, "echoes").Permille(300) && c.Asked == 0 && c.Members > 1
 }
 
@@ -37,16 +37,16 @@ type PostSetup struct {
 	Server rpc.Config
 }
 
-// pickPosts has calls go as bytes in some of the runs.
-func (c *Setup) pickPosts() {
+// pickHTTP2 has calls go as bytes in some of the runs.
+func (c *Setup) pickHTTP2() {
 	s := prng.New(c.Seed, "posts 7456")
 	if !s.Permille(200) {
 		return
 	}
 	c.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
-	if often := s.Branch("goodbyes"); often.Permille(400) { // connections end in good order where members do
-		c.Faults["restart"] = often.Duration(4*time.Second, 20*time.Second)
+	if rng := s.Branch("goodbyes"); rng.Permille(400) { // connections end in good order where members do
+		c.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
 	}
 	h := &c.Posts.Server.Config
 	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)] // 1 is as small as can be
@@ -72,8 +72,8 @@ type RoughSetup struct {
 	Copying int
 }
 
-// pickRough makes half of all runs rough. In most of them ordinary lists are long work.
-func (c *Setup) pickRough() {
+// pickInterleaving makes half of all runs rough. In most of them ordinary lists are long work.
+func (c *Setup) pickInterleaving() {
 	s := prng.New(c.Seed, "rough")
 	if !s.Permille(500) {
 		return

@@ -8,7 +8,7 @@ func (c *Setup) Features(faults []Rate) map[string]map[string]bool {
 	} {
 		all[kind] = map[string]bool{}
 		for _, f := range of {
-			all[kind][f.name] = f.on
+			all[kind][f.name] = f.enabled
 		}
 	}
 	return all

@@ -80,12 +80,12 @@ func (c *Setup) pickEarlyRates(faults []Rate, s *prng.Source) {
 	}
 }
 
-// switchable are the kinds of faults that swarm.go switches off in some runs.
-func (c *Setup) switchable(faults []Rate) (all []feature) {
+// optionalFaults are the kinds of faults that swarm.go switches off in some runs.
+func (c *Setup) optionalFaults(faults []Rate) (all []feature) {
 	for _, k := range faults {
 		if !k.Always {
-			off := func() { delete(c.Faults, k.Name) }
-			all = append(all, feature{name: k.Name, on: c.Faults[k.Name] > 0, off: off})
+			disable := func() { delete(c.Faults, k.Name) }
+			all = append(all, feature{name: k.Name, enabled: c.Faults[k.Name] > 0, disable: disable})
 		}
 	}
 	return all
@@ -95,8 +95,8 @@ func (c *Setup) switchable(faults []Rate) (all []feature) {
 // one of two has dialled (world.Ways). There names lead nowhere, firewalls let nobody in, and
 // operators announce addresses too early, or wrong ones.
 
-// pickWays draws whether a run has ways, and how often they turn.
-func (c *Setup) pickWays() {
+// pickDialing draws whether a run has ways, and how often they turn.
+func (c *Setup) pickDialing() {
 	s := prng.New(c.Seed, "new connections from right ways")
 	if !s.Permille(200) {
 		return

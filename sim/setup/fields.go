@@ -44,8 +44,8 @@ func (c *Setup) Fields() (set []string) {
 	return set
 }
 
-// membersMost bounds the members of a plan: stories have a bit for each.
-const membersMost = 64
+// maxMembers bounds the members of a plan: stories have a bit for each.
+const maxMembers = 64
 
 // Set gives fields the values that lines of a plan say.
 func (c *Setup) Set(lines []string) error {
@@ -59,8 +59,8 @@ func (c *Setup) Set(lines []string) error {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	if c.Members < 1 || c.Members > membersMost {
-		return fmt.Errorf("a run needs a member, and has %d at most", membersMost)
+	if c.Members < 1 || c.Members > maxMembers {
+		return fmt.Errorf("a run needs a member, and has %d at most", maxMembers)
 	}
 	c.Drift = append(c.Drift, make([]int64, c.Members)...)[:c.Members]
 	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may not fit what is under way

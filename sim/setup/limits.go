@@ -5,8 +5,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickLimits draws the limits that members have for requests, far below production's, so that requests reach them. The workload knows them.
-func (c *Setup) pickLimits() {
+// pickRequestLimits draws the limits that members have for requests, far below production's, so that requests reach them. The workload knows them.
+func (c *Setup) pickRequestLimits() {
 	s := prng.New(c.Seed, "limits")
 	c.Limits = call.DefaultLimits()
 	c.Limits.MaxTxnOps, c.Limits.MaxRequestBytes = int(s.Between(4, 24)), int(s.Between(12<<10, 48<<10))
@@ -17,7 +17,7 @@ func (c *Setup) pickLimits() {
 	if prng.New(c.Seed, "large limits").Permille(150) {
 		c.Limits = call.DefaultLimits() // the workload's largest requests are none then
 	}
-	b := &bounds{seed: c.Seed, scaled: 500}
+	b := &limitScaler{seed: c.Seed, scaleRate: 500}
 	scale(b, "stream keys", &c.Limits.StreamKeys, 1, 10)
 	scale(b, "stream bytes", &c.Limits.StreamBytes, 1, 1536<<10)
 	scale(b, "snapshot bytes", &c.Limits.SnapshotBytes, 2<<10, 32<<10)
@@ -37,9 +37,9 @@ func (c *Setup) pickQuota() {
 	}
 }
 
-// pickDoubts has some of those runs know the alarm for corruption, too. While it is up nothing can be written, and no lease can end. So there are no clients that
+// pickCorruptionAlarms has some of those runs know the alarm for corruption, too. While it is up nothing can be written, and no lease can end. So there are no clients that
 // count on either.
-func (c *Setup) pickDoubts() {
+func (c *Setup) pickCorruptionAlarms() {
 	if c.Doubts = c.Mix.Alarms && prng.New(c.Seed, "doubts").Permille(500); c.Doubts {
 		c.Holders, c.Lockers, c.Candidates = 0, 0, 0
 	}

@@ -16,17 +16,17 @@ func (c *Setup) pickFlood() {
 	if c.Floods = s.Permille(100) && c.Lag.Rounds == 0; !c.Floods {
 		return
 	}
-	c.usualPace()
-	c.boundFlood()
+	c.resetPipelineLimits()
+	c.setFloodLimits()
 }
 
-// boundFlood gives the members the bounds that a flood's promises are made for.
-func (c *Setup) boundFlood() {
+// setFloodLimits gives the members the bounds that a flood's promises are made for.
+func (c *Setup) setFloodLimits() {
 	c.Node.MaxPendingRequests, c.Node.Limits.ProposedBytes = floodPending, floodProposed
 	c.Node.MaxPendingBytes = floodPendingBytes
 }
 
-// FitFlood is boundFlood for a plan. It refuses other bounds, with which a flood proves nothing.
+// FitFlood is setFloodLimits for a plan. It refuses other bounds, with which a flood proves nothing.
 func (c *Setup) FitFlood() error {
 	if !c.Floods {
 		return nil
@@ -38,7 +38,7 @@ func (c *Setup) FitFlood() error {
 		return errors.New("a flood brings its own bounds: remove the lines that set " +
 			"Node.MaxPendingRequests, Node.MaxPendingBytes and Node.Limits.ProposedBytes")
 	}
-	c.boundFlood()
+	c.setFloodLimits()
 	return nil
 }
 
@@ -59,7 +59,7 @@ type LagSetup struct {
 // pickLag draws the lagging of a follower, in some runs, and bounds of the log so small that the follower misses more than they hold.
 func (c *Setup) pickLag() {
 	s := prng.New(c.Seed, "lag")
-	if few := s.Permille(250); !few || c.Members < 3 {
+	if selected := s.Permille(250); !selected || c.Members < 3 {
 		return
 	}
 	c.Lag = LagSetup{Rounds: 1 + s.Intn(2), Writers: 2 + s.Intn(4), Pause: s.Duration(time.Millisecond, 20*time.Millisecond),
@@ -118,7 +118,7 @@ func (c *Setup) pickLoad(faults []Rate) {
 	}
 
 	// Limits that are meant for a few keys would spend the whole run on snapshots and tiny files.
-	c.usualPace()
+	c.resetPipelineLimits()
 	n, limits := &c.Node, &c.Node.Limits
 	n.MaxPendingRequests = 0
 	n.SegmentBytes = max(n.SegmentBytes, 32<<10)

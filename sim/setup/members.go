@@ -6,8 +6,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickEnds draws whether members notice when another one's process ends, and how often they are told so of a leader that lives.
-func (c *Setup) pickEnds() {
+// pickExitDetection draws whether members notice when another one's process ends, and how often they are told so of a leader that lives.
+func (c *Setup) pickExitDetection() {
 	s := prng.New(c.Seed, "ends of processes")
 	if c.NoticedEnds = s.Permille(400); c.NoticedEnds && s.Permille(400) {
 		c.Faults["false alarm"] = s.Duration(time.Second, 15*time.Second)
@@ -17,8 +17,8 @@ func (c *Setup) pickEnds() {
 // At the end of some runs the memory of a minority fails: they take a value that is written for another one, after all checksums were looked at. So their states are wrong, and nothing on their disks shows it.
 // The members must find out by themselves within a bound, name those who are wrong and no others, and go on without them.
 
-// pickComparison has members compare their states in some runs only: the questions would shift what happens in the others.
-func (c *Setup) pickComparison() {
+// pickHashChecks has members compare their states in some runs only: the questions would shift what happens in the others.
+func (c *Setup) pickHashChecks() {
 	c.Node.CompareInterval = time.Hour
 	if s := prng.New(c.Seed, "comparison"); s.Permille(400) {
 		c.Node.CompareInterval = s.Duration(100*time.Millisecond, 5*time.Second)
@@ -28,26 +28,26 @@ func (c *Setup) pickComparison() {
 	}
 }
 
-// pickHistory has leaders compact by themselves in some runs, and far more often than in production.
-func (c *Setup) pickHistory() {
+// pickAutoCompaction has leaders compact by themselves in some runs, and far more often than in production.
+func (c *Setup) pickAutoCompaction() {
 	s := prng.New(c.Seed, "history that is kept")
-	age, every := s.Duration(time.Second, 20*time.Second), s.Duration(500*time.Millisecond, 10*time.Second)
+	age, interval := s.Duration(time.Second, 20*time.Second), s.Duration(500*time.Millisecond, 10*time.Second)
 	revisions := s.Between(1, 100)
 	switch s.Weighted([]int{7, 2, 1}) {
 	case 1:
 		c.Node.History.Time = age
 		if s.Permille(500) {
-			c.Node.Limits.CompactionInterval = every
+			c.Node.Limits.CompactionInterval = interval
 		}
 	case 2:
-		c.Node.History.Revisions, c.Node.Limits.CompactionCheck = revisions, every
+		c.Node.History.Revisions, c.Node.Limits.CompactionCheck = revisions, interval
 	}
 }
 
 // In some runs the members keep the past. At their end the state is wound back on each member's disks, to entries, revisions and times. It must be the state that there was.
 
-// pickPast draws how much of the past is kept. Where it is kept by its age, nothing takes from the disks what was written: then all of it must be there.
-func (c *Setup) pickPast() {
+// pickRetainLog draws how much of the past is kept. Where it is kept by its age, nothing takes from the disks what was written: then all of it must be there.
+func (c *Setup) pickRetainLog() {
 	s := prng.New(c.Seed, "past 988")
 	if !s.Permille(120) {
 		return
@@ -68,11 +68,11 @@ func (c *Setup) pickPublishing() {
 	c.Publishing = prng.New(c.Seed, "publishing").Permille(500) && c.Asked == 0
 }
 
-// pickTurnover draws how often the members change, in most runs. It is rarer in those with old
+// pickMembershipChanges draws how often the members change, in most runs. It is rarer in those with old
 // copies, which need a member that stays.
-func (c *Setup) pickTurnover() {
-	s, more := prng.New(c.Seed, "tides"), prng.New(c.Seed, "members life")
-	if some, others := s.Permille(400), more.Permille(700) && c.Faults["old copy"] == 0; !some && !others {
+func (c *Setup) pickMembershipChanges() {
+	s, extra := prng.New(c.Seed, "tides"), prng.New(c.Seed, "members life")
+	if selected, selectedExtra := s.Permille(400), extra.Permille(700) && c.Faults["old copy"] == 0; !selected && !selectedExtra {
 		return
 	}
 	c.Turnover = s.Duration(time.Second, 12*time.Second)

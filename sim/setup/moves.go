@@ -6,15 +6,15 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickMoves has some runs end with a move to a shadow, and draws that shadow's bounds.
-func (c *Setup) pickMoves() {
+// pickMigration has some runs end with a move to a shadow, and draws that shadow's bounds.
+func (c *Setup) pickMigration() {
 	if c.Moves = prng.New(c.Seed, "moves").Permille(120); !c.Moves {
 		return
 	}
-	b, l := &bounds{seed: c.Seed, scaled: 750}, &c.Node.Limits
+	b, l := &limitScaler{seed: c.Seed, scaleRate: 750}, &c.Node.Limits
 	scale(b, "follow interval", &l.FollowInterval, 100*time.Millisecond, time.Second)
 	scale(b, "follow bytes", &l.FollowBytes, 1, 2<<10)
 	scale(b, "follow compare", &c.Node.FollowCompare, time.Second, 20*time.Second)
 	scale(b, "follow backlog", &l.FollowBacklog, 20, 300)
-	c.Scaled = append(c.Scaled, b.told...)
+	c.Scaled = append(c.Scaled, b.descriptions...)
 }

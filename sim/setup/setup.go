@@ -92,7 +92,7 @@ type Setup struct {
 	Rough RoughSetup
 	// Watches bounds the streams of watches.
 	Watches WatchBounds
-	// Scaled tells the bounds that pickBounds has drawn, for the story.
+	// Scaled tells the bounds that pickMemberLimits has drawn, for the story.
 	Scaled []string
 }
 
@@ -108,37 +108,37 @@ func Draw(seed uint64, faults []Rate) Setup {
 		c.Drift = append(c.Drift, s.Between(-DriftMost, DriftMost))
 	}
 	c.Node = pickNode(s)
-	if few := prng.New(seed, "catch up"); few.Permille(300) {
-		c.Node.CatchUpBytes = few.Between(1, 4<<10) // so little that one turn may bring more
+	if rng := prng.New(seed, "catch up"); rng.Permille(300) {
+		c.Node.CatchUpBytes = rng.Between(1, 4<<10) // so little that one turn may bring more
 	}
-	if few := prng.New(seed, "busy"); few.Permille(200) {
-		c.Joined = 100 + few.Intn(700)
+	if rng := prng.New(seed, "busy"); rng.Permille(200) {
+		c.Joined = 100 + rng.Intn(700)
 	}
 	c.pickRetention()
 	c.pickScrub()
-	c.pickComparison()
+	c.pickHashChecks()
 	c.pickLag()
-	c.pickEnds()
-	c.pickBounds()
-	c.pickNumbers()
-	c.pickValues()
-	c.pickAging()
-	c.pickPosts()
+	c.pickExitDetection()
+	c.pickMemberLimits()
+	c.pickFirstSequence()
+	c.pickValueFiles()
+	c.pickHistoryMemory()
+	c.pickHTTP2()
 	c.Clients = 2 + s.Intn(5)
 	c.Patience = s.Duration(500*time.Millisecond, 8*time.Second)
 	c.ClientLoss = s.Intn(30)
 	c.OpsMost = 250 + s.Intn(500)
 	c.Mix = workload.PickMix(s)
-	c.pickLimits()
-	c.pickHistory()
+	c.pickRequestLimits()
+	c.pickAutoCompaction()
 	c.pickMemory()
-	c.pickRough()
+	c.pickInterleaving()
 	c.Watchers = s.Weighted([]int{2, 3, 2, 1})
 	c.Holders = s.Weighted([]int{3, 3, 2})
 	c.Lockers = []int{0, 2, 3, 4}[s.Weighted([]int{5, 2, 2, 1})]
 	c.Candidates = []int{0, 2, 3}[s.Weighted([]int{5, 2, 1})]
 	c.Trouble = s.Duration(40*time.Second, 120*time.Second)
-	succession := c.pickSuccession()
+	rotationInterval := c.pickLeaderRotation()
 	// So that requests come as long as there is trouble.
 	c.Think = max(10*time.Millisecond, c.Trouble*time.Duration(c.Clients)/time.Duration(c.OpsMost)-c.Node.TickInterval)
 	c.Fair = world.Weather{DelayLeast: 100 * time.Microsecond, DelayMost: s.Duration(300*time.Microsecond, 20*time.Millisecond),
@@ -153,14 +153,14 @@ func Draw(seed uint64, faults []Rate) Setup {
 		c.DiskMost += s.Duration(0, c.Node.TickInterval*time.Duration(c.Node.ElectionTicks)/8)
 		// A follower that lags writes a snapshot in hundreds of small chunks: on a disk that is slower yet, that alone takes as long as it may.
 		c.Lag.Slowness = 100
-		c.usualPace()
+		c.resetPipelineLimits()
 	}
 	c.pickRates(faults, true)
 	c.pickBackups()
-	c.pickMoves()
-	if succession > 0 {
-		delete(c.Faults, "restart") // see pickPosts
-		c.Faults["depose"] = succession
+	c.pickMigration()
+	if rotationInterval > 0 {
+		delete(c.Faults, "restart") // see pickHTTP2
+		c.Faults["depose"] = rotationInterval
 		c.OpsMost *= 2 // nearly all requests succeed, and the run must outlast its leases
 		c.pickSwarm(faults)
 		return c
@@ -169,13 +169,13 @@ func Draw(seed uint64, faults []Rate) Setup {
 	c.pickRates(faults, false)
 	c.pickWipes()
 	c.pickPublishing()
-	c.pickDoubts()
-	c.pickEchoes()
-	c.pickTurnover()
+	c.pickCorruptionAlarms()
+	c.pickReadAfterWrite()
+	c.pickMembershipChanges()
 	c.pickUsers()
-	c.pickWays()
+	c.pickDialing()
 	c.pickSwarm(faults)
-	c.pickPast()
+	c.pickRetainLog()
 	c.pickFlood()
 	c.pickGrowth()
 	c.pickLoad(faults)
@@ -199,9 +199,9 @@ func (c *Setup) pickScrub() {
 	}
 }
 
-// pickSuccession makes some runs long and calm, with one kind of trouble only: leaders succeed each other at even intervals. Each has the time to
+// pickLeaderRotation makes some runs long and calm, with one kind of trouble only: leaders succeed each other at even intervals. Each has the time to
 // do what it owes to leases that outlive it. The mean interval is returned; 0: this is not such a run.
-func (c *Setup) pickSuccession() time.Duration {
+func (c *Setup) pickLeaderRotation() time.Duration {
 	s := prng.New(c.Seed, "succession")
 	if !s.Permille(120) || c.Members == 1 {
 		return 0

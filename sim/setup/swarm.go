@@ -8,28 +8,28 @@ import "github.com/detcd/detcd/sim/prng"
 
 // feature is something that a run may have or not.
 type feature struct {
-	name string
-	on   bool
-	off  func()
+	name    string
+	enabled bool
+	disable func()
 }
 
-// has makes a feature of a number or a time in the set-up that is zero where the run is without it.
-func has[T comparable](name string, value *T) feature {
-	var none T
-	return feature{name: name, on: *value != none, off: func() { *value = none }}
+// newFeature makes a feature of a number or a time in the set-up that is zero where the run is without it.
+func newFeature[T comparable](name string, value *T) feature {
+	var zero T
+	return feature{name: name, enabled: *value != zero, disable: func() { *value = zero }}
 }
 
 // faultKinds are all that goes wrong while there is trouble, but for upheavals: these draw for themselves whether they come.
 func (c *Setup) faultKinds(faults []Rate) []feature {
 	w := &c.Fair
-	return append(c.switchable(faults),
-		has("late starts", &c.LateStarts),
-		has("perilous infancy", &c.Infancy),
-		has("older builds", &c.OlderBuilds),
-		has("messages lost", &w.Loss),
-		has("messages repeated", &w.Repeat),
-		has("messages overtaken", &w.Reorder),
-		has("clients' messages lost", &c.ClientLoss),
+	return append(c.optionalFaults(faults),
+		newFeature("late starts", &c.LateStarts),
+		newFeature("perilous infancy", &c.Infancy),
+		newFeature("older builds", &c.OlderBuilds),
+		newFeature("messages lost", &w.Loss),
+		newFeature("messages repeated", &w.Repeat),
+		newFeature("messages overtaken", &w.Reorder),
+		newFeature("clients' messages lost", &c.ClientLoss),
 	)
 }
 
@@ -37,8 +37,8 @@ func (c *Setup) faultKinds(faults []Rate) []feature {
 // themselves whether they are there.
 func (c *Setup) clientKinds() []feature {
 	return []feature{
-		has("watchers", &c.Watchers), has("holders", &c.Holders),
-		has("lockers", &c.Lockers), has("candidates", &c.Candidates),
+		newFeature("watchers", &c.Watchers), newFeature("holders", &c.Holders),
+		newFeature("lockers", &c.Lockers), newFeature("candidates", &c.Candidates),
 	}
 }
 
@@ -46,42 +46,42 @@ func (c *Setup) clientKinds() []feature {
 func (c *Setup) requestKinds() []feature {
 	m := &c.Mix
 	return []feature{
-		has("put", &m.Put),
-		has("get", &m.Get),
-		has("range", &m.Range),
-		has("delete", &m.Delete),
-		has("delete range", &m.DeleteRange),
-		has("txn", &m.Txn),
-		has("past range", &m.Past),
-		has("stale range", &m.Stale),
-		has("compact", &m.Compact),
-		has("lease grant", &m.Grant),
-		has("lease revoke", &m.Revoke),
+		newFeature("put", &m.Put),
+		newFeature("get", &m.Get),
+		newFeature("range", &m.Range),
+		newFeature("delete", &m.Delete),
+		newFeature("delete range", &m.DeleteRange),
+		newFeature("txn", &m.Txn),
+		newFeature("past range", &m.Past),
+		newFeature("stale range", &m.Stale),
+		newFeature("compact", &m.Compact),
+		newFeature("lease grant", &m.Grant),
+		newFeature("lease revoke", &m.Revoke),
 	}
 }
 
 // pickSwarm switches features off. Each of the three kinds of them is left as it was drawn in most runs.
 func (c *Setup) pickSwarm(faults []Rate) {
 	s := prng.New(c.Seed, "swarm")
-	thin(s, 300, c.faultKinds(faults))
-	thin(s, 200, c.clientKinds())
-	thin(s, 200, c.requestKinds())
+	keepFew(s, 300, c.faultKinds(faults))
+	keepFew(s, 200, c.clientKinds())
+	keepFew(s, 200, c.requestKinds())
 }
 
-// thin leaves one to three features on, in as many runs of 1,000 as few says.
-func thin(s *prng.Source, few int, all []feature) {
-	left, thinned := 1+s.Weighted([]int{3, 2, 1}), s.Permille(few)
+// keepFew leaves one to three features on, in as many runs of 1,000 as few says.
+func keepFew(s *prng.Source, permille int, all []feature) {
+	remaining, selected := 1+s.Weighted([]int{3, 2, 1}), s.Permille(permille)
 	s.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	if !thinned {
+	if !selected {
 		return
 	}
 	for _, f := range all {
 		switch {
-		case !f.on:
-		case left > 0:
-			left--
+		case !f.enabled:
+		case remaining > 0:
+			remaining--
 		default:
-			f.off()
+			f.disable()
 		}
 	}
 }

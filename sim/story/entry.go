@@ -27,26 +27,26 @@ type Entry struct {
 
 // NewEntry decodes an entry.
 func NewEntry(e node.LogEntry) *Entry {
-	one := &Entry{Term: e.Term, Data: bytes.Clone(e.Data), Text: "raft's own"}
+	entry := &Entry{Term: e.Term, Data: bytes.Clone(e.Data), Text: "raft's own"}
 	if len(e.Data) == 0 {
-		return one
+		return entry
 	}
 	b, err := statemachine.Decode(e.Data, format.Newest)
 	switch {
 	case err != nil && proto.Unmarshal(e.Data, &raftpb.ConfChange{}) == nil:
-		one.Text = "changes raft's members"
+		entry.Text = "changes raft's members"
 	case err != nil:
-		one.Text = "can't be read: " + err.Error()
+		entry.Text = "can't be read: " + err.Error()
 	case b.Raise != 0:
-		one.Text = fmt.Sprintf("raises the format version to %d", b.Raise)
+		entry.Text = fmt.Sprintf("raises the format version to %d", b.Raise)
 	case b.Note != nil:
-		one.Text = b.Note.String()
+		entry.Text = b.Note.String()
 	case b.Change != nil:
-		one.Text = "changes the membership"
+		entry.Text = "changes the membership"
 	default:
-		one.Requests, one.Proposer = b.Requests, port.MemberID(b.Proposer)
+		entry.Requests, entry.Proposer = b.Requests, port.MemberID(b.Proposer)
 	}
-	return one
+	return entry
 }
 
 func (e *Entry) String() string {

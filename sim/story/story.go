@@ -23,9 +23,9 @@ type Story struct {
 	// OnHighlight, unless nil, receives the arguments of Highlight, even without Telling.
 	OnHighlight func(format string, args ...any)
 
-	world    *world.World
-	named    func(string) string
-	hostName func(*world.Host) string
+	world      *world.World
+	replaceIDs func(string) string
+	hostName   func(*world.Host) string
 }
 
 // Line is one thing that happened.
@@ -39,15 +39,15 @@ type Line struct {
 }
 
 // New returns a story that is not told yet. named puts names in the place of members' ids.
-func New(w *world.World, t *world.Tracer, named func(string) string, hostName func(*world.Host) string) *Story {
-	return &Story{world: w, Tracer: t, named: named, hostName: hostName}
+func New(w *world.World, t *world.Tracer, replaceIDs func(string) string, hostName func(*world.Host) string) *Story {
+	return &Story{world: w, Tracer: t, replaceIDs: replaceIDs, hostName: hostName}
 }
 
 // Begin has the story told from now on.
 func (s *Story) Begin() {
 	s.Telling = true
 	s.world.Listen(func(h *world.Host, text string) {
-		s.SayOf(OfDisk, "%s %s", s.hostName(h), plainNames(text))
+		s.SayOf(OfDisk, "%s %s", s.hostName(h), decodeSnapshotNames(text))
 	})
 }
 
@@ -75,8 +75,8 @@ const (
 	OfTrifles             // what other lines say, too, or nearly always goes well
 )
 
-// storyLinesMost bounds a story. Of a longer one the beginning goes.
-const storyLinesMost = 1_000_000
+// maxLines bounds a story. Of a longer one the beginning goes.
+const maxLines = 1_000_000
 
 // Say tells what befalls members.
 func (s *Story) Say(format string, args ...any) { s.SayOf(OfMembers, format, args...) }
@@ -95,18 +95,18 @@ func (s *Story) SayOf(kind Kind, format string, args ...any) {
 	if !s.Telling {
 		return
 	}
-	if len(s.Lines) >= storyLinesMost {
-		s.Lines = append(s.Lines[:0], s.Lines[storyLinesMost/2:]...)
+	if len(s.Lines) >= maxLines {
+		s.Lines = append(s.Lines[:0], s.Lines[maxLines/2:]...)
 	}
-	l := Line{At: s.world.Now(), Event: s.world.Count(), Text: s.named(fmt.Sprintf(format, args...)), Kind: kind}
+	l := Line{At: s.world.Now(), Event: s.world.Count(), Text: s.replaceIDs(fmt.Sprintf(format, args...)), Kind: kind}
 	s.Lines = append(s.Lines, l)
 	s.Tracer.Say(l.String())
 }
 
 var snapshotName = regexp.MustCompile(`snap-([0-9a-f]{16})-([0-9a-f]{16})`)
 
-// plainNames says of which entry a snapshot is, as its file's name does in hex.
-func plainNames(text string) string {
+// decodeSnapshotNames says of which entry a snapshot is, as its file's name does in hex.
+func decodeSnapshotNames(text string) string {
 	return snapshotName.ReplaceAllStringFunc(text, func(name string) string {
 		var index, term uint64
 		if _, err := fmt.Sscanf(name, "snap-%x-%x", &index, &term); err != nil {
@@ -133,12 +133,12 @@ func (s *Story) Log(name string, level port.Level, msg string, kv []any) {
 }
 
 // Tail returns the last lines.
-func (s *Story) Tail(most int) string {
+func (s *Story) Tail(limit int) string {
 	lines := s.Lines
 	var b strings.Builder
-	if len(lines) > most {
-		fmt.Fprintf(&b, "  … %d earlier lines folded\n", len(lines)-most)
-		lines = lines[len(lines)-most:]
+	if len(lines) > limit {
+		fmt.Fprintf(&b, "  … %d earlier lines folded\n", len(lines)-limit)
+		lines = lines[len(lines)-limit:]
 	}
 	for _, l := range lines {
 		b.WriteString("  " + l.String() + "\n")

@@ -13,11 +13,11 @@ import (
 
 // MessageText tells one of raft's messages; empty: it says nothing by itself.
 func MessageText(m *raftpb.Message) string {
-	verdict := func(yes, no string) string {
+	choose := func(accepted, rejected string) string {
 		if m.GetReject() {
-			return no
+			return rejected
 		}
-		return yes
+		return accepted
 	}
 	switch m.GetType() {
 	case raftpb.MsgApp:
@@ -27,20 +27,20 @@ func MessageText(m *raftpb.Message) string {
 		}
 		return fmt.Sprintf("append %s; committed is %d", EntriesText(e[0].GetIndex(), e[len(e)-1].GetIndex()), m.GetCommit())
 	case raftpb.MsgAppResp:
-		return verdict(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
+		return choose(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
 			fmt.Sprintf("I lack what comes before entry %d, and have up to %d", m.GetIndex()+1, m.GetRejectHint()))
 	case raftpb.MsgPreVote:
 		return fmt.Sprintf("would you vote for me? I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgPreVoteResp:
-		return verdict("I would vote for you", "I would not vote for you")
+		return choose("I would vote for you", "I would not vote for you")
 	case raftpb.MsgVote:
 		return fmt.Sprintf("vote for me; I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgVoteResp:
-		return verdict("you have my vote", "you don't have my vote")
+		return choose("you have my vote", "you don't have my vote")
 	case raftpb.MsgReadIndex:
-		return fmt.Sprintf("which entry must read round %s wait for?", roundText(m))
+		return fmt.Sprintf("which entry must read round %s wait for?", readRoundText(m))
 	case raftpb.MsgReadIndexResp:
-		return fmt.Sprintf("read round %s must wait for entry %d", roundText(m), m.GetIndex())
+		return fmt.Sprintf("read round %s must wait for entry %d", readRoundText(m), m.GetIndex())
 	case raftpb.MsgTimeoutNow:
 		return "stand for election now"
 	case raftpb.MsgSnap:
@@ -49,8 +49,8 @@ func MessageText(m *raftpb.Message) string {
 	return ""
 }
 
-// roundText names a round of reads, by the context that raft carries for it: the asking member's incarnation, and the round's number in it.
-func roundText(m *raftpb.Message) string {
+// readRoundText names a round of reads, by the context that raft carries for it: the asking member's incarnation, and the round's number in it.
+func readRoundText(m *raftpb.Message) string {
 	context := m.GetContext()
 	if e := m.GetEntries(); len(context) == 0 && len(e) > 0 {
 		context = e[0].GetData()

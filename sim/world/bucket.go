@@ -22,7 +22,7 @@ type Bucket struct {
 	Changed func(name string, stored int64, gone bool)
 
 	w       *World
-	chance  *prng.Source
+	rng     *prng.Source
 	objects map[string][]byte // looked up, never ranged
 	names   []string          // in order
 	lanes   []*bucketLane
@@ -44,34 +44,34 @@ type BucketTrouble struct {
 const BucketTakes = 50 * time.Millisecond
 
 var (
-	errBucketAway = errors.New("the bucket is away")
-	errBucketFull = errors.New("the bucket is full")
-	errAnswerLost = errors.New("the bucket's answer is lost")
+	errBucketUnavailable = errors.New("the bucket is away")
+	errBucketFull        = errors.New("the bucket is full")
+	errResponseLost      = errors.New("the bucket's answer is lost")
 )
 
 // NewBucket returns an empty bucket.
 func (w *World) NewBucket() *Bucket {
-	return &Bucket{w: w, chance: w.Stream("bucket"), objects: map[string][]byte{}}
+	return &Bucket{w: w, rng: w.Stream("bucket"), objects: map[string][]byte{}}
 }
 
 // Take makes this bucket hold what one of another world holds.
-func (b *Bucket) Take(of *Bucket) {
-	b.objects, b.names = maps.Clone(of.objects), slices.Clone(of.names)
+func (b *Bucket) Take(src *Bucket) {
+	b.objects, b.names = maps.Clone(src.objects), slices.Clone(src.names)
 }
 
 // Put implements port.Bucket.
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	var content bytes.Buffer
-	to := io.Writer(&content)
+	dst := io.Writer(&content)
 	if b.Trouble.Away {
-		return 0, errBucketAway
+		return 0, errBucketUnavailable
 	} else if b.Trouble.Full {
-		to = fullBucket{}
+		dst = fullBucket{}
 	}
-	if err := write(to); err != nil {
+	if err := write(dst); err != nil {
 		return 0, err
 	}
-	return int64(content.Len()), b.change(name, content.Bytes())
+	return int64(content.Len()), b.update(name, content.Bytes())
 }
 
 type fullBucket struct{}
@@ -81,32 +81,32 @@ func (fullBucket) Write([]byte) (int, error) { return 0, errBucketFull }
 // Remove implements port.Bucket.
 func (b *Bucket) Remove(name string) error {
 	if b.Trouble.Away {
-		return errBucketAway
+		return errBucketUnavailable
 	}
-	return b.change(name, nil)
+	return b.update(name, nil)
 }
 
-// change stores an object, or without content removes it: now, or later than its caller is told.
-func (b *Bucket) change(name string, content []byte) error {
-	if !b.chance.Permille(b.Trouble.LostAnswers) {
+// update stores an object, or without content removes it: now, or later than its caller is told.
+func (b *Bucket) update(name string, content []byte) error {
+	if !b.rng.Permille(b.Trouble.LostAnswers) {
 		b.Set(name, content)
 		return nil
 	}
-	b.w.After(b.chance.Duration(0, b.Trouble.Late), Fault, func() { b.Set(name, content) })
-	return errAnswerLost
+	b.w.After(b.rng.Duration(0, b.Trouble.Late), Fault, func() { b.Set(name, content) })
+	return errResponseLost
 }
 
 // Set stores an object at once, or without content removes it.
 func (b *Bucket) Set(name string, content []byte) {
-	at, there := slices.BinarySearch(b.names, name)
+	at, exists := slices.BinarySearch(b.names, name)
 	switch {
-	case there && content == nil:
+	case exists && content == nil:
 		b.names = slices.Delete(b.names, at, at+1)
-	case !there && content != nil:
+	case !exists && content != nil:
 		b.names = slices.Insert(b.names, at, name)
 	}
-	if b.objects[name] = content; b.Changed != nil && there == (content == nil) {
-		b.Changed(name, int64(len(content)), there)
+	if b.objects[name] = content; b.Changed != nil && exists == (content == nil) {
+		b.Changed(name, int64(len(content)), exists)
 	}
 }
 
@@ -114,7 +114,7 @@ func (b *Bucket) Set(name string, content []byte) {
 func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	switch {
 	case b.Trouble.Away:
-		return nil, errBucketAway
+		return nil, errBucketUnavailable
 	case b.objects[name] == nil:
 		return nil, fmt.Errorf("%s: %w", name, port.ErrNotExist)
 	}
@@ -124,7 +124,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 // List implements port.Bucket.
 func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) error {
 	if b.Trouble.Away {
-		return errBucketAway
+		return errBucketUnavailable
 	}
 	for _, name := range b.names {
 		if strings.HasPrefix(name, prefix) && name > after &&
@@ -138,14 +138,14 @@ func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) erro
 // Lane makes a lane of a host's present life whose work takes as long as the bucket does.
 func (b *Bucket) Lane(h *Host, name string) port.Lane {
 	l := &bucketLane{lane: h.LaneApart(name, 0, 0), bucket: b, host: h, epoch: h.Epoch()}
-	b.lanes = append(slices.DeleteFunc(b.lanes, (*bucketLane).ended), l)
+	b.lanes = append(slices.DeleteFunc(b.lanes, (*bucketLane).processExited), l)
 	return l
 }
 
 // Idle reports whether no running process has work on one of the bucket's lanes.
 func (b *Bucket) Idle() bool {
 	return !slices.ContainsFunc(b.lanes,
-		func(l *bucketLane) bool { return l.jobs > 0 && !l.ended() })
+		func(l *bucketLane) bool { return l.jobs > 0 && !l.processExited() })
 }
 
 type bucketLane struct {
@@ -156,12 +156,12 @@ type bucketLane struct {
 	jobs   int
 }
 
-func (l *bucketLane) ended() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
+func (l *bucketLane) processExited() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
 
 func (l *bucketLane) Run(work, done func()) {
 	// Now and then a lane waits up to eleven times as long.
-	l.lane.SetWait(l.bucket.chance.Duration(time.Millisecond, BucketTakes/11) +
-		l.bucket.chance.Duration(0, l.bucket.Trouble.Slow))
+	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, BucketTakes/11) +
+		l.bucket.rng.Duration(0, l.bucket.Trouble.Slow))
 	l.jobs++
 	l.lane.Run(work, func() {
 		l.jobs--

@@ -34,20 +34,20 @@ func (n *inode) failSync(d *Disk) {
 	n.undo, n.old = n.undo[:0], n.old[:0] // the size is written with the next sync
 }
 
-// take removes the unwritten sectors that lie between two offsets, and calls fn with each.
-func (n *inode) take(from, to int64, fn func(sector)) {
+// removeUnwritten removes the unwritten sectors that lie between two offsets, and calls fn with each.
+func (n *inode) removeUnwritten(from, to int64, fn func(sector)) {
 	n.unwritten = slices.DeleteFunc(n.unwritten, func(s sector) bool {
-		within := s.off < to && from < s.off+sectorBytes
-		if within {
+		overlaps := s.off < to && from < s.off+sectorBytes
+		if overlaps {
 			fn(s)
 		}
-		return within
+		return overlaps
 	})
 }
 
-// dirty is called before a write: its sectors go to the disk as a whole, or stay as they are there.
-func (n *inode) dirty(from, to int64) {
-	n.take(from, to, func(s sector) {
+// markDirty is called before a write: its sectors go to the disk as a whole, or stay as they are there.
+func (n *inode) markDirty(from, to int64) {
+	n.removeUnwritten(from, to, func(s sector) {
 		n.undo = append(n.undo, preimage{s.off, len(n.old), n.lastWrite, uint16(len(s.data))})
 		n.old = append(n.old, s.data...)
 	})
@@ -55,15 +55,15 @@ func (n *inode) dirty(from, to int64) {
 
 // evict makes reads between two offsets show what the disk has.
 func (n *inode) evict(from, to int64) {
-	n.take(from, to, func(s sector) {
-		if n.own(); s.off < int64(len(n.data)) {
+	n.removeUnwritten(from, to, func(s sector) {
+		if n.ensureOwned(); s.off < int64(len(n.data)) {
 			copy(n.data[s.off:], s.data)
 		}
 	})
 }
 
-// uncached is the content with all unwritten sectors evicted. The caller must not change it.
-func (n *inode) uncached() []byte {
+// evictedData is the content with all unwritten sectors evicted. The caller must not change it.
+func (n *inode) evictedData() []byte {
 	c := inode{data: n.data, borrowed: true, unwritten: slices.Clone(n.unwritten)}
 	c.evict(0, int64(len(c.data)))
 	return c.data

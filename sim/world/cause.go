@@ -12,4 +12,4 @@ func (w *World) Cause() uint32 { return w.cause }
 func (w *World) Because(cause uint32) { w.cause = cause }
 
 // Arrives says when the message that was sent last will arrive; 0: it is lost.
-func (n *Net) Arrives() time.Duration { return time.Duration(n.arrives) }
+func (n *Net) Arrives() time.Duration { return time.Duration(n.lastArrival) }

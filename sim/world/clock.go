@@ -9,22 +9,22 @@ import (
 
 // Clock is a host's monotonic clock in one life: it has a rate and an origin of its own.
 type Clock struct {
-	host   *Host
-	epoch  uint32
-	origin int64 // what it showed when the life began
-	born   int64 // true time of that
-	stood  int64 // for how long it has stood still since
+	host      *Host
+	epoch     uint32
+	origin    int64 // what it showed when the life began
+	startedAt int64 // true time of that
+	suspended int64 // for how long it has stood still since
 }
 
 func newClock(h *Host) *Clock {
-	return &Clock{host: h, epoch: h.epoch, origin: h.chance.Between(0, int64(1000*time.Hour)), born: h.w.now}
+	return &Clock{host: h, epoch: h.epoch, origin: h.rng.Between(0, int64(1000*time.Hour)), startedAt: h.w.now}
 }
 
 const million = 1_000_000
 
 // Now returns what the clock shows.
 func (c *Clock) Now() port.Instant {
-	passed := c.host.w.now - c.born - c.stood
+	passed := c.host.w.now - c.startedAt - c.suspended
 	gained := passed/million*c.host.drift + passed%million*c.host.drift/million // without overflow
 	return port.Instant(c.origin + passed + gained)
 }
@@ -36,7 +36,7 @@ func (h *Host) Drift() int64 { return h.drift }
 // are.
 func (h *Host) SetDrift(drift int64) {
 	if c := h.clock; c != nil {
-		c.origin, c.born, c.stood = int64(c.Now()), h.w.now, 0
+		c.origin, c.startedAt, c.suspended = int64(c.Now()), h.w.now, 0
 	}
 	h.drift = drift
 }
@@ -57,15 +57,15 @@ func (c *Clock) After(d time.Duration, fn func()) {
 		return
 	}
 	// The least true time in which the clock gains d. Rounded up: a timer never comes early.
-	wait := scale(int64(d), million, million+h.drift) + 1
-	late := h.w.PlaceOf(h.chance, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))
+	wait := mulDiv(int64(d), million, million+h.drift) + 1
+	late := h.w.PlaceOf(h.rng, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))
 	h.w.schedule(h.w.now+wait+late, event{kind: Timer, host: h, epoch: c.epoch, fn: fn})
 }
 
-// scale returns x*num/den without overflow in between, rounded to zero. den must be positive.
-func scale(x, num, den int64) int64 {
+// mulDiv returns x*num/den without overflow in between, rounded to zero. den must be positive.
+func mulDiv(x, num, den int64) int64 {
 	neg := (x < 0) != (num < 0)
-	hi, lo := bits.Mul64(magnitude(x), magnitude(num))
+	hi, lo := bits.Mul64(abs(x), abs(num))
 	q, _ := bits.Div64(hi, lo, uint64(den))
 	if neg {
 		return -int64(q)
@@ -73,7 +73,7 @@ func scale(x, num, den int64) int64 {
 	return int64(q)
 }
 
-func magnitude(x int64) uint64 {
+func abs(x int64) uint64 {
 	if x < 0 {
 		return uint64(-x)
 	}

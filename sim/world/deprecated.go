@@ -10,7 +10,7 @@ import (
 //
 // Deprecated: Use Tree.
 func (d *Disk) Move(from string, to *Disk, name string) error {
-	if _, found := find(d.names, from); !found {
+	if _, found := findEntry(d.names, from); !found {
 		return port.ErrNotExist
 	}
 	return d.move(from, to, name)
@@ -20,7 +20,7 @@ func (d *Disk) Move(from string, to *Disk, name string) error {
 //
 // Deprecated: detcd no longer uses it.
 func (h *Host) HasName(f port.File) bool {
-	names := func(e entry) bool { return e.ino == f.(*handle).ino }
+	names := func(e dirEntry) bool { return e.ino == f.(*handle).ino }
 	has := func(d *Disk) bool { return slices.ContainsFunc(d.names, names) }
 	return slices.ContainsFunc(h.disks, has)
 }

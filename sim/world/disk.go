@@ -36,35 +36,35 @@ type Disk struct {
 	// Spare, unless 0, is what Room says, true or not. Negative: the disk can't tell.
 	Spare int64
 
-	host   *Host
-	name   string
-	chance *prng.Source
+	host *Host
+	name string
+	rng  *prng.Source
 
-	names   []entry // as they are, sorted
-	durable []entry // as they are after a loss of power, but for pending
-	pending []change
+	names   []dirEntry // as they are, sorted
+	durable []dirEntry // as they are after a loss of power, but for pending
+	pending []dirChange
 
-	limit     int64 // bytes that all files may have; 0: no bound
-	tight     bool  // the disk says that it has no room to spare
-	syncFails int   // that many more syncs fail
-	syncBytes int   // of which each is to write at least so much
-	writeFail int   // that many more writes fail
-	hurts     uint64
-	epoch     uint32
-	syncedAt  int64    // when a file was last synced
-	reads     uint64   // so far
-	syncs     uint64   // of files and of names, so far
-	wrecks    []string // files that were removed with their defects
-	astray    *astray  // the write that is to get lost; nil: none
+	limit               int64 // bytes that all files may have; 0: no bound
+	reportsFull         bool  // the disk says that it has no room to spare
+	failingSyncs        int   // that many more syncs fail
+	minFailingSyncBytes int   // of which each is to write at least so much
+	failingWrites       int   // that many more writes fail
+	injectedErrors      uint64
+	epoch               uint32
+	syncedAt            int64         // when a file was last synced
+	reads               uint64        // so far
+	syncs               uint64        // of files and of names, so far
+	removedDamaged      []string      // files that were removed with their defects
+	misdirect           *misdirection // the write that is to get lost; nil: none
 }
 
-type entry struct {
+type dirEntry struct {
 	name string
 	ino  *inode
 }
 
-// change is one change of names that is not durable yet. A creation has no from, a removal no to.
-type change struct {
+// dirChange is one change of names that is not durable yet. A creation has no from, a removal no to.
+type dirChange struct {
 	from, to string
 	ino      *inode
 }
@@ -72,21 +72,21 @@ type change struct {
 // reopen closes the files that an earlier life had open.
 func (d *Disk) reopen() { d.epoch = d.host.epoch }
 
-func find(entries []entry, name string) (int, bool) {
+func findEntry(entries []dirEntry, name string) (int, bool) {
 	return sort.Find(len(entries), func(i int) int { return strings.Compare(name, entries[i].name) })
 }
 
-func put(entries []entry, name string, ino *inode) []entry {
-	i, ok := find(entries, name)
+func putEntry(entries []dirEntry, name string, ino *inode) []dirEntry {
+	i, ok := findEntry(entries, name)
 	if ok {
 		entries[i].ino = ino
 		return entries
 	}
-	return slices.Insert(entries, i, entry{name, ino})
+	return slices.Insert(entries, i, dirEntry{name, ino})
 }
 
-func drop(entries []entry, name string, ino *inode) []entry {
-	if i, ok := find(entries, name); ok && entries[i].ino == ino {
+func removeEntry(entries []dirEntry, name string, ino *inode) []dirEntry {
+	if i, ok := findEntry(entries, name); ok && entries[i].ino == ino {
 		return slices.Delete(entries, i, i+1)
 	}
 	return entries
@@ -97,15 +97,15 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	if _, taken := find(d.names, name); taken {
+	if _, exists := findEntry(d.names, name); exists {
 		return nil, fmt.Errorf("create %s: %w", name, port.ErrExist)
 	}
-	failure := d.step("create")
-	if failure != nil {
+	injected := d.beginOp("create")
+	if injected != nil {
 		size = 0 // it has got its name, and nothing else
 	}
-	if !d.room(size) {
-		d.hurts++
+	if !d.hasSpace(size) {
+		d.injectedErrors++
 		d.host.w.Counts.DiskFull++
 		return nil, fmt.Errorf("create %s: %w", name, port.ErrNoSpace)
 	}
@@ -113,17 +113,17 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if size > 0 {
 		ino.sizes = append(ino.sizes, size)
 	}
-	d.names = put(d.names, name, ino)
-	d.changed(change{to: name, ino: ino})
-	if failure != nil {
-		return nil, failure
+	d.names = putEntry(d.names, name, ino)
+	d.recordChange(dirChange{to: name, ino: ino})
+	if injected != nil {
+		return nil, injected
 	}
 	return &handle{disk: d, epoch: d.host.epoch, name: name, ino: ino}, nil
 }
 
 // Open opens an existing file.
 func (d *Disk) Open(name string) (port.File, error) {
-	i, ok := find(d.names, name)
+	i, ok := findEntry(d.names, name)
 	if !ok {
 		return nil, fmt.Errorf("open %s: %w", name, port.ErrNotExist)
 	}
@@ -135,37 +135,37 @@ func (d *Disk) Rename(from, to string) error {
 	if err := checkName(to); err != nil {
 		return err
 	}
-	i, ok := find(d.names, from)
+	i, ok := findEntry(d.names, from)
 	if !ok {
 		return fmt.Errorf("rename %s: %w", from, port.ErrNotExist)
 	}
-	failure := d.step("rename")
-	if from == to || failure == port.ErrNoSpace {
-		return failure
+	injected := d.beginOp("rename")
+	if from == to || injected == port.ErrNoSpace {
+		return injected
 	}
 	ino := d.names[i].ino
-	d.names = put(drop(d.names, from, ino), to, ino)
-	d.changed(change{from: from, to: to, ino: ino})
-	return failure
+	d.names = putEntry(removeEntry(d.names, from, ino), to, ino)
+	d.recordChange(dirChange{from: from, to: to, ino: ino})
+	return injected
 }
 
 // Remove removes a file.
 func (d *Disk) Remove(name string) error {
-	i, ok := find(d.names, name)
+	i, ok := findEntry(d.names, name)
 	if !ok {
 		return fmt.Errorf("remove %s: %w", name, port.ErrNotExist)
 	}
-	failure := d.step("remove")
-	if failure == port.ErrNoSpace {
-		return failure
+	injected := d.beginOp("remove")
+	if injected == port.ErrNoSpace {
+		return injected
 	}
 	ino := d.names[i].ino
 	if len(ino.defects) > 0 {
-		d.wrecks = append(d.wrecks, name)
+		d.removedDamaged = append(d.removedDamaged, name)
 	}
-	d.names = drop(d.names, name, ino)
-	d.changed(change{from: name, ino: ino})
-	return failure
+	d.names = removeEntry(d.names, name, ino)
+	d.recordChange(dirChange{from: name, ino: ino})
+	return injected
 }
 
 // List returns the names of all files, sorted.
@@ -179,29 +179,29 @@ func (d *Disk) List() ([]string, error) {
 
 // SyncDir makes all changes of names so far durable.
 func (d *Disk) SyncDir() error {
-	if err := d.step("syncdir"); err != nil {
+	if err := d.beginOp("syncdir"); err != nil {
 		return err
 	}
-	if d.failSync(0) {
+	if d.injectSyncFailure(0) {
 		return fmt.Errorf("sync directory: %w", errIO)
 	}
 	d.syncs++
 	d.durable = append(d.durable[:0], d.names...)
 	d.pending = d.pending[:0]
-	if d.host.w.told != nil {
-		d.tell("syncs the names on its disk %s", d.name)
+	if d.host.w.diskListener != nil {
+		d.logf("syncs the names on its disk %s", d.name)
 	}
 	d.host.w.Note(DiskNames, d.host.id, 0, uint64(len(d.names)))
 	return nil
 }
 
-// count counts an operation, and returns the error with which it is to fail.
-func (d *Disk) count(op string) error {
+// countOp counts an operation, and returns the error with which it is to fail.
+func (d *Disk) countOp(op string) error {
 	if d.Ops++; d.OnOp != nil {
 		d.OnOp(op)
 	}
-	if d.ErrorRate > 0 && d.host.working() && d.chance.Permille(d.ErrorRate) {
-		d.hurts++
+	if d.ErrorRate > 0 && d.host.inLaneWork() && d.rng.Permille(d.ErrorRate) {
+		d.injectedErrors++
 		return fmt.Errorf("%s: %w", op, errIO)
 	}
 	if d.Ops != d.FailAt {
@@ -210,32 +210,32 @@ func (d *Disk) count(op string) error {
 	return cmp.Or(d.FailErr, port.ErrNoSpace)
 }
 
-// step is count for an operation that is not done at all if the host dies in it.
-func (d *Disk) step(op string) error {
-	if d.host.step(op != "sync") {
-		panic(died{})
+// beginOp is count for an operation that is not done at all if the host dies in it.
+func (d *Disk) beginOp(op string) error {
+	if d.host.countDownToCrash(op != "sync") {
+		panic(crashPanic{})
 	}
-	return d.count(op)
+	return d.countOp(op)
 }
 
-func (d *Disk) changed(c change) {
+func (d *Disk) recordChange(c dirChange) {
 	d.pending = append(d.pending, c)
-	if d.host.w.told != nil {
-		d.tell("%v", c)
+	if d.host.w.diskListener != nil {
+		d.logf("%v", c)
 	}
 	d.host.w.Note(DiskNames, d.host.id, xxhash.Sum64String(c.from), xxhash.Sum64String(c.to))
 }
 
-// room says whether there is room for that many more bytes.
-func (d *Disk) room(more int64) bool {
+// hasSpace says whether there is room for that many more bytes.
+func (d *Disk) hasSpace(n int64) bool {
 	if d.limit == 0 {
 		return true
 	}
-	return d.Used()+more <= d.limit
+	return d.Used()+n <= d.limit
 }
 
 // Tight has the disk say that it has no room to spare. What is needed fits all the same.
-func (d *Disk) Tight(tight bool) { d.tight = tight }
+func (d *Disk) Tight(tight bool) { d.reportsFull = tight }
 
 // Room returns how many more bytes there is room for.
 func (d *Disk) Room() (int64, error) {
@@ -244,7 +244,7 @@ func (d *Disk) Room() (int64, error) {
 		return 0, errors.New("the disk can't tell how much room it has")
 	case d.Spare > 0:
 		return d.Spare, nil
-	case d.tight:
+	case d.reportsFull:
 		return 0, nil
 	case d.limit == 0:
 		return math.MaxInt64, nil
@@ -271,11 +271,11 @@ func (d *Disk) Reads() uint64 { return d.reads }
 func (d *Disk) Syncs() uint64 { return d.syncs }
 
 // Hurts counts the operations that failed on demand: by Fill, FailSyncs or FailWrites.
-func (d *Disk) Hurts() uint64 { return d.hurts }
+func (d *Disk) Hurts() uint64 { return d.injectedErrors }
 
 // Fill leaves room for that many bytes more.
-func (d *Disk) Fill(spare int64) {
-	d.limit = max(1, d.Used()+spare)
+func (d *Disk) Fill(free int64) {
+	d.limit = max(1, d.Used()+free)
 	d.filled = true
 }
 
@@ -286,29 +286,29 @@ func (d *Disk) Drain() { d.limit = 0 }
 func (d *Disk) WasFilled() bool { return d.filled }
 
 // FailSyncs has the next n syncs fail, FailWrites the next n writes.
-func (d *Disk) FailSyncs(n int)  { d.syncFails, d.syncBytes = n, 0 }
-func (d *Disk) FailWrites(n int) { d.writeFail = n }
+func (d *Disk) FailSyncs(n int)  { d.failingSyncs, d.minFailingSyncBytes = n, 0 }
+func (d *Disk) FailWrites(n int) { d.failingWrites = n }
 
 // FailLargeSync has the next sync of a file fail that is to write more than one sector.
-func (d *Disk) FailLargeSync() { d.syncFails, d.syncBytes = 1, 2*sectorBytes }
+func (d *Disk) FailLargeSync() { d.failingSyncs, d.minFailingSyncBytes = 1, 2*sectorBytes }
 
-func (d *Disk) failSync(bytes int) bool {
-	if d.syncFails == 0 || bytes < d.syncBytes {
+func (d *Disk) injectSyncFailure(bytes int) bool {
+	if d.failingSyncs == 0 || bytes < d.minFailingSyncBytes {
 		return false
 	}
-	d.syncFails--
-	d.hurts++
+	d.failingSyncs--
+	d.injectedErrors++
 	d.host.w.Counts.FailedSyncs++
 	return true
 }
 
 // Corrupt flips bits of one byte of a file, durably, as a bad disk does. It says whether there is such a byte.
-func (d *Disk) Corrupt(name string, off int64, flip byte) bool {
-	i, ok := find(d.names, name)
-	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) || flip == 0 {
+func (d *Disk) Corrupt(name string, off int64, mask byte) bool {
+	i, ok := findEntry(d.names, name)
+	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) || mask == 0 {
 		return false
 	}
-	d.names[i].ino.data[off] ^= flip
+	d.names[i].ino.data[off] ^= mask
 	return true
 }
 
@@ -316,26 +316,26 @@ func (d *Disk) Corrupt(name string, off int64, flip byte) bool {
 func (d *Disk) losePower() {
 	before := d.durable
 	d.durable = nil
-	names := append([]entry(nil), before...)
-	keepAll, keepNone := d.chance.Permille(300), d.chance.Permille(300)
+	names := append([]dirEntry(nil), before...)
+	keepAll, keepNone := d.rng.Permille(300), d.rng.Permille(300)
 	for _, c := range d.pending {
-		if kept := d.chance.Permille(500); !keepAll && (keepNone || !kept) {
+		if kept := d.rng.Permille(500); !keepAll && (keepNone || !kept) {
 			d.host.w.Counts.UndoneNames++
-			if d.host.w.told != nil {
-				d.tell("loses its power before a change of names is synced, and that is undone: %v", c)
+			if d.host.w.diskListener != nil {
+				d.logf("loses its power before a change of names is synced, and that is undone: %v", c)
 			}
 			continue
 		}
 		if c.from != "" {
-			names = drop(names, c.from, c.ino)
+			names = removeEntry(names, c.from, c.ino)
 		}
 		if c.to != "" {
-			names = put(names, c.to, c.ino)
+			names = putEntry(names, c.to, c.ino)
 		}
 	}
 	d.pending = d.pending[:0]
 	d.names = names
-	d.durable = append([]entry(nil), names...)
+	d.durable = append([]dirEntry(nil), names...)
 	for i := range d.names {
 		d.names[i].ino.losePower(d)
 	}

@@ -216,7 +216,7 @@ func TestDisk_AFailedSyncLeavesWhatALossOfPowerWould(t *testing.T) {
 		if content(t, d, "f")[0] != 'x' {
 			t.Fatal("the page cache does not show the write any more")
 		}
-		durable := d.Durable().(still).files
+		durable := d.Durable().(readOnlyDisk).files
 		port.Uncache(f, 0, 100)
 		if content(t, d, "f")[0] != 'x' {
 			lost++

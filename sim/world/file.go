@@ -25,10 +25,10 @@ type inode struct {
 	undo []preimage
 	old  []byte // those of the replaced bytes that were not all zeroes, one piece after the other
 	// sizes are those that the file had since the last sync, the newest last; empty when the size is durable.
-	sizes     []int64
-	synced    int64 // the durable size
-	lastWrite uint32
-	defects   []defect
+	sizes      []int64
+	syncedSize int64 // the durable size
+	lastWrite  uint32
+	defects    []defect
 	// unwritten are the sectors that a failed sync has left in the page cache alone: see cache.go.
 	unwritten []sector
 	// borrowed: data is another inode's, and is copied before it is changed. See Disk.Inherit.
@@ -45,9 +45,9 @@ type preimage struct {
 
 func (p preimage) sector() int64 { return p.off / sectorBytes }
 
-// zeroes is the place in inode.old of bytes that were all zero, as most are that are replaced: the
+// allZero is the place in inode.old of bytes that were all zero, as most are that are replaced: the
 // file grows, or has the length from the beginning that it will need.
-const zeroes = -1
+const allZero = -1
 
 var emptySector [sectorBytes]byte
 
@@ -60,7 +60,7 @@ type handle struct {
 	closed bool
 }
 
-func (f *handle) check(op string) error {
+func (f *handle) checkOpen(op string) error {
 	if f.closed || f.epoch != f.disk.host.epoch {
 		return fmt.Errorf("%s %s: file already closed", op, f.name)
 	}
@@ -69,7 +69,7 @@ func (f *handle) check(op string) error {
 
 // ReadAt is io.ReaderAt's.
 func (f *handle) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.check("read"); err != nil {
+	if err := f.checkOpen("read"); err != nil {
 		return 0, err
 	}
 	if f.disk.reads++; f.disk.OnRead != nil {
@@ -86,8 +86,8 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 	}
 	n := copy(p, f.ino.data[off:])
 	if len(f.ino.defects) > 0 {
-		if good, err := f.deface(p[:n], off); err != nil {
-			return good, err
+		if readable, err := f.applyDefects(p[:n], off); err != nil {
+			return readable, err
 		}
 	}
 	if n < len(p) {
@@ -98,43 +98,43 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 
 // WriteAt is io.WriterAt's.
 func (f *handle) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.check("write"); err != nil {
+	if err := f.checkOpen("write"); err != nil {
 		return 0, err
 	}
 	if off < 0 {
 		return 0, fmt.Errorf("write %s: offset %d is negative", f.name, off)
 	}
 	d := f.disk
-	if d.host.step(false) {
-		n := d.host.chance.Intn(len(p) + 1)
+	if d.host.countDownToCrash(false) {
+		n := d.host.rng.Intn(len(p) + 1)
 		f.ino.write(p[:n], off)
 		if 0 < n && n < len(p) {
 			d.host.w.Counts.TornWrites++
 		}
-		panic(died{})
+		panic(crashPanic{})
 	}
-	if err := d.count("write"); err != nil {
+	if err := d.countOp("write"); err != nil {
 		f.ino.write(p[:len(p)/2], off)
 		return len(p) / 2, err
 	}
-	if d.writeFail > 0 {
-		d.writeFail--
-		d.hurts++
-		n := d.chance.Intn(len(p) + 1)
+	if d.failingWrites > 0 {
+		d.failingWrites--
+		d.injectedErrors++
+		n := d.rng.Intn(len(p) + 1)
 		f.ino.write(p[:n], off)
 		return n, fmt.Errorf("write %s: %w", f.name, errIO)
 	}
-	if grows := off + int64(len(p)) - int64(len(f.ino.data)); grows > 0 && !d.room(grows) {
-		d.hurts++
+	if growth := off + int64(len(p)) - int64(len(f.ino.data)); growth > 0 && !d.hasSpace(growth) {
+		d.injectedErrors++
 		d.host.w.Counts.DiskFull++
-		n := max(0, min(int64(len(p)), d.limit-d.Used()+int64(len(p))-grows))
+		n := max(0, min(int64(len(p)), d.limit-d.Used()+int64(len(p))-growth))
 		f.ino.write(p[:n], off)
 		return int(n), fmt.Errorf("write %s: %w", f.name, port.ErrNoSpace)
 	}
 	f.write(p, off)
 	d.host.w.Counts.BytesWritten += uint64(len(p))
-	if d.host.w.told != nil {
-		d.tell("writes %d bytes at %d of %s", len(p), off, d.nameOf(f.ino))
+	if d.host.w.diskListener != nil {
+		d.logf("writes %d bytes at %d of %s", len(p), off, d.nameOf(f.ino))
 	}
 	d.host.w.Note(DiskWrite, d.host.id, uint64(off), xxhash.Sum64(p))
 	return len(p), nil
@@ -142,7 +142,7 @@ func (f *handle) WriteAt(p []byte, off int64) (int, error) {
 
 // Size returns the size in bytes.
 func (f *handle) Size() (int64, error) {
-	if err := f.check("size of"); err != nil {
+	if err := f.checkOpen("size of"); err != nil {
 		return 0, err
 	}
 	return int64(len(f.ino.data)), nil
@@ -151,23 +151,23 @@ func (f *handle) Size() (int64, error) {
 // Sync makes content and size durable. One that fails leaves on the disk what a loss of power would,
 // and all can still be read: see cache.go.
 func (f *handle) Sync() error {
-	if err := f.check("sync"); err != nil {
+	if err := f.checkOpen("sync"); err != nil {
 		return err
 	}
 	d := f.disk
-	if err := d.step("sync"); err != nil {
+	if err := d.beginOp("sync"); err != nil {
 		f.ino.failSync(d)
 		return err
 	}
-	if d.failSync(len(f.ino.undo) * sectorBytes) {
+	if d.injectSyncFailure(len(f.ino.undo) * sectorBytes) {
 		f.ino.failSync(d)
 		return fmt.Errorf("sync %s: %w", f.name, errIO)
 	}
-	f.ino.settle()
+	f.ino.markSynced()
 	d.syncedAt, d.syncs = d.host.w.now, d.syncs+1
 	d.host.w.Counts.Syncs++
-	if d.host.w.told != nil {
-		d.tell("syncs %s", d.nameOf(f.ino))
+	if d.host.w.diskListener != nil {
+		d.logf("syncs %s", d.nameOf(f.ino))
 	}
 	d.host.w.Note(DiskSync, d.host.id, xxhash.Sum64String(f.name), uint64(len(f.ino.data)))
 	return nil
@@ -175,7 +175,7 @@ func (f *handle) Sync() error {
 
 // Close closes the file.
 func (f *handle) Close() error {
-	if err := f.check("close"); err != nil {
+	if err := f.checkOpen("close"); err != nil {
 		return err
 	}
 	f.closed = true
@@ -187,15 +187,15 @@ func (n *inode) write(p []byte, off int64) {
 	if len(p) == 0 {
 		return
 	}
-	n.own()
+	n.ensureOwned()
 	n.lastWrite++
 	end := off + int64(len(p))
-	n.dirty(off, end)
+	n.markDirty(off, end)
 	// A write that begins beyond the end also makes the zeroes in between. Nothing was there, so
 	// nothing is remembered for them.
 	for from := off; from < end; {
 		to := min(end, (from/sectorBytes+1)*sectorBytes)
-		n.undo = append(n.undo, preimage{from, n.remember(from, to), n.lastWrite, uint16(to - from)})
+		n.undo = append(n.undo, preimage{from, n.saveOld(from, to), n.lastWrite, uint16(to - from)})
 		from = to
 	}
 	if end > int64(len(n.data)) {
@@ -204,29 +204,29 @@ func (n *inode) write(p []byte, off int64) {
 	}
 	copy(n.data[off:], p)
 	if len(n.defects) > 0 {
-		n.overwrite(p, off)
+		n.clearDefects(p, off)
 	}
 }
 
-// remember keeps a part of a sector, and says where.
-func (n *inode) remember(from, to int64) int {
+// saveOld keeps a part of a sector, and says where.
+func (n *inode) saveOld(from, to int64) int {
 	if from >= int64(len(n.data)) {
-		return zeroes
+		return allZero
 	}
 	before := n.data[from:min(to, int64(len(n.data)))]
 	if bytes.Equal(before, emptySector[:len(before)]) {
-		return zeroes
+		return allZero
 	}
 	at := len(n.old)
 	n.old = append(append(n.old, before...), emptySector[len(before):to-from]...)
 	return at
 }
 
-// putBack undoes a write in data, which is the file's content or a copy of it.
-func (n *inode) putBack(data []byte, p preimage) {
+// undoWrite undoes a write in data, which is the file's content or a copy of it.
+func (n *inode) undoWrite(data []byte, p preimage) {
 	switch {
 	case p.off >= int64(len(data)):
-	case p.old == zeroes:
+	case p.old == allZero:
 		copy(data[p.off:], emptySector[:p.size])
 	default:
 		copy(data[p.off:], n.old[p.old:][:p.size])
@@ -235,9 +235,9 @@ func (n *inode) putBack(data []byte, p preimage) {
 
 func (n *inode) grow(size int64) {
 	if size <= int64(cap(n.data)) {
-		was := len(n.data)
+		oldLen := len(n.data)
 		n.data = n.data[:size]
-		clear(n.data[was:])
+		clear(n.data[oldLen:])
 		return
 	}
 	// A file that grows by small steps gets room for more. One that is written at once has a trailer
@@ -247,46 +247,46 @@ func (n *inode) grow(size int64) {
 	n.data = data
 }
 
-// settle makes all of it durable.
-func (n *inode) settle() {
+// markSynced makes all of it durable.
+func (n *inode) markSynced() {
 	n.undo, n.old = n.undo[:0], n.old[:0]
 	n.sizes = n.sizes[:0]
-	n.synced = int64(len(n.data))
+	n.syncedSize = int64(len(n.data))
 }
 
 // losePower leaves of the content what the disk happens to have: of each sector one of the contents that it had since the last sync, and one of the
 // sizes that the file had.
 func (n *inode) losePower(d *Disk) {
 	if len(n.undo) > 0 {
-		n.own()
+		n.ensureOwned()
 		n.loseSectors(d)
 	}
 	n.evict(0, int64(len(n.data)))
 	if len(n.sizes) > 0 {
-		size := n.synced
-		if i := d.chance.Intn(len(n.sizes) + 1); i > 0 {
+		size := n.syncedSize
+		if i := d.rng.Intn(len(n.sizes) + 1); i > 0 {
 			size = n.sizes[i-1]
 		}
 		if size < int64(len(n.data)) {
 			n.data = n.data[:size]
 		}
 	}
-	n.settle()
+	n.markSynced()
 }
 
 // How a file fares in a loss of power.
 const (
-	fareSectors = iota // each sector for itself
-	fareWrites         // all writes up to some moment, of the last one a part
-	fareLost           // nothing
-	fareKept           // everything
+	keepRandomSectors = iota // each sector for itself
+	keepWritePrefix          // all writes up to some moment, of the last one a part
+	keepNoWrites             // nothing
+	keepAllWrites            // everything
 )
 
 func (n *inode) loseSectors(d *Disk) {
-	fare := d.chance.Weighted([]int{7, 3, 1, 1})
-	cut := d.chance.Intn(len(n.undo) + 1)
+	outcome := d.rng.Weighted([]int{7, 3, 1, 1})
+	cut := d.rng.Intn(len(n.undo) + 1)
 	// keeps[sector] is how many of the sector's contents since the sync the disk has got to; it is looked up, never ranged.
-	keeps := make(map[int64]int)
+	kept := make(map[int64]int)
 	versions := make(map[int64]int)
 	var order []int64
 	for i, u := range n.undo {
@@ -294,27 +294,27 @@ func (n *inode) loseSectors(d *Disk) {
 			order = append(order, u.sector())
 		}
 		versions[u.sector()]++
-		if fare == fareKept || fare == fareWrites && i < cut {
-			keeps[u.sector()] = versions[u.sector()]
+		if outcome == keepAllWrites || outcome == keepWritePrefix && i < cut {
+			kept[u.sector()] = versions[u.sector()]
 		}
 	}
-	if fare == fareSectors {
+	if outcome == keepRandomSectors {
 		for _, s := range order {
-			keeps[s] = d.chance.Intn(versions[s] + 1)
+			kept[s] = d.rng.Intn(versions[s] + 1)
 		}
 	}
-	n.countLosses(d, keeps)
+	n.countLosses(d, kept)
 	for i := len(n.undo) - 1; i >= 0; i-- {
 		u := n.undo[i]
 		versions[u.sector()]--
-		if versions[u.sector()] >= keeps[u.sector()] {
-			n.putBack(n.data, u)
+		if versions[u.sector()] >= kept[u.sector()] {
+			n.undoWrite(n.data, u)
 		}
 	}
 }
 
 // countLosses counts the writes of which a part or nothing is kept.
-func (n *inode) countLosses(d *Disk, keeps map[int64]int) {
+func (n *inode) countLosses(d *Disk, keptVersions map[int64]int) {
 	seen := make(map[int64]int)
 	var write uint32
 	var kept, lost int
@@ -332,7 +332,7 @@ func (n *inode) countLosses(d *Disk, keeps map[int64]int) {
 			flush()
 			write = u.write
 		}
-		if seen[u.sector()] < keeps[u.sector()] {
+		if seen[u.sector()] < keptVersions[u.sector()] {
 			kept++
 		} else {
 			lost++

@@ -15,17 +15,17 @@ import (
 
 // Image is a disk's content at one moment: what is durable, and what only the page cache holds.
 type Image struct {
-	names, durable []entry
-	pending        []change
+	names, durable []dirEntry
+	pending        []dirChange
 }
 
 // Image returns what is on the disk now. It shares no memory with the disk.
 func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).copy(false) }
 
 // Restore puts an image in the place of all that is on the disk; the image can be used again.
-func (d *Disk) Restore(i *Image) { d.adopt(i.copy(false)) }
+func (d *Disk) Restore(i *Image) { d.setImage(i.copy(false)) }
 
-func (d *Disk) adopt(i *Image) { d.names, d.durable, d.pending = i.names, i.durable, i.pending }
+func (d *Disk) setImage(i *Image) { d.names, d.durable, d.pending = i.names, i.durable, i.pending }
 
 // Inherit puts on the disk what another one, mostly of another world, may have if it loses its power
 // now. That one is not changed, and must not be while this one is in use: they share their memory.
@@ -35,8 +35,8 @@ func (d *Disk) Inherit(from *Disk) {
 	d.losePower()
 }
 
-// own gives the inode data that it may change.
-func (n *inode) own() {
+// ensureOwned gives the inode data that it may change.
+func (n *inode) ensureOwned() {
 	if n.borrowed {
 		n.data, n.borrowed = bytes.Clone(n.data), false
 	}
@@ -51,7 +51,7 @@ func (i *Image) copy(borrow bool) *Image {
 		if copies[n] == nil {
 			c := *n
 			if c.borrowed = true; !borrow {
-				c.own()
+				c.ensureOwned()
 			}
 			c.unwritten = slices.Clone(n.unwritten)
 			c.undo = append([]preimage(nil), n.undo...)
@@ -59,7 +59,7 @@ func (i *Image) copy(borrow bool) *Image {
 			c.sizes = append([]int64(nil), n.sizes...)
 			c.defects = append([]defect(nil), n.defects...)
 			for i := range c.defects {
-				c.defects[i].shown = bytes.Clone(c.defects[i].shown)
+				c.defects[i].corrupt = bytes.Clone(c.defects[i].corrupt)
 			}
 			copies[n] = &c
 		}
@@ -67,13 +67,13 @@ func (i *Image) copy(borrow bool) *Image {
 	}
 	c := &Image{}
 	for _, e := range i.names {
-		c.names = append(c.names, entry{e.name, dup(e.ino)})
+		c.names = append(c.names, dirEntry{e.name, dup(e.ino)})
 	}
 	for _, e := range i.durable {
-		c.durable = append(c.durable, entry{e.name, dup(e.ino)})
+		c.durable = append(c.durable, dirEntry{e.name, dup(e.ino)})
 	}
 	for _, p := range i.pending {
-		c.pending = append(c.pending, change{p.from, p.to, dup(p.ino)})
+		c.pending = append(c.pending, dirChange{p.from, p.to, dup(p.ino)})
 	}
 	return c
 }
@@ -86,14 +86,14 @@ func (d *Disk) Digest() uint64 {
 	h := xxhash.New()
 	for i := range d.names {
 		fmt.Fprintf(h, "%q %d ", d.names[i].name, len(d.names[i].ino.data))
-		_, _ = h.Write(d.names[i].ino.uncached()) // never fails
+		_, _ = h.Write(d.names[i].ino.evictedData()) // never fails
 	}
 	return h.Sum64()
 }
 
 // Truncate shortens a file, durably, as a bad disk or a mistake does. It says whether there was anything to cut off. Overwrite and Clear are alike.
 func (d *Disk) Truncate(name string, size int64) bool {
-	i, ok := find(d.names, name)
+	i, ok := findEntry(d.names, name)
 	if !ok || size < 0 || size >= int64(len(d.names[i].ino.data)) {
 		return false
 	}
@@ -103,7 +103,7 @@ func (d *Disk) Truncate(name string, size int64) bool {
 
 // Overwrite puts bytes into a file, as many as it has room for.
 func (d *Disk) Overwrite(name string, off int64, p []byte) bool {
-	i, ok := find(d.names, name)
+	i, ok := findEntry(d.names, name)
 	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) {
 		return false
 	}
@@ -113,16 +113,16 @@ func (d *Disk) Overwrite(name string, off int64, p []byte) bool {
 
 // Clear removes all files.
 func (d *Disk) Clear() bool {
-	had := len(d.names) > 0
+	hadFiles := len(d.names) > 0
 	d.names, d.durable, d.pending = nil, nil, nil
-	return had
+	return hadFiles
 }
 
 // Durable returns what is certainly on the disk after a loss of power. It can only be read.
 func (d *Disk) Durable() port.Disk {
-	var s still
+	var s readOnlyDisk
 	for _, e := range d.durable {
-		s.files = append(s.files, stillFile{name: e.name, data: e.ino.certain()})
+		s.files = append(s.files, readOnlyFile{name: e.name, data: e.ino.durableData()})
 	}
 	return s
 }
@@ -130,43 +130,43 @@ func (d *Disk) Durable() port.Disk {
 // Peek returns the files as they were written, and those that a loss of power may bring back. It
 // copies nothing, counts as no read, and is valid until the next write.
 func (d *Disk) Peek() (now, durable port.Disk) {
-	of := func(names []entry) (s still) {
+	view := func(names []dirEntry) (s readOnlyDisk) {
 		for _, e := range names {
-			s.files = append(s.files, stillFile{name: e.name, data: e.ino.data})
+			s.files = append(s.files, readOnlyFile{name: e.name, data: e.ino.data})
 		}
 		return s
 	}
-	return of(d.names), of(d.durable)
+	return view(d.names), view(d.durable)
 }
 
-// certain is the content that finished syncs cover.
-func (n *inode) certain() []byte {
-	data := bytes.Clone(n.uncached())
+// durableData is the content that finished syncs cover.
+func (n *inode) durableData() []byte {
+	data := bytes.Clone(n.evictedData())
 	for i := len(n.undo) - 1; i >= 0; i-- {
-		n.putBack(data, n.undo[i])
+		n.undoWrite(data, n.undo[i])
 	}
 	if len(n.sizes) > 0 {
-		data = data[:min(n.synced, int64(len(data)))]
+		data = data[:min(n.syncedSize, int64(len(data)))]
 	}
 	return data
 }
 
-// still is a disk that can only be read.
-type still struct {
+// readOnlyDisk is a disk that can only be read.
+type readOnlyDisk struct {
 	port.Disk
-	files []stillFile
+	files []readOnlyFile
 }
 
-type stillFile struct {
+type readOnlyFile struct {
 	port.File
 	name string
 	data []byte
 }
 
-var errStill = errors.New("this disk can only be read")
+var errReadOnly = errors.New("this disk can only be read")
 
 // List implements port.Disk.
-func (s still) List() ([]string, error) {
+func (s readOnlyDisk) List() ([]string, error) {
 	var names []string
 	for i := range s.files {
 		names = append(names, s.files[i].name)
@@ -175,7 +175,7 @@ func (s still) List() ([]string, error) {
 }
 
 // Open implements port.Disk.
-func (s still) Open(name string) (port.File, error) {
+func (s readOnlyDisk) Open(name string) (port.File, error) {
 	for i := range s.files {
 		if s.files[i].name == name {
 			return &s.files[i], nil
@@ -185,7 +185,7 @@ func (s still) Open(name string) (port.File, error) {
 }
 
 // ReadAt implements port.File.
-func (f *stillFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *readOnlyFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || off >= int64(len(f.data)) {
 		return 0, io.EOF
 	}
@@ -197,13 +197,13 @@ func (f *stillFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // WriteAt implements port.File.
-func (f *stillFile) WriteAt([]byte, int64) (int, error) { return 0, errStill }
+func (f *readOnlyFile) WriteAt([]byte, int64) (int, error) { return 0, errReadOnly }
 
 // Size implements port.File.
-func (f *stillFile) Size() (int64, error) { return int64(len(f.data)), nil }
+func (f *readOnlyFile) Size() (int64, error) { return int64(len(f.data)), nil }
 
 // Close implements port.File.
-func (f *stillFile) Close() error { return nil }
+func (f *readOnlyFile) Close() error { return nil }
 
 // SinceSync is the time since a file of the disk was last synced.
 func (d *Disk) SinceSync() time.Duration { return time.Duration(d.host.w.now - d.syncedAt) }

@@ -4,12 +4,14 @@ import "fmt"
 
 // Listen has fn told in words of what hosts do with their disks, and of what a loss of power takes from these. It changes nothing, and costs nothing where
 // nobody listens.
-func (w *World) Listen(fn func(h *Host, text string)) { w.told = fn }
+func (w *World) Listen(fn func(h *Host, text string)) { w.diskListener = fn }
 
-// tell tells who listens. Callers look first whether anybody does.
-func (d *Disk) tell(format string, args ...any) { d.host.w.told(d.host, fmt.Sprintf(format, args...)) }
+// logf tells who listens. Callers look first whether anybody does.
+func (d *Disk) logf(format string, args ...any) {
+	d.host.w.diskListener(d.host, fmt.Sprintf(format, args...))
+}
 
-func (c change) String() string {
+func (c dirChange) String() string {
 	switch {
 	case c.from == "":
 		return "creates " + c.to

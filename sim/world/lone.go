@@ -20,7 +20,7 @@ func NewDisk() *Disk {
 // and nothing more is durable. The copy is a lone disk, and has counted no operations.
 func (d *Disk) Clone() *Disk {
 	c := NewDisk()
-	c.adopt(d.Image())
+	c.setImage(d.Image())
 	return c
 }
 
@@ -28,7 +28,7 @@ func (d *Disk) Clone() *Disk {
 // all that was not synced.
 func (d *Disk) AfterPowerLoss(seed uint64) *Disk {
 	c := d.Clone()
-	c.chance = prng.New(seed, "power")
+	c.rng = prng.New(seed, "power")
 	c.losePower()
 	return c
 }
@@ -36,13 +36,13 @@ func (d *Disk) AfterPowerLoss(seed uint64) *Disk {
 // CrashAt runs fn, and ends it in its operation number n on this disk, counted from 1. The seed
 // decides how much of a write is done. It says whether fn got as far as that operation.
 func (d *Disk) CrashAt(n int, seed uint64, fn func()) (crashed bool) {
-	d.host.chance = prng.New(seed, "crash")
+	d.host.rng = prng.New(seed, "crash")
 	return !d.host.BurnFuse(n-1, fn)
 }
 
 // Content returns a file's very bytes, so that a test can damage them; nil if there is no file.
 func (d *Disk) Content(name string) []byte {
-	if i, ok := find(d.names, name); ok {
+	if i, ok := findEntry(d.names, name); ok {
 		return d.names[i].ino.data
 	}
 	return nil
@@ -50,6 +50,6 @@ func (d *Disk) Content(name string) []byte {
 
 // Put makes a durable file with this content, in place of one that has the name.
 func (d *Disk) Put(name string, content []byte) {
-	ino := &inode{data: bytes.Clone(content), synced: int64(len(content))}
-	d.names, d.durable = put(d.names, name, ino), put(d.durable, name, ino)
+	ino := &inode{data: bytes.Clone(content), syncedSize: int64(len(content))}
+	d.names, d.durable = putEntry(d.names, name, ino), putEntry(d.durable, name, ino)
 }

@@ -7,10 +7,10 @@ import (
 
 // Obstacles says in words what keeps messages from going from one host to another now. It changes
 // nothing.
-func (n *Net) Obstacles(from, to *Host) (all []string) {
-	note := func(is bool, format string, args ...any) {
-		if is {
-			all = append(all, fmt.Sprintf(format, args...))
+func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
+	note := func(cond bool, format string, args ...any) {
+		if cond {
+			obstacles = append(obstacles, fmt.Sprintf(format, args...))
 		}
 	}
 	if from == to {
@@ -25,25 +25,25 @@ func (n *Net) Obstacles(from, to *Host) (all []string) {
 	note(l.weather.Loss > 0, "%d of 1,000 are lost", l.weather.Loss)
 	note(l.weather.Tail > 0, "%d of 1,000 are up to %v late", l.weather.Tail,
 		l.weather.DelayTail.Round(time.Millisecond))
-	note(l.noise > 0, "%d of 1,000 are damaged", l.noise)
+	note(l.corruptionRate > 0, "%d of 1,000 are damaged", l.corruptionRate)
 	if n.ways == nil {
 		note(from.up && !from.knows(to.id), "the sender does not know the receiver")
-		return all
+		return obstacles
 	}
 	way := n.ways.Turned(from, to)
 	note(way != Open, "the way is %v", way)
-	if !from.up || from.station.sends(to.ID()) != nil {
-		return all
+	if !from.up || from.transport.sendConn(to.ID()) != nil {
+		return obstacles
 	}
-	p := from.station.find(to.ID())
+	p := from.transport.findPeer(to.ID())
 	note(p == nil, "the sender does not know the receiver")
 	if p != nil {
-		all = append(all, "no connection")
+		obstacles = append(obstacles, "no connection")
 		for _, url := range p.link.URLs() {
-			there := n.ways.leads[url]
-			note(there == nil, "%s leads nowhere", url)
-			note(there != nil && there != to, "%s leads to another member", url)
+			host := n.ways.hostByURL[url]
+			note(host == nil, "%s leads nowhere", url)
+			note(host != nil && host != to, "%s leads to another member", url)
 		}
 	}
-	return all
+	return obstacles
 }

@@ -17,24 +17,24 @@ type event struct {
 	fn    func()
 
 	// Of messages only, but for sum.
-	from      uint64
-	epochFrom uint32         // the sender's life
-	needs     format.Version // what the sender said that a reader needs
-	stray     bool           // no connection carries it: see Net.Stray
-	payload   []byte
-	sum       uint64 // payload's hash when it was sent. Of a timer that a suspended host holds: when it was due
+	from        uint64
+	senderEpoch uint32         // the sender's life
+	needs       format.Version // what the sender said that a reader needs
+	stray       bool           // no connection carries it: see Net.Stray
+	payload     []byte
+	sum         uint64 // payload's hash when it was sent. Of a timer that a suspended host holds: when it was due
 }
 
-// place is an event's position in the order of things: by time, then by the order of scheduling.
-type place struct {
+// heapItem is an event's position in the order of things: by time, then by the order of scheduling.
+type heapItem struct {
 	at, seq uint64
 	slot    int32
 }
 
-func (p *place) before(o *place) bool { return p.earlier(o) == 1 }
+func (p *heapItem) before(o *heapItem) bool { return p.beforeBit(o) == 1 }
 
-// earlier is 1 if p is before o, else 0. It takes no branch, which the processor could not foresee.
-func (p *place) earlier(o *place) int {
+// beforeBit is 1 if p is before o, else 0. It takes no branch, which the processor could not foresee.
+func (p *heapItem) beforeBit(o *heapItem) int {
 	_, borrow := bits.Sub64(p.seq, o.seq, 0)
 	_, borrow = bits.Sub64(p.at, o.at, borrow)
 	return int(borrow)
@@ -43,7 +43,7 @@ func (p *place) earlier(o *place) int {
 // queue is the events to come: a heap with four children to a node, of small places that point into a pool of events, so
 // that ordering moves few bytes and nothing is allocated per event once the pool has grown.
 type queue struct {
-	heap []place
+	heap []heapItem
 	pool []event
 	free []int32
 	seq  uint64
@@ -60,7 +60,7 @@ func (q *queue) push(at int64, e event) {
 		q.pool = append(q.pool, e)
 	}
 	q.seq++
-	p := place{uint64(at), q.seq, slot}
+	p := heapItem{uint64(at), q.seq, slot}
 	q.heap = append(q.heap, p)
 	i := len(q.heap) - 1
 	for i > 0 {
@@ -89,7 +89,7 @@ func (q *queue) pop() event {
 	p := q.heap[last]
 	q.heap = q.heap[:last]
 	if last > 0 {
-		q.sink(p)
+		q.siftDown(p)
 	}
 	e := q.pool[slot]
 	q.pool[slot] = event{}
@@ -97,15 +97,15 @@ func (q *queue) pop() event {
 	return e
 }
 
-// delay puts off all timers of a host's life.
-func (q *queue) delay(h *Host, by int64) {
+// delayTimers puts off all timers of a host's life.
+func (q *queue) delayTimers(h *Host, d int64) {
 	for i := range q.heap {
 		if e := &q.pool[q.heap[i].slot]; e.host == h && e.kind == Timer && e.epoch == h.epoch {
-			q.heap[i].at += uint64(by)
+			q.heap[i].at += uint64(d)
 		}
 	}
 	// Anew from the sorted order, which is a heap, too.
-	slices.SortFunc(q.heap, func(a, b place) int {
+	slices.SortFunc(q.heap, func(a, b heapItem) int {
 		if a.before(&b) {
 			return -1
 		}
@@ -113,26 +113,26 @@ func (q *queue) delay(h *Host, by int64) {
 	})
 }
 
-// sink finds p's place from the root down.
-func (q *queue) sink(p place) {
+// siftDown finds p's place from the root down.
+func (q *queue) siftDown(p heapItem) {
 	heap, i := q.heap, 0
 	for first := 1; first < len(heap); first = 4*i + 1 {
-		least := first
+		smallest := first
 		if first+4 <= len(heap) {
-			four := (*[4]place)(heap[first:])
-			a, b := four[1].earlier(&four[0]), 2+four[3].earlier(&four[2])
-			least += a + (b-a)*four[b&3].earlier(&four[a&3])
+			four := (*[4]heapItem)(heap[first:])
+			a, b := four[1].beforeBit(&four[0]), 2+four[3].beforeBit(&four[2])
+			smallest += a + (b-a)*four[b&3].beforeBit(&four[a&3])
 		} else {
 			for c := first + 1; c < len(heap); c++ {
-				if heap[c].before(&heap[least]) {
-					least = c
+				if heap[c].before(&heap[smallest]) {
+					smallest = c
 				}
 			}
 		}
-		if !heap[least].before(&p) {
+		if !heap[smallest].before(&p) {
 			break
 		}
-		heap[i], i = heap[least], least
+		heap[i], i = heap[smallest], smallest
 	}
 	heap[i] = p
 }

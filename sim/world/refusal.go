@@ -8,18 +8,18 @@ import (
 
 // TellOfEnds has hosts notice when another one's process ends: its connections are closed, and its machine refuses whoever dials. A machine that has lost its power
 // refuses nobody, and so does, without TellOfEnds, any host: as where an address goes with its process.
-func (n *Net) TellOfEnds() { n.ends = n.w.Stream("ends of processes") }
+func (n *Net) TellOfEnds() { n.exitRNG = n.w.Stream("ends of processes") }
 
-// dialPause is the longest pause between the loss of a connection and the next attempt to dial.
-const dialPause = 10 * time.Millisecond
+// maxRedialDelay is the longest pause between the loss of a connection and the next attempt to dial.
+const maxRedialDelay = 10 * time.Millisecond
 
-// tellOfEnd tells all that the host's process ends now.
-func (n *Net) tellOfEnd(h *Host) {
+// notifyExit tells all that the host's process ends now.
+func (n *Net) notifyExit(h *Host) {
 	if n.ways != nil {
-		n.ways.leaves(h)
+		n.ways.closeHostConns(h)
 		return
 	}
-	if n.ends == nil || h.member == nil {
+	if n.exitRNG == nil || h.member == nil {
 		return
 	}
 	for _, o := range n.w.hosts {
@@ -28,11 +28,11 @@ func (n *Net) tellOfEnd(h *Host) {
 		}
 		// The end of the connection comes, and an attempt to dial goes there and back.
 		l := &n.links[h.index][o.index]
-		after := n.ends.Duration(3*l.weather.DelayLeast, 3*l.weather.DelayMost+dialPause)
-		for _, last := range l.last { // what was sent before comes first
-			after = max(after, time.Duration(last-n.w.now)+1)
+		delay := n.exitRNG.Duration(3*l.weather.DelayLeast, 3*l.weather.DelayMost+maxRedialDelay)
+		for _, last := range l.lastArrival { // what was sent before comes first
+			delay = max(delay, time.Duration(last-n.w.now)+1)
 		}
-		o.Do(after, Refusal, func() {
+		o.Do(delay, Refusal, func() {
 			if !h.up && !n.Blocked(h, o) && !n.Blocked(o, h) {
 				o.member.Gone(port.MemberID(h.id))
 			}

@@ -6,43 +6,43 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// strays are copies of messages that come once more, long after, in whatever run their sender and their receiver are then. In production a connection belongs to one run of
+// strayState are copies of messages that come once more, long after, in whatever run their sender and their receiver are then. In production a connection belongs to one run of
 // both, and to the two that have greeted each other. So little of this can happen there. Members claim to bear it all the same.
-type strays struct {
-	chance   *prng.Source
-	permille int
-	most     time.Duration
-	anyone   func(payload []byte) bool
-	over     uint32 // counts how often this has ended: what went astray before does not come any more
+type strayState struct {
+	rng         *prng.Source
+	permille    int
+	maxDelay    time.Duration
+	mayMisroute func(payload []byte) bool
+	generation  uint32 // counts how often this has ended: what went astray before does not come any more
 }
 
-// strayedSoon is the longest time that half of them are under way.
-const strayedSoon = 100 * time.Millisecond
+// shortStrayDelay is the longest time that half of them are under way.
+const shortStrayDelay = 100 * time.Millisecond
 
 // Stray has so many of a thousand messages come once more, up to most later. Those of which anyone says so may come to another member than the one that they
 // were for. With 0 none does, and those under way are lost.
-func (n *Net) Stray(permille int, most time.Duration, anyone func(payload []byte) bool) {
+func (n *Net) Stray(permille int, maxDelay time.Duration, mayMisroute func(payload []byte) bool) {
 	s := &n.strays
-	s.permille, s.most, s.anyone = permille, most, anyone
+	s.permille, s.maxDelay, s.mayMisroute = permille, maxDelay, mayMisroute
 	if permille == 0 {
-		s.over++
+		s.generation++
 	}
 }
 
-// loseWay has a copy of some messages go astray.
-func (n *Net) loseWay(e event) {
+// maybeSendStray has a copy of some messages go astray.
+func (n *Net) maybeSendStray(e event) {
 	s := &n.strays
-	if !s.chance.Permille(s.permille) {
+	if !s.rng.Permille(s.permille) {
 		return
 	}
-	wait, elsewhere, other := s.chance.Duration(0, s.most), s.chance.Permille(500), n.w.hosts[s.chance.Intn(len(n.w.hosts))]
-	if s.chance.Permille(500) {
-		wait = s.chance.Duration(0, strayedSoon) // in time to be taken for what the other member waits for
+	wait, misroute, other := s.rng.Duration(0, s.maxDelay), s.rng.Permille(500), n.w.hosts[s.rng.Intn(len(n.w.hosts))]
+	if s.rng.Permille(500) {
+		wait = s.rng.Duration(0, shortStrayDelay) // in time to be taken for what the other member waits for
 	}
-	if elsewhere && other.id != e.from && s.anyone(e.payload) {
+	if misroute && other.id != e.from && s.mayMisroute(e.payload) {
 		e.host = other
 	}
-	e.stray, e.conn = true, s.over
+	e.stray, e.conn = true, s.generation
 	n.w.Counts.Strays++
 	n.w.schedule(n.w.now+int64(wait), e)
 }

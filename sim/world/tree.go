@@ -18,11 +18,11 @@ import (
 // that belongs to their directory and moves with it.
 type Tree struct {
 	host  *Host
-	items map[string]item // by path; ranged in order only
+	nodes map[string]treeNode // by path; ranged in order only
 }
 
-// item is a directory, or a short text.
-type item struct {
+// treeNode is a directory, or a short text.
+type treeNode struct {
 	dir bool
 	// implied: the directory is there only as long as its disk has files.
 	implied bool
@@ -33,50 +33,50 @@ type item struct {
 // Tree returns the host's file system.
 func (h *Host) Tree() *Tree { return &h.tree }
 
-// below are the path itself, and all in it.
-func (t *Tree) below(path string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.items)), func(p string) bool {
+// subtree are the path itself, and all in it.
+func (t *Tree) subtree(path string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.nodes)), func(p string) bool {
 		return p != path && !strings.HasPrefix(p, path+string(filepath.Separator))
 	})
 }
 
 func (t *Tree) isDir(path string) bool {
-	i := t.items[path]
+	i := t.nodes[path]
 	return i.dir && (!i.implied || len(i.disk.names) > 0) || path == filepath.Dir(path)
 }
 
-// onDisk returns the disk that has a file; nil: none has.
-func (t *Tree) onDisk(path string) *Disk {
-	if d := t.items[filepath.Dir(path)].disk; d != nil {
-		if _, there := find(d.names, filepath.Base(path)); there {
+// diskOf returns the disk that has a file; nil: none has.
+func (t *Tree) diskOf(path string) *Disk {
+	if d := t.nodes[filepath.Dir(path)].disk; d != nil {
+		if _, exists := findEntry(d.names, filepath.Base(path)); exists {
 			return d
 		}
 	}
 	return nil
 }
 
-// step is where the host may die. A fuse that is armed for lanes does not count.
-func (t *Tree) step() {
-	if t.host.died == nil && t.host.step(true) {
-		panic(died{})
+// crashPoint is where the host may die. A fuse that is armed for lanes does not count.
+func (t *Tree) crashPoint() {
+	if t.host.onCrash == nil && t.host.countDownToCrash(true) {
+		panic(crashPanic{})
 	}
 }
 
-func missing(what, path string) error { return fmt.Errorf("%s %s: %w", what, path, fs.ErrNotExist) }
+func notExistError(op, path string) error { return fmt.Errorf("%s %s: %w", op, path, fs.ErrNotExist) }
 
 // List implements datadir.Files, and so do the next ones.
 func (t *Tree) List(dir string) (all []datadir.Entry, err error) {
 	if !t.isDir(dir) {
-		return nil, missing("list", dir)
+		return nil, notExistError("list", dir)
 	}
-	if d := t.items[dir].disk; d != nil {
+	if d := t.nodes[dir].disk; d != nil {
 		for _, e := range d.names {
 			all = append(all, datadir.Entry{Name: e.name})
 		}
 	}
-	for _, p := range t.below(dir) {
+	for _, p := range t.subtree(dir) {
 		if filepath.Dir(p) == dir && t.Exists(p) {
-			all = append(all, datadir.Entry{Name: filepath.Base(p), Dir: t.items[p].dir})
+			all = append(all, datadir.Entry{Name: filepath.Base(p), Dir: t.nodes[p].dir})
 		}
 	}
 	slices.SortFunc(all, func(a, b datadir.Entry) int { return strings.Compare(a.Name, b.Name) })
@@ -84,8 +84,8 @@ func (t *Tree) List(dir string) (all []datadir.Entry, err error) {
 }
 
 func (t *Tree) Exists(path string) bool {
-	i, there := t.items[path]
-	return there && !i.dir || t.isDir(path) || t.onDisk(path) != nil
+	i, exists := t.nodes[path]
+	return exists && !i.dir || t.isDir(path) || t.diskOf(path) != nil
 }
 
 func (t *Tree) Size(path string) (int64, error) {
@@ -94,19 +94,19 @@ func (t *Tree) Size(path string) (int64, error) {
 }
 
 func (t *Tree) Read(path string) (string, error) {
-	i, there := t.items[path]
-	if !there || i.dir {
-		return "", missing("read", path)
+	i, exists := t.nodes[path]
+	if !exists || i.dir {
+		return "", notExistError("read", path)
 	}
 	return i.text, nil
 }
 
 func (t *Tree) Write(path, text string) error {
 	if !t.isDir(filepath.Dir(path)) {
-		return missing("create", path)
+		return notExistError("create", path)
 	}
-	t.step()
-	t.items[path] = item{text: text}
+	t.crashPoint()
+	t.nodes[path] = treeNode{text: text}
 	return nil
 }
 
@@ -120,51 +120,51 @@ func (t *Tree) MakeDir(dir string) error {
 	if err := t.MakeDir(filepath.Dir(dir)); err != nil {
 		return err
 	}
-	t.step()
-	t.items[dir] = item{dir: true, disk: t.items[dir].disk}
+	t.crashPoint()
+	t.nodes[dir] = treeNode{dir: true, disk: t.nodes[dir].disk}
 	return nil
 }
 
 func (t *Tree) Move(from, to string) error {
 	if !t.Exists(from) {
-		return missing("move", from)
+		return notExistError("move", from)
 	}
 	if err := t.MakeDir(filepath.Dir(to)); err != nil {
 		return err
 	}
-	if d := t.onDisk(from); d != nil {
+	if d := t.diskOf(from); d != nil {
 		return d.move(filepath.Base(from), t.disk(filepath.Dir(to)), filepath.Base(to))
 	}
 	if all, _ := t.List(to); len(all) > 0 {
 		return fmt.Errorf("move %s to %s: directory not empty", from, to)
 	}
-	t.step()
+	t.crashPoint()
 	t.rename(from, to)
 	return nil
 }
 
 func (t *Tree) rename(from, to string) {
-	for _, p := range t.below(from) {
-		t.items[to+strings.TrimPrefix(p, from)] = t.items[p]
-		delete(t.items, p)
+	for _, p := range t.subtree(from) {
+		t.nodes[to+strings.TrimPrefix(p, from)] = t.nodes[p]
+		delete(t.nodes, p)
 	}
 }
 
 func (t *Tree) Swap(a, b string) error {
 	if !t.Exists(a) || !t.Exists(b) {
-		return missing("swap", a+" and "+b)
+		return notExistError("swap", a+" and "+b)
 	}
-	t.step()
-	const between = "nowhere"
-	t.rename(a, between)
+	t.crashPoint()
+	const tmp = "nowhere"
+	t.rename(a, tmp)
 	t.rename(b, a)
-	t.rename(between, b)
+	t.rename(tmp, b)
 	return nil
 }
 
 func (t *Tree) Remove(path string) error {
 	if !t.Exists(path) {
-		return missing("remove", path)
+		return notExistError("remove", path)
 	}
 	if all, _ := t.List(path); len(all) > 0 {
 		return fmt.Errorf("remove %s: directory not empty", path)
@@ -173,15 +173,15 @@ func (t *Tree) Remove(path string) error {
 }
 
 func (t *Tree) RemoveAll(path string) error {
-	if d := t.onDisk(path); d != nil {
+	if d := t.diskOf(path); d != nil {
 		return errors.Join(d.Remove(filepath.Base(path)), d.SyncDir())
 	}
-	t.step()
-	for _, p := range t.below(path) {
-		if d := t.items[p].disk; d != nil {
+	t.crashPoint()
+	for _, p := range t.subtree(path) {
+		if d := t.nodes[p].disk; d != nil {
 			d.Clear()
 		}
-		delete(t.items, p)
+		delete(t.nodes, p)
 	}
 	return nil
 }
@@ -193,11 +193,11 @@ func (t *Tree) Disk(dir string) port.Disk { return t.disk(dir) }
 func (t *Tree) Unreadable(err error) bool { return errors.Is(err, ErrUnreadable) }
 
 func (t *Tree) disk(dir string) *Disk {
-	i, there := t.items[dir]
+	i, exists := t.nodes[dir]
 	if i.disk == nil {
 		name := fmt.Sprintf("%s (%d)", filepath.ToSlash(dir), len(t.host.disks))
-		i = item{dir: true, implied: !there, disk: t.host.Disk(name)}
-		t.items[dir] = i
+		i = treeNode{dir: true, implied: !exists, disk: t.host.Disk(name)}
+		t.nodes[dir] = i
 	}
 	return i.disk
 }
@@ -210,16 +210,16 @@ func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 	swap := func() {
 		a, b := &Image{on.names, on.durable, on.pending}, &Image{other.names, other.durable,
 			other.pending}
-		on.adopt(b)
-		other.adopt(a)
-		for path, i := range t.items { // in any order
+		on.setImage(b)
+		other.setImage(a)
+		for path, i := range t.nodes { // in any order
 			switch i.disk {
 			case on:
 				i.disk = other
 			case other:
 				i.disk = on
 			}
-			t.items[path] = i
+			t.nodes[path] = i
 		}
 	}
 	swap()
@@ -229,23 +229,23 @@ func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 // Copy copies a directory of any tree here, with all in it, as it is now.
 func (t *Tree) Copy(from *Tree, dir, to string) {
 	_ = t.MakeDir(filepath.Dir(to)) // else there is no copy
-	for _, p := range from.below(dir) {
-		i, at := from.items[p], to+strings.TrimPrefix(p, dir)
+	for _, p := range from.subtree(dir) {
+		i, at := from.nodes[p], to+strings.TrimPrefix(p, dir)
 		if i.disk != nil {
 			image := i.disk.Image()
 			i.disk = t.disk(at)
 			i.disk.Restore(image)
 		}
-		t.items[at] = i
+		t.nodes[at] = i
 	}
 }
 
 // move moves a file to another directory of the same host, durably.
 func (d *Disk) move(from string, to *Disk, name string) error {
-	d.host.tree.step()
-	i, _ := find(d.names, from)
+	d.host.tree.crashPoint()
+	i, _ := findEntry(d.names, from)
 	ino := d.names[i].ino
-	d.names = drop(d.names, from, ino)
-	to.names = put(to.names, name, ino)
+	d.names = removeEntry(d.names, from, ino)
+	to.names = putEntry(to.names, name, ino)
 	return errors.Join(d.SyncDir(), to.SyncDir())
 }

@@ -19,15 +19,15 @@ type Ways struct {
 	// changes nothing.
 	Told func(h *Host, peer port.MemberID, text string)
 
-	n       *Net
-	chance  *prng.Source
-	cluster uint64
-	// leads has the host at each address. nil: a machine, but nobody who listens. Looked up, never
+	net       *Net
+	rng       *prng.Source
+	clusterID uint64
+	// hostByURL has the host at each address. nil: a machine, but nobody who listens. Looked up, never
 	// ranged.
-	leads  map[string]*Host
-	turned [][]Way // from, to
-	wires  []*wire // all that ever were, by their numbers from 1 on
-	stand  []*wire // those that are not over on both sides
+	hostByURL map[string]*Host
+	routes    [][]Way       // from, to
+	conns     []*connection // all that ever were, by their numbers from 1 on
+	active    []*connection // those that are not over on both sides
 }
 
 // Way is what befalls whoever dials from one host to another. But for Swallowed, connections that
@@ -49,208 +49,208 @@ func (w Way) String() string { return wayNames[w] }
 
 // What production has (netio/transport).
 const (
-	dialTimeout = 2 * time.Second
-	lineSilence = 5 * time.Second
-	pingPause   = 500 * time.Millisecond
-	backoffMin  = 10 * time.Millisecond
-	backoffMax  = links.RedialPeriod
-	// newcomersMost is far less than in production, so that few silent strangers fill a lobby.
-	newcomersMost = 4
+	dialTimeout    = 2 * time.Second
+	silenceTimeout = 5 * time.Second
+	pingInterval   = 500 * time.Millisecond
+	backoffMin     = 10 * time.Millisecond
+	backoffMax     = links.RedialPeriod
+	// maxPendingHandshakes is far less than in production, so that few silent strangers fill a lobby.
+	maxPendingHandshakes = 4
 )
 
 // UseWays has the hosts reach each other by addresses, as members of a cluster. It must be called
 // before any of them begins a life.
 func (n *Net) UseWays(cluster uint64) *Ways {
-	n.ways = &Ways{n: n, chance: n.w.Stream("ways of the network"), cluster: cluster,
-		leads: map[string]*Host{}}
+	n.ways = &Ways{net: n, rng: n.w.Stream("ways of the network"), clusterID: cluster,
+		hostByURL: map[string]*Host{}}
 	for range n.w.hosts {
-		n.ways.grow()
+		n.ways.addHost()
 	}
-	n.w.After(pingPause, Connecting, n.ways.beat)
+	n.w.After(pingInterval, Connecting, n.ways.checkConns)
 	return n.ways
 }
 
-func (w *Ways) grow() {
-	for i := range w.turned {
-		w.turned[i] = append(w.turned[i], Open)
+func (w *Ways) addHost() {
+	for i := range w.routes {
+		w.routes[i] = append(w.routes[i], Open)
 	}
-	w.turned = append(w.turned, make([]Way, len(w.turned)+1))
+	w.routes = append(w.routes, make([]Way, len(w.routes)+1))
 }
 
 // Lead has an address lead to a host from now on. nil: to a machine where nobody listens. An address
 // of which nothing was said is a name that nobody knows.
-func (w *Ways) Lead(url string, to *Host) { w.leads[url] = to }
+func (w *Ways) Lead(url string, to *Host) { w.hostByURL[url] = to }
 
 // Turn changes what befalls who dials from one host to another.
-func (w *Ways) Turn(from, to *Host, way Way) { w.turned[from.index][to.index] = way }
+func (w *Ways) Turn(from, to *Host, way Way) { w.routes[from.index][to.index] = way }
 
 // Turned returns what Turn has set.
-func (w *Ways) Turned(from, to *Host) Way { return w.turned[from.index][to.index] }
+func (w *Ways) Turned(from, to *Host) Way { return w.routes[from.index][to.index] }
 
-// wire is a connection. Side 0 has dialled.
-type wire struct {
-	number links.Conn
-	sides  [2]side
-	by     *attempt
-	silent int64 // since when nothing comes through; 0: it does
-	stale  bool  // at the last beat, one side did not hold its end any more
+// connection is a connection. Side 0 has dialled.
+type connection struct {
+	number      links.Conn
+	ends        [2]connEnd
+	attempt     *dialAttempt
+	silentSince int64 // since when nothing comes through; 0: it does
+	halfOpen    bool  // at the last beat, one side did not hold its end any more
 }
 
-// side is one end of a wire.
-type side struct {
-	station *station
-	near    *neighbour // whom the station takes the other side for; nil: it does not know yet
-	says    port.Formats
-	closed  bool // it says nothing more
-	over    bool // it hears nothing more
+// connEnd is one end of a wire.
+type connEnd struct {
+	transport   *transport
+	peer        *remotePeer // whom the station takes the other side for; nil: it does not know yet
+	formats     port.Formats
+	writeClosed bool // it says nothing more
+	readClosed  bool // it hears nothing more
 }
 
-// gone says that a side does not hold its end any more.
-func (s *side) gone() bool { return s.closed || s.over || !s.station.lives() }
+// abandoned says that a side does not hold its end any more.
+func (s *connEnd) abandoned() bool { return s.writeClosed || s.readClosed || !s.transport.running() }
 
-// sideOf returns the index of a host's side.
-func (c *wire) sideOf(h *Host) int {
-	if c.sides[0].station.host == h {
+// endOf returns the index of a host's side.
+func (c *connection) endOf(h *Host) int {
+	if c.ends[0].transport.host == h {
 		return 0
 	}
 	return 1
 }
 
-// hop draws how long a greeting takes from one host to another.
-func (w *Ways) hop(from, to *Host) time.Duration {
-	wt := &w.n.links[from.index][to.index].weather
-	return w.chance.Duration(wt.DelayLeast, wt.DelayMost)
+// drawLatency draws how long a greeting takes from one host to another.
+func (w *Ways) drawLatency(from, to *Host) time.Duration {
+	weather := &w.net.links[from.index][to.index].weather
+	return w.rng.Duration(weather.DelayLeast, weather.DelayMost)
 }
 
-// trail is hop for what comes after all messages that are under way.
-func (w *Ways) trail(from, to *Host) time.Duration {
-	after := w.hop(from, to)
-	for _, last := range w.n.links[from.index][to.index].last {
-		after = max(after, time.Duration(last-w.n.w.now)+1)
+// drawCloseLatency is hop for what comes after all messages that are under way.
+func (w *Ways) drawCloseLatency(from, to *Host) time.Duration {
+	delay := w.drawLatency(from, to)
+	for _, last := range w.net.links[from.index][to.index].lastArrival {
+		delay = max(delay, time.Duration(last-w.net.w.now)+1)
 	}
-	return after
+	return delay
 }
 
-// cut says that nothing comes through between two hosts. Where one direction is cut, a connection
+// partitioned says that nothing comes through between two hosts. Where one direction is cut, a connection
 // gets no acknowledgements.
-func (w *Ways) cut(a, b *Host) bool { return w.n.Blocked(a, b) || w.n.Blocked(b, a) }
+func (w *Ways) partitioned(a, b *Host) bool { return w.net.Blocked(a, b) || w.net.Blocked(b, a) }
 
-func (w *Ways) connect(from, to *station) *wire {
-	c := &wire{number: links.Conn(len(w.wires) + 1)}
-	c.sides[0].station, c.sides[1].station = from, to
-	w.wires, w.stand = append(w.wires, c), append(w.stand, c)
+func (w *Ways) connect(from, to *transport) *connection {
+	c := &connection{number: links.Conn(len(w.conns) + 1)}
+	c.ends[0].transport, c.ends[1].transport = from, to
+	w.conns, w.active = append(w.conns, c), append(w.active, c)
 	return c
 }
 
-// hangUp closes a wire from one side. What that side has sent still comes. With hears it goes on to
+// closeEnd closes a wire from one side. What that side has sent still comes. With hears it goes on to
 // listen until the other side has closed, too.
-func (w *Ways) hangUp(c *wire, i int, hears bool) {
-	s, o := &c.sides[i], &c.sides[1-i]
-	if s.closed = true; !hears {
-		s.over = true
+func (w *Ways) closeEnd(c *connection, i int, keepReading bool) {
+	s, o := &c.ends[i], &c.ends[1-i]
+	if s.writeClosed = true; !keepReading {
+		s.readClosed = true
 	}
-	w.n.w.After(w.trail(s.station.host, o.station.host), Connecting, func() { w.notice(c, 1-i) })
+	w.net.w.After(w.drawCloseLatency(s.transport.host, o.transport.host), Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 
-// notice has a side find out that the other one has closed, unless a cut is between them: then it is
+// handleRemoteClose has a side find out that the other one has closed, unless a cut is between them: then it is
 // silence that tells.
-func (w *Ways) notice(c *wire, i int) {
-	if !w.cut(c.sides[0].station.host, c.sides[1].station.host) {
-		w.end(c, i)
+func (w *Ways) handleRemoteClose(c *connection, i int) {
+	if !w.partitioned(c.ends[0].transport.host, c.ends[1].transport.host) {
+		w.terminate(c, i)
 	}
 }
 
-// end ends one side of a wire, and so the other one in time.
-func (w *Ways) end(c *wire, i int) {
-	s := &c.sides[i]
-	if s.over {
+// terminate ends one side of a wire, and so the other one in time.
+func (w *Ways) terminate(c *connection, i int) {
+	s := &c.ends[i]
+	if s.readClosed {
 		return
 	}
-	s.closed, s.over = true, true
+	s.writeClosed, s.readClosed = true, true
 	switch {
-	case s.near != nil:
-		s.station.after(0, func() { s.station.ended(s.near, c) })
+	case s.peer != nil:
+		s.transport.after(0, func() { s.transport.handleConnClosed(s.peer, c) })
 	case i == 0:
-		s.station.after(0, func() { s.station.failed(c.by, links.Cut) })
+		s.transport.after(0, func() { s.transport.handleDialFailure(c.attempt, links.Cut) })
 	}
-	after := w.trail(s.station.host, c.sides[1-i].station.host)
-	w.n.w.After(after, Connecting, func() { w.notice(c, 1-i) })
+	delay := w.drawCloseLatency(s.transport.host, c.ends[1-i].transport.host)
+	w.net.w.After(delay, Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 
-// breakOff ends a wire on which something damaged has come.
-func (w *Ways) breakOff(number uint32) {
-	c := w.wires[number-1]
-	w.end(c, 0)
-	w.end(c, 1)
+// resetConn ends a wire on which something damaged has come.
+func (w *Ways) resetConn(number uint32) {
+	c := w.conns[number-1]
+	w.terminate(c, 0)
+	w.terminate(c, 1)
 }
 
-// leaves closes all wires of a host whose process ends.
-func (w *Ways) leaves(h *Host) {
-	for _, c := range w.stand {
-		if i := c.sideOf(h); c.sides[i].station == h.station && !c.sides[i].over {
-			w.hangUp(c, i, false)
+// closeHostConns closes all wires of a host whose process ends.
+func (w *Ways) closeHostConns(h *Host) {
+	for _, c := range w.active {
+		if i := c.endOf(h); c.ends[i].transport == h.transport && !c.ends[i].readClosed {
+			w.closeEnd(c, i, false)
 		}
 	}
 }
 
-// beat looks at all wires, as often as there are pings on them.
-func (w *Ways) beat() {
-	now := w.n.w.now
-	stand := w.stand[:0]
-	for _, c := range w.stand {
-		a, b := &c.sides[0], &c.sides[1]
-		if (a.over || !a.station.lives()) && (b.over || !b.station.lives()) {
+// checkConns looks at all wires, as often as there are pings on them.
+func (w *Ways) checkConns() {
+	now := w.net.w.now
+	active := w.active[:0]
+	for _, c := range w.active {
+		a, b := &c.ends[0], &c.ends[1]
+		if (a.readClosed || !a.transport.running()) && (b.readClosed || !b.transport.running()) {
 			continue
 		}
-		stand = append(stand, c)
-		if w.silent(c) {
-			if c.silent == 0 {
-				c.silent = now
+		active = append(active, c)
+		if w.isSilent(c) {
+			if c.silentSince == 0 {
+				c.silentSince = now
 			}
-			if now-c.silent >= int64(lineSilence) {
-				w.end(c, 0)
-				w.end(c, 1)
+			if now-c.silentSince >= int64(silenceTimeout) {
+				w.terminate(c, 0)
+				w.terminate(c, 1)
 			}
 			continue
 		}
-		c.silent = 0
-		switch gone := a.gone() || b.gone(); {
-		case gone && c.stale: // one machine knows nothing of the connection, and says so
-			w.end(c, 0)
-			w.end(c, 1)
-		case !gone && a.near != nil && b.near != nil && b.near.link.Sends() == c.number:
-			a.near.link.Borrowed(a.station.now())
+		c.silentSince = 0
+		switch abandoned := a.abandoned() || b.abandoned(); {
+		case abandoned && c.halfOpen: // one machine knows nothing of the connection, and says so
+			w.terminate(c, 0)
+			w.terminate(c, 1)
+		case !abandoned && a.peer != nil && b.peer != nil && b.peer.link.Sends() == c.number:
+			a.peer.link.Borrowed(a.transport.now())
 		default:
-			c.stale = gone
+			c.halfOpen = abandoned
 		}
 	}
-	clear(w.stand[len(stand):])
-	w.stand = stand
-	w.n.w.After(pingPause, Connecting, w.beat)
+	clear(w.active[len(active):])
+	w.active = active
+	w.net.w.After(pingInterval, Connecting, w.checkConns)
 }
 
-// silent says that nothing comes through a wire now.
-func (w *Ways) silent(c *wire) bool {
-	a, b := c.sides[0].station.host, c.sides[1].station.host
-	return w.cut(a, b) || w.swallows(c) || a.paused || b.paused || a.dark || b.dark
+// isSilent says that nothing comes through a wire now.
+func (w *Ways) isSilent(c *connection) bool {
+	a, b := c.ends[0].transport.host, c.ends[1].transport.host
+	return w.partitioned(a, b) || w.isBlackholed(c) || a.paused || b.paused || a.poweredOff || b.poweredOff
 }
 
-func (w *Ways) swallows(c *wire) bool {
-	return w.turned[c.sides[0].station.host.index][c.sides[1].station.host.index] == Swallowed
+func (w *Ways) isBlackholed(c *connection) bool {
+	return w.routes[c.ends[0].transport.host.index][c.ends[1].transport.host.index] == Swallowed
 }
 
-// carries says whether a message comes to a host by the wire on which it was sent.
-func (w *Ways) carries(e *event) bool {
+// receive says whether a message comes to a host by the wire on which it was sent.
+func (w *Ways) receive(e *event) bool {
 	if e.stray {
 		return false // it belongs to no connection
 	}
-	c := w.wires[e.conn-1]
-	to := &c.sides[c.sideOf(e.host)]
-	if to.over || to.near == nil || to.station != e.host.station || w.swallows(c) {
+	c := w.conns[e.conn-1]
+	to := &c.ends[c.endOf(e.host)]
+	if to.readClosed || to.peer == nil || to.transport != e.host.transport || w.isBlackholed(c) {
 		return false
 	}
-	if to == &c.sides[0] {
-		to.near.link.Borrowed(to.station.now())
+	if to == &c.ends[0] {
+		to.peer.link.Borrowed(to.transport.now())
 	}
 	return true
 }

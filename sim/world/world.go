@@ -58,9 +58,9 @@ type World struct {
 	events queue
 	count  atomic.Uint64 // a watchdog reads it
 
-	print  fingerprint
-	tracer *Tracer
-	told   func(*Host, string) // see Listen; nil: nobody listens
+	fingerprint  fingerprint
+	tracer       *Tracer
+	diskListener func(*Host, string) // see Listen; nil: nobody listens
 
 	seed  uint64
 	net   *Net
@@ -69,7 +69,7 @@ type World struct {
 	acting      *Host
 	steadyDisks bool
 	punctual    bool
-	luck        uint64 // see ByPlace
+	salt        uint64 // see ByPlace
 	cause       uint32 // see Cause
 	stopAt      uint64 // the event at which a debugger stops; 0: none
 
@@ -112,7 +112,7 @@ func (w *World) Now() time.Duration { return time.Duration(w.now) }
 func (w *World) Count() uint64 { return w.count.Load() }
 
 // Fingerprint returns the hash of all events and notes so far.
-func (w *World) Fingerprint() uint64 { return w.print.sum }
+func (w *World) Fingerprint() uint64 { return w.fingerprint.sum }
 
 // Net returns the network between the hosts.
 func (w *World) Net() *Net { return w.net }
@@ -141,11 +141,11 @@ func (w *World) schedule(at int64, e event) {
 
 // Note puts a fact into the fingerprint and the trace that is no event by itself. host is 0 where it is about none.
 func (w *World) Note(kind Kind, host uint64, a, b uint64) {
-	w.print.mix(uint64(kind)<<56 ^ host)
-	w.print.mix(a)
-	w.print.mix(b)
+	w.fingerprint.mix(uint64(kind)<<56 ^ host)
+	w.fingerprint.mix(a)
+	w.fingerprint.mix(b)
 	if w.tracer != nil {
-		w.tracer.record(w.Count(), w.now, kind, host, a, b, w.print.sum)
+		w.tracer.record(w.Count(), w.now, kind, host, a, b, w.fingerprint.sum)
 	}
 }
 
@@ -182,7 +182,7 @@ func (w *World) Step(until time.Duration) bool {
 			panic("world: a message was changed after it was given to the network")
 		}
 	}
-	w.print.mix(uint64(at))
+	w.fingerprint.mix(uint64(at))
 	w.Note(e.kind, id, e.from, sum)
 	if count == w.stopAt {
 		stepBegins()
@@ -191,7 +191,7 @@ func (w *World) Step(until time.Duration) bool {
 		e.fn()
 	} else {
 		w.acting = e.host
-		e.host.take(&e)
+		e.host.handleEvent(&e)
 	}
 	return true
 }

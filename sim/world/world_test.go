@@ -226,7 +226,7 @@ func TestHost_ATurnEndsWithAPause(t *testing.T) {
 	p := ps[0]
 	p.host.JoinTurns(1000)
 	run(w, time.Second)
-	if !p.host.open {
+	if !p.host.turnOpen {
 		t.Fatal("no turn is open, though none ends by itself")
 	}
 	p.host.Pause()

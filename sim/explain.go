@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// Explain tells what a failed run was about: it runs the seed again to hear the story. Where porcupine found the history wrong, it
-// is drawn as a page of HTML into the file that create makes.
+// Explain returns the report of a failed run, which it reruns to record the story. If porcupine
+// rejected the history, Explain writes an HTML visualization to the file that create returns.
 func Explain(r Result, create func(name string) (path string, file io.WriteCloser, err error)) string {
 	rerun := Simulate(Options{Seed: r.Seed, Plan: r.Plan, Story: io.Discard, Mixed: r.Mixed, Without: r.Without})
 	var b strings.Builder
@@ -43,10 +43,10 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 	return b.String()
 }
 
-// Replay is the command that makes the same run again.
+// Replay returns the command that repeats the run.
 func (r *Result) Replay() string { return r.command() }
 
-// command is one that is about this run.
+// command returns a detcd-sim command line for this run.
 func (r *Result) command(args ...string) string {
 	command := "go run "
 	if tags := buildTags(); tags != "" {
@@ -67,7 +67,7 @@ func (r *Result) command(args ...string) string {
 	return command
 }
 
-// buildTags are those that this program was built with.
+// buildTags returns this program's build tags.
 func buildTags() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {

@@ -12,24 +12,24 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// Marks tell how many runs have reached each mark in the code (see package mark).
+// Marks counts the runs that reached each coverage point (see package mark).
 type Marks []MarkTotal
 
-// MarkTotal is one mark.
+// MarkTotal is the coverage of one mark.
 type MarkTotal struct {
 	Name   string
 	Rare   bool   // the fixed set of seeds need not reach it
-	Staged bool   // no seed need reach it
-	Where  string // it is declared, as file:line
-	Seeds  uint64 // that have reached it
-	// Lowest are the lowest of these seeds, in their order.
+	Staged bool   // no seed has to reach it
+	Where  string // its declaration, as file:line
+	Seeds  uint64 // number of seeds that reached it
+	// Lowest are the lowest of these seeds, sorted.
 	Lowest []uint64
 }
 
-// maxLowestSeeds is how many seeds are remembered of a mark.
+// maxLowestSeeds limits MarkTotal.Lowest.
 const maxLowestSeeds = 3
 
-// add adds a run that has reached these.
+// add records the marks that a run reached.
 func (l *Marks) add(seed uint64, reached []string) {
 	if *l == nil {
 		for _, m := range mark.All() {
@@ -53,18 +53,19 @@ func (l *Marks) add(seed uint64, reached []string) {
 // ManySeeds are enough to reach every mark that is not staged.
 const ManySeeds = 3000
 
-// Missing are the marks that no run has reached, though the fixed set of seeds must; or, with many,
-// though ManySeeds must.
+// Missing returns the unreached marks that the fixed seeds must reach or, if many is set, that
+// ManySeeds must.
 func (l Marks) Missing(many bool) Marks {
 	return slices.DeleteFunc(slices.Clone(l), func(m MarkTotal) bool {
 		return m.Seeds > 0 || m.Staged || m.Rare && !many
 	})
 }
 
-// maxRarestMarks is how many marks the short table has beside those that were never reached.
+// maxRarestMarks limits the reached marks in the short table.
 const maxRarestMarks = 8
 
-// Table lists the marks, those on top that no run has reached, then the rarest. It is short unless all are asked for.
+// Table lists the marks, unreached ones first and then the rarest. Unless full is set, it omits the
+// rest.
 func (l Marks) Table(full bool) string {
 	sorted := slices.Clone(l)
 	slices.SortStableFunc(sorted, func(a, b MarkTotal) int { return cmp.Compare(a.Seeds, b.Seeds) })
@@ -82,7 +83,7 @@ func (l Marks) Table(full bool) string {
 	return b.String()
 }
 
-// seedsNote names the seeds that have reached a mark, where they are few.
+// seedsNote lists the seeds that reached a mark, if they are few.
 func (m *MarkTotal) seedsNote() string {
 	if m.Seeds == 0 && m.Staged {
 		return "; a test reaches it"
@@ -93,7 +94,8 @@ func (m *MarkTotal) seedsNote() string {
 	return "; seeds " + strings.Trim(fmt.Sprint(m.Lowest), "[]")
 }
 
-// WriteRare writes a line for each seed that has reached a mark which few others have: the command that runs it again, and what it reaches.
+// WriteRare writes a line for each seed that reached a rarely reached mark, with its replay command
+// and those marks.
 func (l Marks) WriteRare(to io.Writer) error {
 	names := map[uint64][]string{}
 	for _, m := range l {

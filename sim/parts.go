@@ -13,29 +13,29 @@ import (
 	"github.com/detcd/detcd/sim/shadow"
 )
 
-// Part is something that a run has beside its members, the clients of its mix and its faults. A plan
-// names those that it has. Most draw for themselves whether they come.
+// Part is an optional element of a run, besides its members, mix clients and faults. A plan names
+// its parts. Most parts draw whether they take place.
 type Part struct {
 	Name string
 	Kind PartKind
-	// Later: it comes when trouble is over, or belongs to what does.
+	// Later is set for parts that belong after the fault phase.
 	Later bool
 	do    func(*run)
-	// weight is how much a seed prefers a scenario to the others that it could play.
+	// weight is a seed's preference for this scenario over the other eligible ones.
 	weight uint64
 }
 
-// PartKind is what a part adds to the size of a plan.
+// PartKind classifies a part for measuring the size of a plan.
 type PartKind int
 
 // The kinds of parts.
 const (
-	Asks    PartKind = iota // it makes requests, of which the plan does not tell how many
-	Strikes                 // it is one fault
-	Looks                   // it lets time pass, or looks at what there is
+	Asks    PartKind = iota // sends requests that the plan does not list
+	Strikes                 // injects one fault
+	Looks                   // only waits or observes
 )
 
-// bootstrapFaults are what befalls a cluster as it begins.
+// bootstrapFaults affect a cluster as it bootstraps.
 var bootstrapFaults = []Part{
 	{Name: "two builds", Kind: Strikes, do: func(r *run) { fault.PickMixed(r.Faults, r.mixed) }},
 	{Name: "late starts", Kind: Strikes, do: func(r *run) { fault.PickLate(r.Faults) }},
@@ -103,7 +103,7 @@ var scenarios = []Part{
 	weightedPart(5, "clean stop", Strikes, scenario.StopsCleanly),
 }
 
-// dataChecks examine what the disks and the bucket hold.
+// dataChecks examine the contents of the disks and the bucket.
 var dataChecks = []Part{
 	recoveryPart("power loss", Strikes, scenario.LosesPower),
 	recoveryPart("past", Looks, scenario.PastLeads),
@@ -113,7 +113,7 @@ var dataChecks = []Part{
 	recoveryPart("rest", Asks, scenario.Rest),
 }
 
-// disasters exceed what a cluster survives, and each states its own outcome. A seed ends with one.
+// disasters exceed a cluster's fault tolerance. Each has its own outcome. A seed ends with one.
 var disasters = []Part{
 	weightedPart(8, "lost value", Strikes, scenario.LosesValue),
 	weightedPart(3, "stretches", Strikes, scenario.LosesStretches),
@@ -127,13 +127,13 @@ var disasters = []Part{
 // migrations run on clusters of their own.
 var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 
-// Parts are all that there are. The calm clients belong to another, which looks whether the plan
+// Parts lists all parts. The calm clients are run by another part, which checks whether the plan
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
 	steadyChecks, scenarios, dataChecks, disasters, migrations)
 
-// planNames are the words that plans may use.
+// planNames returns the names that plans may use.
 func planNames() (known plan.Names) {
 	for _, p := range Parts {
 		known.Parts = append(known.Parts, p.Name)
@@ -144,10 +144,10 @@ func planNames() (known plan.Names) {
 	return known
 }
 
-// ReadPlan reads a plan's text.
+// ReadPlan parses a plan.
 func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, planNames()) }
 
-// runParts does parts of the run one after the other, as far as it has them.
+// runParts runs the enabled parts in order.
 func (r *run) runParts(parts []Part) {
 	for _, p := range parts {
 		if r.Failure == nil && r.Clients.Plan.Has(p.Name) {

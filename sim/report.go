@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Line is the one line that a run is reported as.
+// Line returns the run's one-line summary.
 func (r *Result) Line() string {
 	result := "ok"
 	if r.Failure != nil {
@@ -21,7 +21,7 @@ func (r *Result) Line() string {
 		r.Seed, r.Fingerprint, r.Members, int64(r.Simulated.Seconds()), r.Events, r.Ops, r.World.Crashes, r.Counts.Partitions, result)
 }
 
-// NeverStruck lists the kinds of faults that have not struck. The fixed set of seeds has all.
+// NeverStruck returns the kinds of faults that were never injected. The fixed seeds inject all.
 func (t *Totals) NeverStruck() (never []string) {
 	for _, name := range planNames().Faults {
 		if t.Counts.Struck[name] == 0 {
@@ -31,16 +31,17 @@ func (t *Totals) NeverStruck() (never []string) {
 	return never
 }
 
-// Totals add up what many runs reached.
+// Totals sums the results of many runs.
 type Totals struct {
 	Runs, Failed                                                         uint64
 	WithCrashes, WithPartitions, WithTornWrites, WithInstalled, WithFull uint64 // runs that had any
-	WithChanges                                                          uint64 // runs in which members were added, promoted, moved or removed
-	Events, Ops                                                          uint64
-	SimulatedSeconds                                                     uint64
-	World                                                                world.Counts
-	Counts                                                               counts.Counts
-	Marks                                                                Marks
+	// runs with membership changes
+	WithChanges      uint64
+	Events, Ops      uint64
+	SimulatedSeconds uint64
+	World            world.Counts
+	Counts           counts.Counts
+	Marks            Marks
 }
 
 // Add adds one run.
@@ -96,8 +97,9 @@ func (t *Totals) Exemptions(reasons bool) (all []string) {
 // MissedFloors describes the checks that gave too few verdicts. It needs 500 runs or more.
 func (t *Totals) MissedFloors() []string { return verdict.Missed(&t.Counts, t.Runs) }
 
-// FirstDifference compares two traces. It returns the number of the first line, not counting remarks, in which they part, with the
-// two lines (empty: that trace has ended); 0 if they are equal.
+// FirstDifference compares two traces, ignoring comments. It returns the number of the first
+// differing line, or 0 if they are equal, and both lines. An empty line means that its trace has
+// ended.
 func FirstDifference(a, b io.Reader) (at int, lineA, lineB string, err error) {
 	sa, sb := bufio.NewScanner(a), bufio.NewScanner(b)
 	next := func(s *bufio.Scanner) (string, bool) {

@@ -1,11 +1,11 @@
-// Package sim runs a whole cluster in a simulated world: members as production has them, clients,
-// faults, and checks of every promise. One seed picks the set-up and everything that happens; the same
-// seed gives the same run to the byte, on every platform.
+// Package sim runs a whole cluster in a simulated world: production's members, clients, faults, and
+// checks of every invariant. One seed decides the setup and every event, and gives an identical run
+// on every platform.
 //
-// This package has the course of a run, and its result. DESIGN.md is the tour of those below it.
+// This package has the phases of a run, and its result. DESIGN.md describes the packages below it.
 //
-// Concurrency: a run takes place on the caller's goroutine. It replaces crypto/rand.Reader while it
-// lasts, as raft draws election timeouts from there. So parallel runs are processes.
+// Concurrency: a run uses the caller's goroutine. It temporarily replaces crypto/rand.Reader, from
+// which Raft draws election timeouts, so parallel runs need separate processes.
 package sim
 
 import (
@@ -31,28 +31,29 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Options say what to run.
+// Options configures a run.
 type Options struct {
 	Seed uint64
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
-	// Mixed has the run begin with members of two builds, also where the seed does not say so.
+	// Mixed starts the run with members of two builds, regardless of the seed.
 	Mixed bool
-	// Story, if not nil, gets all that happens, for a person. That costs a lot. A run that has a story or a trace can explain its failure.
+	// Story, if not nil, receives the readable log, which is expensive. A run with a story or a
+	// trace can explain its failure.
 	Story io.Writer
-	// Without names a promise that is not held. So one can see whether another one notices the same bug.
+	// Without names an invariant to ignore, to see whether another one catches the same bug.
 	Without string
-	// Plan, if not nil, decides in the place of Seed.
+	// Plan, if not nil, is used instead of Seed.
 	Plan *plan.Plan
-	// StopAt is the event before which a debugger stops; 0: none.
+	// StopAt is the event before which a debugger stops, or 0.
 	StopAt uint64
-	// Noted has the run note its choices (Result.Noted).
+	// Noted records the run's choices in Result.Noted.
 	Noted bool
 	// Timeline fills Result.Timeline. It does not change the run.
 	Timeline bool
 }
 
-// Result is what came of a run.
+// Result is the outcome of a run.
 type Result struct {
 	Seed        uint64
 	Fingerprint uint64
@@ -67,18 +68,18 @@ type Result struct {
 	// Marks are the names of the marks that the run has reached (see package mark).
 	Marks   []string
 	Failure *cluster.Failure
-	// Story is the window around the failure, of a run that tells a story.
+	// Story is the log around the failure, if the run recorded one.
 	Story string
 	// Timeline is the run on one screen: setup, main events, checks and verdict.
 	Timeline string `json:"-"`
-	// Plan is what the run has followed; nil: a seed has decided. Noted are its choices, if that
-	// was wanted: who follows them gets the same run again.
+	// Plan is the plan that the run followed, or nil for a seed. Noted, if requested, is a plan
+	// that reproduces the run.
 	Plan, Noted *plan.Plan `json:"-"`
-	// Picture draws the history that porcupine found wrong; nil if there is none.
+	// Picture visualizes the history that porcupine rejected. It is nil otherwise.
 	Picture func(io.Writer) error `json:"-"`
 }
 
-// run is one that a seed or a plan directs.
+// run is a simulation directed by a seed or a plan.
 type run struct {
 	*scenario.Run
 	mixed    bool               // Options.Mixed
@@ -150,7 +151,7 @@ func (o *Options) setup() (setup.Setup, error) {
 	return s, err
 }
 
-// writeOutputs writes the trace and the story, where they are wanted.
+// writeOutputs writes the trace and the story, if requested.
 func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 	if tracer != nil {
 		if err := tracer.Flush(); err != nil {
@@ -165,7 +166,7 @@ func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 	}
 }
 
-// runPhases is the course of a run. DESIGN.md explains its phases.
+// runPhases runs the phases that DESIGN.md explains.
 func (r *run) runPhases() {
 	r.runParts(bootstrapFaults)
 	fault.StartFounders(r.Faults)
@@ -208,7 +209,7 @@ func (r *run) injectFaults() {
 	}
 }
 
-// ReadPlanFile is ReadPlan for a file. The commands in the story of a failure name that file.
+// ReadPlanFile is ReadPlan for a file. The commands in a failure report name that file.
 func ReadPlanFile(path string) (*plan.Plan, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // Running is a call of Simulate as another goroutine may see it. A run cannot report its own
 // endless loop.
 type Running struct {
-	result Result // only what names the run
+	result Result // only the fields that identify the run
 	world  *world.World
 }
 
@@ -19,7 +19,7 @@ var current atomic.Pointer[Running]
 // Current returns the run in progress, or nil.
 func Current() *Running { return current.Load() }
 
-// Event returns the number of the event that has begun last.
+// Event returns the number of the most recently started event.
 func (r *Running) Event() uint64 { return r.world.Count() }
 
 // Debug returns the command that stops in a debugger before an event.

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// CalendarBegins is the true time of day at which a run begins: an odd one.
+// CalendarBegins is the true wall-clock time at the start of a run. It is deliberately not round.
 var CalendarBegins = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
 
-// calendar is a machine's wall clock. It keeps all its steps, so that the checks can tell when it
-// showed a date.
+// calendar is a host's wall clock. It records all its steps, so that checks can find when it showed
+// a date.
 type calendar struct {
 	cluster *Cluster
 	steps   []clockStep // in order; the first is at time 0
 }
 
-// clockStep says that a wall clock is ahead by offset, from the true time at on.
+// clockStep records that a wall clock is ahead by offset, from the true time at.
 type clockStep struct{ at, offset time.Duration }
 
 // Date implements port.Calendar.
@@ -46,7 +46,7 @@ func (s *Seat) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
 	return 0, false
 }
 
-// ClockSpread bounds by how much a seat's wall clock can get an age wrong.
+// ClockSpread returns the maximum error of a duration measured on the seat's wall clock.
 func (s *Seat) ClockSpread() time.Duration {
 	var lo, hi time.Duration
 	for _, step := range s.calendar.steps {
@@ -57,7 +57,7 @@ func (s *Seat) ClockSpread() time.Duration {
 }
 
 // LatestDate returns the latest date that any wall clock has shown. Retention by age may delete
-// what is old by that date.
+// data that is old as of that date.
 func (c *Cluster) LatestDate() time.Time {
 	latest := c.latestDate
 	for _, s := range c.Seats {

@@ -1,8 +1,8 @@
-// Package cluster is the members of a simulated run: it starts them as production does, crashes
-// them, and follows who belongs to the cluster. It knows neither faults nor clients, and holds
-// members to one promise only: none ends without an Excuse. All else listens to its Hooks.
+// Package cluster runs the members of a simulation. It starts them as production does, crashes
+// them, and tracks the membership. It knows neither faults nor clients. Its main invariant is that
+// no member exits without an Excuse. Other packages observe it through Hooks.
 //
-// Concurrency: all of it takes place on one goroutine.
+// Concurrency: everything runs on one goroutine.
 package cluster
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Cluster is the members of one run, in their world.
+// Cluster holds the members of one run, and their world.
 type Cluster struct {
 	Setup  setup.Setup
 	World  *world.World
@@ -33,45 +33,46 @@ type Cluster struct {
 	Counts counts.Counts
 	// Effects are the reversible faults that are active.
 	Effects *effect.Table
-	// Bucket is where the members ship their log; nil: they don't.
+	// Bucket receives the continuous backup. It is nil without one.
 	Bucket *world.Bucket
-	// Seats are those of all members that there ever were, in the order in which they came.
+	// Seats has all past and present members, in order of addition.
 	Seats []*Seat
 	On    Hooks
-	// Excuses are the reasons for which a member may end, or refuse to start.
+	// Excuses are the permitted reasons for a member to exit or refuse to start.
 	Excuses []Excuse
 
-	// Rosters are the voters and learners after each entry, as members have told them.
+	// Rosters are the voters and learners after each entry, as the members report them.
 	Rosters replicas.Members
-	// Members are the present ones. They are known only where they may change.
+	// Members is the current member list. It is set only after AllowChanges.
 	Members       []statemachine.MemberInfo
-	latestMembers []statemachine.MemberInfo // the same, also while they may not change
-	changeRNG     *prng.Source              // draws when new members start; nil: the members stay
+	latestMembers []statemachine.MemberInfo // like Members, but always set
+	changeRNG     *prng.Source              // draws when new members start; nil before AllowChanges
 
-	// Healed says that trouble is over, and Judging that the whole run is.
+	// Healed is set when the faults have healed, and Judging during the final checks.
 	Healed, Judging bool
-	// ByHand has a person start members: none starts by itself.
+	// ByHand disables automatic starts: a person starts the members.
 	ByHand bool
-	// Until is when the run is broken off; 0: it takes its course.
+	// Until, if not 0, is when the run is aborted.
 	Until time.Duration
-	// Without names a promise that is not held.
+	// Without names an invariant that is not enforced.
 	Without string
-	// Failure is the first one; nil: all promises are kept so far.
+	// Failure is the first violation of an invariant, or nil.
 	Failure *Failure
 
-	// WrongClocks says that a wall clock has been wrong at some time.
+	// WrongClocks is set once any wall clock has been wrong.
 	WrongClocks bool
 	latestDate  time.Time // LatestDate, as of the last step of a wall clock
 
-	// rival is the second history on this one's hosts, and origin the reverse. Mostly both are nil.
+	// rival is a second cluster history on these hosts, and origin points back. Both are usually
+	// nil.
 	rival, origin *Cluster
 
-	lastStamp    uint64            // the last one
-	nameReplacer *strings.Replacer // of members, for their ids
+	lastStamp    uint64
+	nameReplacer *strings.Replacer // replaces member ids by names
 }
 
-// New returns a cluster without members, so that listeners can join first. It takes over the source
-// from which raft draws.
+// New returns a cluster without members, so that listeners can register first. It replaces
+// crypto/rand.Reader, from which Raft draws.
 func New(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c := NewUnseeded(s, tracer)
 	rand.Reader = c.World.Draws(c.World.Stream("raft"))
@@ -93,24 +94,23 @@ func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	return c
 }
 
-// Now is the true time, in nanoseconds.
+// Now returns the true time, in nanoseconds.
 func (c *Cluster) Now() int64 { return int64(c.World.Now()) }
 
-// Stamp is the true time for what has an order: a little later than the last stamp, where that had
-// the same time.
+// Stamp returns a strictly increasing timestamp: the true time, or just after the previous stamp.
 func (c *Cluster) Stamp() uint64 {
 	c.lastStamp = max(c.lastStamp+1, uint64(c.Now()))
 	return c.lastStamp
 }
 
-// After has something befall the members in a while.
+// After calls fn after d, as a fault event.
 func (c *Cluster) After(d time.Duration, fn func()) { c.World.After(d, world.Fault, fn) }
 
-// EventsMost bounds a run; the longest have some hundred thousand.
+// EventsMost limits the events of a run. The longest have several hundred thousand.
 const EventsMost = 10_000_000
 
-// Advance lets the world go on until a time, or until a condition holds or the run has failed. It
-// says whether the condition came to hold.
+// Advance runs events until a time, until cond holds, or until the run fails. It reports whether
+// cond holds.
 func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 	for c.Failure == nil {
 		if cond != nil && cond() {
@@ -133,7 +133,7 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 	return false
 }
 
-// Leader returns the seat of a member that leads, as far as it knows; nil if there is none.
+// Leader returns the member that considers itself leader in the highest term, or nil.
 func (c *Cluster) Leader() (leader *Seat) {
 	var term uint64
 	for _, s := range c.Seats {
@@ -146,19 +146,19 @@ func (c *Cluster) Leader() (leader *Seat) {
 	return leader
 }
 
-// Present are the members that are not left out. Who was removed is no member.
+// Present returns the seats that are neither absent nor removed.
 func (c *Cluster) Present() []*Seat {
 	return slices.DeleteFunc(slices.Clone(c.Seats),
 		func(s *Seat) bool { return s.Absent || s.Removed })
 }
 
-// Voters are the seats of the members that count towards the quorum.
+// Voters returns the seats that count towards the quorum.
 func (c *Cluster) Voters() []*Seat {
 	return slices.DeleteFunc(slices.Clone(c.Seats),
 		func(s *Seat) bool { return s.Removed || s.Learner || s.Pending })
 }
 
-// StartAll starts everyone who is down and is to come back.
+// StartAll schedules a start of each member that is down and not absent.
 func (c *Cluster) StartAll() {
 	for _, s := range c.Seats {
 		if !s.Host.Up() && !s.Absent {
@@ -168,8 +168,8 @@ func (c *Cluster) StartAll() {
 	}
 }
 
-// SeatOf returns the seat that a plan names. Where that was changed there may be fewer members than
-// it names: then another one has the part.
+// SeatOf returns the seat that a plan names. An edited plan may name more members than exist, so
+// the number wraps around.
 func (c *Cluster) SeatOf(name string) (*Seat, error) {
 	number, ok := strings.CutPrefix(name, "m")
 	if !ok {
@@ -179,7 +179,7 @@ func (c *Cluster) SeatOf(name string) (*Seat, error) {
 	return c.Seats[int(n)%len(c.Seats)], err
 }
 
-// NameOf is the name of a member.
+// NameOf returns a member's name.
 func (c *Cluster) NameOf(id port.MemberID) string {
 	if s := c.seatOf(id); s != nil {
 		return s.Name
@@ -196,7 +196,7 @@ func (c *Cluster) seatOf(id port.MemberID) *Seat {
 	return nil
 }
 
-// Named puts the names that a run has for its members in the place of their ids.
+// Named replaces the member ids in text by names.
 func (c *Cluster) Named(text string) string {
 	if c.nameReplacer == nil {
 		var pairs []string

@@ -13,18 +13,19 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// Excuse is a reason for which a member may end, or refuse to start. Whoever brings that about adds
-// it to Cluster.Excuses. A wrong one hides bugs, so sim/internal/verdict lists them all.
+// Excuse is an exemption that lets a member exit or refuse to start. The code that causes the
+// failure adds it to Cluster.Excuses. A wrong one hides bugs, so sim/internal/verdict lists them
+// all.
 type Excuse struct {
-	// Why is its name in that list.
+	// Why is the exemption's name in that list.
 	Why string
-	// Applies is asked once for each failure, and may take note of it.
+	// Applies is called once per failure, and may record it.
 	Applies func(s *Seat, err error, starting bool) bool
-	// Exited, unless nil, takes the place of the next start, once the process has exited.
+	// Exited, if not nil, runs instead of the restart once the process has exited.
 	Exited func(*Seat)
 }
 
-// findExcuse finds the excuse for a failure; nil: there is none.
+// findExcuse returns the excuse for a failure, or nil.
 func (s *Seat) findExcuse(err error, starting bool) *Excuse {
 	for _, e := range s.Cluster.Excuses {
 		if (verdict.Exemption{Name: e.Why}).If(&s.Cluster.Counts, e.Applies(s, err, starting)) {
@@ -34,7 +35,7 @@ func (s *Seat) findExcuse(err error, starting bool) *Excuse {
 	return nil
 }
 
-// memberRemoved ends a member for good.
+// memberRemoved lets a removed member exit permanently.
 var memberRemoved = Excuse{
 	Why: verdict.Removed.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {
@@ -49,14 +50,15 @@ var memberRemoved = Excuse{
 	},
 }
 
-// memberMismatchPattern is what a start says where the members are not those that it was told of.
+// memberMismatchPattern matches the startup error for an --initial-cluster that differs from the
+// member list.
 var memberMismatchPattern = regexp.MustCompile(`error validating peerURLs|names no other member`)
 
-// initialClusterAdvicePattern is the way out that it names.
+// initialClusterAdvicePattern extracts the value that this error advises.
 var initialClusterAdvicePattern = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
 
 // mistakenForPredecessor reports whether a new member is refused as the removed one whose address
-// it has. With --repair-from-peers it takes a lagging peer's word for that, until one is current.
+// it has. With --repair-from-peers it believes a lagging peer, until one is current.
 func (s *Seat) mistakenForPredecessor(err error) bool {
 	if s.Starts > 0 || !errors.Is(err, node.ErrBootstrapped) {
 		return false
@@ -66,8 +68,8 @@ func (s *Seat) mistakenForPredecessor(err error) bool {
 	})
 }
 
-// peersUnavailable has a member try again that has to ask others who it is. That it comes in once all is
-// well is a promise of its own.
+// peersUnavailable lets a member retry a start that needs its identity from peers. A separate
+// invariant requires it to join after the faults heal.
 var peersUnavailable = Excuse{
 	Why: verdict.PeersUnavailable.Name,
 	Applies: func(s *Seat, err error, starting bool) bool {

@@ -10,22 +10,22 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Failure says which promise was broken, how, and what it is about.
+// Failure describes a violated invariant: Promise names it, and Story explains the violation.
 type Failure struct {
 	Promise string
 	Story   string
 	linearizability.Subject
 	Differences []linearizability.Difference
 
-	// The run found out at the time At, in the event Event, when its story had so many Lines.
+	// At, Event and Lines are the time, event number and story length at detection.
 	At    time.Duration
 	Event uint64
 	Lines int
-	// Judged: that was when all was over.
+	// Judged is set if the final checks detected it.
 	Judged bool
 }
 
-// Fail ends the run: the first failure counts.
+// Fail ends the run. Only the first failure is kept.
 func (c *Cluster) Fail(f *Failure) {
 	if c.origin != nil {
 		f.Story = "in the second history: " + f.Story
@@ -41,12 +41,12 @@ func (c *Cluster) Fail(f *Failure) {
 	}
 }
 
-// Failf is Fail for a failure that is about nobody in particular.
+// Failf is Fail for a failure without a subject.
 func (c *Cluster) Failf(invariant, format string, args ...any) {
 	c.Fail(&Failure{Promise: invariant, Story: fmt.Sprintf(format, args...)})
 }
 
-// Violated is Fail for what a check of package linearizability has found, if it has.
+// Violated calls Fail for a violation from package linearizability, unless v is nil.
 func (c *Cluster) Violated(v *linearizability.Violation) {
 	if v != nil {
 		c.Fail(&Failure{Promise: v.Promise, Story: v.Story, Subject: v.Subject,
@@ -54,7 +54,7 @@ func (c *Cluster) Violated(v *linearizability.Violation) {
 	}
 }
 
-// Guarded turns a panic into the failure of the run: a member that panics has a bug.
+// Guarded runs fn, and turns a panic into the run's failure.
 func (c *Cluster) Guarded(fn func()) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -65,7 +65,8 @@ func (c *Cluster) Guarded(fn func()) {
 	fn()
 }
 
-// String says how the promise was broken, and sets beside each other what a wrong answer said and what it had to say.
+// String describes the violation, with a table of the actual and expected fields of a wrong
+// response.
 func (f *Failure) String() string {
 	var b strings.Builder
 	b.WriteString(f.Story)
@@ -82,12 +83,12 @@ func (f *Failure) String() string {
 		}
 		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", d.Field, d.Got, d.Want, d.Why)
 	}
-	w.Flush() // into memory
+	w.Flush() // cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// Kind says what has failed, so that two failures with the same cause have the same: the promise,
-// and of a panic also where it was.
+// Kind returns a key that is equal for failures with the same cause: the invariant, and for a panic
+// its location.
 func (f *Failure) Kind() string {
 	if f.Promise != noPanic {
 		return f.Promise
@@ -97,13 +98,13 @@ func (f *Failure) Kind() string {
 	return f.Promise + ": " + location
 }
 
-// noPanic is the promise that nothing panics.
+// noPanic is the invariant that nothing panics.
 const noPanic = "no panic"
 
-// maxDifferences is how many fields of a wrong answer are told.
+// maxDifferences limits the reported fields of a wrong response.
 const maxDifferences = 12
 
-// Panicked is the failure of a member that panics: where it did, without what led there outside of detcd.
+// Panicked returns the failure for a panic, with detcd's frames of the stack trace.
 func (c *Cluster) Panicked(p any) *Failure {
 	var b strings.Builder
 	subject := "the checks panic"
@@ -117,7 +118,7 @@ func (c *Cluster) Panicked(p any) *Failure {
 	for shown := 0; shown < maxFrames; {
 		f, more := frames.Next()
 		if shown > 0 && strings.HasPrefix(f.Function, module+"sim/world.") {
-			break // how the event came to the member
+			break // omit the event dispatch
 		}
 		if panicking && strings.HasPrefix(f.Function, module) {
 			fmt.Fprintf(&b, "\n  %s  %s:%d", strings.TrimPrefix(f.Function, module),
@@ -134,6 +135,6 @@ func (c *Cluster) Panicked(p any) *Failure {
 
 const (
 	module = "github.com/detcd/detcd/"
-	// maxFrames is how many calls are told that led to a panic.
+	// maxFrames limits the reported stack frames of a panic.
 	maxFrames = 12
 )

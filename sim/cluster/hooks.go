@@ -5,49 +5,49 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Hooks are how checks, clients, faults and stories learn what happens to members. Listeners are
-// told in the order in which they were added. Where two of them draw or schedule, that order is
-// part of the fingerprint.
+// Hooks notify checks, clients, faults and stories of the members' events. Listeners run in order
+// of registration. If two of them draw or schedule, that order is part of the fingerprint.
 type Hooks struct {
 	// Stepped follows each event.
 	Stepped hook[func()]
 	// Recovered follows each liveness check that passes: the members serve, and their states match.
 	Recovered hook[func()]
 
-	// Seated is told of each new seat, and Removed of each member that belongs to the cluster no
-	// more. Reconfigured follows each change of the members, as each member applies it.
+	// Seated reports each new seat, and Removed each removed member. Reconfigured follows each
+	// membership change, as each member applies it.
 	Seated, Removed hook[func(*Seat)]
 	Reconfigured    hook[func(*Process, Change)]
 
-	// Starting comes before anything else of a start. Wiring may wrap the member's ports.
+	// Starting runs first in a start. Wiring may wrap the member's ports.
 	Starting hook[func(*Seat)]
 	Wiring   hook[func(*Process, *node.Ports)]
-	// Opening may open the member itself, to judge how that goes. If it says that the member has
-	// refused to start, all that follows is its matter.
+	// Opening may open the member itself, to check the outcome. If it returns true, the member has
+	// refused to start, and the listener handles the consequences.
 	Opening hook[func(s *Seat, open func() error) (refused bool)]
 	Refused hook[func(*Seat, error)]
 	Started hook[func(*Process)]
 	Failed  hook[func(*Process, error)]
-	// Crashing sees the disks before they lose what was not synced, and Crashed after that.
+	// Crashing runs before the disks lose unsynced data, and Crashed afterwards.
 	Crashing, Crashed hook[func(*Seat)]
 
-	// Sending may keep a message from leaving. Then no later listener sees it.
+	// Sending may intercept a message. Later listeners then do not see it.
 	Sending hook[func(Message) (kept bool)]
 	Sent    hook[func(Message)]
-	// Peers sees whom a member tells the network of.
+	// Peers reports each call of SetPeers.
 	Peers hook[func(*Process, []port.Peer)]
-	// Greeted sees a peer's handshake arrive.
+	// Greeted reports a peer's handshake.
 	Greeted hook[func(*Process, port.MemberID)]
-	// Receiving returns what the member is to take the message for.
+	// Receiving returns the payload to deliver, which it may replace.
 	Receiving hook[func(p *Process, from port.MemberID, payload []byte) []byte]
 
-	// TurnEnding comes before the member ends a turn. TurnEnded follows, and says whether it has
-	// called the member, so that another turn must be ended.
+	// TurnEnding runs before the member ends a turn. TurnEnded follows, and reports whether it has
+	// called the member, which then needs another turn.
 	TurnEnding hook[func(*Process)]
 	TurnEnded  hook[func(*Process) (again bool)]
 
-	// The rest is what members tell their node.Observer. Nobody is told of entries and states from
-	// Seat.WrongFrom on. RoleChanged finds the former role in the process; Elected comes before it.
+	// The remaining hooks forward node.Observer. Entries and states are not reported once
+	// Seat.WrongFrom is set. RoleChanged finds the previous role in the process, and Elected runs
+	// before it.
 	Writing            hook[func(p *Process, first, last uint64, durable bool)]
 	Committed          hook[func(*Process, node.LogEntry)]
 	Applied, Installed hook[func(*Process, node.StateMark)]
@@ -76,13 +76,13 @@ func notify2[T, U any](h hook[func(T, U)], a T, b U) {
 	}
 }
 
-// locals are what listeners keep of a seat or a process, by type; looked up, never ranged.
+// locals holds the listeners' state for a seat or process, by type. It is never iterated.
 type locals struct{ byType map[any]any }
 
 func (l *locals) localState() *locals { return l }
 
-// Local returns what a listener keeps of a seat, or of a process. It begins as the zero value. With
-// a type that its package does not export, nobody else can touch it.
+// Local returns a listener's state for a seat or process, initially the zero value. An unexported T
+// keeps the state private to its package.
 func Local[T any](owner interface{ localState() *locals }) *T {
 	l := owner.localState()
 	value, ok := l.byType[(*T)(nil)].(*T)

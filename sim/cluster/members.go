@@ -12,10 +12,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// A new member is started once its addition is in the state of some member, a while later. A
-// removed one goes on until it finds out by itself.
+// A new member starts some time after any member has applied its addition. A removed member runs
+// until it learns of its removal.
 
-// AddSeats makes the seats of the founders. None of them is started.
+// AddSeats creates the seats of the initial members, without starting them.
 func (c *Cluster) AddSeats() {
 	for i, p := range c.Setup.Node.Bootstrap {
 		c.newSeat(p, c.Setup.Drift[i])
@@ -47,24 +47,24 @@ func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 	return s
 }
 
-// AllowChanges has the run follow the members' coming and going from now on.
+// AllowChanges makes the run track membership changes from now on.
 func (c *Cluster) AllowChanges() {
 	if c.changeRNG == nil {
-		c.Setup.Publishing = true // else no voter could be added after the first
+		c.Setup.Publishing = true // otherwise no second voter could be added
 		c.changeRNG = c.World.Stream("turnover")
 		c.Members = c.latestMembers
 	}
 }
 
-// MembersChange says whether members may come and go.
+// MembersChange reports whether AllowChanges was called.
 func (c *Cluster) MembersChange() bool { return c.changeRNG != nil }
 
-// Change is a change of the members, as one of them applies it.
+// Change is a membership change, as one member applies it.
 type Change struct {
 	node.Configuration
-	// Before is the newest roster that was known, and Now the one that this change makes.
+	// Before is the newest roster known so far, and Now the result of this change.
 	Before, Now replicas.Roster
-	// Newest says that no member has applied it, or a later one, before.
+	// Newest is set if no member has applied this change, or a later one, before.
 	Newest bool
 }
 
@@ -105,13 +105,13 @@ func (p observer) Reconfigured(config node.Configuration) {
 	notify2(c.On.Reconfigured, p.Process, change)
 }
 
-// syncSeats gives new members a seat, and takes notice of those who are members no more.
+// syncSeats creates seats for new members, and marks removed ones.
 func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
 	c.Members = members
 	for _, s := range c.Seats {
 		id := uint64(s.Peer.ID)
 		at := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
-		// The first entries add one founder after the other.
+		// The first entries add the initial members one by one.
 		wasMember := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
 		if at < 0 && !s.Removed && wasMember {
 			s.Removed = true
@@ -129,7 +129,7 @@ func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
 	}
 }
 
-// scheduleDial has a removed member call the others, until it has found out.
+// scheduleDial makes a removed member dial its peers every second, until it learns of its removal.
 func (s *Seat) scheduleDial() {
 	s.Cluster.After(time.Second, func() {
 		if !s.Gone {
@@ -141,7 +141,7 @@ func (s *Seat) scheduleDial() {
 	})
 }
 
-// addMember makes a seat for a new member, and starts it some time later.
+// addMember creates a seat for a new member, and schedules its start.
 func (c *Cluster) addMember(m statemachine.MemberInfo) {
 	peer := node.Peer{
 		ID:       port.MemberID(m.ID),

@@ -5,7 +5,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Message is one that a member sends to another.
+// Message is a message between members.
 type Message struct {
 	From    *Process
 	To      port.MemberID
@@ -14,10 +14,10 @@ type Message struct {
 	net     *world.Door
 }
 
-// Send sends the message past all listeners. If its sender has crashed since, it is lost.
+// Send sends the message, bypassing all listeners. It is lost if its sender has crashed since.
 func (m Message) Send() { m.net.Send(m.To, m.Class, m.Payload) }
 
-// network takes a member's messages to the world, unless a listener keeps them.
+// network passes a member's messages to the world, unless a listener intercepts them.
 type network struct {
 	*world.Door
 	process *Process

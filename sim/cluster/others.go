@@ -13,20 +13,20 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// A start reaches other members by their addresses, unless the network is cut between them. It sees
-// at once what they know; a wish to be replaced takes its time.
+// A starting member reaches its peers by address, unless they are partitioned. Queries return
+// immediately, but a replacement request takes simulated time.
 
 var (
 	errNoResponse   = errors.New("nobody answers")
 	errStartTimeout = errors.New("its operator has waited long enough")
 )
 
-// hasPeerURL says whether an address is the member's first one, or the one that it was moved to.
+// hasPeerURL reports whether url is one of the member's initial or updated peer URLs.
 func (s *Seat) hasPeerURL(url string) bool {
 	return !s.Removed && slices.Contains(s.listedURLs, url) || slices.Contains(s.Peer.PeerURLs, url)
 }
 
-// processAt returns the member that answers at an address; nil: none does.
+// processAt returns the reachable process at an address, or nil.
 func (b *startAttempt) processAt(url string) *Process {
 	s, net := b.seat, b.seat.Cluster.World.Net()
 	for _, o := range slices.Backward(s.Cluster.Seats) {
@@ -38,7 +38,7 @@ func (b *startAttempt) processAt(url string) *Process {
 	return nil
 }
 
-// Prepare implements boot.Others, and so do the next ones.
+// Prepare implements boot.Others, as do the following methods.
 func (b *startAttempt) Prepare() error { return nil }
 
 func (b *startAttempt) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
@@ -96,8 +96,8 @@ func (b *startAttempt) Wait(d time.Duration) error {
 
 func (b *startAttempt) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
 
-// checkNeedsRepair fails the run if a start asks to replace a member whose data is intact. It may
-// ask about a removed predecessor at its address, which a lagging peer still lists.
+// checkNeedsRepair fails the run if a start requests the replacement of an intact member. It may
+// name a removed predecessor at its address, which a lagging peer still lists.
 func (b *startAttempt) checkNeedsRepair(old port.MemberID) {
 	s, c := b.seat, b.seat.Cluster
 	replaced := c.seatOf(old)
@@ -112,8 +112,8 @@ func (b *startAttempt) checkNeedsRepair(old port.MemberID) {
 		"%s asks to replace %s, whose data is intact", s.Name, replaced.Name)
 }
 
-// checkReplaced holds an answer to its word: the old member belongs to the cluster no more, and there
-// is a new one at its place, or was.
+// checkReplaced verifies a successful replacement: the old member is removed, and another member
+// has or had its address.
 func (c *Cluster) checkReplaced(old port.MemberID, urls []string) {
 	isSuccessor := func(s *Seat) bool { return s.Peer.ID != old && slices.ContainsFunc(urls, s.hasPeerURL) }
 	if !c.seatOf(old).Removed || !slices.ContainsFunc(c.Seats, isSuccessor) {

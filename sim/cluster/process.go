@@ -8,30 +8,30 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Process is a member in one life.
+// Process is a member from one start to its exit or crash.
 type Process struct {
 	locals
 	Seat   *Seat
 	Member *node.Member
 	Role   node.Role
 	Term   uint64
-	// Failed says that the member has stopped for an error. Its process is about to exit.
+	// Failed is set if the member has stopped with an error, and is about to exit.
 	Failed bool
-	// Published is the life whose addresses the member has published; 0: none yet.
+	// Published is the incarnation whose client URLs the member has published, or 0.
 	Published int
 
-	start      *boot.Start // nil: a tool applies the log
-	repairDone bool        // a repair is finished, or there is none
+	start      *boot.Start // nil if an offline tool applies the log
+	repairDone bool        // also set if there was no repair
 }
 
-// Gone tells the member, in a turn, that the process of another one has ended.
+// Gone notifies the member, in a turn, that a peer's process has exited.
 func (p *Process) Gone(peer port.MemberID) {
 	c := p.Seat.Cluster
 	c.Story.Say("%s finds that the process of %s has ended", p.Seat.Name, c.NameOf(peer))
 	p.Member.Gone(peer)
 }
 
-// processAdapter takes the host's events to the member.
+// processAdapter passes the host's events to the member.
 type processAdapter struct{ *Process }
 
 // Receive implements world.Process.
@@ -72,7 +72,7 @@ func (p processAdapter) EndTurn() {
 	p.finishRepair()
 }
 
-// observer takes what the member tells to the listeners.
+// observer forwards the member's notifications to the hooks.
 type observer struct{ *Process }
 
 // Writing implements node.Observer.
@@ -102,7 +102,8 @@ func (p observer) Installed(s node.StateMark) {
 }
 
 func (p observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
-	if s.Index > p.Seat.maxApplied+1 { // the member may have ended just as it installed a snapshot
+	// the member may have crashed just as it installed a snapshot
+	if s.Index > p.Seat.maxApplied+1 {
 		p.Seat.Installed = max(p.Seat.Installed, s.Index-1)
 	}
 	p.Seat.maxApplied = max(p.Seat.maxApplied, s.Index)

@@ -1,10 +1,10 @@
 package cluster
 
-// A second history has the same cluster id and member ids as the first, but other entries at the
-// same indexes. So it is a Cluster of its own, with its own hooks and checks, on the same hosts.
+// A second cluster history has the same cluster and member ids as the first, but different entries.
+// So it is a separate Cluster, with its own hooks and checks, on the same hosts.
 
-// NewRival returns a cluster without seats that shares this one's world, ids and story. Its failures
-// are this one's. It has no faults, and no bucket.
+// NewRival returns a second cluster history without seats. It shares c's world, ids and story, and
+// reports failures to c. It has no faults or bucket.
 func (c *Cluster) NewRival() *Cluster {
 	c.rival = &Cluster{
 		Setup:   c.Setup,
@@ -17,8 +17,8 @@ func (c *Cluster) NewRival() *Cluster {
 	return c.rival
 }
 
-// Occupy wipes the machine of an initial member of the original cluster, which is then gone for
-// good. It returns a seat of this rival on that machine, with the flags of the very first start.
+// Occupy retires an initial member of the original cluster, and wipes its host. It returns a seat
+// of this rival on that host, with the initial flags.
 func (c *Cluster) Occupy(old *Seat) *Seat {
 	s := c.Adopt(old)
 	s.Host.Wipe()
@@ -44,7 +44,7 @@ func (c *Cluster) Adopt(old *Seat) *Seat {
 	return s
 }
 
-// occupant returns the process that runs on a seat's machine, in either history, or nil.
+// occupant returns the process on a seat's host, in either cluster history, or nil.
 func (s *Seat) occupant() *Process {
 	if rival := s.Cluster.rival; rival != nil && s.Gone {
 		if o := rival.seatOf(s.Peer.ID); o != nil {

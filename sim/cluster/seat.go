@@ -16,84 +16,83 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Seat is one member's place in the cluster, over all its lives.
+// Seat is a simulated member across all its restarts.
 type Seat struct {
 	locals
 	Cluster *Cluster
 	Peer    node.Peer
 	Name    string
 	Host    *world.Host
-	// Flags are those of its next start.
+	// Flags are used for the next start.
 	Flags boot.Flags
-	// Process is the member while it lives; nil in between.
+	// Process is the running member, or nil.
 	Process *Process
-	// Starts counts its lives.
+	// Starts counts the member's processes.
 	Starts int
-	// StartPlanned says that somebody will start it, so StartSoon does not.
+	// StartPlanned is set if a start is already arranged, so StartSoon does nothing.
 	StartPlanned bool
-	// Stopping: it was asked to stop. Absent: it is to stay down.
+	// Stopping is set after a request to stop. Absent keeps the member down.
 	Stopping, Absent bool
-	// Reads is the newest format version that its build reads; 0: all.
+	// Reads is the newest format version that its build reads, or 0 for all.
 	Reads format.Version
 
-	// Joins are the members that it is told of at each start; nil: it has founded the cluster.
+	// Joins are the peers that it is given at each start. It is nil for an initial member.
 	Joins []node.Peer
-	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
+	// Learner and Removed follow the newest applied membership. Gone is set once the member has
+	// left permanently.
 	Learner, Removed, Gone bool
-	// Pending: it is a voter that does not count yet. Admitted: the state has recorded its disk.
+	// Pending marks a voter that does not count yet. Admitted is set once the state records its
+	// disk.
 	Pending, Admitted bool
 
 	Losses
-	// RefusalsAtStart are the Refusals before this life.
+	// RefusalsAtStart is the value of Refusals at the last start.
 	RefusalsAtStart uint64
 
 	calendar              calendar
-	pendingStart          *startAttempt   // the one that waits for other members; nil: none does
+	pendingStart          *startAttempt   // a start that is waiting for peers, or nil
 	listedURLs            []string        // its last peer URLs in the member list
-	advisedInitialCluster string          // the --initial-cluster that a refusal has named for the next start
-	crashRNG              *prng.Source    // draws where its host dies before the member is opened
-	isolations            []effect.Handle // those of Isolate
-	repairURLs            []string        // those for which it has asked to be replaced
+	advisedInitialCluster string          // the --initial-cluster that a refusal has advised
+	crashRNG              *prng.Source    // draws crash points before the member is opened
+	isolations            []effect.Handle // see Isolate
+	repairURLs            []string        // the URLs of its replacement requests
 	startRNG              *prng.Source    // draws when and how it starts
 	idRNG                 *prng.Source    // draws node.Config.Life
 }
 
-// Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
-// checks go by it.
+// Losses records the data that a member may lack or have wrong. Faults set it, and checks read it.
 type Losses struct {
-	// Began says that a member has applied an entry beyond those that found the cluster, from the
-	// present disks.
+	// Began is set once the member has applied an entry after the bootstrap, on its current disks.
 	Began bool
-	// PutBack puts back the disks that were taken away. It is nil where none were, or where a member
-	// has begun anew since, so that the old disks are worthless.
+	// PutBack restores the wiped disks. It is nil if there are none, or if the member has since
+	// started over, which makes them obsolete.
 	PutBack func()
-	// Until it has applied the entry LacksUpTo it lacks something that was committed, and until
-	// Behind something that it has acknowledged. 0: it does not.
+	// The member lacks committed entries until it applies index LacksUpTo, and entries that it has
+	// acknowledged until Behind. 0 means none.
 	LacksUpTo, Behind uint64
-	// MayBeDamaged: it has started in spite of damage, some of which may still be on its disks.
+	// MayBeDamaged is set if it has started despite damage, which may remain on its disks.
 	MayBeDamaged bool
-	// FatallyDamaged: a fault has damaged the disks so that no start can succeed.
+	// FatallyDamaged is set if the disks are so damaged that no start can succeed.
 	FatallyDamaged bool
-	// ValuesDamaged: values on its disk were damaged at some time.
+	// ValuesDamaged is set if its value files were ever damaged.
 	ValuesDamaged bool
-	// FoundDamage: a member has found damage on these disks.
+	// FoundDamage is set if a member has detected damage on these disks.
 	FoundDamage bool
-	// Installed is the last entry of the snapshot that it has taken over last. It has no log before.
+	// Installed is the index of the last snapshot that it installed. It has no earlier log.
 	Installed  uint64
-	maxApplied uint64 // the last entry that any of its runs has applied
-	// Closed keeps clients out. WrongFrom is the first entry that may be wrong here; 0: none.
+	maxApplied uint64 // the highest index applied by any of its processes
+	// Closed keeps clients out. WrongFrom is the first index at which its state may be wrong, or 0.
 	Closed    bool
 	WrongFrom uint64
 }
 
-// Unready says that the disks may hold less than their members have promised, or nothing yet.
+// Unready reports whether the disks may lack acknowledged data, or have no data yet.
 func (l *Losses) Unready() bool { return l.PutBack != nil || !l.Began || l.Behind > 0 }
 
-// DiskNames are those of the two disks on which a member's log and snapshots were when it last ran.
+// DiskNames are the disks that held a member's WAL and snapshots when it last ran.
 var DiskNames = []string{"wal", "snap"}
 
-// Lanes names the lanes of a member: the fields of its ports that are such. A life makes them in
-// this order.
+// Lanes names the lane fields of node.Ports. A process creates its lanes in this order.
 var Lanes = func() (names []string) {
 	for field := range reflect.TypeFor[node.Ports]().Fields() {
 		if field.Type == reflect.TypeFor[port.Lane]() {
@@ -106,10 +105,10 @@ var Lanes = func() (names []string) {
 // WALLane is the index of the lane that writes the WAL.
 var WALLane = slices.Index(Lanes, "WALLane")
 
-// String is the seat's name.
+// String returns the seat's name.
 func (s *Seat) String() string { return s.Name }
 
-// Config is what a life of the member is told, but for its number.
+// Config returns the member's configuration, without the per-process fields.
 func (s *Seat) Config() node.Config {
 	c := s.Cluster.Setup.Node
 	if c.ID, c.KnownFormat = s.Peer.ID, s.Reads; s.Joins != nil {
@@ -118,8 +117,8 @@ func (s *Seat) Config() node.Config {
 	return c
 }
 
-// ClientURLs are where clients find a member in one of its lives. Each has its own, as if the
-// member had been moved.
+// ClientURLs returns the client URLs of one incarnation. Each has its own, as if the member had
+// moved.
 func (s *Seat) ClientURLs(incarnation int) []string {
 	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, incarnation)}
 }
@@ -176,7 +175,7 @@ func (s *Seat) StartSoon() {
 	c.After(wait, func() { s.Start(!c.Healed) })
 }
 
-// StartAfter keeps a stopped member down for a time, and starts it then.
+// StartAfter keeps a stopped member down for d, and then starts it.
 func (s *Seat) StartAfter(d time.Duration) {
 	s.StartPlanned = true
 	s.Cluster.Effects.HoldDown(s.Host, func() { s.Start(false) }).For(d)
@@ -188,18 +187,17 @@ func (s *Seat) Restart(powerLoss bool) {
 	s.StartSoon()
 }
 
-// Retire stops the member for good.
+// Retire stops the member permanently.
 func (s *Seat) Retire() {
 	s.Gone = true
 	s.Absent = true
 	s.Crash(false)
 }
 
-// Stagger draws a time that is shorter than most, so that members don't start in the same moment.
+// Stagger draws a delay of up to limit, so that members do not start simultaneously.
 func (s *Seat) Stagger(limit time.Duration) time.Duration { return s.startRNG.Duration(0, limit) }
 
-// Crash ends the member's life at once. Without power, its disks lose what they please of what is
-// not synced.
+// Crash ends the member's process immediately. With powerLoss, its disks may lose unsynced data.
 func (s *Seat) Crash(powerLoss bool) {
 	if s.abortStart() {
 		s.StartSoon()
@@ -221,7 +219,7 @@ func (s *Seat) Crash(powerLoss bool) {
 	notify(c.On.Crashed, s)
 }
 
-// Resume lets a member go on that is held still, unless another life of it has begun since.
+// Resume resumes a paused member, unless it has restarted since epoch.
 func (s *Seat) Resume(epoch uint32) {
 	if s.Host.Paused() && s.Host.Epoch() == epoch {
 		s.Cluster.Story.Say("%s goes on", s.Name)
@@ -229,7 +227,7 @@ func (s *Seat) Resume(epoch uint32) {
 	}
 }
 
-// Isolate cuts a member off from all others, or ends that. Members that are added meanwhile reach it.
+// Isolate partitions a member from all others, or heals that. Members added meanwhile can reach it.
 func (s *Seat) Isolate(isolate bool) {
 	if isolate {
 		s.isolations = append(s.isolations, s.Cluster.Effects.Isolate(s.Host))
@@ -240,7 +238,7 @@ func (s *Seat) Isolate(isolate bool) {
 	s.isolations = s.isolations[:last]
 }
 
-// Refusals counts the operations that the member's disks have refused on demand.
+// Refusals returns the number of errors injected into the member's disks.
 func (s *Seat) Refusals() (n uint64) {
 	for _, name := range DiskNames {
 		n += s.Host.Disk(name).Hurts()
@@ -248,10 +246,10 @@ func (s *Seat) Refusals() (n uint64) {
 	return n
 }
 
-// Observer is for a tool that applies the member's log while it is down.
+// Observer returns an observer for an offline tool that applies the member's log.
 func (s *Seat) Observer() node.Observer { return observer{&Process{Seat: s}} }
 
-// Logger takes the member's log lines to the story.
+// Logger returns a logger that writes to the story.
 func (s *Seat) Logger() port.Logger { return logger{s} }
 
 type logger struct{ *Seat }

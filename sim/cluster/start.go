@@ -18,43 +18,43 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// startAttempt is one start of a member, as a server makes it: package boot finds out who the member is,
-// from its directory, its flags or the others, and then opens it. boot's calls block. So the first
-// part is a coroutine, which events resume. Its host counts as down until the second.
+// startAttempt starts a member as a server does: package boot determines its identity from its
+// directory, flags or peers, and then opens it. boot's calls block, so the first step is a
+// coroutine that events resume. The host counts as down until the second step.
 type startAttempt struct {
 	boot.Start
 	seat     *Seat
 	mayCrash bool
-	damage   error         // why the start before it has failed, or nil
-	deadline time.Duration // when its operator gives up
+	damage   error         // the error of the previous start, or nil
+	deadline time.Duration // when the operator gives up
 
 	resume, stop func()
 	yield        func(struct{}) bool
 }
 
-// startTimeout is how long an operator looks at a start that waits for others.
+// startTimeout is how long an operator lets a start wait for peers.
 const startTimeout = 10 * time.Second
 
-// Start starts the member. With mayCrash its host may die in the middle of the start. Where that
-// happens, or the start is refused, another one follows later.
+// Start starts the member. With mayCrash, its host may crash during the start. A crashed or refused
+// start is retried later.
 func (s *Seat) Start(mayCrash bool) { s.beginStart(mayCrash, s.startFlags(s.Flags), nil) }
 
-// Repair starts the member once with --repair-from-peers, and with flags that name the members of
-// today. damage is why the last start was refused; nil: it has found no data.
+// Repair starts the member once with --repair-from-peers and the current member list. damage is the
+// error of the last start, or nil if that found no data.
 func (s *Seat) Repair(damage error) {
 	f := s.Flags
 	f.RepairFromPeers, f.JoinExisting = true, true
 	s.beginStart(!s.Cluster.Healed, s.startFlags(f), damage)
 }
 
-// startFlags names the members of today, for one who joins.
+// startFlags returns f, with the current member list if the member joins an existing cluster.
 func (s *Seat) startFlags(f boot.Flags) boot.Flags {
 	if !f.JoinExisting && s.Joins == nil {
-		return f // it names the initial members
+		return f // f lists the initial members
 	}
 	ownURLs := s.Peer.PeerURLs
 	if s.listedURLs != nil {
-		ownURLs = s.listedURLs // also after a repair that was interrupted
+		ownURLs = s.listedURLs // also after an interrupted repair
 	}
 	peers := []node.Peer{{Name: s.Name, PeerURLs: ownURLs}}
 	if s.Cluster.Members == nil { // the members never change, but their addresses may
@@ -78,12 +78,12 @@ func (s *Seat) startFlags(f boot.Flags) boot.Flags {
 	return f
 }
 
-// hasMoved reports whether the member list has other URLs for a seat than its first flags.
+// hasMoved reports whether a seat's URLs in the member list differ from its flags.
 func (s *Seat) hasMoved() bool {
 	return s.listedURLs != nil && !slices.Equal(s.listedURLs, s.Flags.AdvertisePeerURLs)
 }
 
-// initialFlags are those that a new seat has.
+// initialFlags returns the flags of a new seat.
 func (s *Seat) initialFlags() boot.Flags {
 	return boot.Flags{Name: s.Name, DataDir: filepath.FromSlash("/data"), Patience: 2 * time.Second,
 		AdvertisePeerURLs: s.Peer.PeerURLs, InitialClusterToken: setup.ClusterToken,
@@ -105,11 +105,11 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
 }
 
-// OpenDir opens the data directory that the flags name. anew is datadir.Options.Anew.
+// OpenDir opens the data directory that the flags name. fresh is datadir.Options.Anew.
 func (s *Seat) OpenDir(fresh bool) (*datadir.Dir, error) {
 	return datadir.Open(s.Host.Tree(), s.Flags.DataDir, datadir.Options{
 		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, Anew: fresh,
-		// nobody else works here
+		// No other process uses the directory.
 		Lock: func(string) error { return nil }, Unlock: func() error { return nil },
 	})
 }
@@ -182,7 +182,7 @@ func (s *Seat) claimAddress() bool {
 	return true
 }
 
-// abortStart ends a start that waits for others, if there is one.
+// abortStart stops a start that is waiting for peers, and reports whether there was one.
 func (s *Seat) abortStart() bool {
 	b := s.pendingStart
 	if s.pendingStart = nil; b != nil {
@@ -191,14 +191,14 @@ func (s *Seat) abortStart() bool {
 	return b != nil
 }
 
-// Close ends what a run has left.
+// Close stops the coroutines of pending starts.
 func (c *Cluster) Close() {
 	for _, s := range c.Seats {
 		s.abortStart()
 	}
 }
 
-// handleIdentity goes on when boot has found out who the member is, or why it can't.
+// handleIdentity continues a start after boot has determined the member's identity, or has failed.
 func (b *startAttempt) handleIdentity(identity boot.Identity, alive bool, err error) {
 	s, c := b.seat, b.seat.Cluster
 	switch {
@@ -218,7 +218,7 @@ func (b *startAttempt) handleIdentity(identity boot.Identity, alive bool, err er
 		s.StartSoon()
 	default:
 		if s.Joins != nil {
-			s.Joins = append([]node.Peer{}, identity.Joins...) // none, if its note was lost
+			s.Joins = append([]node.Peer{}, identity.Joins...) // empty if its record was lost
 		}
 		b.open(identity)
 	}
@@ -230,12 +230,12 @@ func (b *startAttempt) hasOwnWAL() bool {
 	return err == nil && id.Member == uint64(b.seat.Peer.ID)
 }
 
-// handOverTo is told that the seat's machine has come to be another member's: by a repair, or as that
-// one was added at its address. A seat is one member's, so the files go to the other one's host.
+// handOverTo handles a host that now belongs to member id, after a repair or an addition at its
+// address. A seat stands for one member id, so the files are copied to the successor's host.
 func (s *Seat) handOverTo(id port.MemberID) {
 	c := s.Cluster
 	c.Story.Say("%s finds that it is to be %s", s.Name, c.NameOf(id))
-	if !s.Removed { // whom it has asked lags
+	if !s.Removed { // the peer that responded lags
 		s.StartSoon()
 		return
 	}
@@ -247,7 +247,8 @@ func (s *Seat) handOverTo(id port.MemberID) {
 	successor.abortStart()
 	successor.Host.Wipe()
 	successor.Flags.DataDir, successor.Flags.WALDir = s.Flags.DataDir, s.Flags.WALDir
-	successor.Flags.RepairFromPeers = successor.crashRNG.Permille(300) // nobody has dropped the flag
+	// the operator has left the flag in place
+	successor.Flags.RepairFromPeers = successor.crashRNG.Permille(300)
 	for _, dir := range []string{s.Flags.DataDir, s.Flags.WALDir} {
 		if dir != "" {
 			successor.Host.Tree().Copy(s.Host.Tree(), dir, dir)
@@ -257,11 +258,11 @@ func (s *Seat) handOverTo(id port.MemberID) {
 	successor.Start(!c.Healed)
 }
 
-// open opens the member.
 func (b *startAttempt) open(identity boot.Identity) {
 	s, c := b.seat, b.seat.Cluster
 	s.Host.Begin()
-	s.Starts, s.StartPlanned = s.Starts+1, false // one may have been planned while this one waited
+	// a start may have been planned while this one waited
+	s.Starts, s.StartPlanned = s.Starts+1, false
 	undoLog := s.Host.Tree().Mount(b.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
 	undoSnapshots := s.Host.Tree().Mount(b.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
 	p, config := &Process{Seat: s, start: &b.Start}, s.Config()
@@ -291,7 +292,7 @@ func (b *startAttempt) open(identity boot.Identity) {
 		s.StartSoon()
 	case err != nil:
 		s.Host.Crash(false)
-		undoSnapshots() // checks go on to look at what the member has had last
+		undoSnapshots() // checks keep inspecting the member's previous files
 		undoLog()
 		s.Refused(err)
 	default:
@@ -299,11 +300,11 @@ func (b *startAttempt) open(identity boot.Identity) {
 		s.Process = p
 		notify(c.On.Started, p)
 		s.Host.Attach(processAdapter{p})
-		s.Host.Do(0, world.Boot, func() {}) // a first turn, whatever comes
+		s.Host.Do(0, world.Boot, func() {}) // ensure a first turn
 	}
 }
 
-// Refused judges a start that has ended with an error.
+// Refused handles a failed start. It retries if an excuse applies, and otherwise fails the run.
 func (s *Seat) Refused(err error) {
 	if s.findExcuse(err, true) == nil {
 		s.Cluster.Failf("recoverability", "%s can't start: %v", s.Name, err)
@@ -313,8 +314,8 @@ func (s *Seat) Refused(err error) {
 	s.StartSoon()
 }
 
-// finishRepair removes the note of a repair, if there is one, once the member has joined and has
-// the vote that it is owed.
+// finishRepair removes the record of a repair, if any, once the member has joined and has regained
+// its vote.
 func (p *Process) finishRepair() {
 	if p.start == nil || p.repairDone || p.Published == 0 {
 		return

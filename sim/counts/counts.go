@@ -1,5 +1,5 @@
-// Package counts tells what simulated runs have reached, so that a test sees when a part of the
-// simulator has stopped doing its work.
+// Package counts holds the statistics of simulated runs, so that a test notices when a part of the
+// simulator stops working.
 package counts
 
 import (
@@ -13,68 +13,73 @@ import (
 	"github.com/detcd/detcd/linearizability/access"
 )
 
-// Counts tell what a run reached.
+// Counts holds the statistics of one or more runs.
 type Counts struct {
-	// Struck is how often each kind of fault has struck.
+	// Struck counts the injections of each kind of fault.
 	Struck                     Tally
 	Answered, Refused, Unknown uint64 // requests by outcome
 	Partitions, Stops, Failed  uint64
-	Damaged                    uint64 // starts refused for damage that was put there
-	AtRest                     uint64 // those of Damaged whose member was at rest when it lost its power
-	Stood                      uint64 // starts with damage that was put there and took nothing from the member
-	Leaders, Installed         uint64 // times a member became leader; snapshots taken over from another
-	SnapshotsSent, LogsSent    uint64 // followers that were sent a snapshot, or old entries of the log, as they lagged
-	Lags, LagSnapshots         uint64 // members that were away under steady load; those that needed a snapshot then
+	Damaged                    uint64 // starts refused because of injected damage
+	AtRest                     uint64 // those of Damaged after a power loss at rest
+	Stood                      uint64 // starts despite injected damage that lost no data
+	Leaders, Installed         uint64 // elections won; snapshots installed from a peer
+	SnapshotsSent, LogsSent    uint64 // catch-ups by snapshot; catch-ups from the WAL
+	Lags, LagSnapshots         uint64 // rounds of the lag scenario; those with a snapshot
 	Duplicates                 uint64 // batches that were in the log twice
-	Removals                   uint64 // compactions that were carried out on a member to their end
-	Told, Overtaken            uint64 // events that watchers were told of; watches that a compaction overtook
-	// Packs are watch responses with several revisions. PackFragments are fragments of such. OvertakenWithin are watches that a compaction
-	// overtook after they had told of a part of what they had missed.
+	Removals                   uint64 // compactions completed by a member
+	Told, Overtaken            uint64 // watch events delivered; watches cancelled by compaction
+	// Packs counts watch responses with several revisions, and PackFragments their fragments.
+	// OvertakenWithin counts watches cancelled by compaction partway through catching up.
 	Packs, PackFragments, OvertakenWithin uint64
-	Calm                                  uint64 // seconds without any trouble in which clients went on
-	Renewed, Locked, Elected              uint64 // acknowledged renewals of leases, locks and elections
-	// Changes are those of the members that were acknowledged. Added and Removed are the members that the log has added and removed.
+	Calm                                  uint64 // seconds of client activity without faults
+	Renewed, Locked, Elected              uint64 // acknowledged lease renewals, locks and elections
+	// Changes counts acknowledged membership changes. Added and Removed count the members that the
+	// log added and removed.
 	Changes, Added, Removed uint64
-	Repaired                uint64 // members with damaged data that were replaced by new ones
-	WoundBack, Salvaged     uint64 // states that were wound back, or saved from a damaged log
-	Sequels                 uint64 // clusters that began with what was left of a run's
-	Moves                   uint64 // pairs of a source and its shadow
-	LastOnes                uint64 // clusters that went on from one member, as all others were lost for good
+	Repaired                uint64 // damaged members replaced by new ones
+	WoundBack, Salvaged     uint64 // earlier states rebuilt; states saved from a damaged WAL
+	Sequels                 uint64 // successor clusters built from a run's data
+	Moves                   uint64 // migrations to a shadow
+	LastOnes                uint64 // clusters recovered from their last member
 	SecondHistories         uint64 // wiped majorities that bootstrapped again
-	Late, Wiped             uint64 // members that started late; disks that were lost
-	Barred, LetIn           uint64 // members that did not start after that; members that began anew, as nobody knew them
-	// Upgraded and SteppedBack are members that were started with a newer or an older build; TooOld of the latter found that their cluster had gone on.
+	Late, Wiped             uint64 // members that started late; wiped disks
+	Barred, LetIn           uint64 // wiped members that were refused; those admitted as unknown
+	// Upgraded and SteppedBack count restarts with a newer and an older build. TooOld counts the
+	// older builds that the cluster's format had outdated.
 	Upgraded, SteppedBack, TooOld uint64
-	Alarms, Doubts                uint64 // alarms seen by who looks after the space; times the store was taken for corrupt meanwhile
-	Chunks                        uint64 // of ranges, with more to follow
-	Backups                       uint64 // that clients have taken, and restored
-	// Rotten and Unreadable are bits that flipped on disks and sectors that could not be read any more. DefectsRefused are starts refused for such, or for misdirected writes.
+	Alarms, Doubts                uint64 // alarms that the operator saw; CORRUPT alarms raised
+	Chunks                        uint64 // non-final chunks of streamed ranges
+	Backups                       uint64 // snapshots that clients saved and restored
+	// Rotten and Unreadable count bit flips and bad sectors. DefectsRefused counts starts refused
+	// because of those, or of misdirected writes.
 	Rotten, Unreadable, DefectsRefused uint64
-	Floods                             uint64 // clients that asked for more than a member could do
-	Failovers                          uint64 // leaders killed in calm times
-	// Posts are calls that went as bytes. PostsLost are those whose connection was lost meanwhile.
+	Floods                             uint64 // clients that overloaded a member
+	Failovers                          uint64 // leaders killed in a healthy cluster
+	// Posts counts calls over HTTP/2, and PostsLost those that lost their connection.
 	Posts, PostsLost uint64
-	// ByteStreams are streams that went as bytes, Goodbyes connections that a member has ended in
-	// good order as it stopped.
+	// ByteStreams counts streams over HTTP/2, and Goodbyes the connections that a stopping member
+	// closed gracefully.
 	ByteStreams, Goodbyes uint64
-	Judged, Undecided     uint64 // requests that porcupine judged, or could not in time
-	Tidied                uint64 // answers to who had members defragmented
+	Judged, Undecided     uint64 // requests that porcupine checked, or timed out on
+	Tidied                uint64 // responses to the defragmenting client
 	// PorcupineChecked and PorcupineSkipped divide the successful client requests. Skipped ones are
 	// outside its model or beyond its limits, and are only compared with the log.
 	PorcupineChecked, PorcupineSkipped uint64
-	// Scrubbed counts the damage that running members have found and mended; Scrubs the runs in which a minority's disks were damaged in calm times for that.
+	// Scrubbed counts damage that running members found and repaired. Scrubs counts runs of the
+	// scrub scenario.
 	Scrubbed, Scrubs uint64
-	Twisted          uint64 // members whose state went wrong, at the end of a run
-	// WhatIfs are copies of a member that were held to its promises, WhatIfElections those of a
-	// cluster that had to elect a leader. MidChanges are leaders that died within a change.
+	Twisted          uint64 // members whose state was corrupted in memory
+	// WhatIfs counts checked copies of a member, and WhatIfElections copies of a cluster that had
+	// to elect a leader. MidChanges counts leaders that crashed during a membership change.
 	WhatIfs, WhatIfElections, MidChanges uint64
-	// LostValues are values that were damaged on the disk of a cluster's only member.
+	// LostValues counts values damaged on the disk of a cluster's only member.
 	LostValues uint64
-	// Shipped and Pruned are objects that came into the bucket and went, Restored moments of it.
+	// Shipped and Pruned count uploaded and deleted backup objects, and Restored point-in-time
+	// restores.
 	Shipped, Pruned, Restored uint64
-	// SpaceLooks counts how often a member under load was held to the bound for its files of values.
+	// SpaceLooks counts checks of the space that value files use under load.
 	SpaceLooks uint64
-	// Called is how often each method of the API was called, by its path.
+	// Called counts the calls of each API method, by path.
 	Called Tally
 	// Access counts the calls that were allowed and refused while authentication was on.
 	Access access.Tally
@@ -86,11 +91,11 @@ type Counts struct {
 	FaultMillis, IdleFaultMillis, FaultWrites uint64
 	// BusyRuns had at least 50 such writes per second. LargeRuns had over 2,000 live keys.
 	BusyRuns, LargeRuns uint64
-	// UndoneDamage counts lost data that a caller has put back by hand. Seeds never do that.
+	// UndoneDamage counts lost data that a caller has restored manually. Seeds never do that.
 	UndoneDamage uint64
 }
 
-// Add adds those of another run.
+// Add adds another run's counts.
 func (c *Counts) Add(o Counts) {
 	to, from := reflect.ValueOf(c).Elem(), reflect.ValueOf(o)
 	for i := range to.NumField() {
@@ -106,10 +111,10 @@ func (c *Counts) Add(o Counts) {
 	c.Access.Add(o.Access)
 }
 
-// Tally counts things by name.
+// Tally is a set of named counters.
 type Tally map[string]uint64
 
-// Add counts something n times more.
+// Add adds n to a counter.
 func (t *Tally) Add(name string, n uint64) {
 	if *t == nil {
 		*t = make(Tally)
@@ -117,7 +122,7 @@ func (t *Tally) Add(name string, n uint64) {
 	(*t)[name] += n
 }
 
-// String lists the things, those that came most often first.
+// String lists the counters, largest first.
 func (t Tally) String() string {
 	var all []string
 	for _, name := range slices.SortedFunc(maps.Keys(t), func(a, b string) int {

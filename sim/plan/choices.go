@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// RestName is what a plan calls the beginning of the source that rest returns.
+// RestName names the choice that holds the random state for an event's unnamed draws.
 const RestName = "chance"
 
-// Client is the number of the client that an event is about.
+// Client returns the number of the event's client.
 func (e *Event) Client() int {
 	n, err := strconv.Atoi(e.Value("who"))
 	if err != nil || n < 0 {
@@ -17,10 +17,10 @@ func (e *Event) Client() int {
 	return min(n, maxClients-1)
 }
 
-// maxClients bounds the clients of a plan.
+// maxClients limits the clients of a plan.
 const maxClients = 1000
 
-// Time is a choice that is a time.
+// Time returns a choice as a duration, or fallback.
 func (e *Event) Time(name string, fallback time.Duration) time.Duration {
 	if d, err := time.ParseDuration(e.Value(name)); err == nil {
 		return d

@@ -1,19 +1,19 @@
 package plan
 
-// Notes are what a run notes of its choices, for a plan. Nil: nobody wants to know.
+// Notes records a run's choices, for a plan.
 type Notes struct {
 	events       []*Event
 	partRequests map[string][]Event
 }
 
-// Note takes an event into the plan. It may get further choices later.
+// Note records an event, which may gain choices later. It does nothing if n is nil.
 func (n *Notes) Note(e *Event) {
 	if n != nil {
 		n.events = append(n.events, e)
 	}
 }
 
-// InPlaceOf notes a request that a part makes by itself.
+// InPlaceOf records a request that a part sends by itself.
 func (n *Notes) InPlaceOf(part string, e *Event) {
 	if n.partRequests == nil {
 		n.partRequests = map[string][]Event{}
@@ -21,7 +21,7 @@ func (n *Notes) InPlaceOf(part string, e *Event) {
 	n.partRequests[part] = append(n.partRequests[part], *e)
 }
 
-// Plan is what was noted, in a run with these fields and parts.
+// Plan returns the recorded events as a plan with the given fields and parts.
 func (n *Notes) Plan(set, with []string) *Plan {
 	p := &Plan{Set: set, With: with, Spare: n.partRequests}
 	for _, e := range n.events {

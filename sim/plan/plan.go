@@ -1,5 +1,5 @@
-// Package plan is a run written down: the text that takes the place of a seed, and the notes from
-// which that text is made.
+// Package plan describes a run as editable text that replaces a seed, and records a run's choices
+// in that form.
 package plan
 
 import (
@@ -21,75 +21,75 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// Promise is what a plan breaks that can't be followed.
+// Promise is the invariant that an invalid plan violates.
 const Promise = "a plan can be followed"
 
-// Plan is what happens in a run, written down: without it, a seed decides. It is a text that a
-// person can read and change:
+// Plan lists the events of a run, which a seed otherwise decides. Its text is for people to read
+// and edit:
 //
-//	# m1 loses its power right after a put.
+//	# m1 loses power right after a put.
 //	set Members 3
 //	with calm
 //	2s client who=0 at=m1 group=a PutRequest key:"a/01" value:"1"
 //	2.004s crash who=m1 power
 //
-// A line `set` gives a field of Setup a value. A line `with` names a part of the run.
-// All other lines say what happens when: a fault of a kind, with its choices by their
-// names, or a client's request. That may belong to any service. Watches are on streams, which have
-// names of their own:
+// A `set` line assigns a field of Setup, and a `with` line enables a part of the run. All other
+// lines are timed events: a fault with its named choices, or a client's request to any service.
+// Watches use named streams:
 //
 //	3s client who=w0 at=m1 watch=0 WatchCreateRequest key:"a/01"
 //	4s client who=w0 watch=0 WatchCancelRequest
 //
-// The playground's plans have only lines that somebody types at a terminal (see package stage):
+// The playground's plans have only lines typed at a terminal (see package stage):
 //
 //	5s type you detcdctl put greeting hello
 //
-// A revision is told by how far it lies behind the newest one: `behind=3`. What a plan does not name is as plain as it can be: a small cluster
-// with production's bounds, no further clients, no fault, the least of each choice.
+// A revision is given as its distance from the newest: `behind=3`. Defaults are minimal: a small
+// cluster with production's limits, no other clients, no faults, and the lowest value of each
+// choice.
 //
-// What happens by chance within the world, such as how long a message takes, follows from place and
-// time and from the field Chance. So it stays as it is when a line goes.
+// The world's random draws, such as message latency, derive from location, time and the field
+// Chance. So they stay the same when a line is removed.
 type Plan struct {
-	Title  string   // the first line, if there is one: a remark
-	Path   string   // of its file; empty: it has none
+	Title  string   // an optional comment for the first line
+	Path   string   // of its file, if any
 	Set    []string // each a field's path and its value
 	With   []string
 	Events []Event
-	// Until is when a run may be broken off that has not failed by then; 0: it takes its course. It
-	// is for trials, and not in the text.
+	// Until, if not 0, is when a run that has not failed may be aborted. It is for shrinking, and
+	// is not in the text.
 	Until time.Duration
 
-	// Spare are the requests that parts have made by themselves in a run that was noted, by the name
-	// of the part. They can take its place.
+	// Spare holds the requests that each part sent in a recorded run, by part name. They can
+	// replace the part.
 	Spare map[string][]Event
 }
 
-// Event is something that happens at a time.
+// Event is a timed fault, request or typed line.
 type Event struct {
 	At time.Duration
-	// What is a kind of fault, or clientEvent.
+	// What is a kind of fault, ClientEvent or TypeEvent.
 	What    string
 	Choices []Choice
-	// Request is what a client asks for; nil: the event is a fault.
+	// Request is the request of a ClientEvent, and otherwise nil.
 	Request proto.Message
-	// Terminal and Typed are those of a TypeEvent.
+	// Terminal and Typed belong to a TypeEvent.
 	Terminal, Typed string
 }
 
-// Choice is a decision by its name. One whose value is yes is written without it.
+// Choice is a named decision. The text omits the value Yes.
 type Choice struct{ Name, Value string }
 
 // ClientEvent is a client's request.
 const ClientEvent = "client"
 
-// TypeEvent is a line that somebody types in the playground.
+// TypeEvent is a line typed in the playground.
 const TypeEvent = "type"
 
 // Yes is the value of a choice that is written without one.
 const Yes = "yes"
 
-// Value returns the value of a choice; empty: the event does not name it.
+// Value returns the value of a choice, or "" if the event lacks it.
 func (e *Event) Value(name string) string {
 	for _, c := range e.Choices {
 		if c.Name == name {
@@ -104,7 +104,7 @@ func (e *Event) Choose(name, value string) {
 	e.Choices = append(e.Choices, Choice{name, value})
 }
 
-// String is the event's line.
+// String returns the event's line.
 func (e *Event) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v %s", e.At, strings.ReplaceAll(e.What, " ", "-"))
@@ -123,7 +123,7 @@ func (e *Event) String() string {
 	return b.String()
 }
 
-// streamedPrefix comes before the name of a request that is answered in pieces.
+// streamedPrefix precedes the name of a request with a streamed response.
 const streamedPrefix = "Streamed"
 
 func requestText(m proto.Message) string {
@@ -135,8 +135,8 @@ func requestText(m proto.Message) string {
 	return strings.TrimSpace(prefix + string(m.ProtoReflect().Descriptor().Name()) + " " + text)
 }
 
-// collapseSpaces leaves one of several spaces between words, but within quotes. How many there are
-// differs between builds.
+// collapseSpaces collapses runs of spaces outside quotes, as prototext's spacing differs between
+// builds.
 func collapseSpaces(text string) string {
 	var b strings.Builder
 	quoted, last := false, rune(0)
@@ -148,7 +148,7 @@ func collapseSpaces(text string) string {
 			b.WriteRune(c)
 		}
 		if last == '\\' && c == '\\' {
-			c = 0 // a backslash that stands for itself escapes nothing
+			c = 0 // an escaped backslash escapes nothing
 		}
 		last = c
 	}
@@ -178,7 +178,7 @@ func parseRequest(name, text string) (proto.Message, error) {
 	return m, nil
 }
 
-// String is the plan's text.
+// String returns the plan's text.
 func (p *Plan) String() string {
 	var b strings.Builder
 	if p.Title != "" {
@@ -196,10 +196,10 @@ func (p *Plan) String() string {
 	return b.String()
 }
 
-// Names are the parts and the kinds of faults that there are.
+// Names lists the valid parts and kinds of faults.
 type Names struct{ Parts, Faults []string }
 
-// Read reads a plan's text.
+// Read parses a plan.
 func Read(from io.Reader, known Names) (*Plan, error) {
 	p := &Plan{}
 	lines := bufio.NewScanner(from)
@@ -217,7 +217,7 @@ func Read(from io.Reader, known Names) (*Plan, error) {
 	return p, err
 }
 
-// maxLineBytes bounds a line, in bytes: the largest request is a fraction of it.
+// maxLineBytes limits a line. The largest request is far smaller.
 const maxLineBytes = 8 << 20
 
 func (p *Plan) parseLine(line string, known Names) error {
@@ -273,7 +273,7 @@ func (p *Plan) parseLine(line string, known Names) error {
 	return err
 }
 
-// Sort puts the events in the order of their times.
+// Sort stably sorts the events by time.
 func (p *Plan) Sort() {
 	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 }

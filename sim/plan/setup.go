@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// Setup makes the set-up that a plan tells.
+// Setup returns the setup that the plan describes.
 func (p *Plan) Setup() (setup.Setup, error) {
 	c := setup.Plain()
 	if err := c.Set(p.Set); err != nil {
@@ -17,12 +17,12 @@ func (p *Plan) Setup() (setup.Setup, error) {
 		if e.What == ClientEvent {
 			c.Clients = max(c.Clients, e.Client()+1)
 		} else {
-			c.Faults[e.What] = math.MaxInt64 // the run has it, and its plan says when
+			c.Faults[e.What] = math.MaxInt64 // enabled, but only the plan injects it
 		}
 	}
 	err := c.FitFlood()
 	return c, err
 }
 
-// Has says whether a run has a part. Without a plan it has all.
+// Has reports whether a run has a part. A nil plan has all.
 func (p *Plan) Has(part string) bool { return p == nil || slices.Contains(p.With, part) }

@@ -1,7 +1,8 @@
-// Package prng is the simulator's own source of chance: integers only, the same on every platform and for all time.
+// Package prng is the simulator's random number generator. It uses only integers, and its output is
+// the same on every platform and in every version.
 //
-// Each part of the simulated world draws from a stream of its own, derived from the seed and the part's name, so that a
-// change to what one part draws does not shift the others.
+// Each component draws from its own stream, derived from the seed and the component's name, so a
+// change to its draws does not shift the others.
 //
 // Concurrency: a Source is used by one goroutine.
 package prng
@@ -12,19 +13,19 @@ import (
 	"time"
 )
 
-// Source is a stream of pseudo-random numbers (splitmix64: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number
-// Generators"). It is no source of secrets.
+// Source is a stream of pseudo-random numbers (splitmix64: Steele, Lea, Flood, "Fast Splittable
+// Pseudorandom Number Generators"). It is not cryptographically secure.
 type Source struct {
 	state uint64
 }
 
-// Branch returns a stream of its own, which follows from where s stands. It draws nothing from s.
+// Branch returns a new stream derived from the state of s, without advancing s.
 func (s *Source) Branch(name string) *Source { return New(s.state, name) }
 
-// State says where s stands. At(s.State()) draws the same as s from there on.
+// State returns the state of s. At(s.State()) draws the same numbers as s.
 func (s *Source) State() uint64 { return s.state }
 
-// At returns the stream that stands at a state.
+// At returns a stream with the given state.
 func At(state uint64) *Source { return &Source{state: state} }
 
 const gamma = 0x9e3779b97f4a7c15
@@ -50,7 +51,8 @@ func (s *Source) Uint64() uint64 {
 	return mix(s.state)
 }
 
-// Below returns a number in [0, n). It panics if n is zero. The bias is below n/2^64, which no run can notice.
+// Below returns a number in [0, n). It panics if n is zero. The bias is below n/2^64, which is
+// negligible.
 func (s *Source) Below(n uint64) uint64 {
 	if n == 0 {
 		panic("prng: Below(0)")
@@ -80,13 +82,14 @@ func (s *Source) Duration(lo, hi time.Duration) time.Duration {
 	return time.Duration(s.Between(int64(lo), int64(hi)))
 }
 
-// Permille says yes with a chance of p in 1,000. It draws a number also where the answer is certain, so that changing a
-// rate to or from zero does not shift the stream.
+// Permille returns true with probability p/1000. It always draws a number, so changing a rate to or
+// from zero does not shift the stream.
 func (s *Source) Permille(p int) bool {
 	return s.Below(1000) < uint64(max(p, 0))
 }
 
-// Weighted returns an index into weights, with a chance in proportion to the weight there. At least one must be positive.
+// Weighted returns an index into weights, with probability proportional to its weight. At least one
+// must be positive.
 func (s *Source) Weighted(weights []int) int {
 	total := 0
 	for _, w := range weights {
@@ -102,14 +105,14 @@ func (s *Source) Weighted(weights []int) int {
 	panic("prng: unreachable: a draw below the sum is below some partial sum")
 }
 
-// Shuffle puts n things into a random order.
+// Shuffle randomly permutes n elements.
 func (s *Source) Shuffle(n int, swap func(i, j int)) {
 	for i := n - 1; i > 0; i-- {
 		swap(i, s.Intn(i+1))
 	}
 }
 
-// Read fills p with random bytes; it makes a Source an io.Reader, to stand in for crypto/rand.Reader. It never fails.
+// Read fills p with random bytes, so that a Source can replace crypto/rand.Reader. It never fails.
 func (s *Source) Read(p []byte) (int, error) {
 	var word [8]byte
 	for n := 0; n < len(p); n += 8 {

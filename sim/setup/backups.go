@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickBackups has the members of some runs ship their log to a bucket. Hours and days are seconds
-// there, so that a run has many bases, and prunes.
+// pickBackups enables continuous backup in some runs. Hours and days shrink to seconds, so that a
+// run takes many full backups and prunes them.
 func (c *Setup) pickBackups() {
 	s := prng.New(c.Seed, "backups")
 	if c.Backups = s.Permille(300); !c.Backups {
@@ -28,7 +28,7 @@ func (c *Setup) pickBackups() {
 	c.Scaled = append(c.Scaled, b.descriptions...)
 }
 
-// ShipInterval is the least time between two uploads of the log, also where that is the default.
+// ShipInterval returns the minimum time between log uploads, with the default applied.
 func (c *Setup) ShipInterval() time.Duration {
 	return cmp.Or(c.Node.Limits.ShipInterval, 5*time.Second)
 }

@@ -10,18 +10,20 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Production's bounds are so large that a short run reaches none of them: nothing is ever full, and nothing comes in two pieces. So most runs have some bounds
-// that are far smaller, down to the least that works. All of them are drawn here, but for those that pickNode has always drawn. bounds_test.go finds bounds that nobody draws.
+// A short run reaches none of production's limits: no queue fills, and nothing is split. So many
+// runs scale some limits down, as far as the smallest value that works. This file draws those that
+// pickNode does not. bounds_test.go finds limits that are never drawn.
 
-// limitScaler draws the bounds of a run.
+// limitScaler draws the limits of a run.
 type limitScaler struct {
 	seed uint64
-	// scaleRate is how many bounds of 1,000 are smaller than production's, and large how many of those that pickNode draws are as large as production's.
+	// scaleRate is the permille of limits that are scaled down. productionRate is the permille of
+	// pickNode's limits that get production's value.
 	scaleRate, productionRate int
 	descriptions              []string
 }
 
-// pickMemberLimits draws the bounds within the members. In nearly half of all runs they are as in production.
+// pickMemberLimits draws the members' internal limits. Nearly half of the runs keep production's.
 func (c *Setup) pickMemberLimits() {
 	rng := prng.New(c.Seed, "bounds")
 	b := &limitScaler{seed: c.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
@@ -35,14 +37,14 @@ func (c *Setup) pickMemberLimits() {
 	c.scaleWatches(b)
 	defer func() { c.Scaled = b.descriptions }()
 	if c.Lag.Rounds == 0 {
-		// A follower that lags has its own bounds, and a time in which it must be level.
+		// The lag scenario has its own limits, and a deadline for catching up.
 		c.scaleReplication(b)
 		c.useProductionLimits(b)
 	}
 }
 
-// pickFirstSequence draws from which number on members count what they send, in some runs. So numbers get
-// another length, and those that always were alike differ.
+// pickFirstSequence starts the members' sequence numbers just below a power of two in some runs.
+// Their encoded length then changes, and otherwise equal counters differ.
 func (c *Setup) pickFirstSequence() {
 	if rng := prng.New(c.Seed, "numbers"); rng.Permille(400) {
 		c.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
@@ -50,8 +52,8 @@ func (c *Setup) pickFirstSequence() {
 	}
 }
 
-// pickValueFiles draws which values leave the memory for files. In half of all runs these are many: the
-// workload's values are small.
+// pickValueFiles lowers the thresholds for value files in half of the runs, as the workload's
+// values are small.
 func (c *Setup) pickValueFiles() {
 	rng := prng.New(c.Seed, "values")
 	if rng.Permille(500) {
@@ -68,8 +70,7 @@ func (c *Setup) pickValueFiles() {
 	}
 }
 
-// pickHistoryMemory draws how much history keeps its values in memory. In a third of all runs that is
-// little.
+// pickHistoryMemory leaves little memory for the values of old revisions in a third of the runs.
 func (c *Setup) pickHistoryMemory() {
 	rng := prng.New(c.Seed, "aging")
 	if !rng.Permille(330) {
@@ -82,7 +83,7 @@ func (c *Setup) pickHistoryMemory() {
 		l.HistoryBytes, l.HistoryFrom, l.ValueFileBytes))
 }
 
-// scaleQueues draws how much waits, and how much of it travels together.
+// scaleQueues draws the sizes of queues and batches.
 func (c *Setup) scaleQueues(b *limitScaler) {
 	n, l := &c.Node, &c.Node.Limits
 	scale(b, "pending requests", &n.MaxPendingRequests, 1, 20000)
@@ -93,13 +94,13 @@ func (c *Setup) scaleQueues(b *limitScaler) {
 	scale(b, "batches under way", &l.BatchesUnderWay, 1, 512)
 	scale(b, "proposed bytes", &l.ProposedBytes, 1, 8<<20)
 	scale(b, "read rounds", &l.ReadRounds, 1, 8)
-	scale(b, "read retry", &l.ReadRetryTicks, 2, 5) // in one tick, no answer may be there yet
+	scale(b, "read retry", &l.ReadRetryTicks, 2, 5) // a response may take longer than one tick
 	scale(b, "lease messages", &l.LeaseMessages, 1, 64)
 	scale(b, "lease asks in a message", &l.LeaseAsksPerMessage, 1, 1024)
 	scale(b, "lease span", &l.LeaseSpan, 1, 256)
 }
 
-// scaleSteps draws how much is done at a time of what takes several steps.
+// scaleSteps draws the step sizes of incremental work.
 func (c *Setup) scaleSteps(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "apply bytes", &l.ApplyBytes, 1, 16<<20)
@@ -107,12 +108,13 @@ func (c *Setup) scaleSteps(b *limitScaler) {
 	scale(b, "checkpoints in a tick", &l.CheckpointsPerTick, 1, 5000)
 	scale(b, "checkpoints in a request", &l.CheckpointsPerRequest, 1, 1000)
 	scale(b, "compaction", &l.CompactEvents, 1, 2000)
-	scale(b, "compaction pause", &l.CompactPause, time.Millisecond, 20*time.Millisecond) // the longer it is, the more comes between
+	// a longer pause allows more interleavings
+	scale(b, "compaction pause", &l.CompactPause, time.Millisecond, 20*time.Millisecond)
 	scale(b, "removal", &l.RemovalTicks, 1, 10)
 	scale(b, "attach", &l.AttachEvents, 1, 4096)
 }
 
-// scaleFiles draws how much is read and written at a time.
+// scaleFiles draws the sizes and intervals of file I/O.
 func (c *Setup) scaleFiles(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "log read", &l.LogReadBytes, 1, 1<<20)
@@ -129,7 +131,7 @@ func (c *Setup) scaleFiles(b *limitScaler) {
 	scale(b, "snapshot sync", &l.SnapshotSyncBytes, 1<<10, 16<<20)
 }
 
-// scaleReplication draws what decides how fast a follower gets what it lacks.
+// scaleReplication draws the limits on how fast a follower catches up.
 func (c *Setup) scaleReplication(b *limitScaler) {
 	l := &c.Node.Limits
 	scale(b, "append bytes", &l.AppendBytes, 1, 1<<20)
@@ -146,8 +148,9 @@ func (c *Setup) scaleReplication(b *limitScaler) {
 	scale(b, "chunk retry", &l.ChunkRetryTicks, 2, 5)
 }
 
-// resetPipelineLimits has as much under way at a time as in production. Where the disks are slow, each answer takes long. If one thing waited for the other then, followers would be for
-// ever behind, and clients would wait for seconds in a calm time, too.
+// resetPipelineLimits restores production's limits on work in flight. With slow disks and no
+// pipelining, followers would never catch up, and clients would wait for seconds even without
+// faults.
 func (c *Setup) resetPipelineLimits() {
 	n, l := &c.Node, &c.Node.Limits
 	n.MaxPendingBytes, n.MaxBatchRequests, n.MaxBatchBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds = 0, 0, 0, 0, 0, 0
@@ -156,7 +159,7 @@ func (c *Setup) resetPipelineLimits() {
 	c.Scaled = append(c.Scaled, "usual pace")
 }
 
-// useProductionLimits has bounds that are small in other runs as in production.
+// useProductionLimits may set the limits that pickNode keeps small to production's values.
 func (c *Setup) useProductionLimits(b *limitScaler) {
 	n := &c.Node
 	useProduction(b, "tick", &n.TickInterval, 100*time.Millisecond)
@@ -166,12 +169,13 @@ func (c *Setup) useProductionLimits(b *limitScaler) {
 	useProduction(b, "snapshot bytes", &n.SnapshotBytes, 0)
 	useProduction(b, "retained bytes", &n.RetainBytes, 0)
 	useProduction(b, "chunk", &n.ChunkBytes, 0)
-	// A start reads the last segment to its end. In one of 64 MiB that takes longer than the rest of the run; this one is not full in a run either.
+	// A start reads the whole last segment, which at 64 MiB would dominate the run. A run does not
+	// fill 1 MiB either.
 	useProduction(b, "segment", &n.SegmentBytes, 1<<20)
 }
 
-// scale draws a bound between least and most, the least itself often, and otherwise each order of magnitude as often as any other. In many runs it leaves it as it is
-// in production, for which zero stands.
+// scale may draw a limit in [lo, hi]: often lo itself, and otherwise log-uniformly. In many runs it
+// leaves the limit at zero, which selects production's value.
 func scale[T int | time.Duration](b *limitScaler, name string, limit *T, lo, hi T) {
 	s := prng.New(b.seed, "bound "+name)
 	if !s.Permille(b.scaleRate) {
@@ -185,7 +189,7 @@ func scale[T int | time.Duration](b *limitScaler, name string, limit *T, lo, hi 
 	b.descriptions = append(b.descriptions, fmt.Sprintf("%s %v", name, *limit))
 }
 
-// useProduction gives a bound production's value in some runs.
+// useProduction gives a limit production's value in some runs.
 func useProduction[T int | int64 | time.Duration](b *limitScaler, name string, limit *T, production T) {
 	if prng.New(b.seed, "large "+name).Permille(b.productionRate) {
 		*limit = production
@@ -193,7 +197,8 @@ func useProduction[T int | int64 | time.Duration](b *limitScaler, name string, l
 	}
 }
 
-// WatchBounds are those of the streams of watches. The sizes of packs are drawn for each stream, unless Large has them as in production.
+// WatchBounds holds the limits of watch streams. Response sizes are drawn for each stream, unless
+// Large selects production's.
 type WatchBounds struct {
 	Options watch.Options
 	Large   bool
@@ -208,7 +213,7 @@ func (c *Setup) scaleWatches(b *limitScaler) {
 	scale(b, "shared events", &w.Options.SharedBytes, 1, 64<<10)
 }
 
-// Draw draws the options of a stream of watches.
+// Draw draws the options of a watch stream.
 func (w *WatchBounds) Draw(rng, packRNG *prng.Source) watch.Options {
 	o := w.Options
 	o.FragmentBytes, o.ChunkBytes = 200+rng.Intn(3000), 100+rng.Intn(8000)

@@ -9,12 +9,13 @@ import (
 	"github.com/detcd/detcd/sim/rpcclient"
 )
 
-// pickReadAfterWrite has two more clients in some of the runs. They go to any member, so not where some must not be asked.
+// pickReadAfterWrite adds two reading clients in some runs. They use any member, which conflicts
+// with Asked.
 func (c *Setup) pickReadAfterWrite() {
 	c.Echoes = prng.New(c.Seed, "echoes").Permille(300) && c.Asked == 0 && c.Members > 1
 }
 
-// pickUsers has users and roles in some of the runs.
+// pickUsers enables users and roles in some runs.
 func (c *Setup) pickUsers() {
 	s := prng.New(c.Seed, "users 1307")
 	if c.Users = s.Permille(200); !c.Users {
@@ -27,17 +28,17 @@ func (c *Setup) pickUsers() {
 	c.SignedTokens = s.Permille(300)
 }
 
-// PostSetup is how calls go as bytes.
+// PostSetup configures calls over HTTP/2.
 type PostSetup struct {
-	// Lines is how many connections all clients have to a member. 0: calls go as they are.
+	// Lines is the number of connections to a member, shared by all clients. 0 bypasses HTTP/2.
 	Lines int
-	// Cut is how many of 1,000 reads and writes come in several pieces.
+	// Cut is the permille of reads and writes that are split.
 	Cut    int
 	Client rpcclient.Config
 	Server rpc.Config
 }
 
-// pickHTTP2 has calls go as bytes in some of the runs.
+// pickHTTP2 sends calls over HTTP/2 in some runs.
 func (c *Setup) pickHTTP2() {
 	s := prng.New(c.Seed, "posts 7456")
 	if !s.Permille(200) {
@@ -45,11 +46,13 @@ func (c *Setup) pickHTTP2() {
 	}
 	c.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
-	if rng := s.Branch("goodbyes"); rng.Permille(400) { // connections end in good order where members do
+	// restarts exercise graceful connection shutdown
+	if rng := s.Branch("goodbyes"); rng.Permille(400) {
 		c.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
 	}
 	h := &c.Posts.Server.Config
-	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)] // 1 is as small as can be
+	// 1 selects the minimum
+	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)]
 	h.MaxOutput = []int{0, 20_000, 300}[s.Intn(3)]
 	if s.Permille(300) {
 		h.PingAfter = s.Duration(time.Second, 10*time.Second)
@@ -57,22 +60,23 @@ func (c *Setup) pickHTTP2() {
 	c.Scaled = append(c.Scaled, fmt.Sprintf("calls go as bytes, over %d connections to a member", c.Posts.Lines))
 }
 
-// RoughSetup is how calls are carried, and how rough their clients are. With the zero value a call
-// runs as soon as the turn is over that has woken it, and its client takes all that it is sent.
+// RoughSetup configures interleaved calls and misbehaving clients. With the zero value, a call runs
+// right after the turn that woke it, and its client reads everything immediately.
 type RoughSetup struct {
-	// On: calls run late and in the middle of each other, and their answers leave in pieces.
+	// On delays and interleaves calls, and sends responses in pieces.
 	On bool
-	// MorePlaces is how many places for long work there are beside the first.
+	// MorePlaces is the number of permits for long work, beyond the first.
 	MorePlaces int
-	// Stalls is how often, in a thousand, a client takes nothing for a moment.
+	// Stalls is the permille of reads at which a client stalls briefly.
 	Stalls int
-	// Quits is how many calls of a thousand lose their client at one of their steps.
+	// Quits is the permille of calls that the client cancels at some step.
 	Quits int
-	// Copying, unless 0, has one client in so many want its answers in one piece, as with JSON.
+	// Copying, if not 0, makes one client in so many need contiguous responses, as with JSON.
 	Copying int
 }
 
-// pickInterleaving makes half of all runs rough. In most of them ordinary lists are long work.
+// pickInterleaving enables RoughSetup in half of the runs. In most of them, ordinary ranges count
+// as long work.
 func (c *Setup) pickInterleaving() {
 	s := prng.New(c.Seed, "rough")
 	if !s.Permille(500) {

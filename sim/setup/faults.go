@@ -6,22 +6,23 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Rate says which seeds have a kind of fault, and how often it strikes there.
+// Rate defines which seeds enable a kind of fault, and how often they inject it.
 type Rate struct {
 	Name string
-	// Seeds is how many seeds of 1,000 have it, and Every bounds the mean time between two strikes
-	// there. Without them, other code sets Setup.Faults.
+	// Seeds is the permille of seeds that enable it, and Every bounds the mean interval between
+	// injections. If they are unset, other code sets Setup.Faults.
 	Seeds int
 	Every Span
-	// Always: the swarm leaves it on.
+	// Always exempts it from swarm testing.
 	Always bool
-	// Early: its rate is drawn from the set-up's own stream. Any other is drawn from Stream, or from
-	// one with the name of the kind: so a new kind shifts no draw of a seed.
+	// Early draws its rate from the setup's main stream. Other rates use Stream, which defaults to
+	// Name, so a new kind shifts no draws.
 	Early  bool
 	Stream string
 }
 
-// pickMemory makes memory scarce in some runs. What is large there is far smaller than in production.
+// pickMemory makes memory scarce in some runs, with a far lower threshold for large responses than
+// production's.
 func (c *Setup) pickMemory() {
 	s := prng.New(c.Seed, "scarce memory")
 	large, mean := int(s.Between(300, 4000)), s.Duration(5*time.Second, 20*time.Second)
@@ -30,8 +31,8 @@ func (c *Setup) pickMemory() {
 	}
 }
 
-// pickWipes draws how often members lose their disks. In some of these runs clients know of a few
-// members only.
+// pickWipes draws how often members lose their disks. In some of these runs, clients know only a
+// few members.
 func (c *Setup) pickWipes() {
 	s := prng.New(c.Seed, "wipes")
 	d := s.Duration(2*time.Second, 30*time.Second)
@@ -45,15 +46,15 @@ func (c *Setup) pickWipes() {
 	c.Faults["wipe"] = d
 }
 
-// Span is a time that is drawn: it lies between the two.
+// Span is the range from which a duration is drawn.
 type Span struct{ Least, Most time.Duration }
 
-// Rates are the mean times between strikes of each kind of fault, by its name; none: never in this
-// run. It is looked up, never ranged over.
+// Rates maps each enabled kind of fault to its mean interval. Its iteration order must not affect a
+// run.
 type Rates map[string]time.Duration
 
-// pickRates draws how often each kind of fault strikes, from streams of their own. With always set
-// it does so for those that are never switched off, else for the others.
+// pickRates draws the fault rates that have their own streams, for the kinds whose Always field
+// equals always.
 func (c *Setup) pickRates(faults []Rate, always bool) {
 	for _, k := range faults {
 		if k.Seeds == 0 || k.Early || k.Always != always {
@@ -69,7 +70,7 @@ func (c *Setup) pickRates(faults []Rate, always bool) {
 	}
 }
 
-// pickEarlyRates draws the rates of the first kinds of faults there were.
+// pickEarlyRates draws the rates of the Early kinds from the main stream.
 func (c *Setup) pickEarlyRates(faults []Rate, s *prng.Source) {
 	for _, k := range faults {
 		if k.Early {
@@ -80,7 +81,7 @@ func (c *Setup) pickEarlyRates(faults []Rate, s *prng.Source) {
 	}
 }
 
-// optionalFaults are the kinds of faults that swarm.go switches off in some runs.
+// optionalFaults returns the kinds of faults that swarm testing may disable.
 func (c *Setup) optionalFaults(faults []Rate) (all []feature) {
 	for _, k := range faults {
 		if !k.Always {
@@ -91,17 +92,16 @@ func (c *Setup) optionalFaults(faults []Rate) (all []feature) {
 	return all
 }
 
-// In some runs the members reach each other as in production: by addresses, and by connections that
-// one of two has dialled (world.Ways). There names lead nowhere, firewalls let nobody in, and
-// operators announce addresses too early, or wrong ones.
+// In some runs the members dial each other by address, as in production (world.Ways). There names
+// fail to resolve, firewalls drop connections, and operators announce addresses early or wrongly.
 
-// pickDialing draws whether a run has ways, and how often they turn.
+// pickDialing draws whether a run uses world.Ways, and how often routes change.
 func (c *Setup) pickDialing() {
 	s := prng.New(c.Seed, "new connections from right ways")
 	if !s.Permille(200) {
 		return
 	}
 	c.Ways, c.Faults["way"] = true, s.Duration(2*time.Second, 15*time.Second)
-	delete(c.Faults, "stray") // a connection belongs to one run of both its ends
-	c.Lag = LagSetup{}        // it bounds how soon a member is level that has just come back
+	delete(c.Faults, "stray") // a connection does not outlive either process
+	c.Lag = LagSetup{}        // it has a deadline for catching up after a restart
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Plain is a run in which nothing happens by chance that could be told: messages and disks
-// take a millisecond. Scripts and plans begin with it.
+// Plain returns a setup without visible randomness: messages and disks take a millisecond. Scripts
+// and plans start from it.
 func Plain() Setup {
 	const ms = time.Millisecond
 	return Setup{
@@ -30,10 +30,10 @@ func Plain() Setup {
 	}
 }
 
-// notInPlans are fields of Setup that follow from the rest of a plan.
+// notInPlans are the fields of Setup that are derived from the rest of a plan.
 var notInPlans = map[string]bool{"Faults": true, "Scaled": true}
 
-// Fields are what a plan sets to have this set-up: all that differs from the plain one.
+// Fields returns the plan lines that reproduce this setup: the fields that differ from Plain.
 func (c *Setup) Fields() (set []string) {
 	plain := Plain()
 	walkFields("", reflect.ValueOf(c).Elem(), func(path string, v reflect.Value) {
@@ -44,10 +44,10 @@ func (c *Setup) Fields() (set []string) {
 	return set
 }
 
-// maxMembers bounds the members of a plan: stories have a bit for each.
+// maxMembers limits the members of a plan, as stories use a bit for each.
 const maxMembers = 64
 
-// Set gives fields the values that lines of a plan say.
+// Set assigns fields from a plan's lines, each a path and a value.
 func (c *Setup) Set(lines []string) error {
 	for _, s := range lines {
 		path, text, _ := strings.Cut(s, " ")
@@ -63,14 +63,13 @@ func (c *Setup) Set(lines []string) error {
 		return fmt.Errorf("a run needs a member, and has %d at most", maxMembers)
 	}
 	c.Drift = append(c.Drift, make([]int64, c.Members)...)[:c.Members]
-	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may not fit what is under way
+	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may exceed the in-flight limit
 		l.AppendBytes = min(l.AppendsUnderWayBytes, 1<<20)
 	}
 	return nil
 }
 
-// walkFields calls f with each number, text or list within a struct, and with the path that leads
-// to it.
+// walkFields calls f with the path and value of each scalar or slice in a struct.
 func walkFields(path string, v reflect.Value, f func(path string, v reflect.Value)) {
 	if v.Kind() != reflect.Struct {
 		f(path, v)
@@ -89,7 +88,7 @@ func walkFields(path string, v reflect.Value, f func(path string, v reflect.Valu
 	}
 }
 
-// isWiring says whether a field connects parts of a program, so that no set-up draws it.
+// isWiring reports whether a field of type t connects components, and so is never drawn.
 func isWiring(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Func, reflect.Pointer, reflect.Interface, reflect.Map, reflect.Chan:
@@ -100,7 +99,7 @@ func isWiring(t reflect.Type) bool {
 	return false
 }
 
-// fieldAt returns the field at a path; the zero Value where there is none.
+// fieldAt returns the field at a path, or the zero Value.
 func fieldAt(c *Setup, path string) reflect.Value {
 	v := reflect.ValueOf(c).Elem()
 	for name := range strings.SplitSeq(path, ".") {

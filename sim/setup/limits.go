@@ -5,7 +5,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickRequestLimits draws the limits that members have for requests, far below production's, so that requests reach them. The workload knows them.
+// pickRequestLimits draws request limits far below production's, so that requests reach them. The
+// workload knows them.
 func (c *Setup) pickRequestLimits() {
 	s := prng.New(c.Seed, "limits")
 	c.Limits = call.DefaultLimits()
@@ -15,7 +16,8 @@ func (c *Setup) pickRequestLimits() {
 		c.Mix.Keys = 12 + s.Intn(20)
 	}
 	if prng.New(c.Seed, "large limits").Permille(150) {
-		c.Limits = call.DefaultLimits() // the workload's largest requests are none then
+		// the workload's largest requests are then within the limits
+		c.Limits = call.DefaultLimits()
 	}
 	b := &limitScaler{seed: c.Seed, scaleRate: 500}
 	scale(b, "stream keys", &c.Limits.StreamKeys, 1, 10)
@@ -24,12 +26,13 @@ func (c *Setup) pickRequestLimits() {
 	c.pickQuota()
 }
 
-// pickQuota makes space scarce in some runs. The quota is so small that clients use it up, and so large that the cluster serves again once all keys are deleted.
+// pickQuota sets a quota in some runs. It is small enough for clients to exhaust, and large enough
+// for the cluster to serve again once all keys are deleted.
 func (c *Setup) pickQuota() {
 	s := prng.New(c.Seed, "alarms")
 	quota := s.Between(12<<10, 26<<10)
 	if !s.Permille(200) || c.Lag.Rounds > 0 {
-		return // who writes as fast as it can would do nothing but wait for room
+		return // the lag scenario's writers would only wait for space
 	}
 	c.Limits.QuotaBytes, c.Mix.Alarms = quota, true
 	if !prng.New(c.Seed, "alarms that stay").Permille(300) {
@@ -37,8 +40,8 @@ func (c *Setup) pickQuota() {
 	}
 }
 
-// pickCorruptionAlarms has some of those runs know the alarm for corruption, too. While it is up nothing can be written, and no lease can end. So there are no clients that
-// count on either.
+// pickCorruptionAlarms adds CORRUPT alarms to some runs with a quota. That alarm blocks writes and
+// lease expiry, so it removes the clients that rely on them.
 func (c *Setup) pickCorruptionAlarms() {
 	if c.Doubts = c.Mix.Alarms && prng.New(c.Seed, "doubts").Permille(500); c.Doubts {
 		c.Holders, c.Lockers, c.Candidates = 0, 0, 0

@@ -8,9 +8,9 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickFlood has a client flood the members in some runs, when all trouble is over. Their bounds are far
-// below production's, so that some hundred requests are a flood. All else is as in production: what
-// is promised then is about time.
+// pickFlood enables the flood scenario in some runs. Queue limits are far below production's, so
+// that a few hundred requests overload a member. Pipelining is as in production, because the
+// scenario checks latency.
 func (c *Setup) pickFlood() {
 	s := prng.New(c.Seed, "floods")
 	if c.Floods = s.Permille(100) && c.Lag.Rounds == 0; !c.Floods {
@@ -20,13 +20,14 @@ func (c *Setup) pickFlood() {
 	c.setFloodLimits()
 }
 
-// setFloodLimits gives the members the bounds that a flood's promises are made for.
+// setFloodLimits sets the limits that the flood scenario's checks assume.
 func (c *Setup) setFloodLimits() {
 	c.Node.MaxPendingRequests, c.Node.Limits.ProposedBytes = floodPending, floodProposed
 	c.Node.MaxPendingBytes = floodPendingBytes
 }
 
-// FitFlood is setFloodLimits for a plan. It refuses other bounds, with which a flood proves nothing.
+// FitFlood sets a flood's limits for a plan. It rejects other values, which would invalidate the
+// checks.
 func (c *Setup) FitFlood() error {
 	if !c.Floods {
 		return nil
@@ -42,21 +43,23 @@ func (c *Setup) FitFlood() error {
 	return nil
 }
 
-// LagSetup is what a run has of a follower that misses something under steady load, once all faults have ended.
+// LagSetup configures the lag scenario, in which a follower falls behind under steady load after
+// the faults end.
 type LagSetup struct {
-	// Rounds is how often a follower is away; 0: never in this run.
+	// Rounds is how often a follower falls behind. 0 disables the scenario.
 	Rounds  int
 	Writers int
-	Pause   time.Duration // between an answer and a writer's next request
-	// ValueBytes is the size of what is written.
+	Pause   time.Duration // between a response and a writer's next request
+	// ValueBytes is the size of the written values.
 	ValueBytes int
-	// Slowness is how slow the disk of the follower is, in percent.
+	// Slowness is the follower's disk latency, in percent of normal.
 	Slowness int
-	// Rotten: the leader has kept what the follower misses, and can't read all of it.
+	// Rotten makes the leader retain the missed entries, but fail to read some.
 	Rotten bool
 }
 
-// pickLag draws the lagging of a follower, in some runs, and bounds of the log so small that the follower misses more than they hold.
+// pickLag enables the lag scenario in some runs, with log limits so small that the follower misses
+// more than they retain.
 func (c *Setup) pickLag() {
 	s := prng.New(c.Seed, "lag")
 	if selected := s.Permille(250); !selected || c.Members < 3 {
@@ -69,16 +72,16 @@ func (c *Setup) pickLag() {
 	n.CatchUpEntries, n.CatchUpBytes, n.RetainBytes = uint64(1+s.Intn(10)), s.Between(1, 4<<10), s.Between(1, 4<<10)
 	n.SegmentBytes, n.SnapshotEntries, n.ChunkBytes = s.Between(4<<10, 12<<10), uint64(10+s.Intn(50)), int(s.Between(1<<10, 3<<10))
 	if prng.New(c.Seed, "lag rotten").Permille(300) {
-		// What can't be read must not be gone before the follower has to be level.
+		// The unreadable entries must be retained until the follower's deadline.
 		c.Lag.Rotten, n.RetainBytes = true, 64<<20
 	}
 }
 
 const (
-	// floodProposed is Limits.ProposedBytes, and floodPending MaxPendingRequests, where there is a flood.
+	// floodProposed and floodPending are Limits.ProposedBytes and MaxPendingRequests in a flood.
 	floodProposed, floodPending = 16 << 10, 250
-	// FloodLarge is the size of large values. floodPendingBytes is MaxPendingBytes: as many of them
-	// wait as make the same work as floodPending small ones.
+	// FloodLarge is the size of a flood's large values. floodPendingBytes is MaxPendingBytes: it
+	// admits large values worth the work of floodPending small ones.
 	FloodLarge, floodPendingBytes = 4 << 10, floodPending / 3 * FloodLarge
 )
 

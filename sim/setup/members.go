@@ -6,7 +6,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickExitDetection draws whether members notice when another one's process ends, and how often they are told so of a leader that lives.
+// pickExitDetection draws whether members notice a peer's exit, and how often a live leader is
+// falsely reported as exited.
 func (c *Setup) pickExitDetection() {
 	s := prng.New(c.Seed, "ends of processes")
 	if c.NoticedEnds = s.Permille(400); c.NoticedEnds && s.Permille(400) {
@@ -14,10 +15,11 @@ func (c *Setup) pickExitDetection() {
 	}
 }
 
-// At the end of some runs the memory of a minority fails: they take a value that is written for another one, after all checksums were looked at. So their states are wrong, and nothing on their disks shows it.
-// The members must find out by themselves within a bound, name those who are wrong and no others, and go on without them.
+// Some runs end with memory corruption in a minority: a written value changes after all checksums
+// are verified, so the disks show no damage. The members must detect that in time, name exactly the
+// corrupt members, and continue without them.
 
-// pickHashChecks has members compare their states in some runs only: the questions would shift what happens in the others.
+// pickHashChecks enables state hash comparisons in some runs only, as their messages perturb a run.
 func (c *Setup) pickHashChecks() {
 	c.Node.CompareInterval = time.Hour
 	if s := prng.New(c.Seed, "comparison"); s.Permille(400) {
@@ -28,7 +30,7 @@ func (c *Setup) pickHashChecks() {
 	}
 }
 
-// pickAutoCompaction has leaders compact by themselves in some runs, and far more often than in production.
+// pickAutoCompaction enables automatic compaction in some runs, far more often than in production.
 func (c *Setup) pickAutoCompaction() {
 	s := prng.New(c.Seed, "history that is kept")
 	age, interval := s.Duration(time.Second, 20*time.Second), s.Duration(500*time.Millisecond, 10*time.Second)
@@ -44,9 +46,11 @@ func (c *Setup) pickAutoCompaction() {
 	}
 }
 
-// In some runs the members keep the past. At their end the state is wound back on each member's disks, to entries, revisions and times. It must be the state that there was.
+// In some runs the members retain old log. At the end, earlier states are rebuilt from each
+// member's disks, by index, revision and time, and must match the real ones.
 
-// pickRetainLog draws how much of the past is kept. Where it is kept by its age, nothing takes from the disks what was written: then all of it must be there.
+// pickRetainLog draws how much log is retained. Retention by age disables the faults that destroy
+// data, so the retained log must be complete.
 func (c *Setup) pickRetainLog() {
 	s := prng.New(c.Seed, "past 988")
 	if !s.Permille(120) {
@@ -63,27 +67,29 @@ func (c *Setup) pickRetainLog() {
 	}
 }
 
-// pickPublishing has the members of half of the runs publish where clients find them, as servers do. Not where members must not be remembered.
+// pickPublishing makes members publish their client URLs in half of the runs, as servers do. With
+// Asked, members must leave no such trace.
 func (c *Setup) pickPublishing() {
 	c.Publishing = prng.New(c.Seed, "publishing").Permille(500) && c.Asked == 0
 }
 
-// pickMembershipChanges draws how often the members change, in most runs. It is rarer in those with old
-// copies, which need a member that stays.
+// pickMembershipChanges enables membership changes in most runs. Fewer runs with old copies have
+// them, as that fault needs a member that stays.
 func (c *Setup) pickMembershipChanges() {
 	s, extra := prng.New(c.Seed, "tides"), prng.New(c.Seed, "members life")
 	if selected, selectedExtra := s.Permille(400), extra.Permille(700) && c.Faults["old copy"] == 0; !selected && !selectedExtra {
 		return
 	}
 	c.Turnover = s.Duration(time.Second, 12*time.Second)
-	c.Node.HealthyAfter = s.Duration(1, 5*time.Second) / 4 // members seldom live for long
+	c.Node.HealthyAfter = s.Duration(1, 5*time.Second) / 4 // members rarely stay up for long
 	c.Node.PromoteLearners = prng.New(c.Seed, "promotions").Permille(400)
 	c.Limits.StrictReconfig, c.Limits.MaxLearners = s.Permille(600), 1+s.Intn(2)
 	if d := prng.New(c.Seed, "damage to repair"); c.Faults["damage"] == 0 && d.Permille(400) {
 		c.Faults["damage"] = d.Duration(5*time.Second, 30*time.Second)
 	}
-	c.Publishing = true // else no voter could be added after the first
-	// Clients look for those who vote now, and not for the first few. The one that lags must be a founder.
+	c.Publishing = true // otherwise no second voter could be added
+	// Clients use the current voters, not the first few. The lagging follower must be an initial
+	// member.
 	c.Asked, c.Lag = 0, LagSetup{}
 }
 

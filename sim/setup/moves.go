@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// pickMigration has some runs end with a move to a shadow, and draws that shadow's bounds.
+// pickMigration makes some runs end with a migration to a shadow, and draws the shadow's limits.
 func (c *Setup) pickMigration() {
 	if c.Moves = prng.New(c.Seed, "moves").Permille(120); !c.Moves {
 		return

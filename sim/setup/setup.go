@@ -1,5 +1,5 @@
-// Package setup is all that a seed decides before anything happens: how many members and clients,
-// which bounds, which faults and how often. A plan sets the same fields by their names.
+// Package setup draws the configuration of a run from its seed: members, clients, limits, and the
+// kinds and rates of faults. A plan sets the same fields by name.
 package setup
 
 import (
@@ -15,91 +15,95 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Setup is all that a seed picks before anything happens.
+// Setup is the configuration that a seed draws before a run.
 type Setup struct {
 	Seed    uint64
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
 	GrowTo int
-	// Chance, if not 0, has what happens by chance within the world follow from place and time, and
-	// from this number (World.ByPlace).
+	// Chance, if not 0, is the salt for World.ByPlace, which derives the world's random draws from
+	// location and time.
 	Chance uint64
-	// Drift is how many microseconds a second each member's clock gains.
+	// Drift is how many microseconds per second each member's clock gains.
 	Drift []int64
-	// Node is every member's configuration, except for who it is.
+	// Node is every member's configuration, except for its identity.
 	Node node.Config
 
 	Clients  int
-	Patience time.Duration // how long a client waits for an answer
-	Think    time.Duration // mean time between an answer and the next request of a client
-	OpsMost  int           // successful requests of all clients together, after which the faults end
+	Patience time.Duration // a client's request timeout
+	Think    time.Duration // mean time between a response and a client's next request
+	OpsMost  int           // total successful requests after which the faults end
 	Mix      workload.Mix
 	Limits   call.Limits // of requests, at every member
-	// Watchers, Holders (of leases), Lockers and Candidates (of an election) are further clients.
+	// Watchers, Holders (of leases), Lockers and Candidates (of an election) count additional
+	// clients.
 	Watchers, Holders, Lockers, Candidates int
 	// Load is a sustained write load beside these clients.
 	Load LoadSetup
-	// LongLeases: leases outlive the leaders that grant them.
+	// LongLeases makes leases outlive the leaders that grant them.
 	LongLeases bool
-	// ClientLoss is how many requests of 1,000, and how many answers, are lost between clients and members while there is trouble.
+	// ClientLoss is the permille of client requests, and of responses, that are lost during the
+	// fault phase.
 	ClientLoss int
 
-	// Trouble is the time in which things break; all is mended after it.
+	// Trouble is the maximum length of the fault phase.
 	Trouble time.Duration
 	Fair    world.Weather
 	Faults  Rates
 	// FaultSpeedup, if not 0, divides the drawn durations of faults and of downtimes.
 	FaultSpeedup int
-	// Asked is how many members clients go to. The others propose nothing until they lead, so there is nothing by which anybody could remember
-	// them. Zero: clients go to all members.
+	// Asked, if not 0, is how many members the clients use. The others propose nothing until they
+	// lead, so they leave no trace in the state.
 	Asked int
-	// Doubts: where space is scarce, the store is taken for corrupt at times.
+	// Doubts raises occasional CORRUPT alarms in a run with a quota.
 	Doubts bool
-	// Echoes: what is written is read at once at another member.
+	// Echoes adds clients that read a written key immediately at another member.
 	Echoes bool
-	// Publishing: members publish where clients find them.
+	// Publishing makes members publish their client URLs.
 	Publishing bool
-	// Users: there are users and roles, and authentication is on at times. TokenTTL is how long a token lasts, and SignedTokens has them signed by a key that others have, too.
+	// Users adds users and roles, and enables authentication at times. TokenTTL is a token's
+	// lifetime. SignedTokens signs tokens with a shared key.
 	Users        bool
 	TokenTTL     time.Duration
 	SignedTokens bool
-	// LateStarts has some members start late, OlderBuilds some have an older build, and Infancy a founding member lose its disks in the first seconds, where the seed says so.
+	// LateStarts, OlderBuilds and Infancy allow the seed to start members late, run older builds,
+	// and wipe an initial member in the first seconds.
 	LateStarts, OlderBuilds, Infancy bool
-	// Ways: members reach each other by addresses. Else messages find a member by its id.
+	// Ways makes members dial each other by address. Otherwise messages are routed by member id.
 	Ways bool
-	// Turnover is the mean time between changes of the members; zero: they stay.
+	// Turnover is the mean time between membership changes, or 0 for none.
 	Turnover time.Duration
-	// DiskLeast and DiskMost bound the time that a write of the log waits for the disk.
+	// DiskLeast and DiskMost bound the latency of a WAL write.
 	DiskLeast, DiskMost time.Duration
-	// TightDisks have no room for more of the log than a member needs itself.
+	// TightDisks leaves no free space to retain WAL for other members.
 	TightDisks bool
-	// Joined is how often, in a thousand events, a member's turn stays open for a moment, so that what comes then belongs to it, too. 0: each event
-	// is a turn of its own.
+	// Joined is the permille of events after which a member's turn stays open briefly for more
+	// events. With 0, each event is one turn.
 	Joined int
-	// NoticedEnds: members notice when another one's process ends.
+	// NoticedEnds makes members notice when a peer's process exits.
 	NoticedEnds bool
-	// Lag is a follower that misses something when all trouble is over.
+	// Lag configures the lag scenario.
 	Lag LagSetup
-	// Backups: the members ship their log to a bucket.
+	// Backups enables continuous backup to a bucket.
 	Backups bool
-	// Moves: the run ends with a move from one cluster to its shadow.
+	// Moves ends the run with a migration to a shadow.
 	Moves bool
-	// Floods: a client asks for more than the members can do, when all trouble is over.
+	// Floods lets a client overload the members after the faults end.
 	Floods bool
-	// Posts is how clients' calls go as bytes.
+	// Posts configures calls over HTTP/2.
 	Posts PostSetup
-	// Rough is how calls are carried, and how rough their clients are.
+	// Rough configures interleaved calls and misbehaving clients.
 	Rough RoughSetup
-	// Watches bounds the streams of watches.
+	// Watches holds the limits of watch streams.
 	Watches WatchBounds
-	// Scaled tells the bounds that pickMemberLimits has drawn, for the story.
+	// Scaled describes the drawn limits, for the story.
 	Scaled []string
 }
 
-// DriftMost is the most that a clock gains or loses, in microseconds a second.
+// DriftMost is the maximum clock drift, in microseconds per second.
 const DriftMost = 30_000
 
-// Draw draws a set-up. Every rate is off in some seeds: a fault can hide what another would show.
+// Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
 func Draw(seed uint64, faults []Rate) Setup {
 	s := prng.New(seed, "setup")
 	c := Setup{Seed: seed, Faults: make(Rates), LateStarts: true, OlderBuilds: true, Infancy: true}
@@ -109,7 +113,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 	}
 	c.Node = pickNode(s)
 	if rng := prng.New(seed, "catch up"); rng.Permille(300) {
-		c.Node.CatchUpBytes = rng.Between(1, 4<<10) // so little that one turn may bring more
+		c.Node.CatchUpBytes = rng.Between(1, 4<<10) // so small that one turn may exceed it
 	}
 	if rng := prng.New(seed, "busy"); rng.Permille(200) {
 		c.Joined = 100 + rng.Intn(700)
@@ -139,7 +143,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 	c.Candidates = []int{0, 2, 3}[s.Weighted([]int{5, 2, 1})]
 	c.Trouble = s.Duration(40*time.Second, 120*time.Second)
 	rotationInterval := c.pickLeaderRotation()
-	// So that requests come as long as there is trouble.
+	// Spread the requests over the fault phase.
 	c.Think = max(10*time.Millisecond, c.Trouble*time.Duration(c.Clients)/time.Duration(c.OpsMost)-c.Node.TickInterval)
 	c.Fair = world.Weather{DelayLeast: 100 * time.Microsecond, DelayMost: s.Duration(300*time.Microsecond, 20*time.Millisecond),
 		Tail: 5, DelayTail: 100 * time.Millisecond, BulkBytesPerSecond: 10 << 20}
@@ -149,9 +153,10 @@ func Draw(seed uint64, faults []Rate) Setup {
 	c.DiskLeast = s.Duration(20*time.Microsecond, time.Millisecond)
 	c.DiskMost = c.DiskLeast + s.Duration(0, 8*time.Millisecond)
 	if s.Permille(150) {
-		// A disk that turns. One that takes about as long as an election would let none end.
+		// A spinning disk. A latency near the election timeout would let no election finish.
 		c.DiskMost += s.Duration(0, c.Node.TickInterval*time.Duration(c.Node.ElectionTicks)/8)
-		// A follower that lags writes a snapshot in hundreds of small chunks: on a disk that is slower yet, that alone takes as long as it may.
+		// A lagging follower writes a snapshot in hundreds of small chunks. On an even slower disk,
+		// that alone would reach its deadline.
 		c.Lag.Slowness = 100
 		c.resetPipelineLimits()
 	}
@@ -182,8 +187,8 @@ func Draw(seed uint64, faults []Rate) Setup {
 	return c
 }
 
-// pickRetention draws how much of the log is kept for members that lag. In every other run the disks have no room to spare for that, so
-// that a member that missed something needs a snapshot.
+// pickRetention draws how much WAL is retained for lagging members. In over half of the runs the
+// disks have no free space for it, so a lagging member needs a snapshot.
 func (c *Setup) pickRetention() {
 	s := prng.New(c.Seed, "retention")
 	c.Node.RetainBytes = s.Between(1, 64<<10)
@@ -192,15 +197,17 @@ func (c *Setup) pickRetention() {
 	}
 }
 
-// pickScrub has the members read their disks all the time, in some runs. In the others none comes to it, as that begins an hour after the start.
+// pickScrub makes the scrubber run frequently in some runs. The others end before its first pass,
+// an hour after the start.
 func (c *Setup) pickScrub() {
 	if s := prng.New(c.Seed, "scrub"); s.Permille(500) {
 		c.Node.ScrubInterval = s.Duration(100*time.Millisecond, 5*time.Second)
 	}
 }
 
-// pickLeaderRotation makes some runs long and calm, with one kind of trouble only: leaders succeed each other at even intervals. Each has the time to
-// do what it owes to leases that outlive it. The mean interval is returned; 0: this is not such a run.
+// pickLeaderRotation makes some runs long, with regular leader changes as the only fault. Each
+// leader has time to maintain the leases that outlive it. It returns the mean interval, or 0 for
+// other runs.
 func (c *Setup) pickLeaderRotation() time.Duration {
 	s := prng.New(c.Seed, "succession")
 	if !s.Permille(120) || c.Members == 1 {
@@ -210,8 +217,8 @@ func (c *Setup) pickLeaderRotation() time.Duration {
 	return s.Duration(12*time.Second, 20*time.Second)
 }
 
-// pickNode draws bounds far below those of production, so that a short run reaches them: rotation of the log, snapshots, members too
-// far behind for the log, full queues.
+// pickNode draws limits far below production's, so that a short run has WAL rotation, snapshots,
+// members too far behind for the log, and full queues.
 func pickNode(s *prng.Source) node.Config {
 	return node.Config{
 		TickInterval:    s.Duration(50*time.Millisecond, 100*time.Millisecond),
@@ -231,7 +238,7 @@ func pickNode(s *prng.Source) node.Config {
 // ClusterToken is --initial-cluster-token.
 const ClusterToken = "detcd-simulation"
 
-// Bootstrap lists the members that a run begins with.
+// Bootstrap returns the initial members and the cluster id.
 func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 	var ids []port.MemberID
 	for i := range c.Members {
@@ -244,15 +251,15 @@ func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 	return peers, node.ClusterIDFor(ids)
 }
 
-// ElectionTimeout is the least time for which a member hears no leader before it stands.
+// ElectionTimeout returns the minimum time without a leader before a member campaigns.
 func (c *Setup) ElectionTimeout() time.Duration { return c.Ticks(c.Node.ElectionTicks) }
 
-// RequestTimeout is how long a member lets a request wait, also where that is left to its default.
+// RequestTimeout returns the members' request timeout, with the default applied.
 func (c *Setup) RequestTimeout() time.Duration {
 	return cmp.Or(c.Node.RequestTimeout, 5*time.Second+2*c.ElectionTimeout())
 }
 
-// Ticks is the time of so many ticks.
+// Ticks returns the duration of n ticks.
 func (c *Setup) Ticks(n int) time.Duration { return time.Duration(n) * c.Node.TickInterval }
 
 // FaultTime scales the duration of a fault to the length of the run.

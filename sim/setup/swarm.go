@@ -2,24 +2,25 @@ package setup
 
 import "github.com/detcd/detcd/sim/prng"
 
-// A run in which everything happens hides much: one kind of fault excuses what another has caused, and a client that is always there keeps awake what would else
-// sleep. So each seed switches features off at random. In many runs only a few are left, and each is sometimes the only one of its kind. (The idea is "swarm
-// testing": Groce and others, 2012.)
+// A run with every feature hides bugs: one fault excuses the effects of another, and a busy client
+// keeps the system from going idle. So each seed disables features at random. Many runs keep only a
+// few, and each feature is sometimes the only one of its kind (Groce et al., "Swarm Testing",
+// 2012).
 
-// feature is something that a run may have or not.
+// feature is an optional part of a run.
 type feature struct {
 	name    string
 	enabled bool
 	disable func()
 }
 
-// newFeature makes a feature of a number or a time in the set-up that is zero where the run is without it.
+// newFeature returns a feature for a setup field whose zero value disables it.
 func newFeature[T comparable](name string, value *T) feature {
 	var zero T
 	return feature{name: name, enabled: *value != zero, disable: func() { *value = zero }}
 }
 
-// faultKinds are all that goes wrong while there is trouble, but for upheavals: these draw for themselves whether they come.
+// faultKinds returns the faults that swarm testing may disable. Those marked Always are exempt.
 func (c *Setup) faultKinds(faults []Rate) []feature {
 	w := &c.Fair
 	return append(c.optionalFaults(faults),
@@ -33,8 +34,8 @@ func (c *Setup) faultKinds(faults []Rate) []feature {
 	)
 }
 
-// clientKinds are the clients of which the set-up says how many there are. Others draw for
-// themselves whether they are there.
+// clientKinds returns the clients whose numbers are in the setup. Other clients draw their own
+// presence.
 func (c *Setup) clientKinds() []feature {
 	return []feature{
 		newFeature("watchers", &c.Watchers), newFeature("holders", &c.Holders),
@@ -42,7 +43,8 @@ func (c *Setup) clientKinds() []feature {
 	}
 }
 
-// requestKinds are requests of the mix. Every run has the others: ranges in chunks, and questions about members.
+// requestKinds returns the optional requests of the mix. Every run has streamed ranges and member
+// queries.
 func (c *Setup) requestKinds() []feature {
 	m := &c.Mix
 	return []feature{
@@ -60,7 +62,7 @@ func (c *Setup) requestKinds() []feature {
 	}
 }
 
-// pickSwarm switches features off. Each of the three kinds of them is left as it was drawn in most runs.
+// pickSwarm disables features. Most runs leave each of the three groups as drawn.
 func (c *Setup) pickSwarm(faults []Rate) {
 	s := prng.New(c.Seed, "swarm")
 	keepFew(s, 300, c.faultKinds(faults))
@@ -68,7 +70,7 @@ func (c *Setup) pickSwarm(faults []Rate) {
 	keepFew(s, 200, c.requestKinds())
 }
 
-// keepFew leaves one to three features on, in as many runs of 1,000 as few says.
+// keepFew disables all but one to three features, in the given permille of runs.
 func keepFew(s *prng.Source, permille int, all []feature) {
 	remaining, selected := 1+s.Weighted([]int{3, 2, 1}), s.Permille(permille)
 	s.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })

@@ -16,13 +16,13 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Entry is an entry of the log, as a story tells it.
+// Entry is a Raft log entry, decoded for a story.
 type Entry struct {
 	Term     uint64
 	Data     []byte
 	Requests []*pb.InternalRaftRequest
-	Text     string        // of an entry without requests
-	Proposer port.MemberID // 0: nobody
+	Text     string        // describes an entry without requests
+	Proposer port.MemberID // 0 if none
 }
 
 // NewEntry decodes an entry.

@@ -1,5 +1,5 @@
-// Package story is what happens in a simulated run, line by line, for a person. Package explain picks
-// the lines that a failure is about.
+// Package story records the readable log of a simulated run. Package explain selects the lines that
+// concern a failure.
 package story
 
 import (
@@ -15,12 +15,12 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Story is told only where somebody is to read it: a failing seed is simply run again.
+// Story is a run's log. It records only if Telling is set, as a failing seed can be rerun.
 type Story struct {
 	Telling bool
 	Lines   []Line
 	Tracer  *world.Tracer
-	// OnHighlight, unless nil, receives the arguments of Highlight, even without Telling.
+	// OnHighlight, if not nil, receives the arguments of Highlight, even without Telling.
 	OnHighlight func(format string, args ...any)
 
 	world      *world.World
@@ -28,22 +28,22 @@ type Story struct {
 	hostName   func(*world.Host) string
 }
 
-// Line is one thing that happened.
+// Line is one line of a story.
 type Line struct {
 	At    time.Duration
 	Event uint64
 	Text  string
 	Kind  Kind
-	// Last, unless nil, makes the line's last words, once the log is known.
+	// Last, if not nil, returns the line's suffix once the committed log is known.
 	Last func(*linearizability.Truth) string
 }
 
-// New returns a story that is not told yet. named puts names in the place of members' ids.
+// New returns a story that is not recording yet. replaceIDs replaces member ids by names.
 func New(w *world.World, t *world.Tracer, replaceIDs func(string) string, hostName func(*world.Host) string) *Story {
 	return &Story{world: w, Tracer: t, replaceIDs: replaceIDs, hostName: hostName}
 }
 
-// Begin has the story told from now on.
+// Begin starts recording.
 func (s *Story) Begin() {
 	s.Telling = true
 	s.world.Listen(func(h *world.Host, text string) {
@@ -51,7 +51,7 @@ func (s *Story) Begin() {
 	})
 }
 
-// Finish gives lines their last words.
+// Finish appends the suffixes from Line.Last.
 func (s *Story) Finish(log func() *linearizability.Truth) {
 	log = sync.OnceValue(log)
 	for i := range s.Lines {
@@ -61,24 +61,24 @@ func (s *Story) Finish(log func() *linearizability.Truth) {
 	}
 }
 
-// Kind says what a line is about.
+// Kind is the category of a line.
 type Kind uint8
 
 // The kinds of lines.
 const (
 	OfMembers Kind = iota // a fault, an election, a start
-	OfClients             // a call, a watch, or an answer
-	OfWork                // what a member says and logs
-	OfDisk                // what it writes and syncs, and what a crash takes from that
-	OfServing             // what a member does for a watch
-	OfLease               // what a member believes of the time of a lease
-	OfTrifles             // what other lines say, too, or nearly always goes well
+	OfClients             // a call, a watch, or a response
+	OfWork                // a member's messages and server log
+	OfDisk                // writes, syncs, and data lost in a crash
+	OfServing             // a member's work for a watch
+	OfLease               // a member's view of a lease's remaining time
+	OfTrifles             // redundant or routine events
 )
 
-// maxLines bounds a story. Of a longer one the beginning goes.
+// maxLines limits a story. At the limit, the older half is dropped.
 const maxLines = 1_000_000
 
-// Say tells what befalls members.
+// Say records a line about members.
 func (s *Story) Say(format string, args ...any) { s.SayOf(OfMembers, format, args...) }
 
 // Highlight is Say for the start of a fault or scenario, which the timeline may show too. The text
@@ -90,7 +90,8 @@ func (s *Story) Highlight(format string, args ...any) {
 	}
 }
 
-// SayOf tells something else. What a line is about it names: "op 7", "watch 2", "lease 1f".
+// SayOf records a line of any kind. The text should name its subject: "op 7", "watch 2", "lease
+// 1f".
 func (s *Story) SayOf(kind Kind, format string, args ...any) {
 	if !s.Telling {
 		return
@@ -105,7 +106,7 @@ func (s *Story) SayOf(kind Kind, format string, args ...any) {
 
 var snapshotName = regexp.MustCompile(`snap-([0-9a-f]{16})-([0-9a-f]{16})`)
 
-// decodeSnapshotNames says of which entry a snapshot is, as its file's name does in hex.
+// decodeSnapshotNames rewrites snapshot file names to show the index and term in decimal.
 func decodeSnapshotNames(text string) string {
 	return snapshotName.ReplaceAllStringFunc(text, func(name string) string {
 		var index, term uint64
@@ -116,7 +117,7 @@ func decodeSnapshotNames(text string) string {
 	})
 }
 
-// Log tells a line that a member logs.
+// Log records a line of a member's server log.
 func (s *Story) Log(name string, level port.Level, msg string, kv []any) {
 	if !s.Telling || level < port.Info {
 		return
@@ -127,7 +128,7 @@ func (s *Story) Log(name string, level port.Level, msg string, kv []any) {
 	}
 	kind := OfWork
 	if len(kv) == 0 && level < port.Warn && !strings.HasPrefix(msg, "newRaft") {
-		kind = OfTrifles // raft says what roles and messages say, too
+		kind = OfTrifles // Raft's lines repeat those about roles and messages
 	}
 	s.SayOf(kind, "%s logs: %s", name, msg+b.String())
 }
@@ -150,7 +151,7 @@ func (l *Line) String() string {
 	return fmt.Sprintf("%10s  %s", linearizability.Clock(int64(l.At)), l.Text)
 }
 
-// WriteAll writes all lines, with the numbers that their events have in a trace.
+// WriteAll writes all lines, with their event numbers as in a trace.
 func (s *Story) WriteAll(out io.Writer) error {
 	for i := range s.Lines {
 		if _, err := fmt.Fprintf(out, "%7d %s\n", s.Lines[i].Event, &s.Lines[i]); err != nil {

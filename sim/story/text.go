@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// MessageText tells one of raft's messages; empty: it says nothing by itself.
+// MessageText describes a Raft message, or returns "" for an uninformative one.
 func MessageText(m *raftpb.Message) string {
 	choose := func(accepted, rejected string) string {
 		if m.GetReject() {
@@ -49,7 +49,8 @@ func MessageText(m *raftpb.Message) string {
 	return ""
 }
 
-// readRoundText names a round of reads, by the context that raft carries for it: the asking member's incarnation, and the round's number in it.
+// readRoundText names a ReadIndex round by its context: the requester's incarnation, and the
+// round's number.
 func readRoundText(m *raftpb.Message) string {
 	context := m.GetContext()
 	if e := m.GetEntries(); len(context) == 0 && len(e) > 0 {
@@ -62,7 +63,7 @@ func readRoundText(m *raftpb.Message) string {
 	return fmt.Sprintf("%d.%d", binary.LittleEndian.Uint64(end), binary.LittleEndian.Uint64(end[8:]))
 }
 
-// EntriesText names a stretch of the log.
+// EntriesText describes a range of log entries.
 func EntriesText(first, last uint64) string {
 	if first == last {
 		return fmt.Sprintf("entry %d", first)
@@ -70,7 +71,7 @@ func EntriesText(first, last uint64) string {
 	return fmt.Sprintf("entries %d to %d", first, last)
 }
 
-// Brief writes a duration with two or three digits.
+// Brief formats a duration with two or three digits.
 func Brief(d time.Duration) string {
 	switch {
 	case d < 10*time.Millisecond:
@@ -83,7 +84,7 @@ func Brief(d time.Duration) string {
 	return fmt.Sprintf("%d s", d.Milliseconds()/1000)
 }
 
-// Text writes a request or an answer as one short line, once somebody reads it.
+// Text lazily formats a request or response as one short line.
 type Text struct{ Message proto.Message }
 
 func (t Text) String() string { return linearizability.Text(t.Message) }

@@ -14,33 +14,33 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Bucket implements port.Bucket. It belongs to no host, so it outlives all crashes.
+// Bucket implements port.Bucket. It belongs to no host, so it survives all crashes.
 type Bucket struct {
-	// Trouble is what goes wrong with it now.
+	// Trouble holds the active faults.
 	Trouble BucketTrouble
-	// Changed, unless nil, is told of each object that has come or gone.
+	// Changed, if not nil, is called when an object is created or removed.
 	Changed func(name string, stored int64, gone bool)
 
 	w       *World
 	rng     *prng.Source
-	objects map[string][]byte // looked up, never ranged
-	names   []string          // in order
+	objects map[string][]byte // never iterated
+	names   []string          // sorted
 	lanes   []*bucketLane
 }
 
-// BucketTrouble is what goes wrong with a bucket; the zero value is nothing.
+// BucketTrouble describes a bucket's faults. The zero value means none.
 type BucketTrouble struct {
-	// Away fails each call, and Full each upload after its first bytes.
+	// Away fails every call. Full fails every upload at its first write.
 	Away, Full bool
-	// LostAnswers is how many changes of 1,000 are made, and fail all the same. Where Late is not
-	// zero, such a change is made up to so much later.
+	// LostAnswers is the permille of updates that take effect but return an error. Such an update
+	// is delayed by up to Late.
 	LostAnswers int
 	Late        time.Duration
-	// Slow is up to how much longer than BucketTakes a piece of work takes.
+	// Slow is the maximum latency that is added to BucketTakes.
 	Slow time.Duration
 }
 
-// BucketTakes is how long a piece of work takes at most with a bucket that is well.
+// BucketTakes is the maximum latency of a job on a healthy bucket.
 const BucketTakes = 50 * time.Millisecond
 
 var (
@@ -54,7 +54,7 @@ func (w *World) NewBucket() *Bucket {
 	return &Bucket{w: w, rng: w.Stream("bucket"), objects: map[string][]byte{}}
 }
 
-// Take makes this bucket hold what one of another world holds.
+// Take replaces the bucket's objects with those of src, which may belong to another world.
 func (b *Bucket) Take(src *Bucket) {
 	b.objects, b.names = maps.Clone(src.objects), slices.Clone(src.names)
 }
@@ -86,7 +86,8 @@ func (b *Bucket) Remove(name string) error {
 	return b.update(name, nil)
 }
 
-// update stores an object, or without content removes it: now, or later than its caller is told.
+// update stores an object, or removes it if content is nil. If the response is lost, the update may
+// take effect after the return.
 func (b *Bucket) update(name string, content []byte) error {
 	if !b.rng.Permille(b.Trouble.LostAnswers) {
 		b.Set(name, content)
@@ -96,7 +97,7 @@ func (b *Bucket) update(name string, content []byte) error {
 	return errResponseLost
 }
 
-// Set stores an object at once, or without content removes it.
+// Set stores an object immediately, or removes it if content is nil.
 func (b *Bucket) Set(name string, content []byte) {
 	at, exists := slices.BinarySearch(b.names, name)
 	switch {
@@ -135,7 +136,7 @@ func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) erro
 	return nil
 }
 
-// Lane makes a lane of a host's present life whose work takes as long as the bucket does.
+// Lane returns a lane of the host's current process that has the bucket's latency.
 func (b *Bucket) Lane(h *Host, name string) port.Lane {
 	l := &bucketLane{lane: h.LaneApart(name, 0, 0), bucket: b, host: h, epoch: h.Epoch()}
 	b.lanes = append(slices.DeleteFunc(b.lanes, (*bucketLane).processExited), l)
@@ -159,7 +160,7 @@ type bucketLane struct {
 func (l *bucketLane) processExited() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
 
 func (l *bucketLane) Run(work, done func()) {
-	// Now and then a lane waits up to eleven times as long.
+	// A lane occasionally waits up to eleven times as long.
 	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, BucketTakes/11) +
 		l.bucket.rng.Duration(0, l.bucket.Trouble.Slow))
 	l.jobs++

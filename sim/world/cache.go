@@ -7,18 +7,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// This file is the page cache after a sync has failed, as Linux has it with ext4 (Rebello et al.,
-// "Can Applications Recover from fsync Failures?", 2020). The pages count as clean, and show what
-// was written, though the disk lacks it. No later sync writes them, unless they are written to
-// again. What the disk has comes to light when they leave the cache.
+// This file models the page cache of Linux with ext4 after a failed fsync (Rebello et al., "Can
+// Applications Recover from fsync Failures?", 2020). The pages are marked clean and keep the new
+// data, although the disk lacks it. No later fsync writes them, unless they are modified again.
+// Reads return the disk's data once the pages are evicted.
 
-// sector is what the disk has at a place where the page cache shows something else.
+// sector is the on-disk content of a sector that differs from the page cache.
 type sector struct {
 	off  int64
 	data []byte
 }
 
-// failSync decides what of the unsynced has reached the disk, and takes all of it for clean.
+// failSync decides which unsynced sectors have reached the disk, and marks all of them clean.
 func (n *inode) failSync(d *Disk) {
 	disk := *n
 	disk.data, disk.borrowed = bytes.Clone(n.data), false
@@ -34,7 +34,7 @@ func (n *inode) failSync(d *Disk) {
 	n.undo, n.old = n.undo[:0], n.old[:0] // the size is written with the next sync
 }
 
-// removeUnwritten removes the unwritten sectors that lie between two offsets, and calls fn with each.
+// removeUnwritten removes the unwritten sectors that overlap [from, to), and calls fn with each.
 func (n *inode) removeUnwritten(from, to int64, fn func(sector)) {
 	n.unwritten = slices.DeleteFunc(n.unwritten, func(s sector) bool {
 		overlaps := s.off < to && from < s.off+sectorBytes
@@ -45,7 +45,8 @@ func (n *inode) removeUnwritten(from, to int64, fn func(sector)) {
 	})
 }
 
-// markDirty is called before a write: its sectors go to the disk as a whole, or stay as they are there.
+// markDirty prepares a write to [from, to). Each unwritten sector there will reach the disk whole,
+// or keep its on-disk content.
 func (n *inode) markDirty(from, to int64) {
 	n.removeUnwritten(from, to, func(s sector) {
 		n.undo = append(n.undo, preimage{s.off, len(n.old), n.lastWrite, uint16(len(s.data))})
@@ -53,7 +54,7 @@ func (n *inode) markDirty(from, to int64) {
 	})
 }
 
-// evict makes reads between two offsets show what the disk has.
+// evict makes reads in [from, to) return the on-disk content.
 func (n *inode) evict(from, to int64) {
 	n.removeUnwritten(from, to, func(s sector) {
 		if n.ensureOwned(); s.off < int64(len(n.data)) {
@@ -62,7 +63,8 @@ func (n *inode) evict(from, to int64) {
 	})
 }
 
-// evictedData is the content with all unwritten sectors evicted. The caller must not change it.
+// evictedData returns the content with all unwritten sectors evicted. The caller must not modify
+// it.
 func (n *inode) evictedData() []byte {
 	c := inode{data: n.data, borrowed: true, unwritten: slices.Clone(n.unwritten)}
 	c.evict(0, int64(len(c.data)))

@@ -2,14 +2,14 @@ package world
 
 import "time"
 
-// Who shows a run wants to know what led to what. So an event inherits a number, its cause, from
-// the event in which it was scheduled. Timers have none. No decision depends on it.
+// A visualization needs to know which event led to which. So an event inherits a number, its cause,
+// from the event that scheduled it. Timers inherit none. Causes do not affect the run.
 
-// Cause is the number that what happens now goes back to; 0: none.
+// Cause returns the cause of the current event, or 0.
 func (w *World) Cause() uint32 { return w.cause }
 
 // Because sets the cause for the rest of this event.
 func (w *World) Because(cause uint32) { w.cause = cause }
 
-// Arrives says when the message that was sent last will arrive; 0: it is lost.
+// Arrives returns the arrival time of the last message sent, or 0 if it is lost.
 func (n *Net) Arrives() time.Duration { return time.Duration(n.lastArrival) }

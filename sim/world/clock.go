@@ -7,13 +7,13 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Clock is a host's monotonic clock in one life: it has a rate and an origin of its own.
+// Clock is the monotonic clock of one process. It has its own rate and origin.
 type Clock struct {
 	host      *Host
 	epoch     uint32
-	origin    int64 // what it showed when the life began
-	startedAt int64 // true time of that
-	suspended int64 // for how long it has stood still since
+	origin    int64 // the clock's reading at startedAt
+	startedAt int64 // in true time
+	suspended int64 // total time suspended since startedAt
 }
 
 func newClock(h *Host) *Clock {
@@ -22,18 +22,17 @@ func newClock(h *Host) *Clock {
 
 const million = 1_000_000
 
-// Now returns what the clock shows.
+// Now returns the clock's reading.
 func (c *Clock) Now() port.Instant {
 	passed := c.host.w.now - c.startedAt - c.suspended
-	gained := passed/million*c.host.drift + passed%million*c.host.drift/million // without overflow
+	gained := passed/million*c.host.drift + passed%million*c.host.drift/million // avoids overflow
 	return port.Instant(c.origin + passed + gained)
 }
 
-// Drift is how many microseconds a second the host's clock gains.
+// Drift returns how many microseconds per second the host's clock gains.
 func (h *Host) Drift() int64 { return h.drift }
 
-// SetDrift changes that from now on. The clock does not jump, and timers that are set stay as they
-// are.
+// SetDrift changes the drift. The clock does not jump, and pending timers are not affected.
 func (h *Host) SetDrift(drift int64) {
 	if c := h.clock; c != nil {
 		c.origin, c.startedAt, c.suspended = int64(c.Now()), h.w.now, 0
@@ -41,11 +40,11 @@ func (h *Host) SetDrift(drift int64) {
 	h.drift = drift
 }
 
-// Punctual is for tests that count on exact times. Timers come to the nanosecond, as on a clock
-// without drift, and disks are steady.
+// Punctual makes timers fire exactly on time, as without drift, and turns off disk latency spikes.
+// It is for tests that need exact times.
 func (w *World) Punctual() { w.punctual, w.steadyDisks = true, true }
 
-// After has fn called when the clock has gone on by d, or a little later, as real timers are.
+// After calls fn when the clock has advanced by d, or slightly later, like a real timer.
 func (c *Clock) After(d time.Duration, fn func()) {
 	h := c.host
 	if h.epoch != c.epoch {
@@ -56,13 +55,13 @@ func (c *Clock) After(d time.Duration, fn func()) {
 		h.Do(d, Timer, fn)
 		return
 	}
-	// The least true time in which the clock gains d. Rounded up: a timer never comes early.
+	// Convert d to true time. Round up, so that a timer never fires early.
 	wait := mulDiv(int64(d), million, million+h.drift) + 1
 	late := h.w.PlaceOf(h.rng, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))
 	h.w.schedule(h.w.now+wait+late, event{kind: Timer, host: h, epoch: c.epoch, fn: fn})
 }
 
-// mulDiv returns x*num/den without overflow in between, rounded to zero. den must be positive.
+// mulDiv returns x*num/den, truncated, without intermediate overflow. den must be positive.
 func mulDiv(x, num, den int64) int64 {
 	neg := (x < 0) != (num < 0)
 	hi, lo := bits.Mul64(abs(x), abs(num))

@@ -6,10 +6,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// crashPanic is the panic of a disk operation in which the host dies. Only this package recovers it.
+// crashPanic is the panic value of a disk operation in which the host crashes. Only this package
+// recovers it.
 type crashPanic struct{}
 
-// runUntilCrash runs fn and says whether the host came through it alive.
+// runUntilCrash runs fn, and reports whether it returned without a crash.
 func runUntilCrash(fn func()) (alive bool) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -22,8 +23,8 @@ func runUntilCrash(fn func()) (alive bool) {
 	return true
 }
 
-// BurnFuse runs fn, such as the start of a member, and has the host die in disk operation number n of it, counted from 0. It says whether fn
-// came to its end before that. If not, Crash must follow.
+// BurnFuse runs fn, such as a member's startup, with a crash injected at its disk operation n,
+// counted from 0. It reports whether fn returned first. If not, the caller must call Crash.
 func (h *Host) BurnFuse(n int, fn func()) (alive bool) {
 	h.Disarm()
 	h.crashCountdown = n
@@ -32,14 +33,15 @@ func (h *Host) BurnFuse(n int, fn func()) (alive bool) {
 	return alive
 }
 
-// ArmFuse has the host die while its lanes work: in disk operation number n from now, counted from 0. With names set only operations that change
-// names count. In place of the rest of that work died is called, which must call Crash. The end of the life disarms the fuse.
+// ArmFuse injects a crash into lane work, at disk operation n from now, counted from 0. With
+// dirOpsOnly, only directory operations count. onCrash runs instead of the rest of the job, and
+// must call Crash. The injection ends with the process.
 func (h *Host) ArmFuse(n int, dirOpsOnly bool, onCrash func()) {
 	h.crashCountdown, h.crashOnDirOpsOnly, h.onCrash = n, dirOpsOnly, onCrash
 }
 
-// Crash ends the host's life at once, also in the middle of what its lanes do. With power set the machine loses its power, and of what was not
-// synced the disks keep whatever they happen to keep. Otherwise only the process is killed, and nothing that it wrote is lost.
+// Crash ends the host's process immediately, even during lane work. With powerLoss, the disks keep
+// a random part of the unsynced data. Otherwise only the process is killed, and no write is lost.
 func (h *Host) Crash(powerLoss bool) {
 	if !h.up {
 		return
@@ -64,14 +66,14 @@ func (h *Host) Crash(powerLoss bool) {
 	h.w.Note(Crash, h.id, uint64(h.epoch), powerLost)
 }
 
-// Leave ends the host's life as a process does that exits of its own will: what its lanes were given is not done.
+// Leave ends the host's process as a voluntary exit. Queued lane work never runs.
 func (h *Host) Leave() {
 	h.w.net.notifyExit(h)
 	h.endProcess()
 	h.w.Note(Crash, h.id, uint64(h.epoch), 2)
 }
 
-// Disarm takes back ArmFuse.
+// Disarm cancels ArmFuse.
 func (h *Host) Disarm() { h.crashCountdown, h.crashOnDirOpsOnly, h.onCrash = -1, false, nil }
 
 func (h *Host) endProcess() {
@@ -81,13 +83,13 @@ func (h *Host) endProcess() {
 	h.deferred = nil
 	for _, e := range deferred {
 		if e.epoch == 0 && e.kind != Message {
-			h.w.schedule(h.w.now, e) // a call of Visit: it is refused
+			h.w.schedule(h.w.now, e) // a pending Visit, which is now refused
 		}
 	}
 }
 
-// Save notes what the disks and the tree of a host hold that is down. restore puts that back, in
-// place of what is there by then. The host must be down again for that.
+// Save copies the host's disks and file tree. restore replaces their contents with that copy. The
+// host must be down for both calls.
 func (h *Host) Save() (restore func()) {
 	nodes, images := maps.Clone(h.tree.nodes), []*Image(nil)
 	for _, d := range h.disks {
@@ -102,7 +104,7 @@ func (h *Host) Save() (restore func()) {
 	}
 }
 
-// Wipe is Save, and then empties all.
+// Wipe calls Save, and then empties the disks and the tree.
 func (h *Host) Wipe() (restore func()) {
 	defer h.wipe()
 	return h.Save()
@@ -119,8 +121,8 @@ func (h *Host) wipe() {
 	h.w.Note(Crash, h.id, uint64(h.epoch), 3)
 }
 
-// countDownToCrash is called before each disk operation that changes something. It returns whether the host dies in this one: the
-// operation then does a part of its work and panics with died.
+// countDownToCrash precedes each mutating disk operation, and reports whether the host crashes in
+// it. The operation then does part of its work and panics with crashPanic.
 func (h *Host) countDownToCrash(dirOp bool) (crash bool) {
 	if h.crashCountdown < 0 || h.crashOnDirOpsOnly && !dirOp {
 		return false

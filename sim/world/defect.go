@@ -6,23 +6,24 @@ import (
 	"strings"
 )
 
-// ErrUnreadable is what errors.Is finds in the error of a read that meets sectors which can't be read.
+// ErrUnreadable is wrapped by the error of a read that hits a bad sector.
 var ErrUnreadable = errIO
 
-// defect is a place in a file that does not give back what was written there. What was written stands in inode.data all the same: so a run knows what is
-// owed, and can mend the disk.
+// defect is a range of a file that does not read back as written. inode.data still holds the
+// written bytes, so a run knows the correct content and can restore it.
 type defect struct {
 	off, size int64
-	corrupt   []byte // what is read in place of it, size bytes; nil: the read fails
+	corrupt   []byte // the size bytes that reads return; nil if reads fail
 }
 
-// Defect names a defect: where it begins, and how long it is, in bytes.
+// Defect is a damaged byte range of a file.
 type Defect struct {
 	File      string
 	Off, Size int64
 }
 
-// Rot flips bits of one byte of a file: who reads it from now on reads the wrong byte, until it is written again. It says whether there is such a byte.
+// Rot flips bits of one byte of a file, until the byte is overwritten. It reports whether it
+// changed a byte.
 func (d *Disk) Rot(name string, off int64, mask byte) bool {
 	ino := d.inodeAt(name, off)
 	if ino == nil || mask == 0 {
@@ -32,7 +33,8 @@ func (d *Disk) Rot(name string, off int64, mask byte) bool {
 	return true
 }
 
-// Spoil makes the sector of a file that holds the byte at off one that can't be read, until it is written again. It says whether there is such a byte.
+// Spoil makes the sector that holds offset off unreadable, until it is overwritten. It reports
+// whether the file has that offset.
 func (d *Disk) Spoil(name string, off int64) bool {
 	ino := d.inodeAt(name, off)
 	if ino == nil {
@@ -43,7 +45,7 @@ func (d *Disk) Spoil(name string, off int64) bool {
 	return true
 }
 
-// Garble has each byte of a stretch, which must lie within its file, be read as another one.
+// Garble makes every byte of a region read back wrong. The region must lie within its file.
 func (d *Disk) Garble(region Defect) {
 	ino := d.inodeAt(region.File, region.Off)
 	inverted := slices.Clone(ino.data[region.Off:][:region.Size])
@@ -53,18 +55,19 @@ func (d *Disk) Garble(region Defect) {
 	ino.addCorruption(region.Off, inverted)
 }
 
-// Misdirect has the next write to a file whose name begins with prefix be reported as done, though it never gets to its place. Where elsewhere is not
-// negative, the write ends up in that sector of the same file (counted round and round).
+// Misdirect makes the next write to a file with the given name prefix succeed without reaching its
+// offset. Unless targetSector is negative, the data lands in that sector of the same file, modulo
+// the file's size.
 func (d *Disk) Misdirect(prefix string, targetSector int64) {
 	d.misdirect = &misdirection{prefix, targetSector}
 }
 
-// Misdirects says whether the write that Misdirect spoke of is yet to come, and goes to a file whose name begins with prefix.
+// Misdirects reports whether a misdirected write is pending for a file with the given name prefix.
 func (d *Disk) Misdirects(prefix string) bool {
 	return d.misdirect != nil && strings.HasPrefix(d.misdirect.prefix, prefix)
 }
 
-// Nowhere is no sector: see Misdirect.
+// Nowhere makes Misdirect drop the write.
 const Nowhere = -1
 
 type misdirection struct {
@@ -72,10 +75,10 @@ type misdirection struct {
 	targetSector int64
 }
 
-// Wreck says whether a file was removed that had defects.
+// Wreck reports whether the named file was removed while it had defects.
 func (d *Disk) Wreck(name string) bool { return slices.Contains(d.removedDamaged, name) }
 
-// Defects lists the places of this disk that do not give back what was written.
+// Defects returns the disk's damaged ranges.
 func (d *Disk) Defects() (all []Defect) {
 	for i := range d.names {
 		for _, f := range d.names[i].ino.defects {
@@ -85,7 +88,7 @@ func (d *Disk) Defects() (all []Defect) {
 	return all
 }
 
-// Mend has those defects give back what was written for which fn says so.
+// Mend repairs the defects for which fn returns true.
 func (d *Disk) Mend(fn func(Defect) bool) {
 	for i := range d.names {
 		n := d.names[i].ino
@@ -93,7 +96,7 @@ func (d *Disk) Mend(fn func(Defect) bool) {
 	}
 }
 
-// Direct takes Misdirect back.
+// Direct cancels Misdirect.
 func (d *Disk) Direct() { d.misdirect = nil }
 
 func (d *Disk) inodeAt(name string, off int64) *inode {
@@ -104,12 +107,12 @@ func (d *Disk) inodeAt(name string, off int64) *inode {
 	return d.names[i].ino
 }
 
-// addCorruption has a file show p from off on, whatever was written there.
+// addCorruption makes reads at off return p instead of the written data.
 func (n *inode) addCorruption(off int64, p []byte) {
 	n.defects = append(n.defects, defect{off: off, size: int64(len(p)), corrupt: p})
 }
 
-// visibleByte is the byte that a read gets. The newest defect counts.
+// visibleByte returns the byte that a read gets. The newest defect wins.
 func (n *inode) visibleByte(off int64) byte {
 	for i := len(n.defects) - 1; i >= 0; i-- {
 		if f := &n.defects[i]; f.corrupt != nil && f.off <= off && off < f.off+f.size {
@@ -119,7 +122,8 @@ func (n *inode) visibleByte(off int64) byte {
 	return n.data[off]
 }
 
-// applyDefects puts into p, which was read from off on, what the defects show. Where a part of p can't be read, it returns how much comes before that, and an error.
+// applyDefects corrupts p, which was read at off. At a bad sector, it returns the number of bytes
+// before it and an error.
 func (f *handle) applyDefects(p []byte, off int64) (int, error) {
 	end := off + int64(len(p))
 	readable := end
@@ -143,13 +147,13 @@ func (f *handle) applyDefects(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// inLaneWork says whether a running member reads just now: it does so in its lanes only.
+// inLaneWork reports whether a running member is doing lane work. Members access disks only there.
 func (h *Host) inLaneWork() bool {
 	return h.member != nil && slices.ContainsFunc(h.lanes, func(l *Lane) bool { return l.jobStarted })
 }
 
-// clearDefects is what a write does to defects: a sector that can't be read is replaced by a good one, and of the others the bytes that are written are
-// good again.
+// clearDefects updates the defects for a write. A bad sector that the write touches becomes good.
+// In other defects, only the overwritten bytes do.
 func (n *inode) clearDefects(p []byte, off int64) {
 	end := off + int64(len(p))
 	n.defects = slices.DeleteFunc(n.defects, func(d defect) bool {
@@ -164,7 +168,8 @@ func (n *inode) clearDefects(p []byte, off int64) {
 	})
 }
 
-// write puts p into the page cache. A write that goes astray leaves its place as it was, as far as readers see, and shows p elsewhere.
+// write puts p into the page cache. After a misdirected write, reads return the old data at off,
+// and p at the target sector.
 func (f *handle) write(p []byte, off int64) {
 	n, a := f.ino, f.disk.misdirect
 	if a == nil || len(p) == 0 || !strings.HasPrefix(f.name, a.prefix) {
@@ -185,7 +190,8 @@ func (f *handle) write(p []byte, off int64) {
 	if a.targetSector < 0 || sectors <= 0 {
 		return
 	}
-	if targetSector := a.targetSector % sectors * sectorBytes; targetSector != off { // its own place would be no other
+	// otherwise it is not misdirected
+	if targetSector := a.targetSector % sectors * sectorBytes; targetSector != off {
 		n.addCorruption(targetSector, slices.Clone(p))
 	}
 }

@@ -15,47 +15,47 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Disk is one directory on a host's disk, behind a page cache. Of what was written and not synced a loss of power keeps some and loses some, sector by
-// sector. Of the changes of names since the last SyncDir it keeps some and undoes some, each by itself. A killed process loses nothing, but what it
-// had not synced is still not durable.
+// Disk is one directory on a host's disk, behind a page cache. A power loss keeps or loses each
+// unsynced sector, and each directory change since the last SyncDir, independently. A killed
+// process loses nothing, but its unsynced writes are still not durable.
 type Disk struct {
 	filled bool // see WasFilled
 
-	// OnRead, unless nil, is told of each read of n bytes.
+	// OnRead, if not nil, is called for each read of n bytes.
 	OnRead func(file string, off, n int64)
-	// Ops counts the operations that change or sync something. OnOp, unless nil, is told of each
-	// before it is done: "create", "rename", "remove", "syncdir", "write" or "sync".
+	// Ops counts the mutating and syncing operations. OnOp, if not nil, is called before each, with
+	// "create", "rename", "remove", "syncdir", "write" or "sync".
 	Ops  int
 	OnOp func(op string)
-	// FailAt is the operation, by Ops, that fails with FailErr, which is port.ErrNoSpace if nil.
-	// It may be done in part all the same.
+	// FailAt is the value of Ops at which an operation fails with FailErr (default
+	// port.ErrNoSpace). The operation may still take partial effect.
 	FailAt  int
 	FailErr error
-	// ErrorRate is how many of 1,000 such operations of a running member fail with an I/O error.
+	// ErrorRate is the permille of a running member's operations that fail with an I/O error.
 	ErrorRate int
-	// Spare, unless 0, is what Room says, true or not. Negative: the disk can't tell.
+	// Spare, if not 0, overrides the result of Room. If it is negative, Room fails.
 	Spare int64
 
 	host *Host
 	name string
 	rng  *prng.Source
 
-	names   []dirEntry // as they are, sorted
-	durable []dirEntry // as they are after a loss of power, but for pending
+	names   []dirEntry // current entries, sorted
+	durable []dirEntry // entries as of the last SyncDir
 	pending []dirChange
 
-	limit               int64 // bytes that all files may have; 0: no bound
-	reportsFull         bool  // the disk says that it has no room to spare
-	failingSyncs        int   // that many more syncs fail
-	minFailingSyncBytes int   // of which each is to write at least so much
-	failingWrites       int   // that many more writes fail
+	limit               int64 // capacity in bytes; 0 means unlimited
+	reportsFull         bool  // Room returns 0
+	failingSyncs        int   // number of syncs still to fail
+	minFailingSyncBytes int   // smaller syncs do not fail
+	failingWrites       int   // number of writes still to fail
 	injectedErrors      uint64
 	epoch               uint32
-	syncedAt            int64         // when a file was last synced
-	reads               uint64        // so far
-	syncs               uint64        // of files and of names, so far
-	removedDamaged      []string      // files that were removed with their defects
-	misdirect           *misdirection // the write that is to get lost; nil: none
+	syncedAt            int64 // time of the last file sync
+	reads               uint64
+	syncs               uint64        // of files and of the directory
+	removedDamaged      []string      // files that had defects when removed
+	misdirect           *misdirection // the pending misdirected write, or nil
 }
 
 type dirEntry struct {
@@ -63,13 +63,14 @@ type dirEntry struct {
 	ino  *inode
 }
 
-// dirChange is one change of names that is not durable yet. A creation has no from, a removal no to.
+// dirChange is a directory change that is not durable yet. A creation has no from, and a removal no
+// to.
 type dirChange struct {
 	from, to string
 	ino      *inode
 }
 
-// reopen closes the files that an earlier life had open.
+// reopen invalidates the files that an earlier process had open.
 func (d *Disk) reopen() { d.epoch = d.host.epoch }
 
 func findEntry(entries []dirEntry, name string) (int, bool) {
@@ -92,7 +93,7 @@ func removeEntry(entries []dirEntry, name string, ino *inode) []dirEntry {
 	return entries
 }
 
-// Create makes a new file.
+// Create creates a new file.
 func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
@@ -102,7 +103,7 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	}
 	injected := d.beginOp("create")
 	if injected != nil {
-		size = 0 // it has got its name, and nothing else
+		size = 0 // a failed create leaves an empty file
 	}
 	if !d.hasSpace(size) {
 		d.injectedErrors++
@@ -130,7 +131,7 @@ func (d *Disk) Open(name string) (port.File, error) {
 	return &handle{disk: d, epoch: d.host.epoch, name: name, ino: d.names[i].ino}, nil
 }
 
-// Rename gives a file a new name.
+// Rename renames a file.
 func (d *Disk) Rename(from, to string) error {
 	if err := checkName(to); err != nil {
 		return err
@@ -177,7 +178,7 @@ func (d *Disk) List() ([]string, error) {
 	return names, nil
 }
 
-// SyncDir makes all changes of names so far durable.
+// SyncDir makes all directory changes durable.
 func (d *Disk) SyncDir() error {
 	if err := d.beginOp("syncdir"); err != nil {
 		return err
@@ -195,7 +196,7 @@ func (d *Disk) SyncDir() error {
 	return nil
 }
 
-// countOp counts an operation, and returns the error with which it is to fail.
+// countOp counts an operation, and returns its injected error, if any.
 func (d *Disk) countOp(op string) error {
 	if d.Ops++; d.OnOp != nil {
 		d.OnOp(op)
@@ -210,7 +211,7 @@ func (d *Disk) countOp(op string) error {
 	return cmp.Or(d.FailErr, port.ErrNoSpace)
 }
 
-// beginOp is count for an operation that is not done at all if the host dies in it.
+// beginOp is countOp for an operation that has no effect if the host crashes in it.
 func (d *Disk) beginOp(op string) error {
 	if d.host.countDownToCrash(op != "sync") {
 		panic(crashPanic{})
@@ -226,7 +227,7 @@ func (d *Disk) recordChange(c dirChange) {
 	d.host.w.Note(DiskNames, d.host.id, xxhash.Sum64String(c.from), xxhash.Sum64String(c.to))
 }
 
-// hasSpace says whether there is room for that many more bytes.
+// hasSpace reports whether n more bytes fit.
 func (d *Disk) hasSpace(n int64) bool {
 	if d.limit == 0 {
 		return true
@@ -234,10 +235,10 @@ func (d *Disk) hasSpace(n int64) bool {
 	return d.Used()+n <= d.limit
 }
 
-// Tight has the disk say that it has no room to spare. What is needed fits all the same.
+// Tight makes Room report no free space. Writes still succeed.
 func (d *Disk) Tight(tight bool) { d.reportsFull = tight }
 
-// Room returns how many more bytes there is room for.
+// Room returns the free space in bytes.
 func (d *Disk) Room() (int64, error) {
 	switch {
 	case d.Spare < 0:
@@ -252,7 +253,7 @@ func (d *Disk) Room() (int64, error) {
 	return max(0, d.limit-d.Used()), nil
 }
 
-// Used returns the bytes that all files have together.
+// Used returns the total size of all files.
 func (d *Disk) Used() int64 {
 	var sum int64
 	for i := range d.names {
@@ -261,35 +262,35 @@ func (d *Disk) Used() int64 {
 	return sum
 }
 
-// Bounded says whether there is a bound on the room: Fill has set one.
+// Bounded reports whether Fill has limited the capacity.
 func (d *Disk) Bounded() bool { return d.limit > 0 }
 
-// Reads counts the reads of files.
+// Reads returns the number of file reads.
 func (d *Disk) Reads() uint64 { return d.reads }
 
-// Syncs counts the syncs of files and of the directory that have succeeded.
+// Syncs returns the number of successful file and directory syncs.
 func (d *Disk) Syncs() uint64 { return d.syncs }
 
-// Hurts counts the operations that failed on demand: by Fill, FailSyncs or FailWrites.
+// Hurts returns the number of errors injected by Fill, FailSyncs, FailWrites and ErrorRate.
 func (d *Disk) Hurts() uint64 { return d.injectedErrors }
 
-// Fill leaves room for that many bytes more.
+// Fill limits the capacity, leaving free bytes available.
 func (d *Disk) Fill(free int64) {
 	d.limit = max(1, d.Used()+free)
 	d.filled = true
 }
 
-// Drain removes the bound of Fill.
+// Drain removes the limit set by Fill.
 func (d *Disk) Drain() { d.limit = 0 }
 
 // WasFilled reports whether Fill was ever called.
 func (d *Disk) WasFilled() bool { return d.filled }
 
-// FailSyncs has the next n syncs fail, FailWrites the next n writes.
+// FailSyncs makes the next n syncs fail, and FailWrites the next n writes.
 func (d *Disk) FailSyncs(n int)  { d.failingSyncs, d.minFailingSyncBytes = n, 0 }
 func (d *Disk) FailWrites(n int) { d.failingWrites = n }
 
-// FailLargeSync has the next sync of a file fail that is to write more than one sector.
+// FailLargeSync fails the next file sync that covers more than one sector.
 func (d *Disk) FailLargeSync() { d.failingSyncs, d.minFailingSyncBytes = 1, 2*sectorBytes }
 
 func (d *Disk) injectSyncFailure(bytes int) bool {
@@ -302,7 +303,7 @@ func (d *Disk) injectSyncFailure(bytes int) bool {
 	return true
 }
 
-// Corrupt flips bits of one byte of a file, durably, as a bad disk does. It says whether there is such a byte.
+// Corrupt durably flips bits of one byte of a file. It reports whether it changed a byte.
 func (d *Disk) Corrupt(name string, off int64, mask byte) bool {
 	i, ok := findEntry(d.names, name)
 	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) || mask == 0 {
@@ -312,7 +313,7 @@ func (d *Disk) Corrupt(name string, off int64, mask byte) bool {
 	return true
 }
 
-// losePower decides what of the unsynced remains.
+// losePower decides which unsynced changes survive.
 func (d *Disk) losePower() {
 	before := d.durable
 	d.durable = nil

@@ -13,40 +13,40 @@ import (
 
 var errIO = errors.New("input/output error")
 
-// sectorBytes is the unit that a disk writes wholly or not at all.
+// sectorBytes is the unit of atomic disk writes.
 const sectorBytes = 512
 
-// inode is a file's content as the page cache has it, with what is needed to undo what is not durable.
+// inode is a file's content in the page cache, with an undo log of its unsynced writes.
 type inode struct {
 	data []byte
 
-	// undo holds, in order, for each write since the last sync and each sector that it touched, what
-	// it has replaced there.
+	// undo has a record for each sector of each write since the last sync, oldest first.
 	undo []preimage
-	old  []byte // those of the replaced bytes that were not all zeroes, one piece after the other
-	// sizes are those that the file had since the last sync, the newest last; empty when the size is durable.
+	old  []byte // the overwritten bytes, concatenated, except all-zero ranges
+	// sizes are the file's sizes since the last sync, oldest first. It is empty if the size is
+	// durable.
 	sizes      []int64
-	syncedSize int64 // the durable size
+	syncedSize int64
 	lastWrite  uint32
 	defects    []defect
-	// unwritten are the sectors that a failed sync has left in the page cache alone: see cache.go.
+	// unwritten are the sectors that a failed sync left only in the page cache. See cache.go.
 	unwritten []sector
-	// borrowed: data is another inode's, and is copied before it is changed. See Disk.Inherit.
+	// borrowed means that data is shared with another inode, copy-on-write. See Disk.Inherit.
 	borrowed bool
 }
 
-// preimage is what a write has replaced within one sector.
+// preimage records the bytes that a write replaced within one sector.
 type preimage struct {
 	off   int64
-	old   int    // where in inode.old the bytes begin; zeroes: they are not kept
-	write uint32 // counts writes, to tell torn ones
+	old   int    // offset in inode.old, or allZero
+	write uint32 // the write's number, to detect torn writes
 	size  uint16
 }
 
 func (p preimage) sector() int64 { return p.off / sectorBytes }
 
-// allZero is the place in inode.old of bytes that were all zero, as most are that are replaced: the
-// file grows, or has the length from the beginning that it will need.
+// allZero is preimage.old for zero bytes, which are not stored. Most overwritten bytes are zero,
+// because files grow or are preallocated.
 const allZero = -1
 
 var emptySector [sectorBytes]byte
@@ -67,7 +67,7 @@ func (f *handle) checkOpen(op string) error {
 	return nil
 }
 
-// ReadAt is io.ReaderAt's.
+// ReadAt implements io.ReaderAt.
 func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.checkOpen("read"); err != nil {
 		return 0, err
@@ -96,7 +96,7 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// WriteAt is io.WriterAt's.
+// WriteAt implements io.WriterAt.
 func (f *handle) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.checkOpen("write"); err != nil {
 		return 0, err
@@ -148,8 +148,8 @@ func (f *handle) Size() (int64, error) {
 	return int64(len(f.ino.data)), nil
 }
 
-// Sync makes content and size durable. One that fails leaves on the disk what a loss of power would,
-// and all can still be read: see cache.go.
+// Sync makes the content and size durable. A failed sync leaves the disk as a power loss would, but
+// reads still return all written data. See cache.go.
 func (f *handle) Sync() error {
 	if err := f.checkOpen("sync"); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (f *handle) Close() error {
 	return nil
 }
 
-// write puts p into the page cache, and remembers what was there.
+// write puts p into the page cache, and records the old bytes.
 func (n *inode) write(p []byte, off int64) {
 	if len(p) == 0 {
 		return
@@ -191,8 +191,7 @@ func (n *inode) write(p []byte, off int64) {
 	n.lastWrite++
 	end := off + int64(len(p))
 	n.markDirty(off, end)
-	// A write that begins beyond the end also makes the zeroes in between. Nothing was there, so
-	// nothing is remembered for them.
+	// A write beyond the end of the file leaves a gap of zeros, which needs no undo record.
 	for from := off; from < end; {
 		to := min(end, (from/sectorBytes+1)*sectorBytes)
 		n.undo = append(n.undo, preimage{from, n.saveOld(from, to), n.lastWrite, uint16(to - from)})
@@ -208,7 +207,7 @@ func (n *inode) write(p []byte, off int64) {
 	}
 }
 
-// saveOld keeps a part of a sector, and says where.
+// saveOld copies part of a sector to n.old, and returns its offset there, or allZero.
 func (n *inode) saveOld(from, to int64) int {
 	if from >= int64(len(n.data)) {
 		return allZero
@@ -222,7 +221,7 @@ func (n *inode) saveOld(from, to int64) int {
 	return at
 }
 
-// undoWrite undoes a write in data, which is the file's content or a copy of it.
+// undoWrite reverts a write in data, which is the file's content or a copy.
 func (n *inode) undoWrite(data []byte, p preimage) {
 	switch {
 	case p.off >= int64(len(data)):
@@ -240,22 +239,22 @@ func (n *inode) grow(size int64) {
 		clear(n.data[oldLen:])
 		return
 	}
-	// A file that grows by small steps gets room for more. One that is written at once has a trailer
-	// to come, at most.
+	// Double the capacity of a file that grows in small steps. A file that is written at once only
+	// needs space for a trailer.
 	data := make([]byte, size, size+int64(len(n.data))+sectorBytes)
 	copy(data, n.data)
 	n.data = data
 }
 
-// markSynced makes all of it durable.
+// markSynced makes the content and size durable.
 func (n *inode) markSynced() {
 	n.undo, n.old = n.undo[:0], n.old[:0]
 	n.sizes = n.sizes[:0]
 	n.syncedSize = int64(len(n.data))
 }
 
-// losePower leaves of the content what the disk happens to have: of each sector one of the contents that it had since the last sync, and one of the
-// sizes that the file had.
+// losePower reverts each sector, and the size, to one of the states that it had since the last
+// sync.
 func (n *inode) losePower(d *Disk) {
 	if len(n.undo) > 0 {
 		n.ensureOwned()
@@ -274,18 +273,18 @@ func (n *inode) losePower(d *Disk) {
 	n.markSynced()
 }
 
-// How a file fares in a loss of power.
+// The outcomes of a power loss for a file's unsynced writes.
 const (
-	keepRandomSectors = iota // each sector for itself
-	keepWritePrefix          // all writes up to some moment, of the last one a part
-	keepNoWrites             // nothing
-	keepAllWrites            // everything
+	keepRandomSectors = iota // each sector independently
+	keepWritePrefix          // all writes up to some point, the last one partly
+	keepNoWrites
+	keepAllWrites
 )
 
 func (n *inode) loseSectors(d *Disk) {
 	outcome := d.rng.Weighted([]int{7, 3, 1, 1})
 	cut := d.rng.Intn(len(n.undo) + 1)
-	// keeps[sector] is how many of the sector's contents since the sync the disk has got to; it is looked up, never ranged.
+	// kept[sector] is how many of the sector's unsynced writes reached the disk.
 	kept := make(map[int64]int)
 	versions := make(map[int64]int)
 	var order []int64
@@ -313,7 +312,7 @@ func (n *inode) loseSectors(d *Disk) {
 	}
 }
 
-// countLosses counts the writes of which a part or nothing is kept.
+// countLosses counts the torn and the lost writes.
 func (n *inode) countLosses(d *Disk, keptVersions map[int64]int) {
 	seen := make(map[int64]int)
 	var write uint32

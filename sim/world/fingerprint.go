@@ -2,8 +2,8 @@ package world
 
 import "math/bits"
 
-// fingerprint is a rolling hash over everything that happens, in order. It need not withstand malice, only never miss a
-// difference by more than chance.
+// fingerprint is a rolling hash of all events, in order. It is not cryptographic: only accidental
+// collisions must be unlikely.
 type fingerprint struct {
 	sum uint64
 }

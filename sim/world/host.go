@@ -9,18 +9,18 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Host is a machine that one member runs on. A life goes from a start to a crash or an exit; epochs count lives. The ports of a life are dead
-// after it, and no callback of one life comes in another. The disks stay.
+// Host is a simulated machine that runs one member. A process lasts from Begin to a crash or exit,
+// and epochs number the processes. A process's ports and callbacks end with it. The disks remain.
 type Host struct {
 	w     *World
 	id    uint64
 	index int
 
-	epoch       uint32 // of the life that is, or was last; the first is 1
+	epoch       uint32 // of the current or last process, from 1
 	up          bool
 	paused      bool
-	deferred    []event // what a paused host has yet to take, in order
-	suspendedAt int64   // when a pause began in which the host's clock stands still, too; 0: none
+	deferred    []event // events that arrived during a pause, in order
+	suspendedAt int64   // start of a pause that also stops the clock, or 0
 
 	member        Process
 	clock         *Clock
@@ -28,57 +28,59 @@ type Host struct {
 	disks         []*Disk
 	tree          Tree
 	peers         []port.Peer
-	peersSet      bool           // SetPeers was called in this life
-	unlistedPeers []uint64       // others that were heard of in this life
-	formats       port.Formats   // what this life's member says in greetings
-	greetings     []seenGreeting // by the index of the host that it was told of
+	peersSet      bool           // this process has called SetPeers
+	unlistedPeers []uint64       // hosts outside peers that have contacted this process
+	formats       port.Formats   // announced in this process's handshakes
+	greetings     []seenGreeting // last greeting received, by the sender's host index
 
-	transport  *transport // nil: the network goes by ids
-	urls       []string   // what Advertise has set
-	poweredOff bool       // the machine has no power
+	transport  *transport // nil if the network routes by member id
+	urls       []string   // set by Advertise
+	poweredOff bool
 
-	busyUntil     int64 // until when Spend has the host work
-	lastDisturbed int64 // when the life last began or went on after a pause, or the disks' speed last changed
-	// slowUntil is when the last work is due that began on a slow disk. That may be after the fault.
+	busyUntil     int64 // see Spend
+	lastDisturbed int64 // time of the last start, resume or change of disk speed
+	// slowUntil is when the last job that began on a slow disk is due. That may be after the fault
+	// heals.
 	slowUntil int64
 
-	drift        int64  // parts per million that the host's clock runs fast
-	laneSlowness []int  // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
-	hungLane     *Lane  // see Hang; nil: none
-	stalledLanes uint64 // a bit for each lane, see SetLaneStalled
+	drift        int64  // parts per million by which the clock runs fast
+	laneSlowness []int  // percent of normal latency, by lane index; 0 or absent is normal
+	hungLane     *Lane  // see Hang
+	stalledLanes uint64 // a bit per lane; see SetLaneStalled
 	slowness     int    // disk latency in percent of normal
 
-	crashCountdown    int    // disk operations until the host dies in one; negative: never
-	crashOnDirOpsOnly bool   // only operations that change names count
-	onCrash           func() // what follows when it dies in its lanes' work
+	crashCountdown    int    // disk operations until an injected crash; negative for none
+	crashOnDirOpsOnly bool   // only directory operations count
+	onCrash           func() // called after an injected crash in lane work
 
 	rng *prng.Source
 
-	turnRNG      *prng.Source // draws which calls share a turn; nil: none do
+	turnRNG      *prng.Source // decides which events share a turn; nil if none do
 	openTurnRate int          // permille of events after which the turn stays open
-	turnOpen     bool         // a turn is under way
-	closeTurn    func()       // ends it
-	// turnMustEnd: the turn ends with this event, whatever comes.
+	turnOpen     bool
+	closeTurn    func()
+	// turnMustEnd forces the turn to end with the current event.
 	turnMustEnd bool
 
 	turnStart port.Instant // of a turn that has stayed open; otherwise 0
 }
 
-// Process is what runs on a host in one of its lives: a member.
+// Process is the member that runs on a host.
 type Process interface {
-	// Receive takes a message from the network.
+	// Receive delivers a message from a peer.
 	Receive(from port.MemberID, payload []byte)
-	// Greeted is told what another member says of format versions, before anything else that comes from its life.
+	// Greeted delivers a peer's format versions, before any message from that peer's process.
 	Greeted(from port.MemberID, f port.Formats)
-	// Dismissed is told that another member knows of this one's removal.
+	// Dismissed reports that a peer knows of this member's removal.
 	Dismissed(by port.MemberID)
-	// Gone is told that another member's process has ended (see Net.TellOfEnds).
+	// Gone reports that a peer's process has exited (see Net.TellOfEnds).
 	Gone(peer port.MemberID)
-	// EndTurn is called after each event that called into the member, or once after several of them (see JoinTurns).
+	// EndTurn is called after each event that called into the member, or once after several (see
+	// JoinTurns).
 	EndTurn()
 }
 
-// AddHost adds a machine; its name on the network is id. Its clock gains drift microseconds a second.
+// AddHost adds a machine with the given network id. Its clock gains drift microseconds per second.
 func (w *World) AddHost(id port.MemberID, drift int64) *Host {
 	h := &Host{w: w, id: uint64(id), index: len(w.hosts), drift: drift, slowness: 100, crashCountdown: -1,
 		rng: w.Stream("host " + string(rune('A'+len(w.hosts))))}
@@ -88,20 +90,21 @@ func (w *World) AddHost(id port.MemberID, drift int64) *Host {
 	return h
 }
 
-// ID returns the host's name on the network.
+// ID returns the host's network id.
 func (h *Host) ID() port.MemberID { return port.MemberID(h.id) }
 
-// Index returns the host's place in World.Hosts.
+// Index returns the host's index in World.Hosts.
 func (h *Host) Index() int { return h.index }
 
-// Up says whether a life is going on; Paused whether it is held still.
+// Up reports whether a process is running, and Paused whether it is paused.
 func (h *Host) Up() bool     { return h.up }
 func (h *Host) Paused() bool { return h.paused }
 
-// Epoch counts the host's lives.
+// Epoch returns the number of processes started on the host.
 func (h *Host) Epoch() uint32 { return h.epoch }
 
-// Begin starts a new life: after it the ports may be asked for, and the member made. Attach must follow, or Crash.
+// Begin starts a new process. The caller then creates the ports and the member, and must call
+// Attach or Crash.
 func (h *Host) Begin() {
 	if h.up {
 		panic("world: a host that is up can't begin")
@@ -126,20 +129,20 @@ func (h *Host) Begin() {
 	h.w.Note(Boot, h.id, uint64(h.epoch), 0)
 }
 
-// Advertise says where a member of this host can be reached, for those who do not know it yet.
+// Advertise sets the URLs at which peers that do not know this host yet can reach it.
 func (h *Host) Advertise(urls []string) { h.urls = urls }
 
-// Attach says who the member of this life is; until then messages to the host are lost.
+// Attach sets the current process's member. Until then, messages to the host are lost.
 func (h *Host) Attach(m Process) { h.member = m }
 
-// Clock returns the clock of this life.
+// Clock returns the current process's clock.
 func (h *Host) Clock() *Clock { return h.clock }
 
-// Network returns this life's door to the network.
+// Network returns the current process's network port.
 func (h *Host) Network() *Door { return &Door{host: h, epoch: h.epoch} }
 
-// Lane makes a lane for this life. Work waits for its turn for a time between the bounds (scaled by the disk's slowness)
-// and for the bytes it moves.
+// Lane creates a lane for the current process. A job waits between minWait and maxWait, scaled by
+// the disk's slowness, and longer if it writes much.
 func (h *Host) Lane(minWait, maxWait time.Duration) *Lane {
 	l := &Lane{host: h, epoch: h.epoch, index: len(h.lanes), rng: h.rng, minWait: minWait, maxWait: maxWait}
 	l.execFunc = l.exec
@@ -147,14 +150,15 @@ func (h *Host) Lane(minWait, maxWait time.Duration) *Lane {
 	return l
 }
 
-// LaneApart is Lane for work that draws its times from a stream of its own: whether there is any shifts nothing else.
+// LaneApart is like Lane, but draws latencies from its own stream, so its jobs shift no other
+// draws.
 func (h *Host) LaneApart(name string, minWait, maxWait time.Duration) *Lane {
 	l := h.Lane(minWait, maxWait)
 	l.rng = h.w.Stream("lane " + name + string(rune('A'+h.index)) + strconv.Itoa(int(h.epoch)))
 	return l
 }
 
-// Disk returns the host's disk of the given name, a new and empty one the first time.
+// Disk returns the named disk, creating an empty one on first use.
 func (h *Host) Disk(name string) *Disk {
 	for _, d := range h.disks {
 		if d.name == name {
@@ -166,14 +170,14 @@ func (h *Host) Disk(name string) *Disk {
 	return d
 }
 
-// SetSlowness sets what the host's disks take for their work, in percent of the normal time.
+// SetSlowness sets the latency of the host's disks, in percent of normal.
 func (h *Host) SetSlowness(percent int) { h.slowness, h.lastDisturbed = percent, h.w.now }
 
-// Slowness is what SetSlowness has set.
+// Slowness returns the value set by SetSlowness.
 func (h *Host) Slowness() int { return h.slowness }
 
-// Limp makes one lane slow, in percent of the normal time, and leaves the others as they are. Lanes are counted in the order in which a life makes them. Heal ends
-// that for all lanes.
+// Limp sets one lane's latency, in percent of normal, and resets that of the other lanes. Lanes are
+// numbered in order of creation. Heal undoes it.
 func (h *Host) Limp(lane, percent int) {
 	h.laneSlowness = make([]int, lane+1)
 	h.laneSlowness[lane], h.lastDisturbed = percent, h.w.now
@@ -200,31 +204,30 @@ func (h *Host) SetLaneStalled(lane int, stalled bool) {
 	h.lastDisturbed = h.w.now
 }
 
-// Heal ends Limp.
+// Heal undoes Limp.
 func (h *Host) Heal() {
 	if h.laneSlowness != nil {
 		h.laneSlowness, h.lastDisturbed = nil, h.w.now
 	}
 }
 
-// Lanes is how many lanes this life has made, or the last one.
+// Lanes returns the number of lanes of the current or last process.
 func (h *Host) Lanes() int { return len(h.lanes) }
 
-// Hang has one lane of this life do nothing, and leaves the others as they are. Lanes are counted as
-// by Limp. It ends with the life, or with Unhang.
+// Hang blocks one lane, numbered as for Limp, until Unhang or the end of the process.
 func (h *Host) Hang(lane int) { h.hungLane, h.lastDisturbed = h.lanes[lane], h.w.now }
 
-// Hangs says whether a lane of this life does.
+// Hangs reports whether Hang has blocked a lane of the current process.
 func (h *Host) Hangs() bool { return h.up && h.hungLane != nil && h.hungLane.epoch == h.epoch }
 
-// Unhang ends Hang.
+// Unhang undoes Hang.
 func (h *Host) Unhang() {
 	if h.Hangs() {
 		h.hungLane, h.lastDisturbed = nil, h.w.now
 	}
 }
 
-// Calm is for how long the host has lived without a pause, and its disks with their normal speed.
+// Calm returns how long the process has run without a pause and with normal disk latency.
 func (h *Host) Calm() time.Duration {
 	if !h.up || h.paused || h.slowness > 100 || len(h.laneSlowness) > 0 || h.stalledLanes != 0 || h.Hangs() {
 		return 0
@@ -232,14 +235,14 @@ func (h *Host) Calm() time.Duration {
 	return time.Duration(max(0, h.w.now-max(h.lastDisturbed, h.slowUntil)))
 }
 
-// Do has fn called in a turn of the host once d has passed, unless the life that now is has ended by then. The event is
-// held while the host is paused.
+// Do calls fn in a turn of the host after d, unless the current process has ended by then. A pause
+// defers the call.
 func (h *Host) Do(d time.Duration, kind Kind, fn func()) {
 	h.w.schedule(h.w.now+int64(d), event{kind: kind, host: h, epoch: h.epoch, fn: fn})
 }
 
-// Visit has fn called once d has passed, in a turn of the life that there is then. When the host is down, refused is called instead, outside any
-// turn.
+// Visit calls fn after d, in a turn of the process that runs then. If the host is down, it calls
+// refused instead, outside any turn.
 func (h *Host) Visit(d time.Duration, kind Kind, fn, refused func()) {
 	h.w.schedule(h.w.now+int64(d), event{kind: kind, host: h, fn: func() {
 		if h.member == nil {
@@ -250,11 +253,11 @@ func (h *Host) Visit(d time.Duration, kind Kind, fn, refused func()) {
 	}})
 }
 
-// handleEvent makes an event of the host happen, or not.
+// handleEvent runs, defers or drops an event of the host.
 func (h *Host) handleEvent(e *event) {
 	switch {
 	case e.epoch != 0 && e.epoch != h.epoch:
-		return // of an earlier life
+		return // for an earlier process
 	case h.paused:
 		if h.suspendedAt > 0 && e.kind == Timer {
 			e.sum = uint64(h.w.now)
@@ -265,7 +268,7 @@ func (h *Host) handleEvent(e *event) {
 		return
 	case e.kind == Connecting:
 		e.fn()
-		return // it is no turn of the member, and does not wait for one
+		return // the transport runs outside the member's turns
 	case h.w.now < h.busyUntil:
 		h.w.schedule(h.busyUntil, *e)
 		return
@@ -295,20 +298,20 @@ func (h *Host) TurnBegan() port.Instant {
 	return h.clock.Now()
 }
 
-// Spend has the turn that is under way take time. What comes for the host meanwhile waits, in its order.
+// Spend makes the current turn take d. Events that arrive meanwhile wait, in order.
 func (h *Host) Spend(d time.Duration) { h.busyUntil = max(h.busyUntil, h.w.now) + int64(d) }
 
-// maxTurnDuration is the longest time for which a turn stays open.
+// maxTurnDuration limits how long a turn stays open.
 const maxTurnDuration = 2 * time.Millisecond
 
-// JoinTurns has a turn stay open for a moment after so many of a thousand events. What comes meanwhile belongs to it, too, as with a driver that has
-// much to do.
+// JoinTurns keeps the turn open briefly after the given permille of events. Events that arrive
+// meanwhile share that turn, as on a busy server.
 func (h *Host) JoinTurns(permille int) {
 	h.turnRNG, h.openTurnRate = h.w.Stream("turns "+string(rune('A'+h.index))), permille
 	h.closeTurn = func() { h.turnOpen = false }
 }
 
-// keepTurnOpen says whether the turn goes on after this event. It then ends with an event of its own.
+// keepTurnOpen reports whether the turn continues after this event. If so, a TurnEnd event ends it.
 func (h *Host) keepTurnOpen() bool {
 	switch {
 	case h.turnRNG == nil:
@@ -328,7 +331,7 @@ func (h *Host) keepTurnOpen() bool {
 	return true
 }
 
-// Pause holds the host still: nothing that is for it happens until Resume, though the time goes on.
+// Pause defers all of the host's events until Resume. Its clock keeps running.
 func (h *Host) Pause() {
 	if h.up && !h.paused {
 		h.paused = true
@@ -336,14 +339,16 @@ func (h *Host) Pause() {
 	}
 }
 
-// Doze is Pause for a machine that is suspended, as a laptop or a virtual machine: its monotonic clock stands still, too, and its timers with it.
+// Doze suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
+// its timers.
 func (h *Host) Doze() {
 	if h.Pause(); h.paused && h.suspendedAt == 0 {
 		h.suspendedAt = h.w.now
 	}
 }
 
-// Resume lets a paused host go on: all that was held happens now, in order. Timers of a host whose clock stood still wait for as long as they had to go.
+// Resume ends a pause, and schedules the deferred events in order. After a suspension, timers still
+// wait for their remaining time.
 func (h *Host) Resume() {
 	h.paused, h.lastDisturbed = false, h.w.now
 	var suspended int64
@@ -353,7 +358,8 @@ func (h *Host) Resume() {
 		h.w.events.delayTimers(h, suspended)
 	}
 	if h.turnOpen {
-		// The member has looked at its clock before it stood still. What has come since belongs to a turn that looks again.
+		// The member read its clock before the pause. Later events need a new turn, which reads it
+		// again.
 		h.w.schedule(h.w.now, event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() { h.turnOpen, h.turnMustEnd = false, true }})
 	}
 	for _, e := range h.deferred {

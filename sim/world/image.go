@@ -13,29 +13,29 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Image is a disk's content at one moment: what is durable, and what only the page cache holds.
+// Image is a disk's content at one moment, both durable and cached.
 type Image struct {
 	names, durable []dirEntry
 	pending        []dirChange
 }
 
-// Image returns what is on the disk now. It shares no memory with the disk.
+// Image returns a deep copy of the disk's content.
 func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).copy(false) }
 
-// Restore puts an image in the place of all that is on the disk; the image can be used again.
+// Restore replaces the disk's content with an image, which can be used again.
 func (d *Disk) Restore(i *Image) { d.setImage(i.copy(false)) }
 
 func (d *Disk) setImage(i *Image) { d.names, d.durable, d.pending = i.names, i.durable, i.pending }
 
-// Inherit puts on the disk what another one, mostly of another world, may have if it loses its power
-// now. That one is not changed, and must not be while this one is in use: they share their memory.
+// Inherit sets the disk to a possible state of from after a power loss. from usually belongs to
+// another world. It is not modified, and must not change while d is in use, as they share memory.
 func (d *Disk) Inherit(from *Disk) {
 	c := (&Image{from.names, from.durable, from.pending}).copy(true)
 	d.durable, d.pending = c.durable, c.pending
 	d.losePower()
 }
 
-// ensureOwned gives the inode data that it may change.
+// ensureOwned copies borrowed data, so that it can be modified.
 func (n *inode) ensureOwned() {
 	if n.borrowed {
 		n.data, n.borrowed = bytes.Clone(n.data), false
@@ -43,7 +43,7 @@ func (n *inode) ensureOwned() {
 }
 
 func (i *Image) copy(borrow bool) *Image {
-	copies := make(map[*inode]*inode) // looked up, never ranged
+	copies := make(map[*inode]*inode) // never iterated
 	dup := func(n *inode) *inode {
 		if n == nil {
 			return nil
@@ -78,10 +78,10 @@ func (i *Image) copy(borrow bool) *Image {
 	return c
 }
 
-// Empty says whether the image holds no file.
+// Empty reports whether the image has no files.
 func (i *Image) Empty() bool { return len(i.names) == 0 }
 
-// Digest is a hash of all names and contents. What merely leaves the page cache does not change it.
+// Digest returns a hash of all names and contents. Page cache eviction does not change it.
 func (d *Disk) Digest() uint64 {
 	h := xxhash.New()
 	for i := range d.names {
@@ -91,7 +91,8 @@ func (d *Disk) Digest() uint64 {
 	return h.Sum64()
 }
 
-// Truncate shortens a file, durably, as a bad disk or a mistake does. It says whether there was anything to cut off. Overwrite and Clear are alike.
+// Truncate durably shortens a file, as a bad disk or an operator might. Like Overwrite and Clear,
+// it reports whether it had an effect.
 func (d *Disk) Truncate(name string, size int64) bool {
 	i, ok := findEntry(d.names, name)
 	if !ok || size < 0 || size >= int64(len(d.names[i].ino.data)) {
@@ -101,7 +102,7 @@ func (d *Disk) Truncate(name string, size int64) bool {
 	return true
 }
 
-// Overwrite puts bytes into a file, as many as it has room for.
+// Overwrite copies p into a file, without extending the file.
 func (d *Disk) Overwrite(name string, off int64, p []byte) bool {
 	i, ok := findEntry(d.names, name)
 	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) {
@@ -118,7 +119,7 @@ func (d *Disk) Clear() bool {
 	return hadFiles
 }
 
-// Durable returns what is certainly on the disk after a loss of power. It can only be read.
+// Durable returns a read-only disk with the data that is certain to survive a power loss.
 func (d *Disk) Durable() port.Disk {
 	var s readOnlyDisk
 	for _, e := range d.durable {
@@ -127,8 +128,8 @@ func (d *Disk) Durable() port.Disk {
 	return s
 }
 
-// Peek returns the files as they were written, and those that a loss of power may bring back. It
-// copies nothing, counts as no read, and is valid until the next write.
+// Peek returns the current files, and those that a power loss may bring back. It copies nothing,
+// does not count as a read, and is valid until the next write.
 func (d *Disk) Peek() (now, durable port.Disk) {
 	view := func(names []dirEntry) (s readOnlyDisk) {
 		for _, e := range names {
@@ -139,7 +140,7 @@ func (d *Disk) Peek() (now, durable port.Disk) {
 	return view(d.names), view(d.durable)
 }
 
-// durableData is the content that finished syncs cover.
+// durableData returns the content that completed syncs cover.
 func (n *inode) durableData() []byte {
 	data := bytes.Clone(n.evictedData())
 	for i := len(n.undo) - 1; i >= 0; i-- {
@@ -151,7 +152,6 @@ func (n *inode) durableData() []byte {
 	return data
 }
 
-// readOnlyDisk is a disk that can only be read.
 type readOnlyDisk struct {
 	port.Disk
 	files []readOnlyFile
@@ -205,5 +205,5 @@ func (f *readOnlyFile) Size() (int64, error) { return int64(len(f.data)), nil }
 // Close implements port.File.
 func (f *readOnlyFile) Close() error { return nil }
 
-// SinceSync is the time since a file of the disk was last synced.
+// SinceSync returns the time since the disk's last file sync.
 func (d *Disk) SinceSync() time.Duration { return time.Duration(d.host.w.now - d.syncedAt) }

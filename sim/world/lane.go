@@ -7,44 +7,46 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Lane does a host's blocking work, one piece after the other. Each piece waits for some time, runs in one moment, and is reported then; where it
-// moved many bytes it is reported later. A piece that waits when the host crashes may still be done in part: see breakOff.
+// Lane runs a host's blocking jobs in order. Each job waits for a random time, runs instantly and
+// completes, with a delay if it wrote many bytes. A crash may run part of the waiting job: see
+// interrupt.
 type Lane struct {
 	host             *Host
 	epoch            uint32
-	index            int // among the lanes of this life
+	index            int // among the process's lanes
 	rng              *prng.Source
 	minWait, maxWait time.Duration
 	jobs             []job
-	jobStarted       bool   // the first job has begun to run, and is yet to be reported
-	execFunc         func() // exec, bound once
+	jobStarted       bool   // jobs[0] has started, and its callback is pending
+	execFunc         func() // l.exec, bound once
 }
 
-// stallPollInterval is the time between two looks whether a lane is still held.
+// stallPollInterval is how often a stalled lane checks whether it may continue.
 const stallPollInterval = 50 * time.Millisecond
 
-// SetWait has each piece of work that begins from now on wait for d.
+// SetWait sets the latency of later jobs to d.
 func (l *Lane) SetWait(d time.Duration) { l.minWait, l.maxWait = d, d }
 
 func (l *Lane) stalled() bool { return l.host.hungLane == l || l.host.stalledLanes>>l.index&1 != 0 }
 
 type job struct{ work, done func() }
 
-// diskBytesPerSecond is what a disk takes when it is not slow.
+// diskBytesPerSecond is the write throughput of a healthy disk.
 const diskBytesPerSecond = 200 << 20
 
-// maxLaneWait bounds how long a piece of work waits. A wait that was drawn while the disk was slow does not end when the disk is quick again.
+// maxLaneWait limits a job's latency, because healing a slow disk does not shorten a wait that is
+// already drawn.
 const maxLaneWait = 10 * time.Second
 
-// SteadyDisks says whether disks have nothing else to do for now: then no piece of work takes much longer than usual.
+// SteadyDisks turns occasional spikes of disk latency off, or on again.
 func (w *World) SteadyDisks(steady bool) { w.steadyDisks = steady }
 
-// LanesBusy says whether one of the host's lanes has work.
+// LanesBusy reports whether any lane of the host has a job.
 func (h *Host) LanesBusy() bool {
 	return slices.ContainsFunc(h.lanes, func(l *Lane) bool { return len(l.jobs) > 0 })
 }
 
-// Run has work run after all given before, then done called in a turn.
+// Run queues work behind all earlier jobs, and then calls done in a turn.
 func (l *Lane) Run(work, done func()) {
 	if l.epoch != l.host.epoch || !l.host.up {
 		return
@@ -60,7 +62,7 @@ func (l *Lane) scheduleJob() {
 	rng := h.w.PlaceOf(l.rng, 2<<16|uint64(h.index)<<8|uint64(l.index))
 	wait := rng.Duration(l.minWait, l.maxWait)
 	if rng.Permille(20) && !h.w.steadyDisks {
-		wait += rng.Duration(l.maxWait, 10*l.maxWait) // now and then a disk has something else to do
+		wait += rng.Duration(l.maxWait, 10*l.maxWait) // a latency spike
 	}
 	usual := wait
 	if l.index < len(h.laneSlowness) && h.laneSlowness[l.index] > 0 {
@@ -108,7 +110,8 @@ func (l *Lane) finishJob() {
 	done()
 }
 
-// interrupt is what a crash does to a lane: the piece that waited may be done in part, or as a whole without being reported.
+// interrupt applies a crash to the lane. The waiting job may run partly, or completely but without
+// its callback.
 func (l *Lane) interrupt() {
 	if len(l.jobs) == 0 || l.jobStarted || l.stalled() || !l.host.rng.Permille(600) {
 		return

@@ -2,11 +2,11 @@ package world
 
 import "fmt"
 
-// Listen has fn told in words of what hosts do with their disks, and of what a loss of power takes from these. It changes nothing, and costs nothing where
-// nobody listens.
+// Listen makes fn receive a description of each disk operation, and of directory changes that a
+// power loss undoes. It does not affect the run.
 func (w *World) Listen(fn func(h *Host, text string)) { w.diskListener = fn }
 
-// logf tells who listens. Callers look first whether anybody does.
+// logf calls the disk listener. Callers first check that there is one.
 func (d *Disk) logf(format string, args ...any) {
 	d.host.w.diskListener(d.host, fmt.Sprintf(format, args...))
 }
@@ -21,7 +21,7 @@ func (c dirChange) String() string {
 	return "renames " + c.from + " to " + c.to
 }
 
-// nameOf is the name that a file has now.
+// nameOf returns a file's current name.
 func (d *Disk) nameOf(ino *inode) string {
 	for _, e := range d.names {
 		if e.ino == ino {

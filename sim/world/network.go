@@ -10,36 +10,37 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Weather is what befalls messages on a link. Chances are in permille.
+// Weather describes a link's loss, duplication, reordering and latency. Probabilities are in
+// permille.
 type Weather struct {
 	Loss, Repeat, Reorder, Tail int
 	DelayLeast, DelayMost       time.Duration
-	DelayTail                   time.Duration // the longest delay of messages in the tail, and of repetitions
-	BulkBytesPerSecond          int64         // how much a link takes of Bulk messages; others overtake them
+	DelayTail                   time.Duration // maximum tail latency, and delay of duplicates
+	BulkBytesPerSecond          int64         // for Bulk messages; other classes overtake them
 }
 
-// Net is the network: a link from each host to each other one, every direction on its own.
+// Net is the network. It has an independent link for each ordered pair of hosts.
 type Net struct {
 	w           *World
-	links       [][]link // from, to
+	links       [][]link // indexed by sender, then receiver
 	rng         *prng.Source
-	byID        map[uint64]*Host // looked up, never ranged
+	byID        map[uint64]*Host // never iterated
 	noiseRNG    *prng.Source
 	strays      strayState
-	exitRNG     *prng.Source // draws when hosts notice that a process has ended; nil: they don't
-	ways        *Ways        // nil: messages find a host by its id
+	exitRNG     *prng.Source // draws when peers notice an exit; nil if they never do
+	ways        *Ways        // nil if messages are routed by member id
 	lastArrival int64        // see Arrives
 }
 
 type link struct {
 	weather        Weather
-	blocked        int      // how many partitions cut it now
-	lastArrival    [3]int64 // when the last message of each class arrives; a later one comes after it, unless it is reordered
-	bulkFreeAt     int64    // when the link has room for the next bulk message
-	corruptionRate int      // permille of messages of which bits flip on their way
-	extraDelay     [3]int64 // how much later messages of each class come
-	healedAt       int64    // when the last partition ended that cut it
-	connEpoch      uint32   // counts the connections that have ended: what was under way on them is lost
+	blocked        int      // number of partitions that cut the link
+	lastArrival    [3]int64 // per class; later messages arrive after it, unless reordered
+	bulkFreeAt     int64    // when the link can take the next bulk message
+	corruptionRate int      // permille of messages with flipped bits
+	extraDelay     [3]int64 // per class
+	healedAt       int64    // when the last partition ended
+	connEpoch      uint32   // counts connection resets, which drop the messages in flight
 }
 
 func newNet(w *World) *Net {
@@ -57,7 +58,7 @@ func (n *Net) addHost(h *Host) {
 	}
 }
 
-// SetWeather gives all links the same weather.
+// SetWeather sets the conditions of all links.
 func (n *Net) SetWeather(weather Weather) {
 	for i := range n.links {
 		for j := range n.links[i] {
@@ -66,23 +67,23 @@ func (n *Net) SetWeather(weather Weather) {
 	}
 }
 
-// SetLinkWeather gives one direction between two hosts its weather.
+// SetLinkWeather sets the conditions of one directed link.
 func (n *Net) SetLinkWeather(from, to *Host, weather Weather) {
 	n.links[from.index][to.index].weather = weather
 }
 
-// SetNoise has bits flip in so many of a thousand messages that go in one direction between two hosts.
+// SetNoise flips bits in the given permille of messages on a directed link.
 func (n *Net) SetNoise(from, to *Host, permille int) {
 	n.links[from.index][to.index].corruptionRate = permille
 }
 
-// SetDrag has the messages of one class that go in one direction between two hosts come later than others.
+// SetDrag adds a delay to one class of messages on a directed link.
 func (n *Net) SetDrag(from, to *Host, class port.Class, delay time.Duration) {
 	n.links[from.index][to.index].extraDelay[class] = int64(delay)
 }
 
-// Block cuts one direction between two hosts, and Unblock mends it. What arrives while it is cut is lost. A link that was cut twice is mended by
-// the second Unblock.
+// Block partitions a directed link, and Unblock heals it. Messages that arrive meanwhile are lost.
+// Calls nest: each Block needs its own Unblock.
 func (n *Net) Block(from, to *Host) { n.links[from.index][to.index].blocked++ }
 func (n *Net) Unblock(from, to *Host) {
 	l := &n.links[from.index][to.index]
@@ -90,16 +91,16 @@ func (n *Net) Unblock(from, to *Host) {
 	l.healedAt = n.w.now
 }
 
-// Blocked says whether one direction between two hosts is cut.
+// Blocked reports whether a directed link is partitioned.
 func (n *Net) Blocked(from, to *Host) bool { return n.links[from.index][to.index].blocked > 0 }
 
-// Door is the network as a host sees it in one life.
+// Door is the network port of one process. It implements port.Network.
 type Door struct {
 	host  *Host
 	epoch uint32
 }
 
-// SetPeers says whom the host talks to and listens to.
+// SetPeers sets the members that the host exchanges messages with.
 func (d *Door) SetPeers(peers []port.Peer) {
 	switch {
 	case d.epoch != d.host.epoch:
@@ -110,7 +111,7 @@ func (d *Door) SetPeers(peers []port.Peer) {
 	}
 }
 
-// ConnectedFor says for how long messages could have gone to a host and back.
+// ConnectedFor returns how long a peer has been reachable in both directions.
 func (d *Door) ConnectedFor(id port.MemberID) time.Duration {
 	h, n := d.host, d.host.w.net
 	if h.transport != nil {
@@ -123,7 +124,7 @@ func (d *Door) ConnectedFor(id port.MemberID) time.Duration {
 	return time.Duration(h.w.now - max(h.lastDisturbed, o.lastDisturbed, n.links[h.index][o.index].healedAt, n.links[o.index][h.index].healedAt))
 }
 
-// SetFormats says what the host says in greetings.
+// SetFormats sets the format versions that the host announces in handshakes.
 func (d *Door) SetFormats(f port.Formats) {
 	if d.epoch == d.host.epoch {
 		d.host.formats = f
@@ -133,18 +134,19 @@ func (d *Door) SetFormats(f port.Formats) {
 	}
 }
 
-// seenGreeting is the greeting of another host's life.
+// seenGreeting is the handshake received from a peer's process.
 type seenGreeting struct {
 	epoch   uint32
 	formats port.Formats
 }
 
-// exchangeGreetings stands for the greetings on the connection that a message came by: the receiver is told of the sender's. A message of an earlier life of the sender
-// came by a connection of that life. It says whether the receiver takes the message. Where one of the two does not read what the other may send, there is no
-// connection: then the sender is told of the receiver's greeting, as whoever dials is.
+// exchangeGreetings simulates the handshake of a message's connection, and reports whether the
+// receiver accepts the message. The receiver gets the sender's greeting, unless the sending process
+// has ended. If either side cannot read the other's format, there is no connection, and the sender
+// gets the receiver's greeting, as a dialer would.
 func (n *Net) exchangeGreetings(e *event, to *Host) bool {
 	if n.ways != nil {
-		return true // they have greeted each other when they connected
+		return true // the transports did the handshake
 	}
 	src := n.byID[e.from]
 	if e.senderEpoch == src.epoch && src.up {
@@ -161,7 +163,7 @@ func (n *Net) exchangeGreetings(e *event, to *Host) bool {
 	return false
 }
 
-// receiveGreeting tells the host's member of another one's greeting, unless it was told already.
+// receiveGreeting passes o's greeting to the host's member, unless it already has it.
 func (h *Host) receiveGreeting(o *Host) {
 	for len(h.greetings) <= o.index {
 		h.greetings = append(h.greetings, seenGreeting{})
@@ -172,7 +174,8 @@ func (h *Host) receiveGreeting(o *Host) {
 	}
 }
 
-// knows says whether the host has been told of another one, or has heard of it in this life, and not that it was removed.
+// knows reports whether id is a listed peer that is not removed, or an unlisted one that has
+// contacted this process.
 func (h *Host) knows(id uint64) bool {
 	for i := range h.peers {
 		if uint64(h.peers[i].ID) == id {
@@ -182,8 +185,9 @@ func (h *Host) knows(id uint64) bool {
 	return slices.Contains(h.unlistedPeers, id)
 }
 
-// accept says whether the host listens to another one. It does not mind that nobody has told it of that one: as greetings say who calls, and from which cluster, it may be
-// a member that is newer than what this one knows. The host can answer it from then on.
+// accept reports whether h accepts a message's sender. An unknown sender is accepted: its handshake
+// names it and its cluster, and it may be a member that h has not learned of yet. h can then
+// respond to it.
 func (n *Net) accept(h *Host, e *event) bool {
 	switch {
 	case h.knows(e.from):
@@ -201,12 +205,12 @@ func (n *Net) accept(h *Host, e *event) bool {
 	return true
 }
 
-// knowsRemoved says whether the host was told that another one was removed.
+// knowsRemoved reports whether the host's peer list marks id as removed.
 func (h *Host) knowsRemoved(id uint64) bool {
 	return slices.ContainsFunc(h.peers, func(p port.Peer) bool { return uint64(p.ID) == id && p.Removed })
 }
 
-// notifyDismissed tells the host's member that another one knows of its removal.
+// notifyDismissed notifies the host's member that a peer knows of its removal.
 func (h *Host) notifyDismissed(by *Host) {
 	if h.up && h.member != nil {
 		formats := by.formats // the dismissal is part of a handshake
@@ -217,10 +221,11 @@ func (h *Host) notifyDismissed(by *Host) {
 	}
 }
 
-// Call has a host connect to all whom it knows. Members do that all the time, also where they have nothing to say. So one that was removed is told.
+// Call makes a host dial all its peers, as members do even when idle. That is how a removed member
+// learns of its removal.
 func (n *Net) Call(h *Host) {
 	if n.ways != nil {
-		return // it does so by itself
+		return // the transport dials by itself
 	}
 	for _, o := range n.w.hosts {
 		if o != h && h.knows(o.id) && o.up && !o.paused && !n.Blocked(h, o) && !n.Blocked(o, h) && o.knowsRemoved(h.id) {
@@ -282,7 +287,7 @@ func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
 	}
 }
 
-// drawArrival picks when a message comes that is sent now.
+// drawArrival returns the arrival time of a message that is sent now.
 func (n *Net) drawArrival(l *link, class port.Class, size int) int64 {
 	weather := &l.weather
 	at := n.w.now + int64(n.rng.Duration(weather.DelayLeast, weather.DelayMost))
@@ -301,7 +306,7 @@ func (n *Net) drawArrival(l *link, class port.Class, size int) int64 {
 	return at
 }
 
-// delayUntilAfter has all messages from one host to another that are sent from now on come after that time.
+// delayUntilAfter makes later messages on a directed link arrive no sooner than d from now.
 func (n *Net) delayUntilAfter(from, to *Host, d time.Duration) {
 	l := &n.links[from.index][to.index]
 	for class := range l.lastArrival {
@@ -309,7 +314,7 @@ func (n *Net) delayUntilAfter(from, to *Host, d time.Duration) {
 	}
 }
 
-// shouldDeliver says whether a message that arrives is handed over.
+// shouldDeliver reports whether an arriving message reaches the member.
 func (n *Net) shouldDeliver(e *event) bool {
 	l := &n.links[n.byID[e.from].index][e.host.index]
 	if n.ways != nil {

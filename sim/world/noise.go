@@ -9,9 +9,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// applyNoise says whether a message arrives that goes over a noisy link: some messages have bits flipped on their way. These go through the frames in which production
-// sends them. What the reader of the frames takes for a message arrives, right or wrong. A reader that finds damage ends the connection: the message is lost, and
-// so is what is under way behind it.
+// applyNoise may flip bits of a message, and reports whether the message still arrives. The bits
+// flip in production's frames, and any payload that the frame reader accepts is delivered, even a
+// wrong one. If the reader detects the damage, it resets the connection, which drops this message
+// and those behind it.
 func (n *Net) applyNoise(e *event, class port.Class, at int64) bool {
 	from, to := n.byID[e.from].index, e.host.index
 	if !n.noiseRNG.Permille(n.links[from][to].corruptionRate) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Obstacles says in words what keeps messages from going from one host to another now. It changes
-// nothing.
+// Obstacles describes the conditions that now hinder messages from one host to another. It has no
+// side effects.
 func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
 	note := func(cond bool, format string, args ...any) {
 		if cond {

@@ -2,22 +2,21 @@ package world
 
 import "github.com/detcd/detcd/sim/prng"
 
-// By default each part of the world draws from a stream, so one message less shifts all that the
-// network draws later. For a run that is to be changed bit by bit, chance can follow from place and
-// time in the place of that: then what is left happens as before.
+// By default each component draws from a stream, so removing one message shifts all later draws of
+// the network. For a run that is edited step by step, draws can instead be derived from location
+// and time. The remaining events then happen as before.
 
-// ByPlace has chance follow from place and time, and from a number. 0: from streams.
+// ByPlace derives random draws from location, time and salt. A salt of 0 selects streams.
 func (w *World) ByPlace(salt uint64) { w.salt = salt }
 
-// The time in which a place has the same luck. Things that come a little sooner or later have the
-// same, too.
+// The time windows, as log2 of nanoseconds, in which a location gets the same draws. A small shift
+// in time thus rarely changes an outcome.
 const (
-	worldWindowBits  = 24 // of nanoseconds: 17 ms
+	worldWindowBits  = 24 // 17 ms
 	memberWindowBits = 27 // 134 ms
 )
 
-// PlaceOf returns the source for what is drawn at a place now. That is the given one, where chance
-// is drawn from streams.
+// PlaceOf returns the random source for a location at the current time. Without ByPlace, that is s.
 func (w *World) PlaceOf(s *prng.Source, place uint64) *prng.Source {
 	if w.salt == 0 {
 		return s
@@ -25,11 +24,12 @@ func (w *World) PlaceOf(s *prng.Source, place uint64) *prng.Source {
 	return prng.At((w.salt<<32^w.seed<<16^place)*0xd6e8feb86659fd93 ^ uint64(w.now)>>worldWindowBits)
 }
 
-// Draws is an io.Reader for what members draw themselves: each has its own luck.
+// Draws is an io.Reader for the members' own random draws. With ByPlace, each member has its own
+// sequence.
 type Draws struct {
 	w         *World
 	stream    *prng.Source
-	streamKey [2]uint64 // the member and the time that the stream is for
+	streamKey [2]uint64 // the member and time window of stream
 }
 
 // Draws returns a reader that draws from a stream.
@@ -42,7 +42,7 @@ func (d *Draws) Read(p []byte) (int, error) {
 		if w.acting != nil {
 			key[0] += w.acting.id
 		}
-		if d.streamKey != key { // else it goes on, as who draws may not like the first numbers
+		if d.streamKey != key { // otherwise continue it, as the caller may reject the first numbers
 			d.streamKey, d.stream = key, prng.At((w.salt<<32^w.seed<<16^key[0])*0xd6e8feb86659fd93^key[1])
 		}
 	}

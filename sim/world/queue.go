@@ -7,25 +7,25 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// event is something that will happen.
+// event is a scheduled callback or message.
 type event struct {
 	kind  Kind
 	cause uint32 // see World.Cause
-	host  *Host  // nil: no host's
-	epoch uint32 // the host's life it belongs to; 0: any
-	conn  uint32 // of messages: the connection that carries it
+	host  *Host  // nil for a global event
+	epoch uint32 // of the process that it is for; 0 for any
+	conn  uint32 // the connection that carries a message
 	fn    func()
 
-	// Of messages only, but for sum.
+	// Except for sum, these fields are for messages only.
 	from        uint64
-	senderEpoch uint32         // the sender's life
-	needs       format.Version // what the sender said that a reader needs
-	stray       bool           // no connection carries it: see Net.Stray
+	senderEpoch uint32
+	needs       format.Version // the format version that the sender requires of readers
+	stray       bool           // carried by no connection; see Net.Stray
 	payload     []byte
-	sum         uint64 // payload's hash when it was sent. Of a timer that a suspended host holds: when it was due
+	sum         uint64 // payload's hash when sent, or a suspended host's timer's due time
 }
 
-// heapItem is an event's position in the order of things: by time, then by the order of scheduling.
+// heapItem orders an event by time, then by order of scheduling.
 type heapItem struct {
 	at, seq uint64
 	slot    int32
@@ -33,15 +33,15 @@ type heapItem struct {
 
 func (p *heapItem) before(o *heapItem) bool { return p.beforeBit(o) == 1 }
 
-// beforeBit is 1 if p is before o, else 0. It takes no branch, which the processor could not foresee.
+// beforeBit returns 1 if p is before o, else 0. It avoids an unpredictable branch.
 func (p *heapItem) beforeBit(o *heapItem) int {
 	_, borrow := bits.Sub64(p.seq, o.seq, 0)
 	_, borrow = bits.Sub64(p.at, o.at, borrow)
 	return int(borrow)
 }
 
-// queue is the events to come: a heap with four children to a node, of small places that point into a pool of events, so
-// that ordering moves few bytes and nothing is allocated per event once the pool has grown.
+// queue holds the pending events. It is a 4-ary heap of small items that index a pool of events, so
+// sifting moves few bytes, and nothing is allocated once the pool has grown.
 type queue struct {
 	heap []heapItem
 	pool []event
@@ -97,14 +97,14 @@ func (q *queue) pop() event {
 	return e
 }
 
-// delayTimers puts off all timers of a host's life.
+// delayTimers postpones all timers of the host's current process.
 func (q *queue) delayTimers(h *Host, d int64) {
 	for i := range q.heap {
 		if e := &q.pool[q.heap[i].slot]; e.host == h && e.kind == Timer && e.epoch == h.epoch {
 			q.heap[i].at += uint64(d)
 		}
 	}
-	// Anew from the sorted order, which is a heap, too.
+	// A sorted slice is a valid heap.
 	slices.SortFunc(q.heap, func(a, b heapItem) int {
 		if a.before(&b) {
 			return -1
@@ -113,7 +113,7 @@ func (q *queue) delayTimers(h *Host, d int64) {
 	})
 }
 
-// siftDown finds p's place from the root down.
+// siftDown replaces the root with p, and restores the heap order.
 func (q *queue) siftDown(p heapItem) {
 	heap, i := q.heap, 0
 	for first := 1; first < len(heap); first = 4*i + 1 {

@@ -6,14 +6,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// TellOfEnds has hosts notice when another one's process ends: its connections are closed, and its machine refuses whoever dials. A machine that has lost its power
-// refuses nobody, and so does, without TellOfEnds, any host: as where an address goes with its process.
+// TellOfEnds makes hosts notice when a peer's process exits: its connections close, and its machine
+// refuses new ones. A machine without power does not respond. Without TellOfEnds no machine does,
+// as if the address vanished with the process.
 func (n *Net) TellOfEnds() { n.exitRNG = n.w.Stream("ends of processes") }
 
-// maxRedialDelay is the longest pause between the loss of a connection and the next attempt to dial.
+// maxRedialDelay is the longest time from a lost connection to the next dial.
 const maxRedialDelay = 10 * time.Millisecond
 
-// notifyExit tells all that the host's process ends now.
+// notifyExit notifies the peers that the host's process is exiting.
 func (n *Net) notifyExit(h *Host) {
 	if n.ways != nil {
 		n.ways.closeHostConns(h)
@@ -26,10 +27,10 @@ func (n *Net) notifyExit(h *Host) {
 		if o == h || !o.up || !o.knows(h.id) {
 			continue
 		}
-		// The end of the connection comes, and an attempt to dial goes there and back.
+		// Three hops: the close arrives, and a dial makes a round trip.
 		l := &n.links[h.index][o.index]
 		delay := n.exitRNG.Duration(3*l.weather.DelayLeast, 3*l.weather.DelayMost+maxRedialDelay)
-		for _, last := range l.lastArrival { // what was sent before comes first
+		for _, last := range l.lastArrival { // earlier messages arrive first
 			delay = max(delay, time.Duration(last-n.w.now)+1)
 		}
 		o.Do(delay, Refusal, func() {

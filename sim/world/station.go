@@ -11,26 +11,26 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// transport is what production's transport is to a member, in one life of its host: it dials, greets
-// and listens as package links says.
+// transport simulates netio/transport for one process. It dials, greets and accepts as package
+// links directs.
 type transport struct {
 	ways     *Ways
 	host     *Host
 	epoch    uint32
 	self     links.Self
 	formats  port.Formats
-	peersSet bool // the member has said who the others are
+	peersSet bool // the member has called SetPeers
 	peers    *links.Peers
 	lobby    links.Lobby[*connection]
 	remotes  []*remotePeer
 }
 
-// remotePeer is another member, as a station knows it.
+// remotePeer is a transport's state for one peer.
 type remotePeer struct {
 	id      port.MemberID
 	link    *links.Link
-	pollAt  int64 // when look is called next; 0: it is not
-	dropped bool  // the station keeps up with it no more
+	pollAt  int64 // time of the next poll, or 0
+	dropped bool  // no longer tracked
 }
 
 func (w *Ways) newTransport(h *Host) *transport {
@@ -44,13 +44,13 @@ func (s *transport) running() bool { return s.host.up && s.host.epoch == s.epoch
 
 func (s *transport) now() port.Instant { return port.Instant(s.host.w.now) }
 
-// after has fn called in this life, not in a turn of the member.
+// after calls fn in this process, outside the member's turns.
 func (s *transport) after(d time.Duration, fn func()) {
 	w := s.host.w
 	w.schedule(w.now+int64(d), event{kind: Connecting, host: s.host, epoch: s.epoch, fn: fn})
 }
 
-// notify has the member told something, in a turn of its own.
+// notify calls fn with the member, in a separate turn.
 func (s *transport) notify(fn func(Process)) {
 	w := s.host.w
 	deliver := func() { fn(s.host.member) }
@@ -72,7 +72,7 @@ func (s *transport) findPeer(id port.MemberID) *remotePeer {
 	return nil
 }
 
-// setPeers does what links.Peers says.
+// setPeers adds, updates and drops peers as links.Peers directs.
 func (s *transport) setPeers(list []port.Peer) {
 	s.peersSet = true
 	removed, current := s.peers.Set(list)
@@ -99,7 +99,7 @@ func (s *transport) addPeer(id port.MemberID, urls []string) *remotePeer {
 
 func (w *Ways) randInt63n(n int64) int64 { return w.rng.Between(0, n-1) }
 
-// dropPeer ends all connections with a neighbour, and keeps up with it no more.
+// dropPeer closes all connections to a peer, and forgets it.
 func (s *transport) dropPeer(p *remotePeer) {
 	p.dropped = true
 	s.remotes = slices.DeleteFunc(s.remotes, func(o *remotePeer) bool { return o == p })
@@ -110,7 +110,7 @@ func (s *transport) dropPeer(p *remotePeer) {
 	}
 }
 
-// setFormats ends the connections whose other ends do not read what the member may send from now on.
+// setFormats closes the connections whose remote end cannot read the new format.
 func (s *transport) setFormats(f port.Formats) {
 	s.formats = f
 	for _, c := range s.ways.active {
@@ -122,7 +122,7 @@ func (s *transport) setFormats(f port.Formats) {
 	}
 }
 
-// sendConn returns the wire that messages to a member go over; nil: there is none.
+// sendConn returns the connection for messages to a member, or nil.
 func (s *transport) sendConn(to port.MemberID) *connection {
 	p := s.findPeer(to)
 	if p == nil || p.link.Sends() == 0 {
@@ -130,7 +130,7 @@ func (s *transport) sendConn(to port.MemberID) *connection {
 	}
 	c := s.ways.conns[p.link.Sends()-1]
 	if c.ends[c.endOf(s.host)].writeClosed {
-		return nil // the link is about to be told
+		return nil // the link will be notified shortly
 	}
 	return c
 }
@@ -142,7 +142,7 @@ func (s *transport) connectedFor(id port.MemberID) time.Duration {
 	return 0
 }
 
-// pollSoon has the link asked once more what it wants.
+// pollSoon schedules an immediate poll.
 func (s *transport) pollSoon(p *remotePeer) { s.pollAfter(p, 0) }
 
 func (s *transport) pollAfter(p *remotePeer, wait time.Duration) {
@@ -159,7 +159,7 @@ func (s *transport) pollAfter(p *remotePeer, wait time.Duration) {
 	})
 }
 
-// poll does what a link wants to have done now.
+// poll dials the peer if its link is ready to, or schedules the next poll.
 func (s *transport) poll(p *remotePeer) {
 	if p.dropped {
 		return
@@ -173,7 +173,6 @@ func (s *transport) poll(p *remotePeer) {
 	}
 }
 
-// dialAttempt is one to dial a neighbour.
 type dialAttempt struct {
 	peer *remotePeer
 	url  string
@@ -181,7 +180,7 @@ type dialAttempt struct {
 	done bool
 }
 
-// dial tries to reach whoever is at an address.
+// dial connects to the host at url, which may not be the intended peer.
 func (s *transport) dial(p *remotePeer, url string) {
 	w, a := s.ways, &dialAttempt{peer: p, url: url}
 	fail := func(delay time.Duration, reason links.Failure) {
@@ -225,7 +224,7 @@ func (s *transport) dial(p *remotePeer, url string) {
 	}
 }
 
-// handleDialFailure tells the link that an attempt has brought no connection.
+// handleDialFailure reports a failed attempt to the link.
 func (s *transport) handleDialFailure(a *dialAttempt, reason links.Failure) {
 	if a.done {
 		return
@@ -242,7 +241,7 @@ func (s *transport) handleDialFailure(a *dialAttempt, reason links.Failure) {
 	s.applyLinkState(a.peer, 0)
 }
 
-// applyLinkState does what a link has decided, after anything that it was told.
+// applyLinkState acts on a link's decisions. It follows every update of the link.
 func (s *transport) applyLinkState(p *remotePeer, redundant links.Conn) {
 	if redundant != 0 {
 		c := s.ways.conns[redundant-1]
@@ -256,7 +255,7 @@ func (s *transport) applyLinkState(p *remotePeer, redundant links.Conn) {
 	s.poll(p)
 }
 
-// handleConnClosed tells the link that a connection is over.
+// handleConnClosed reports a closed connection to the link.
 func (s *transport) handleConnClosed(p *remotePeer, c *connection) {
 	if p.dropped {
 		return
@@ -269,12 +268,12 @@ func (s *transport) handleConnClosed(p *remotePeer, c *connection) {
 	}
 }
 
-// accept takes a connection in. Its greeting follows after one more trip.
+// accept takes an incoming connection. Its greeting follows one round trip later.
 func (s *transport) accept(a *dialAttempt, rtt time.Duration, g links.Greeting) {
 	if a.conn.ends[0].abandoned() {
 		return
 	}
-	if !s.peersSet || s.host.member == nil { // the member is yet to say who the others are
+	if !s.peersSet || s.host.member == nil { // the member has not set its peers yet
 		s.after(time.Millisecond, func() { s.accept(a, rtt, g) })
 		return
 	}
@@ -286,7 +285,7 @@ func (s *transport) accept(a *dialAttempt, rtt time.Duration, g links.Greeting) 
 	s.after(rtt, func() { s.handleGreeting(n, a, g) })
 }
 
-// enterLobby gives a newcomer a place, unless it has to wait.
+// enterLobby registers a pending handshake, which may evict another, or returns how long to wait.
 func (s *transport) enterLobby(n *links.Newcomer[*connection]) (wait time.Duration) {
 	victim, wait := s.lobby.Enter(s.now(), n)
 	if victim != nil && victim.Conn != nil {
@@ -295,7 +294,7 @@ func (s *transport) enterLobby(n *links.Newcomer[*connection]) (wait time.Durati
 	return wait
 }
 
-// handleGreeting judges a greeting, and answers it.
+// handleGreeting validates a greeting, and responds to it.
 func (s *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttempt, g links.Greeting) {
 	if evicted := s.lobby.Leave(n); evicted || a.conn.ends[0].abandoned() {
 		return
@@ -321,7 +320,7 @@ func (s *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttemp
 	s.applyLinkState(p, p.link.Accepted(s.now(), a.conn.number, g.Duplex()))
 }
 
-// handleGreetingResponse is told how a greeting was answered.
+// handleGreetingResponse completes or fails a dial.
 func (s *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 	if a.done {
 		return
@@ -348,7 +347,7 @@ func (s *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 	s.applyLinkState(a.peer, a.peer.link.Greeted(s.now(), a.conn.number, g.From))
 }
 
-// Crowd has so many strangers dial the host, one each pause, and say nothing.
+// Crowd opens count connections to the host, one per interval, that never send a handshake.
 func (h *Host) Crowd(count int, interval time.Duration) {
 	if s := h.transport; s != nil && count > 0 && s.running() {
 		n := &links.Newcomer[*connection]{Host: "a stranger"}

@@ -6,21 +6,23 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// strayState are copies of messages that come once more, long after, in whatever run their sender and their receiver are then. In production a connection belongs to one run of
-// both, and to the two that have greeted each other. So little of this can happen there. Members claim to bear it all the same.
+// strayState configures strays: late duplicates of messages, which may outlive the sending or
+// receiving process. Production nearly excludes them, as a connection ties two processes that have
+// done a handshake. Members must still tolerate them.
 type strayState struct {
 	rng         *prng.Source
 	permille    int
 	maxDelay    time.Duration
 	mayMisroute func(payload []byte) bool
-	generation  uint32 // counts how often this has ended: what went astray before does not come any more
+	generation  uint32 // incremented to drop the strays in flight
 }
 
-// shortStrayDelay is the longest time that half of them are under way.
+// shortStrayDelay is the maximum delay for half of the strays.
 const shortStrayDelay = 100 * time.Millisecond
 
-// Stray has so many of a thousand messages come once more, up to most later. Those of which anyone says so may come to another member than the one that they
-// were for. With 0 none does, and those under way are lost.
+// Stray duplicates the given permille of messages, with a delay of up to maxDelay. A duplicate that
+// mayMisroute accepts may reach the wrong member. A permille of 0 also drops the duplicates in
+// flight.
 func (n *Net) Stray(permille int, maxDelay time.Duration, mayMisroute func(payload []byte) bool) {
 	s := &n.strays
 	s.permille, s.maxDelay, s.mayMisroute = permille, maxDelay, mayMisroute
@@ -29,7 +31,7 @@ func (n *Net) Stray(permille int, maxDelay time.Duration, mayMisroute func(paylo
 	}
 }
 
-// maybeSendStray has a copy of some messages go astray.
+// maybeSendStray may schedule a stray duplicate of a message.
 func (n *Net) maybeSendStray(e event) {
 	s := &n.strays
 	if !s.rng.Permille(s.permille) {
@@ -37,7 +39,8 @@ func (n *Net) maybeSendStray(e event) {
 	}
 	wait, misroute, other := s.rng.Duration(0, s.maxDelay), s.rng.Permille(500), n.w.hosts[s.rng.Intn(len(n.w.hosts))]
 	if s.rng.Permille(500) {
-		wait = s.rng.Duration(0, shortStrayDelay) // in time to be taken for what the other member waits for
+		// soon enough to be mistaken for an awaited response
+		wait = s.rng.Duration(0, shortStrayDelay)
 	}
 	if misroute && other.id != e.from && s.mayMisroute(e.payload) {
 		e.host = other

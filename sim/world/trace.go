@@ -10,13 +10,14 @@ import (
 //
 //	NUMBER TIME KIND HOST A B FINGERPRINT
 //
-// NUMBER counts events, TIME is true time in seconds, A and B are what the kind says (of messages: sender and hash of
-// the payload), FINGERPRINT is the rolling hash after it. Hosts have their names, other numbers are in hex. Two traces of one seed are equal, or part
-// at the first event that was not a function of the seed.
+// NUMBER counts events, and TIME is the true time in seconds. A and B depend on the kind: for a
+// message, they are the sender and the payload's hash. FINGERPRINT is the rolling hash after the
+// line. Hosts appear by name, and other numbers in hex. Two traces of one seed diverge at the first
+// nondeterministic event.
 type Tracer struct {
 	out   *bufio.Writer
 	line  []byte
-	names map[uint64]string // of hosts
+	names map[uint64]string // by host id
 }
 
 // NewTracer returns a tracer that writes to out.
@@ -24,7 +25,7 @@ func NewTracer(out io.Writer) *Tracer {
 	return &Tracer{out: bufio.NewWriterSize(out, 1<<16), names: make(map[uint64]string)}
 }
 
-// Name gives a host its name in what follows.
+// Name sets a host's name for later lines.
 func (t *Tracer) Name(host uint64, name string) {
 	if t != nil {
 		t.names[host] = name
@@ -44,18 +45,18 @@ func (t *Tracer) record(n uint64, now int64, kind Kind, host, a, b, sum uint64) 
 		l = strconv.AppendUint(append(l, ' '), x, 16)
 	}
 	t.line = append(l, '\n')
-	t.out.Write(t.line) // the error stays with the writer until Flush
+	t.out.Write(t.line) // Flush reports the error
 }
 
-// Say adds a line for the reader of a trace. It begins with #, and comparisons skip it.
+// Say adds a comment line. It starts with #, and comparisons skip it.
 func (t *Tracer) Say(text string) {
 	if t == nil {
 		return
 	}
 	l := append(t.line[:0], "# "...)
 	t.line = append(append(l, text...), '\n')
-	t.out.Write(t.line) // the error stays with the writer until Flush
+	t.out.Write(t.line) // Flush reports the error
 }
 
-// Flush writes out what is buffered, and reports the first error of all the writing.
+// Flush writes the buffered lines, and returns the first write error.
 func (t *Tracer) Flush() error { return t.out.Flush() }

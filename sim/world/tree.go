@@ -13,18 +13,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Tree is a host's file system, as a start knows it (boot.Machine). Its changes are durable at
-// once, and a host may die before each of them. The files of a log, or of snapshots, lie on a Disk
-// that belongs to their directory and moves with it.
+// Tree is a host's file system, and implements boot.Machine. Its changes are durable immediately,
+// and a host may crash before each. WAL and snapshot files are on a Disk that belongs to their
+// directory and moves with it.
 type Tree struct {
 	host  *Host
-	nodes map[string]treeNode // by path; ranged in order only
+	nodes map[string]treeNode // by path; iteration order must not matter
 }
 
-// treeNode is a directory, or a short text.
+// treeNode is a directory or a short text file.
 type treeNode struct {
 	dir bool
-	// implied: the directory is there only as long as its disk has files.
+	// implied means that the directory exists only while its disk has files.
 	implied bool
 	text    string
 	disk    *Disk
@@ -33,7 +33,7 @@ type treeNode struct {
 // Tree returns the host's file system.
 func (h *Host) Tree() *Tree { return &h.tree }
 
-// subtree are the path itself, and all in it.
+// subtree returns path and all its descendants, sorted.
 func (t *Tree) subtree(path string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.nodes)), func(p string) bool {
 		return p != path && !strings.HasPrefix(p, path+string(filepath.Separator))
@@ -45,7 +45,7 @@ func (t *Tree) isDir(path string) bool {
 	return i.dir && (!i.implied || len(i.disk.names) > 0) || path == filepath.Dir(path)
 }
 
-// diskOf returns the disk that has a file; nil: none has.
+// diskOf returns the disk that holds a file, or nil.
 func (t *Tree) diskOf(path string) *Disk {
 	if d := t.nodes[filepath.Dir(path)].disk; d != nil {
 		if _, exists := findEntry(d.names, filepath.Base(path)); exists {
@@ -55,7 +55,7 @@ func (t *Tree) diskOf(path string) *Disk {
 	return nil
 }
 
-// crashPoint is where the host may die. A fuse that is armed for lanes does not count.
+// crashPoint counts an operation for BurnFuse, and may crash. ArmFuse does not apply.
 func (t *Tree) crashPoint() {
 	if t.host.onCrash == nil && t.host.countDownToCrash(true) {
 		panic(crashPanic{})
@@ -64,7 +64,7 @@ func (t *Tree) crashPoint() {
 
 func notExistError(op, path string) error { return fmt.Errorf("%s %s: %w", op, path, fs.ErrNotExist) }
 
-// List implements datadir.Files, and so do the next ones.
+// List implements datadir.Files, as do the following methods.
 func (t *Tree) List(dir string) (all []datadir.Entry, err error) {
 	if !t.isDir(dir) {
 		return nil, notExistError("list", dir)
@@ -202,9 +202,9 @@ func (t *Tree) disk(dir string) *Disk {
 	return i.disk
 }
 
-// Mount puts the files of a directory on a disk of the host, and those that were there on another
-// one. No path changes by that. So faults and checks find a member's log on one disk, wherever its
-// operator has put it. undo takes that back.
+// Mount moves a directory's files to the disk on, and that disk's files to the directory's former
+// disk. No path changes. Faults and checks thus find a member's WAL on one disk, wherever the
+// operator has put it. undo reverses the swap.
 func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 	other := t.disk(dir)
 	swap := func() {
@@ -226,9 +226,9 @@ func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 	return swap
 }
 
-// Copy copies a directory of any tree here, with all in it, as it is now.
+// Copy recursively copies a directory from any tree into this one.
 func (t *Tree) Copy(from *Tree, dir, to string) {
-	_ = t.MakeDir(filepath.Dir(to)) // else there is no copy
+	_ = t.MakeDir(filepath.Dir(to)) // on failure, the copy is unreachable
 	for _, p := range from.subtree(dir) {
 		i, at := from.nodes[p], to+strings.TrimPrefix(p, dir)
 		if i.disk != nil {
@@ -240,7 +240,7 @@ func (t *Tree) Copy(from *Tree, dir, to string) {
 	}
 }
 
-// move moves a file to another directory of the same host, durably.
+// move durably moves a file to another directory of the same host.
 func (d *Disk) move(from string, to *Disk, name string) error {
 	d.host.tree.crashPoint()
 	i, _ := findEntry(d.names, from)

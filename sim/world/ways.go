@@ -8,58 +8,58 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Ways is a network as production has it: hosts are at addresses, and a message travels on a
-// connection that one of two hosts has dialled. Who dials whom, who is let in, and which connection
-// a message takes is decided by package links, as in production (netio/transport). Without Ways,
-// messages find a host by its id.
+// Ways is a connection-level network, as in production: hosts have addresses, and a message travels
+// on a connection that one side has dialed. Package links decides on dialing, admission and
+// routing, as for netio/transport. Without Ways, messages are routed by member id.
 //
-// What befalls messages on their way is the same: see Net.
+// Loss and delay of messages are the same in both modes: see Net.
 type Ways struct {
-	// Told, if not nil, is told in words what becomes of a host's connections with another one. It
-	// changes nothing.
+	// Told, if not nil, receives a description of each connection event. It must not affect the
+	// run.
 	Told func(h *Host, peer port.MemberID, text string)
 
 	net       *Net
 	rng       *prng.Source
 	clusterID uint64
-	// hostByURL has the host at each address. nil: a machine, but nobody who listens. Looked up, never
-	// ranged.
+	// hostByURL maps an address to its host, or to nil if the machine has no listener. It is never
+	// iterated.
 	hostByURL map[string]*Host
-	routes    [][]Way       // from, to
-	conns     []*connection // all that ever were, by their numbers from 1 on
-	active    []*connection // those that are not over on both sides
+	routes    [][]Way       // indexed by dialer, then target
+	conns     []*connection // every connection ever made, indexed by number-1
+	active    []*connection // connections with an end still open
 }
 
-// Way is what befalls whoever dials from one host to another. But for Swallowed, connections that
-// stand go on.
+// Way is the outcome of a dial from one host to another. Only Swallowed affects established
+// connections.
 type Way uint8
 
-// Ways from one host to another.
+// The outcomes of a dial.
 const (
 	Open      Way = iota
-	Unknown       // the name is not known there
-	Refused       // a machine says that nobody listens
-	Filtered      // nobody answers: a firewall, or an address that is good behind a NAT only
-	Swallowed     // connections are made, and nothing comes through, also on those that stand
+	Unknown       // the name does not resolve
+	Refused       // the connection is refused
+	Filtered      // no response, as with a firewall or an address behind NAT
+	Swallowed     // connections succeed, but all data is dropped (a black hole)
 )
 
 var wayNames = [...]string{"open", "of no known name", "refused", "filtered", "swallowed"}
 
 func (w Way) String() string { return wayNames[w] }
 
-// What production has (netio/transport).
+// These values are those of netio/transport.
 const (
 	dialTimeout    = 2 * time.Second
 	silenceTimeout = 5 * time.Second
 	pingInterval   = 500 * time.Millisecond
 	backoffMin     = 10 * time.Millisecond
 	backoffMax     = links.RedialPeriod
-	// maxPendingHandshakes is far less than in production, so that few silent strangers fill a lobby.
+	// maxPendingHandshakes is far below production's, so that a few silent connections fill the
+	// lobby.
 	maxPendingHandshakes = 4
 )
 
-// UseWays has the hosts reach each other by addresses, as members of a cluster. It must be called
-// before any of them begins a life.
+// UseWays makes the hosts connect by address, as members of a cluster. It must be called before any
+// host starts a process.
 func (n *Net) UseWays(cluster uint64) *Ways {
 	n.ways = &Ways{net: n, rng: n.w.Stream("ways of the network"), clusterID: cluster,
 		hostByURL: map[string]*Host{}}
@@ -77,38 +77,38 @@ func (w *Ways) addHost() {
 	w.routes = append(w.routes, make([]Way, len(w.routes)+1))
 }
 
-// Lead has an address lead to a host from now on. nil: to a machine where nobody listens. An address
-// of which nothing was said is a name that nobody knows.
+// Lead resolves an address to a host, or with nil to a machine without a listener. Other addresses
+// do not resolve.
 func (w *Ways) Lead(url string, to *Host) { w.hostByURL[url] = to }
 
-// Turn changes what befalls who dials from one host to another.
+// Turn sets the outcome of dials from one host to another.
 func (w *Ways) Turn(from, to *Host, way Way) { w.routes[from.index][to.index] = way }
 
-// Turned returns what Turn has set.
+// Turned returns the outcome set by Turn.
 func (w *Ways) Turned(from, to *Host) Way { return w.routes[from.index][to.index] }
 
-// connection is a connection. Side 0 has dialled.
+// connection links two transports. End 0 is the dialer.
 type connection struct {
 	number      links.Conn
 	ends        [2]connEnd
 	attempt     *dialAttempt
-	silentSince int64 // since when nothing comes through; 0: it does
-	halfOpen    bool  // at the last beat, one side did not hold its end any more
+	silentSince int64 // when data stopped flowing, or 0
+	halfOpen    bool  // one end was abandoned at the last check
 }
 
-// connEnd is one end of a wire.
+// connEnd is one end of a connection.
 type connEnd struct {
 	transport   *transport
-	peer        *remotePeer // whom the station takes the other side for; nil: it does not know yet
+	peer        *remotePeer // the remote member; nil before the handshake completes
 	formats     port.Formats
-	writeClosed bool // it says nothing more
-	readClosed  bool // it hears nothing more
+	writeClosed bool
+	readClosed  bool
 }
 
-// abandoned says that a side does not hold its end any more.
+// abandoned reports whether this end is closed or its process has ended.
 func (s *connEnd) abandoned() bool { return s.writeClosed || s.readClosed || !s.transport.running() }
 
-// endOf returns the index of a host's side.
+// endOf returns the index of a host's end.
 func (c *connection) endOf(h *Host) int {
 	if c.ends[0].transport.host == h {
 		return 0
@@ -116,13 +116,13 @@ func (c *connection) endOf(h *Host) int {
 	return 1
 }
 
-// drawLatency draws how long a greeting takes from one host to another.
+// drawLatency returns a random one-way latency for a handshake message.
 func (w *Ways) drawLatency(from, to *Host) time.Duration {
 	weather := &w.net.links[from.index][to.index].weather
 	return w.rng.Duration(weather.DelayLeast, weather.DelayMost)
 }
 
-// drawCloseLatency is hop for what comes after all messages that are under way.
+// drawCloseLatency is drawLatency for a close, which arrives after all messages in flight.
 func (w *Ways) drawCloseLatency(from, to *Host) time.Duration {
 	delay := w.drawLatency(from, to)
 	for _, last := range w.net.links[from.index][to.index].lastArrival {
@@ -131,8 +131,8 @@ func (w *Ways) drawCloseLatency(from, to *Host) time.Duration {
 	return delay
 }
 
-// partitioned says that nothing comes through between two hosts. Where one direction is cut, a connection
-// gets no acknowledgements.
+// partitioned reports whether either direction is blocked. One suffices, as TCP needs
+// acknowledgements.
 func (w *Ways) partitioned(a, b *Host) bool { return w.net.Blocked(a, b) || w.net.Blocked(b, a) }
 
 func (w *Ways) connect(from, to *transport) *connection {
@@ -142,8 +142,8 @@ func (w *Ways) connect(from, to *transport) *connection {
 	return c
 }
 
-// closeEnd closes a wire from one side. What that side has sent still comes. With hears it goes on to
-// listen until the other side has closed, too.
+// closeEnd closes one end of a connection. Data that it has sent still arrives. With keepReading,
+// it reads until the other end closes too.
 func (w *Ways) closeEnd(c *connection, i int, keepReading bool) {
 	s, o := &c.ends[i], &c.ends[1-i]
 	if s.writeClosed = true; !keepReading {
@@ -152,15 +152,15 @@ func (w *Ways) closeEnd(c *connection, i int, keepReading bool) {
 	w.net.w.After(w.drawCloseLatency(s.transport.host, o.transport.host), Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 
-// handleRemoteClose has a side find out that the other one has closed, unless a cut is between them: then it is
-// silence that tells.
+// handleRemoteClose terminates end i after the other end has closed. Across a partition, the
+// silence timeout does that instead.
 func (w *Ways) handleRemoteClose(c *connection, i int) {
 	if !w.partitioned(c.ends[0].transport.host, c.ends[1].transport.host) {
 		w.terminate(c, i)
 	}
 }
 
-// terminate ends one side of a wire, and so the other one in time.
+// terminate closes end i in both directions. The other end notices later.
 func (w *Ways) terminate(c *connection, i int) {
 	s := &c.ends[i]
 	if s.readClosed {
@@ -177,14 +177,14 @@ func (w *Ways) terminate(c *connection, i int) {
 	w.net.w.After(delay, Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 
-// resetConn ends a wire on which something damaged has come.
+// resetConn terminates a connection that has delivered a corrupt frame.
 func (w *Ways) resetConn(number uint32) {
 	c := w.conns[number-1]
 	w.terminate(c, 0)
 	w.terminate(c, 1)
 }
 
-// closeHostConns closes all wires of a host whose process ends.
+// closeHostConns closes all connections of an exiting process.
 func (w *Ways) closeHostConns(h *Host) {
 	for _, c := range w.active {
 		if i := c.endOf(h); c.ends[i].transport == h.transport && !c.ends[i].readClosed {
@@ -193,7 +193,7 @@ func (w *Ways) closeHostConns(h *Host) {
 	}
 }
 
-// checkConns looks at all wires, as often as there are pings on them.
+// checkConns simulates pings on all connections, and reschedules itself.
 func (w *Ways) checkConns() {
 	now := w.net.w.now
 	active := w.active[:0]
@@ -215,7 +215,7 @@ func (w *Ways) checkConns() {
 		}
 		c.silentSince = 0
 		switch abandoned := a.abandoned() || b.abandoned(); {
-		case abandoned && c.halfOpen: // one machine knows nothing of the connection, and says so
+		case abandoned && c.halfOpen: // the machine answers the ping with a reset
 			w.terminate(c, 0)
 			w.terminate(c, 1)
 		case !abandoned && a.peer != nil && b.peer != nil && b.peer.link.Sends() == c.number:
@@ -229,7 +229,7 @@ func (w *Ways) checkConns() {
 	w.net.w.After(pingInterval, Connecting, w.checkConns)
 }
 
-// isSilent says that nothing comes through a wire now.
+// isSilent reports whether no data can pass a connection now.
 func (w *Ways) isSilent(c *connection) bool {
 	a, b := c.ends[0].transport.host, c.ends[1].transport.host
 	return w.partitioned(a, b) || w.isBlackholed(c) || a.paused || b.paused || a.poweredOff || b.poweredOff
@@ -239,10 +239,11 @@ func (w *Ways) isBlackholed(c *connection) bool {
 	return w.routes[c.ends[0].transport.host.index][c.ends[1].transport.host.index] == Swallowed
 }
 
-// receive says whether a message comes to a host by the wire on which it was sent.
+// receive reports whether a message's connection delivers it. It notifies the dialer's link of
+// traffic from the acceptor.
 func (w *Ways) receive(e *event) bool {
 	if e.stray {
-		return false // it belongs to no connection
+		return false // a stray has no connection
 	}
 	c := w.conns[e.conn-1]
 	to := &c.ends[c.endOf(e.host)]

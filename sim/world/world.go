@@ -1,11 +1,12 @@
-// Package world is a simulated world for passive members to live in: one clock, one queue of events, and for each host a
-// network, disks, lanes and a local time that implement the ports of package node/port.
+// Package world simulates the environment of members: one clock and one event queue, and for each
+// host a network, disks, lanes and a local clock that implement the interfaces of node/port.
 //
-// It knows how things break: a link is cut, a machine crashes and loses its power. When they break is decided in package sim. It knows
-// nothing of what a member does.
+// It implements faults, such as partitions, crashes and power losses. Package sim decides when they
+// happen. It knows nothing of a member's logic.
 //
-// An event is a turn: it calls into one host at most, and the end of that host's turn follows. Every event goes into the fingerprint
-// before it happens, so two runs of one seed can be compared. With a trace one can also find the first event in which they differ.
+// An event calls into at most one host, and the end of that host's turn follows. Every event enters
+// the fingerprint before it runs, so two runs of one seed can be compared. Traces show the first
+// event in which they differ.
 //
 // Concurrency: none. Everything runs on the caller's goroutine.
 package world
@@ -20,31 +21,31 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Kind says what an event, or a note between events, is.
+// Kind is the type of an event, or of a note between events.
 type Kind uint8
 
 // The kinds of events and notes.
 const (
-	Timer      Kind = iota + 1 // a host's clock calls back
+	Timer      Kind = iota + 1 // a host's timer fires
 	Message                    // a message arrives at a host
 	LaneWork                   // a lane's work runs
-	LaneDone                   // a lane's work, done before, is reported
+	LaneDone                   // a lane job completes after a delay
 	Request                    // a client's request arrives at a host
-	Answer                     // a host's answer arrives at a client
-	Client                     // a client thinks of something to do, or its patience ends
-	Fault                      // something breaks or is mended
+	Answer                     // a response arrives at a client
+	Client                     // a client acts or times out
+	Fault                      // a fault starts or heals
 	DiskWrite                  // note: bytes go to a disk's cache
 	DiskSync                   // note: a file is made durable
-	DiskNames                  // note: a disk's list of names changes
+	DiskNames                  // note: a directory changes
 	Sent                       // note: a message is sent
 	Boot                       // note: a host starts
 	Crash                      // note: a host stops
 	Applied                    // note: a member has applied an entry
-	Judged                     // note: something else that must not differ
-	TurnEnd                    // a turn that several calls share ends
-	Greeting                   // a host learns how another one has greeted that does not take its messages
-	Refusal                    // a host notices that another one's process has ended
-	Connecting                 // something happens to a connection between hosts
+	Judged                     // note: any other value that must be deterministic
+	TurnEnd                    // a turn that several events share ends
+	Greeting                   // a member receives the result of a handshake
+	Refusal                    // a host notices that a peer's process has exited
+	Connecting                 // a connection between hosts changes state
 )
 
 var kindNames = [...]string{"?", "timer", "message", "lane-work", "lane-done", "request", "answer", "client", "fault",
@@ -54,45 +55,46 @@ func (k Kind) String() string { return kindNames[k] }
 
 // World is the simulated world.
 type World struct {
-	now    int64 // nanoseconds since the world began
+	now    int64 // nanoseconds since the start
 	events queue
 	count  atomic.Uint64 // a watchdog reads it
 
 	fingerprint  fingerprint
 	tracer       *Tracer
-	diskListener func(*Host, string) // see Listen; nil: nobody listens
+	diskListener func(*Host, string) // see Listen; may be nil
 
 	seed  uint64
 	net   *Net
 	hosts []*Host
-	// acting is the host that was called into last; a start counts.
+	// acting is the host that last started or handled an event.
 	acting      *Host
 	steadyDisks bool
 	punctual    bool
 	salt        uint64 // see ByPlace
 	cause       uint32 // see Cause
-	stopAt      uint64 // the event at which a debugger stops; 0: none
+	stopAt      uint64 // see StopAt; 0 for none
 
-	// Counts is what befell the hosts, for reports. No decision depends on it, but a lane reads how many bytes its work has written.
+	// Counts holds statistics for reports. Only BytesWritten affects the run, as lanes derive
+	// latency from it.
 	Counts Counts
 }
 
-// Counts tells what befell the hosts.
+// Counts holds statistics of the network, disks and hosts.
 type Counts struct {
 	Messages, Lost, Repeated, Blocked uint64
 	Crashes, PowerLosses, Pauses      uint64
-	CrashedInDiskWork                 uint64 // crashes that cut a disk operation short
-	TornWrites                        uint64 // single writes of which a crash kept a part
-	LostWrites                        uint64 // single writes of which a crash kept nothing
-	UndoneNames                       uint64 // changes of names that a crash undid
+	CrashedInDiskWork                 uint64 // crashes that interrupted a disk operation
+	TornWrites                        uint64 // writes that a crash kept in part
+	LostWrites                        uint64 // writes that a crash lost entirely
+	UndoneNames                       uint64 // directory changes that a crash undid
 	DiskFull, FailedSyncs             uint64
 	Syncs, BytesWritten               uint64
-	BytesSent                         uint64 // of messages, also of those that are lost
-	Outdated                          uint64 // messages between hosts of which one does not read what the other may send
-	JoinedTurns                       uint64 // calls into a turn that others had begun
-	DefectsMet                        uint64 // reads of a running member that met a defect of its disk
-	Garbled, Strays                   uint64 // messages with bits that flipped on their way; copies that came long after, or to another member
-	Misdirected                       uint64 // writes that went elsewhere or nowhere, though reported done
+	BytesSent                         uint64 // of messages, including lost ones
+	Outdated                          uint64 // messages dropped for incompatible format versions
+	JoinedTurns                       uint64 // events that joined an open turn
+	DefectsMet                        uint64 // reads of a running member that hit a defect
+	Garbled, Strays                   uint64 // corrupted messages; late or misrouted duplicates
+	Misdirected                       uint64 // writes that succeeded, but missed their offset
 }
 
 // New returns an empty world at time zero. A tracer may be nil.
@@ -105,7 +107,7 @@ func New(seed uint64, tracer *Tracer) *World {
 // Stream returns the random stream of the given name under the world's seed.
 func (w *World) Stream(name string) *prng.Source { return prng.New(w.seed, name) }
 
-// Now returns the true time since the world began; no host can see it.
+// Now returns the true time since the start. Hosts cannot see it.
 func (w *World) Now() time.Duration { return time.Duration(w.now) }
 
 // Count returns the number of events so far.
@@ -117,19 +119,19 @@ func (w *World) Fingerprint() uint64 { return w.fingerprint.sum }
 // Net returns the network between the hosts.
 func (w *World) Net() *Net { return w.net }
 
-// Acting returns the host that was called into last, to start its member or with an event: so a source that several hosts draw from can tell who
-// draws. It is nil before the first start.
+// Acting returns the host that last started or handled an event, or nil before the first start. A
+// shared random source uses it to identify its caller.
 func (w *World) Acting() *Host { return w.acting }
 
 // Hosts returns all hosts in the order they were added. The caller must not change the slice.
 func (w *World) Hosts() []*Host { return w.hosts }
 
-// After has fn called once d has passed, as an event of no host.
+// After calls fn after d, as an event of no host.
 func (w *World) After(d time.Duration, kind Kind, fn func()) {
 	w.schedule(w.now+int64(d), event{kind: kind, fn: fn})
 }
 
-// At is After for a time. One that has passed is now.
+// At is like After, for an absolute time. A past time means now.
 func (w *World) At(t time.Duration, kind Kind, fn func()) { w.After(max(0, t-w.Now()), kind, fn) }
 
 func (w *World) schedule(at int64, e event) {
@@ -139,7 +141,8 @@ func (w *World) schedule(at int64, e event) {
 	w.events.push(max(at, w.now), e)
 }
 
-// Note puts a fact into the fingerprint and the trace that is no event by itself. host is 0 where it is about none.
+// Note adds a fact that is not an event to the fingerprint and the trace. host is 0 if it concerns
+// no host.
 func (w *World) Note(kind Kind, host uint64, a, b uint64) {
 	w.fingerprint.mix(uint64(kind)<<56 ^ host)
 	w.fingerprint.mix(a)
@@ -149,7 +152,7 @@ func (w *World) Note(kind Kind, host uint64, a, b uint64) {
 	}
 }
 
-// StopAt has a debugger stop before the event of that number happens, if it has a breakpoint at stepBegins.
+// StopAt makes a debugger with a breakpoint at stepBegins stop before the given event.
 func (w *World) StopAt(event uint64) { w.stopAt = event }
 
 // stepBegins is where debuggers stop (detcd-sim debug).
@@ -163,7 +166,8 @@ func (w *World) Next() (time.Duration, bool) {
 	return time.Duration(at), ok
 }
 
-// Step makes the next event happen. It returns false when there is none up to the given time; the clock then shows that time.
+// Step runs the next event. If none is due by until, it advances the clock to that time and returns
+// false.
 func (w *World) Step(until time.Duration) bool {
 	at, ok := w.events.next()
 	if !ok || at > int64(until) {

@@ -20,9 +20,9 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 	if r.Plan != nil {
 		subject = "the plan"
 	}
-	fmt.Fprintf(&b, "%s broke the promise of %s\n%s\n", subject, r.Failure.Promise, r.Failure)
+	fmt.Fprintf(&b, "%s violated the invariant: %s\n%s\n", subject, r.Failure.Promise, r.Failure)
 	if rerun.Fingerprint != r.Fingerprint {
-		fmt.Fprintf(&b, "It is not deterministic: run again, its fingerprint is %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
+		fmt.Fprintf(&b, "The run is not deterministic: a rerun has the fingerprint %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
 	}
 	b.WriteString(rerun.Story)
 	if r.Picture != nil {

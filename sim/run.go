@@ -146,7 +146,7 @@ func (o *Options) setup() (setup.Setup, error) {
 	s, err := o.Plan.Setup()
 	if s.Faults[plan.TypeEvent] != 0 {
 		err = errors.New(
-			"it is a plan of the playground: give its address to detcd-playground replay")
+			"this is a playground plan: pass its address to detcd-playground replay")
 	}
 	return s, err
 }

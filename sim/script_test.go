@@ -280,7 +280,7 @@ func (s *script) worthTelling(text string) string {
 		}
 		delete(s.leads, who)
 		return who + " leads no more"
-	case strings.Contains(text, " starts, life "):
+	case strings.Contains(text, " starts, incarnation "):
 		delete(s.leads, who)
 	}
 	if most := 160; len(text) > most {

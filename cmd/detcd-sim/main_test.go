@@ -68,7 +68,7 @@ func TestCommandLine(t *testing.T) {
 		{"-seed=32 -timeline", 0, `^setup .*\nPASS [^\n]*\n` + line, "^$"},
 		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
 		// sim/mutants reads these two lines.
-		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan broke the promise of `, "^$"},
+		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan violated the invariant: `, "^$"},
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},

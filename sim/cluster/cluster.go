@@ -118,9 +118,9 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 		}
 		switch {
 		case c.Until > 0 && c.World.Now() > c.Until:
-			c.Failf("broken off", "it was not to go on after %v", c.Until)
+			c.Failf("broken off", "the run has reached its time limit of %v", c.Until)
 		case c.World.Count() > EventsMost:
-			c.Failf("liveness", "more than %d events in %v: the members keep each other busy",
+			c.Failf("liveness", "more than %d events in %v: the members are in a livelock",
 				uint64(EventsMost), c.World.Now())
 		case !c.World.Step(until):
 			return false
@@ -173,7 +173,7 @@ func (c *Cluster) StartAll() {
 func (c *Cluster) SeatOf(name string) (*Seat, error) {
 	number, ok := strings.CutPrefix(name, "m")
 	if !ok {
-		return nil, fmt.Errorf("%q is no member: they are m0, m1 and so on", name)
+		return nil, fmt.Errorf("%q is not a member name: use m0, m1 and so on", name)
 	}
 	n, err := strconv.ParseUint(number, 10, 31)
 	return c.Seats[int(n)%len(c.Seats)], err

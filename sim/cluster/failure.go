@@ -75,7 +75,7 @@ func (f *Failure) String() string {
 	}
 	b.WriteString("\n")
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprint(w, "  field\tgot\thad to be\tbecause of\n")
+	fmt.Fprint(w, "  field\tgot\twant\treason\n")
 	for i, d := range f.Differences {
 		if i == maxDifferences {
 			fmt.Fprintf(w, "  … %d more\t\t\t\n", len(f.Differences)-i)

@@ -75,7 +75,7 @@ func (b *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, 
 	})
 	c.After(startTimeout/2, func() { finish(errNoResponse) })
 	b.yield(struct{}{})
-	c.Story.Say("%s has asked %s to replace %s: error %v", b.seat, o.Seat, c.NameOf(old), result)
+	c.Story.Say("%s has sent %s a request to replace %s: error %v", b.seat, o.Seat, c.NameOf(old), result)
 	switch result {
 	case errNoResponse:
 		return "", result
@@ -109,7 +109,7 @@ func (b *startAttempt) checkNeedsRepair(old port.MemberID) {
 		return
 	}
 	c.Failf("only a member with lost or damaged data is replaced",
-		"%s asks to replace %s, whose data is intact", s.Name, replaced.Name)
+		"%s requests the replacement of %s, whose data is intact", s.Name, replaced.Name)
 }
 
 // checkReplaced verifies a successful replacement: the old member is removed, and another member
@@ -118,6 +118,6 @@ func (c *Cluster) checkReplaced(old port.MemberID, urls []string) {
 	isSuccessor := func(s *Seat) bool { return s.Peer.ID != old && slices.ContainsFunc(urls, s.hasPeerURL) }
 	if !c.seatOf(old).Removed || !slices.ContainsFunc(c.Seats, isSuccessor) {
 		c.Failf("a repaired member is a new one",
-			"%s was told that a new member has taken its place at %v, and that is not so", c.NameOf(old), urls)
+			"%s was reported as replaced by a new member at %v, but was not", c.NameOf(old), urls)
 	}
 }

@@ -27,7 +27,7 @@ type Process struct {
 // Gone notifies the member, in a turn, that a peer's process has exited.
 func (p *Process) Gone(peer port.MemberID) {
 	c := p.Seat.Cluster
-	c.Story.Say("%s finds that the process of %s has ended", p.Seat.Name, c.NameOf(peer))
+	c.Story.Say("%s detects that %s has exited", p.Seat.Name, c.NameOf(peer))
 	p.Member.Gone(peer)
 }
 
@@ -54,7 +54,7 @@ func (p processAdapter) Greeted(from port.MemberID, f port.Formats) {
 // Dismissed implements world.Process.
 func (p processAdapter) Dismissed(by port.MemberID) {
 	c := p.Seat.Cluster
-	c.Story.Say("%s tells %s that it was removed", c.NameOf(by), p.Seat.Name)
+	c.Story.Say("%s notifies %s of its removal", c.NameOf(by), p.Seat.Name)
 	p.Member.Dismissed(by)
 }
 
@@ -97,7 +97,7 @@ func (p observer) Installed(s node.StateMark) {
 	c := p.Seat.Cluster
 	c.Counts.Installed++
 	p.Seat.Installed = s.Index
-	c.Story.Say("%s takes over a snapshot of entry %d", p.Seat.Name, s.Index)
+	c.Story.Say("%s installs a snapshot at entry %d", p.Seat.Name, s.Index)
 	p.recordApplied(s, c.On.Installed)
 }
 
@@ -138,10 +138,10 @@ func (observer) SnapshotSent(port.MemberID, bool) {}
 func (p observer) Damaged(file string, offset int64, repaired bool) {
 	s, c := p.Seat, p.Seat.Cluster
 	if repaired {
-		c.Story.Say("%s has mended %s", s.Name, file)
+		c.Story.Say("%s has repaired %s", s.Name, file)
 		c.Counts.Scrubbed++
 	} else {
-		c.Story.Say("%s finds %s damaged, at %d", s.Name, file, offset)
+		c.Story.Say("%s detects damage in %s at offset %d", s.Name, file, offset)
 		s.FoundDamage = true
 	}
 	for _, f := range p.Seat.Cluster.On.Damaged {
@@ -177,7 +177,7 @@ func (p observer) Failed(err error) {
 	notify2(c.On.Failed, p.Process, err)
 	excuse, exited := s.findExcuse(err, false), (*Seat).StartSoon
 	if excuse == nil {
-		c.Failf("availability", "%s failed without a fault of its disk: %v", s.Name, err)
+		c.Failf("availability", "%s failed without a disk fault: %v", s.Name, err)
 	} else if excuse.Exited != nil {
 		exited = excuse.Exited
 	}

@@ -142,7 +142,7 @@ func (p *Process) ports() node.Ports {
 		Calendar:     &s.calendar,
 	}
 	if s.Host.Lanes() != len(Lanes) {
-		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
+		panic(fmt.Sprintf("sim: node.Ports has the lanes %v, but %d were created", Lanes, s.Host.Lanes()))
 	}
 	if b := c.Bucket; b != nil {
 		ports.Backup = &node.BackupPorts{Bucket: b,
@@ -213,7 +213,7 @@ func (s *Seat) Crash(powerLoss bool) {
 	lost, torn := now.LostWrites-before.LostWrites, now.TornWrites-before.TornWrites
 	if undone := now.UndoneNames - before.UndoneNames; lost+torn+undone > 0 {
 		c.Story.SayOf(story.OfDisk,
-			"%s loses what was not synced: %d writes, a part of %d more, %d changes of names",
+			"%s loses unsynced data: %d lost writes, %d torn writes, %d directory changes",
 			s.Name, lost, torn, undone)
 	}
 	notify(c.On.Crashed, s)
@@ -222,7 +222,7 @@ func (s *Seat) Crash(powerLoss bool) {
 // Resume resumes a paused member, unless it has restarted since epoch.
 func (s *Seat) Resume(epoch uint32) {
 	if s.Host.Paused() && s.Host.Epoch() == epoch {
-		s.Cluster.Story.Say("%s goes on", s.Name)
+		s.Cluster.Story.Say("%s resumes", s.Name)
 		s.Host.Resume()
 	}
 }

@@ -204,7 +204,7 @@ func (b *startAttempt) handleIdentity(identity boot.Identity, alive bool, err er
 	switch {
 	case s.Absent:
 	case !alive:
-		c.Story.Say("%s dies before it knows who it is", s.Name)
+		c.Story.Say("%s crashes before it has determined its identity", s.Name)
 		s.StartSoon()
 	case err != nil:
 		notify2(c.On.Refused, s, err)
@@ -234,7 +234,7 @@ func (b *startAttempt) hasOwnWAL() bool {
 // address. A seat stands for one member id, so the files are copied to the successor's host.
 func (s *Seat) handOverTo(id port.MemberID) {
 	c := s.Cluster
-	c.Story.Say("%s finds that it is to be %s", s.Name, c.NameOf(id))
+	c.Story.Say("%s now has the identity of %s", s.Name, c.NameOf(id))
 	if !s.Removed { // the peer that responded lags
 		s.StartSoon()
 		return
@@ -287,7 +287,7 @@ func (b *startAttempt) open(identity boot.Identity) {
 	alive := p.Member != nil || s.Host.BurnFuse(crashAt, func() { _ = open() })
 	switch {
 	case !alive:
-		c.Story.Say("%s dies while it starts", s.Name)
+		c.Story.Say("%s crashes during startup", s.Name)
 		s.Crash(s.startRNG.Permille(500))
 		s.StartSoon()
 	case err != nil:
@@ -296,7 +296,7 @@ func (b *startAttempt) open(identity boot.Identity) {
 		undoLog()
 		s.Refused(err)
 	default:
-		c.Story.Say("%s starts, life %d", s.Name, s.Starts)
+		c.Story.Say("%s starts, incarnation %d", s.Name, s.Starts)
 		s.Process = p
 		notify(c.On.Started, p)
 		s.Host.Attach(processAdapter{p})

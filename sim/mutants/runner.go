@@ -143,7 +143,7 @@ func (r *runner) checkBaseline(baseline program, seed uint64, twice bool) error 
 }
 
 // violatedPromise matches the simulator's report of a failed plan.
-var violatedPromise = regexp.MustCompile(`(?m)^the plan broke the promise of (.*)$`)
+var violatedPromise = regexp.MustCompile(`(?m)^the plan violated the invariant: (.*)$`)
 
 func runPlan(plan string, mutated, baseline program) (result, error) {
 	if out, err := baseline.command("-plan=" + plan).CombinedOutput(); err != nil {

@@ -48,7 +48,7 @@ func (c *Setup) pickMemberLimits() {
 func (c *Setup) pickFirstSequence() {
 	if rng := prng.New(c.Seed, "numbers"); rng.Permille(400) {
 		c.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
-		c.Scaled = append(c.Scaled, fmt.Sprintf("numbers from %d on", c.Node.Limits.NumberedFrom))
+		c.Scaled = append(c.Scaled, fmt.Sprintf("sequence numbers from %d", c.Node.Limits.NumberedFrom))
 	}
 }
 
@@ -156,7 +156,7 @@ func (c *Setup) resetPipelineLimits() {
 	n.MaxPendingBytes, n.MaxBatchRequests, n.MaxBatchBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds = 0, 0, 0, 0, 0, 0
 	l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.SwampedBytes = 0, 0, 0, 0
 	l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.ReadBackChunks, l.ReadAheadChunks, l.ChunksUnderWay = 0, 0, 0, 0, 0, 0
-	c.Scaled = append(c.Scaled, "usual pace")
+	c.Scaled = append(c.Scaled, "pipelining as in production")
 }
 
 // useProductionLimits may set the limits that pickNode keeps small to production's values.

@@ -57,7 +57,7 @@ func (c *Setup) pickHTTP2() {
 	if s.Permille(300) {
 		h.PingAfter = s.Duration(time.Second, 10*time.Second)
 	}
-	c.Scaled = append(c.Scaled, fmt.Sprintf("calls go as bytes, over %d connections to a member", c.Posts.Lines))
+	c.Scaled = append(c.Scaled, fmt.Sprintf("calls over HTTP/2, %d connections per member", c.Posts.Lines))
 }
 
 // RoughSetup configures interleaved calls and misbehaving clients. With the zero value, a call runs
@@ -87,5 +87,5 @@ func (c *Setup) pickInterleaving() {
 	if s.Permille(800) {
 		c.Limits.LongWork = 1 << (3 * s.Intn(5))
 	}
-	c.Scaled = append(c.Scaled, fmt.Sprintf("rough clients, long work from %d bytes", c.Limits.LongWork))
+	c.Scaled = append(c.Scaled, fmt.Sprintf("interleaved calls, long work from %d bytes", c.Limits.LongWork))
 }

@@ -60,7 +60,7 @@ func (c *Setup) Set(lines []string) error {
 		}
 	}
 	if c.Members < 1 || c.Members > maxMembers {
-		return fmt.Errorf("a run needs a member, and has %d at most", maxMembers)
+		return fmt.Errorf("a run must have 1 to %d members", maxMembers)
 	}
 	c.Drift = append(c.Drift, make([]int64, c.Members)...)[:c.Members]
 	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may exceed the in-flight limit
@@ -157,5 +157,5 @@ func setField(v reflect.Value, text string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("it can't be set")
+	return fmt.Errorf("the field cannot be set")
 }

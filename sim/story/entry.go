@@ -16,7 +16,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Entry is a Raft log entry, decoded for a story.
+// Entry is a Raft log entry, decoded for a story. Its text is part of the playground's
+// fingerprints.
 type Entry struct {
 	Term     uint64
 	Data     []byte

@@ -11,7 +11,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// MessageText describes a Raft message, or returns "" for an uninformative one.
+// MessageText describes a Raft message, or returns "" for an uninformative one. The text is part
+// of the playground's fingerprints.
 func MessageText(m *raftpb.Message) string {
 	choose := func(accepted, rejected string) string {
 		if m.GetReject() {

@@ -112,7 +112,7 @@ func (h *Host) Wipe() (restore func()) {
 
 func (h *Host) wipe() {
 	if h.up {
-		panic("world: the disks of a host that is up can't be exchanged")
+		panic("world: cannot replace the disks of a running host")
 	}
 	clear(h.tree.nodes)
 	for _, d := range h.disks {

@@ -190,7 +190,7 @@ func (d *Disk) SyncDir() error {
 	d.durable = append(d.durable[:0], d.names...)
 	d.pending = d.pending[:0]
 	if d.host.w.diskListener != nil {
-		d.logf("syncs the names on its disk %s", d.name)
+		d.logf("syncs the directory %s", d.name)
 	}
 	d.host.w.Note(DiskNames, d.host.id, 0, uint64(len(d.names)))
 	return nil
@@ -323,7 +323,7 @@ func (d *Disk) losePower() {
 		if kept := d.rng.Permille(500); !keepAll && (keepNone || !kept) {
 			d.host.w.Counts.UndoneNames++
 			if d.host.w.diskListener != nil {
-				d.logf("loses its power before a change of names is synced, and that is undone: %v", c)
+				d.logf("loses power, which undoes an unsynced directory change: %v", c)
 			}
 			continue
 		}

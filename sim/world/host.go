@@ -107,7 +107,7 @@ func (h *Host) Epoch() uint32 { return h.epoch }
 // Attach or Crash.
 func (h *Host) Begin() {
 	if h.up {
-		panic("world: a host that is up can't begin")
+		panic("world: Begin called on a running host")
 	}
 	h.epoch++
 	h.up, h.turnOpen, h.busyUntil = true, false, 0

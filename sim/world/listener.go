@@ -28,5 +28,5 @@ func (d *Disk) nameOf(ino *inode) string {
 			return e.name
 		}
 	}
-	return "a file without a name"
+	return "an unlinked file"
 }

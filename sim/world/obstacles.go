@@ -18,9 +18,9 @@ func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
 	}
 	l := &n.links[from.index][to.index]
 	note(!from.up, "the sender is down")
-	note(from.paused, "the sender is held still")
+	note(from.paused, "the sender is paused")
 	note(!to.up, "the receiver is down")
-	note(to.paused, "the receiver is held still")
+	note(to.paused, "the receiver is paused")
 	note(l.blocked > 0, "cut")
 	note(l.weather.Loss > 0, "%d of 1,000 are lost", l.weather.Loss)
 	note(l.weather.Tail > 0, "%d of 1,000 are up to %v late", l.weather.Tail,
@@ -31,7 +31,7 @@ func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
 		return obstacles
 	}
 	way := n.ways.Turned(from, to)
-	note(way != Open, "the way is %v", way)
+	note(way != Open, "dials are %v", way)
 	if !from.up || from.transport.sendConn(to.ID()) != nil {
 		return obstacles
 	}
@@ -41,8 +41,8 @@ func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
 		obstacles = append(obstacles, "no connection")
 		for _, url := range p.link.URLs() {
 			host := n.ways.hostByURL[url]
-			note(host == nil, "%s leads nowhere", url)
-			note(host != nil && host != to, "%s leads to another member", url)
+			note(host == nil, "%s has no listener", url)
+			note(host != nil && host != to, "%s belongs to another member", url)
 		}
 	}
 	return obstacles

@@ -236,7 +236,7 @@ func (s *transport) handleDialFailure(a *dialAttempt, reason links.Failure) {
 	if a.peer.dropped {
 		return
 	}
-	s.logf(a.peer, "does not get through at %s: %v", a.url, reason)
+	s.logf(a.peer, "fails to connect to %s: %v", a.url, reason)
 	a.peer.link.Failed(s.now(), reason)
 	s.applyLinkState(a.peer, 0)
 }
@@ -343,7 +343,7 @@ func (s *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 	}
 	a.done = true
 	a.conn.ends[0].peer = a.peer
-	s.logf(a.peer, "has dialled %s: connection %d", a.url, a.conn.number)
+	s.logf(a.peer, "has dialed %s: connection %d", a.url, a.conn.number)
 	s.applyLinkState(a.peer, a.peer.link.Greeted(s.now(), a.conn.number, g.From))
 }
 

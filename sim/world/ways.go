@@ -42,7 +42,7 @@ const (
 	Swallowed     // connections succeed, but all data is dropped (a black hole)
 )
 
-var wayNames = [...]string{"open", "of no known name", "refused", "filtered", "swallowed"}
+var wayNames = [...]string{"open", "unresolvable", "refused", "filtered", "blackholed"}
 
 func (w Way) String() string { return wayNames[w] }
 

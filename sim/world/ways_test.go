@@ -180,8 +180,8 @@ func TestObstacles_SayWhyNothingComes(t *testing.T) {
 	w.Net().SetLinkWeather(w.hosts[1], w.hosts[0], Weather{Loss: 5})
 	w.pass(5 * time.Second)
 	for from, want := range []string{
-		`["the way is filtered" "no connection"]`,
-		`["5 of 1,000 are lost" "no connection" "http://member1 leads nowhere"]`,
+		`["dials are filtered" "no connection"]`,
+		`["5 of 1,000 are lost" "no connection" "http://member1 has no listener"]`,
 	} {
 		if got := fmt.Sprintf("%q", w.Net().Obstacles(w.hosts[from], w.hosts[1-from])); got != want {
 			t.Errorf("from %d: got %s, want %s", from, got, want)

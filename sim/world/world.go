@@ -183,7 +183,7 @@ func (w *World) Step(until time.Duration) bool {
 	}
 	if e.payload != nil {
 		if sum = xxhash.Sum64(e.payload); sum != e.sum {
-			panic("world: a message was changed after it was given to the network")
+			panic("world: a message was modified after it was sent")
 		}
 	}
 	w.fingerprint.mix(uint64(at))

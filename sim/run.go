@@ -106,7 +106,8 @@ func Simulate(o Options) Result {
 	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
 		r.Until = o.Plan.Until
 	}
-	if r.World.StopAt(o.StopAt); o.Noted {
+	r.World.StopAt(o.StopAt)
+	if o.Noted {
 		r.Clients.TakeNotes()
 	}
 	var narrator *explain.Narrator
@@ -117,14 +118,16 @@ func Simulate(o Options) Result {
 		r.timeline = timeline.Record(r.Clients)
 	}
 	result := Result{Seed: config.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
-	defer current.Store(current.Swap(&Running{result: result, world: r.World}))
+	outer := current.Swap(&Running{result: result, world: r.World})
+	defer current.Store(outer)
 	mark.Begin()
 	r.Guarded(r.runPhases)
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
 		r.Guarded(func() { result.Picture = r.Clients.Judge() })
 	}
-	if r.writeOutputs(tracer, o.Story); o.Noted {
+	r.writeOutputs(tracer, o.Story)
+	if o.Noted {
 		result.Noted = r.Clients.Noted(config.Fields(), slices.DeleteFunc(planNames().Parts, r.skipped))
 	}
 	if narrator != nil {

@@ -88,7 +88,8 @@ func (b *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, 
 
 func (b *startAttempt) Wait(d time.Duration) error {
 	c := b.seat.Cluster
-	if c.After(d, b.resume); !b.yield(struct{}{}) || c.World.Now() > b.deadline {
+	c.After(d, b.resume)
+	if !b.yield(struct{}{}) || c.World.Now() > b.deadline {
 		return errStartTimeout
 	}
 	return nil

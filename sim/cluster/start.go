@@ -284,7 +284,10 @@ func (b *startAttempt) open(identity boot.Identity) {
 			return
 		}
 	}
-	alive := p.Member != nil || s.Host.BurnFuse(crashAt, func() { _ = open() })
+	alive := true
+	if p.Member == nil {
+		alive = s.Host.BurnFuse(crashAt, func() { _ = open() })
+	}
 	switch {
 	case !alive:
 		c.Story.Say("%s crashes during startup", s.Name)

@@ -57,7 +57,8 @@ func (n *inode) markDirty(from, to int64) {
 // evict makes reads in [from, to) return the on-disk content.
 func (n *inode) evict(from, to int64) {
 	n.removeUnwritten(from, to, func(s sector) {
-		if n.ensureOwned(); s.off < int64(len(n.data)) {
+		n.ensureOwned()
+		if s.off < int64(len(n.data)) {
 			copy(n.data[s.off:], s.data)
 		}
 	})

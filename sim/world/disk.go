@@ -198,7 +198,8 @@ func (d *Disk) SyncDir() error {
 
 // countOp counts an operation, and returns its injected error, if any.
 func (d *Disk) countOp(op string) error {
-	if d.Ops++; d.OnOp != nil {
+	d.Ops++
+	if d.OnOp != nil {
 		d.OnOp(op)
 	}
 	if d.ErrorRate > 0 && d.host.inLaneWork() && d.rng.Permille(d.ErrorRate) {

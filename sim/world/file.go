@@ -72,7 +72,8 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.checkOpen("read"); err != nil {
 		return 0, err
 	}
-	if f.disk.reads++; f.disk.OnRead != nil {
+	f.disk.reads++
+	if f.disk.OnRead != nil {
 		f.disk.OnRead(f.name, off, int64(len(p)))
 	}
 	if off < 0 {

@@ -342,7 +342,8 @@ func (h *Host) Pause() {
 // Doze suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
 // its timers.
 func (h *Host) Doze() {
-	if h.Pause(); h.paused && h.suspendedAt == 0 {
+	h.Pause()
+	if h.paused && h.suspendedAt == 0 {
 		h.suspendedAt = h.w.now
 	}
 }

@@ -1,11 +1,11 @@
-// Package sim runs a whole cluster in a simulated world: members as production has them, clients,
-// faults, and checks of every promise. One seed picks the set-up and everything that happens; the same
-// seed gives the same run to the byte, on every platform.
+// Package sim runs a whole cluster in a simulated world: production's members, clients, faults, and
+// checks of every invariant. One seed decides the setup and every event, and gives an identical run
+// on every platform.
 //
-// This package has the course of a run, and its result. DESIGN.md is the tour of those below it.
+// This package has the phases of a run, and its result. DESIGN.md describes the packages below it.
 //
-// Concurrency: a run takes place on the caller's goroutine. It replaces crypto/rand.Reader while it
-// lasts, as raft draws election timeouts from there. So parallel runs are processes.
+// Concurrency: a run uses the caller's goroutine. It temporarily replaces crypto/rand.Reader, from
+// which Raft draws election timeouts, so parallel runs need separate processes.
 package sim
 
 import (
@@ -31,28 +31,29 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Options say what to run.
+// Options configures a run.
 type Options struct {
 	Seed uint64
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
-	// Mixed has the run begin with members of two builds, also where the seed does not say so.
+	// Mixed starts the run with members of two builds, regardless of the seed.
 	Mixed bool
-	// Story, if not nil, gets all that happens, for a person. That costs a lot. A run that has a story or a trace can explain its failure.
+	// Story, if not nil, receives the readable log, which is expensive. A run with a story or a
+	// trace can explain its failure.
 	Story io.Writer
-	// Without names a promise that is not held. So one can see whether another one notices the same bug.
+	// Without names an invariant to ignore, to see whether another one catches the same bug.
 	Without string
-	// Plan, if not nil, decides in the place of Seed.
+	// Plan, if not nil, is used instead of Seed.
 	Plan *plan.Plan
-	// StopAt is the event before which a debugger stops; 0: none.
+	// StopAt is the event before which a debugger stops, or 0.
 	StopAt uint64
-	// Noted has the run note its choices (Result.Noted).
+	// Noted records the run's choices in Result.Noted.
 	Noted bool
 	// Timeline fills Result.Timeline. It does not change the run.
 	Timeline bool
 }
 
-// Result is what came of a run.
+// Result is the outcome of a run.
 type Result struct {
 	Seed        uint64
 	Fingerprint uint64
@@ -67,18 +68,18 @@ type Result struct {
 	// Marks are the names of the marks that the run has reached (see package mark).
 	Marks   []string
 	Failure *cluster.Failure
-	// Story is the window around the failure, of a run that tells a story.
+	// Story is the log around the failure, if the run recorded one.
 	Story string
 	// Timeline is the run on one screen: setup, main events, checks and verdict.
 	Timeline string `json:"-"`
-	// Plan is what the run has followed; nil: a seed has decided. Noted are its choices, if that
-	// was wanted: who follows them gets the same run again.
+	// Plan is the plan that the run followed, or nil for a seed. Noted, if requested, is a plan
+	// that reproduces the run.
 	Plan, Noted *plan.Plan `json:"-"`
-	// Picture draws the history that porcupine found wrong; nil if there is none.
+	// Picture visualizes the history that porcupine rejected. It is nil otherwise.
 	Picture func(io.Writer) error `json:"-"`
 }
 
-// run is one that a seed or a plan directs.
+// run is a simulation directed by a seed or a plan.
 type run struct {
 	*scenario.Run
 	mixed    bool               // Options.Mixed
@@ -88,8 +89,8 @@ type run struct {
 
 // Simulate runs one seed.
 func Simulate(o Options) Result {
-	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
-	drawn, err := o.setup()
+	defer func(prev io.Reader) { rand.Reader = prev }(rand.Reader)
+	config, err := o.setup()
 	if err != nil {
 		return Result{
 			Plan:    o.Plan,
@@ -100,12 +101,13 @@ func Simulate(o Options) Result {
 	if o.Trace != nil {
 		tracer = world.NewTracer(o.Trace)
 	}
-	r := &run{Run: scenario.New(drawn, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
+	r := &run{Run: scenario.New(config, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
 	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
 		r.Until = o.Plan.Until
 	}
-	if r.World.StopAt(o.StopAt); o.Noted {
+	r.World.StopAt(o.StopAt)
+	if o.Noted {
 		r.Clients.TakeNotes()
 	}
 	var narrator *explain.Narrator
@@ -115,16 +117,18 @@ func Simulate(o Options) Result {
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
 	}
-	result := Result{Seed: drawn.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
-	defer current.Store(current.Swap(&Running{result: result, world: r.World}))
+	result := Result{Seed: config.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	outer := current.Swap(&Running{result: result, world: r.World})
+	defer current.Store(outer)
 	mark.Begin()
-	r.Guarded(r.live)
+	r.Guarded(r.runPhases)
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
 		r.Guarded(func() { result.Picture = r.Clients.Judge() })
 	}
-	if r.write(tracer, o.Story); o.Noted {
-		result.Noted = r.Clients.Noted(drawn.Fields(), slices.DeleteFunc(names().Parts, r.leftOut))
+	r.writeOutputs(tracer, o.Story)
+	if o.Noted {
+		result.Noted = r.Clients.Noted(config.Fields(), slices.DeleteFunc(planNames().Parts, r.skipped))
 	}
 	if narrator != nil {
 		result.Story = narrator.Account()
@@ -145,47 +149,47 @@ func (o *Options) setup() (setup.Setup, error) {
 	s, err := o.Plan.Setup()
 	if s.Faults[plan.TypeEvent] != 0 {
 		err = errors.New(
-			"it is a plan of the playground: give its address to detcd-playground replay")
+			"this is a playground plan: pass its address to detcd-playground replay")
 	}
 	return s, err
 }
 
-// write writes the trace and the story, where they are wanted.
-func (r *run) write(tracer *world.Tracer, told io.Writer) {
+// writeOutputs writes the trace and the story, if requested.
+func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 	if tracer != nil {
 		if err := tracer.Flush(); err != nil {
 			r.Failf("trace", "the trace can't be written: %v", err)
 		}
 	}
-	if told != nil {
+	if storyOut != nil {
 		r.Story.Finish(r.Checks.Truth)
-		if err := r.Story.WriteAll(told); err != nil {
+		if err := r.Story.WriteAll(storyOut); err != nil {
 			r.Failf("story", "the story can't be written: %v", err)
 		}
 	}
 }
 
-// live is the course of a run. DESIGN.md explains its phases.
-func (r *run) live() {
-	r.pass(beginnings)
+// runPhases runs the phases that DESIGN.md explains.
+func (r *run) runPhases() {
+	r.runParts(bootstrapFaults)
 	fault.StartFounders(r.Faults)
 	r.Clients.AddMix()
 	actor.FollowPlan(r.Actors)
-	r.pass(actors())
+	r.runParts(actorParts())
 	r.Faults.Begin()
 	r.injectFaults()
 	r.Faults.Freeze()
 	if r.Setup.HasQuota() {
 		actor.CallOperator(r.Actors) // a plan may set a quota, and leave the operator out
 	}
-	r.pass(livenessMode)
+	r.runParts(livenessPhase)
 	r.Faults.Heal()
 	scenario.Repair(r.Run, "after the faults end")
-	r.pass(steadyChecks)
-	r.passOne(scenarios)
-	r.pass(dataChecks)
-	r.passOne(disasters)
-	r.pass(migrations)
+	r.runParts(steadyChecks)
+	r.runOnePart(scenarios)
+	r.runParts(dataChecks)
+	r.runOnePart(disasters)
+	r.runParts(migrations)
 }
 
 // busyRate is the rate of acknowledged writes during faults from which a run counts as busy.
@@ -208,7 +212,7 @@ func (r *run) injectFaults() {
 	}
 }
 
-// ReadPlanFile is ReadPlan for a file. The commands in the story of a failure name that file.
+// ReadPlanFile is ReadPlan for a file. The commands in a failure report name that file.
 func ReadPlanFile(path string) (*plan.Plan, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

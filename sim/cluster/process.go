@@ -8,34 +8,34 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Process is a member in one life.
+// Process is a member from one start to its exit or crash.
 type Process struct {
 	locals
 	Seat   *Seat
 	Member *node.Member
 	Role   node.Role
 	Term   uint64
-	// Failed says that the member has stopped for an error. Its process is about to exit.
+	// Failed is set if the member has stopped with an error, and is about to exit.
 	Failed bool
-	// Published is the life whose addresses the member has published; 0: none yet.
+	// Published is the incarnation whose client URLs the member has published, or 0.
 	Published int
 
-	start    *boot.Start // nil: a tool applies the log
-	repaired bool        // a repair is finished, or there is none
+	start      *boot.Start // nil if an offline tool applies the log
+	repairDone bool        // also set if there was no repair
 }
 
-// Gone tells the member, in a turn, that the process of another one has ended.
+// Gone notifies the member, in a turn, that a peer's process has exited.
 func (p *Process) Gone(peer port.MemberID) {
 	c := p.Seat.Cluster
-	c.Story.Say("%s finds that the process of %s has ended", p.Seat.Name, c.NameOf(peer))
+	c.Story.Say("%s detects that %s has exited", p.Seat.Name, c.NameOf(peer))
 	p.Member.Gone(peer)
 }
 
-// inbox takes the host's events to the member.
-type inbox struct{ *Process }
+// processAdapter passes the host's events to the member.
+type processAdapter struct{ *Process }
 
 // Receive implements world.Process.
-func (p inbox) Receive(from port.MemberID, payload []byte) {
+func (p processAdapter) Receive(from port.MemberID, payload []byte) {
 	for _, f := range p.Seat.Cluster.On.Receiving {
 		payload = f(p.Process, from, payload)
 	}
@@ -43,26 +43,26 @@ func (p inbox) Receive(from port.MemberID, payload []byte) {
 }
 
 // Greeted implements world.Process.
-func (p inbox) Greeted(from port.MemberID, f port.Formats) {
+func (p processAdapter) Greeted(from port.MemberID, f port.Formats) {
 	c := p.Seat.Cluster
 	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
 		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
-	tell2(c.On.Greeted, p.Process, from)
+	notify2(c.On.Greeted, p.Process, from)
 	p.Member.Greeted(from, f)
 }
 
 // Dismissed implements world.Process.
-func (p inbox) Dismissed(by port.MemberID) {
+func (p processAdapter) Dismissed(by port.MemberID) {
 	c := p.Seat.Cluster
-	c.Story.Say("%s tells %s that it was removed", c.NameOf(by), p.Seat.Name)
+	c.Story.Say("%s notifies %s of its removal", c.NameOf(by), p.Seat.Name)
 	p.Member.Dismissed(by)
 }
 
 // EndTurn implements world.Process.
-func (p inbox) EndTurn() {
+func (p processAdapter) EndTurn() {
 	on := &p.Seat.Cluster.On
 	for again := true; again; {
-		tell(on.TurnEnding, p.Process)
+		notify(on.TurnEnding, p.Process)
 		p.Member.EndTurn()
 		again = false
 		for _, f := range on.TurnEnded {
@@ -72,7 +72,7 @@ func (p inbox) EndTurn() {
 	p.finishRepair()
 }
 
-// observer takes what the member tells to the listeners.
+// observer forwards the member's notifications to the hooks.
 type observer struct{ *Process }
 
 // Writing implements node.Observer.
@@ -85,37 +85,38 @@ func (p observer) Writing(first, last uint64, durable bool) {
 // Committed implements node.Observer.
 func (p observer) Committed(e node.LogEntry) {
 	if p.Seat.WrongFrom == 0 {
-		tell2(p.Seat.Cluster.On.Committed, p.Process, e)
+		notify2(p.Seat.Cluster.On.Committed, p.Process, e)
 	}
 }
 
 // Applied implements node.Observer.
-func (p observer) Applied(s node.StateMark) { p.reaches(s, p.Seat.Cluster.On.Applied) }
+func (p observer) Applied(s node.StateMark) { p.recordApplied(s, p.Seat.Cluster.On.Applied) }
 
 // Installed implements node.Observer.
 func (p observer) Installed(s node.StateMark) {
 	c := p.Seat.Cluster
 	c.Counts.Installed++
 	p.Seat.Installed = s.Index
-	c.Story.Say("%s takes over a snapshot of entry %d", p.Seat.Name, s.Index)
-	p.reaches(s, c.On.Installed)
+	c.Story.Say("%s installs a snapshot at entry %d", p.Seat.Name, s.Index)
+	p.recordApplied(s, c.On.Installed)
 }
 
-func (p observer) reaches(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
-	if s.Index > p.Seat.reached+1 { // the member may have ended just as it installed a snapshot
+func (p observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+	// the member may have crashed just as it installed a snapshot
+	if s.Index > p.Seat.maxApplied+1 {
 		p.Seat.Installed = max(p.Seat.Installed, s.Index-1)
 	}
-	p.Seat.reached = max(p.Seat.reached, s.Index)
+	p.Seat.maxApplied = max(p.Seat.maxApplied, s.Index)
 	p.Seat.Cluster.World.Note(world.Applied, uint64(p.Seat.Peer.ID), s.Index, s.Hash)
 	if p.Seat.WrongFrom == 0 {
-		tell2(listeners, p.Process, s)
+		notify2(listeners, p.Process, s)
 	}
 }
 
 // PutOff implements node.Observer.
-func (p observer) PutOff(index uint64, places []int) {
+func (p observer) PutOff(index uint64, positions []int) {
 	for _, f := range p.Seat.Cluster.On.PutOff {
-		f(p.Process, index, places)
+		f(p.Process, index, positions)
 	}
 }
 
@@ -127,29 +128,29 @@ func (p observer) CatchingUp(follower port.MemberID, snapshot bool) {
 	} else {
 		c.Counts.LogsSent++
 	}
-	tell2(c.On.CatchingUp, follower, snapshot)
+	notify2(c.On.CatchingUp, follower, snapshot)
 }
 
 // SnapshotSent implements node.Observer.
 func (observer) SnapshotSent(port.MemberID, bool) {}
 
 // Damaged implements node.Observer.
-func (p observer) Damaged(file string, offset int64, mended bool) {
+func (p observer) Damaged(file string, offset int64, repaired bool) {
 	s, c := p.Seat, p.Seat.Cluster
-	if mended {
-		c.Story.Say("%s has mended %s", s.Name, file)
+	if repaired {
+		c.Story.Say("%s has repaired %s", s.Name, file)
 		c.Counts.Scrubbed++
 	} else {
-		c.Story.Say("%s finds %s damaged, at %d", s.Name, file, offset)
+		c.Story.Say("%s detects damage in %s at offset %d", s.Name, file, offset)
 		s.FoundDamage = true
 	}
 	for _, f := range p.Seat.Cluster.On.Damaged {
-		f(p.Process, file, offset, mended)
+		f(p.Process, file, offset, repaired)
 	}
 }
 
 // Cleaned implements node.Observer.
-func (p observer) Cleaned(files []uint32) { tell2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
+func (p observer) Cleaned(files []uint32) { notify2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
 
 // RoleChanged implements node.Observer.
 func (p observer) RoleChanged(s node.Standing) {
@@ -157,9 +158,9 @@ func (p observer) RoleChanged(s node.Standing) {
 	c.Story.Say("%s is %v in term %d, leader %s", p.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
 	if s.Role == node.Leader && p.Role != node.Leader {
 		c.Counts.Leaders++
-		tell(c.On.Elected, p.Process)
+		notify(c.On.Elected, p.Process)
 	}
-	tell2(c.On.RoleChanged, p.Process, s)
+	notify2(c.On.RoleChanged, p.Process, s)
 	p.Role, p.Term = s.Role, s.Term
 }
 
@@ -173,10 +174,10 @@ func (p observer) Failed(err error) {
 			c.Failf("recoverability", "%s: %v", s.Name, err)
 		}
 	}
-	tell2(c.On.Failed, p.Process, err)
-	excuse, exited := s.excuse(err, false), (*Seat).StartSoon
+	notify2(c.On.Failed, p.Process, err)
+	excuse, exited := s.findExcuse(err, false), (*Seat).StartSoon
 	if excuse == nil {
-		c.Failf("availability", "%s failed without a fault of its disk: %v", s.Name, err)
+		c.Failf("availability", "%s failed without a disk fault: %v", s.Name, err)
 	} else if excuse.Exited != nil {
 		exited = excuse.Exited
 	}

@@ -16,84 +16,83 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Seat is one member's place in the cluster, over all its lives.
+// Seat is a simulated member across all its restarts.
 type Seat struct {
 	locals
 	Cluster *Cluster
 	Peer    node.Peer
 	Name    string
 	Host    *world.Host
-	// Flags are those of its next start.
+	// Flags are used for the next start.
 	Flags boot.Flags
-	// Process is the member while it lives; nil in between.
+	// Process is the running member, or nil.
 	Process *Process
-	// Starts counts its lives.
+	// Starts counts the member's processes.
 	Starts int
-	// StartPlanned says that somebody will start it, so StartSoon does not.
+	// StartPlanned is set if a start is already arranged, so StartSoon does nothing.
 	StartPlanned bool
-	// Stopping: it was asked to stop. Absent: it is to stay down.
+	// Stopping is set after a request to stop. Absent keeps the member down.
 	Stopping, Absent bool
-	// Reads is the newest format version that its build reads; 0: all.
+	// Reads is the newest format version that its build reads, or 0 for all.
 	Reads format.Version
 
-	// Joins are the members that it is told of at each start; nil: it has founded the cluster.
+	// Joins are the peers that it is given at each start. It is nil for an initial member.
 	Joins []node.Peer
-	// Learner and Removed go by the member that has come furthest. Gone: it has found out.
+	// Learner and Removed follow the newest applied membership. Gone is set once the member has
+	// left permanently.
 	Learner, Removed, Gone bool
-	// Pending: it is a voter that does not count yet. Admitted: the state has recorded its disk.
+	// Pending marks a voter that does not count yet. Admitted is set once the state records its
+	// disk.
 	Pending, Admitted bool
 
 	Losses
-	// RefusalsAtStart are the Refusals before this life.
+	// RefusalsAtStart is the value of Refusals at the last start.
 	RefusalsAtStart uint64
 
-	calendar   calendar
-	starting   *start          // the one that waits for other members; nil: none does
-	listedAt   []string        // its last peer URLs in the member list
-	advised    string          // the --initial-cluster that a refusal has named for the next start
-	fuses      *prng.Source    // draws where its host dies before the member is opened
-	isolations []effect.Handle // those of Isolate
-	repairURLs []string        // those for which it has asked to be replaced
-	chance     *prng.Source    // draws when and how it starts
-	runs       *prng.Source    // draws node.Config.Life
+	calendar              calendar
+	pendingStart          *startAttempt   // a start that is waiting for peers, or nil
+	listedURLs            []string        // its last peer URLs in the member list
+	advisedInitialCluster string          // the --initial-cluster that a refusal has advised
+	crashRNG              *prng.Source    // draws crash points before the member is opened
+	isolations            []effect.Handle // see Isolate
+	repairURLs            []string        // the URLs of its replacement requests
+	startRNG              *prng.Source    // draws when and how it starts
+	idRNG                 *prng.Source    // draws node.Config.Life
 }
 
-// Losses is what a member may lack, or have wrong. Whoever brings that about says so here, and
-// checks go by it.
+// Losses records the data that a member may lack or have wrong. Faults set it, and checks read it.
 type Losses struct {
-	// Began says that a member has applied an entry beyond those that found the cluster, from the
-	// present disks.
+	// Began is set once the member has applied an entry after the bootstrap, on its current disks.
 	Began bool
-	// PutBack puts back the disks that were taken away. It is nil where none were, or where a member
-	// has begun anew since, so that the old disks are worthless.
+	// PutBack restores the wiped disks. It is nil if there are none, or if the member has since
+	// started over, which makes them obsolete.
 	PutBack func()
-	// Until it has applied the entry LacksUpTo it lacks something that was committed, and until
-	// Behind something that it has acknowledged. 0: it does not.
+	// The member lacks committed entries until it applies index LacksUpTo, and entries that it has
+	// acknowledged until Behind. 0 means none.
 	LacksUpTo, Behind uint64
-	// MayBeDamaged: it has started in spite of damage, some of which may still be on its disks.
+	// MayBeDamaged is set if it has started despite damage, which may remain on its disks.
 	MayBeDamaged bool
-	// FatallyDamaged: a fault has damaged the disks so that no start can succeed.
+	// FatallyDamaged is set if the disks are so damaged that no start can succeed.
 	FatallyDamaged bool
-	// ValuesDamaged: values on its disk were damaged at some time.
+	// ValuesDamaged is set if its value files were ever damaged.
 	ValuesDamaged bool
-	// FoundDamage: a member has found damage on these disks.
+	// FoundDamage is set if a member has detected damage on these disks.
 	FoundDamage bool
-	// Installed is the last entry of the snapshot that it has taken over last. It has no log before.
-	Installed uint64
-	reached   uint64 // the last entry that any of its runs has applied
-	// Closed keeps clients out. WrongFrom is the first entry that may be wrong here; 0: none.
+	// Installed is the index of the last snapshot that it installed. It has no earlier log.
+	Installed  uint64
+	maxApplied uint64 // the highest index applied by any of its processes
+	// Closed keeps clients out. WrongFrom is the first index at which its state may be wrong, or 0.
 	Closed    bool
 	WrongFrom uint64
 }
 
-// Unready says that the disks may hold less than their members have promised, or nothing yet.
+// Unready reports whether the disks may lack acknowledged data, or have no data yet.
 func (l *Losses) Unready() bool { return l.PutBack != nil || !l.Began || l.Behind > 0 }
 
-// DiskNames are those of the two disks on which a member's log and snapshots were when it last ran.
+// DiskNames are the disks that held a member's WAL and snapshots when it last ran.
 var DiskNames = []string{"wal", "snap"}
 
-// Lanes names the lanes of a member: the fields of its ports that are such. A life makes them in
-// this order.
+// Lanes names the lane fields of node.Ports. A process creates its lanes in this order.
 var Lanes = func() (names []string) {
 	for field := range reflect.TypeFor[node.Ports]().Fields() {
 		if field.Type == reflect.TypeFor[port.Lane]() {
@@ -106,10 +105,10 @@ var Lanes = func() (names []string) {
 // WALLane is the index of the lane that writes the WAL.
 var WALLane = slices.Index(Lanes, "WALLane")
 
-// String is the seat's name.
+// String returns the seat's name.
 func (s *Seat) String() string { return s.Name }
 
-// Config is what a life of the member is told, but for its number.
+// Config returns the member's configuration, without the per-process fields.
 func (s *Seat) Config() node.Config {
 	c := s.Cluster.Setup.Node
 	if c.ID, c.KnownFormat = s.Peer.ID, s.Reads; s.Joins != nil {
@@ -118,43 +117,43 @@ func (s *Seat) Config() node.Config {
 	return c
 }
 
-// ClientURLs are where clients find a member in one of its lives. Each has its own, as if the
-// member had been moved.
-func (s *Seat) ClientURLs(life int) []string {
-	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, life)}
+// ClientURLs returns the client URLs of one incarnation. Each has its own, as if the member had
+// moved.
+func (s *Seat) ClientURLs(incarnation int) []string {
+	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, incarnation)}
 }
 
 func (p *Process) ports() node.Ports {
 	s, c := p.Seat, p.Seat.Cluster
-	least, most := c.Setup.DiskLeast, c.Setup.DiskMost
+	minLatency, maxLatency := c.Setup.DiskLeast, c.Setup.DiskMost
 	ports := node.Ports{
 		Clock:        s.Host.Clock(),
 		Network:      &network{s.Host.Network(), p},
 		WALDisk:      s.Host.Disk("wal"),
 		SnapshotDisk: s.Host.Disk("snap"),
-		WALLane:      s.Host.Lane(least, most),
-		SnapshotLane: s.Host.Lane(least, 4*most),
-		ReachLane:    s.Host.Lane(least, most),
-		HistoryLane:  s.Host.Lane(least, most),
-		ScrubLane:    s.Host.LaneApart("scrub", least, most),
-		ValueLane:    s.Host.LaneApart("values", least, most),
+		WALLane:      s.Host.Lane(minLatency, maxLatency),
+		SnapshotLane: s.Host.Lane(minLatency, 4*maxLatency),
+		ReachLane:    s.Host.Lane(minLatency, maxLatency),
+		HistoryLane:  s.Host.Lane(minLatency, maxLatency),
+		ScrubLane:    s.Host.LaneApart("scrub", minLatency, maxLatency),
+		ValueLane:    s.Host.LaneApart("values", minLatency, maxLatency),
 		Logger:       s.Logger(),
 		Observer:     observer{p},
 		Calendar:     &s.calendar,
 	}
 	if s.Host.Lanes() != len(Lanes) {
-		panic(fmt.Sprintf("sim: a member has the lanes %v, and is given %d", Lanes, s.Host.Lanes()))
+		panic(fmt.Sprintf("sim: node.Ports has the lanes %v, but %d were created", Lanes, s.Host.Lanes()))
 	}
 	if b := c.Bucket; b != nil {
 		ports.Backup = &node.BackupPorts{Bucket: b,
 			LogLane: b.Lane(s.Host, "shipping"), BaseLane: b.Lane(s.Host, "bases"),
-			NewHistory: func() string { return fmt.Sprintf("%016x", s.runs.Uint64()) }}
+			NewHistory: func() string { return fmt.Sprintf("%016x", s.idRNG.Uint64()) }}
 	}
-	if life := s.Starts; c.Setup.Publishing {
-		ports.Joined = func() { p.Published = life }
-		ports.TokenKey = func() string { return fmt.Sprint(s.fuses.Uint64()) }
+	if incarnation := s.Starts; c.Setup.Publishing {
+		ports.Joined = func() { p.Published = incarnation }
+		ports.TokenKey = func() string { return fmt.Sprint(s.crashRNG.Uint64()) }
 	}
-	tell2(c.On.Wiring, p, &ports)
+	notify2(c.On.Wiring, p, &ports)
 	return ports
 }
 
@@ -165,43 +164,42 @@ func (s *Seat) StartSoon() {
 		return
 	}
 	s.StartPlanned = true
-	wait := s.chance.Duration(50*time.Millisecond, 2*time.Second)
-	if s.chance.Permille(300) {
-		wait = s.chance.Duration(time.Second, 20*time.Second)
+	wait := s.startRNG.Duration(50*time.Millisecond, 2*time.Second)
+	if s.startRNG.Permille(300) {
+		wait = s.startRNG.Duration(time.Second, 20*time.Second)
 	}
 	wait = c.Setup.FaultTime(wait)
 	if c.Healed {
-		wait = s.chance.Duration(0, 500*time.Millisecond)
+		wait = s.startRNG.Duration(0, 500*time.Millisecond)
 	}
 	c.After(wait, func() { s.Start(!c.Healed) })
 }
 
-// StartAfter keeps a stopped member down for a time, and starts it then.
+// StartAfter keeps a stopped member down for d, and then starts it.
 func (s *Seat) StartAfter(d time.Duration) {
 	s.StartPlanned = true
 	s.Cluster.Effects.HoldDown(s.Host, func() { s.Start(false) }).For(d)
 }
 
 // Restart crashes the member, and schedules its next start.
-func (s *Seat) Restart(power bool) {
-	s.Crash(power)
+func (s *Seat) Restart(powerLoss bool) {
+	s.Crash(powerLoss)
 	s.StartSoon()
 }
 
-// Retire stops the member for good.
+// Retire stops the member permanently.
 func (s *Seat) Retire() {
 	s.Gone = true
 	s.Absent = true
 	s.Crash(false)
 }
 
-// Stagger draws a time that is shorter than most, so that members don't start in the same moment.
-func (s *Seat) Stagger(most time.Duration) time.Duration { return s.chance.Duration(0, most) }
+// Stagger draws a delay of up to limit, so that members do not start simultaneously.
+func (s *Seat) Stagger(limit time.Duration) time.Duration { return s.startRNG.Duration(0, limit) }
 
-// Crash ends the member's life at once. Without power, its disks lose what they please of what is
-// not synced.
-func (s *Seat) Crash(power bool) {
-	if s.giveUp() {
+// Crash ends the member's process immediately. With powerLoss, its disks may lose unsynced data.
+func (s *Seat) Crash(powerLoss bool) {
+	if s.abortStart() {
 		s.StartSoon()
 	}
 	if !s.Host.Up() {
@@ -209,29 +207,29 @@ func (s *Seat) Crash(power bool) {
 	}
 	c := s.Cluster
 	s.Process, s.Stopping = nil, false
-	tell(c.On.Crashing, s)
-	was, now := c.World.Counts, &c.World.Counts
-	s.Host.Crash(power)
-	lost, torn := now.LostWrites-was.LostWrites, now.TornWrites-was.TornWrites
-	if undone := now.UndoneNames - was.UndoneNames; lost+torn+undone > 0 {
+	notify(c.On.Crashing, s)
+	before, now := c.World.Counts, &c.World.Counts
+	s.Host.Crash(powerLoss)
+	lost, torn := now.LostWrites-before.LostWrites, now.TornWrites-before.TornWrites
+	if undone := now.UndoneNames - before.UndoneNames; lost+torn+undone > 0 {
 		c.Story.SayOf(story.OfDisk,
-			"%s loses what was not synced: %d writes, a part of %d more, %d changes of names",
+			"%s loses unsynced data: %d lost writes, %d torn writes, %d directory changes",
 			s.Name, lost, torn, undone)
 	}
-	tell(c.On.Crashed, s)
+	notify(c.On.Crashed, s)
 }
 
-// Resume lets a member go on that is held still, unless another life of it has begun since.
+// Resume resumes a paused member, unless it has restarted since epoch.
 func (s *Seat) Resume(epoch uint32) {
 	if s.Host.Paused() && s.Host.Epoch() == epoch {
-		s.Cluster.Story.Say("%s goes on", s.Name)
+		s.Cluster.Story.Say("%s resumes", s.Name)
 		s.Host.Resume()
 	}
 }
 
-// Isolate cuts a member off from all others, or ends that. Members that are added meanwhile reach it.
-func (s *Seat) Isolate(cut bool) {
-	if cut {
+// Isolate partitions a member from all others, or heals that. Members added meanwhile can reach it.
+func (s *Seat) Isolate(isolate bool) {
+	if isolate {
 		s.isolations = append(s.isolations, s.Cluster.Effects.Isolate(s.Host))
 		return
 	}
@@ -240,7 +238,7 @@ func (s *Seat) Isolate(cut bool) {
 	s.isolations = s.isolations[:last]
 }
 
-// Refusals counts the operations that the member's disks have refused on demand.
+// Refusals returns the number of errors injected into the member's disks.
 func (s *Seat) Refusals() (n uint64) {
 	for _, name := range DiskNames {
 		n += s.Host.Disk(name).Hurts()
@@ -248,10 +246,10 @@ func (s *Seat) Refusals() (n uint64) {
 	return n
 }
 
-// Observer is for a tool that applies the member's log while it is down.
+// Observer returns an observer for an offline tool that applies the member's log.
 func (s *Seat) Observer() node.Observer { return observer{&Process{Seat: s}} }
 
-// Logger takes the member's log lines to the story.
+// Logger returns a logger that writes to the story.
 func (s *Seat) Logger() port.Logger { return logger{s} }
 
 type logger struct{ *Seat }

@@ -1,5 +1,5 @@
-// Package plan is a run written down: the text that takes the place of a seed, and the notes from
-// which that text is made.
+// Package plan describes a run as editable text that replaces a seed, and records a run's choices
+// in that form.
 package plan
 
 import (
@@ -21,75 +21,75 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// Promise is what a plan breaks that can't be followed.
+// Promise is the invariant that an invalid plan violates.
 const Promise = "a plan can be followed"
 
-// Plan is what happens in a run, written down: without it, a seed decides. It is a text that a
-// person can read and change:
+// Plan lists the events of a run, which a seed otherwise decides. Its text is for people to read
+// and edit:
 //
-//	# m1 loses its power right after a put.
+//	# m1 loses power right after a put.
 //	set Members 3
 //	with calm
 //	2s client who=0 at=m1 group=a PutRequest key:"a/01" value:"1"
 //	2.004s crash who=m1 power
 //
-// A line `set` gives a field of Setup a value. A line `with` names a part of the run.
-// All other lines say what happens when: a fault of a kind, with its choices by their
-// names, or a client's request. That may belong to any service. Watches are on streams, which have
-// names of their own:
+// A `set` line assigns a field of Setup, and a `with` line enables a part of the run. All other
+// lines are timed events: a fault with its named choices, or a client's request to any service.
+// Watches use named streams:
 //
 //	3s client who=w0 at=m1 watch=0 WatchCreateRequest key:"a/01"
 //	4s client who=w0 watch=0 WatchCancelRequest
 //
-// The playground's plans have only lines that somebody types at a terminal (see package stage):
+// The playground's plans have only lines typed at a terminal (see package stage):
 //
 //	5s type you detcdctl put greeting hello
 //
-// A revision is told by how far it lies behind the newest one: `behind=3`. What a plan does not name is as plain as it can be: a small cluster
-// with production's bounds, no further clients, no fault, the least of each choice.
+// A revision is given as its distance from the newest: `behind=3`. Defaults are minimal: a small
+// cluster with production's limits, no other clients, no faults, and the lowest value of each
+// choice.
 //
-// What happens by chance within the world, such as how long a message takes, follows from place and
-// time and from the field Chance. So it stays as it is when a line goes.
+// The world's random draws, such as message latency, derive from location, time and the field
+// Chance. So they stay the same when a line is removed.
 type Plan struct {
-	Title  string   // the first line, if there is one: a remark
-	Path   string   // of its file; empty: it has none
+	Title  string   // an optional comment for the first line
+	Path   string   // of its file, if any
 	Set    []string // each a field's path and its value
 	With   []string
 	Events []Event
-	// Until is when a run may be broken off that has not failed by then; 0: it takes its course. It
-	// is for trials, and not in the text.
+	// Until, if not 0, is when a run that has not failed may be aborted. It is for shrinking, and
+	// is not in the text.
 	Until time.Duration
 
-	// Spare are the requests that parts have made by themselves in a run that was noted, by the name
-	// of the part. They can take its place.
+	// Spare holds the requests that each part sent in a recorded run, by part name. They can
+	// replace the part.
 	Spare map[string][]Event
 }
 
-// Event is something that happens at a time.
+// Event is a timed fault, request or typed line.
 type Event struct {
 	At time.Duration
-	// What is a kind of fault, or clientEvent.
+	// What is a kind of fault, ClientEvent or TypeEvent.
 	What    string
 	Choices []Choice
-	// Request is what a client asks for; nil: the event is a fault.
+	// Request is the request of a ClientEvent, and otherwise nil.
 	Request proto.Message
-	// Terminal and Typed are those of a TypeEvent.
+	// Terminal and Typed belong to a TypeEvent.
 	Terminal, Typed string
 }
 
-// Choice is a decision by its name. One whose value is yes is written without it.
+// Choice is a named decision. The text omits the value Yes.
 type Choice struct{ Name, Value string }
 
 // ClientEvent is a client's request.
 const ClientEvent = "client"
 
-// TypeEvent is a line that somebody types in the playground.
+// TypeEvent is a line typed in the playground.
 const TypeEvent = "type"
 
 // Yes is the value of a choice that is written without one.
 const Yes = "yes"
 
-// Value returns the value of a choice; empty: the event does not name it.
+// Value returns the value of a choice, or "" if the event lacks it.
 func (e *Event) Value(name string) string {
 	for _, c := range e.Choices {
 		if c.Name == name {
@@ -104,7 +104,7 @@ func (e *Event) Choose(name, value string) {
 	e.Choices = append(e.Choices, Choice{name, value})
 }
 
-// String is the event's line.
+// String returns the event's line.
 func (e *Event) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v %s", e.At, strings.ReplaceAll(e.What, " ", "-"))
@@ -123,21 +123,21 @@ func (e *Event) String() string {
 	return b.String()
 }
 
-// streamed comes before the name of a request that is answered in pieces.
-const streamed = "Streamed"
+// streamedPrefix precedes the name of a request with a streamed response.
+const streamedPrefix = "Streamed"
 
 func requestText(m proto.Message) string {
 	prefix := ""
-	if s, is := m.(workload.Streamed); is {
-		prefix, m = streamed, s.RangeRequest
+	if s, ok := m.(workload.Streamed); ok {
+		prefix, m = streamedPrefix, s.RangeRequest
 	}
-	text := singleSpaces(prototext.MarshalOptions{Multiline: false}.Format(m))
+	text := collapseSpaces(prototext.MarshalOptions{Multiline: false}.Format(m))
 	return strings.TrimSpace(prefix + string(m.ProtoReflect().Descriptor().Name()) + " " + text)
 }
 
-// singleSpaces leaves one of several spaces between words, but within quotes. How many there are
-// differs between builds.
-func singleSpaces(text string) string {
+// collapseSpaces collapses runs of spaces outside quotes, as prototext's spacing differs between
+// builds.
+func collapseSpaces(text string) string {
 	var b strings.Builder
 	quoted, last := false, rune(0)
 	for _, c := range text {
@@ -148,7 +148,7 @@ func singleSpaces(text string) string {
 			b.WriteRune(c)
 		}
 		if last == '\\' && c == '\\' {
-			c = 0 // a backslash that stands for itself escapes nothing
+			c = 0 // an escaped backslash escapes nothing
 		}
 		last = c
 	}
@@ -156,29 +156,29 @@ func singleSpaces(text string) string {
 }
 
 func parseRequest(name, text string) (proto.Message, error) {
-	name, inPieces := strings.CutPrefix(name, streamed)
-	var kind protoreflect.MessageType
+	name, isStreamed := strings.CutPrefix(name, streamedPrefix)
+	var msgType protoreflect.MessageType
 	for _, service := range []string{"etcdserverpb.", "v3lockpb.", "v3electionpb.", "detcd.v1."} {
 		full := protoreflect.FullName(service + name)
 		if found, err := protoregistry.GlobalTypes.FindMessageByName(full); err == nil {
-			kind = found
+			msgType = found
 			break
 		}
 	}
-	if kind == nil {
+	if msgType == nil {
 		return nil, fmt.Errorf("there is no request %s", name)
 	}
-	m := kind.New().Interface()
+	m := msgType.New().Interface()
 	if err := prototext.Unmarshal([]byte(text), m); err != nil {
 		return nil, err
 	}
-	if r, is := m.(*pb.RangeRequest); is && inPieces {
+	if r, ok := m.(*pb.RangeRequest); ok && isStreamed {
 		return workload.Streamed{RangeRequest: r}, nil
 	}
 	return m, nil
 }
 
-// String is the plan's text.
+// String returns the plan's text.
 func (p *Plan) String() string {
 	var b strings.Builder
 	if p.Title != "" {
@@ -196,16 +196,16 @@ func (p *Plan) String() string {
 	return b.String()
 }
 
-// Names are the parts and the kinds of faults that there are.
+// Names lists the valid parts and kinds of faults.
 type Names struct{ Parts, Faults []string }
 
-// Read reads a plan's text.
+// Read parses a plan.
 func Read(from io.Reader, known Names) (*Plan, error) {
 	p := &Plan{}
 	lines := bufio.NewScanner(from)
-	lines.Buffer(nil, planLineMost)
+	lines.Buffer(nil, maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
-		if err := p.read(strings.TrimSpace(lines.Text()), known); err != nil {
+		if err := p.parseLine(strings.TrimSpace(lines.Text()), known); err != nil {
 			return nil, fmt.Errorf("line %d of the plan: %w", n, err)
 		}
 	}
@@ -217,10 +217,10 @@ func Read(from io.Reader, known Names) (*Plan, error) {
 	return p, err
 }
 
-// planLineMost bounds a line, in bytes: the largest request is a fraction of it.
-const planLineMost = 8 << 20
+// maxLineBytes limits a line. The largest request is far smaller.
+const maxLineBytes = 8 << 20
 
-func (p *Plan) read(line string, known Names) error {
+func (p *Plan) parseLine(line string, known Names) error {
 	first, rest, _ := strings.Cut(line, " ")
 	rest = strings.TrimSpace(rest)
 	switch {
@@ -254,12 +254,12 @@ func (p *Plan) read(line string, known Names) error {
 	for rest != "" {
 		var word string
 		word, rest, _ = strings.Cut(rest, " ")
-		name, value, given := strings.Cut(word, "=")
-		if e.What == ClientEvent && !given && name != strings.ToLower(name) {
+		name, value, hasValue := strings.Cut(word, "=")
+		if e.What == ClientEvent && !hasValue && name != strings.ToLower(name) {
 			e.Request, err = parseRequest(name, rest)
 			break
 		}
-		if !given {
+		if !hasValue {
 			value = Yes
 		}
 		if name != "" {
@@ -273,7 +273,7 @@ func (p *Plan) read(line string, known Names) error {
 	return err
 }
 
-// Sort puts the events in the order of their times.
+// Sort stably sorts the events by time.
 func (p *Plan) Sort() {
 	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 }

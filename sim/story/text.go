@@ -11,13 +11,14 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// MessageText tells one of raft's messages; empty: it says nothing by itself.
+// MessageText describes a Raft message, or returns "" for an uninformative one. The text is part
+// of the playground's fingerprints.
 func MessageText(m *raftpb.Message) string {
-	verdict := func(yes, no string) string {
+	choose := func(accepted, rejected string) string {
 		if m.GetReject() {
-			return no
+			return rejected
 		}
-		return yes
+		return accepted
 	}
 	switch m.GetType() {
 	case raftpb.MsgApp:
@@ -27,20 +28,20 @@ func MessageText(m *raftpb.Message) string {
 		}
 		return fmt.Sprintf("append %s; committed is %d", EntriesText(e[0].GetIndex(), e[len(e)-1].GetIndex()), m.GetCommit())
 	case raftpb.MsgAppResp:
-		return verdict(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
+		return choose(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
 			fmt.Sprintf("I lack what comes before entry %d, and have up to %d", m.GetIndex()+1, m.GetRejectHint()))
 	case raftpb.MsgPreVote:
 		return fmt.Sprintf("would you vote for me? I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgPreVoteResp:
-		return verdict("I would vote for you", "I would not vote for you")
+		return choose("I would vote for you", "I would not vote for you")
 	case raftpb.MsgVote:
 		return fmt.Sprintf("vote for me; I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgVoteResp:
-		return verdict("you have my vote", "you don't have my vote")
+		return choose("you have my vote", "you don't have my vote")
 	case raftpb.MsgReadIndex:
-		return fmt.Sprintf("which entry must read round %s wait for?", roundText(m))
+		return fmt.Sprintf("which entry must read round %s wait for?", readRoundText(m))
 	case raftpb.MsgReadIndexResp:
-		return fmt.Sprintf("read round %s must wait for entry %d", roundText(m), m.GetIndex())
+		return fmt.Sprintf("read round %s must wait for entry %d", readRoundText(m), m.GetIndex())
 	case raftpb.MsgTimeoutNow:
 		return "stand for election now"
 	case raftpb.MsgSnap:
@@ -49,8 +50,9 @@ func MessageText(m *raftpb.Message) string {
 	return ""
 }
 
-// roundText names a round of reads, by the context that raft carries for it: the asking member's incarnation, and the round's number in it.
-func roundText(m *raftpb.Message) string {
+// readRoundText names a ReadIndex round by its context: the requester's incarnation, and the
+// round's number.
+func readRoundText(m *raftpb.Message) string {
 	context := m.GetContext()
 	if e := m.GetEntries(); len(context) == 0 && len(e) > 0 {
 		context = e[0].GetData()
@@ -62,7 +64,7 @@ func roundText(m *raftpb.Message) string {
 	return fmt.Sprintf("%d.%d", binary.LittleEndian.Uint64(end), binary.LittleEndian.Uint64(end[8:]))
 }
 
-// EntriesText names a stretch of the log.
+// EntriesText describes a range of log entries.
 func EntriesText(first, last uint64) string {
 	if first == last {
 		return fmt.Sprintf("entry %d", first)
@@ -70,7 +72,7 @@ func EntriesText(first, last uint64) string {
 	return fmt.Sprintf("entries %d to %d", first, last)
 }
 
-// Brief writes a duration with two or three digits.
+// Brief formats a duration with two or three digits.
 func Brief(d time.Duration) string {
 	switch {
 	case d < 10*time.Millisecond:
@@ -83,7 +85,7 @@ func Brief(d time.Duration) string {
 	return fmt.Sprintf("%d s", d.Milliseconds()/1000)
 }
 
-// Text writes a request or an answer as one short line, once somebody reads it.
+// Text lazily formats a request or response as one short line.
 type Text struct{ Message proto.Message }
 
 func (t Text) String() string { return linearizability.Text(t.Message) }

@@ -6,35 +6,37 @@ import (
 	"strings"
 )
 
-// ErrUnreadable is what errors.Is finds in the error of a read that meets sectors which can't be read.
+// ErrUnreadable is wrapped by the error of a read that hits a bad sector.
 var ErrUnreadable = errIO
 
-// defect is a place in a file that does not give back what was written there. What was written stands in inode.data all the same: so a run knows what is
-// owed, and can mend the disk.
+// defect is a range of a file that does not read back as written. inode.data still holds the
+// written bytes, so a run knows the correct content and can restore it.
 type defect struct {
 	off, size int64
-	shown     []byte // what is read in place of it, size bytes; nil: the read fails
+	corrupt   []byte // the size bytes that reads return; nil if reads fail
 }
 
-// Defect names a defect: where it begins, and how long it is, in bytes.
+// Defect is a damaged byte range of a file.
 type Defect struct {
 	File      string
 	Off, Size int64
 }
 
-// Rot flips bits of one byte of a file: who reads it from now on reads the wrong byte, until it is written again. It says whether there is such a byte.
-func (d *Disk) Rot(name string, off int64, flip byte) bool {
-	ino := d.holding(name, off)
-	if ino == nil || flip == 0 {
+// Rot flips bits of one byte of a file, until the byte is overwritten. It reports whether it
+// changed a byte.
+func (d *Disk) Rot(name string, off int64, mask byte) bool {
+	ino := d.inodeAt(name, off)
+	if ino == nil || mask == 0 {
 		return false
 	}
-	ino.shows(off, []byte{ino.shown(off) ^ flip})
+	ino.addCorruption(off, []byte{ino.visibleByte(off) ^ mask})
 	return true
 }
 
-// Spoil makes the sector of a file that holds the byte at off one that can't be read, until it is written again. It says whether there is such a byte.
+// Spoil makes the sector that holds offset off unreadable, until it is overwritten. It reports
+// whether the file has that offset.
 func (d *Disk) Spoil(name string, off int64) bool {
-	ino := d.holding(name, off)
+	ino := d.inodeAt(name, off)
 	if ino == nil {
 		return false
 	}
@@ -43,39 +45,40 @@ func (d *Disk) Spoil(name string, off int64) bool {
 	return true
 }
 
-// Garble has each byte of a stretch, which must lie within its file, be read as another one.
-func (d *Disk) Garble(stretch Defect) {
-	ino := d.holding(stretch.File, stretch.Off)
-	other := slices.Clone(ino.data[stretch.Off:][:stretch.Size])
-	for i := range other {
-		other[i] = ^other[i]
+// Garble makes every byte of a region read back wrong. The region must lie within its file.
+func (d *Disk) Garble(region Defect) {
+	ino := d.inodeAt(region.File, region.Off)
+	inverted := slices.Clone(ino.data[region.Off:][:region.Size])
+	for i := range inverted {
+		inverted[i] = ^inverted[i]
 	}
-	ino.shows(stretch.Off, other)
+	ino.addCorruption(region.Off, inverted)
 }
 
-// Misdirect has the next write to a file whose name begins with prefix be reported as done, though it never gets to its place. Where elsewhere is not
-// negative, the write ends up in that sector of the same file (counted round and round).
-func (d *Disk) Misdirect(prefix string, elsewhere int64) {
-	d.astray = &astray{prefix, elsewhere}
+// Misdirect makes the next write to a file with the given name prefix succeed without reaching its
+// offset. Unless targetSector is negative, the data lands in that sector of the same file, modulo
+// the file's size.
+func (d *Disk) Misdirect(prefix string, targetSector int64) {
+	d.misdirect = &misdirection{prefix, targetSector}
 }
 
-// Misdirects says whether the write that Misdirect spoke of is yet to come, and goes to a file whose name begins with prefix.
+// Misdirects reports whether a misdirected write is pending for a file with the given name prefix.
 func (d *Disk) Misdirects(prefix string) bool {
-	return d.astray != nil && strings.HasPrefix(d.astray.prefix, prefix)
+	return d.misdirect != nil && strings.HasPrefix(d.misdirect.prefix, prefix)
 }
 
-// Nowhere is no sector: see Misdirect.
+// Nowhere makes Misdirect drop the write.
 const Nowhere = -1
 
-type astray struct {
-	prefix    string
-	elsewhere int64
+type misdirection struct {
+	prefix       string
+	targetSector int64
 }
 
-// Wreck says whether a file was removed that had defects.
-func (d *Disk) Wreck(name string) bool { return slices.Contains(d.wrecks, name) }
+// Wreck reports whether the named file was removed while it had defects.
+func (d *Disk) Wreck(name string) bool { return slices.Contains(d.removedDamaged, name) }
 
-// Defects lists the places of this disk that do not give back what was written.
+// Defects returns the disk's damaged ranges.
 func (d *Disk) Defects() (all []Defect) {
 	for i := range d.names {
 		for _, f := range d.names[i].ino.defects {
@@ -85,7 +88,7 @@ func (d *Disk) Defects() (all []Defect) {
 	return all
 }
 
-// Mend has those defects give back what was written for which fn says so.
+// Mend repairs the defects for which fn returns true.
 func (d *Disk) Mend(fn func(Defect) bool) {
 	for i := range d.names {
 		n := d.names[i].ino
@@ -93,99 +96,102 @@ func (d *Disk) Mend(fn func(Defect) bool) {
 	}
 }
 
-// Direct takes Misdirect back.
-func (d *Disk) Direct() { d.astray = nil }
+// Direct cancels Misdirect.
+func (d *Disk) Direct() { d.misdirect = nil }
 
-func (d *Disk) holding(name string, off int64) *inode {
-	i, ok := find(d.names, name)
+func (d *Disk) inodeAt(name string, off int64) *inode {
+	i, ok := findEntry(d.names, name)
 	if !ok || off < 0 || off >= int64(len(d.names[i].ino.data)) {
 		return nil
 	}
 	return d.names[i].ino
 }
 
-// shows has a file show p from off on, whatever was written there.
-func (n *inode) shows(off int64, p []byte) {
-	n.defects = append(n.defects, defect{off: off, size: int64(len(p)), shown: p})
+// addCorruption makes reads at off return p instead of the written data.
+func (n *inode) addCorruption(off int64, p []byte) {
+	n.defects = append(n.defects, defect{off: off, size: int64(len(p)), corrupt: p})
 }
 
-// shown is the byte that a read gets. The newest defect counts.
-func (n *inode) shown(off int64) byte {
+// visibleByte returns the byte that a read gets. The newest defect wins.
+func (n *inode) visibleByte(off int64) byte {
 	for i := len(n.defects) - 1; i >= 0; i-- {
-		if f := &n.defects[i]; f.shown != nil && f.off <= off && off < f.off+f.size {
-			return f.shown[off-f.off]
+		if f := &n.defects[i]; f.corrupt != nil && f.off <= off && off < f.off+f.size {
+			return f.corrupt[off-f.off]
 		}
 	}
 	return n.data[off]
 }
 
-// deface puts into p, which was read from off on, what the defects show. Where a part of p can't be read, it returns how much comes before that, and an error.
-func (f *handle) deface(p []byte, off int64) (int, error) {
+// applyDefects corrupts p, which was read at off. At a bad sector, it returns the number of bytes
+// before it and an error.
+func (f *handle) applyDefects(p []byte, off int64) (int, error) {
 	end := off + int64(len(p))
-	good := end
+	readable := end
 	for _, d := range f.ino.defects {
 		from, to := max(off, d.off), min(end, d.off+d.size)
 		if from >= to {
 			continue
 		}
-		if f.disk.host.working() {
+		if f.disk.host.inLaneWork() {
 			f.disk.host.w.Counts.DefectsMet++
 		}
-		if d.shown == nil {
-			good = min(good, from)
+		if d.corrupt == nil {
+			readable = min(readable, from)
 		} else {
-			copy(p[from-off:to-off], d.shown[from-d.off:])
+			copy(p[from-off:to-off], d.corrupt[from-d.off:])
 		}
 	}
-	if good < end {
-		return int(good - off), fmt.Errorf("read %s at offset %d: %w", f.name, good, ErrUnreadable)
+	if readable < end {
+		return int(readable - off), fmt.Errorf("read %s at offset %d: %w", f.name, readable, ErrUnreadable)
 	}
 	return len(p), nil
 }
 
-// working says whether a running member reads just now: it does so in its lanes only.
-func (h *Host) working() bool {
-	return h.member != nil && slices.ContainsFunc(h.lanes, func(l *Lane) bool { return l.ran })
+// inLaneWork reports whether a running member is doing lane work. Members access disks only there.
+func (h *Host) inLaneWork() bool {
+	return h.member != nil && slices.ContainsFunc(h.lanes, func(l *Lane) bool { return l.jobStarted })
 }
 
-// overwrite is what a write does to defects: a sector that can't be read is replaced by a good one, and of the others the bytes that are written are
-// good again.
-func (n *inode) overwrite(p []byte, off int64) {
+// clearDefects updates the defects for a write. A bad sector that the write touches becomes good.
+// In other defects, only the overwritten bytes do.
+func (n *inode) clearDefects(p []byte, off int64) {
 	end := off + int64(len(p))
 	n.defects = slices.DeleteFunc(n.defects, func(d defect) bool {
 		from, to := max(off, d.off), min(end, d.off+d.size)
 		if from >= to {
 			return false
 		}
-		if d.shown != nil {
-			copy(d.shown[from-d.off:], p[from-off:to-off])
+		if d.corrupt != nil {
+			copy(d.corrupt[from-d.off:], p[from-off:to-off])
 		}
-		return d.shown == nil || to-from == d.size
+		return d.corrupt == nil || to-from == d.size
 	})
 }
 
-// write puts p into the page cache. A write that goes astray leaves its place as it was, as far as readers see, and shows p elsewhere.
+// write puts p into the page cache. After a misdirected write, reads return the old data at off,
+// and p at the target sector.
 func (f *handle) write(p []byte, off int64) {
-	n, a := f.ino, f.disk.astray
+	n, a := f.ino, f.disk.misdirect
 	if a == nil || len(p) == 0 || !strings.HasPrefix(f.name, a.prefix) {
 		n.write(p, off)
 		return
 	}
-	f.disk.astray = nil
+	f.disk.misdirect = nil
 	f.disk.host.w.Counts.Misdirected++
 	before := make([]byte, len(p))
 	for i := range before {
 		if at := off + int64(i); at < int64(len(n.data)) {
-			before[i] = n.shown(at)
+			before[i] = n.visibleByte(at)
 		}
 	}
 	n.write(p, off)
-	n.shows(off, before)
+	n.addCorruption(off, before)
 	sectors := (int64(len(n.data)) - int64(len(p))) / sectorBytes
-	if a.elsewhere < 0 || sectors <= 0 {
+	if a.targetSector < 0 || sectors <= 0 {
 		return
 	}
-	if elsewhere := a.elsewhere % sectors * sectorBytes; elsewhere != off { // its own place would be no other
-		n.shows(elsewhere, slices.Clone(p))
+	// otherwise it is not misdirected
+	if targetSector := a.targetSector % sectors * sectorBytes; targetSector != off {
+		n.addCorruption(targetSector, slices.Clone(p))
 	}
 }

@@ -9,116 +9,119 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Host is a machine that one member runs on. A life goes from a start to a crash or an exit; epochs count lives. The ports of a life are dead
-// after it, and no callback of one life comes in another. The disks stay.
+// Host is a simulated machine that runs one member. A process lasts from Begin to a crash or exit,
+// and epochs number the processes. A process's ports and callbacks end with it. The disks remain.
 type Host struct {
 	w     *World
 	id    uint64
 	index int
 
-	epoch  uint32 // of the life that is, or was last; the first is 1
-	up     bool
-	paused bool
-	held   []event // what a paused host has yet to take, in order
-	dozed  int64   // when a pause began in which the host's clock stands still, too; 0: none
+	epoch       uint32 // of the current or last process, from 1
+	up          bool
+	paused      bool
+	deferred    []event // events that arrived during a pause, in order
+	suspendedAt int64   // start of a pause that also stops the clock, or 0
 
-	member Process
-	clock  *Clock
-	lanes  []*Lane
-	disks  []*Disk
-	tree   Tree
-	peers  []port.Peer
-	named  bool         // SetPeers was called in this life
-	guests []uint64     // others that were heard of in this life
-	says   port.Formats // what this life's member says in greetings
-	heard  []heard      // by the index of the host that it was told of
+	member        Process
+	clock         *Clock
+	lanes         []*Lane
+	disks         []*Disk
+	tree          Tree
+	peers         []port.Peer
+	peersSet      bool           // this process has called SetPeers
+	unlistedPeers []uint64       // hosts outside peers that have contacted this process
+	formats       port.Formats   // announced in this process's handshakes
+	greetings     []seenGreeting // last greeting received, by the sender's host index
 
-	station *station // nil: the network goes by ids
-	urls    []string // what Advertise has set
-	dark    bool     // the machine has no power
+	transport  *transport // nil if the network routes by member id
+	urls       []string   // set by Advertise
+	poweredOff bool
 
-	busy   int64 // until when Spend has the host work
-	unrest int64 // when the life last began or went on after a pause, or the disks' speed last changed
-	// slowUntil is when the last work is due that began on a slow disk. That may be after the fault.
+	busyUntil     int64 // see Spend
+	lastDisturbed int64 // time of the last start, resume or change of disk speed
+	// slowUntil is when the last job that began on a slow disk is due. That may be after the fault
+	// heals.
 	slowUntil int64
 
-	drift    int64  // parts per million that the host's clock runs fast
-	limps    []int  // how slow each lane is by itself, in percent of normal, by the order in which a life makes them; 0 or none: normal
-	hung     *Lane  // see Hang; nil: none
-	stalled  uint64 // a bit for each lane, see SetLaneStalled
-	slowness int    // disk latency in percent of normal
+	drift        int64  // parts per million by which the clock runs fast
+	laneSlowness []int  // percent of normal latency, by lane index; 0 or absent is normal
+	hungLane     *Lane  // see Hang
+	stalledLanes uint64 // a bit per lane; see SetLaneStalled
+	slowness     int    // disk latency in percent of normal
 
-	fuse      int    // disk operations until the host dies in one; negative: never
-	fuseNames bool   // only operations that change names count
-	died      func() // what follows when it dies in its lanes' work
+	crashCountdown    int    // disk operations until an injected crash; negative for none
+	crashOnDirOpsOnly bool   // only directory operations count
+	onCrash           func() // called after an injected crash in lane work
 
-	chance *prng.Source
+	rng *prng.Source
 
-	joined *prng.Source // draws which calls share a turn; nil: none do
-	share  int          // permille of events after which the turn stays open
-	open   bool         // a turn is under way
-	shut   func()       // ends it
-	// overdue: the turn ends with this event, whatever comes.
-	overdue bool
+	turnRNG      *prng.Source // decides which events share a turn; nil if none do
+	openTurnRate int          // permille of events after which the turn stays open
+	turnOpen     bool
+	closeTurn    func()
+	// turnMustEnd forces the turn to end with the current event.
+	turnMustEnd bool
 
-	turnBegan port.Instant // of a turn that has stayed open; otherwise 0
+	turnStart port.Instant // of a turn that has stayed open; otherwise 0
 }
 
-// Process is what runs on a host in one of its lives: a member.
+// Process is the member that runs on a host.
 type Process interface {
-	// Receive takes a message from the network.
+	// Receive delivers a message from a peer.
 	Receive(from port.MemberID, payload []byte)
-	// Greeted is told what another member says of format versions, before anything else that comes from its life.
+	// Greeted delivers a peer's format versions, before any message from that peer's process.
 	Greeted(from port.MemberID, f port.Formats)
-	// Dismissed is told that another member knows of this one's removal.
+	// Dismissed reports that a peer knows of this member's removal.
 	Dismissed(by port.MemberID)
-	// Gone is told that another member's process has ended (see Net.TellOfEnds).
+	// Gone reports that a peer's process has exited (see Net.TellOfEnds).
 	Gone(peer port.MemberID)
-	// EndTurn is called after each event that called into the member, or once after several of them (see JoinTurns).
+	// EndTurn is called after each event that called into the member, or once after several (see
+	// JoinTurns).
 	EndTurn()
 }
 
-// AddHost adds a machine; its name on the network is id. Its clock gains drift microseconds a second.
+// AddHost adds a machine with the given network id. Its clock gains drift microseconds per second.
 func (w *World) AddHost(id port.MemberID, drift int64) *Host {
-	h := &Host{w: w, id: uint64(id), index: len(w.hosts), drift: drift, slowness: 100, fuse: -1,
-		chance: w.Stream("host " + string(rune('A'+len(w.hosts))))}
-	h.tree = Tree{h, map[string]item{}}
+	h := &Host{w: w, id: uint64(id), index: len(w.hosts), drift: drift, slowness: 100, crashCountdown: -1,
+		rng: w.Stream("host " + string(rune('A'+len(w.hosts))))}
+	h.tree = Tree{h, map[string]treeNode{}}
 	w.hosts = append(w.hosts, h)
-	w.net.grow(h)
+	w.net.addHost(h)
 	return h
 }
 
-// ID returns the host's name on the network.
+// ID returns the host's network id.
 func (h *Host) ID() port.MemberID { return port.MemberID(h.id) }
 
-// Index returns the host's place in World.Hosts.
+// Index returns the host's index in World.Hosts.
 func (h *Host) Index() int { return h.index }
 
-// Up says whether a life is going on; Paused whether it is held still.
+// Up reports whether a process is running, and Paused whether it is paused.
 func (h *Host) Up() bool     { return h.up }
 func (h *Host) Paused() bool { return h.paused }
 
-// Epoch counts the host's lives.
+// Epoch returns the number of processes started on the host.
 func (h *Host) Epoch() uint32 { return h.epoch }
 
-// Begin starts a new life: after it the ports may be asked for, and the member made. Attach must follow, or Crash.
+// Begin starts a new process. The caller then creates the ports and the member, and must call
+// Attach or Crash.
 func (h *Host) Begin() {
 	if h.up {
-		panic("world: a host that is up can't begin")
+		panic("world: Begin called on a running host")
 	}
 	h.epoch++
-	h.up, h.open, h.busy = true, false, 0
-	h.turnBegan = 0
+	h.up, h.turnOpen, h.busyUntil = true, false, 0
+	h.turnStart = 0
 	h.w.acting = h
-	h.unrest = h.w.now
+	h.lastDisturbed = h.w.now
 	h.slowUntil = 0
 	h.lanes = h.lanes[:0]
-	h.peers, h.says = nil, port.Formats{}
-	h.named, h.guests = false, nil
-	clear(h.heard)
+	h.peers, h.formats = nil, port.Formats{}
+	h.peersSet, h.unlistedPeers = false, nil
+	clear(h.greetings)
 	h.clock = newClock(h)
-	if h.dark = false; h.w.net.ways != nil {
-		h.station = h.w.net.ways.open(h)
+	if h.poweredOff = false; h.w.net.ways != nil {
+		h.transport = h.w.net.ways.newTransport(h)
 	}
 	for _, d := range h.disks {
 		d.reopen()
@@ -126,120 +129,120 @@ func (h *Host) Begin() {
 	h.w.Note(Boot, h.id, uint64(h.epoch), 0)
 }
 
-// Advertise says where a member of this host can be reached, for those who do not know it yet.
+// Advertise sets the URLs at which peers that do not know this host yet can reach it.
 func (h *Host) Advertise(urls []string) { h.urls = urls }
 
-// Attach says who the member of this life is; until then messages to the host are lost.
+// Attach sets the current process's member. Until then, messages to the host are lost.
 func (h *Host) Attach(m Process) { h.member = m }
 
-// Clock returns the clock of this life.
+// Clock returns the current process's clock.
 func (h *Host) Clock() *Clock { return h.clock }
 
-// Network returns this life's door to the network.
+// Network returns the current process's network port.
 func (h *Host) Network() *Door { return &Door{host: h, epoch: h.epoch} }
 
-// Lane makes a lane for this life. Work waits for its turn for a time between the bounds (scaled by the disk's slowness)
-// and for the bytes it moves.
-func (h *Host) Lane(least, most time.Duration) *Lane {
-	l := &Lane{host: h, epoch: h.epoch, index: len(h.lanes), chance: h.chance, least: least, most: most}
-	l.next = l.exec
+// Lane creates a lane for the current process. A job waits between minWait and maxWait, scaled by
+// the disk's slowness, and longer if it writes much.
+func (h *Host) Lane(minWait, maxWait time.Duration) *Lane {
+	l := &Lane{host: h, epoch: h.epoch, index: len(h.lanes), rng: h.rng, minWait: minWait, maxWait: maxWait}
+	l.execFunc = l.exec
 	h.lanes = append(h.lanes, l)
 	return l
 }
 
-// LaneApart is Lane for work that draws its times from a stream of its own: whether there is any shifts nothing else.
-func (h *Host) LaneApart(name string, least, most time.Duration) *Lane {
-	l := h.Lane(least, most)
-	l.chance = h.w.Stream("lane " + name + string(rune('A'+h.index)) + strconv.Itoa(int(h.epoch)))
+// LaneApart is like Lane, but draws latencies from its own stream, so its jobs shift no other
+// draws.
+func (h *Host) LaneApart(name string, minWait, maxWait time.Duration) *Lane {
+	l := h.Lane(minWait, maxWait)
+	l.rng = h.w.Stream("lane " + name + string(rune('A'+h.index)) + strconv.Itoa(int(h.epoch)))
 	return l
 }
 
-// Disk returns the host's disk of the given name, a new and empty one the first time.
+// Disk returns the named disk, creating an empty one on first use.
 func (h *Host) Disk(name string) *Disk {
 	for _, d := range h.disks {
 		if d.name == name {
 			return d
 		}
 	}
-	d := &Disk{host: h, name: name, chance: h.w.Stream("disk " + name + string(rune('A'+h.index)))}
+	d := &Disk{host: h, name: name, rng: h.w.Stream("disk " + name + string(rune('A'+h.index)))}
 	h.disks = append(h.disks, d)
 	return d
 }
 
-// SetSlowness sets what the host's disks take for their work, in percent of the normal time.
-func (h *Host) SetSlowness(percent int) { h.slowness, h.unrest = percent, h.w.now }
+// SetSlowness sets the latency of the host's disks, in percent of normal.
+func (h *Host) SetSlowness(percent int) { h.slowness, h.lastDisturbed = percent, h.w.now }
 
-// Slowness is what SetSlowness has set.
+// Slowness returns the value set by SetSlowness.
 func (h *Host) Slowness() int { return h.slowness }
 
-// Limp makes one lane slow, in percent of the normal time, and leaves the others as they are. Lanes are counted in the order in which a life makes them. Heal ends
-// that for all lanes.
+// Limp sets one lane's latency, in percent of normal, and resets that of the other lanes. Lanes are
+// numbered in order of creation. Heal undoes it.
 func (h *Host) Limp(lane, percent int) {
-	h.limps = make([]int, lane+1)
-	h.limps[lane], h.unrest = percent, h.w.now
+	h.laneSlowness = make([]int, lane+1)
+	h.laneSlowness[lane], h.lastDisturbed = percent, h.w.now
 }
 
 // SetLaneSlowness is Limp without an effect on the other lanes. 0 restores the normal latency.
 func (h *Host) SetLaneSlowness(lane, percent int) {
-	for len(h.limps) <= lane {
-		h.limps = append(h.limps, 0)
+	for len(h.laneSlowness) <= lane {
+		h.laneSlowness = append(h.laneSlowness, 0)
 	}
-	h.limps[lane] = percent
-	if slices.Max(h.limps) == 0 {
-		h.limps = nil
+	h.laneSlowness[lane] = percent
+	if slices.Max(h.laneSlowness) == 0 {
+		h.laneSlowness = nil
 	}
-	h.unrest = h.w.now
+	h.lastDisturbed = h.w.now
 }
 
 // SetLaneStalled stops or resumes a lane's I/O. Unlike Hang, it outlasts a restart.
 func (h *Host) SetLaneStalled(lane int, stalled bool) {
-	h.stalled &^= 1 << lane
+	h.stalledLanes &^= 1 << lane
 	if stalled {
-		h.stalled |= 1 << lane
+		h.stalledLanes |= 1 << lane
 	}
-	h.unrest = h.w.now
+	h.lastDisturbed = h.w.now
 }
 
-// Heal ends Limp.
+// Heal undoes Limp.
 func (h *Host) Heal() {
-	if h.limps != nil {
-		h.limps, h.unrest = nil, h.w.now
+	if h.laneSlowness != nil {
+		h.laneSlowness, h.lastDisturbed = nil, h.w.now
 	}
 }
 
-// Lanes is how many lanes this life has made, or the last one.
+// Lanes returns the number of lanes of the current or last process.
 func (h *Host) Lanes() int { return len(h.lanes) }
 
-// Hang has one lane of this life do nothing, and leaves the others as they are. Lanes are counted as
-// by Limp. It ends with the life, or with Unhang.
-func (h *Host) Hang(lane int) { h.hung, h.unrest = h.lanes[lane], h.w.now }
+// Hang blocks one lane, numbered as for Limp, until Unhang or the end of the process.
+func (h *Host) Hang(lane int) { h.hungLane, h.lastDisturbed = h.lanes[lane], h.w.now }
 
-// Hangs says whether a lane of this life does.
-func (h *Host) Hangs() bool { return h.up && h.hung != nil && h.hung.epoch == h.epoch }
+// Hangs reports whether Hang has blocked a lane of the current process.
+func (h *Host) Hangs() bool { return h.up && h.hungLane != nil && h.hungLane.epoch == h.epoch }
 
-// Unhang ends Hang.
+// Unhang undoes Hang.
 func (h *Host) Unhang() {
 	if h.Hangs() {
-		h.hung, h.unrest = nil, h.w.now
+		h.hungLane, h.lastDisturbed = nil, h.w.now
 	}
 }
 
-// Calm is for how long the host has lived without a pause, and its disks with their normal speed.
+// Calm returns how long the process has run without a pause and with normal disk latency.
 func (h *Host) Calm() time.Duration {
-	if !h.up || h.paused || h.slowness > 100 || len(h.limps) > 0 || h.stalled != 0 || h.Hangs() {
+	if !h.up || h.paused || h.slowness > 100 || len(h.laneSlowness) > 0 || h.stalledLanes != 0 || h.Hangs() {
 		return 0
 	}
-	return time.Duration(max(0, h.w.now-max(h.unrest, h.slowUntil)))
+	return time.Duration(max(0, h.w.now-max(h.lastDisturbed, h.slowUntil)))
 }
 
-// Do has fn called in a turn of the host once d has passed, unless the life that now is has ended by then. The event is
-// held while the host is paused.
+// Do calls fn in a turn of the host after d, unless the current process has ended by then. A pause
+// defers the call.
 func (h *Host) Do(d time.Duration, kind Kind, fn func()) {
 	h.w.schedule(h.w.now+int64(d), event{kind: kind, host: h, epoch: h.epoch, fn: fn})
 }
 
-// Visit has fn called once d has passed, in a turn of the life that there is then. When the host is down, refused is called instead, outside any
-// turn.
+// Visit calls fn after d, in a turn of the process that runs then. If the host is down, it calls
+// refused instead, outside any turn.
 func (h *Host) Visit(d time.Duration, kind Kind, fn, refused func()) {
 	h.w.schedule(h.w.now+int64(d), event{kind: kind, host: h, fn: func() {
 		if h.member == nil {
@@ -250,85 +253,85 @@ func (h *Host) Visit(d time.Duration, kind Kind, fn, refused func()) {
 	}})
 }
 
-// take makes an event of the host happen, or not.
-func (h *Host) take(e *event) {
+// handleEvent runs, defers or drops an event of the host.
+func (h *Host) handleEvent(e *event) {
 	switch {
 	case e.epoch != 0 && e.epoch != h.epoch:
-		return // of an earlier life
+		return // for an earlier process
 	case h.paused:
-		if h.dozed > 0 && e.kind == Timer {
+		if h.suspendedAt > 0 && e.kind == Timer {
 			e.sum = uint64(h.w.now)
 		}
-		h.held = append(h.held, *e)
+		h.deferred = append(h.deferred, *e)
 		return
 	case e.epoch != 0 && !h.up:
 		return
 	case e.kind == Connecting:
 		e.fn()
-		return // it is no turn of the member, and does not wait for one
-	case h.w.now < h.busy:
-		h.w.schedule(h.busy, *e)
+		return // the transport runs outside the member's turns
+	case h.w.now < h.busyUntil:
+		h.w.schedule(h.busyUntil, *e)
 		return
 	case e.kind == Message:
-		if h.member == nil || !h.w.net.delivers(e) {
+		if h.member == nil || !h.w.net.shouldDeliver(e) {
 			h.w.Counts.Lost++
 			return
 		}
-		if h.w.net.meet(e, h) {
+		if h.w.net.exchangeGreetings(e, h) {
 			h.member.Receive(port.MemberID(e.from), e.payload)
 		}
 	default:
 		e.fn()
 	}
-	if h.member != nil && !h.staysOpen() {
+	if h.member != nil && !h.keepTurnOpen() {
 		h.member.EndTurn()
-		h.turnBegan = 0
+		h.turnStart = 0
 	}
 }
 
 // TurnBegan returns the host's time at the start of the current turn. A pause can delay the end of
 // a turn, and the member's reports with it, by any time.
 func (h *Host) TurnBegan() port.Instant {
-	if h.turnBegan != 0 {
-		return h.turnBegan
+	if h.turnStart != 0 {
+		return h.turnStart
 	}
 	return h.clock.Now()
 }
 
-// Spend has the turn that is under way take time. What comes for the host meanwhile waits, in its order.
-func (h *Host) Spend(d time.Duration) { h.busy = max(h.busy, h.w.now) + int64(d) }
+// Spend makes the current turn take d. Events that arrive meanwhile wait, in order.
+func (h *Host) Spend(d time.Duration) { h.busyUntil = max(h.busyUntil, h.w.now) + int64(d) }
 
-// turnMost is the longest time for which a turn stays open.
-const turnMost = 2 * time.Millisecond
+// maxTurnDuration limits how long a turn stays open.
+const maxTurnDuration = 2 * time.Millisecond
 
-// JoinTurns has a turn stay open for a moment after so many of a thousand events. What comes meanwhile belongs to it, too, as with a driver that has
-// much to do.
+// JoinTurns keeps the turn open briefly after the given permille of events. Events that arrive
+// meanwhile share that turn, as on a busy server.
 func (h *Host) JoinTurns(permille int) {
-	h.joined, h.share = h.w.Stream("turns "+string(rune('A'+h.index))), permille
-	h.shut = func() { h.open = false }
+	h.turnRNG, h.openTurnRate = h.w.Stream("turns "+string(rune('A'+h.index))), permille
+	h.closeTurn = func() { h.turnOpen = false }
 }
 
-// staysOpen says whether the turn goes on after this event. It then ends with an event of its own.
-func (h *Host) staysOpen() bool {
+// keepTurnOpen reports whether the turn continues after this event. If so, a TurnEnd event ends it.
+func (h *Host) keepTurnOpen() bool {
 	switch {
-	case h.joined == nil:
+	case h.turnRNG == nil:
 		return false
-	case h.overdue:
-		h.overdue = false
+	case h.turnMustEnd:
+		h.turnMustEnd = false
 		return false
-	case h.open:
+	case h.turnOpen:
 		h.w.Counts.JoinedTurns++
 		return true
-	case !h.joined.Permille(h.share):
+	case !h.turnRNG.Permille(h.openTurnRate):
 		return false
 	}
-	h.open = true
-	h.turnBegan = h.TurnBegan()
-	h.w.schedule(h.w.now+int64(h.joined.Duration(0, turnMost)), event{kind: TurnEnd, host: h, epoch: h.epoch, fn: h.shut})
+	h.turnOpen = true
+	h.turnStart = h.TurnBegan()
+	h.w.schedule(h.w.now+int64(h.turnRNG.Duration(0, maxTurnDuration)), event{kind: TurnEnd, host: h, epoch: h.epoch, fn: h.closeTurn})
 	return true
 }
 
-// Pause holds the host still: nothing that is for it happens until Resume, though the time goes on.
+// Pause defers all of the host's events until Resume. Its clock keeps running.
 func (h *Host) Pause() {
 	if h.up && !h.paused {
 		h.paused = true
@@ -336,33 +339,37 @@ func (h *Host) Pause() {
 	}
 }
 
-// Doze is Pause for a machine that is suspended, as a laptop or a virtual machine: its monotonic clock stands still, too, and its timers with it.
+// Doze suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
+// its timers.
 func (h *Host) Doze() {
-	if h.Pause(); h.paused && h.dozed == 0 {
-		h.dozed = h.w.now
+	h.Pause()
+	if h.paused && h.suspendedAt == 0 {
+		h.suspendedAt = h.w.now
 	}
 }
 
-// Resume lets a paused host go on: all that was held happens now, in order. Timers of a host whose clock stood still wait for as long as they had to go.
+// Resume ends a pause, and schedules the deferred events in order. After a suspension, timers still
+// wait for their remaining time.
 func (h *Host) Resume() {
-	h.paused, h.unrest = false, h.w.now
-	var stood int64
-	if h.dozed > 0 {
-		stood, h.dozed = h.w.now-h.dozed, 0
-		h.clock.stood += stood
-		h.w.events.delay(h, stood)
+	h.paused, h.lastDisturbed = false, h.w.now
+	var suspended int64
+	if h.suspendedAt > 0 {
+		suspended, h.suspendedAt = h.w.now-h.suspendedAt, 0
+		h.clock.suspended += suspended
+		h.w.events.delayTimers(h, suspended)
 	}
-	if h.open {
-		// The member has looked at its clock before it stood still. What has come since belongs to a turn that looks again.
-		h.w.schedule(h.w.now, event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() { h.open, h.overdue = false, true }})
+	if h.turnOpen {
+		// The member read its clock before the pause. Later events need a new turn, which reads it
+		// again.
+		h.w.schedule(h.w.now, event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() { h.turnOpen, h.turnMustEnd = false, true }})
 	}
-	for _, e := range h.held {
+	for _, e := range h.deferred {
 		at := h.w.now
-		if stood > 0 && e.kind == Timer {
-			at, e.sum = int64(e.sum)+stood, 0
+		if suspended > 0 && e.kind == Timer {
+			at, e.sum = int64(e.sum)+suspended, 0
 		}
 		h.w.schedule(at, e)
 	}
-	clear(h.held)
-	h.held = h.held[:0]
+	clear(h.deferred)
+	h.deferred = h.deferred[:0]
 }

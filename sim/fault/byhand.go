@@ -23,8 +23,8 @@ func RepairDisks(s *cluster.Seat) {
 }
 
 // RepairAllDisks is RepairDisks for all members.
-func RepairAllDisks(r *Injector) {
-	for _, s := range r.Seats {
+func RepairAllDisks(in *Injector) {
+	for _, s := range in.Seats {
 		RepairDisks(s)
 	}
 }
@@ -56,5 +56,5 @@ func PutDisksBack(s *cluster.Seat) {
 	s.PutBack()
 	s.PutBack = nil
 	s.LacksUpTo = 0
-	*DisksOf(s) = Disks{operator: DisksOf(s).operator}
+	*DisksOf(s) = Disks{operatorRNG: DisksOf(s).operatorRNG}
 }

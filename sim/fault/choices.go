@@ -14,108 +14,108 @@ import (
 // name, and a seed draws it, or a plan tells it. What a plan does not tell is as plain as it can
 // be: no, zero, the least time, the first member.
 type choices struct {
-	run    *Injector
-	source *prng.Source
-	plan   *plan.Event // tells; nil: the seed decides
-	notes  *plan.Event // gets what was decided, but for what is plain; nil: no plan is written
-	begun  uint64      // where the source stood at first
+	injector     *Injector
+	rng          *prng.Source
+	plan         *plan.Event // tells; nil: the seed decides
+	record       *plan.Event // gets what was decided, but for what is plain; nil: no plan is written
+	initialState uint64      // where the source stood at first
 }
 
 // choose makes one choice. One without a name counts for nothing this time: another choice has
 // overruled it. The source draws it in any case: so what is drawn after it, without a name, is the
 // same where a plan tells it.
 func choose[T comparable](
-	c *choices, name string, drawn, plain T, parse func(string) (T, error),
+	c *choices, name string, drawn, defaultValue T, parse func(string) (T, error),
 ) T {
 	if c.plan == nil {
-		if c.notes != nil && drawn != plain && name != "" {
+		if c.record != nil && drawn != defaultValue && name != "" {
 			text := fmt.Sprint(drawn)
 			if text == "true" {
 				text = plan.Yes
 			}
-			c.notes.Choose(name, text)
+			c.record.Choose(name, text)
 		}
 		return drawn
 	}
 	text := c.plan.Value(name)
 	if text == "" {
-		return plain
+		return defaultValue
 	}
-	told, err := parse(text)
+	planned, err := parse(text)
 	if err != nil {
-		story := fmt.Sprintf("%v: %s: %v", c.plan, name, err)
-		c.run.Fail(&cluster.Failure{Promise: plan.Promise, Story: story})
-		return plain
+		message := fmt.Sprintf("%v: %s: %v", c.plan, name, err)
+		c.injector.Fail(&cluster.Failure{Promise: plan.Promise, Story: message})
+		return defaultValue
 	}
-	return told
+	return planned
 }
 
 // nameIf is the name of a choice that counts in some cases only.
-func nameIf(counts bool, name string) string {
-	if counts {
+func nameIf(applies bool, name string) string {
+	if applies {
 		return name
 	}
 	return ""
 }
 
-// rest is where all is drawn from that has no name.
-func (c *choices) rest() *prng.Source {
-	if c.notes != nil && c.notes.Value(plan.RestName) == "" {
-		c.notes.Choose(plan.RestName, strconv.FormatUint(c.begun, 16))
+// unnamedRNG is where all is drawn from that has no name.
+func (c *choices) unnamedRNG() *prng.Source {
+	if c.record != nil && c.record.Value(plan.RestName) == "" {
+		c.record.Choose(plan.RestName, strconv.FormatUint(c.initialState, 16))
 	}
-	return c.source
+	return c.rng
 }
 
-// yes decides something that comes so many times in a thousand.
-func (c *choices) yes(name string, permille int) bool {
-	return choose(c, name, c.source.Permille(permille), false, func(text string) (bool, error) {
+// boolean decides something that comes so many times in a thousand.
+func (c *choices) boolean(name string, permille int) bool {
+	return choose(c, name, c.rng.Permille(permille), false, func(text string) (bool, error) {
 		return text == plan.Yes || text == "true", nil
 	})
 }
 
-// below draws a number that is less than n.
-func (c *choices) below(name string, n int) int {
-	return choose(c, name, c.source.Intn(n), 0, numberBelow(n))
+// intn draws a number that is less than n.
+func (c *choices) intn(name string, n int) int {
+	return choose(c, name, c.rng.Intn(n), 0, indexParser(n))
 }
 
 // between draws a number from least to most.
-func (c *choices) between(name string, least, most int64) int64 {
-	return choose(c, name, c.source.Between(least, most), least, func(text string) (int64, error) {
+func (c *choices) between(name string, lo, hi int64) int64 {
+	return choose(c, name, c.rng.Between(lo, hi), lo, func(text string) (int64, error) {
 		return strconv.ParseInt(text, 10, 64)
 	})
 }
 
-// oneOf draws one of several kinds, which have these weights.
-func (c *choices) oneOf(name string, weights ...int) int {
-	return choose(c, name, c.source.Weighted(weights), 0, numberBelow(len(weights)))
+// weighted draws one of several kinds, which have these weights.
+func (c *choices) weighted(name string, weights ...int) int {
+	return choose(c, name, c.rng.Weighted(weights), 0, indexParser(len(weights)))
 }
 
-// numberBelow reads a number that is less than n. Where a plan was changed there may be fewer things
+// indexParser reads a number that is less than n. Where a plan was changed there may be fewer things
 // than it counts: then it begins anew.
-func numberBelow(n int) func(string) (int, error) {
+func indexParser(n int) func(string) (int, error) {
 	return func(text string) (int, error) {
 		v, err := strconv.ParseUint(text, 10, 31)
 		return int(v) % n, err
 	}
 }
 
-// time draws a time from least to most.
-func (c *choices) time(name string, least, most time.Duration) time.Duration {
-	return choose(c, name, c.source.Duration(least, most), least, time.ParseDuration)
+// timeBetween draws a time from least to most.
+func (c *choices) timeBetween(name string, lo, hi time.Duration) time.Duration {
+	return choose(c, name, c.rng.Duration(lo, hi), lo, time.ParseDuration)
 }
 
-// anybody draws a member, whether it lives or not.
-func (c *choices) anybody(name string) *cluster.Seat {
-	seats := c.run.Seats
-	return choose(c, name, seats[c.source.Intn(len(seats))], seats[0], c.run.SeatOf)
+// anyMember draws a member, whether it lives or not.
+func (c *choices) anyMember(name string) *cluster.Seat {
+	seats := c.injector.Seats
+	return choose(c, name, seats[c.rng.Intn(len(seats))], seats[0], c.injector.SeatOf)
 }
 
-// victim draws a member that lives: often the leader, for whom there is the most to go wrong. nil
+// runningMember draws a member that lives: often the leader, for whom there is the most to go wrong. nil
 // if none lives.
-func (c *choices) victim(name string) *cluster.Seat {
-	s := choose(c, name, victim(c.run, c.source), nil, c.run.SeatOf)
+func (c *choices) runningMember(name string) *cluster.Seat {
+	s := choose(c, name, pickRunningMember(c.injector, c.rng), nil, c.injector.SeatOf)
 	if c.plan != nil && s == nil {
-		s = c.run.Leader()
+		s = c.injector.Leader()
 	}
 	if s != nil && s.Process == nil {
 		return nil
@@ -123,9 +123,9 @@ func (c *choices) victim(name string) *cluster.Seat {
 	return s
 }
 
-// course returns a source for what follows later from this event.
-func (c *choices) course(name string) *prng.Source {
-	seed := choose(c, "course", c.source.Uint64(), 0, func(text string) (uint64, error) {
+// forkRNG returns a source for what follows later from this event.
+func (c *choices) forkRNG(name string) *prng.Source {
+	seed := choose(c, "course", c.rng.Uint64(), 0, func(text string) (uint64, error) {
 		return strconv.ParseUint(text, 10, 64)
 	})
 	return prng.New(seed, name)

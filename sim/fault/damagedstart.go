@@ -18,28 +18,28 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// logState is what a log says of itself: whose it is, and its last batch.
-type logState struct {
+// walSummary is what a log says of itself: whose it is, and its last batch.
+type walSummary struct {
 	id    wal.Identity
 	batch uint64
 }
 
 // LogSummary reads a log; nil where there is none that can be read.
-func LogSummary(s *cluster.Seat, d port.Disk) *logState {
+func LogSummary(s *cluster.Seat, d port.Disk) *walSummary {
 	sum, err := wal.Verify(d)
 	if err != nil {
 		return nil
 	}
-	return &logState{sum.Identity, sum.Batch}
+	return &walSummary{sum.Identity, sum.Batch}
 }
 
-// listenToDamage checks every start on damaged disks, and every report of damage.
-func listenToDamage(r *Injector) {
-	r.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).owed = nil })
-	r.On.Crashing.Add(noteOwed)
-	r.On.Damaged.Add(checkDamageIsReal)
-	r.On.Opening.Add(func(s *cluster.Seat, open func() error) (refused bool) {
-		d, counter := DisksOf(s), &r.Counts.DefectsRefused
+// addDamageChecks checks every start on damaged disks, and every report of damage.
+func addDamageChecks(in *Injector) {
+	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).durableWAL = nil })
+	in.On.Crashing.Add(recordDurableWAL)
+	in.On.Damaged.Add(checkDamageReport)
+	in.On.Opening.Add(func(s *cluster.Seat, open func() error) (refused bool) {
+		d, counter := DisksOf(s), &in.Counts.DefectsRefused
 		harm := d.Harm
 		if harm != nil || check.Defective(s) {
 			damage.RecordCorruption(s) // scripts and the playground do not ask the ledger
@@ -47,14 +47,14 @@ func listenToDamage(r *Injector) {
 		if !damage.Corrupt(s) {
 			return false
 		}
-		noteOwed(s)
+		recordDurableWAL(s)
 		if harm != nil {
 			d.Harm = nil
-			d.owed = harm.Owed
-			counter = &r.Counts.Damaged
-			s.MayBeDamaged = inflict(s, harm) || s.MayBeDamaged
+			d.durableWAL = harm.Owed
+			counter = &in.Counts.Damaged
+			s.MayBeDamaged = applyHarm(s, harm) || s.MayBeDamaged
 		}
-		if verdict.DamagedStart.SkipIf(&r.Counts, hasTailDamage(s), verdict.UndetectableDamage) {
+		if verdict.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s), verdict.UndetectableDamage) {
 			s.MayBeDamaged = s.Host.Disk("wal").Clear()
 		}
 		err := openDamaged(s, open)
@@ -62,8 +62,8 @@ func listenToDamage(r *Injector) {
 			return false
 		}
 		*counter++
-		if harm != nil && harm.power {
-			r.Counts.AtRest++
+		if harm != nil && harm.powerLoss {
+			in.Counts.AtRest++
 		}
 		s.Host.Crash(false)
 		s.Refused(err)
@@ -71,10 +71,10 @@ func listenToDamage(r *Injector) {
 	})
 }
 
-// noteOwed records what a corrupt member has made durable in its WAL.
-func noteOwed(s *cluster.Seat) {
-	if d := DisksOf(s); d.owed == nil && damage.Corrupt(s) {
-		d.owed = LogSummary(s, s.Host.Disk("wal").Durable())
+// recordDurableWAL records what a corrupt member has made durable in its WAL.
+func recordDurableWAL(s *cluster.Seat) {
+	if d := DisksOf(s); d.durableWAL == nil && damage.Corrupt(s) {
+		d.durableWAL = LogSummary(s, s.Host.Disk("wal").Durable())
 	}
 }
 
@@ -95,29 +95,29 @@ func hasTailDamage(s *cluster.Seat) bool {
 // openDamaged starts a member on damaged disks. It must either refuse and change nothing, or have
 // all that it had made durable.
 func openDamaged(s *cluster.Seat, open func() error) error {
-	c, owed := s.Cluster, DisksOf(s).owed
-	before, kept := digest(s), LogSummary(s, s.Host.Disk("wal"))
+	c, want := s.Cluster, DisksOf(s).durableWAL
+	before, got := diskDigest(s), LogSummary(s, s.Host.Disk("wal"))
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s)
 	err := open()
 	verdict.DamagedStart.Pass(&c.Counts)
 	switch {
-	case err != nil && !isDiskError(s, err) && digest(s) != before:
+	case err != nil && !isDiskError(s, err) && diskDigest(s) != before:
 		c.Failf("a refusal changes nothing", "%s refuses to start (%v), but has changed its disks",
 			s.Name, err)
-	case err != nil || owed == nil:
-	case kept == nil || kept.id != owed.id:
+	case err != nil || want == nil:
+	case got == nil || got.id != want.id:
 		c.Failf("no start with an empty or foreign log",
-			"%s had a WAL of %d batches, and starts without it", s.Name, owed.batch)
-	case kept.batch < owed.batch:
+			"%s had a WAL of %d batches, and starts without it", s.Name, want.batch)
+	case got.batch < want.batch:
 		c.Failf("synced damage is no torn tail", "%s had synced %d batches, and starts with %d",
-			s.Name, owed.batch, kept.batch)
+			s.Name, want.batch, got.batch)
 	default:
 		c.Counts.Stood++
 	}
 	return err
 }
 
-func digest(s *cluster.Seat) (sum uint64) {
+func diskDigest(s *cluster.Seat) (sum uint64) {
 	for _, name := range cluster.DiskNames {
 		sum = sum*31 + s.Host.Disk(name).Digest()
 	}
@@ -127,15 +127,15 @@ func digest(s *cluster.Seat) (sum uint64) {
 // isCorrupt reports whether an error names damage that a fault has caused. A running member may
 // exit for damage only if it cannot read back a snapshot that it has just received.
 func isCorrupt(s *cluster.Seat, err error, starting bool) bool {
-	named := slices.ContainsFunc([]error{wal.ErrCorrupt, wal.ErrIdentity, node.ErrLogMissing,
+	isDamageError := slices.ContainsFunc([]error{wal.ErrCorrupt, wal.ErrIdentity, node.ErrLogMissing,
 		datadir.ErrWALPlace, world.ErrUnreadable}, func(e error) bool { return errors.Is(err, e) })
-	return named && damage.Corrupt(s) && (s.MayBeDamaged || check.Defective(s)) &&
+	return isDamageError && damage.Corrupt(s) && (s.MayBeDamaged || check.Defective(s)) &&
 		(starting || strings.HasPrefix(err.Error(), "receive a snapshot: "))
 }
 
-// checkDamageIsReal compares a member's report of damage with its disks. The file may have been
+// checkDamageReport compares a member's report of damage with its disks. The file may have been
 // deleted or renamed since it was read.
-func checkDamageIsReal(p *cluster.Process, file string, offset int64, repaired bool) {
+func checkDamageReport(p *cluster.Process, file string, offset int64, repaired bool) {
 	s := p.Seat
 	deleted := slices.ContainsFunc(cluster.DiskNames, func(name string) bool {
 		d := s.Host.Disk(name)

@@ -17,22 +17,22 @@ type Disks struct {
 	// has taken part in Raft; before, once a request of it is in the log.
 	Known bool
 
-	owed     *logState     // as Harm.Owed, when the last life ended with defects on its disks
-	late     time.Duration // by which its first start is later than the others'
-	operator *prng.Source  // draws what the operator does
-	mess     *mess         // nil: he has made none
-	// forgot is the newest incarnation of which an old copy knows nothing. A run with this number or
+	durableWAL  *walSummary   // as Harm.Owed, when the last life ended with defects on its disks
+	startDelay  time.Duration // by which its first start is later than the others'
+	operatorRNG *prng.Source  // draws what the operator does
+	mistake     *mistake      // nil: he has made none
+	// lostIncarnation is the newest incarnation of which an old copy knows nothing. A run with this number or
 	// a lower one is one that was lived before.
-	forgot uint64
-	// condemned: a member has found the present disks stale.
-	condemned bool
+	lostIncarnation uint64
+	// foundStale: a member has found the present disks stale.
+	foundStale bool
 }
 
 // DisksOf returns those of a seat.
 func DisksOf(s *cluster.Seat) *Disks {
 	d := cluster.Local[Disks](s)
-	if d.operator == nil {
-		d.operator = s.Cluster.World.Stream("operator of " + s.Name)
+	if d.operatorRNG == nil {
+		d.operatorRNG = s.Cluster.World.Stream("operator of " + s.Name)
 	}
 	return d
 }

@@ -17,15 +17,15 @@ import (
 // An old copy must not vote if a peer can expose it. So a peer that has a request of its member
 // must send that evidence before each election message, and the old copy must exit on it.
 
-const promiseExposed = "peers expose an old copy before it votes"
+const invariantExposed = "peers expose an old copy before it votes"
 
 var markEvidence = mark.Rare("an old copy receives evidence of a run that it has forgotten")
 
-// evidence is the entry up to which the log has a request of an old copy's member, or 0.
-type evidence uint64
+// evidenceIndex is the entry up to which the log has a request of an old copy's member, or 0.
+type evidenceIndex uint64
 
-// witness is what the checks of evidence know of a process.
-type witness struct {
+// evidenceState is what the checks of evidence know of a process.
+type evidenceState struct {
 	// lastRunTo is the receiver of its last message, if that was evidence.
 	lastRunTo port.MemberID
 	// incarnation is its own, if it runs on an old copy. hadLeader: it may have made requests.
@@ -35,46 +35,46 @@ type witness struct {
 	exposed bool
 }
 
-func noteEvidence(r *Injector, s *cluster.Seat) {
-	if r.checks.Newest[uint64(s.Peer.ID)] != 0 && r.ledger.HasDiskIDs() {
-		*cluster.Local[evidence](s) = evidence(r.checks.Next - 1)
+func recordEvidence(in *Injector, s *cluster.Seat) {
+	if in.checks.Newest[uint64(s.Peer.ID)] != 0 && in.ledger.HasDiskIDs() {
+		*cluster.Local[evidenceIndex](s) = evidenceIndex(in.checks.Next - 1)
 	}
 }
 
-func listenToEvidence(r *Injector) {
-	r.On.Started.Add(func(p *cluster.Process) {
+func addEvidenceChecks(in *Injector) {
+	in.On.Started.Add(func(p *cluster.Process) {
 		if p.Seat.Behind == 0 || p.Seat.PutBack != nil { // an empty disk is no old copy
 			return
 		}
 		if log, err := wal.Verify(p.Seat.Host.Disk("wal").Durable()); err == nil {
-			cluster.Local[witness](p).incarnation = log.Incarnation
+			cluster.Local[evidenceState](p).incarnation = log.Incarnation
 		}
 	})
-	r.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		w := cluster.Local[witness](p)
+	in.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
+		w := cluster.Local[evidenceState](p)
 		w.hadLeader = w.hadLeader || s.Leader != 0
 	})
-	r.On.Sending.Add(func(m cluster.Message) bool {
-		checkSendsEvidence(r, m)
+	in.On.Sending.Add(func(m cluster.Message) bool {
+		checkSendsEvidence(in, m)
 		return false
 	})
-	r.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
+	in.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
 		if node.MessageKind(payload) == "last-run" {
-			cluster.Local[witness](p).receives(payload)
+			cluster.Local[evidenceState](p).handleLastRun(payload)
 		}
 		return payload
 	})
-	r.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		if p.Seat.Behind > 0 && cluster.Local[witness](p).exposed && !p.Failed && !p.Seat.Stopping {
-			r.Failf(promiseExposed, "%s goes on, though a peer has a request of a run that it has "+
+	in.On.TurnEnded.Add(func(p *cluster.Process) bool {
+		if p.Seat.Behind > 0 && cluster.Local[evidenceState](p).exposed && !p.Failed && !p.Seat.Stopping {
+			in.Failf(invariantExposed, "%s goes on, though a peer has a request of a run that it has "+
 				"forgotten", p.Seat.Name)
 		}
 		return false
 	})
 }
 
-// receives reads the incarnation of a message of node/internal/request/lastrun.go.
-func (w *witness) receives(payload []byte) {
+// handleLastRun reads the incarnation of a message of node/internal/request/lastrun.go.
+func (w *evidenceState) handleLastRun(payload []byte) {
 	seen := binary.LittleEndian.Uint64(payload[9:])
 	if w.incarnation != 0 && (seen > w.incarnation || seen == w.incarnation && !w.hadLeader) {
 		markEvidence.Hit()
@@ -82,8 +82,8 @@ func (w *witness) receives(payload []byte) {
 	}
 }
 
-func checkSendsEvidence(r *Injector, m cluster.Message) {
-	w := cluster.Local[witness](m.From)
+func checkSendsEvidence(in *Injector, m cluster.Message) {
+	w := cluster.Local[evidenceState](m.From)
 	preceded := w.lastRunTo == m.To
 	w.lastRunTo = 0
 	if node.MessageKind(m.Payload) == "last-run" {
@@ -95,12 +95,12 @@ func checkSendsEvidence(r *Injector, m cluster.Message) {
 	if preceded || election == nil || !slices.Contains(*cluster.Local[handshakes](m.From), m.To) {
 		return
 	}
-	for _, s := range r.Seats {
+	for _, s := range in.Seats {
 		if s.Peer.ID != m.To || s.Behind == 0 || s.Removed { // a removal drops its session
 			continue
 		}
-		if at := uint64(*cluster.Local[evidence](s)); at != 0 && r.checks.Reached(m.From) >= at {
-			r.Failf(promiseExposed, "%s has applied a request of %s, and sends it a %v without "+
+		if at := uint64(*cluster.Local[evidenceIndex](s)); at != 0 && in.checks.Reached(m.From) >= at {
+			in.Failf(invariantExposed, "%s has applied a request of %s, and sends it a %v without "+
 				"that evidence", m.From.Seat.Name, s.Name, election.GetType())
 		}
 	}

@@ -24,78 +24,78 @@ type Injector struct {
 	// Ways are the members' addresses; nil: messages find members by their ids.
 	Ways      *Ways
 	ledger    *damage.Ledger
-	earlyWipe bool       // see PickInfancy
-	midChange *midChange // nil: no leader is to die within a change
+	earlyWipe bool            // see PickInfancy
+	midChange *midChangeCrash // nil: no leader is to die within a change
 }
 
 // New prepares faults for a cluster that has no seats yet. Scripts and the playground do by hand
 // what some kinds do, so their checks and excuses are there in each run.
 func New(c *client.Clients) *Injector {
-	r := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
-	r.Excuses = append(r.Excuses, olderBuild, diskError, r.damageExcuse(verdict.Wiped, isWiped),
-		r.damageExcuse(verdict.OldCopy, isOldCopy), r.damageExcuse(verdict.Corrupt, isCorrupt),
-		hurriedOperator)
-	r.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).mess = nil })
-	r.On.Sending.Add(func(m cluster.Message) bool { return r.midChange.loses(m) })
-	listenToEvidence(r)
-	listenToVerdicts(r)
-	listenToBootstrap(r)
-	listenToDamage(r)
-	addWays(r)
-	return r
+	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
+	in.Excuses = append(in.Excuses, olderBuildExcuse, diskErrorExcuse, in.damageExcuse(verdict.Wiped, isWiped),
+		in.damageExcuse(verdict.OldCopy, isOldCopy), in.damageExcuse(verdict.Corrupt, isCorrupt),
+		operatorErrorExcuse)
+	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).mistake = nil })
+	in.On.Sending.Add(func(m cluster.Message) bool { return in.midChange.shouldDrop(m) })
+	addEvidenceChecks(in)
+	addStaleDiskChecks(in)
+	trackMissedOlderBuilds(in)
+	addDamageChecks(in)
+	enableAddressing(in)
+	return in
 }
 
 // actions are what a kind of fault does in one run.
 type actions struct {
-	// strike does it once, and schedules its own end. It says whether it did: there may be nobody to
+	// inject does it once, and schedules its own end. It says whether it did: there may be nobody to
 	// strike. Nil: the fault does not go together with what else the run has.
-	strike func(*strike) bool
+	inject func(*injection) bool
 	// begin, unless nil, is called once, when the first strike is scheduled.
-	begin func(*active)
-	// standing makes plans name the kind, whether it strikes or not.
-	standing bool
+	begin func(*activeKind)
+	// alwaysInPlan makes plans name the kind, whether it strikes or not.
+	alwaysInPlan bool
 }
 
 // stateless makes the actions of a kind that keeps nothing between its strikes.
-func stateless(do func(*Injector, *strike) bool) func(*Injector) actions {
-	return func(r *Injector) actions {
-		return actions{strike: func(f *strike) bool { return do(r, f) }}
+func stateless(do func(*Injector, *injection) bool) func(*Injector) actions {
+	return func(in *Injector) actions {
+		return actions{inject: func(f *injection) bool { return do(in, f) }}
 	}
 }
 
-// standing returns the actions of a kind that changes a run even if it never strikes.
-func standing(r *Injector, do func(*Injector, *strike) bool) actions {
-	return actions{standing: true, strike: func(f *strike) bool { return do(r, f) }}
+// persistent returns the actions of a kind that changes a run even if it never strikes.
+func persistent(in *Injector, do func(*Injector, *injection) bool) actions {
+	return actions{alwaysInPlan: true, inject: func(f *injection) bool { return do(in, f) }}
 }
 
-// active is a kind of fault in a run that has it.
-type active struct {
+// activeKind is a kind of fault in a run that has it.
+type activeKind struct {
 	kind
 	actions
-	mean    time.Duration
-	strikes *prng.Source // draws when it strikes, and all that it does
+	meanInterval time.Duration
+	kindRNG      *prng.Source // draws when it strikes, and all that it does
 
 }
 
 // Begin begins all faults that the run has.
-func (r *Injector) Begin() {
+func (in *Injector) Begin() {
 	for _, k := range kinds {
-		mean := r.Setup.Faults[k.name]
-		if mean == 0 || max(len(r.Seats), r.Setup.GrowTo) < k.members {
+		mean := in.Setup.Faults[k.name]
+		if mean == 0 || max(len(in.Seats), in.Setup.GrowTo) < k.minMembers {
 			continue
 		}
-		f := &active{kind: k, actions: k.new(r), mean: mean, strikes: r.World.Stream("fault " + k.name)}
-		if f.strike == nil {
+		f := &activeKind{kind: k, actions: k.new(in), meanInterval: mean, kindRNG: in.World.Stream("fault " + k.name)}
+		if f.inject == nil {
 			continue
 		}
-		if r.clients.Plan == nil {
-			r.next(f)
+		if in.clients.Plan == nil {
+			in.scheduleNext(f)
 		} else {
-			r.followFault(f)
+			in.schedulePlanned(f)
 		}
-		if f.standing && r.clients.Notes != nil {
+		if f.alwaysInPlan && in.clients.Notes != nil {
 			// A plan has only the kinds that it names. This time is never reached.
-			r.clients.Notes.Note(&plan.Event{At: time.Hour, What: f.name})
+			in.clients.Notes.Note(&plan.Event{At: time.Hour, What: f.name})
 		}
 		if f.begin != nil {
 			f.begin(f)
@@ -103,64 +103,64 @@ func (r *Injector) Begin() {
 	}
 }
 
-func (r *Injector) next(f *active) {
-	least, most := f.mean/10, 2*f.mean
-	if f.steady {
-		least, most = f.mean*3/4, f.mean*5/4
+func (in *Injector) scheduleNext(f *activeKind) {
+	lo, hi := f.meanInterval/10, 2*f.meanInterval
+	if f.periodic {
+		lo, hi = f.meanInterval*3/4, f.meanInterval*5/4
 	}
-	var due func()
-	due = func() {
-		if r.outageLasts() {
-			r.Effects.After(f.mean, due) // without a draw, which a plan could not repeat
+	var fire func()
+	fire = func() {
+		if in.inLongOutage() {
+			in.Effects.After(f.meanInterval, fire) // without a draw, which a plan could not repeat
 			return
 		}
-		r.strike(f, nil)
-		r.next(f)
+		in.injectOnce(f, nil)
+		in.scheduleNext(f)
 	}
-	r.Effects.After(f.strikes.Duration(least, most), due)
+	in.Effects.After(f.kindRNG.Duration(lo, hi), fire)
 }
 
-// outageLasts reports whether nothing has been committed for several seconds. New faults then wait
+// inLongOutage reports whether nothing has been committed for several seconds. New faults then wait
 // for the active ones to end, as a cluster that is down tests little.
-func (r *Injector) outageLasts() bool {
-	log := r.checks.First
-	return len(log) > 0 && len(r.clients.History) > 0 && r.Leader() == nil &&
-		r.Now()-log[len(log)-1].Time > int64(r.Setup.FaultTime(8*sec))
+func (in *Injector) inLongOutage() bool {
+	log := in.checks.First
+	return len(log) > 0 && len(in.clients.History) > 0 && in.Leader() == nil &&
+		in.Now()-log[len(log)-1].Time > int64(in.Setup.FaultTime(8*sec))
 }
 
 // StayDown names the part that checks liveness while the faults outside a core quorum last.
 const StayDown = "stay down"
 
-// strike is one time that a fault strikes.
-type strike struct {
-	*active
+// injection is one time that a fault strikes.
+type injection struct {
+	*activeKind
 	choices
 }
 
 // duration draws how long the fault lasts.
-func (f *strike) duration() time.Duration {
-	return f.time("for", f.lasts.Least, max(f.lasts.Least, f.run.Setup.FaultTime(f.lasts.Most)))
+func (f *injection) duration() time.Duration {
+	return f.timeBetween("for", f.lasts.Least, max(f.lasts.Least, f.injector.Setup.FaultTime(f.lasts.Most)))
 }
 
-// strike has a fault strike once: as its plan says, or as its stream does.
-func (r *Injector) strike(f *active, told *plan.Event) {
-	s := &strike{f, choices{run: r, source: f.strikes, plan: told, begun: f.strikes.State()}}
-	if r.clients.Notes != nil {
-		s.notes = &plan.Event{At: r.World.Now(), What: f.name}
+// injectOnce has a fault strike once: as its plan says, or as its stream does.
+func (in *Injector) injectOnce(f *activeKind, planned *plan.Event) {
+	s := &injection{f, choices{injector: in, rng: f.kindRNG, plan: planned, initialState: f.kindRNG.State()}}
+	if in.clients.Notes != nil {
+		s.record = &plan.Event{At: in.World.Now(), What: f.name}
 	}
-	if !f.strike(s) {
+	if !f.inject(s) {
 		return
 	}
-	r.Counts.Struck.Add(f.name, 1)
-	r.clients.Notes.Note(s.notes)
+	in.Counts.Struck.Add(f.name, 1)
+	in.clients.Notes.Note(s.record)
 }
 
 // Freeze ends the injection of faults. The active ones stay as they are.
-func (r *Injector) Freeze() {
-	r.Healed = true
-	r.Effects.Freeze()
-	r.EndMidChange()
-	for _, s := range r.Seats {
+func (in *Injector) Freeze() {
+	in.Healed = true
+	in.Effects.Freeze()
+	in.EndMidChange()
+	for _, s := range in.Seats {
 		s.Host.Disarm()
 		for _, name := range cluster.DiskNames {
 			s.Host.Disk(name).Direct()
@@ -169,48 +169,48 @@ func (r *Injector) Freeze() {
 }
 
 // Heal ends all reversible faults, and starts the members that are down. Damage stays.
-func (r *Injector) Heal() {
-	r.Story.Say("all faults end")
-	r.Freeze()
-	r.Effects.Heal(r.World.Hosts())
-	upgradeAll(r)
-	r.StartAll()
+func (in *Injector) Heal() {
+	in.Story.Say("all faults end")
+	in.Freeze()
+	in.Effects.Heal(in.World.Hosts())
+	upgradeAll(in)
+	in.StartAll()
 }
 
-// victim picks a member that lives: often the leader, for whom there is the most to go wrong. nil
+// pickRunningMember picks a member that lives: often the leader, for whom there is the most to go wrong. nil
 // if none lives.
-func victim(r *Injector, chance *prng.Source) *cluster.Seat {
-	preferLeader, n := chance.Permille(400), chance.Intn(len(r.Seats))
-	if l := r.Leader(); preferLeader && l != nil {
+func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Seat {
+	preferLeader, n := rng.Permille(400), rng.Intn(len(in.Seats))
+	if l := in.Leader(); preferLeader && l != nil {
 		return l
 	}
-	for i := range r.Seats {
-		if s := r.Seats[(n+i)%len(r.Seats)]; s.Process != nil {
+	for i := range in.Seats {
+		if s := in.Seats[(n+i)%len(in.Seats)]; s.Process != nil {
 			return s
 		}
 	}
 	return nil
 }
 
-// followFault has a fault strike when the plan says so.
-func (r *Injector) followFault(f *active) {
-	for i := range r.clients.Plan.Events {
-		e := &r.clients.Plan.Events[i]
+// schedulePlanned has a fault strike when the plan says so.
+func (in *Injector) schedulePlanned(f *activeKind) {
+	for i := range in.clients.Plan.Events {
+		e := &in.clients.Plan.Events[i]
 		if e.What != f.name {
 			continue
 		}
-		r.Effects.After(e.At-r.World.Now(), func() {
+		in.Effects.After(e.At-in.World.Now(), func() {
 			// What a strike draws late may come after the next one has begun, and from where
 			// that one stands. So all strikes of a kind draw from one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
-				*f.strikes = *prng.At(state)
-			} else if r.Setup.Chance != 0 {
-				*f.strikes = *prng.New(r.Setup.Seed, f.name+e.At.String())
+				*f.kindRNG = *prng.At(state)
+			} else if in.Setup.Chance != 0 {
+				*f.kindRNG = *prng.New(in.Setup.Seed, f.name+e.At.String())
 			}
-			r.strike(f, e)
+			in.injectOnce(f, e)
 			// A seed draws here when the fault strikes next. What follows later from this
 			// strike is drawn after that.
-			f.strikes.Uint64()
+			f.kindRNG.Uint64()
 		})
 	}
 }

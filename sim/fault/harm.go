@@ -24,7 +24,7 @@ const (
 	Zeroed                     // a segment is zero from somewhere on
 	Garbled                    // a segment is garbage from somewhere on
 	LogGone                    // no segment is there
-	logOthers                  // the log of another member
+	foreignLog                 // the log of another member
 	LogOlder                   // the log as it was some time ago
 	FlipBeside                 // a bit of a file beside the log
 	BesideGone                 // no file is there beside the log
@@ -37,7 +37,7 @@ var harmTexts = [...]string{
 	Zeroed:     "part of its WAL is zeroed",
 	Garbled:    "part of its WAL is overwritten",
 	LogGone:    "its WAL is deleted",
-	logOthers:  "gets another member's WAL",
+	foreignLog: "gets another member's WAL",
 	LogOlder:   "its WAL reverts to an old copy",
 	FlipBeside: "a bit flips in its snapshot directory",
 	BesideGone: "its snapshot directory is emptied",
@@ -45,32 +45,32 @@ var harmTexts = [...]string{
 
 // Harm is damage that a member is to find.
 type Harm struct {
-	Kind   HarmKind
-	power  bool
-	older  *world.Image // an earlier state of the WAL, or nil
-	Owed   *logState    // what the log held, durably, when the member crashed
-	Chance *prng.Source
+	Kind      HarmKind
+	powerLoss bool
+	olderWAL  *world.Image // an earlier state of the WAL, or nil
+	Owed      *walSummary  // what the log held, durably, when the member crashed
+	Chance    *prng.Source
 }
 
-// damages crash a member, and damage its disks before it starts again. Some wait until it is idle,
+// injectDamageAtRest crash a member, and damage its disks before it starts again. Some wait until it is idle,
 // and cut its power too.
-func damages(r *Injector, f *strike) bool {
-	h := &Harm{Kind: HarmKind(f.oneOf("kind", 8, 3, 3, 3, 3, 2, 1, 2, 2, 1)),
-		Chance: f.course("harm")}
-	lull, power := f.yes("lull", 600), f.yes("power", 600)
-	wait := RestAfter(r.Cluster) + f.time("longer", 0, 2*sec)
-	s := f.damageVictim()
+func injectDamageAtRest(in *Injector, f *injection) bool {
+	h := &Harm{Kind: HarmKind(f.weighted("kind", 8, 3, 3, 3, 3, 2, 1, 2, 2, 1)),
+		Chance: f.forkRNG("harm")}
+	waitForIdle, powerLoss := f.boolean("lull", 600), f.boolean("power", 600)
+	wait := RestAfter(in.Cluster) + f.timeBetween("longer", 0, 2*sec)
+	s := f.pickDamageTarget()
 	if s == nil {
 		return true
 	}
-	h.older = s.Host.Disk("wal").Image()
-	if !lull {
+	h.olderWAL = s.Host.Disk("wal").Image()
+	if !waitForIdle {
 		wait = 0
 	}
-	r.clients.QuietUntil = max(r.clients.QuietUntil, r.Now()+int64(wait))
-	r.Effects.After(wait-ms, func() {
+	in.clients.QuietUntil = max(in.clients.QuietUntil, in.Now()+int64(wait))
+	in.Effects.After(wait-ms, func() {
 		if s.Process != nil && !s.Host.Paused() && damage.Corrupt(s) && !check.Defective(s) {
-			Damage(s, h, power)
+			Damage(s, h, powerLoss)
 		}
 	})
 	return true
@@ -78,49 +78,49 @@ func damages(r *Injector, f *strike) bool {
 
 // Damage restarts a member, and inflicts h meanwhile. It cuts the power only of an idle member, as
 // damage to a recent write would look like a torn write (see package wal).
-func Damage(s *cluster.Seat, h *Harm, power bool) {
-	h.power = power && min(s.Host.Calm(), s.Host.Disk("wal").SinceSync()) > RestAfter(s.Cluster)
+func Damage(s *cluster.Seat, h *Harm, powerLoss bool) {
+	h.powerLoss = powerLoss && min(s.Host.Calm(), s.Host.Disk("wal").SinceSync()) > RestAfter(s.Cluster)
 	h.Owed = LogSummary(s, s.Host.Disk("wal").Durable())
 	DisksOf(s).Harm = h
-	crash(s, h.power, ", and "+harmTexts[h.Kind])
+	crash(s, h.powerLoss, ", and "+harmTexts[h.Kind])
 }
 
 // RestAfter is the time without a write after which a member must be at rest, with all that protects its log durable: half a second and two ticks by a slow
 // clock, and three pieces of work that each wait for the disk.
-func RestAfter(r *cluster.Cluster) time.Duration {
-	return (500*time.Millisecond+2*r.Setup.Node.TickInterval)*11/10 + 3*11*r.Setup.DiskMost
+func RestAfter(c *cluster.Cluster) time.Duration {
+	return (500*time.Millisecond+2*c.Setup.Node.TickInterval)*11/10 + 3*11*c.Setup.DiskMost
 }
 
-// inflict damages the seat's disks as planned, just before its member starts. It says whether there was something to damage.
-func inflict(s *cluster.Seat, h *Harm) bool {
-	log, beside, chance := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
+// applyHarm damages the seat's disks as planned, just before its member starts. It says whether there was something to damage.
+func applyHarm(s *cluster.Seat, h *Harm) bool {
+	walDisk, snapDisk, rng := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
 	switch h.Kind {
 	case LogGone:
-		return log.Clear()
+		return walDisk.Clear()
 	case LogOlder:
-		if h.older == nil {
-			return log.Clear()
+		if h.olderWAL == nil {
+			return walDisk.Clear()
 		}
-		log.Restore(h.older)
+		walDisk.Restore(h.olderWAL)
 		return true
-	case logOthers:
-		other := s.Cluster.Seats[chance.Intn(len(s.Cluster.Seats))].Host.Disk("wal").Image()
-		log.Restore(other)
+	case foreignLog:
+		other := s.Cluster.Seats[rng.Intn(len(s.Cluster.Seats))].Host.Disk("wal").Image()
+		walDisk.Restore(other)
 		return true
 	case BesideGone:
-		return beside.Clear()
+		return snapDisk.Clear()
 	case FlipBeside:
-		p, ok := pickSnapshotPlace(s, chance)
-		return ok && beside.Rot(p.file, p.off, 1<<chance.Intn(8))
+		p, ok := pickSnapshotOffset(s, rng)
+		return ok && snapDisk.Rot(p.file, p.off, 1<<rng.Intn(8))
 	}
-	return h.DamageLog(log)
+	return h.DamageLog(walDisk)
 }
 
 // DamageLog damages a place in the log that holds a record.
 func (h *Harm) DamageLog(log *world.Disk) bool {
 	records := walRecords(log)
-	last := slices.DeleteFunc(slices.Clone(records), func(r wal.Record) bool {
-		return h.Owed == nil || r.Batch != h.Owed.batch || r.Kind == "header"
+	last := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {
+		return h.Owed == nil || record.Batch != h.Owed.batch || record.Kind == "header"
 	})
 	if len(records) == 0 {
 		return false
@@ -128,13 +128,13 @@ func (h *Harm) DamageLog(log *world.Disk) bool {
 	if h.Kind == FlipLast && len(last) > 0 || h.Chance.Permille(300) && len(last) > 0 {
 		records = last
 	}
-	r := records[h.Chance.Intn(len(records))]
-	at := r.Offset + h.Chance.Between(0, r.Bytes-1)
+	record := records[h.Chance.Intn(len(records))]
+	at := record.Offset + h.Chance.Between(0, record.Bytes-1)
 	switch h.Kind {
 	case CutShort:
-		return log.Truncate(r.File, at)
+		return log.Truncate(record.File, at)
 	case Zeroed:
-		return log.Overwrite(r.File, at, make([]byte, 1<<20))
+		return log.Overwrite(record.File, at, make([]byte, 1<<20))
 	case Garbled:
 		garbage := make([]byte, h.Chance.Between(1, 4<<10))
 		if h.Chance.Permille(500) {
@@ -143,18 +143,18 @@ func (h *Harm) DamageLog(log *world.Disk) bool {
 		for i := range garbage {
 			garbage[i] = byte(h.Chance.Intn(256))
 		}
-		return log.Overwrite(r.File, at, garbage)
+		return log.Overwrite(record.File, at, garbage)
 	}
-	return log.Corrupt(r.File, at, 1<<h.Chance.Intn(8))
+	return log.Corrupt(record.File, at, 1<<h.Chance.Intn(8))
 }
 
 // DamageFatally damages the disks of a stopped member so that it cannot start. If the first damage
 // hits nothing that a start needs, the WAL is deleted too. Seeds never call undo.
-func DamageFatally(s *cluster.Seat, chance *prng.Source) (undo func(), damaged bool) {
+func DamageFatally(s *cluster.Seat, rng *prng.Source) (undo func(), damaged bool) {
 	kinds := []HarmKind{FlipAny, CutShort, Zeroed, Garbled, LogGone}
-	h := &Harm{Kind: kinds[chance.Intn(len(kinds))], Chance: chance}
+	h := &Harm{Kind: kinds[rng.Intn(len(kinds))], Chance: rng}
 	restore := s.Host.Save()
-	inflict(s, h)
+	applyHarm(s, h)
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
 	if held, err := offline.Read(s.Config(), disks, false); err == nil {
 		held.Close()

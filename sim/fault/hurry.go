@@ -16,53 +16,53 @@ import (
 // An operator in a hurry stops a member, moves or removes some of its files, or gives it other
 // flags. Then he does what its messages say (advice.go). Nothing may be lost by that.
 
-// mess is what he has done to a member that has not started since.
-type mess struct {
-	what     string
-	log      string // the --wal-dir to which he has moved the log; empty: he has not
-	refusals int
+// mistake is what he has done to a member that has not started since.
+type mistake struct {
+	description string
+	movedWALDir string // the --wal-dir to which he has moved the log; empty: he has not
+	refusals    int
 	// lose, unless nil, lets him do what loses data, and is told the last revision that is left.
-	lose func(revision int64)
+	onLoss func(revision int64)
 }
 
-// hastes are what he does. They say whether there was anything to do.
-var hastes = []struct {
-	what string
-	do   func(r *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool
+// mistakeKinds are what he does. They say whether there was anything to do.
+var mistakeKinds = []struct {
+	description string
+	apply       func(in *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool
 }{
-	{"is restarted with the wrong --wal-dir", mistakeLog},
-	{"has its WAL moved", moveLog},
-	{"has only member/ moved elsewhere", moveMember},
-	{"has its data directory removed", removeData},
-	{"has metadata files deleted or truncated", spoilNotes},
-	{"has etcd started on its data directory", tryEtcd},
+	{"is restarted with the wrong --wal-dir", setWrongWALDir},
+	{"has its WAL moved", moveWAL},
+	{"has only member/ moved elsewhere", moveMemberDir},
+	{"has its data directory removed", removeDataDir},
+	{"has metadata files deleted or truncated", damageMetadataFiles},
+	{"has etcd started on its data directory", startStockEtcd},
 	{"has --repair-from-peers toggled", toggleRepair},
 }
 
-// newHurries gives some members a directory for their log.
-func newHurries(r *Injector) actions {
-	apart := func(s *cluster.Seat) {
-		if s.Starts == 0 && DisksOf(s).operator.Permille(400) {
+// newOperatorErrors gives some members a directory for their log.
+func newOperatorErrors(in *Injector) actions {
+	maybeSeparateWAL := func(s *cluster.Seat) {
+		if s.Starts == 0 && DisksOf(s).operatorRNG.Permille(400) {
 			s.Flags.WALDir = filepath.FromSlash("/log")
 		}
 	}
-	for _, s := range r.Seats {
-		apart(s)
+	for _, s := range in.Seats {
+		maybeSeparateWAL(s)
 	}
-	r.On.Seated.Add(apart)
-	return standing(r, hurries)
+	in.On.Seated.Add(maybeSeparateWAL)
+	return persistent(in, injectOperatorError)
 }
 
-func hurries(r *Injector, f *strike) bool {
-	s, haste := f.victim("who"), hastes[f.below("what", len(hastes))]
-	power, chance := f.yes("power", 300), f.course("hurry")
-	if s == nil || !sound(s) {
+func injectOperatorError(in *Injector, f *injection) bool {
+	s, k := f.runningMember("who"), mistakeKinds[f.intn("what", len(mistakeKinds))]
+	powerLoss, rng := f.boolean("power", 300), f.forkRNG("hurry")
+	if s == nil || !isHealthy(s) {
 		return false
 	}
-	s.Crash(power)
-	if m := (&mess{what: haste.what}); haste.do(r, s, m, chance) {
-		r.Story.Highlight("operator error: %s %s", s.Name, haste.what)
-		DisksOf(s).mess = m
+	s.Crash(powerLoss)
+	if m := (&mistake{description: k.description}); k.apply(in, s, m, rng) {
+		in.Story.Highlight("operator error: %s %s", s.Name, k.description)
+		DisksOf(s).mistake = m
 	}
 	s.StartSoon()
 	return true
@@ -81,7 +81,7 @@ func LogDir(s *cluster.Seat) string {
 
 func memberDir(s *cluster.Seat) string { return filepath.Join(s.Flags.DataDir, datadir.MemberName) }
 
-func mistakeLog(_ *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
+func setWrongWALDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
 	if s.Flags.WALDir != "" {
 		s.Flags.WALDir = ""
 	} else {
@@ -91,50 +91,50 @@ func mistakeLog(_ *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
 	return true
 }
 
-func moveLog(_ *Injector, s *cluster.Seat, m *mess, chance *prng.Source) bool {
-	m.log, s.Flags.RepairFromPeers = freshPath(s, "moved"), false
-	to := m.log
-	if chance.Permille(500) {
+func moveWAL(_ *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool {
+	m.movedWALDir, s.Flags.RepairFromPeers = freshPath(s, "moved"), false
+	to := m.movedWALDir
+	if rng.Permille(500) {
 		to = filepath.Join(to, datadir.LogName)
 	}
 	return s.Host.Tree().Move(LogDir(s), to) == nil
 }
 
-// moveMember takes member/ for all of the data, as many scripts do.
-func moveMember(_ *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
+// moveMemberDir takes member/ for all of the data, as many scripts do.
+func moveMemberDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
 	from := memberDir(s)
 	s.Flags.DataDir = freshPath(s, "volume")
 	return s.Host.Tree().Move(from, memberDir(s)) == nil
 }
 
-// removeData deletes the data directory, or only member/. A separate WAL directory survives, and
+// removeDataDir deletes the data directory, or only member/. A separate WAL directory survives, and
 // may have all that the member needs.
-func removeData(r *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool {
-	if !r.ledger.MayWipe(s) {
+func removeDataDir(in *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) bool {
+	if !in.ledger.MayWipe(s) {
 		return false
 	}
 	if s.Flags.WALDir == "" {
-		r.recordWipe(s, s.Host.Save())
+		in.recordWipe(s, s.Host.Save())
 	} else {
 		damage.RecordCorruption(s)
 		s.MayBeDamaged = true
 		s.Flags.ForceNewCluster = false // the record of its use is lost, and the WAL is not
 	}
-	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[chance.Intn(2)]) == nil
+	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[rng.Intn(2)]) == nil
 }
 
-// spoilNotes spoils the short texts of a data directory that can be done without.
-func spoilNotes(_ *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool {
-	tree, cut := s.Host.Tree(), chance.Permille(500)
+// damageMetadataFiles spoils the short texts of a data directory that can be done without.
+func damageMetadataFiles(_ *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) bool {
+	tree, truncate := s.Host.Tree(), rng.Permille(500)
 	for _, path := range []string{
 		filepath.Join(memberDir(s), datadir.FormatName),
 		filepath.Join(memberDir(s), boot.IdentityName),
 		filepath.Join(s.Flags.DataDir, datadir.FormatName),
 	} {
 		switch text, err := tree.Read(path); {
-		case err != nil || chance.Permille(500):
-		case cut:
-			_ = tree.Write(path, text[:chance.Intn(len(text)+1)]) // it is there
+		case err != nil || rng.Permille(500):
+		case truncate:
+			_ = tree.Write(path, text[:rng.Intn(len(text)+1)]) // it is there
 		default:
 			_ = tree.Remove(path)
 		}
@@ -142,17 +142,17 @@ func spoilNotes(_ *Injector, s *cluster.Seat, _ *mess, chance *prng.Source) bool
 	return true
 }
 
-func tryEtcd(r *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
+func startStockEtcd(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
 	if served, err := stock.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served ||
 		err != nil {
-		r.Failf("stock etcd does nothing to the data of detcd",
+		in.Failf("stock etcd does nothing to the data of detcd",
 			"it serves clients of %s: %v, error %v", s.Name, served, err)
 	}
 	return true
 }
 
 // toggleRepair gives a flag that has nothing to do, until the member's data is lost.
-func toggleRepair(r *Injector, s *cluster.Seat, _ *mess, _ *prng.Source) bool {
-	s.Flags.RepairFromPeers = !s.Flags.RepairFromPeers && r.MembersChange()
-	return r.MembersChange()
+func toggleRepair(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
+	s.Flags.RepairFromPeers = !s.Flags.RepairFromPeers && in.MembersChange()
+	return in.MembersChange()
 }

@@ -14,63 +14,63 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-type upheaval struct {
+type leaderChurn struct {
 	*Injector
 	session *client.Session // asks for leases in upheavals
 }
 
-func newUpheavals(r *Injector) actions {
-	if deposes(r) {
+func newLeaderChurn(in *Injector) actions {
+	if hasOnlyLeaderChanges(in) {
 		return actions{}
 	}
-	u := &upheaval{r, r.clients.AddSession("upheaval", client.SessionIDs+500)}
-	return actions{strike: u.upheavals}
+	u := &leaderChurn{in, in.clients.AddSession("upheaval", client.SessionIDs+500)}
+	return actions{inject: u.inject}
 }
 
-// upheavals have leaders succeed each other quickly, and clients ask about leases all that time: each session that keeps a lease renews it again and again, a lease is
+// inject have leaders succeed each other quickly, and clients ask about leases all that time: each session that keeps a lease renews it again and again, a lease is
 // ended and granted anew, and the history is compacted. So such requests come right before, while and right after a member is elected.
-func (r *upheaval) upheavals(f *strike) bool {
-	election, at := r.Setup.ElectionTimeout(), time.Duration(0)
-	for range 1 + f.below("more", 3) {
-		r.Effects.After(at, func() { r.overthrow(f, election) })
+func (u *leaderChurn) inject(f *injection) bool {
+	election, at := u.Setup.ElectionTimeout(), time.Duration(0)
+	for range 1 + f.intn("more", 3) {
+		u.Effects.After(at, func() { u.disableLeader(f, election) })
 		for range 5 {
-			r.Effects.After(at+f.rest().Duration(0, 3*election), func() { r.clamour(f) })
+			u.Effects.After(at+f.unnamedRNG().Duration(0, 3*election), func() { u.sendLeaseRequests(f) })
 		}
-		at += f.rest().Duration(election, 4*election)
+		at += f.unnamedRNG().Duration(election, 4*election)
 	}
 	return true
 }
 
-// overthrow takes the leader away until there is time for an election.
-func (r *upheaval) overthrow(f *strike, election time.Duration) {
-	l := r.Leader()
+// disableLeader takes the leader away until there is time for an election.
+func (u *leaderChurn) disableLeader(f *injection, election time.Duration) {
+	l := u.Leader()
 	if l == nil || l.Host.Paused() {
 		return
 	}
-	r.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
-	if f.rest().Permille(300) {
-		l.Restart(f.rest().Permille(300))
+	u.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
+	if f.unnamedRNG().Permille(300) {
+		l.Restart(f.unnamedRNG().Permille(300))
 		return
 	}
-	r.Effects.Pause(l.Host).For(f.rest().Duration(election, 3*election))
+	u.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(election, 3*election))
 }
 
-// clamour has many clients ask about their leases at once.
-func (r *upheaval) clamour(f *strike) {
-	own := r.session
-	for _, s := range r.clients.Sessions {
-		if s.Keeping && f.rest().Permille(700) {
+// sendLeaseRequests has many clients ask about their leases at once.
+func (u *leaderChurn) sendLeaseRequests(f *injection) {
+	own := u.session
+	for _, s := range u.clients.Sessions {
+		if s.Keeping && f.unnamedRNG().Permille(700) {
 			s.RenewOnce(s.Lease, func(*leases.Answer) {})
 		}
 	}
 	switch {
-	case own.Client.Op >= 0 || r.clients.HistoryFull():
-	case f.rest().Permille(200):
-		own.Ask("", &pb.CompactionRequest{Revision: max(1, own.Seen-f.rest().Between(0, 5))}, func(int, bool) {})
-	case own.Keeping && f.rest().Permille(600):
+	case own.Client.Op >= 0 || u.clients.HistoryFull():
+	case f.unnamedRNG().Permille(200):
+		own.Ask("", &pb.CompactionRequest{Revision: max(1, own.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
+	case own.Keeping && f.unnamedRNG().Permille(600):
 		own.Revoke(func() {})
 	default:
-		own.Grant(&pb.LeaseGrantRequest{ID: 78, TTL: f.rest().Between(1, 10)}, func(bool) {})
+		own.Grant(&pb.LeaseGrantRequest{ID: 78, TTL: f.unnamedRNG().Between(1, 10)}, func(bool) {})
 	}
 }
 
@@ -81,77 +81,77 @@ type secondFailure struct {
 	session *client.Session // has a lease that lives for long
 }
 
-func newSecondFailures(r *Injector) actions {
-	if deposes(r) {
+func newSecondFailures(in *Injector) actions {
+	if hasOnlyLeaderChanges(in) {
 		return actions{}
 	}
-	s := &secondFailure{r, r.clients.AddSession("second failures", client.SessionIDs+700)}
-	return actions{strike: s.failsTwice, begin: func(*active) { s.grantForLong() }}
+	s := &secondFailure{in, in.clients.AddSession("second failures", client.SessionIDs+700)}
+	return actions{inject: s.inject, begin: func(*activeKind) { s.grantLongLease() }}
 }
 
-// failsTwice has a leader fail, and its successor as well, as soon as clients have noticed that there is
+// inject has a leader fail, and its successor as well, as soon as clients have noticed that there is
 // one. What the second one has said counts all the same, though it had no time for anything else. So a
 // lease is renewed in that time, and then no more.
-func (r *secondFailure) failsTwice(f *strike) bool {
-	l, power := r.Leader(), f.yes("power", 300)
+func (sf *secondFailure) inject(f *injection) bool {
+	l, powerLoss := sf.Leader(), f.boolean("power", 300)
 	if l == nil || l.Host.Paused() {
 		return false
 	}
-	r.Story.Highlight("leader %s fails, and so will its successor", l.Name)
-	l.Crash(power)
-	chance := f.course("second failure")
-	l.StartAfter(chance.Duration(50*ms, sec))
-	r.awaitSuccessor(chance, l, r.World.Now()+6*r.Setup.ElectionTimeout())
+	sf.Story.Highlight("leader %s fails, and so will its successor", l.Name)
+	l.Crash(powerLoss)
+	rng := f.forkRNG("second failure")
+	l.StartAfter(rng.Duration(50*ms, sec))
+	sf.failSuccessor(rng, l, sf.World.Now()+6*sf.Setup.ElectionTimeout())
 	return true
 }
 
-func (r *secondFailure) grantForLong() {
-	s := r.session
-	r.World.After(s.Chance.Duration(0, time.Second), world.Client, func() {
-		if r.clients.Ended() || r.clients.HistoryFull() || s.Client.Op >= 0 {
+func (sf *secondFailure) grantLongLease() {
+	s := sf.session
+	sf.World.After(s.Chance.Duration(0, time.Second), world.Client, func() {
+		if sf.clients.Ended() || sf.clients.HistoryFull() || s.Client.Op >= 0 {
 			return
 		}
 		s.Move()
 		s.Grant(&pb.LeaseGrantRequest{TTL: s.Chance.Between(20, 40)}, func(ok bool) {
 			if s.Abandon(); !ok {
-				r.grantForLong()
+				sf.grantLongLease()
 			}
 		})
 	})
 }
 
-// awaitSuccessor looks for another leader than that one, and has it fail.
-func (r *secondFailure) awaitSuccessor(chance *prng.Source, former *cluster.Seat, until time.Duration) {
-	r.Effects.After(5*time.Millisecond, func() {
-		l, s := r.Leader(), r.session
+// failSuccessor looks for another leader than that one, and has it fail.
+func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, until time.Duration) {
+	sf.Effects.After(5*time.Millisecond, func() {
+		l, s := sf.Leader(), sf.session
 		switch {
-		case r.World.Now() > until:
+		case sf.World.Now() > until:
 			return
 		case l == nil || l == former || l.Host.Paused():
-			r.awaitSuccessor(chance, former, until)
+			sf.failSuccessor(rng, former, until)
 			return
 		}
 		fail := func(wait time.Duration) {
-			if !r.Healed { // the renewal may be answered after the faults
-				r.Effects.After(wait, func() { crash(l, false, ", like the leader before it") })
+			if !sf.Healed { // the renewal may be answered after the faults
+				sf.Effects.After(wait, func() { crash(l, false, ", like the leader before it") })
 			}
 		}
 		if s.Lease == nil || s.Lease.Grant.Until == leases.Forever || s.Client.Op >= 0 {
-			fail(chance.Duration(0, 100*time.Millisecond))
+			fail(rng.Duration(0, 100*time.Millisecond))
 			return
 		}
 		s.Calls.At = l
-		if chance.Permille(500) { // the answer may be the last that it says
-			fail(chance.Duration(0, 40*time.Millisecond))
+		if rng.Permille(500) { // the answer may be the last that it says
+			fail(rng.Duration(0, 40*time.Millisecond))
 		}
-		s.RenewOnce(s.Lease, func(act *leases.Answer) {
-			switch act.Outcome {
+		s.RenewOnce(s.Lease, func(answer *leases.Answer) {
+			switch answer.Outcome {
 			case linearizability.Answered:
 				markFailedTwice.Hit()
 			case linearizability.Refused:
-				r.grantForLong()
+				sf.grantLongLease()
 			}
-			fail(chance.Duration(0, 300*time.Millisecond))
+			fail(rng.Duration(0, 300*time.Millisecond))
 		})
 	})
 }

@@ -9,74 +9,74 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-const promiseShort = "a member knows whether it is short of space"
+const invariantLowSpace = "a member knows whether it is short of space"
 
 // memoryLimits have members measure their room, as in production, and give one of them far too little
 // memory for a while. It raises the alarm for space then, and ends it when there is room again.
 type memoryLimits struct {
 	*Injector
-	low   *cluster.Seat // nil: all have enough
-	tight bool          // the next snapshot that any member is sent does not fit beside its state
+	limited        *cluster.Seat // nil: all have enough
+	rejectSnapshot bool          // the next snapshot that any member is sent does not fit beside its state
 }
 
-// wasScarce says that a member has had a reason to be short in this life.
-type wasScarce bool
+// wasLimited says that a member has had a reason to be short in this life.
+type wasLimited bool
 
-func newMemoryLimits(r *Injector) actions {
-	if r.Setup.Node.AlarmQuota == 0 {
+func newMemoryLimits(in *Injector) actions {
+	if in.Setup.Node.AlarmQuota == 0 {
 		return actions{} // no alarm ends by itself
 	}
-	m := &memoryLimits{Injector: r}
-	r.On.Wiring.Add(m.wire)
-	r.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		scarce := cluster.Local[wasScarce](p)
-		if m.low == p.Seat || p.Seat.Host.Disk("snap").Bounded() {
-			*scarce = true
+	m := &memoryLimits{Injector: in}
+	in.On.Wiring.Add(m.wire)
+	in.On.TurnEnded.Add(func(p *cluster.Process) bool {
+		limited := cluster.Local[wasLimited](p)
+		if m.limited == p.Seat || p.Seat.Host.Disk("snap").Bounded() {
+			*limited = true
 		}
-		if !bool(*scarce) && p.Member.Status().Short {
-			r.Failf(promiseShort, "%s says that it is, and has had room all its life", p.Seat.Name)
+		if !bool(*limited) && p.Member.Status().Short {
+			in.Failf(invariantLowSpace, "%s says that it is, and has had room all its life", p.Seat.Name)
 		}
 		return false
 	})
-	return actions{strike: m.strike, standing: true}
+	return actions{inject: m.inject, alwaysInPlan: true}
 }
 
 func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 	lane := p.Seat.Host.LaneApart("space", m.Setup.DiskLeast, m.Setup.DiskMost)
 	ports.Space = &node.SpacePorts{Lane: lane, MemoryLimit: func() space.Limit {
-		if m.low == p.Seat {
+		if m.limited == p.Seat {
 			return space.Limit{Bytes: 128} // less than one key takes
 		}
 		return space.Limit{Bytes: space.Unbounded}
 	}}
 	ports.BothFit = func(int64) error {
-		if m.tight && !m.Healed {
-			m.tight = false
+		if m.rejectSnapshot && !m.Healed {
+			m.rejectSnapshot = false
 			return errors.New("the limit is too low")
 		}
 		return nil
 	}
 }
 
-func (m *memoryLimits) strike(f *strike) bool {
-	s, d := f.victim("who"), f.duration()
-	if s == nil || m.low != nil {
+func (m *memoryLimits) inject(f *injection) bool {
+	s, d := f.runningMember("who"), f.duration()
+	if s == nil || m.limited != nil {
 		return false
 	}
 	m.Story.Highlight("%s is over its memory limit for %v", s.Name, d)
 	p := s.Process
-	m.tight = true
+	m.rejectSnapshot = true
 	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
-	m.low, joined = s, joined && hasKeys(p)                            // an empty store fits into any limit
+	m.limited, joined = s, joined && hasKeys(p)                        // an empty store fits into any limit
 	m.Effects.Global("memory limit", func(on bool) {
 		if !on {
-			m.low = nil
+			m.limited = nil
 		}
 	}).For(d)
 	m.Effects.After(d, func() {
 		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
 		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
-			m.Failf(promiseShort, "%s has had too little memory for %v, and does not say so", s.Name, d)
+			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not say so", s.Name, d)
 		}
 	})
 	return true
@@ -88,9 +88,9 @@ func hasKeys(p *cluster.Process) bool {
 	return v.Keys() > 0
 }
 
-// shortages shrink the memory budget of all members for a while, so that more calls wait.
-func shortages(r *Injector, f *strike) bool {
-	r.Story.Highlight("all members are short of memory")
-	r.Effects.Global("shortage", func(on bool) { r.clients.MemoryShort = on }).For(f.duration())
+// injectMemoryShortage shrink the memory budget of all members for a while, so that more calls wait.
+func injectMemoryShortage(in *Injector, f *injection) bool {
+	in.Story.Highlight("all members are short of memory")
+	in.Effects.Global("shortage", func(on bool) { in.clients.MemoryShort = on }).For(f.duration())
 	return true
 }

@@ -16,65 +16,65 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// midChange is a leader that dies within a change of the members. Its last messages reach some and
+// midChangeCrash is a leader that dies within a change of the members. Its last messages reach some and
 // not others. So those who know that the change is committed need not be those with the longest log.
-type midChange struct {
-	run    *Injector
-	chance *prng.Source
-	// dead is called when the leader is.
-	dead func(*cluster.Seat)
+type midChangeCrash struct {
+	injector *Injector
+	rng      *prng.Source
+	// onCrash is called when the leader is.
+	onCrash func(*cluster.Seat)
 
 	// From the moment at which a leader sends a change:
-	leader *cluster.Process
-	index  uint64
-	fates  map[port.MemberID]fate // looked up, never ranged over
+	leader  *cluster.Process
+	index   uint64
+	filters map[port.MemberID]dropFilter // looked up, never ranged over
 }
 
-// fate is what a member is not told: that the change is committed, and the entries behind it.
-type fate struct{ ignorant, short bool }
+// dropFilter is what a member is not told: that the change is committed, and the entries behind it.
+type dropFilter struct{ dropCommit, dropLaterEntries bool }
 
-// newMidChanges has the leader die that sends the next change. It stays down for long.
-func newMidChanges(r *Injector) actions {
-	if !r.MembersChange() {
+// newMidChangeCrashes has the leader die that sends the next change. It stays down for long.
+func newMidChangeCrashes(in *Injector) actions {
+	if !in.MembersChange() {
 		return actions{}
 	}
-	return actions{strike: func(f *strike) bool {
-		chance, d := f.course("death within a change"), f.duration()
-		if r.AwaitsChange() {
+	return actions{inject: func(f *injection) bool {
+		rng, d := f.forkRNG("death within a change"), f.duration()
+		if in.AwaitsChange() {
 			return false
 		}
-		r.KillWithinChange(chance, func(s *cluster.Seat) { s.StartAfter(d) })
+		in.KillWithinChange(rng, func(s *cluster.Seat) { s.StartAfter(d) })
 		return true
 	}}
 }
 
 // KillWithinChange has the leader die that sends the next change. Then dead is called.
-func (r *Injector) KillWithinChange(chance *prng.Source, dead func(*cluster.Seat)) {
-	r.midChange = &midChange{run: r, chance: chance, dead: dead}
+func (in *Injector) KillWithinChange(rng *prng.Source, onCrash func(*cluster.Seat)) {
+	in.midChange = &midChangeCrash{injector: in, rng: rng, onCrash: onCrash}
 }
 
 // AwaitsChange says whether that has yet to happen.
-func (r *Injector) AwaitsChange() bool { return r.midChange != nil }
+func (in *Injector) AwaitsChange() bool { return in.midChange != nil }
 
 // EndMidChange calls it off.
-func (r *Injector) EndMidChange() { r.midChange = nil }
+func (in *Injector) EndMidChange() { in.midChange = nil }
 
-// loses looks at a message that is about to leave, and says whether it is lost.
-func (m *midChange) loses(sent cluster.Message) bool {
+// shouldDrop looks at a message that is about to leave, and says whether it is lost.
+func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
 	from, to, payload := sent.From.Seat, sent.To, sent.Payload
 	if m == nil || m.leader != nil && m.leader != from.Process {
 		return false
 	}
 	msg := check.RaftOf(payload, raftpb.MsgApp, raftpb.MsgHeartbeat)
-	if msg == nil || m.leader == nil && !m.begin(from, msg) {
+	if msg == nil || m.leader == nil && !m.maybeBegin(from, msg) {
 		return false
 	}
 	beyond := msg.GetIndex()+uint64(len(msg.GetEntries())) > m.index
-	return m.fates[to].short && beyond || m.fates[to].ignorant && msg.GetCommit() >= m.index
+	return m.filters[to].dropLaterEntries && beyond || m.filters[to].dropCommit && msg.GetCommit() >= m.index
 }
 
-// begin says whether a message has a change that is not committed, and draws what follows.
-func (m *midChange) begin(from *cluster.Seat, msg *raftpb.Message) bool {
+// maybeBegin says whether a message has a change that is not committed, and draws what follows.
+func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) bool {
 	at := slices.IndexFunc(msg.GetEntries(), func(e *raftpb.Entry) bool {
 		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() > msg.GetCommit()
 	})
@@ -82,34 +82,34 @@ func (m *midChange) begin(from *cluster.Seat, msg *raftpb.Message) bool {
 	if at < 0 || proto.Unmarshal(msg.GetEntries()[at].GetData(), &change) != nil {
 		return false
 	}
-	r, leader := m.run, from.Process
-	m.leader, m.index, m.fates = leader, msg.GetEntries()[at].GetIndex(), map[port.MemberID]fate{}
-	draw := func() fate { return fate{m.chance.Permille(500), m.chance.Permille(500)} }
+	in, leader := m.injector, from.Process
+	m.leader, m.index, m.filters = leader, msg.GetEntries()[at].GetIndex(), map[port.MemberID]dropFilter{}
+	draw := func() dropFilter { return dropFilter{m.rng.Permille(500), m.rng.Permille(500)} }
 	subject := draw() // that of the member whom the change is about; the others mostly have the opposite
-	for _, s := range r.Seats {
-		one := subject
+	for _, s := range in.Seats {
+		filter := subject
 		if uint64(s.Peer.ID) != change.GetNodeId() {
-			if one = (fate{!subject.ignorant, !subject.short}); m.chance.Permille(300) {
-				one = draw()
+			if filter = (dropFilter{!subject.dropCommit, !subject.dropLaterEntries}); m.rng.Permille(300) {
+				filter = draw()
 			}
 		}
-		m.fates[s.Peer.ID] = one
-		r.Story.Say("%s will hear from %s that entry %d is committed: %v; of later entries: %v", s.Name, from.Name, m.index, !one.ignorant, !one.short)
+		m.filters[s.Peer.ID] = filter
+		in.Story.Say("%s will hear from %s that entry %d is committed: %v; of later entries: %v", s.Name, from.Name, m.index, !filter.dropCommit, !filter.dropLaterEntries)
 	}
 	from.Host.Do(0, world.Fault, func() { // an entry behind the change, which changes nothing
-		nothing := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
-		statemachine.Itself.Sign(nothing)
-		leader.Member.Propose(node.Rank{}, nothing, func(node.Applied, error) {})
+		noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
+		statemachine.Itself.Sign(noop)
+		leader.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})
 	})
-	r.After(m.chance.Duration(0, 5*r.Setup.Node.TickInterval), func() {
-		if r.midChange != m {
+	in.After(m.rng.Duration(0, 5*in.Setup.Node.TickInterval), func() {
+		if in.midChange != m {
 			return
 		}
-		if r.midChange = nil; from.Process == leader {
-			r.Story.Highlight("leader %s crashes during a membership change", from.Name)
-			r.Counts.MidChanges++
-			from.Crash(m.chance.Permille(500))
-			m.dead(from)
+		if in.midChange = nil; from.Process == leader {
+			in.Story.Highlight("leader %s crashes during a membership change", from.Name)
+			in.Counts.MidChanges++
+			from.Crash(m.rng.Permille(500))
+			m.onCrash(from)
 		}
 	})
 	return true

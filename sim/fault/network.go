@@ -9,59 +9,59 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// cut is a direction between two members that is cut.
-type cut struct{ from, to *cluster.Seat }
+// cutLink is a direction between two members that is cut.
+type cutLink struct{ from, to *cluster.Seat }
 
-func (c cut) String() string { return c.from.Name + ">" + c.to.Name }
+func (c cutLink) String() string { return c.from.Name + ">" + c.to.Name }
 
-// partitions cuts links between members: one member off, a minority from the rest, or single directions.
-func partitions(r *Injector, f *strike) bool {
-	if len(r.Seats) < 2 {
+// injectPartition cuts links between members: one member off, a minority from the rest, or single directions.
+func injectPartition(in *Injector, f *injection) bool {
+	if len(in.Seats) < 2 {
 		return false
 	}
-	var cuts []cut
+	var cuts []cutLink
 	var side []bool
-	oneWay, reversed, scattered := f.yes("one-way", 300), f.yes("reversed", 500), f.yes("scattered", 200)
-	lone := f.yes("lone", 500)
-	victim := f.victim(nameIf(lone, "who"))
+	oneWay, reversed, scattered := f.boolean("one-way", 300), f.boolean("reversed", 500), f.boolean("scattered", 200)
+	single := f.boolean("lone", 500)
+	victim := f.runningMember(nameIf(single, "who"))
 	d := f.duration()
-	for _, s := range r.Seats {
-		draw := f.yes(nameIf(!lone && !scattered, "side."+s.Name), 500)
-		side = append(side, lone && s == victim || !lone && draw)
+	for _, s := range in.Seats {
+		draw := f.boolean(nameIf(!single && !scattered, "side."+s.Name), 500)
+		side = append(side, single && s == victim || !single && draw)
 	}
-	for i, a := range r.Seats {
-		for j, b := range r.Seats {
-			draw := f.yes(nameIf(scattered && i != j, "cut."+a.Name+"."+b.Name), 300)
+	for i, a := range in.Seats {
+		for j, b := range in.Seats {
+			draw := f.boolean(nameIf(scattered && i != j, "cut."+a.Name+"."+b.Name), 300)
 			split := side[i] && !side[j]
 			if reversed {
 				split = !side[i] && side[j]
 			}
 			if i != j && (scattered && draw || !scattered && (split || !oneWay && side[i] != side[j])) {
-				cuts = append(cuts, cut{a, b})
+				cuts = append(cuts, cutLink{a, b})
 			}
 		}
 	}
 	if len(cuts) == 0 {
 		return false
 	}
-	r.Counts.Partitions++
+	in.Counts.Partitions++
 	for _, c := range cuts {
-		r.Effects.Cut(c.from.Host, c.to.Host).For(d)
+		in.Effects.Cut(c.from.Host, c.to.Host).For(d)
 	}
 	if scattered {
-		r.Story.Highlight("partial partition for %v: %s cannot reach %s (links cut: %d)",
+		in.Story.Highlight("partial partition for %v: %s cannot reach %s (links cut: %d)",
 			d, cuts[0].from.Name, cuts[0].to.Name, len(cuts))
 	} else {
-		r.highlightPartition(side, oneWay, reversed, d)
+		in.highlightPartition(side, oneWay, reversed, d)
 	}
-	r.Story.Say("links are cut for %v: %v", d, cuts)
+	in.Story.Say("links are cut for %v: %v", d, cuts)
 	return true
 }
 
 // highlightPartition names the two sides, without members that have left the cluster.
-func (r *Injector) highlightPartition(side []bool, oneWay, reversed bool, d time.Duration) {
+func (in *Injector) highlightPartition(side []bool, oneWay, reversed bool, d time.Duration) {
 	var from, to []string
-	for i, s := range r.Seats {
+	for i, s := range in.Seats {
 		switch {
 		case s.Gone:
 		case side[i] != reversed:
@@ -77,38 +77,38 @@ func (r *Injector) highlightPartition(side []bool, oneWay, reversed bool, d time
 	if oneWay {
 		format = "one-way partition for %v: %s cannot reach %s"
 	}
-	r.Story.Highlight(format, d, strings.Join(from, " "), strings.Join(to, " "))
+	in.Story.Highlight(format, d, strings.Join(from, " "), strings.Join(to, " "))
 }
 
-func (r *Injector) isolate(s *cluster.Seat, d time.Duration) {
-	r.Story.Highlight("%s is isolated for %v", s.Name, d)
-	r.Counts.Partitions++
-	r.Effects.Isolate(s.Host).For(d)
+func (in *Injector) isolate(s *cluster.Seat, d time.Duration) {
+	in.Story.Highlight("%s is isolated for %v", s.Name, d)
+	in.Counts.Partitions++
+	in.Effects.Isolate(s.Host).For(d)
 }
 
-// eachLink calls hit for all links, or for a share of them.
-func (f *strike) eachLink(all bool, permille int, hit func(from, to *world.Host)) {
-	for _, a := range f.run.Seats {
-		for _, b := range f.run.Seats {
-			if a != b && (all || f.yes("link."+a.Name+"."+b.Name, permille)) {
+// forEachLink calls hit for all links, or for a share of them.
+func (f *injection) forEachLink(all bool, permille int, hit func(from, to *world.Host)) {
+	for _, a := range f.injector.Seats {
+		for _, b := range f.injector.Seats {
+			if a != b && (all || f.boolean("link."+a.Name+"."+b.Name, permille)) {
 				hit(a.Host, b.Host)
 			}
 		}
 	}
 }
 
-// storms gives some links, or all, foul weather: messages lost, repeated, late and out of order.
-func storms(r *Injector, f *strike) bool {
-	foul := world.Weather{Loss: f.below("loss", 400), Repeat: f.below("repeat", 400), Reorder: f.below("reorder", 1000), Tail: f.below("tail", 300),
-		DelayLeast: f.time("delay", 0, 20*time.Millisecond), DelayTail: f.time("late", 0, 5*time.Second), BulkBytesPerSecond: 1 << 20}
-	foul.DelayMost = foul.DelayLeast + f.time("more", 0, 100*time.Millisecond)
+// injectLossyLinks gives some links, or all, foul weather: messages lost, repeated, late and out of order.
+func injectLossyLinks(in *Injector, f *injection) bool {
+	weather := world.Weather{Loss: f.intn("loss", 400), Repeat: f.intn("repeat", 400), Reorder: f.intn("reorder", 1000), Tail: f.intn("tail", 300),
+		DelayLeast: f.timeBetween("delay", 0, 20*time.Millisecond), DelayTail: f.timeBetween("late", 0, 5*time.Second), BulkBytesPerSecond: 1 << 20}
+	weather.DelayMost = weather.DelayLeast + f.timeBetween("more", 0, 100*time.Millisecond)
 	d := f.duration()
-	everywhere := f.yes("everywhere", 500)
-	r.Story.Highlight("%s links drop %d%% and duplicate %d%% of messages for %v",
-		allOrSome(everywhere), foul.Loss/10, foul.Repeat/10, d)
-	r.Story.Say("they reorder %d%%, and delay %d%% by up to %v",
-		foul.Reorder/10, foul.Tail/10, foul.DelayTail)
-	f.eachLink(everywhere, 400, func(a, b *world.Host) { r.Effects.Degrade(a, b, foul).For(d) })
+	everywhere := f.boolean("everywhere", 500)
+	in.Story.Highlight("%s links drop %d%% and duplicate %d%% of messages for %v",
+		allOrSome(everywhere), weather.Loss/10, weather.Repeat/10, d)
+	in.Story.Say("they reorder %d%%, and delay %d%% by up to %v",
+		weather.Reorder/10, weather.Tail/10, weather.DelayTail)
+	f.forEachLink(everywhere, 400, func(a, b *world.Host) { in.Effects.Degrade(a, b, weather).For(d) })
 	return true
 }
 
@@ -119,63 +119,63 @@ func allOrSome(all bool) string {
 	return "some"
 }
 
-// noises have bits flip in messages between members, on some links or on all. What arrives is what was sent, or does not arrive: whatever a member makes of a damaged
+// injectMessageCorruption have bits flip in messages between members, on some links or on all. What arrives is what was sent, or does not arrive: whatever a member makes of a damaged
 // message would break another promise.
-func noises(r *Injector, f *strike) bool {
-	permille, d, everywhere := 1+f.below("more", 100), f.duration(), f.yes("everywhere", 500)
-	r.Story.Highlight("bit flips in %.1f%% of messages on %s links for %v",
+func injectMessageCorruption(in *Injector, f *injection) bool {
+	permille, d, everywhere := 1+f.intn("more", 100), f.duration(), f.boolean("everywhere", 500)
+	in.Story.Highlight("bit flips in %.1f%% of messages on %s links for %v",
 		float64(permille)/10, allOrSome(everywhere), d)
-	f.eachLink(everywhere, 300, func(a, b *world.Host) { r.Effects.Corrupt(a, b, permille).For(d) })
+	f.forEachLink(everywhere, 300, func(a, b *world.Host) { in.Effects.Corrupt(a, b, permille).For(d) })
 	return true
 }
 
-// limps make members slow at one thing only: at the work of one lane, or in the messages of one class, or of all, that one of them sends to another.
-func limps(r *Injector, f *strike) bool {
-	s, to := f.victim("who"), f.anybody("to")
-	disk, lane, percent := f.yes("disk", 500), f.below("lane", len(cluster.Lanes)), int(f.between("percent", 1_000, 200_000))
-	d, late := f.duration(), f.time("late", 20*time.Millisecond, 3*time.Second)
-	one, class := f.yes("one", 700), port.Class(f.below("class", int(port.Bulk)+1))
+// injectGrayFailure make members slow at one thing only: at the work of one lane, or in the messages of one class, or of all, that one of them sends to another.
+func injectGrayFailure(in *Injector, f *injection) bool {
+	s, to := f.runningMember("who"), f.anyMember("to")
+	disk, lane, percent := f.boolean("disk", 500), f.intn("lane", len(cluster.Lanes)), int(f.between("percent", 1_000, 200_000))
+	d, delay := f.duration(), f.timeBetween("late", 20*time.Millisecond, 3*time.Second)
+	oneClass, class := f.boolean("one", 700), port.Class(f.intn("class", int(port.Bulk)+1))
 	if s == nil || !disk && s == to {
 		return false
 	}
 	if disk {
-		r.Story.Highlight("%s's %s I/O is %dx slower for %v",
+		in.Story.Highlight("%s's %s I/O is %dx slower for %v",
 			s.Name, laneName(lane), percent/100, d)
-		r.Effects.SlowLane(s.Host, lane, percent).For(d)
+		in.Effects.SlowLane(s.Host, lane, percent).For(d)
 	} else {
-		r.Story.Highlight("%s messages from %s to %s are delayed by %v for %v",
-			allOrSome(!one), s.Name, to.Name, late, d)
-		if one {
-			r.Story.Say("only messages of class %d are delayed", class)
+		in.Story.Highlight("%s messages from %s to %s are delayed by %v for %v",
+			allOrSome(!oneClass), s.Name, to.Name, delay, d)
+		if oneClass {
+			in.Story.Say("only messages of class %d are delayed", class)
 		}
 		for c := port.Urgent; c <= port.Bulk; c++ {
-			if c == class || !one {
-				r.Effects.Delay(s.Host, to.Host, c, late).For(d)
+			if c == class || !oneClass {
+				in.Effects.Delay(s.Host, to.Host, c, delay).For(d)
 			}
 		}
 	}
 	return true
 }
 
-// troublesBucket has the bucket for backups be away, full or slow, lose answers and deliver late.
-func troublesBucket(r *Injector, f *strike) bool {
-	t := world.BucketTrouble{Away: f.yes("away", 250), Full: f.yes("full", 150)}
-	if f.yes("loses", 500) {
-		t.LostAnswers, t.Late = int(f.between("answers", 200, 1000)), f.time("late", 0, 10*sec)
+// injectBucketFault has the bucket for backups be away, full or slow, lose answers and deliver late.
+func injectBucketFault(in *Injector, f *injection) bool {
+	t := world.BucketTrouble{Away: f.boolean("away", 250), Full: f.boolean("full", 150)}
+	if f.boolean("loses", 500) {
+		t.LostAnswers, t.Late = int(f.between("answers", 200, 1000)), f.timeBetween("late", 0, 10*sec)
 	}
-	if f.yes("slow", 500) {
-		t.Slow = f.time("slower", 100*ms, 6*sec)
+	if f.boolean("slow", 500) {
+		t.Slow = f.timeBetween("slower", 100*ms, 6*sec)
 	}
 	d := f.duration()
-	if r.Bucket == nil || r.Bucket.Trouble != (world.BucketTrouble{}) {
+	if in.Bucket == nil || in.Bucket.Trouble != (world.BucketTrouble{}) {
 		return false
 	}
-	r.Story.Highlight("the backup bucket is unreliable for %v", d)
-	r.Story.Say("bucket faults: %+v", t)
-	r.Bucket.Trouble = t
-	r.Effects.Global("bucket", func(on bool) {
+	in.Story.Highlight("the backup bucket is unreliable for %v", d)
+	in.Story.Say("bucket faults: %+v", t)
+	in.Bucket.Trouble = t
+	in.Effects.Global("bucket", func(on bool) {
 		if !on {
-			r.Bucket.Trouble = world.BucketTrouble{}
+			in.Bucket.Trouble = world.BucketTrouble{}
 		}
 	}).For(d)
 	return true

@@ -16,67 +16,67 @@ import (
 var (
 	markOldCopy = mark.New(
 		"the disks of a member are replaced by an old copy, while all members are down")
-	markOldCopyLive = mark.New("the disks of a member are replaced by an old copy, while others run")
-	markFoundOut    = mark.New("a member finds out that its disks are an old copy, and ends")
+	markOldCopyLive     = mark.New("the disks of a member are replaced by an old copy, while others run")
+	markOldCopyDetected = mark.New("a member finds out that its disks are an old copy, and ends")
 )
 
-// messagesGone is the longest time that messages are under way. A member stays down that long before
+// maxMessageDelay is the longest time that messages are under way. A member stays down that long before
 // it gets an old copy: that repeats an incarnation, and would take a late response for its own.
-const messagesGone = 6 * time.Second
+const maxMessageDelay = 6 * time.Second
 
-func oldCopies(r *Injector, f *strike) bool {
-	s, later, chance := f.anybody("who"), f.time("back", sec, 6*sec), f.course("old copy")
-	may := sound(s) && r.Leader() != nil && r.ledger.MayDamage(s)
-	if may {
-		r.Revert(s, later, chance)
+func injectOldCopy(in *Injector, f *injection) bool {
+	s, revertAfter, rng := f.anyMember("who"), f.timeBetween("back", sec, 6*sec), f.forkRNG("old copy")
+	allowed := isHealthy(s) && in.Leader() != nil && in.ledger.MayDamage(s)
+	if allowed {
+		in.Revert(s, revertAfter, rng)
 	}
-	return may
+	return allowed
 }
 
 // Revert copies a member's disks while it is down, and puts the copy back later. The other members
 // run on, or are stopped too, so that no leader remembers its acknowledgements. evidence.go checks
 // what they owe then.
-func (r *Injector) Revert(s *cluster.Seat, later time.Duration, chance *prng.Source) {
+func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng.Source) {
 	crash(s, false, ", and its disks are copied")
 	old, err := wal.Verify(s.Host.Disk("wal"))
 	flags, restoreFiles, restorePromises := s.Flags, s.Host.Save(), check.SavePromises(s)
-	all := chance.Permille(600)
-	r.Effects.After(later, func() {
-		if err != nil || !sound(s) ||
+	stopOthers := rng.Permille(600)
+	in.Effects.After(revertAfter, func() {
+		if err != nil || !isHealthy(s) ||
 			s.Flags.DataDir != flags.DataDir || s.Flags.WALDir != flags.WALDir {
 			return
 		}
-		takeDown(s, chance.Permille(500), messagesGone+ms)
-		r.Effects.After(chance.Duration(0, sec), func() {
-			for _, other := range r.Present() {
-				if all && other != s { // the copy starts first, and gets requests without a leader
-					takeDown(other, chance.Permille(500), messagesGone+chance.Duration(0, 2*sec))
+		takeDown(s, rng.Permille(500), maxMessageDelay+ms)
+		in.Effects.After(rng.Duration(0, sec), func() {
+			for _, other := range in.Present() {
+				if stopOthers && other != s { // the copy starts first, and gets requests without a leader
+					takeDown(other, rng.Permille(500), maxMessageDelay+rng.Duration(0, 2*sec))
 				}
 			}
 		})
-		r.Effects.After(messagesGone, func() {
-			has, err := wal.Verify(s.Host.Disk("wal").Durable())
-			if err != nil || damage.Damaged(s) || !r.ledger.MayRevert(s, has, old) {
+		in.Effects.After(maxMessageDelay, func() {
+			current, err := wal.Verify(s.Host.Disk("wal").Durable())
+			if err != nil || damage.Damaged(s) || !in.ledger.MayRevert(s, current, old) {
 				return
 			}
-			r.Story.Highlight("%s's disks revert to an old copy; it had reached incarnation %d",
-				s.Name, has.Incarnation)
-			markOldCopy.HitIf(all)
-			markOldCopyLive.HitIf(!all)
+			in.Story.Highlight("%s's disks revert to an old copy; it had reached incarnation %d",
+				s.Name, current.Incarnation)
+			markOldCopy.HitIf(stopOthers)
+			markOldCopyLive.HitIf(!stopOthers)
 			restoreFiles()
 			restorePromises()
 			damage.RecordCorruption(s)
-			s.Behind = has.End().Index
-			s.LacksUpTo = r.checks.Next
-			DisksOf(s).forgot = has.Incarnation
-			noteEvidence(r, s)
+			s.Behind = current.End().Index
+			s.LacksUpTo = in.checks.Next
+			DisksOf(s).lostIncarnation = current.Incarnation
+			recordEvidence(in, s)
 		})
 	})
 }
 
 // isOldCopy reports whether a member rightly calls its data stale.
 func isOldCopy(s *cluster.Seat, err error, _ bool) bool {
-	stale := DisksOf(s).forgot > 0 && DisksOf(s).condemned && errors.Is(err, node.ErrStaleData)
-	markFoundOut.HitIf(stale)
+	stale := DisksOf(s).lostIncarnation > 0 && DisksOf(s).foundStale && errors.Is(err, node.ErrStaleData)
+	markOldCopyDetected.HitIf(stale)
 	return stale
 }

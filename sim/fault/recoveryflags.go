@@ -12,32 +12,32 @@ import (
 var markUnusedForce = mark.New("a member of a larger cluster restarts with --force-new-cluster")
 
 // newRecoveryFlags gives flags to members from their first start on, and changes them later.
-func newRecoveryFlags(r *Injector) actions {
-	chance := r.World.Stream("first recovery flags")
-	repair := chance.Permille(600)
-	force := chance.Permille(600)
-	r.AllowChanges()
+func newRecoveryFlags(in *Injector) actions {
+	rng := in.World.Stream("first recovery flags")
+	repair := rng.Permille(600)
+	force := rng.Permille(600)
+	in.AllowChanges()
 	configure := func(s *cluster.Seat) {
 		s.Flags.RepairFromPeers = repair
 		// The first start uses the flag up. On a member with data it would remove the others.
-		s.Flags.ForceNewCluster = force && chance.Permille(700)
+		s.Flags.ForceNewCluster = force && rng.Permille(700)
 	}
-	for _, s := range r.Seats {
+	for _, s := range in.Seats {
 		configure(s)
 	}
-	r.On.Seated.Add(configure)
-	r.On.Started.Add(func(p *cluster.Process) {
+	in.On.Seated.Add(configure)
+	in.On.Started.Add(func(p *cluster.Process) {
 		s := p.Seat
-		markUnusedForce.HitIf(s.Flags.ForceNewCluster && s.Began && len(r.Voters()) > 1)
+		markUnusedForce.HitIf(s.Flags.ForceNewCluster && s.Began && len(in.Voters()) > 1)
 	})
-	return standing(r, changesFlags)
+	return persistent(in, injectFlagChange)
 }
 
-// changesFlags restarts a healthy member with one flag changed.
-func changesFlags(r *Injector, f *strike) bool {
-	s := f.victim("who")
-	flag := f.oneOf("flag", 4, 3, 1)
-	if s == nil || !sound(s) || DisksOf(s).mess != nil {
+// injectFlagChange restarts a healthy member with one flag changed.
+func injectFlagChange(in *Injector, f *injection) bool {
+	s := f.runningMember("who")
+	flag := f.weighted("flag", 4, 3, 1)
+	if s == nil || !isHealthy(s) || DisksOf(s).mistake != nil {
 		return false
 	}
 	flags := &s.Flags
@@ -49,7 +49,7 @@ func changesFlags(r *Injector, f *strike) bool {
 	case 2:
 		flags.ForceNewCluster = false
 	}
-	r.Story.Highlight("%s is restarted with other flags: existing=%v repair=%v force=%v", s.Name,
+	in.Story.Highlight("%s is restarted with other flags: existing=%v repair=%v force=%v", s.Name,
 		flags.JoinExisting, flags.RepairFromPeers, flags.ForceNewCluster)
 	s.Restart(false)
 	return true

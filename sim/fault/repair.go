@@ -20,15 +20,15 @@ import (
 // product's own repairs, that is the only way in which a cluster gets rid of damage.
 
 // damageExcuse lets a damaged member exit or refuse to start, and calls the operator.
-func (r *Injector) damageExcuse(
+func (in *Injector) damageExcuse(
 	e verdict.Exemption, expected func(s *cluster.Seat, err error, starting bool) bool,
 ) cluster.Excuse {
 	applies := func(s *cluster.Seat, err error, starting bool) bool {
 		if !expected(s, err, starting) {
 			return false
 		}
-		if starting && !r.ByHand {
-			r.repair(s, err)
+		if starting && !in.ByHand {
+			in.repair(s, err)
 		}
 		return true
 	}
@@ -43,56 +43,56 @@ const restartPause = 200 * time.Millisecond
 
 // repair restarts a refused member with --repair-from-peers. While faults last, its supervisor
 // often restarts it unchanged first, and it must refuse again.
-func (r *Injector) repair(s *cluster.Seat, refusal error) {
-	chance := DisksOf(s).operator
-	if !r.Healed && chance.Permille(400) {
-		if chance.Permille(600) && !s.Removed { // only a refusal makes the operator finish a repair
-			eraseVerdict(s)
+func (in *Injector) repair(s *cluster.Seat, refusal error) {
+	rng := DisksOf(s).operatorRNG
+	if !in.Healed && rng.Permille(400) {
+		if rng.Permille(600) && !s.Removed { // only a refusal makes the operator finish a repair
+			removeStaleMarker(s)
 		}
 		return
 	}
-	r.AllowChanges()
+	in.AllowChanges()
 	switch {
 	case strings.Contains(refusal.Error(), "move the data directory away"):
-		r.replaceDisk(s) // as advised: the damage hides which history the data belongs to
+		in.replaceDisk(s) // as advised: the damage hides which history the data belongs to
 		refusal = nil
 	case boot.Repairable(s.Host.Tree(), refusal):
 	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, node.ErrBootstrapped):
 		refusal = nil
 	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, node.ErrStaleData),
 		errors.Is(refusal, datadir.ErrWALPlace): // the flag leaves data alone that may be intact
-		r.replaceDisk(s)
+		in.replaceDisk(s)
 		refusal = nil
 	default:
-		r.Failf("damage is named", "--repair-from-peers would ignore this refusal: %v", refusal)
+		in.Failf("damage is named", "--repair-from-peers would ignore this refusal: %v", refusal)
 	}
 	s.StartPlanned = true
 	var pause time.Duration
 	last := cluster.Local[lastRepair](s)
-	if last.at == r.World.Now() {
+	if last.at == in.World.Now() {
 		pause = restartPause // it was refused at once, for example as no peer is up
 	}
-	last.at = r.World.Now() + pause
-	r.After(pause, func() {
-		r.Story.Say("%s starts with --repair-from-peers", s.Name)
+	last.at = in.World.Now() + pause
+	in.After(pause, func() {
+		in.Story.Say("%s starts with --repair-from-peers", s.Name)
 		s.Repair(refusal)
 	})
 }
 
 // replaceDisk gives a member an empty disk, and the flag that forbids a bootstrap.
-func (r *Injector) replaceDisk(s *cluster.Seat) {
+func (in *Injector) replaceDisk(s *cluster.Seat) {
 	s.Flags.JoinExisting = true
-	r.Empty(s, false)
+	in.Empty(s, false)
 }
 
 // ReplaceDamagedDisks has the operator replace the members that run on damaged disks, and reports
 // whether there were any. Call it once the product has had the time for its own repairs.
-func (r *Injector) ReplaceDamagedDisks() (replaced bool) {
-	for _, s := range r.Present() {
+func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
+	for _, s := range in.Present() {
 		switch {
 		case !damage.Corrupt(s):
-		case s.MayBeDamaged || check.Defective(s) || DisksOf(s).forgot > 0:
-			r.replaceDisk(s)
+		case s.MayBeDamaged || check.Defective(s) || DisksOf(s).lostIncarnation > 0:
+			in.replaceDisk(s)
 			replaced = true
 		default:
 			damage.RecordRepair(s)
@@ -101,26 +101,26 @@ func (r *Injector) ReplaceDamagedDisks() (replaced bool) {
 	return replaced
 }
 
-// listenToVerdicts checks that a member which has found its disks stale never starts on them again.
-func listenToVerdicts(r *Injector) {
-	r.On.Failed.Add(func(p *cluster.Process, err error) {
+// addStaleDiskChecks checks that a member which has found its disks stale never starts on them again.
+func addStaleDiskChecks(in *Injector) {
+	in.On.Failed.Add(func(p *cluster.Process, err error) {
 		if errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData) {
-			DisksOf(p.Seat).condemned = true
+			DisksOf(p.Seat).foundStale = true
 		}
 	})
-	r.On.Started.Add(func(p *cluster.Process) {
-		if DisksOf(p.Seat).condemned {
-			r.Failf("a verdict survives a restart",
+	in.On.Started.Add(func(p *cluster.Process) {
+		if DisksOf(p.Seat).foundStale {
+			in.Failf("a verdict survives a restart",
 				"%s has found its disks stale, and starts on them again", p.Seat.Name)
 		}
 	})
 }
 
-// eraseVerdict deletes the record of a verdict, as an ephemeral volume does at each restart. Without
+// removeStaleMarker deletes the record of a verdict, as an ephemeral volume does at each restart. Without
 // that no run would reach the defences that lie behind the verdict.
-func eraseVerdict(s *cluster.Seat) {
+func removeStaleMarker(s *cluster.Seat) {
 	s.Cluster.Story.Say("%s loses the record that its disks are stale", s.Name)
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.StaleName)
 	_ = s.Host.Tree().Remove(path) // it may be gone already
-	DisksOf(s).condemned = false
+	DisksOf(s).foundStale = false
 }

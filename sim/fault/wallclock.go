@@ -16,29 +16,29 @@ var clockErrors = []time.Duration{
 	0, 2 * time.Second, 2 * time.Minute, 12 * time.Hour, 10 * 365 * 24 * time.Hour,
 }
 
-func newWrongClocks(r *Injector) actions {
-	chance := r.World.Stream("first clock errors")
-	skew := func(s *cluster.Seat) { s.SetClockError(drawClockError(chance)) }
-	for _, s := range r.Seats {
+func newWrongClocks(in *Injector) actions {
+	rng := in.World.Stream("first clock errors")
+	skew := func(s *cluster.Seat) { s.SetClockError(drawClockError(rng)) }
+	for _, s := range in.Seats {
 		skew(s)
 	}
-	r.On.Seated.Add(skew)
-	return standing(r, stepsClock)
+	in.On.Seated.Add(skew)
+	return persistent(in, injectClockStep)
 }
 
-func drawClockError(chance *prng.Source) time.Duration {
-	most := clockErrors[chance.Intn(len(clockErrors))]
-	return chance.Duration(0, 2*most) - most
+func drawClockError(rng *prng.Source) time.Duration {
+	limit := clockErrors[rng.Intn(len(clockErrors))]
+	return rng.Duration(0, 2*limit) - limit
 }
 
-// stepsClock steps a member's wall clock, often the leader's.
-func stepsClock(r *Injector, f *strike) bool {
-	s := f.victim("who")
-	offset := choose(&f.choices, "error", drawClockError(f.source), 0, time.ParseDuration)
+// injectClockStep steps a member's wall clock, often the leader's.
+func injectClockStep(in *Injector, f *injection) bool {
+	s := f.runningMember("who")
+	offset := choose(&f.choices, "error", drawClockError(f.rng), 0, time.ParseDuration)
 	if s == nil {
 		return false
 	}
-	r.Story.Highlight("%s's wall clock is set %v off", s.Name, offset.Round(time.Millisecond))
+	in.Story.Highlight("%s's wall clock is set %v off", s.Name, offset.Round(time.Millisecond))
 	s.SetClockError(offset)
 	return true
 }

@@ -12,46 +12,46 @@ import (
 )
 
 // newWipes has a member lose its disks in the first seconds of some runs, too.
-func newWipes(r *Injector) actions {
-	return actions{strike: func(f *strike) bool { return wipes(r, f) }, begin: func(f *active) {
-		if r.clients.Plan == nil && f.strikes.Permille(600) {
-			r.Effects.After(f.strikes.Duration(sec, 8*sec), func() { r.strike(f, nil) })
+func newWipes(in *Injector) actions {
+	return actions{inject: func(f *injection) bool { return injectWipe(in, f) }, begin: func(f *activeKind) {
+		if in.clients.Plan == nil && f.kindRNG.Permille(600) {
+			in.Effects.After(f.kindRNG.Duration(sec, 8*sec), func() { in.injectOnce(f, nil) })
 		}
 	}}
 }
 
-// wipes empty the disks of a minority. Such a member must not come back as if
+// injectWipe empty the disks of a minority. Such a member must not come back as if
 // it were new. Often another member lags at that time and the leader goes down for a while, so that
 // the members that are there lack what was acknowledged. Some wipes come very early, when no
 // request of the member is in the log by which the others could know it.
-func wipes(r *Injector, f *strike) bool {
-	power, alone, stranger := f.yes("power", 700), f.yes("alone", 400), f.yes("stranger", 500)
-	lag, away := f.time("lag", 200*time.Millisecond, 4*time.Second), f.time("away", time.Second, 15*time.Second)
-	seats := r.Voters()
+func injectWipe(in *Injector, f *injection) bool {
+	powerLoss, wipeOnly, preferUnknown := f.boolean("power", 700), f.boolean("alone", 400), f.boolean("stranger", 500)
+	lag, leaderDowntime := f.timeBetween("lag", 200*time.Millisecond, 4*time.Second), f.timeBetween("away", time.Second, 15*time.Second)
+	seats := in.Voters()
 	if len(seats) < 3 {
 		return false
 	}
-	n, next := f.below("who", len(seats)), f.below("next", len(seats)-1)
-	if stranger || r.Setup.Asked > 0 {
-		n = firstUnknown(r, seats, n)
+	n, next := f.intn("who", len(seats)), f.intn("next", len(seats)-1)
+	if preferUnknown || in.Setup.Asked > 0 {
+		n = firstWithoutRequests(in, seats, n)
 	}
 	s, laggard := seats[n], seats[(n+1+next)%len(seats)]
-	if alone {
-		return r.Wipe(s, power)
+	if wipeOnly {
+		return in.Wipe(s, powerLoss)
 	}
-	r.isolate(laggard, lag)
-	r.Effects.After(lag, func() {
-		if l := r.Leader(); l != nil && l != s && l != laggard && r.Wipe(s, power) {
-			takeDown(l, power, away)
+	in.isolate(laggard, lag)
+	in.Effects.After(lag, func() {
+		if l := in.Leader(); l != nil && l != s && l != laggard && in.Wipe(s, powerLoss) {
+			takeDown(l, powerLoss, leaderDowntime)
 		}
 	})
 	return true
 }
 
-// firstUnknown returns the first of some members, from n on, of whom no request is in the log, n if there is none.
-func firstUnknown(r *Injector, seats []*cluster.Seat, n int) int {
+// firstWithoutRequests returns the first of some members, from n on, of whom no request is in the log, n if there is none.
+func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
 	for i := range seats {
-		if at := (n + i) % len(seats); r.checks.Newest[uint64(seats[at].Peer.ID)] == 0 {
+		if at := (n + i) % len(seats); in.checks.Newest[uint64(seats[at].Peer.ID)] == 0 {
 			return at
 		}
 	}
@@ -59,28 +59,28 @@ func firstUnknown(r *Injector, seats []*cluster.Seat, n int) int {
 }
 
 // Wipe empties a member's disks if the cluster must survive that, and reports whether it did.
-func (r *Injector) Wipe(s *cluster.Seat, power bool) bool {
-	may := DisksOf(s).mess == nil && r.ledger.MayWipe(s)
-	if may {
-		r.Empty(s, power)
+func (in *Injector) Wipe(s *cluster.Seat, powerLoss bool) bool {
+	allowed := DisksOf(s).mistake == nil && in.ledger.MayWipe(s)
+	if allowed {
+		in.Empty(s, powerLoss)
 	}
-	return may
+	return allowed
 }
 
 // Empty restarts a member on empty disks, whether or not the cluster can survive that.
-func (r *Injector) Empty(s *cluster.Seat, power bool) {
-	r.Story.Highlight("%s's disks are wiped", s.Name)
-	s.Crash(power)
-	r.recordWipe(s, s.Host.Wipe())
+func (in *Injector) Empty(s *cluster.Seat, powerLoss bool) {
+	in.Story.Highlight("%s's disks are wiped", s.Name)
+	s.Crash(powerLoss)
+	in.recordWipe(s, s.Host.Wipe())
 	s.StartSoon()
 }
 
-func (r *Injector) recordWipe(s *cluster.Seat, restore func()) {
+func (in *Injector) recordWipe(s *cluster.Seat, restore func()) {
 	d := DisksOf(s)
-	*d = Disks{Known: r.ledger.RecordWipe(s, restore), operator: d.operator}
+	*d = Disks{Known: in.ledger.RecordWipe(s, restore), operatorRNG: d.operatorRNG}
 	s.MayBeDamaged = false
 	if s.Flags.RepairFromPeers {
-		r.AllowChanges()
+		in.AllowChanges()
 	}
 }
 

@@ -28,40 +28,40 @@ import (
 // with its disks, on which a byte of a file of values may have gone bad. They have as little memory
 // as the members.
 
-// anew is the data that the tools begin with.
-type anew struct {
-	config node.Config
-	from   node.Ports
-	was    *statemachine.View
-	bump   int64
+// offlineRestore is the data that the tools begin with.
+type offlineRestore struct {
+	config   node.Config
+	disks    node.Ports
+	original *statemachine.View
+	bump     int64
 }
 
 // BeginsAnew begins the new clusters, and looks at what they have.
 func BeginsAnew(r *Run) {
-	chance := r.World.Stream("anew")
+	rng := r.World.Stream("anew")
 	if !r.begin(r.Setup.Node.Limits.ValuesFrom > 0) {
 		return
 	}
-	s := shuffled(r.Present(), chance)[0]
-	a := &anew{config: r.Setup.Node, bump: int64(chance.Below(2))}
+	s := shuffled(r.Present(), rng)[0]
+	a := &offlineRestore{config: r.Setup.Node, bump: int64(rng.Below(2))}
 	a.config.ID = s.Peer.ID
-	a.from = node.Ports{
+	a.disks = node.Ports{
 		WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable(),
 		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) },
 	}
-	held, err := offline.Read(a.config, a.from, false)
+	data, err := offline.Read(a.config, a.disks, false)
 	if err != nil {
 		r.Failf("recoverability", "the disks of %s cannot be read: %v", s.Name, err)
 		return
 	}
-	defer held.Close()
-	_, member := held.State.Member(uint64(s.Peer.ID))
-	if r.skipIf(!member || held.Whole(false) != nil, verdict.NotReached) {
+	defer data.Close()
+	_, isMember := data.State.Member(uint64(s.Peer.ID))
+	if r.skipIf(!isMember || data.Whole(false) != nil, verdict.NotReached) {
 		return
 	}
-	a.was = held.State
-	if err = a.restore(chance); err == nil {
-		err = a.recover(chance)
+	a.original = data.State
+	if err = a.checkRestore(rng); err == nil {
+		err = a.checkRecover(rng)
 	}
 	if err != nil {
 		r.Fail(&cluster.Failure{
@@ -71,9 +71,9 @@ func BeginsAnew(r *Run) {
 	}
 }
 
-// restore restores a backup, and a damaged copy of it, which must be refused.
-func (a *anew) restore(chance *prng.Source) error {
-	file, err := backupOf(a.was)
+// checkRestore restores a backup, and a damaged copy of it, which must be refused.
+func (a *offlineRestore) checkRestore(rng *prng.Source) error {
+	file, err := backupOf(a.original)
 	if errors.Is(err, errNoBackup) {
 		return nil
 	}
@@ -86,14 +86,14 @@ func (a *anew) restore(chance *prng.Source) error {
 		return saved.State(cluster.Beginning(o).Change)
 	})
 	if err == nil {
-		err = a.check(to, statemachine.Loss{}, true)
+		err = a.checkState(to, statemachine.Loss{}, true)
 	}
 	if err != nil {
 		return fmt.Errorf("a restore: %w", err)
 	}
-	at := chance.Intn(len(file))
+	at := rng.Intn(len(file))
 	file[at] ^= 1
-	if chance.Permille(500) {
+	if rng.Permille(500) {
 		saved.Size = int64(at)
 	}
 	if saved.Verify() == nil {
@@ -102,49 +102,49 @@ func (a *anew) restore(chance *prng.Source) error {
 	return nil
 }
 
-// recover does without what a bad byte has cost.
-func (a *anew) recover(chance *prng.Source) error {
-	from, bad, exposed := a.from, "", 0
+// checkRecover does without what a bad byte has cost.
+func (a *offlineRestore) checkRecover(rng *prng.Source) error {
+	from, badFile, maxLost := a.disks, "", 0
 	files, err := values.Open(from.SnapshotDisk, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
-	if all := files.List(); len(all) > 0 && chance.Permille(700) {
-		f := all[chance.Intn(len(all))]
-		bad, exposed = values.Name(f.Number), len(a.was.Pieces(f.Number))
-		from.SnapshotDisk = rotten{Disk: from.SnapshotDisk, name: bad, at: chance.Between(0, f.Bytes)}
+	if all := files.List(); len(all) > 0 && rng.Permille(700) {
+		f := all[rng.Intn(len(all))]
+		badFile, maxLost = values.Name(f.Number), len(a.original.Pieces(f.Number))
+		from.SnapshotDisk = corruptDisk{Disk: from.SnapshotDisk, name: badFile, offset: rng.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	how := offline.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
-	left, err := offline.Refound(a.config, from, how, to)
+	opts := offline.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
+	result, err := offline.Refound(a.config, from, opts, to)
 	switch {
-	case bad != "" && errors.As(err, new(*statemachine.ValueError)) && left.Index == 0:
+	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
 		err = nil // an entry depends on the value
-	case err == nil && (len(left.Dropped.Values) > exposed || bad == "" && left.Dropped.Any()):
+	case err == nil && (len(result.Dropped.Values) > maxLost || badFile == "" && result.Dropped.Any()):
 		err = fmt.Errorf("at most %d values are damaged, and it says that %v",
-			exposed, &left.Dropped)
+			maxLost, &result.Dropped)
 	case err == nil:
-		err = a.check(to, left.Dropped, a.was.Format() >= format.ValueFiles)
+		err = a.checkState(to, result.Dropped, a.original.Format() >= format.ValueFiles)
 	}
 	if err != nil {
-		err = fmt.Errorf("a recovery, with a bad byte in %q: %w", bad, err)
+		err = fmt.Errorf("a recovery, with a bad byte in %q: %w", badFile, err)
 	}
 	return errors.Join(err, files.Close())
 }
 
-// check compares a new cluster's data with the old state.
-func (a *anew) check(to node.Ports, dropped statemachine.Loss, filed bool) error {
-	held, err := offline.Read(a.config, to, false)
+// checkState compares a new cluster's data with the old state.
+func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wantValueFiles bool) error {
+	data, err := offline.Read(a.config, to, false)
 	if err != nil {
 		return err
 	}
-	defer held.Close()
-	if err := errors.Join(held.Whole(false), held.Check()); err != nil {
+	defer data.Close()
+	if err := errors.Join(data.Whole(false), data.Check()); err != nil {
 		return err
 	}
-	want, err := presentKeys(a.was)
-	has, unread := presentKeys(held.State)
-	if err = errors.Join(err, unread); err != nil {
+	want, err := liveKeys(a.original)
+	got, readErr := liveKeys(data.State)
+	if err = errors.Join(err, readErr); err != nil {
 		return err
 	}
 	want = slices.DeleteFunc(want, func(kv *mvccpb.KeyValue) bool {
@@ -152,19 +152,19 @@ func (a *anew) check(to node.Ports, dropped statemachine.Loss, filed bool) error
 			return v.Present && bytes.Equal(v.Key, kv.GetKey()) && v.Revision.Main == kv.GetModRevision()
 		})
 	})
-	if !slices.EqualFunc(has, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
-		return fmt.Errorf("it has %v, and should have %v", has, want)
+	if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
+		return fmt.Errorf("it has %v, and should have %v", got, want)
 	}
 	if a.bump == 0 && !dropped.Any() {
-		was, _, _ := a.was.HashKV(0) // that of the head never fails
-		if is, _, _ := held.State.HashKV(0); is != was {
+		wantHash, _, _ := a.original.HashKV(0) // that of the head never fails
+		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
 			return errors.New("it has another history")
 		}
 	}
-	return a.checkForm(to.SnapshotDisk, held.Index, held.Term, filed)
+	return a.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
 }
 
-func presentKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
+func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	if err == nil {
 		err = all.Load()
@@ -175,15 +175,15 @@ func presentKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
 	return all.Response().GetKvs(), nil
 }
 
-// checkForm refuses a snapshot that has large values whole, where they should be in files.
-func (a *anew) checkForm(d port.Disk, index, term uint64, filed bool) error {
+// checkSnapshotLayout refuses a snapshot that has large values whole, where they should be in files.
+func (a *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
 	files, err := values.Open(d, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
 	outside := statemachine.Outside{From: a.config.Limits.ValuesFrom, Files: files}
 	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
-	if err == nil && filed && machine.ValuesInMemory() > 0 {
+	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
 		err = fmt.Errorf("its snapshot has %d bytes of large values whole", machine.ValuesInMemory())
 	}
 	return errors.Join(err, files.Close())

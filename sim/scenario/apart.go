@@ -16,37 +16,37 @@ import (
 // but only once it is applied, which takes luck with terms and indexes. Any response is too much.
 
 const (
-	promiseApart   = "members of different histories ignore each other"
-	promiseForeign = "a member reports the peers of another history"
+	invariantIsolation       = "members of different histories ignore each other"
+	invariantForeignReported = "a member reports the peers of another history"
 )
 
-// checkApart checks each side's messages and leaders, while the two meet.
-func (p *split) checkApart() {
-	p.meeting = true
-	p.ignores(p.Cluster, p.rival.Seats)
-	p.ignores(p.rival, p.survivors)
+// addIsolationChecks checks each side's messages and leaders, while the two meet.
+func (p *splitBrain) addIsolationChecks() {
+	p.connected = true
+	p.checkIgnores(p.Cluster, p.rival.Seats)
+	p.checkIgnores(p.rival, p.survivors)
 }
 
-func (p *split) ignores(side *cluster.Cluster, others []*cluster.Seat) {
+func (p *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat) {
 	foreign := func(id port.MemberID) bool {
-		return p.meeting &&
+		return p.connected &&
 			slices.ContainsFunc(others, func(s *cluster.Seat) bool { return s.Peer.ID == id })
 	}
 	side.On.Sending.Add(func(m cluster.Message) bool {
 		if foreign(m.To) && isResponse(m.Payload) {
-			p.Failf(promiseApart, "%s responds to %s: %s", m.From.Seat.Name, p.NameOf(m.To),
+			p.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Seat.Name, p.NameOf(m.To),
 				node.MessageText(m.Payload))
 		}
 		return false
 	})
 	side.On.RoleChanged.Add(func(member *cluster.Process, s node.Standing) {
 		if foreign(s.Leader) {
-			p.Failf(promiseApart, "%s follows %s", member.Seat.Name, p.NameOf(s.Leader))
+			p.Failf(invariantIsolation, "%s follows %s", member.Seat.Name, p.NameOf(s.Leader))
 		}
 	})
 	side.On.Failed.Add(func(member *cluster.Process, err error) {
-		if p.meeting {
-			p.Failf(promiseApart, "%s exits: %v", member.Seat.Name, err)
+		if p.connected {
+			p.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
 		}
 	})
 }
@@ -72,23 +72,23 @@ const (
 
 // awaitReports waits until each member that hears the other history says so. damaged reports that
 // the first survivor cannot start.
-func (p *split) awaitReports(damaged bool) {
+func (p *splitBrain) awaitReports(damaged bool) {
 	var silent *cluster.Seat
 	reported := func() bool {
-		silent = p.firstSilent(damaged)
+		silent = p.firstUnreported(damaged)
 		return silent == nil
 	}
 	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !reported(); {
 		if p.World.Now() > until {
-			p.Failf(promiseForeign, "%s has not, after %v", silent.Name, client.ServeWithin)
+			p.Failf(invariantForeignReported, "%s has not, after %v", silent.Name, client.ServeWithin)
 		}
 		p.sleep(p.Setup.Ticks(2))
 	}
 }
 
-// firstSilent returns a member that owes a report, or nil. The second history's leader hears the
+// firstUnreported returns a member that owes a report, or nil. The second history's leader hears the
 // survivors campaign, and sends heartbeats to those that are initial members.
-func (p *split) firstSilent(damaged bool) *cluster.Seat {
+func (p *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
 	leader := p.rival.Leader()
 	if leader == nil {
 		return p.rival.Seats[0]
@@ -96,19 +96,19 @@ func (p *split) firstSilent(damaged bool) *cluster.Seat {
 	for i, s := range p.survivors {
 		switch {
 		case i == 0 && damaged:
-			if !cluster.Local[lastCopy](s).refused {
+			if !cluster.Local[survivorState](s).refused {
 				return s
 			}
 		case leader.Peer.ID == p.removed: // the survivors' transport rejects it
-		case s.Joins == nil && !reports(s, leader):
+		case s.Joins == nil && !reportsForeign(s, leader):
 			return s
-		case !reports(leader, s):
+		case !reportsForeign(leader, s):
 			return leader
 		}
 	}
 	return nil
 }
 
-func reports(s, foreign *cluster.Seat) bool {
+func reportsForeign(s, foreign *cluster.Seat) bool {
 	return s.Process != nil && slices.Contains(s.Process.Member.Status().Foreign, foreign.Peer.ID)
 }

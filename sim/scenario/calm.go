@@ -14,13 +14,13 @@ import (
 
 // Calm lets clients go on for a while without any trouble, in some runs.
 func Calm(r *Run) {
-	chance := r.World.Stream("calm")
-	if !r.begin(chance.Permille(500)) {
+	rng := r.World.Stream("calm")
+	if !r.begin(rng.Permille(500)) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)()
 	r.sleep(2 * r.Setup.ElectionTimeout())
-	if !settles(r) {
+	if !awaitStableLeader(r) {
 		return
 	}
 	c := &r.Clients.Calm
@@ -29,9 +29,9 @@ func Calm(r *Run) {
 	r.Clients.WidenWindows()
 	r.Story.Highlight("steady load: responses must meet their deadlines")
 	actor.JoinCalm(r.Actors)
-	stallsBriefly(r)
+	injectBriefStall(r)
 	leaders := r.Counts.Leaders
-	r.sleep(chance.Duration(8*time.Second, 16*time.Second))
+	r.sleep(rng.Duration(8*time.Second, 16*time.Second))
 	if r.Counts.Leaders != leaders {
 		r.Failf("a healthy quorum keeps its leader", "there was an election without any fault")
 	}
@@ -41,15 +41,15 @@ func Calm(r *Run) {
 	r.Clients.RestConnections()
 }
 
-// stallsBriefly has one member, or its disks, stand still for a moment of some calm times: too short for
+// injectBriefStall has one member, or its disks, stand still for a moment of some calm times: too short for
 // an election. From then on it is well again, and owes what any other does.
-func stallsBriefly(r *Run) {
-	chance := r.World.Stream("brief stalls")
-	if !chance.Permille(500) {
+func injectBriefStall(r *Run) {
+	rng := r.World.Stream("brief stalls")
+	if !rng.Permille(500) {
 		return
 	}
-	s, most := r.Seats[chance.Intn(len(r.Seats))], r.Setup.ElectionTimeout()/4
-	wait, d, disks := chance.Duration(time.Second, 4*time.Second), chance.Duration(most/4, most), chance.Permille(400)
+	s, limit := r.Seats[rng.Intn(len(r.Seats))], r.Setup.ElectionTimeout()/4
+	wait, d, disks := rng.Duration(time.Second, 4*time.Second), rng.Duration(limit/4, limit), rng.Permille(400)
 	r.Clients.Calm.Stalls = r.Now() + int64(wait+d)
 	r.After(wait, func() {
 		if s.Process == nil || !r.Clients.Calm.On {
@@ -84,9 +84,9 @@ func AwaitExpiries(r *Run) {
 	}
 }
 
-// remembersWithin is how soon after the last request a member must have forgotten all that is over. A
+// releaseTimeout is how soon after the last request a member must have forgotten all that is over. A
 // snapshot may be on its way until then, and a comparison of the members.
-const remembersWithin = 30 * time.Second
+const releaseTimeout = 30 * time.Second
 
 // Remains holds members, when all is calm, to remembering no more than ones that began just now: however
 // much they were asked, and for however long. With a member's next question about a lease its leader
@@ -95,35 +95,35 @@ func Remains(r *Run) {
 	if !r.begin(true) {
 		return
 	}
-	asks := make(map[*cluster.Process]bool) // looked up, never ranged
-	forgot := make(map[*cluster.Seat]bool)  // likewise
-	for end := r.World.Now() + remembersWithin; r.Failure == nil; r.sleep(100 * time.Millisecond) {
-		members, left := r.Present(), 0
+	inFlight := make(map[*cluster.Process]bool) // looked up, never ranged
+	released := make(map[*cluster.Seat]bool)    // likewise
+	for end := r.World.Now() + releaseTimeout; r.Failure == nil; r.sleep(100 * time.Millisecond) {
+		members, remaining := r.Present(), 0
 		for _, s := range members {
-			if s.Process == nil || forgot[s] {
+			if s.Process == nil || released[s] {
 				continue
 			}
-			now, held := s.Process.Member.Status(), client.Holds(s.Process)
-			if forgot[s] = held == "" && now.PinnedViews == 0 && now.LeaseAnswers <= len(members); forgot[s] {
+			status, resources := s.Process.Member.Status(), client.Holds(s.Process)
+			if released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseAnswers <= len(members); released[s] {
 				continue
 			}
-			if left++; r.World.Now() > end && held != "" {
-				r.Fail(&cluster.Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.Name + " has " + held})
+			if remaining++; r.World.Now() > end && resources != "" {
+				r.Fail(&cluster.Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.Name + " has " + resources})
 				return
 			}
 			if r.World.Now() > end {
 				r.Failf("nobody remembers what is over", "%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d answers to questions about leases",
-					s.Name, now.PinnedViews, now.OldestView, now.Applied, now.LeaseAnswers)
+					s.Name, status.PinnedViews, status.OldestView, status.Applied, status.LeaseAnswers)
 				return
 			}
 		}
-		if left == 0 {
+		if remaining == 0 {
 			return
 		}
 		for _, s := range members {
-			if res := s.Process; res != nil && !asks[res] {
-				asks[res] = true
-				s.Host.Do(0, world.Request, func() { res.Member.TimeToLive(1, func(node.LeaseTTL, error) { asks[res] = false }) })
+			if p := s.Process; p != nil && !inFlight[p] {
+				inFlight[p] = true
+				s.Host.Do(0, world.Request, func() { p.Member.TimeToLive(1, func(node.LeaseTTL, error) { inFlight[p] = false }) })
 			}
 		}
 	}

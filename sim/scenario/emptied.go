@@ -8,12 +8,12 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-const reportsPromise = "backup failures are reported while they last"
+const invariantBackupReports = "backup failures are reported while they last"
 
 // EmptiesBucket unmounts the backup volume for a while: it is empty, and rejects uploads. The
 // leader must report each failure with its cause,  and recover by itself.
 func EmptiesBucket(r *Run) {
-	if !r.begin(hasBackups(r)) || !settles(r) || !catchesUp(r) {
+	if !r.begin(hasBackups(r)) || !awaitStableLeader(r) || !awaitUpload(r) {
 		return
 	}
 	r.Story.Highlight("the backup bucket is emptied, and rejects uploads")
@@ -23,13 +23,13 @@ func EmptiesBucket(r *Run) {
 	r.Bucket.Take(r.World.NewBucket())
 	r.Bucket.Trouble.Full = true
 	for _, cause := range []string{"objects_missing", "full_backup"} {
-		awaitFailure(r, cause, true)
+		awaitBackupFailure(r, cause, true)
 	}
 	r.Story.Say("the bucket has its objects back, and accepts uploads")
 	r.Bucket.Take(saved)
 	r.Bucket.Trouble.Full = false
-	awaitFailure(r, "full_backup", false)
-	catchesUp(r)
+	awaitBackupFailure(r, "full_backup", false)
+	awaitUpload(r)
 }
 
 // backupFailures returns the causes that the leader reports.
@@ -44,18 +44,18 @@ func backupFailures(r *Run) (causes []string) {
 	return causes
 }
 
-// awaitFailure waits until the leader reports a cause, or no longer does. It gives up at a change
+// awaitBackupFailure waits until the leader reports a cause, or no longer does. It gives up at a change
 // of leader, as the next one knows nothing of earlier failures.
-func awaitFailure(r *Run, cause string, want bool) {
+func awaitBackupFailure(r *Run, cause string, want bool) {
 	leaders := r.Counts.Leaders
-	deadline := r.World.Now() + shipsWithin + time.Minute // the probe's interval
+	deadline := r.World.Now() + uploadTimeout + time.Minute // the probe's interval
 	for r.Failure == nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 		got := backupFailures(r)
 		if slices.Contains(got, cause) == want {
 			return
 		}
 		if r.World.Now() > deadline {
-			r.Failf(reportsPromise, "the leader reports %v; %s should be %v", got, cause, want)
+			r.Failf(invariantBackupReports, "the leader reports %v; %s should be %v", got, cause, want)
 		}
 		r.sleep(r.Setup.Ticks(1))
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-const promiseOneCluster = "no second cluster beside a reachable one"
+const invariantOneCluster = "no second cluster beside a reachable one"
 
 // FirstMember grows a cluster from one member, as kubeadm does. That member then loses its disk,
 // and starts with its first flags, which name no peer. It must exit: before it bootstraps if the
 // others reach it, and otherwise once they do.
 func FirstMember(r *Run) {
-	chance := r.World.Stream("first member")
+	rng := r.World.Stream("first member")
 	first := r.Seats[0]
 	if !r.begin(r.Setup.Members == 1 && slices.Contains(r.Voters(), first)) {
 		return
@@ -37,7 +37,7 @@ func FirstMember(r *Run) {
 	defer rival.Close()
 	wiped := rival.Occupy(first)
 	wiped.Flags.Reachable = true
-	checkListensFirst(rival)
+	checkWaitsForPeers(rival)
 	rival.Excuses = []cluster.Excuse{{
 		Why: "it was wiped, and has met its cluster",
 		Applies: func(_ *cluster.Seat, err error, _ bool) bool {
@@ -45,13 +45,13 @@ func FirstMember(r *Run) {
 		},
 		Exited: func(s *cluster.Seat) { s.Gone = true },
 	}}
-	r.sleep(chance.Duration(0, 10*time.Second))
+	r.sleep(rng.Duration(0, 10*time.Second))
 	wiped.Start(false)
-	if chance.Permille(300) {
-		r.Effects.Isolate(first.Host).For(chance.Duration(0, 5*time.Second))
+	if rng.Permille(300) {
+		r.Effects.Isolate(first.Host).For(rng.Duration(0, 5*time.Second))
 	}
 	if !r.Advance(r.World.Now()+client.ServeWithin, func() bool { return wiped.Gone }) {
-		r.Failf(promiseOneCluster, "%s still runs after %v", first.Name, client.ServeWithin)
+		r.Failf(invariantOneCluster, "%s still runs after %v", first.Name, client.ServeWithin)
 		return
 	}
 	wiped.Start(false)
@@ -63,9 +63,9 @@ func FirstMember(r *Run) {
 	Recover(r, "after the first member was wiped")
 }
 
-// checkListensFirst fails the run if a lone member bootstraps before its peers could dial it twice,
+// checkWaitsForPeers fails the run if a lone member bootstraps before its peers could dial it twice,
 // or although one has.
-func checkListensFirst(c *cluster.Cluster) {
+func checkWaitsForPeers(c *cluster.Cluster) {
 	var deadline time.Duration
 	contacted := false
 	c.On.Started.Add(func(*cluster.Process) {
@@ -76,7 +76,7 @@ func checkListensFirst(c *cluster.Cluster) {
 	})
 	c.On.Committed.Add(func(p *cluster.Process, _ node.LogEntry) {
 		if contacted || c.World.Now() < deadline {
-			c.Failf(promiseOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Seat.Name,
+			c.Failf(invariantOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Seat.Name,
 				contacted)
 		}
 	})

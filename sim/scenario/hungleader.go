@@ -20,11 +20,11 @@ func HungLeader(r *Run) {
 	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
-	chance, timeout := r.World.Stream("hung leader"), r.Setup.ElectionTimeout()
+	rng, timeout := r.World.Stream("hung leader"), r.Setup.ElectionTimeout()
 	const leaders, attempts = 6, 10 // a transfer may fail by a lost message
 	for range leaders {
-		r.sleep(4*timeout + chance.Duration(0, 2*timeout))
-		if !settles(r) {
+		r.sleep(4*timeout + rng.Duration(0, 2*timeout))
+		if !awaitStableLeader(r) {
 			return
 		}
 		l := r.Leader()
@@ -62,39 +62,39 @@ func Unproved(r *Run) {
 	for _, s := range r.Voters() {
 		defer r.Effects.SlowDisk(s.Host, 10).Release()
 	}
-	defer quicken(r)()
-	if !settles(r) {
+	defer useFastNetwork(r)()
+	if !awaitStableLeader(r) {
 		return
 	}
 	l, leaders := r.Leader(), r.Counts.Leaders
-	stays := true
+	blockTransfer := true
 	r.On.Sending.Add(func(m cluster.Message) bool {
-		return stays && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
+		return blockTransfer && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)
 	r.sleep(election + 3*tick)
-	left := 0
+	pending := 0
 	for _, s := range r.Voters() {
 		p := s.Process
 		renewed := func(_ int64, err error) {
-			if left--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+			if pending--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 				r.Failf("a renewal is tried again whose proof has failed",
 					"%s has led all the time, and its log works again, but %s says: %v", l.Name, s.Name, err)
 			}
 		}
-		left++
+		pending++
 		s.Host.Do(0, world.Request, func() { p.Member.Renew(noLease, renewed) })
 	}
 	r.sleep(tick)
 	r.Story.Say("the log of %s works again", l.Name)
 	hang.Release()
 	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
-		func() bool { return left == 0 }) {
+		func() bool { return pending == 0 }) {
 		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed",
-			left, l.Name)
+			pending, l.Name)
 	}
-	stays = false
+	blockTransfer = false
 	Recover(r, "after a leader's log has stalled")
 }
 

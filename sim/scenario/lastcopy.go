@@ -15,51 +15,51 @@ import (
 // A survivor with damaged disks starts with --repair-from-peers, and only the second history has a
 // quorum. What is left on those disks may be the last copy, so they must stay in place.
 
-const promiseLastCopy = "no repair replaces the data of another history"
+const invariantLastCopy = "no repair replaces the data of another history"
 
 var markLastCopyKept = mark.Rare("a damaged survivor is not repaired from a second history")
 
-// lastCopy is the state of a damaged survivor.
-type lastCopy struct {
+// survivorState is the state of a damaged survivor.
+type survivorState struct {
 	damaged bool
 	// refused reports that the second history has refused to replace it.
 	refused bool
 }
 
-// damage damages a survivor's disks so that it cannot start. It reports whether it did.
-func (p *split) damage(s *cluster.Seat) bool {
+// damageSurvivor damages a survivor's disks so that it cannot start. It reports whether it did.
+func (p *splitBrain) damageSurvivor(s *cluster.Seat) bool {
 	s.Crash(false)
-	_, damaged := fault.DamageFatally(s, p.chance)
-	state := cluster.Local[lastCopy](s)
+	_, damaged := fault.DamageFatally(s, p.rng)
+	state := cluster.Local[survivorState](s)
 	state.damaged = damaged
 	p.rival.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
 		if id := uint64(s.Peer.ID); c.Newest && c.Before.Has(id) && !c.Now.Has(id) {
-			p.Failf(promiseLastCopy, "the second history replaces %s", s.Name)
+			p.Failf(invariantLastCopy, "the second history replaces %s", s.Name)
 		}
 	})
 	p.On.Starting.Add(func(starting *cluster.Seat) {
 		if starting == s && state.damaged {
-			p.checkInPlace(s)
+			p.checkDataKept(s)
 		}
 	})
 	return damaged
 }
 
-// checkInPlace fails the run if a survivor's data directory has become another member's.
-func (p *split) checkInPlace(s *cluster.Seat) {
-	who, known, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
-	if known && who.Self != s.Peer.ID {
-		p.Failf(promiseLastCopy, "%s has moved its data aside, to join as %s", s.Name,
-			p.NameOf(who.Self))
+// checkDataKept fails the run if a survivor's data directory has become another member's.
+func (p *splitBrain) checkDataKept(s *cluster.Seat) {
+	identity, known, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
+	if known && identity.Self != s.Peer.ID {
+		p.Failf(invariantLastCopy, "%s has moved its data aside, to join as %s", s.Name,
+			p.NameOf(identity.Self))
 	}
 }
 
-// damagedSurvivor also does what the server does: after a refusal for damage it starts again, to
+// damagedSurvivorExcuse also does what the server does: after a refusal for damage it starts again, to
 // ask for a repair.
-var damagedSurvivor = cluster.Excuse{
+var damagedSurvivorExcuse = cluster.Excuse{
 	Why: verdict.OtherHistory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		state := cluster.Local[lastCopy](s)
+		state := cluster.Local[survivorState](s)
 		switch {
 		case !starting || !state.damaged:
 			return false

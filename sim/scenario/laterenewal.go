@@ -24,8 +24,8 @@ func LateRenewal(r *Run) {
 	if !r.begin(len(r.Voters()) >= 2) {
 		return
 	}
-	defer quicken(r)()
-	if !settles(r) {
+	defer useFastNetwork(r)()
+	if !awaitStableLeader(r) {
 		return
 	}
 	l := r.Leader()
@@ -35,23 +35,23 @@ func LateRenewal(r *Run) {
 		return
 	}
 	r.Story.Highlight("lease %x is renewed at %s just before it expires", rec.ID, l.Name)
-	lost := true
-	r.On.Sending.Add(func(m cluster.Message) bool { return lost && m.From.Seat == l })
-	asked := r.Now()
+	dropping := true
+	r.On.Sending.Add(func(m cluster.Message) bool { return dropping && m.From.Seat == l })
+	sentAt := r.Now()
 	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
-		Asked: asked, Until: asked + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+		Asked: sentAt, Until: sentAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
 	renewed := func(ttl int64, err error) {
-		markLateRenewal.HitIf(ttl > 0 && !lost)
+		markLateRenewal.HitIf(ttl > 0 && !dropping)
 		if err == nil && ttl == 0 && r.Counts.Leaders == leaders {
 			r.Failf("a lease does not expire while the leader holds its renewal",
 				"lease %x has expired; its renewal reached %s in time, at %s",
-				rec.ID, l.Name, linearizability.Clock(asked))
+				rec.ID, l.Name, linearizability.Clock(sentAt))
 		}
 	}
 	member := l.Process.Member
 	l.Host.Do(0, world.Request, func() { member.Renew(rec.ID, renewed) })
 	r.sleep(r.Setup.Ticks(4))
-	lost = false
+	dropping = false
 	Recover(r, "after a late renewal")
 }
 
@@ -72,16 +72,16 @@ func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
 		return nil
 	}
 	for r.Failure == nil && leader.Process != nil {
-		ends := leader.Process.Member.LeaseEnds()
-		i := slices.IndexFunc(ends, func(e lessor.End) bool { return e.ID == s.Lease.ID })
+		deadlines := leader.Process.Member.LeaseEnds()
+		i := slices.IndexFunc(deadlines, func(e lessor.End) bool { return e.ID == s.Lease.ID })
 		if i < 0 {
 			return nil
 		}
-		left := ends[i].At.Sub(leader.Host.Clock().Now())
-		if left > r.Setup.Ticks(1)/2 && left <= r.Setup.Ticks(2) {
+		remaining := deadlines[i].At.Sub(leader.Host.Clock().Now())
+		if remaining > r.Setup.Ticks(1)/2 && remaining <= r.Setup.Ticks(2) {
 			return s.Lease
 		}
-		if left <= 0 {
+		if remaining <= 0 {
 			return nil
 		}
 		r.sleep(r.Setup.Ticks(1))

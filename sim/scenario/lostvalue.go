@@ -26,23 +26,23 @@ import (
 
 // LosesValue damages one value of a member that is alone, and holds it to that.
 func LosesValue(r *Run) {
-	chance := r.World.Stream("lost value")
+	rng := r.World.Stream("lost value")
 	if !r.begin(len(r.Present()) == 1 && hasValueFiles(r.Present()[0])) {
 		return
 	}
 	s := r.Present()[0]
 	clearAlarms(r, s)
-	lost := loseValue(s, chance)
+	lost := corruptValue(s, rng)
 	if r.skipIf(lost == nil, verdict.NotReached) {
 		return
 	}
 	r.destroyed = true
-	defer r.awaitAgreement()
+	defer r.awaitConvergence()
 	r.Counts.LostValues++
 	c := r.Clients.Add()
 	c.At = s
 	group, _, _ := strings.Cut(string(lost.Key), "/")
-	beside := append(lost.Key[:len(lost.Key):len(lost.Key)], " beside"...)
+	neighbor := append(lost.Key[:len(lost.Key):len(lost.Key)], " beside"...)
 	read := func(key []byte) proto.Message { return &pb.RangeRequest{Key: key} }
 	write := func(key []byte) proto.Message {
 		c.Audits++
@@ -55,22 +55,22 @@ func LosesValue(r *Run) {
 		{read(lost.Key), true},
 		{&pb.RangeRequest{Key: lost.Key, KeysOnly: true}, false},
 		{&pb.PutRequest{Key: lost.Key, IgnoreValue: true}, true},
-		{write(beside), false},
-		{read(beside), false},
+		{write(neighbor), false},
+		{read(neighbor), false},
 		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, true},
 		{write(lost.Key), false},
 		{read(lost.Key), false},
 		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, false},
 	} {
-		err := insist(r, c, step.request, group)
+		err := requestWithRetry(r, c, step.request, group)
 		if r.Failure != nil {
 			return
 		}
 		if step.fails && err == nil && overwritten(s, lost) {
 			break // by a late request of the workload
 		}
-		var unread *statemachine.ValueError
-		if named := errors.As(err, &unread) && string(unread.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); named != step.fails {
+		var valueErr *statemachine.ValueError
+		if namesKey := errors.As(err, &valueErr) && string(valueErr.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); namesKey != step.fails {
 			r.Fail(&cluster.Failure{Promise: "a lost value costs nothing but itself",
 				Subject: linearizability.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
 				Story:   fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. A request is to fail for that: %v. It was answered: %v", lost.Key, lost.ModRevision, step.fails, err)})
@@ -83,8 +83,8 @@ func LosesValue(r *Run) {
 func overwritten(s *cluster.Seat, lost *mvccpb.KeyValue) bool {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
-	now, err := v.Range(&pb.RangeRequest{Key: lost.Key, KeysOnly: true})
-	return err == nil && (now.Count != 1 || now.KeyValue(0).GetModRevision() != lost.ModRevision)
+	current, err := v.Range(&pb.RangeRequest{Key: lost.Key, KeysOnly: true})
+	return err == nil && (current.Count != 1 || current.KeyValue(0).GetModRevision() != lost.ModRevision)
 }
 
 // clearAlarms lets the operator clear an alarm that the workload raised in its last moments.
@@ -101,32 +101,32 @@ func clearAlarms(r *Run, s *cluster.Seat) {
 	}
 }
 
-// loseValue damages the newest value of some key, which it returns; nil: no such value is in the files.
-func loseValue(s *cluster.Seat, chance *prng.Source) *mvccpb.KeyValue {
+// corruptValue damages the newest value of some key, which it returns; nil: no such value is in the files.
+func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	disk := s.Host.Disk("snap")
 	pieces := check.Pieces(s, v)
-	chance.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
+	rng.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
 	for _, p := range pieces {
 		kv := check.Plain(s, p)
 		if kv == nil || kv.Lease != 0 || strings.IndexByte(string(kv.Key), '/') != 1 || client.IsQueueKey(kv.Key) {
 			continue
 		}
-		now, err := v.Range(&pb.RangeRequest{Key: kv.Key, KeysOnly: true})
-		if err != nil || now.Count != 1 || now.KeyValue(0).GetModRevision() != kv.ModRevision {
+		current, err := v.Range(&pb.RangeRequest{Key: kv.Key, KeysOnly: true})
+		if err != nil || current.Count != 1 || current.KeyValue(0).GetModRevision() != kv.ModRevision {
 			continue
 		}
 		s.Cluster.Story.Highlight("the only copy of %q is corrupted on %s's disk", kv.Key, s.Name)
 		s.ValuesDamaged = true
-		disk.Rot(values.Name(p.File), p.Offset+chance.Between(0, int64(p.Bytes)-1), 1<<chance.Intn(8))
+		disk.Rot(values.Name(p.File), p.Offset+rng.Between(0, int64(p.Bytes)-1), 1<<rng.Intn(8))
 		return kv
 	}
 	return nil
 }
 
-// insist makes a request until it is answered, or refused for a value.
-func insist(r *Run, c *client.Client, m proto.Message, group string) error {
+// requestWithRetry makes a request until it is answered, or refused for a value.
+func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) error {
 	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
 		o := r.request(c, m, group)
 		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*statemachine.ValueError)) {

@@ -22,7 +22,7 @@ import (
 // DiesWithinChange has the leader of a calm cluster die for good while the number of voters goes from
 // an odd one to the next even one, or back. The others are a majority of both, and must serve.
 func DiesWithinChange(r *Run) {
-	chance := r.World.Stream("dies within a change")
+	rng := r.World.Stream("dies within a change")
 	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
 	lacksHints := func(s *cluster.Seat) bool { return s.Reads != 0 && s.Reads < format.Departures }
 	if !r.begin(len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), lacksHints)) {
@@ -32,17 +32,17 @@ func DiesWithinChange(r *Run) {
 	if len(r.Voters())%2 == 1 {
 		addLearner(r)
 	}
-	if !r.awaitAgreement() || !settles(r) {
+	if !r.awaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	change := statemachine.MemberChange{Kind: statemachine.Remove}
-	change.Member.ID = uint64(followers(r, chance)[0].Peer.ID)
+	change.Member.ID = uint64(followers(r, rng)[0].Peer.ID)
 	if len(r.Voters())%2 == 1 {
-		change.Kind, change.Member.ID = statemachine.Promote, uint64(learner(r).Peer.ID)
+		change.Kind, change.Member.ID = statemachine.Promote, uint64(findLearner(r).Peer.ID)
 	}
 	var dead *cluster.Seat
 	voters := len(r.Voters())
-	r.Faults.KillWithinChange(chance, func(s *cluster.Seat) { dead, s.Absent = s, true })
+	r.Faults.KillWithinChange(rng, func(s *cluster.Seat) { dead, s.Absent = s, true })
 	changeUntil(r, change.Kind, change.Member, func() bool {
 		return !r.Faults.AwaitsChange() || len(r.Voters()) != voters
 	})
@@ -52,11 +52,11 @@ func DiesWithinChange(r *Run) {
 		return
 	}
 	Recover(r, "without a leader that has died within a change of the members")
-	bringBack(r)
+	restartAbsent(r)
 }
 
-// bringBack starts the members that a scenario has kept down.
-func bringBack(r *Run) {
+// restartAbsent starts the members that a scenario has kept down.
+func restartAbsent(r *Run) {
 	for _, s := range r.Seats {
 		s.Absent = s.Gone
 	}
@@ -64,8 +64,8 @@ func bringBack(r *Run) {
 	Recover(r, "after all members are back")
 }
 
-// learner returns one, or nil.
-func learner(r *Run) *cluster.Seat {
+// findLearner returns one, or nil.
+func findLearner(r *Run) *cluster.Seat {
 	for _, s := range r.Seats {
 		if s.Learner && !s.Removed {
 			return s
@@ -78,7 +78,7 @@ func learner(r *Run) *cluster.Seat {
 func addLearner(r *Run) {
 	url := fmt.Sprintf("http://learner%d.simulated:2380", len(r.Seats))
 	member := statemachine.MemberInfo{PeerURLs: []string{url}}
-	changeUntil(r, statemachine.AddLearner, member, func() bool { return learner(r) != nil })
+	changeUntil(r, statemachine.AddLearner, member, func() bool { return findLearner(r) != nil })
 }
 
 // addVoter adds a voter, and waits until it counts.
@@ -101,13 +101,13 @@ func changeUntil(
 		if r.World.Now() > until {
 			r.Failf("liveness", "the change %v of %+v fails: %s", kind, m, r.Clients.Positions())
 		}
-		askForChange(r, statemachine.MemberChange{Kind: kind, Member: m})
+		requestChange(r, statemachine.MemberChange{Kind: kind, Member: m})
 		r.Advance(r.World.Now()+r.Setup.RequestTimeout(), done)
 	}
 }
 
-// askForChange asks the leader for a change of the members, if there is one.
-func askForChange(r *Run, change statemachine.MemberChange) {
+// requestChange asks the leader for a change of the members, if there is one.
+func requestChange(r *Run, change statemachine.MemberChange) {
 	if l := r.Leader(); l != nil {
 		change.By = statemachine.Itself
 		member := l.Process.Member
@@ -119,16 +119,16 @@ func askForChange(r *Run, change statemachine.MemberChange) {
 func WithoutSome(r *Run) {
 	if r.begin(len(r.Voters()) >= 3) {
 		stopMinority(r, r.World.Stream("without some"))
-		bringBack(r)
+		restartAbsent(r)
 	}
 }
 
-func stopMinority(r *Run, chance *prng.Source) {
-	voters := shuffled(r.Voters(), chance)
+func stopMinority(r *Run, rng *prng.Source) {
+	voters := shuffled(r.Voters(), rng)
 	for _, s := range voters[:(len(voters)-1)/2] {
 		r.Story.Highlight("%s stays down", s.Name)
 		s.Absent = true
-		s.Crash(chance.Permille(300))
+		s.Crash(rng.Permille(300))
 	}
 	Recover(r, "without a minority")
 }
@@ -137,18 +137,18 @@ func stopMinority(r *Run, chance *prng.Source) {
 // quorum. It must refuse them.
 func UnsafeChanges(r *Run) {
 	if n := len(r.Voters()); !r.begin(n >= 3 && n%2 == 1 &&
-		r.Setup.Limits.StrictReconfig && learner(r) == nil) {
+		r.Setup.Limits.StrictReconfig && findLearner(r) == nil) {
 		return
 	}
-	chance, c := r.World.Stream("unsafe changes"), r.Clients.Add()
+	rng, c := r.World.Stream("unsafe changes"), r.Clients.Add()
 	r.AllowChanges()
 	addLearner(r)
 	unstarted := r.Seats[len(r.Seats)-1]
 	unstarted.Absent = true
-	stopMinority(r, chance)
+	stopMinority(r, rng)
 	r.sleep(10 * time.Second) // until the connections to them have timed out
 	c.Move()
-	needed := r.Clients.PickMember(chance)
+	needed := r.Clients.PickMember(rng)
 	for _, request := range []proto.Message{
 		&pb.MemberPromoteRequest{ID: uint64(unstarted.Peer.ID)},
 		&pb.MemberRemoveRequest{ID: uint64(needed.Peer.ID)},
@@ -160,7 +160,7 @@ func UnsafeChanges(r *Run) {
 			r.Failf("a change that would cost the quorum is refused", "%T has taken effect", request)
 		}
 	}
-	bringBack(r)
+	restartAbsent(r)
 }
 
 // Learners adds two learners in a row, which a leader with PromoteLearners must both promote. A
@@ -173,7 +173,7 @@ func Learners(r *Run) {
 	for range 2 {
 		if addLearner(r); len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
 			sole := statemachine.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
-			askForChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
+			requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
 		}
 		Recover(r, "after a learner was added")
 	}
@@ -226,15 +226,15 @@ func Replaced(r *Run) {
 // RevertedDisk starts a voter from an old copy of its disks, while clients write. It must lose
 // none of their writes, and exit once a peer exposes it. The operator then replaces it.
 func RevertedDisk(r *Run) {
-	chance := r.World.Stream("reverted disk")
-	s := shuffled(r.Voters(), chance)[0]
+	rng := r.World.Stream("reverted disk")
+	s := shuffled(r.Voters(), rng)[0]
 	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
 	r.Clients.Quiet = false
-	r.Faults.Revert(s, 3*time.Second, chance)
+	r.Faults.Revert(s, 3*time.Second, rng)
 	for range 12 {
-		audit(r, r.Clients.PickMember(chance), func() {})
+		audit(r, r.Clients.PickMember(rng), func() {})
 		r.sleep(800 * time.Millisecond)
 	}
 	r.skipIf(!damage.Damaged(s), verdict.UnsafeOldCopy)

@@ -21,8 +21,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// raised says whether the cluster's format version is the newest that all members read. Nobody knows that of members that are away.
-func raised(r *Run) bool {
+// formatUpgraded says whether the cluster's format version is the newest that all members read. Nobody knows that of members that are away.
+func formatUpgraded(r *Run) bool {
 	absent := slices.ContainsFunc(r.Seats,
 		func(s *cluster.Seat) bool { return s.Absent && !s.Removed })
 	present, to := r.Present(), format.Newest
@@ -47,22 +47,22 @@ func Recover(r *Run, when string) {
 	}
 	r.Clients.Quiet = false
 	present := r.Present()
-	left := 0
+	pending := 0
 	for _, s := range present {
 		if !s.Learner { // a learner serves nobody
-			left++
-			audit(r, s, func() { left-- })
+			pending++
+			audit(r, s, func() { pending-- })
 		}
 	}
-	if !r.await("every member to serve "+when, func() bool { return left == 0 }) {
+	if !r.await("every member to serve "+when, func() bool { return pending == 0 }) {
 		return
 	}
 	r.Clients.Quiet = true
-	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
-		readsValues(r, when) // which may take its time
-		historyAges(r, when)
+	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
+		awaitValueRepair(r, when) // which may take its time
+		awaitHistorySpill(r, when)
 	}
-	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return agreed(r) }) {
+	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
 		if !actor.Relieved(r.Cluster) {
 			r.Failf("an alarm never outlives its cause", "%s: there is room, and the alarm for space is still up after %v", when, client.AgreeWithin)
 			return
@@ -71,7 +71,7 @@ func Recover(r *Run, when string) {
 			when, client.AgreeWithin, r.Clients.Positions()), Subject: r.Clients.Waiting()})
 		return
 	}
-	compare(r, when)
+	compareStates(r, when)
 	if r.Failure == nil {
 		verdict.Recovery.Pass(&r.Counts)
 		for _, f := range r.On.Recovered {
@@ -118,10 +118,10 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 	step(false)
 }
 
-// agreed says whether nothing is under way and all members have applied and fsynced the same
+// converged says whether nothing is under way and all members have applied and fsynced the same
 // entries.
-func agreed(r *Run) bool {
-	if !raised(r) || !parted(r) || !promoted(r) || !actor.Relieved(r.Cluster) {
+func converged(r *Run) bool {
+	if !formatUpgraded(r) || !removedMembersExited(r) || !learnersPromoted(r) || !actor.Relieved(r.Cluster) {
 		return false
 	}
 	var first uint64
@@ -153,8 +153,8 @@ func agreed(r *Run) bool {
 	return true
 }
 
-// compare holds all members' states against each other, and each one's running hash against one made from scratch.
-func compare(r *Run, when string) {
+// compareStates holds all members' states against each other, and each one's running hash against one made from scratch.
+func compareStates(r *Run, when string) {
 	var first *statemachine.View
 	firstHistory := sync.OnceValues(func() (uint64, error) { return first.ScanHistoryHash() })
 	present := r.Present()
@@ -162,17 +162,17 @@ func compare(r *Run, when string) {
 		st := s.Process.Member.Status()
 		r.Violated(r.Checks.Durability.Recovered(uint64(s.Peer.ID), st.Committed))
 		// A snapshot for its own disk and one to each other member may be under way, and two hashes of compactions: one that is made, and one that waits. Nobody else holds a view now.
-		if most := len(r.Seats) + 2; st.PinnedViews > most {
+		if limit := len(r.Seats) + 2; st.PinnedViews > limit {
 			r.Failf("views are released", "%s: %s holds %d views, the oldest of entry %d; at most %d are in use",
-				when, s.Name, st.PinnedViews, st.OldestView, most)
+				when, s.Name, st.PinnedViews, st.OldestView, limit)
 			return
 		}
 		v := s.Process.Member.AcquireView()
 		defer v.Release()
 		if v.StateHash() != v.ScanStateHash() {
-			_, unread := v.ScanHistoryHash()
+			_, readErr := v.ScanHistoryHash()
 			r.Failf("replica equality",
-				"%s: the running hash of %s is not that of its state. What can't be read of it: %v", when, s.Name, unread)
+				"%s: the running hash of %s is not that of its state. What can't be read of it: %v", when, s.Name, readErr)
 			return
 		}
 		if first == nil {
@@ -185,9 +185,9 @@ func compare(r *Run, when string) {
 				present[0].Name, first.Revision(), first.StateHash(), s.Name, v.Revision(), v.StateHash())
 			return
 		}
-		historyA, unreadA := firstHistory()
-		historyB, unreadB := v.ScanHistoryHash()
-		if historyA != historyB || unreadA != nil || unreadB != nil {
+		historyA, readErrA := firstHistory()
+		historyB, readErrB := v.ScanHistoryHash()
+		if historyA != historyB || readErrA != nil || readErrB != nil {
 			r.Failf("replica equality", "%s: the history of %s has hash %x, that of %s %x", when,
 				present[0].Name, historyA, s.Name, historyB)
 			return
@@ -207,10 +207,10 @@ func LosesPower(r *Run) {
 	if !r.begin(true) {
 		return
 	}
-	chance := r.World.Stream("damage at rest")
-	if s := r.Clients.PickMember(chance); chance.Permille(200) && r.Clients.Damage.MayDamage(s) {
+	rng := r.World.Stream("damage at rest")
+	if s := r.Clients.PickMember(rng); rng.Permille(200) && r.Clients.Damage.MayDamage(s) {
 		r.sleep(fault.RestAfter(r.Cluster) + time.Second)
-		fault.Damage(s, &fault.Harm{Kind: fault.FlipLast, Chance: chance}, true)
+		fault.Damage(s, &fault.Harm{Kind: fault.FlipLast, Chance: rng}, true)
 		Repair(r, "after a member was damaged at rest")
 	}
 	r.Story.Highlight("all members lose power at once")
@@ -220,8 +220,8 @@ func LosesPower(r *Run) {
 	Recover(r, "after a loss of power of all members")
 }
 
-// forsaken says whether a removed member can't find out any more: all whom it knows are gone, too.
-func forsaken(s *cluster.Seat) bool {
+// isStranded says whether a removed member can't find out any more: all whom it knows are gone, too.
+func isStranded(s *cluster.Seat) bool {
 	if s.Process == nil {
 		return false
 	}
@@ -237,55 +237,55 @@ func forsaken(s *cluster.Seat) bool {
 	})
 }
 
-// parted says whether every removed member has found out.
-func parted(r *Run) bool {
+// removedMembersExited says whether every removed member has found out.
+func removedMembersExited(r *Run) bool {
 	for _, s := range r.Seats {
-		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, forsaken(s)) {
+		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, isStranded(s)) {
 			return false
 		}
 	}
 	return true
 }
 
-// promoted says whether no learner is left that the leader is to promote by itself.
-func promoted(r *Run) bool {
+// learnersPromoted says whether no learner is left that the leader is to promote by itself.
+func learnersPromoted(r *Run) bool {
 	return !r.Setup.Node.PromoteLearners || !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
 }
 
-// mendWithin is how long after the last fault a value that is damaged on one member's disk must be
+// valueRepairTimeout is how long after the last fault a value that is damaged on one member's disk must be
 // there again. Others are asked in turns, and some of them start at that time.
-const mendWithin = 30 * time.Second
+const valueRepairTimeout = 30 * time.Second
 
-// readsValues has all members read their values, as a scrub does. What is damaged must come from the
+// awaitValueRepair has all members read their values, as a scrub does. What is damaged must come from the
 // other members.
-func readsValues(r *Run, when string) {
+func awaitValueRepair(r *Run, when string) {
 	if !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }) {
 		return
 	}
-	for until := r.World.Now() + mendWithin; r.Failure == nil; r.sleep(time.Second) {
-		s, err := unreadValue(r)
+	for until := r.World.Now() + valueRepairTimeout; r.Failure == nil; r.sleep(time.Second) {
+		s, err := findUnreadableValue(r)
 		if err == nil {
 			return
 		}
 		if r.World.Now() >= until {
-			r.Failf("a damaged value comes from another member", "%s: after %v, %s still lacks a value: %v", when, mendWithin, s.Name, err)
+			r.Failf("a damaged value comes from another member", "%s: after %v, %s still lacks a value: %v", when, valueRepairTimeout, s.Name, err)
 		}
 	}
 }
 
-// ageWithin is how long after the last fault old history must have left the memory. A member that
+// historySpillTimeout is how long after the last fault old history must have left the memory. A member that
 // has found no room on its disk waits 10 s.
-const ageWithin = 15 * time.Second
+const historySpillTimeout = 15 * time.Second
 
-// historyAges holds all members to their bound for history in memory.
-func historyAges(r *Run, when string) {
-	most := r.Setup.Node.Limits.HistoryBytes
-	for until := r.World.Now() + ageWithin; most > 0 && r.Failure == nil; {
+// awaitHistorySpill holds all members to their bound for history in memory.
+func awaitHistorySpill(r *Run, when string) {
+	limit := r.Setup.Node.Limits.HistoryBytes
+	for until := r.World.Now() + historySpillTimeout; limit > 0 && r.Failure == nil; {
 		present := r.Present()
 		i := slices.IndexFunc(present, func(s *cluster.Seat) bool {
 			v := s.Process.Member.AcquireView()
 			defer v.Release()
-			return v.Format() >= format.ValueFiles && s.Process.Member.History() > most
+			return v.Format() >= format.ValueFiles && s.Process.Member.History() > limit
 		})
 		if i < 0 {
 			return
@@ -293,24 +293,24 @@ func historyAges(r *Run, when string) {
 		if s := present[i]; r.World.Now() >= until {
 			r.Failf("old history leaves the memory",
 				"%s: after %v, history takes %d bytes of %s's memory, and may take %d",
-				when, ageWithin, s.Process.Member.History(), s.Name, most)
+				when, historySpillTimeout, s.Process.Member.History(), s.Name, limit)
 		}
 		r.sleep(time.Second)
 	}
 }
 
-// unreadValue returns a member that can't read one of its values, and why.
-func unreadValue(r *Run) (lacks *cluster.Seat, unread error) {
+// findUnreadableValue returns a member that can't read one of its values, and why.
+func findUnreadableValue(r *Run) (member *cluster.Seat, readErr error) {
 	for _, s := range r.Present() {
 		v := s.Process.Member.AcquireView()
 		v.CheckValues(0, math.MaxInt64) // it tells the member of all that is damaged
 		all := v.Stored()
 		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
 			if err != nil {
-				lacks, unread = s, err
+				member, readErr = s, err
 			}
 		}
 		v.Release()
 	}
-	return lacks, unread
+	return member, readErr
 }

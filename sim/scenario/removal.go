@@ -19,14 +19,14 @@ func RemovedUnderLoad(r *Run) {
 		return
 	}
 	r.AllowChanges()
-	if !r.awaitAgreement() || !settles(r) {
+	if !r.awaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	s := followers(r, r.World.Stream("removed under load"))[0]
 	writeUntilRefused(r, s)
 	cut := r.Effects.Cut(r.Leader().Host, s.Host)
 	member := statemachine.MemberInfo{ID: uint64(s.Peer.ID)}
-	askForChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: member})
+	requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: member})
 	r.Advance(r.World.Now()+r.Setup.Ticks(2), func() bool { return s.Removed })
 	cut.Release()
 	removeMember(r, s)

@@ -34,24 +34,24 @@ type Run struct {
 	Faults  *fault.Injector
 
 	// check is the scenario in progress, which has begun or was skipped.
-	check          verdict.Check
-	begun, skipped bool
+	check            verdict.Check
+	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
 	destroyed bool
 	electedAt time.Duration
 }
 
 // New returns a run whose founders have seats, and have not started. With telling it has a story.
-func New(s setup.Setup, tracer *world.Tracer, telling bool) *Run {
+func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r := &Run{Cluster: cluster.New(s, tracer)}
-	if telling {
+	if withStory {
 		r.Story.Begin()
 	}
 	r.Checks = check.New(r.Cluster)
 	r.Clients = client.New(r.Checks)
 	r.Actors, r.Faults = actor.New(r.Clients), fault.New(r.Clients)
-	r.Excuses = append(r.Excuses, wrongState, damagedSurvivor)
-	r.On.Receiving.Add(mishears)
+	r.Excuses = append(r.Excuses, corruptMemoryExcuse, damagedSurvivorExcuse)
+	r.On.Receiving.Add(corruptReceived)
 	r.On.Elected.Add(func(*cluster.Process) { r.electedAt = r.World.Now() })
 	r.AddSeats()
 	return r
@@ -59,18 +59,18 @@ func New(s setup.Setup, tracer *world.Tracer, telling bool) *Run {
 
 // Play runs a scenario, counts its verdict, and reports whether its precondition held.
 func (r *Run) Play(name string, scenario func(*Run)) bool {
-	r.check, r.begun, r.skipped = verdict.Check(name), false, false
+	r.check, r.started, r.skipped = verdict.Check(name), false, false
 	scenario(r)
-	if r.begun && !r.skipped {
+	if r.started && !r.skipped {
 		r.check.Pass(&r.Counts)
 	}
-	return r.begun
+	return r.started
 }
 
 // begin reports whether a scenario is to run.
 func (r *Run) begin(precondition bool) bool {
-	r.begun = precondition && r.Failure == nil && !r.destroyed
-	return r.begun
+	r.started = precondition && r.Failure == nil && !r.destroyed
+	return r.started
 }
 
 // skipIf gives up the scenario's verdict if an exemption applies.
@@ -83,22 +83,22 @@ func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
 func (r *Run) sleep(d time.Duration) { r.Advance(r.World.Now()+d, nil) }
 
 // await waits for something that a healthy cluster owes, and fails the run if it does not happen.
-func (r *Run) await(what string, done func() bool) bool {
+func (r *Run) await(description string, done func() bool) bool {
 	if !r.Advance(r.World.Now()+client.ServeWithin, done) {
 		r.Fail(&cluster.Failure{Promise: "liveness", Subject: r.Clients.Waiting(),
 			Story: fmt.Sprintf("waited %v for %s: %s",
-				client.ServeWithin, what, r.Clients.Positions())})
+				client.ServeWithin, description, r.Clients.Positions())})
 	}
 	return r.Failure == nil
 }
 
-// awaitAgreement waits until all members have the same entries, and no request is in flight.
-func (r *Run) awaitAgreement() bool {
-	return r.await("the members to agree", func() bool { return agreed(r) })
+// awaitConvergence waits until all members have the same entries, and no request is in flight.
+func (r *Run) awaitConvergence() bool {
+	return r.await("the members to agree", func() bool { return converged(r) })
 }
 
-// settles waits until one leader has been in office for four election timeouts.
-func settles(r *Run) bool {
+// awaitStableLeader waits until one leader has been in office for four election timeouts.
+func awaitStableLeader(r *Run) bool {
 	return r.await("a stable leader", func() bool {
 		return r.World.Now()-r.electedAt > 4*r.Setup.ElectionTimeout() && r.Leader() != nil
 	})
@@ -114,15 +114,15 @@ func (r *Run) request(c *client.Client, m proto.Message, group string) *lineariz
 }
 
 // shuffled returns members in a random order.
-func shuffled(seats []*cluster.Seat, chance *prng.Source) []*cluster.Seat {
-	chance.Shuffle(len(seats), func(i, j int) { seats[i], seats[j] = seats[j], seats[i] })
+func shuffled(seats []*cluster.Seat, rng *prng.Source) []*cluster.Seat {
+	rng.Shuffle(len(seats), func(i, j int) { seats[i], seats[j] = seats[j], seats[i] })
 	return seats
 }
 
 // followers returns the voters other than the leader, in a random order.
-func followers(r *Run, chance *prng.Source) []*cluster.Seat {
+func followers(r *Run, rng *prng.Source) []*cluster.Seat {
 	leads := func(s *cluster.Seat) bool { return s == r.Leader() }
-	return slices.DeleteFunc(shuffled(r.Voters(), chance), leads)
+	return slices.DeleteFunc(shuffled(r.Voters(), rng), leads)
 }
 
 // unpublished reports whether a member is not ready for clients yet.

@@ -26,24 +26,24 @@ import (
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
 
-// split is a run with two histories.
-type split struct {
+// splitBrain is a run with two histories.
+type splitBrain struct {
 	*Run
-	chance    *prng.Source
+	rng       *prng.Source
 	rival     *cluster.Cluster
 	survivors []*cluster.Seat
 	// removed is a member of the second history that the first has removed, or 0.
 	removed port.MemberID
-	// meeting is set while the two sides can reach each other.
-	meeting bool
+	// connected is set while the two sides can reach each other.
+	connected bool
 }
 
 // SecondHistory has wiped members bootstrap again, and the operator recover the first history.
 func SecondHistory(r *Run) {
-	chance := r.World.Stream("second history")
-	p := &split{Run: r, chance: chance}
+	rng := r.World.Stream("second history")
+	p := &splitBrain{Run: r, rng: rng}
 	wiped := p.chooseSides()
-	if !r.begin(wiped != nil) || !r.awaitAgreement() {
+	if !r.begin(wiped != nil) || !r.awaitConvergence() {
 		return
 	}
 	history := p.survivors[0].Process.Member.Status().HistoryID
@@ -57,11 +57,11 @@ func SecondHistory(r *Run) {
 		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return wiped[0].Gone })
 		Recover(r, "after a member was removed")
 	}
-	cuts := p.separate(wiped, chance.Permille(400))
+	cuts := p.separate(wiped, rng.Permille(400))
 	defer p.rival.Close()
 	p.bootstrap()
 	cuts.Release()
-	p.meet()
+	p.reconnect()
 	if r.Failure == nil && !r.destroyed {
 		p.recover(history, wiped)
 	}
@@ -69,16 +69,16 @@ func SecondHistory(r *Run) {
 
 // chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
 // that are left are too few to bootstrap.
-func (p *split) chooseSides() (wiped []*cluster.Seat) {
+func (p *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	voters := p.Voters()
 	if p.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
 		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
 	}) {
 		return nil
 	}
-	p.chance.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	p.rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
 	majority := p.Setup.Members/2 + 1
-	need := majority + p.chance.Intn(p.Setup.Members-majority)
+	need := majority + p.rng.Intn(p.Setup.Members-majority)
 	for _, s := range voters {
 		// The flags of the very first start must still fit it.
 		initial := s.Joins == nil && slices.Equal(s.Flags.AdvertisePeerURLs, s.Peer.PeerURLs)
@@ -96,12 +96,12 @@ func (p *split) chooseSides() (wiped []*cluster.Seat) {
 
 // separate takes the survivors away, and gives the wiped members' machines to a rival cluster. All
 // other members are lost for good.
-func (p *split) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
+func (p *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
 	p.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, p.survivors)
 	p.rival = p.NewRival()
 	p.rival.Setup.Publishing = true
 	check.New(p.rival)
-	repair := p.chance.Permille(500)
+	repair := p.rng.Permille(500)
 	for _, s := range p.Seats {
 		switch {
 		case slices.Contains(wiped, s):
@@ -112,7 +112,7 @@ func (p *split) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Hand
 			cuts = append(cuts, p.Effects.Isolate(s.Host)...)
 		default:
 			s.Absent = true
-			s.Crash(p.chance.Permille(500))
+			s.Crash(p.rng.Permille(500))
 		}
 	}
 	return cuts
@@ -120,33 +120,33 @@ func (p *split) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Hand
 
 // bootstrap starts the wiped members, and lets their history grow: often far enough that it would
 // send a snapshot, or have a later term.
-func (p *split) bootstrap() {
+func (p *splitBrain) bootstrap() {
 	for _, s := range p.rival.Seats {
 		p.After(s.Stagger(time.Second), func() { s.Start(true) })
 	}
 	p.awaitRivalLeader()
-	for range p.chance.Intn(3) {
+	for range p.rng.Intn(3) {
 		p.restart(p.rival.Leader())
 		p.awaitRivalLeader()
 	}
-	for i := range p.chance.Intn(60) {
+	for i := range p.rng.Intn(60) {
 		p.writeToRival(i)
 	}
 }
 
-func (p *split) awaitRivalLeader() {
+func (p *splitBrain) awaitRivalLeader() {
 	p.await("a leader of the second history", func() bool {
 		return !slices.ContainsFunc(p.rival.Seats, unpublished) && p.rival.Leader() != nil
 	})
 }
 
-func (p *split) restart(s *cluster.Seat) {
+func (p *splitBrain) restart(s *cluster.Seat) {
 	if s != nil {
-		s.Restart(p.chance.Permille(500))
+		s.Restart(p.rng.Permille(500))
 	}
 }
 
-func (p *split) writeToRival(i int) {
+func (p *splitBrain) writeToRival(i int) {
 	if l := p.rival.Leader(); l != nil {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "rival/%d", i%8), Value: []byte("second")}
 		request := &pb.InternalRaftRequest{Put: put}
@@ -158,57 +158,57 @@ func (p *split) writeToRival(i int) {
 	p.sleep(2 * p.Setup.DiskMost)
 }
 
-// meet brings the survivors back, the first one often with damaged disks.
-func (p *split) meet() {
+// reconnect brings the survivors back, the first one often with damaged disks.
+func (p *splitBrain) reconnect() {
 	if p.Failure != nil {
 		return
 	}
 	p.Story.Highlight("the two histories meet")
-	p.checkApart()
-	damaged := p.chance.Permille(300) && p.damage(p.survivors[0])
+	p.addIsolationChecks()
+	damaged := p.rng.Permille(300) && p.damageSurvivor(p.survivors[0])
 	for _, s := range p.survivors {
 		s.Absent = false
-		s.Flags.RepairFromPeers = damaged || p.chance.Permille(500)
+		s.Flags.RepairFromPeers = damaged || p.rng.Permille(500)
 		s.Start(false)
 	}
-	for i := range 1 + p.chance.Intn(8) {
+	for i := range 1 + p.rng.Intn(8) {
 		p.writeToRival(i)
-		p.sleep(p.chance.Duration(0, p.Setup.ElectionTimeout()))
-		if all := slices.Concat(p.survivors, p.rival.Seats); p.chance.Permille(200) {
-			p.restart(all[p.chance.Intn(len(all))])
+		p.sleep(p.rng.Duration(0, p.Setup.ElectionTimeout()))
+		if all := slices.Concat(p.survivors, p.rival.Seats); p.rng.Permille(200) {
+			p.restart(all[p.rng.Intn(len(all))])
 		}
 	}
 	p.awaitReports(damaged)
-	p.meeting = false
+	p.connected = false
 	for _, s := range slices.Concat(p.survivors, p.rival.Seats) {
 		s.Absent = true
 		s.Crash(false)
 	}
 	p.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
-	p.checkInPlace(p.survivors[0])
+	p.checkDataKept(p.survivors[0])
 	p.destroyed = damaged // only offline tools can use what is left: see Salvage
 }
 
 // recover follows the runbook: one survivor goes on alone, and the others rejoin as new members.
-func (p *split) recover(history uint64, wiped []*cluster.Seat) {
+func (p *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
 	p.Story.Highlight("the operator stops all members, and recovers the first history")
 	for _, s := range p.survivors {
 		s.Absent = false
 		s.StartPlanned = true
 	}
 	p.AllowChanges()
-	left := goOnAlone(p.Run, p.chance, p.survivors[0], history)
-	if left == nil {
+	survivor := recoverFromSurvivor(p.Run, p.rng, p.survivors[0], history)
+	if survivor == nil {
 		return
 	}
 	Recover(p.Run, "after the recovery from a survivor")
-	for _, s := range wiped[:1+p.chance.Intn(2)] {
+	for _, s := range wiped[:1+p.rng.Intn(2)] {
 		addVoter(p.Run, s.Peer.PeerURLs)
 	}
 	members := len(p.Present())
-	p.restart(left) // with the flags that it has
+	p.restart(survivor) // with the flags that it has
 	Recover(p.Run, "after the wiped members have rejoined")
 	if p.Failure == nil && len(p.Present()) < members {
-		p.Failf(promiseFlagIsUsedUp, "%s has removed members that have rejoined", left.Name)
+		p.Failf(invariantFlagConsumed, "%s has removed members that have rejoined", survivor.Name)
 	}
 }

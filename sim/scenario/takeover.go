@@ -15,59 +15,59 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-const takeoverPromise = "a takeover of etcd's directory loses nothing, wherever it is cut off"
+const invariantTakeover = "a takeover of etcd's directory loses nothing, wherever it is cut off"
 
-// takeoverStepsMax is about the steps of a takeover with few values.
-const takeoverStepsMax = 60
+// maxTakeoverSteps is about the steps of a takeover with few values.
+const maxTakeoverSteps = 60
 
 // restoreAsEtcd gives a member a backup as a host does that restores with etcd's own code. Some
 // hosts restore twice, the first time with another bump. Some clear the directories before.
-func (q *sequel) restoreAsEtcd(s *cluster.Seat, file []byte) {
+func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
 	tree, f := s.Host.Tree(), &s.Flags
-	for round := q.chance.Intn(2); round >= 0 && q.Failure == nil; round-- {
+	for round := sc.rng.Intn(2); round >= 0 && sc.Failure == nil; round-- {
 		var err error
-		if q.chance.Permille(300) {
+		if sc.rng.Permille(300) {
 			err = tree.RemoveAll(filepath.Join(f.DataDir, datadir.MemberName))
 		}
 		label := fmt.Sprint("restore ", round)
 		if err = errors.Join(err, stock.Restore(tree, f.DataDir, f.WALDir, label)); err == nil {
-			err = q.takeOver(s, label, restorationOf(s, file, q.Setup.Node.Bootstrap,
-				uint64(q.bump)+uint64(7*round)))
+			err = sc.takeOver(s, label, restorationOf(s, file, sc.Setup.Node.Bootstrap,
+				uint64(sc.bump)+uint64(7*round)))
 		}
 		if err != nil {
-			q.Failf(takeoverPromise, "%s: %v", s.Name, err)
+			sc.Failf(invariantTakeover, "%s: %v", s.Name, err)
 		}
 	}
 }
 
 // takeOver begins starts, each cut off a little later than the one before, until one comes to its
 // end. Between them etcd finds its own data whole, or is kept away.
-func (q *sequel) takeOver(s *cluster.Seat, label string, how boot.Restoration) (err error) {
+func (sc *successor) takeOver(s *cluster.Seat, label string, opts boot.Restoration) (err error) {
 	tree, f := s.Host.Tree(), s.Flags
-	fuse := q.chance.Intn(takeoverStepsMax)
-	for alive := false; !alive; fuse += 1 + q.chance.Intn(3+fuse/8+len(q.truth.Log())/100) {
+	crashAt := sc.rng.Intn(maxTakeoverSteps)
+	for completed := false; !completed; crashAt += 1 + sc.rng.Intn(3+crashAt/8+len(sc.truth.Log())/100) {
 		start := boot.Start{Flags: f, Machine: tree, Logger: s.Logger(),
 			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
 			OpenEtcd: func() (*boot.Etcd, error) {
-				return &boot.Etcd{Restoration: how, Restored: true, WALDir: f.WALDir,
+				return &boot.Etcd{Restoration: opts, Restored: true, WALDir: f.WALDir,
 					Close: func() error { return nil }}, nil
 			}}
 		s.Host.Begin()
-		alive = s.Host.BurnFuse(fuse, func() { _, err = start.Begin(nil) })
-		s.Host.Crash(!alive)
+		completed = s.Host.BurnFuse(crashAt, func() { _, err = start.Begin(nil) })
+		s.Host.Crash(!completed)
 		guard := filepath.Join(f.DataDir, datadir.MemberName, "snap", "db")
 		if !stock.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {
 			return errors.New("etcd would start with a part of its files, or with none")
 		}
 	}
-	if err == nil && !isKept(s, label) {
+	if err == nil && !etcdFilesKept(s, label) {
 		err = errors.New("the files of etcd are gone")
 	}
 	return err
 }
 
-// isKept says whether a restore lies aside, whole.
-func isKept(s *cluster.Seat, label string) bool {
+// etcdFilesKept says whether a restore lies aside, whole.
+func etcdFilesKept(s *cluster.Seat, label string) bool {
 	for _, name := range []string{"etcd-before", "etcd-before-2"} {
 		walDir := s.Flags.WALDir
 		if walDir != "" {

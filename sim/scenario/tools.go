@@ -17,9 +17,9 @@ import (
 
 // What detcdutl does to the directories of members that are down.
 
-// onLatest runs a command with --compare-with on one member, and on the one that it then says to
+// runOnLatest runs a command with --compare-with on one member, and on the one that it then says to
 // take instead, until it has success. It returns that member; nil: the run has failed.
-func onLatest(r *Run, s *cluster.Seat,
+func runOnLatest(r *Run, s *cluster.Seat,
 	command func(s *cluster.Seat, others []string) error) *cluster.Seat {
 	var err error
 	for range r.Seats {
@@ -34,7 +34,7 @@ func onLatest(r *Run, s *cluster.Seat,
 			return s
 		}
 		r.Story.Say("%s is not taken: %v", s.Name, err)
-		instead := takeInstead.FindStringSubmatch(err.Error())
+		instead := useInsteadPattern.FindStringSubmatch(err.Error())
 		if instead == nil {
 			break
 		}
@@ -44,7 +44,7 @@ func onLatest(r *Run, s *cluster.Seat,
 	return nil
 }
 
-var takeInstead = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
+var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 
 // dataOf is what the directories of a member hold.
 func dataOf(s *cluster.Seat) (*offline.Data, error) {
@@ -64,12 +64,12 @@ func export(s *cluster.Seat, others []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	held, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
+	loaded, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
 	if err != nil {
 		return nil, err
 	}
-	defer held.Close()
-	state, err := held.Alone(held.Identity.Member)
+	defer loaded.Close()
+	state, err := loaded.Alone(loaded.Identity.Member)
 	if err != nil {
 		return nil, err
 	}
@@ -94,25 +94,25 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 // restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
 func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
-	how := restorationOf(s, file, founders, bump)
-	state := how.State
-	how.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
+	opts := restorationOf(s, file, founders, bump)
+	state := opts.State
+	opts.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
 		first, err = state(b)
 		return first, err
 	}
-	err = restoreInto(s, how)
+	err = restoreInto(s, opts)
 	return first, err
 }
 
 // restoreInto makes a member's data anew.
-func restoreInto(s *cluster.Seat, how boot.Restoration) error {
+func restoreInto(s *cluster.Seat, opts boot.Restoration) error {
 	tree := s.Host.Tree()
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
 		return err
 	}
 	dir, err := s.OpenDir(true)
 	if err == nil {
-		_, err = boot.Restore(tree, dir, how)
+		_, err = boot.Restore(tree, dir, opts)
 	}
 	return err
 }

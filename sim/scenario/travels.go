@@ -9,18 +9,18 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// connectionsRest is how long a connection must have stood for its end to be followed by an attempt
+// minConnectionAge is how long a connection must have stood for its end to be followed by an attempt
 // to dial at once.
-const connectionsRest = 4 * time.Second
+const minConnectionAge = 4 * time.Second
 
 const (
-	// leadWithin is how soon members have a leader who have started anew. An attempt to dial takes
+	// electionDeadline is how soon members have a leader who have started anew. An attempt to dial takes
 	// two seconds where nobody answers, and only then messages take the peer's connection. Some
 	// elections follow, as votes may be divided.
-	leadWithin = 20 * time.Second
-	// announceWithin is how soon a change of addresses must be acknowledged. A request may be lost,
+	electionDeadline = 20 * time.Second
+	// peerURLUpdateTimeout is how soon a change of addresses must be acknowledged. A request may be lost,
 	// and time out.
-	announceWithin = 30 * time.Second
+	peerURLUpdateTimeout = 30 * time.Second
 )
 
 // Travels holds the cluster to what it promises of connections, when trouble is over: members that
@@ -30,21 +30,21 @@ func Travels(r *Run) {
 	w := r.Faults.Ways
 	if r.begin(w != nil && r.Setup.Turnover == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
 		len(r.Seats) > 1) {
-		startOneWay(r)
+		restartWithOneWayDials(r)
 		w.OpenAll()
 		relocate(r)
 	}
 }
 
-// startOneWay has all members start anew where each two of them reach each other from one side. At
+// restartWithOneWayDials has all members start anew where each two of them reach each other from one side. At
 // first a minority may be out of reach.
-func startOneWay(r *Run) {
+func restartWithOneWayDials(r *Run) {
 	w := r.Faults.Ways
 	all := shuffled(r.Present(), w.Chance)
-	far := all[:w.Chance.Intn((len(all)+1)/2)]
+	unreachable := all[:w.Chance.Intn((len(all)+1)/2)]
 	w.OpenAll()
-	type way struct{ from, to *cluster.Seat }
-	var later []way
+	type link struct{ from, to *cluster.Seat }
+	var later []link
 	for i, a := range all {
 		for j, b := range all[:i] {
 			from, to := a, b
@@ -52,25 +52,25 @@ func startOneWay(r *Run) {
 				from, to = b, a
 			}
 			w.Turn(from, to, fault.Shut[w.Chance.Intn(len(fault.Shut))])
-			if j < len(far) {
+			if j < len(unreachable) {
 				w.Turn(to, from, fault.Shut[w.Chance.Intn(len(fault.Shut))])
-				later = append(later, way{to, from})
+				later = append(later, link{to, from})
 			}
 		}
 	}
-	crowds := w.Chance.Permille(300)
+	flood := w.Chance.Permille(300)
 	pause := w.Chance.Duration(time.Millisecond, 15*time.Millisecond)
 	for _, s := range r.Seats {
 		s.Restart(false)
 		r.After(time.Second, func() {
-			if crowds {
+			if flood {
 				w.Crowd(s, 2000, pause)
 			}
 		})
 	}
-	if !r.Advance(r.World.Now()+leadWithin, func() bool { return r.Leader() != nil }) {
+	if !r.Advance(r.World.Now()+electionDeadline, func() bool { return r.Leader() != nil }) {
 		r.Failf("members that reach each other from one side have a leader", "all have started anew, %d of them out of reach, and %v later nobody leads: %s",
-			len(far), leadWithin, r.Clients.Positions())
+			len(unreachable), electionDeadline, r.Clients.Positions())
 		return
 	}
 	for _, l := range later {
@@ -83,24 +83,24 @@ func startOneWay(r *Run) {
 // Or the addresses are wrong, and the operator takes them back.
 func relocate(r *Run) {
 	w := r.Faults.Ways
-	r.sleep(leadWithin / 4) // until failed dials have been retried
-	wrong := w.Chance.Permille(500)
+	r.sleep(electionDeadline / 4) // until failed dials have been retried
+	useWrongURLs := w.Chance.Permille(500)
 	urls := make([]string, len(r.Seats))
 	for i, s := range r.Seats {
-		if urls[i] = w.Address(s); wrong {
+		if urls[i] = w.Address(s); useWrongURLs {
 			urls[i] = fmt.Sprintf("%s%d.simulated:2380", fault.WrongAddress, i)
 		}
 		w.Whose[urls[i]] = nil // nobody is there yet
 		w.Mislead(urls[i])
-		mustAnnounce(r, s, []string{urls[i]})
+		mustUpdatePeerURLs(r, s, []string{urls[i]})
 	}
 	Recover(r, "with nobody at the addresses that were announced")
 	for i, s := range r.Seats {
 		if r.Failure != nil {
 			return
 		}
-		if wrong {
-			mustAnnounce(r, s, s.Peer.PeerURLs)
+		if useWrongURLs {
+			mustUpdatePeerURLs(r, s, s.Peer.PeerURLs)
 			continue
 		}
 		r.Story.Highlight("%s moves to %s", s.Name, urls[i])
@@ -114,24 +114,24 @@ func relocate(r *Run) {
 	}
 }
 
-// mustAnnounce announces new addresses of a member, which has to succeed.
-func mustAnnounce(r *Run, s *cluster.Seat, urls []string) {
+// mustUpdatePeerURLs announces new addresses of a member, which has to succeed.
+func mustUpdatePeerURLs(r *Run, s *cluster.Seat, urls []string) {
 	w := r.Faults.Ways
 	if r.Failure != nil {
 		return
 	}
 	done := false
-	var ask func()
-	ask = func() {
+	var send func()
+	send = func() {
 		w.Announce(s, urls, func(ok bool) {
 			if done = ok; !ok {
-				r.World.After(200*time.Millisecond, world.Client, ask)
+				r.World.After(200*time.Millisecond, world.Client, send)
 			}
 		})
 	}
-	ask()
-	if !r.Advance(r.World.Now()+announceWithin, func() bool { return done }) {
+	send()
+	if !r.Advance(r.World.Now()+peerURLUpdateTimeout, func() bool { return done }) {
 		r.Failf("new addresses stop no cluster", "%v after it was asked for, no change of the addresses of %s to %v is acknowledged: %s",
-			announceWithin, s.Name, urls, r.Clients.Positions())
+			peerURLUpdateTimeout, s.Name, urls, r.Clients.Positions())
 	}
 }

@@ -16,54 +16,54 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// twists does all that. It says whether it has come to it: then members are missing, and the run is over.
-func twists(r *Run) bool {
-	chance := r.World.Stream("twists")
-	healthy := shuffled(r.Voters(), chance)
+// corruptMemory does all that. It says whether it has come to it: then members are missing, and the run is over.
+func corruptMemory(r *Run) bool {
+	rng := r.World.Stream("twists")
+	healthy := shuffled(r.Voters(), rng)
 	if r.Setup.Node.CompareInterval == time.Hour || len(healthy) < 3 ||
 		slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
 			return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
 		}) || !r.begin(true) {
 		return false
 	}
-	n := 1 + chance.Intn((len(healthy)-1)/2)
-	wrong, healthy := healthy[:n], healthy[n:]
-	for _, s := range wrong {
+	n := 1 + rng.Intn((len(healthy)-1)/2)
+	corrupt, healthy := healthy[:n], healthy[n:]
+	for _, s := range corrupt {
 		r.Story.Highlight("%s is restarted without clients, to have its memory corrupted", s.Name)
 		s.Closed = true
 		s.Restart(false) // ends the streams of clients
 	}
 	// A leader is told nothing that it could mishear, and a candidate may become one.
 	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
-	if !r.awaitAgreement() ||
-		!settles(r) || slices.ContainsFunc(wrong, mayLead) {
-		for _, s := range wrong {
+	if !r.awaitConvergence() ||
+		!awaitStableLeader(r) || slices.ContainsFunc(corrupt, mayLead) {
+		for _, s := range corrupt {
 			s.Closed = false
 		}
 		return r.Failure != nil
 	}
-	for _, s := range wrong {
+	for _, s := range corrupt {
 		s.WrongFrom = r.Checks.Next
 	}
-	within := 3*r.Setup.Node.CompareInterval + 10*r.Setup.ElectionTimeout() + 10*time.Second
-	named := func() bool {
-		return !slices.ContainsFunc(wrong, func(s *cluster.Seat) bool { return !s.Absent })
+	timeout := 3*r.Setup.Node.CompareInterval + 10*r.Setup.ElectionTimeout() + 10*time.Second
+	detected := func() bool {
+		return !slices.ContainsFunc(corrupt, func(s *cluster.Seat) bool { return !s.Absent })
 	}
-	twist := func() bool {
+	writeAndAwaitDetection := func() bool {
 		written := false
 		r.Clients.Quiet = false
 		audit(r, healthy[0], func() { written = true })
 		r.Advance(r.World.Now()+client.ServeWithin, func() bool { return written })
 		r.Clients.Quiet = true
-		return r.Advance(r.World.Now()+within, named)
+		return r.Advance(r.World.Now()+timeout, detected)
 	}
 	// A client that makes room may delete the wrong value before states are compared. Then they
 	// are equal again, and must be twisted anew.
-	if !twist() && r.Failure == nil && !hasAudit(healthy[0]) {
-		twist()
+	if !writeAndAwaitDetection() && r.Failure == nil && !hasAuditKey(healthy[0]) {
+		writeAndAwaitDetection()
 	}
-	if !named() && r.Failure == nil {
-		r.Failf("corruption of a minority is named", "%v after the states of %d members went wrong, one of them still takes part", within, n)
+	if !detected() && r.Failure == nil {
+		r.Failf("corruption of a minority is named", "%v after the states of %d members went wrong, one of them still takes part", timeout, n)
 	}
 	r.Counts.Twisted += uint64(n)
 	Recover(r, "after the states of a minority went wrong")
@@ -71,16 +71,16 @@ func twists(r *Run) bool {
 	return true
 }
 
-// hasAudit says whether the seat's member has the key that audits write.
-func hasAudit(s *cluster.Seat) bool {
+// hasAuditKey says whether the seat's member has the key that audits write.
+func hasAuditKey(s *cluster.Seat) bool {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	found, err := v.Range(&pb.RangeRequest{Key: []byte(client.AuditKey), KeysOnly: true})
 	return err == nil && found.Len() > 0
 }
 
-// mishears is what a member takes a message for whose memory fails: what audits write has another letter.
-func mishears(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
+// corruptReceived is what a member takes a message for whose memory fails: what audits write has another letter.
+func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
 	if p.Seat.WrongFrom == 0 {
 		return payload
 	}
@@ -95,13 +95,13 @@ func mishears(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
 
 // TwistsOrLoses ends the run with members whose memory fails, or with one member that is left.
 func TwistsOrLoses(r *Run) {
-	if !twists(r) {
-		lastOnes(r)
+	if !corruptMemory(r) {
+		loseAllButOne(r)
 	}
 }
 
-// wrongState has a member stay away that has found out.
-var wrongState = cluster.Excuse{
+// corruptMemoryExcuse has a member stay away that has found out.
+var corruptMemoryExcuse = cluster.Excuse{
 	Why: verdict.CorruptMemory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
 		named := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0

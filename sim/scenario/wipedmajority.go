@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/internal/effect"
 )
 
-const promiseForced = "a forced start keeps all that the survivor had"
+const invariantForcedStart = "a forced start keeps all that the survivor had"
 
 var (
 	markQuorumWiped = mark.New("a majority of the voters is wiped, and must not bootstrap")
@@ -26,24 +26,24 @@ func WipedMajority(r *Run) {
 		return
 	}
 	r.destroyed = true
-	chance := r.World.Stream("wiped majority")
-	survivor := shuffled(r.Voters(), chance)[0]
-	writers := startWriters(r, chance)
+	rng := r.World.Stream("wiped majority")
+	survivor := shuffled(r.Voters(), rng)[0]
+	writers := startWriters(r, rng)
 	writers.add(survivor)
 	var lag effect.Handle
-	switch chance.Intn(3) {
+	switch rng.Intn(3) {
 	case 0:
 		lag = r.Effects.Isolate(survivor.Host)
 	case 1:
 		lag = r.Effects.StallLane(survivor.Host, cluster.WALLane)
 	}
-	r.sleep(chance.Duration(0, 4*r.Setup.ElectionTimeout()))
-	writers.over = true
+	r.sleep(rng.Duration(0, 4*r.Setup.ElectionTimeout()))
+	writers.stopped = true
 
 	r.Story.Highlight("quorum loss: all members but %s are wiped", survivor.Name)
 	markQuorumWiped.Hit()
-	survivor.Crash(chance.Permille(700))
-	survivor.StartAfter(chance.Duration(0, 4*time.Second))
+	survivor.Crash(rng.Permille(700))
+	survivor.StartAfter(rng.Duration(0, 4*time.Second))
 	lag.Release()
 	for _, s := range r.Present() {
 		if s != survivor {
@@ -70,7 +70,7 @@ func WipedMajority(r *Run) {
 func forceFrom(r *Run, survivor *cluster.Seat) {
 	log, err := wal.Verify(survivor.Host.Disk("wal").Durable())
 	if err != nil {
-		r.Failf(promiseForced, "the WAL of %s does not verify: %v", survivor.Name, err)
+		r.Failf(invariantForcedStart, "the WAL of %s does not verify: %v", survivor.Name, err)
 		return
 	}
 	end := log.End()
@@ -83,9 +83,9 @@ func forceFrom(r *Run, survivor *cluster.Seat) {
 	forced.On.Committed.Add(func(_ *cluster.Process, e node.LogEntry) { term = e.Term })
 	forced.On.Applied.Add(func(_ *cluster.Process, state node.StateMark) {
 		hash, known := r.Checks.States.At(state.Index)
-		shared := known && state.Index <= end.Index && term == r.Checks.CommittedTerm(state.Index)
-		if shared && hash != state.Hash || state.Index == end.Index && term != end.Term {
-			r.Failf(promiseForced, "%s has another state after entry %d", s.Name, state.Index)
+		common := known && state.Index <= end.Index && term == r.Checks.CommittedTerm(state.Index)
+		if common && hash != state.Hash || state.Index == end.Index && term != end.Term {
+			r.Failf(invariantForcedStart, "%s has another state after entry %d", s.Name, state.Index)
 		}
 	})
 	s.Start(true)

@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// backups is what the checks know of the bucket. Its maps are looked up, never ranged.
-type backups struct {
+// backupState is what the checks know of the bucket. Its maps are looked up, never ranged.
+type backupState struct {
 	// catalogs are what this run has shipped, by history.
 	catalogs map[string]*archive.Catalog
 	// owners say which of the run's clusters has written each history: it is another one after
@@ -21,14 +21,14 @@ type backups struct {
 	owners map[string]uint64
 }
 
-func (c *Checks) listenToBucket() {
+func (c *Checks) addBucketChecks() {
 	if c.Bucket == nil {
 		return
 	}
-	c.backups = backups{map[string]*archive.Catalog{}, map[string]uint64{}}
-	c.Bucket.Changed = c.bucketChanged
+	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}}
+	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.Backup.Bucket = guardedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
+		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
 	})
 }
 
@@ -40,11 +40,11 @@ func (c *Checks) Restorable(history string) (index uint64) {
 	return index
 }
 
-// offers says whether an entry of a history can be restored, or could be until it was pruned.
-func (c *Checks) offers(history string, index uint64) bool {
+// isRestorable says whether an entry of a history can be restored, or could be until it was pruned.
+func (c *Checks) isRestorable(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
-		return index <= s.To.Index && (index >= s.From.Index || c.beginsOutdated(s))
+		return index <= s.To.Index && (index >= s.From.Index || c.startsBeforeRetention(s))
 	})
 }
 
@@ -55,9 +55,9 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 	return c.backups.catalogs[history]
 }
 
-// beginsOutdated reports whether all before a span is older than what is to be kept, by any
+// startsBeforeRetention reports whether all before a span is older than what is to be kept, by any
 // member's clock. Any of its bases proves that: the first may be dated far ahead.
-func (c *Checks) beginsOutdated(s archive.Span) bool {
+func (c *Checks) startsBeforeRetention(s archive.Span) bool {
 	keep := c.Setup.Node.BackupKeep
 	limit := c.LatestDate().Add(time.Millisecond - keep)
 	bases := s.Bases[:1]
@@ -69,69 +69,69 @@ func (c *Checks) beginsOutdated(s archive.Span) bool {
 	})
 }
 
-// noted sees a note of shipping that is committed. By it members let go of the log, and say that
+// checkShipNote sees a note of shipping that is committed. By it members let go of the log, and say that
 // all is well.
-func (c *Checks) noted(n *statemachine.ShipNote) {
-	if n != nil && n.Shipped > 0 && !c.offers(n.History, n.Shipped) {
+func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
+	if n != nil && n.Shipped > 0 && !c.isRestorable(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
 			c.catalog(n.History).Spans())
 	}
 }
 
-func (c *Checks) bucketChanged(name string, stored int64, gone bool) {
-	o, ours := archive.Parse(name)
-	if !ours {
+func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
+	o, ok := archive.Parse(name)
+	if !ok {
 		c.Failf("each moment that is offered restores", "no tool knows the object %s", name)
 		return
 	}
-	of := c.catalog(o.History)
-	if !gone {
+	catalog := c.catalog(o.History)
+	if !removed {
 		o.Stored = stored
-		of.Add(o)
+		catalog.Add(o)
 		c.Counts.Shipped++
 		return
 	}
-	before := of.Spans()
-	*of = *of.Without(o)
+	before := catalog.Spans()
+	*catalog = *catalog.Without(o)
 	c.Counts.Pruned++
-	after := of.Spans()
-	for i, was := range before {
-		stays := func(s archive.Span) bool {
-			return s.To.Index >= was.To.Index &&
-				(s.From.Index <= was.From.Index || c.beginsOutdated(s))
+	after := catalog.Spans()
+	for i, old := range before {
+		covers := func(s archive.Span) bool {
+			return s.To.Index >= old.To.Index &&
+				(s.From.Index <= old.From.Index || c.startsBeforeRetention(s))
 		}
-		if !slices.ContainsFunc(after, stays) {
+		if !slices.ContainsFunc(after, covers) {
 			c.Failf("pruning keeps what a kept moment needs", "without %s the span %d, from %v to %v, "+
-				"is no longer there; %v are kept", name, i+1, was.From, was.To, c.Setup.Node.BackupKeep)
+				"is no longer there; %v are kept", name, i+1, old.From, old.To, c.Setup.Node.BackupKeep)
 		}
 	}
 }
 
-// guardedBucket is the bucket as one life of a member has it.
-type guardedBucket struct {
+// checkedBucket is the bucket as one life of a member has it.
+type checkedBucket struct {
 	port.Bucket
 	checks  *Checks
 	seat    *cluster.Seat
 	cluster uint64
 }
 
-func (g guardedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
-	g.touches(name)
+func (g checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
+	g.checkOwner(name)
 	return g.Bucket.Put(name, write)
 }
 
-func (g guardedBucket) Remove(name string) error {
-	g.touches(name)
+func (g checkedBucket) Remove(name string) error {
+	g.checkOwner(name)
 	return g.Bucket.Remove(name)
 }
 
-func (g guardedBucket) touches(name string) {
+func (g checkedBucket) checkOwner(name string) {
 	o, _ := archive.Parse(name)
 	owners := g.checks.backups.owners
 	if _, known := owners[o.History]; !known {
-		there := false // then it is of the run before this one
-		_ = g.Bucket.List(o.History+"/", "", func(string, int64) bool { there = true; return false })
-		if !there {
+		exists := false // then it is of the run before this one
+		_ = g.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
+		if !exists {
 			owners[o.History] = g.cluster
 		}
 	}

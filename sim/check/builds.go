@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// mayRead holds a message to the promise that nobody is sent what it can't read.
-func mayRead(s *cluster.Seat, payload []byte) {
+// checkReadable holds a message to the promise that nobody is sent what it can't read.
+func checkReadable(s *cluster.Seat, payload []byte) {
 	if s.Reads == 0 {
 		return
 	}
@@ -39,48 +39,48 @@ func entriesIn(payload []byte) (entries [][]byte) {
 	return entries
 }
 
-// away is a member that is down when a leader is elected.
-type away struct {
+// downMember is a member that is down when a leader is elected.
+type downMember struct {
 	term  uint64
 	seat  *cluster.Seat
 	epoch uint32 // of its last life
 }
 
-// noteAway notes who is down when a leader is elected.
-func (r *Checks) noteAway(term uint64) {
-	if r.Older == 0 {
+// recordDownMembers notes who is down when a leader is elected.
+func (c *Checks) recordDownMembers(term uint64) {
+	if c.Older == 0 {
 		return
 	}
-	for _, s := range r.Seats {
+	for _, s := range c.Seats {
 		if !s.Host.Up() && !s.Gone {
-			r.away = append(r.away, away{term: term, seat: s, epoch: s.Host.Epoch()})
+			c.downAtElection = append(c.downAtElection, downMember{term: term, seat: s, epoch: s.Host.Epoch()})
 		}
 	}
 }
 
-// raises sees that the leader of a term has raised the format version. It had to hear of every member first: one that is away may come back with an older build.
+// checkFormatUpgrade sees that the leader of a term has raised the format version. It had to hear of every member first: one that is away may come back with an older build.
 // What that reads as well it may raise without: so a member can be removed that was never there.
 // A cluster that has not served yet waits for no member.
-func (r *Checks) raises(term uint64, to format.Version) {
-	if to <= r.Older || !r.serving {
+func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
+	if to <= c.Older || !c.serving {
 		return
 	}
-	for _, a := range r.away {
+	for _, a := range c.downAtElection {
 		if a.term == term && !a.seat.Removed && !a.seat.Host.Up() && a.seat.Host.Epoch() == a.epoch {
-			r.Failf("the format version is raised when all members are there", "the leader of term %d has raised it, and %s is down since before that term", term, a.seat.Name)
+			c.Failf("the format version is raised when all members are there", "the leader of term %d has raised it, and %s is down since before that term", term, a.seat.Name)
 		}
 	}
 }
 
-// beginsToServe checks the entry that sets the cluster version, which members wait for before they
+// checkServingFormat checks the entry that sets the cluster version, which members wait for before they
 // serve: the format must be the newest that all builds of the run read.
-func (r *Checks) beginsToServe(index uint64) {
-	if !r.serving && r.format < cmp.Or(r.Older, format.Newest) {
-		r.Failf("a new cluster serves in the newest format",
-			"entry %d sets the cluster version, and the format version is %d", index, r.format)
+func (c *Checks) checkServingFormat(index uint64) {
+	if !c.serving && c.format < cmp.Or(c.Older, format.Newest) {
+		c.Failf("a new cluster serves in the newest format",
+			"entry %d sets the cluster version, and the format version is %d", index, c.format)
 	}
-	r.serving = true
+	c.serving = true
 }
 
 // Serving reports whether the cluster has finished its bootstrap.
-func (r *Checks) Serving() bool { return r.serving }
+func (ps *Checks) Serving() bool { return ps.serving }

@@ -30,10 +30,10 @@ type Checks struct {
 	// OnPutOff is told of each request that is put off.
 	OnPutOff func(linearizability.Applied)
 
-	away      []away       // members that were down when a leader was elected
-	whatIfs   *prng.Source // see whatif.go
-	slowReads *prng.Source // see roots.go; nil: nobody reads slowly
-	backups   backups
+	downAtElection []downMember // members that were down when a leader was elected
+	imageRNG       *prng.Source // see whatif.go
+	slowReadRNG    *prng.Source // see roots.go; nil: nobody reads slowly
+	backups        backupState
 }
 
 // ledger is what is known of one cluster's log. All its maps are looked up, never ranged.
@@ -45,16 +45,16 @@ type ledger struct {
 	Changes    replicas.Changes
 	leaders    replicas.Leaders
 	removed    replicas.Removed
-	steps      steps
+	steps      stepState
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied
 	// Next is the first entry that no member has applied yet, and Last the term of the one before.
-	Next, Last uint64
-	format     format.Version // the cluster's, before that entry
-	raisedAt   uint64         // the entry that last raised it
-	serving    bool           // the cluster version is set
-	applied    map[statemachine.Origin]bool
+	Next, Last   uint64
+	format       format.Version // the cluster's, before that entry
+	upgradeIndex uint64         // the entry that last raised it
+	serving      bool           // the cluster version is set
+	applied      map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
 	// First says when the first member applied each entry, from index 1 on. Signed says whether it
@@ -66,19 +66,19 @@ type ledger struct {
 	// ClockError is by how much UnixMs is ahead of the true time, where it is not 0.
 	ClockError map[uint64]time.Duration
 	// Tenures say when a leader applied entries of its own term. For Begun see leases.Bounds.
-	Tenures []leases.Tenure
-	Begun   []int64
-	turns   turns
-	term    uint64   // of the newest leader that was at work
-	working uint64   // of the last tenure
-	corrupt []uint64 // members for which the alarm for corruption is up
+	Tenures       []leases.Tenure
+	Begun         []int64
+	sendQueue     sendQueue
+	leaderTerm    uint64   // of the newest leader that was at work
+	tenureTerm    uint64   // of the last tenure
+	corruptAlarms []uint64 // members for which the alarm for corruption is up
 }
 
 func newLedger(cluster uint64) ledger {
 	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newSteps(), Next: 1,
 		format: format.Oldest, applied: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
 		ClockError: map[uint64]time.Duration{},
-		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, turns: turns{written: map[uint64]int64{}}}
+		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
 // BeginAnew begins the checks of a new cluster, whose first state holds these requests.
@@ -88,7 +88,7 @@ func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Appl
 	c.Log, c.Next, c.format = held, index+1, first.Format()
 	c.serving = first.ClusterVersion() != ""
 	c.First, c.Signed = make([]linearizability.Moment, index), make([]bool, index)
-	c.turns.sizes = make([]int, index)
+	c.sendQueue.sizes = make([]int, index)
 }
 
 // Truth is what the log says, as far as it goes.
@@ -96,35 +96,35 @@ func (c *Checks) Truth() *linearizability.Truth {
 	return linearizability.NewTruth(c.Log, func(index uint64) linearizability.Moment { return c.First[index-1] })
 }
 
-// committed sees an entry that a member is about to apply.
-func (c *Checks) committed(r *life, e node.LogEntry) {
-	r.applies, r.reads = e, r.Seat.Host.Disk("snap").Reads()
+// handleCommitted sees an entry that a member is about to apply.
+func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
+	ps.applying, ps.readsBeforeApply = e, ps.Seat.Host.Disk("snap").Reads()
 	c.Violated(c.Kept.Committed(e.Index, e.Term))
 	hash := xxhash.Sum64(e.Data)
-	c.Violated(c.Durability.Committed(uint64(r.Seat.Peer.ID), e.Index, e.Term, hash))
-	if r.Role == node.Leader {
+	c.Violated(c.Durability.Committed(uint64(ps.Seat.Peer.ID), e.Index, e.Term, hash))
+	if ps.Role == node.Leader {
 		c.Led[e.Index] = c.Now()
-		if e.Term == r.Term {
-			c.noteTenure(e)
+		if e.Term == ps.Term {
+			c.recordTenure(e)
 		}
 	}
-	r.checkCommit(e.Index - 1)
-	if e.Index == c.raisedAt {
-		r.checkBarrier()
+	ps.checkCommit(e.Index - 1)
+	if e.Index == c.upgradeIndex {
+		ps.checkBarrier()
 	}
 	if e.Index != c.Next {
 		return
 	}
 	c.Next++
-	r.checkFirstApply(e)
-	c.entryIsNew(e, hash)
+	ps.checkFirstApply(e)
+	c.recordNewEntry(e, hash)
 	c.Last = e.Term
 	c.Signed = append(c.Signed, statemachine.Needs(e.Data) >= format.Authors)
 	c.First = append(c.First, linearizability.Moment{Stamp: c.Stamp(), Time: c.Now()})
-	c.turns.sizes = append(c.turns.sizes, len(e.Data))
+	c.sendQueue.sizes = append(c.sendQueue.sizes, len(e.Data))
 	b, err := statemachine.Decode(e.Data, format.Newest)
 	if err != nil {
-		c.changed(e)
+		c.handleRaftEntry(e)
 		return
 	}
 	if len(b.Requests) > 0 {
@@ -135,31 +135,31 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 	if needs := statemachine.Needs(e.Data); b.Raise == 0 && needs > c.format {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)
 	}
-	name := b.Origin
-	if name == (statemachine.Origin{}) && b.Raise != 0 { // a genesis has no proposer
+	origin := b.Origin
+	if origin == (statemachine.Origin{}) && b.Raise != 0 { // a genesis has no proposer
 		c.format = b.Raise
 		return
 	}
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
 		return // who was removed changes nothing any more
 	}
-	if c.applied[name] || b.Incarnation < c.Newest[b.Proposer] {
+	if c.applied[origin] || b.Incarnation < c.Newest[b.Proposer] {
 		// The state machine's rule, made anew and naively: a batch counts once, and a batch of a proposer's earlier life does not count after one
 		// of a later life.
 		c.Counts.Duplicates++
 		return
 	}
-	c.applied[name], c.Newest[b.Proposer] = true, b.Incarnation
-	c.noted(b.Note)
+	c.applied[origin], c.Newest[b.Proposer] = true, b.Incarnation
+	c.checkShipNote(b.Note)
 	if b.Raise > c.format {
-		c.format, c.raisedAt = b.Raise, e.Index
-		r.checkBarrier()
-		c.raises(e.Term, b.Raise)
+		c.format, c.upgradeIndex = b.Raise, e.Index
+		ps.checkBarrier()
+		c.checkFormatUpgrade(e.Term, b.Raise)
 	}
 	signed := 0
-	for _, run := range b.Callers {
-		for range run.Requests {
-			run.Caller.Sign(b.Requests[signed])
+	for _, group := range b.Callers {
+		for range group.Requests {
+			group.Caller.Sign(b.Requests[signed])
 			signed++
 		}
 	}
@@ -167,17 +167,17 @@ func (c *Checks) committed(r *life, e node.LogEntry) {
 		req.ProtoReflect().SetUnknown(nil) // the model decides without the proposer's findings
 		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
 		if req.GetClusterVersionSet() != nil {
-			c.beginsToServe(e.Index)
+			c.checkServingFormat(e.Index)
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 {
-			c.doubted(a)
+			c.handleCorruptAlarm(a)
 		}
 	}
 }
 
-// changed sees an entry that is raft's own: empty, or a change of the members.
-func (c *Checks) changed(e node.LogEntry) {
+// handleRaftEntry sees an entry that is raft's own: empty, or a change of the members.
+func (c *Checks) handleRaftEntry(e node.LogEntry) {
 	var cc raftpb.ConfChange
 	if len(e.Data) == 0 || proto.Unmarshal(e.Data, &cc) != nil {
 		return
@@ -197,63 +197,63 @@ func (c *Checks) changed(e node.LogEntry) {
 	}
 }
 
-// doubted keeps the members for which the alarm for corruption is up.
-func (c *Checks) doubted(a *pb.AlarmRequest) {
-	others := slices.DeleteFunc(c.corrupt, func(id uint64) bool { return id == a.GetMemberID() })
+// handleCorruptAlarm keeps the members for which the alarm for corruption is up.
+func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
+	others := slices.DeleteFunc(c.corruptAlarms, func(id uint64) bool { return id == a.GetMemberID() })
 	switch a.GetAction() {
 	case pb.AlarmRequest_ACTIVATE:
-		c.corrupt = append(others, a.GetMemberID())
+		c.corruptAlarms = append(others, a.GetMemberID())
 	case pb.AlarmRequest_DEACTIVATE:
-		c.corrupt = others
+		c.corruptAlarms = others
 	}
 }
 
-// state sees which state a member has come to, by an entry or by a snapshot that it installed.
-func (c *Checks) state(r *life, s node.StateMark, installed bool) {
-	if last := r.reached; s.Index <= last || !installed && last != 0 && s.Index != last+1 {
-		c.Failf("order of application", "%s applies entry %d after %d", r.Seat.Name, s.Index, last)
+// checkState sees which state a member has come to, by an entry or by a snapshot that it installed.
+func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) {
+	if last := ps.applied; s.Index <= last || !installed && last != 0 && s.Index != last+1 {
+		c.Failf("order of application", "%s applies entry %d after %d", ps.Seat.Name, s.Index, last)
 	}
-	r.reached = s.Index
-	c.Violated(c.States.Observe(uint64(r.Seat.Peer.ID), s.Index, s.Hash))
+	ps.applied = s.Index
+	c.Violated(c.States.Observe(uint64(ps.Seat.Peer.ID), s.Index, s.Hash))
 	if before, known := c.States.At(s.Index - 1); known {
-		c.Violated(c.removed.Applied(uint64(r.Seat.Peer.ID), s.Index, before, s.Hash))
+		c.Violated(c.removed.Applied(uint64(ps.Seat.Peer.ID), s.Index, before, s.Hash))
 	}
 }
 
-// swept sees a member that has finished removing what a compaction made unreachable, at the end of that turn.
-func (c *Checks) swept(r *life) {
-	published, stored := r.Member.Sizes()
+// checkCompactedSize sees a member that has finished removing what a compaction made unreachable, at the end of that turn.
+func (c *Checks) checkCompactedSize(ps *processState) {
+	published, stored := ps.Member.Sizes()
 	c.Counts.Removals++
 	if published != stored {
-		c.Failf("published figures are true", "%s says that it stores %d bytes, and stores %d", r.Seat.Name, published, stored)
+		c.Failf("published figures are true", "%s says that it stores %d bytes, and stores %d", ps.Seat.Name, published, stored)
 	}
 }
 
-// leads sees a member become leader.
-func (c *Checks) leads(r *life, term uint64) {
+// handleElected sees a member become leader.
+func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.Kept.Elected(term)
 	c.steps.electedAt[term] = c.Now()
-	c.Violated(c.leaders.Leads(uint64(r.Seat.Peer.ID), uint64(r.Seat.Host.Epoch()), term))
-	c.noteAway(term)
+	c.Violated(c.leaders.Leads(uint64(ps.Seat.Peer.ID), uint64(ps.Seat.Host.Epoch()), term))
+	c.recordDownMembers(term)
 }
 
 // TenureGap is how long nothing may be applied by a leader for it still to count as one that can commit.
 const TenureGap = int64(time.Second)
 
-// noteTenure notes that a leader applies an entry of its own term, which is a sign that it can do its work. That the entry is committed would be no
+// recordTenure notes that a leader applies an entry of its own term, which is a sign that it can do its work. That the entry is committed would be no
 // such sign: where the leader's disk is slow, the others commit it without the leader, and it knows of a lease only later.
 //
 // It is no such sign either where the entry had to wait for its turn: what this leader adds to its
 // log now comes after all that waits there.
-func (c *Checks) noteTenure(e node.LogEntry) {
+func (c *Checks) recordTenure(e node.LogEntry) {
 	now, term := c.Now(), e.Term
-	if term < c.term {
+	if term < c.leaderTerm {
 		return // its successor is at work
 	}
-	if term > c.term {
-		c.term, c.Begun = term, append(c.Begun, now)
+	if term > c.leaderTerm {
+		c.leaderTerm, c.Begun = term, append(c.Begun, now)
 	}
-	if c.turns.waited(&c.Setup.Node.Limits, e, c.Led) <= TenureGap {
+	if c.sendQueue.waitTime(&c.Setup.Node.Limits, e, c.Led) <= TenureGap {
 		c.ExtendTenure(term)
 	}
 }
@@ -261,13 +261,13 @@ func (c *Checks) noteTenure(e node.LogEntry) {
 // ExtendTenure records that the leader of a term can commit now. Where nothing is written, only
 // the absence of faults shows that.
 func (c *Checks) ExtendTenure(term uint64) {
-	if len(c.corrupt) > 0 || term != c.term {
+	if len(c.corruptAlarms) > 0 || term != c.leaderTerm {
 		return // nobody can end a lease in a corrupt store
 	}
 	now := c.Now()
-	if n := len(c.Tenures); n > 0 && term == c.working && now-c.Tenures[n-1].To <= TenureGap {
+	if n := len(c.Tenures); n > 0 && term == c.tenureTerm && now-c.Tenures[n-1].To <= TenureGap {
 		c.Tenures[n-1].To = now
 		return
 	}
-	c.working, c.Tenures = term, append(c.Tenures, leases.Tenure{From: now, To: now})
+	c.tenureTerm, c.Tenures = term, append(c.Tenures, leases.Tenure{From: now, To: now})
 }

@@ -12,7 +12,7 @@ import (
 // A member acts on its own bookkeeping, and reports it in metrics. A wrong figure seldom has a
 // consequence within a run, so this file compares the figures with the simulated disk.
 
-const promiseClaims = "a member's claims about its disk are true"
+const invariantClaims = "a member's claims about its disk are true"
 
 // largeStore is the number of live keys above which a run counts as large.
 const largeStore = 2000
@@ -25,34 +25,34 @@ type claims struct {
 }
 
 // checkClaims checks a member's status, once per tick.
-func (r *life) checkClaims() {
-	c, s := r.checks, r.Seat
-	if r.Failed || c.World.Now() < r.claims.checkedAt+c.Setup.Ticks(1) {
+func (ps *processState) checkClaims() {
+	c, s := ps.checks, ps.Seat
+	if ps.Failed || c.World.Now() < ps.claims.checkedAt+c.Setup.Ticks(1) {
 		return
 	}
-	r.claims.checkedAt = c.World.Now()
-	v := r.Member.AcquireView()
+	ps.claims.checkedAt = c.World.Now()
+	v := ps.Member.AcquireView()
 	defer v.Release()
 	if v.Keys() > largeStore {
 		c.Counts.LargeRuns = 1
 	}
 
-	status := r.Member.Status()
+	status := ps.Member.Status()
 	faulty := s.Refusals() > s.RefusalsAtStart || s.MayBeDamaged || s.ValuesDamaged || s.FoundDamage
-	r.claims.wasFull = r.claims.wasFull || s.Host.Disk("snap").Bounded()
+	ps.claims.wasFull = ps.claims.wasFull || s.Host.Disk("snap").Bounded()
 	switch {
-	case status.SnapshotsFailed > 0 && !faulty && !r.claims.wasFull && !Defective(s):
-		c.Failf(promiseClaims, "%s reports a failed snapshot, but no I/O has failed", s.Name)
+	case status.SnapshotsFailed > 0 && !faulty && !ps.claims.wasFull && !Defective(s):
+		c.Failf(invariantClaims, "%s reports a failed snapshot, but no I/O has failed", s.Name)
 	case s.Reads != 0 && status.Format > s.Reads:
 		c.Failf("an older build refuses a newer format", "%s reads format %d, and runs on format %d",
 			s.Name, s.Reads, status.Format)
-	case status.SnapshotIndex > r.claims.snapshot:
-		r.claims.snapshot = status.SnapshotIndex
+	case status.SnapshotIndex > ps.claims.snapshot:
+		ps.claims.snapshot = status.SnapshotIndex
 		verdict.SnapshotClaim.Pass(&c.Counts)
 		_, durable := s.Host.Disk("snap").Peek()
 		covers := func(file snapshot.Info) bool { return file.Index >= status.SnapshotIndex }
 		if !slices.ContainsFunc(listSnapshots(durable), covers) {
-			r.failAt(status.SnapshotIndex, promiseClaims,
+			ps.failAt(status.SnapshotIndex, invariantClaims,
 				"reports a snapshot of entry %d, which is not durable", status.SnapshotIndex)
 		}
 	}
@@ -60,11 +60,11 @@ func (r *life) checkClaims() {
 
 // checkSyncedClaim compares what a member calls fsynced with an image of its disks after a power
 // loss.
-func (r *life) checkSyncedClaim(image *node.Member) {
-	verdict.SyncClaim.Pass(&r.checks.Counts)
-	status := r.Member.Status()
+func (ps *processState) checkSyncedClaim(image *node.Member) {
+	verdict.SyncClaim.Pass(&ps.checks.Counts)
+	status := ps.Member.Status()
 	if synced, last := status.Applied-status.Unsynced, image.Progress().Last; last < synced {
-		r.failAt(synced, promiseClaims, "reports entry %d as fsynced; its WAL ends at %d",
+		ps.failAt(synced, invariantClaims, "reports entry %d as fsynced; its WAL ends at %d",
 			synced, last)
 	}
 }

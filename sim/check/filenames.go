@@ -11,13 +11,13 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-func (c *Checks) listenToFileNames() {
+func (c *Checks) addFileNameChecks() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.WALDisk = namingDisk{ports.WALDisk, c.lifeOf(p)}
-		ports.SnapshotDisk = namingDisk{ports.SnapshotDisk, c.lifeOf(p)}
+		ports.WALDisk = nameCheckedDisk{ports.WALDisk, c.stateOf(p)}
+		ports.SnapshotDisk = nameCheckedDisk{ports.SnapshotDisk, c.stateOf(p)}
 	})
 	c.On.Started.Add(func(p *cluster.Process) {
-		if !formatRaised(p.Seat) {
+		if !formatFileUpgraded(p.Seat) {
 			return
 		}
 		for _, disk := range cluster.DiskNames {
@@ -31,46 +31,46 @@ func (c *Checks) listenToFileNames() {
 	})
 }
 
-// formatRaised reports whether builds before format.FileNames refuse a member's directory.
-func formatRaised(s *cluster.Seat) bool {
+// formatFileUpgraded reports whether builds before format.FileNames refuse a member's directory.
+func formatFileUpgraded(s *cluster.Seat) bool {
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.FormatName)
 	text, err := s.Host.Tree().Read(path)
 	return err == nil && strings.Contains(text, "\nformat 3\n")
 }
 
-// namingDisk checks the names that a member gives to its files.
-type namingDisk struct {
+// nameCheckedDisk checks the names that a member gives to its files.
+type nameCheckedDisk struct {
 	port.Disk
-	of *life
+	owner *processState
 }
 
 // Create implements port.Disk.
-func (d namingDisk) Create(name string, size int64) (port.File, error) {
-	d.check(name)
+func (d nameCheckedDisk) Create(name string, size int64) (port.File, error) {
+	d.checkName(name)
 	return d.Disk.Create(name, size)
 }
 
 // Rename implements port.Disk.
-func (d namingDisk) Rename(from, to string) error {
-	d.check(to)
-	c := d.of.checks
-	if filepath.Ext(from) == ".log" && d.of.Member != nil && c.format < format.FileNames {
+func (d nameCheckedDisk) Rename(from, to string) error {
+	d.checkName(to)
+	c := d.owner.checks
+	if filepath.Ext(from) == ".log" && d.owner.Member != nil && c.format < format.FileNames {
 		c.Failf("files keep their names while a rollback is possible",
-			"%s renames %s in format version %d", d.of.Seat, from, c.format)
+			"%s renames %s in format version %d", d.owner.Seat, from, c.format)
 	}
 	return d.Disk.Rename(from, to)
 }
 
-func (d namingDisk) check(name string) {
-	s := d.of.Seat
-	if ext := filepath.Ext(name); ext != ".seg" && ext != ".marks" || formatRaised(s) {
+func (d nameCheckedDisk) checkName(name string) {
+	s := d.owner.Seat
+	if ext := filepath.Ext(name); ext != ".seg" && ext != ".marks" || formatFileUpgraded(s) {
 		return
 	}
 	// If FORMAT was lost, a start rewrites it only after it has opened the WAL.
-	if d.of.Member == nil &&
+	if d.owner.Member == nil &&
 		!s.Host.Tree().Exists(filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.FormatName)) {
 		return
 	}
-	d.of.checks.Failf("older builds refuse a directory with new file names",
+	d.owner.checks.Failf("older builds refuse a directory with new file names",
 		"%s names a file %s before FORMAT is raised", s, name)
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// appliedInMemory holds a member to the promise that it reads no value as it applies an entry. Only
+// checkNoDiskReads holds a member to the promise that it reads no value as it applies an entry. Only
 // those of older formats need that.
-func (r *life) appliedInMemory() {
-	reads := r.Seat.Host.Disk("snap").Reads() - r.reads
-	if reads == 0 || statemachine.Needs(r.applies.Data) < format.Findings {
+func (ps *processState) checkNoDiskReads() {
+	reads := ps.Seat.Host.Disk("snap").Reads() - ps.readsBeforeApply
+	if reads == 0 || statemachine.Needs(ps.applying.Data) < format.Findings {
 		return
 	}
-	r.checks.Fail(&cluster.Failure{Promise: "an entry is applied without a wait for the disk",
-		Subject: linearizability.Subject{Entries: []uint64{r.applies.Index}},
-		Story:   fmt.Sprintf("%s reads its disk %d times while it applies entry %d", r.Seat.Name, reads, r.applies.Index)})
+	ps.checks.Fail(&cluster.Failure{Promise: "an entry is applied without a wait for the disk",
+		Subject: linearizability.Subject{Entries: []uint64{ps.applying.Index}},
+		Story:   fmt.Sprintf("%s reads its disk %d times while it applies entry %d", ps.Seat.Name, reads, ps.applying.Index)})
 }
 
-// putOff is told of requests that are put off. They count as if they were not in the log. So the model
+// handleAborted is told of requests that are put off. They count as if they were not in the log. So the model
 // tells if one has had an effect all the same, and the hashes tell if members don't agree on them.
-func (r *life) putOff(index uint64, places []int) {
-	c := r.checks
-	if r.Seat.WrongFrom > 0 || index+1 != c.Next {
+func (ps *processState) handleAborted(index uint64, positions []int) {
+	c := ps.checks
+	if ps.Seat.WrongFrom > 0 || index+1 != c.Next {
 		return
 	}
 	first := len(c.Log)
@@ -34,7 +34,7 @@ func (r *life) putOff(index uint64, places []int) {
 		first--
 	}
 	c.Log = c.Log[:first+len(slices.DeleteFunc(c.Log[first:], func(a linearizability.Applied) bool {
-		if !slices.Contains(places, int(a.Position)) {
+		if !slices.Contains(positions, int(a.Position)) {
 			return false
 		}
 		c.OnPutOff(a)

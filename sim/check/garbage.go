@@ -31,129 +31,129 @@ const (
 	CollectTicks, readTicks = 60, 10
 	// slowTicks is how long a piece of work on a disk may take, or a pause, without disturbing.
 	slowTicks = 5
-	// noRoomTicks is for how long a member may write no values after a disk has refused something,
+	// noSpaceTicks is for how long a member may write no values after a disk has refused something,
 	// and stuckTicks for how long it may leave a file alone that has a damaged one.
-	noRoomTicks, stuckTicks = 200, 600
+	noSpaceTicks, stuckTicks = 200, 600
 )
 
-// garbage is what a run knows of how a member collects its files of values.
-type garbage struct {
-	lookedAt time.Duration
-	hurts    uint64
-	// since is when each piece of work was given to a lane that is not done.
-	since []time.Duration
-	// calmAt is when the last disturbance is over.
-	calmAt time.Duration
+// garbageState is what a run knows of how a member collects its files of values.
+type garbageState struct {
+	checkedAt time.Duration
+	ioErrors  uint64
+	// pendingSince is when each piece of work was given to a lane that is not done.
+	pendingSince []time.Duration
+	// deferredUntil is when the last disturbance is over.
+	deferredUntil time.Duration
 	// The files before the newest are to be within the bound at dueAt; 0: none are watched.
-	dueAt          time.Duration
-	newest         uint32
-	needed, stored int64
+	dueAt              time.Duration
+	newest             uint32
+	referenced, stored int64
 	// margin is of the last piece of work in a lane: see Cleaned.
-	margin margin
+	margin spaceMargin
 }
 
-// margin is what there was around a piece of work on a disk that is short of room.
-type margin struct {
-	named []uint32 // by the newest snapshot
+// spaceMargin is what there was around a piece of work on a disk that is short of room.
+type spaceMargin struct {
+	referenced []uint32 // by the newest snapshot
 	// A snapshot takes about as much as the last one, or as is stored. room was left after the work.
-	snapshot, room int64
+	snapshotBytes, freeBytes int64
 }
 
 // timedLane is a lane whose delays are noted.
 type timedLane struct {
 	port.Lane
-	of *life
+	owner *processState
 }
 
 // Run implements port.Lane.
 func (l timedLane) Run(work, done func()) {
-	s, now := &l.of.garbage, l.of.checks.World.Now()
-	s.since = append(s.since, now)
-	disk, stored := l.of.Seat.Host.Disk("snap"), int64(0)
-	if disk.Bounded() && l.of.Member != nil {
-		stored = Stored(l.of.Process)
+	g, now := &l.owner.garbage, l.owner.checks.World.Now()
+	g.pendingSince = append(g.pendingSince, now)
+	disk, stored := l.owner.Seat.Host.Disk("snap"), int64(0)
+	if disk.Bounded() && l.owner.Member != nil {
+		stored = Stored(l.owner.Process)
 	}
-	var m margin
+	var m spaceMargin
 	l.Lane.Run(func() {
-		l.of.stepWrites = 0
+		l.owner.stepWrites = 0
 		if work(); stored > 0 {
-			m = l.of.marginNow(stored)
+			m = l.owner.currentMargin(stored)
 		}
 	}, func() {
-		i := slices.Index(s.since, now)
-		s.since, s.margin = slices.Delete(s.since, i, i+1), m
+		i := slices.Index(g.pendingSince, now)
+		g.pendingSince, g.margin = slices.Delete(g.pendingSince, i, i+1), m
 		done()
 	})
 }
 
-func (r *life) marginNow(stored int64) (m margin) {
-	m.room, _ = r.Seat.Host.Disk("snap").Room() // never fails
-	disk, _ := r.Seat.Host.Disk("snap").Peek()
-	for _, one := range listSnapshots(disk) {
-		if one.Index == r.Member.Status().SnapshotIndex {
-			m.named, m.snapshot = r.namedBy(disk, one), min(one.Bytes, stored)
+func (ps *processState) currentMargin(stored int64) (m spaceMargin) {
+	m.freeBytes, _ = ps.Seat.Host.Disk("snap").Room() // never fails
+	disk, _ := ps.Seat.Host.Disk("snap").Peek()
+	for _, snap := range listSnapshots(disk) {
+		if snap.Index == ps.Member.Status().SnapshotIndex {
+			m.referenced, m.snapshotBytes = ps.referencedFiles(disk, snap), min(snap.Bytes, stored)
 		}
 	}
 	return m
 }
 
-// cleaned is told of files whose values were copied. A file that the newest snapshot names goes only after the next
+// checkCleaningMargin is told of files whose values were copied. A file that the newest snapshot names goes only after the next
 // one. So its copy must leave room for that.
-func (r *life) cleaned(files []uint32) {
-	m := r.garbage.margin
-	i := slices.IndexFunc(files, func(f uint32) bool { return slices.Contains(m.named, f) })
-	if i >= 0 && m.room < m.snapshot {
-		r.checks.Failf("cleaning leaves room for the snapshot that frees the files",
+func (ps *processState) checkCleaningMargin(files []uint32) {
+	m := ps.garbage.margin
+	i := slices.IndexFunc(files, func(f uint32) bool { return slices.Contains(m.referenced, f) })
+	if i >= 0 && m.freeBytes < m.snapshotBytes {
+		ps.checks.Failf("cleaning leaves room for the snapshot that frees the files",
 			"%s has copied values of %s. Now %d bytes are free, and a snapshot takes %d",
-			r.Seat.Name, values.Name(files[i]), m.room, m.snapshot)
+			ps.Seat.Name, values.Name(files[i]), m.freeBytes, m.snapshotBytes)
 	}
 }
 
-// disturb notes that a member may be kept from collecting for so many ticks.
-func (r *life) disturb(ticks int) {
-	run := r.checks
-	verdict.Garbage.SkipIf(&run.Counts, r.garbage.dueAt != 0, verdict.BusyCollector)
-	r.garbage.calmAt, r.garbage.dueAt = max(r.garbage.calmAt, run.World.Now()+run.Setup.Ticks(ticks)), 0
+// deferGarbageCheck notes that a member may be kept from collecting for so many ticks.
+func (ps *processState) deferGarbageCheck(ticks int) {
+	c := ps.checks
+	verdict.Garbage.SkipIf(&c.Counts, ps.garbage.dueAt != 0, verdict.BusyCollector)
+	ps.garbage.deferredUntil, ps.garbage.dueAt = max(ps.garbage.deferredUntil, c.World.Now()+c.Setup.Ticks(ticks)), 0
 }
 
-// noteDisturbances looks for what keeps a member from collecting.
-func (r *life) noteDisturbances() {
-	s, run, g := r.Seat, r.checks, &r.garbage
-	slow := run.World.Now() - run.Setup.Ticks(slowTicks)
-	status := r.Member.Status()
-	switch hurts := s.Refusals(); {
+// detectCollectorDelays looks for what keeps a member from collecting.
+func (ps *processState) detectCollectorDelays() {
+	s, c, g := ps.Seat, ps.checks, &ps.garbage
+	slow := c.World.Now() - c.Setup.Ticks(slowTicks)
+	status := ps.Member.Status()
+	switch ioErrors := s.Refusals(); {
 	case LacksValues(s) || s.MayBeDamaged:
-		r.disturb(stuckTicks)
-	case hurts != max(g.hurts, s.RefusalsAtStart):
-		g.hurts = hurts
-		r.disturb(noRoomTicks)
-	case g.lookedAt < slow, len(g.since) > 0 && g.since[0] < slow,
-		status.Installing, status.SnapshotOverdue, r.roots.slow != nil, s.Stopping, s.Removed, r.Failed,
-		r.lacksSpaceToCollect(), r.isRestoredCandidate():
-		r.disturb(0)
+		ps.deferGarbageCheck(stuckTicks)
+	case ioErrors != max(g.ioErrors, s.RefusalsAtStart):
+		g.ioErrors = ioErrors
+		ps.deferGarbageCheck(noSpaceTicks)
+	case g.checkedAt < slow, len(g.pendingSince) > 0 && g.pendingSince[0] < slow,
+		status.Installing, status.SnapshotOverdue, ps.roots.slowView != nil, s.Stopping, s.Removed, ps.Failed,
+		ps.lacksSpaceToCollect(), ps.isRestoredCandidate():
+		ps.deferGarbageCheck(0)
 	}
 }
 
 // isRestoredCandidate reports whether the member has only a backup, and so runs no task yet.
-func (r *life) isRestoredCandidate() bool {
-	status := r.Member.Status()
-	return status.HistoryID == 0 && r.Member.TermOf(status.Applied) == node.RestoredEntryTerm &&
+func (ps *processState) isRestoredCandidate() bool {
+	status := ps.Member.Status()
+	return status.HistoryID == 0 && ps.Member.TermOf(status.Applied) == node.RestoredEntryTerm &&
 		status.Term > node.RestoredEntryTerm && status.Leader == 0
 }
 
 // lacksSpaceToCollect reports whether there is garbage, but too little free space to delete any.
 // Deleting a file needs space for a copy of its live values and, if the latest snapshot references
 // the file, for another snapshot.
-func (r *life) lacksSpaceToCollect() bool {
+func (ps *processState) lacksSpaceToCollect() bool {
 	const copyOverhead = 64 // the header of the file that receives the copy
-	if !r.Seat.Host.Disk("snap").Bounded() {
+	if !ps.Seat.Host.Disk("snap").Bounded() {
 		return false
 	}
-	m := r.marginNow(Stored(r.Process))
-	v := r.Member.AcquireView()
+	m := ps.currentMargin(Stored(ps.Process))
+	v := ps.Member.AcquireView()
 	defer v.Release()
 	hasGarbage := false
-	files, retained := ValueFiles(r.Seat), r.retainedFiles()
+	files, retained := ValueFiles(ps.Seat), ps.retainedFiles()
 	for _, f := range files[:max(0, len(files)-1)] { // the last file is still being written
 		var needed int64
 		for _, p := range v.Pieces(f.Number) {
@@ -165,10 +165,10 @@ func (r *life) lacksSpaceToCollect() bool {
 		if needed > 0 {
 			needed += copyOverhead
 		}
-		if slices.Contains(m.named, f.Number) {
-			needed += m.snapshot
+		if slices.Contains(m.referenced, f.Number) {
+			needed += m.snapshotBytes
 		}
-		if needed <= m.room {
+		if needed <= m.freeBytes {
 			return false
 		}
 		hasGarbage = true
@@ -176,41 +176,41 @@ func (r *life) lacksSpaceToCollect() bool {
 	return hasGarbage
 }
 
-// spaceComesBack holds a member to the bound under load. It looks once a tick.
-func (r *life) spaceComesBack() {
-	run, s := r.checks, &r.garbage
-	now := run.World.Now()
-	if now < s.lookedAt+run.Setup.Ticks(1) || run.Setup.Node.Limits.ValueFileBytes == 0 || run.ByHand {
+// checkGarbage holds a member to the bound under load. It looks once a tick.
+func (ps *processState) checkGarbage() {
+	c, g := ps.checks, &ps.garbage
+	now := c.World.Now()
+	if now < g.checkedAt+c.Setup.Ticks(1) || c.Setup.Node.Limits.ValueFileBytes == 0 || c.ByHand {
 		return
 	}
-	r.noteDisturbances()
-	if s.lookedAt = now; now <= s.calmAt {
+	ps.detectCollectorDelays()
+	if g.checkedAt = now; now <= g.deferredUntil {
 		return
 	}
-	if s.dueAt == 0 {
-		files := ValueFiles(r.Seat)
+	if g.dueAt == 0 {
+		files := ValueFiles(ps.Seat)
 		if len(files) < 2 {
 			return
 		}
-		disk, _ := r.Seat.Host.Disk("snap").Peek()
-		s.dueAt = now + run.Setup.Ticks(CollectTicks+readTicks*max(0, len(listSnapshots(disk))-1))
-		s.newest, s.needed, s.stored = files[len(files)-1].Number, r.needed(), 0
+		disk, _ := ps.Seat.Host.Disk("snap").Peek()
+		g.dueAt = now + c.Setup.Ticks(CollectTicks+readTicks*max(0, len(listSnapshots(disk))-1))
+		g.newest, g.referenced, g.stored = files[len(files)-1].Number, ps.referencedBytes(), 0
 	}
-	if s.stored = max(s.stored, Stored(r.Process)); now < s.dueAt {
+	if g.stored = max(g.stored, Stored(ps.Process)); now < g.dueAt {
 		return
 	}
-	s.dueAt = 0
-	run.Counts.SpaceLooks++
-	verdict.Garbage.Pass(&run.Counts)
-	if bytes, _ := r.bytesBefore(s.newest); bytes > spaceBound(run.Cluster, s.needed, s.stored) {
-		run.Failf(SpacePromise,
+	g.dueAt = 0
+	c.Counts.SpaceLooks++
+	verdict.Garbage.Pass(&c.Counts)
+	if bytes, _ := ps.bytesBefore(g.newest); bytes > spaceBound(c.Cluster, g.referenced, g.stored) {
+		c.Failf(SpacePromise,
 			"the files of %s before %s take %d bytes. For %d ticks no more than %d were needed there, and %d stored",
-			r.Seat.Name, values.Name(s.newest), bytes, CollectTicks, s.needed, s.stored)
+			ps.Seat.Name, values.Name(g.newest), bytes, CollectTicks, g.referenced, g.stored)
 	}
 }
 
-func spaceBound(r *cluster.Cluster, needed, stored int64) int64 {
-	return 2*needed + stored + 2*int64(cmp.Or(r.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
+func spaceBound(c *cluster.Cluster, needed, stored int64) int64 {
+	return 2*needed + stored + 2*int64(cmp.Or(c.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
 // ValueFiles are those on the seat's disk, oldest first.
@@ -218,7 +218,7 @@ func ValueFiles(s *cluster.Seat) (all []values.File) {
 	disk, _ := s.Host.Disk("snap").Peek()
 	names, _ := disk.List() // never fails, and neither does what follows
 	for _, name := range names {
-		if number, is := valueFileNumber(name); is {
+		if number, ok := valueFileNumber(name); ok {
 			f, _ := disk.Open(name)
 			size, _ := f.Size()
 			all = append(all, values.File{Number: number, Bytes: size})
@@ -228,12 +228,12 @@ func ValueFiles(s *cluster.Seat) (all []values.File) {
 }
 
 // retainedFiles returns the value files that retained snapshots reference, other than the latest.
-func (r *life) retainedFiles() map[uint32]bool {
-	disk, _ := r.Seat.Host.Disk("snap").Peek()
-	newest, files := r.Member.Status().SnapshotIndex, map[uint32]bool{}
-	for _, one := range listSnapshots(disk) {
-		if r.checks.Setup.Node.RetainLog != (node.Retained{}) && one.Index < newest {
-			for _, file := range r.namedBy(disk, one) {
+func (ps *processState) retainedFiles() map[uint32]bool {
+	disk, _ := ps.Seat.Host.Disk("snap").Peek()
+	newest, files := ps.Member.Status().SnapshotIndex, map[uint32]bool{}
+	for _, snap := range listSnapshots(disk) {
+		if ps.checks.Setup.Node.RetainLog != (node.Retained{}) && snap.Index < newest {
+			for _, file := range ps.referencedFiles(disk, snap) {
 				files[file] = true
 			}
 		}
@@ -242,27 +242,27 @@ func (r *life) retainedFiles() map[uint32]bool {
 }
 
 // bytesBefore is what the files before a number take: those that the past keeps, and all others.
-func (r *life) bytesBefore(number uint32) (bytes, past int64) {
-	ofPast := r.retainedFiles()
-	v := r.Member.AcquireView()
+func (ps *processState) bytesBefore(number uint32) (bytes, retained int64) {
+	retainedFiles := ps.retainedFiles()
+	v := ps.Member.AcquireView()
 	defer v.Release()
-	for _, f := range ValueFiles(r.Seat) {
+	for _, f := range ValueFiles(ps.Seat) {
 		switch {
 		case f.Number >= number:
-		case ofPast[f.Number] && len(v.Pieces(f.Number)) == 0:
-			past += f.Bytes
+		case retainedFiles[f.Number] && len(v.Pieces(f.Number)) == 0:
+			retained += f.Bytes
 		default:
 			bytes += f.Bytes
 		}
 	}
-	return bytes, past
+	return bytes, retained
 }
 
-// needed is what the values take in the files that the member's state leads to.
-func (r *life) needed() (bytes int64) {
-	v := r.Member.AcquireView()
+// referencedBytes is what the values take in the files that the member's state leads to.
+func (ps *processState) referencedBytes() (bytes int64) {
+	v := ps.Member.AcquireView()
 	defer v.Release()
-	for _, p := range Pieces(r.Seat, v) {
+	for _, p := range Pieces(ps.Seat, v) {
 		bytes += int64(p.Bytes)
 	}
 	return bytes
@@ -281,14 +281,14 @@ func (c *Checks) TakesTooMuch(s *cluster.Seat) string {
 	if s.Process == nil {
 		return s.Name + " is down"
 	}
-	r := c.lifeOf(s.Process)
-	bytes, past := r.bytesBefore(math.MaxUint32)
-	stored := Stored(r.Process)
-	if needed := min(r.needed(), stored); bytes > spaceBound(s.Cluster, needed, stored) {
+	ps := c.stateOf(s.Process)
+	bytes, retained := ps.bytesBefore(math.MaxUint32)
+	stored := Stored(ps.Process)
+	if needed := min(ps.referencedBytes(), stored); bytes > spaceBound(s.Cluster, needed, stored) {
 		return fmt.Sprintf("the files of %s take %d bytes. %d are needed there, and %d stored", s.Name, bytes, needed, stored)
 	}
-	if most := s.Cluster.Setup.Node.RetainLog.Bytes; most > 0 && past > most {
-		return fmt.Sprintf("the past of %s keeps %d bytes of files, and may take %d", s.Name, past, most)
+	if limit := s.Cluster.Setup.Node.RetainLog.Bytes; limit > 0 && retained > limit {
+		return fmt.Sprintf("the past of %s keeps %d bytes of files, and may take %d", s.Name, retained, limit)
 	}
 	return ""
 }

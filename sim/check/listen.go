@@ -15,60 +15,60 @@ import (
 )
 
 // New has a cluster checked. It must have no seats yet.
-func New(of *cluster.Cluster) *Checks {
+func New(cl *cluster.Cluster) *Checks {
 	c := &Checks{
-		Cluster: of,
-		ledger:  newLedger(of.Setup.Node.ClusterID),
-		whatIfs: of.World.Stream("what if"),
+		Cluster:  cl,
+		ledger:   newLedger(cl.Setup.Node.ClusterID),
+		imageRNG: cl.World.Stream("what if"),
 	}
-	c.listenToLives()
-	c.listenToTurns()
-	c.listenToLog()
-	c.listenToReads()
-	c.listenToRunAhead()
-	c.listenToBucket()
-	c.listenToFileNames()
+	c.addProcessChecks()
+	c.addTurnChecks()
+	c.addLogChecks()
+	c.addReadChecks()
+	c.addRunAheadChecks()
+	c.addBucketChecks()
+	c.addFileNameChecks()
 	return c
 }
 
-// life is what the checks know of a member in one life.
-type life struct {
+// processState is what the checks know of a member in one life.
+type processState struct {
 	*cluster.Process
 	checks *Checks
-	// applies is the entry that is being applied, and reads how often its disk had been read before.
-	applies node.LogEntry
-	reads   uint64
-	// reached is what it has applied up to, and surveyed the entry after which it was surveyed last.
-	reached, surveyed uint64
-	// removed is the revision below which it has removed everything.
-	removed int64
+	// applying is the entry that is being applied, and reads how often its disk had been read before.
+	applying         node.LogEntry
+	readsBeforeApply uint64
+	// applied is what it has applied up to, and surveyed the entry after which it was surveyed last.
+	applied, usageCheckedAt uint64
+	// compactedTo is the revision below which it has removed everything.
+	compactedTo int64
 	// promised is what it has told others. committed is its commit index after the last turn, and
 	// led the last term in which it has led at the end of one.
-	promised       *replicas.Promised
-	committed, led uint64
+	promised           *replicas.Promised
+	committed, ledTerm uint64
 	// syncs are those of its disks after the last turn, and step how far it was in a change of the
-	// members then, whose first step came with the entry changeFrom.
-	syncs, changeFrom uint64
-	step              changeStep
-	roots             roots
-	garbage           garbage
+	// members then, whose first step came with the entry changeIndex.
+	syncs, changeIndex uint64
+	step               changeStep
+	roots              rootState
+	garbage            garbageState
 	// stepWrites counts the writes to its own snapshot in the running job of a lane.
 	stepWrites int
 	wal        walProgress
 	claims     claims
 }
 
-func (c *Checks) lifeOf(p *cluster.Process) *life {
-	l := cluster.Local[life](p)
-	l.Process, l.checks = p, c
-	return l
+func (c *Checks) stateOf(p *cluster.Process) *processState {
+	ps := cluster.Local[processState](p)
+	ps.Process, ps.checks = p, c
+	return ps
 }
 
 // Reached is the last entry that a member has applied.
-func (c *Checks) Reached(p *cluster.Process) uint64 { return c.lifeOf(p).reached }
+func (c *Checks) Reached(p *cluster.Process) uint64 { return c.stateOf(p).applied }
 
 // Committed is a member's commit index after its last turn.
-func (c *Checks) Committed(p *cluster.Process) uint64 { return c.lifeOf(p).committed }
+func (c *Checks) Committed(p *cluster.Process) uint64 { return c.stateOf(p).committed }
 
 // CommittedEnd is the last entry that any member has committed.
 func (c *Checks) CommittedEnd() wal.LogEnd {
@@ -79,20 +79,20 @@ func (c *Checks) CommittedEnd() wal.LogEnd {
 // CommittedTerm is the term of a committed entry, or 0 if it is not known.
 func (c *Checks) CommittedTerm(index uint64) uint64 { return c.steps.commits.TermOf(index) }
 
-func (c *Checks) listenToLives() {
+func (c *Checks) addProcessChecks() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		l := c.lifeOf(p)
-		ports.SnapshotDisk = guardedDisk{ports.SnapshotDisk, l}
-		ports.WALLane = timedLane{ports.WALLane, l}
-		ports.SnapshotLane = timedLane{ports.SnapshotLane, l}
+		ps := c.stateOf(p)
+		ports.SnapshotDisk = checkedDisk{ports.SnapshotDisk, ps}
+		ports.WALLane = timedLane{ports.WALLane, ps}
+		ports.SnapshotLane = timedLane{ports.SnapshotLane, ps}
 	})
-	c.On.Started.Add(func(p *cluster.Process) { c.lifeOf(p).checkStart() })
+	c.On.Started.Add(func(p *cluster.Process) { c.stateOf(p).checkStart() })
 	c.On.Damaged.Add(
-		func(p *cluster.Process, _ string, _ int64, _ bool) { c.lifeOf(p).disturb(stuckTicks) })
-	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.lifeOf(p).cleaned(files) })
+		func(p *cluster.Process, _ string, _ int64, _ bool) { c.stateOf(p).deferGarbageCheck(stuckTicks) })
+	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.stateOf(p).checkCleaningMargin(files) })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
 		if c.Headers.Reached(s.Term, s.Role == node.Leader); s.Role == node.Leader {
-			c.leads(c.lifeOf(p), s.Term)
+			c.handleElected(c.stateOf(p), s.Term)
 		}
 	})
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
@@ -106,51 +106,51 @@ func (c *Checks) listenToLives() {
 	})
 }
 
-func (c *Checks) listenToTurns() {
+func (c *Checks) addTurnChecks() {
 	c.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
-		mayRead(p.Seat, payload)
-		c.lifeOf(p).mayReadSlowly(payload)
+		checkReadable(p.Seat, payload)
+		c.stateOf(p).maybeStartSlowRead(payload)
 		return payload
 	})
 	c.On.Sending.Add(func(m cluster.Message) bool {
-		c.lifeOf(m.From).sends(m.Payload)
+		c.stateOf(m.From).checkSend(m.Payload)
 		return false
 	})
-	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.sendsAway(p.Seat.Name, peers) })
-	c.On.TurnEnding.Add(func(p *cluster.Process) { c.lifeOf(p).beforeTurnEnd() })
+	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.checkRemovedPeers(p.Seat.Name, peers) })
+	c.On.TurnEnding.Add(func(p *cluster.Process) { c.stateOf(p).beforeTurnEnd() })
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		l := c.lifeOf(p)
-		l.afterTurn()
-		l.checkClaims()
-		l.survey()
-		l.endSlowRead()
-		l.spaceComesBack()
-		if to := p.Member.CompactedTo(); to != l.removed {
-			l.removed = to
-			c.swept(l)
+		ps := c.stateOf(p)
+		ps.afterTurn()
+		ps.checkClaims()
+		ps.checkUsage()
+		ps.maybeEndSlowRead()
+		ps.checkGarbage()
+		if to := p.Member.CompactedTo(); to != ps.compactedTo {
+			ps.compactedTo = to
+			c.checkCompactedSize(ps)
 		}
 		return false
 	})
 }
 
-func (c *Checks) listenToLog() {
+func (c *Checks) addLogChecks() {
 	c.On.Writing.Add(func(p *cluster.Process, first, last uint64, durable bool) {
 		if p.Role == node.Leader && !durable {
-			c.turns.writes(first, last, c.Now())
+			c.sendQueue.recordWrite(first, last, c.Now())
 		}
 	})
-	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { c.committed(c.lifeOf(p), e) })
+	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { c.handleCommitted(c.stateOf(p), e) })
 	c.On.PutOff.Add(
-		func(p *cluster.Process, index uint64, places []int) { c.lifeOf(p).putOff(index, places) })
+		func(p *cluster.Process, index uint64, positions []int) { c.stateOf(p).handleAborted(index, positions) })
 	c.On.Applied.Add(func(p *cluster.Process, s node.StateMark) {
-		c.lifeOf(p).appliedInMemory()
-		c.state(c.lifeOf(p), s, false)
+		c.stateOf(p).checkNoDiskReads()
+		c.checkState(c.stateOf(p), s, false)
 	})
-	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { c.state(c.lifeOf(p), s, true) })
+	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { c.checkState(c.stateOf(p), s, true) })
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
 		c.Violated(c.Changes.Now(change.Index, change.Now))
 		// Only a removal from a live cluster: a new one begins without the old one's members.
-		if !change.Newest || c.lifeOf(p).applies.Index != change.Index ||
+		if !change.Newest || c.stateOf(p).applying.Index != change.Index ||
 			c.format < format.Departures {
 			return
 		}

@@ -12,25 +12,25 @@ import (
 // serves the read, and the missed write must concern the same keys. So each read is checked when
 // its index is confirmed, whether by heartbeats, by the leader alone or by a leader-follower pair.
 
-const promiseReadIndex = "a read index covers all that was committed when the read began"
+const invariantReadIndex = "a read index covers all that was committed when the read began"
 
-func (c *Checks) listenToReads() {
+func (c *Checks) addReadChecks() {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.TraceRead = c.lifeOf(p).beginRead
+		ports.TraceRead = c.stateOf(p).beginRead
 	})
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		c.lifeOf(p).checkLocalRead()
+		c.stateOf(p).checkLocalRead()
 		return false
 	})
 }
 
 // beginRead implements node.Ports.TraceRead.
-func (r *life) beginRead() (confirmed func(index uint64)) {
-	committed := r.checks.steps.commits.Highest()
-	began := r.checks.Now()
+func (ps *processState) beginRead() (confirmed func(index uint64)) {
+	committed := ps.checks.steps.commits.Highest()
+	began := ps.checks.Now()
 	return func(index uint64) {
 		if index < committed {
-			r.staleRead(index, committed, began)
+			ps.failStaleRead(index, committed, began)
 		}
 	}
 }
@@ -38,25 +38,25 @@ func (r *life) beginRead() (confirmed func(index uint64)) {
 // checkLocalRead checks the read that a sole member would serve now, without a ReadIndex request.
 // Such a member may have committed entries that wait for values, which no client can have seen. So
 // the bound is the last entry that any member has applied.
-func (r *life) checkLocalRead() {
-	v, ok := r.Member.TryLinearize()
+func (ps *processState) checkLocalRead() {
+	v, ok := ps.Member.TryLinearize()
 	if !ok {
 		return
 	}
 	defer v.Release()
 	index, _ := v.Applied()
-	if applied := r.checks.Next - 1; index < applied && !r.Failed {
-		r.staleRead(index, applied, r.checks.Now())
+	if applied := ps.checks.Next - 1; index < applied && !ps.Failed {
+		ps.failStaleRead(index, applied, ps.checks.Now())
 	}
 }
 
-func (r *life) staleRead(index, committed uint64, began int64) {
-	r.checks.Fail(&cluster.Failure{
-		Promise: promiseReadIndex,
+func (ps *processState) failStaleRead(index, committed uint64, began int64) {
+	ps.checks.Fail(&cluster.Failure{
+		Promise: invariantReadIndex,
 		Story: fmt.Sprintf("%s began a read at %s, when entry %d was committed. The read is "+
-			"confirmed with index %d", r.Seat.Name, linearizability.Clock(began), committed, index),
+			"confirmed with index %d", ps.Seat.Name, linearizability.Clock(began), committed, index),
 		Subject: linearizability.Subject{
-			Members: []uint64{uint64(r.Seat.Peer.ID)},
+			Members: []uint64{uint64(ps.Seat.Peer.ID)},
 			Entries: []uint64{index, committed},
 		},
 	})

@@ -11,21 +11,21 @@ import (
 // diskPromises are the votes and acknowledgements that a seat's disks must hold. They belong to the
 // disks, not to the member: a wipe takes them away, and an old copy has those of its time.
 type diskPromises struct {
-	// of is the last run on these disks, or nil. It was checked against the run before it, and
+	// latest is the last run on these disks, or nil. It was checked against the run before it, and
 	// began with all that it found, so it covers all earlier runs.
-	of *replicas.Promised
+	latest *replicas.Promised
 }
 
 // checkStart checks what a member has found on its disks against its earlier runs.
-func (r *life) checkStart() {
-	found := stored(r.Member)
-	disk := cluster.Local[diskPromises](r.Seat)
-	if disk.of != nil {
-		r.checks.Violated(disk.of.CheckRestart(uint64(r.Seat.Peer.ID), found))
+func (ps *processState) checkStart() {
+	found := storedState(ps.Member)
+	disk := cluster.Local[diskPromises](ps.Seat)
+	if disk.latest != nil {
+		ps.checks.Violated(disk.latest.CheckRestart(uint64(ps.Seat.Peer.ID), found))
 	}
-	r.promised = new(replicas.Promised)
-	r.promised.Started(found)
-	disk.of = r.promised
+	ps.promised = new(replicas.Promised)
+	ps.promised.Started(found)
+	disk.latest = ps.promised
 }
 
 // SavePromises returns a function that resets a seat's promises to those of now. Call it when the
@@ -37,4 +37,4 @@ func SavePromises(s *cluster.Seat) (restore func()) {
 }
 
 // ForgetPromises is called when a seat's disks are replaced by ones that its member has not run on.
-func ForgetPromises(s *cluster.Seat) { cluster.Local[diskPromises](s).of = nil }
+func ForgetPromises(s *cluster.Seat) { cluster.Local[diskPromises](s).latest = nil }

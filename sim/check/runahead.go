@@ -18,10 +18,10 @@ import (
 // does not depend on what a member believes to be durable, or on what it acknowledges.
 
 const (
-	promiseQuorum   = "an applied entry is durable on a quorum"
-	promiseBarrier  = "a membership change or format upgrade is durable before it is applied"
-	promiseSnapshot = "a snapshot is never ahead of its WAL"
-	promiseRunAhead = "a member runs ahead of its disk by a bounded amount"
+	invariantQuorum   = "an applied entry is durable on a quorum"
+	invariantBarrier  = "a membership change or format upgrade is durable before it is applied"
+	invariantSnapshot = "a snapshot is never ahead of its WAL"
+	invariantRunAhead = "a member runs ahead of its disk by a bounded amount"
 )
 
 // walProgress is what one run of a member has made durable.
@@ -33,83 +33,83 @@ type walProgress struct {
 	committedAtStart uint64
 }
 
-func (c *Checks) listenToRunAhead() {
+func (c *Checks) addRunAheadChecks() {
 	c.On.Started.Add(func(p *cluster.Process) {
-		r := c.lifeOf(p)
+		ps := c.stateOf(p)
 		last := p.Member.Progress().Last
-		r.wal.committedAtStart = p.Member.CommitIndex()
-		r.synced(wal.LogEnd{Index: last, Term: p.Member.TermOf(last)})
+		ps.wal.committedAtStart = p.Member.CommitIndex()
+		ps.recordSynced(wal.LogEnd{Index: last, Term: p.Member.TermOf(last)})
 	})
 	c.On.Writing.Add(func(p *cluster.Process, _, last uint64, durable bool) {
-		r := c.lifeOf(p)
+		ps := c.stateOf(p)
 		if durable {
-			r.synced(r.wal.writing)
+			ps.recordSynced(ps.wal.writing)
 			return
 		}
-		r.wal.writing = wal.LogEnd{Index: last, Term: p.Member.TermOf(last)}
+		ps.wal.writing = wal.LogEnd{Index: last, Term: p.Member.TermOf(last)}
 	})
 	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
-		r := c.lifeOf(p)
-		r.checkSnapshotRecorded(s.Index)
-		if end := r.wal.synced; s.Index > end.Index || c.CommittedTerm(s.Index) > end.Term {
-			r.synced(wal.LogEnd{Index: s.Index, Term: c.CommittedTerm(s.Index)})
+		ps := c.stateOf(p)
+		ps.checkSnapshotRecorded(s.Index)
+		if end := ps.wal.synced; s.Index > end.Index || c.CommittedTerm(s.Index) > end.Term {
+			ps.recordSynced(wal.LogEnd{Index: s.Index, Term: c.CommittedTerm(s.Index)})
 		}
 	})
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
-		if r := c.lifeOf(p); r.applies.Index == change.Index {
-			r.checkBarrier()
+		if ps := c.stateOf(p); ps.applying.Index == change.Index {
+			ps.checkBarrier()
 		}
 	})
 }
 
-// synced records the end of a member's durable log. A later wipe does not undo that: the entries
+// recordSynced records the end of a member's durable log. A later wipe does not undo that: the entries
 // were durable when the member acknowledged them.
-func (r *life) synced(end wal.LogEnd) {
-	r.wal.synced = end
-	id := uint64(r.Seat.Peer.ID)
-	if ends := r.checks.steps.durableEnds; end.Later(ends[id]) {
+func (ps *processState) recordSynced(end wal.LogEnd) {
+	ps.wal.synced = end
+	id := uint64(ps.Seat.Peer.ID)
+	if ends := ps.checks.steps.durableEnds; end.Later(ends[id]) {
 		ends[id] = end
 	}
 }
 
 // hasSynced reports whether an applied entry is in the member's durable log.
-func (r *life) hasSynced(index, term uint64) bool {
-	end := r.wal.synced
+func (ps *processState) hasSynced(index, term uint64) bool {
+	end := ps.wal.synced
 	return index <= end.Index && term <= end.Term
 }
 
 // checkCommit checks a leader's commit index against the voters that it has applied. It is called
 // before each entry is applied and after each turn, so those are the voters that committed it.
-func (r *life) checkCommit(applied uint64) {
-	c := r.checks
-	if r.Member == nil || r.Role != node.Leader || applied == 0 {
+func (ps *processState) checkCommit(applied uint64) {
+	c := ps.checks
+	if ps.Member == nil || ps.Role != node.Leader || applied == 0 {
 		return
 	}
-	index := r.Member.CommitIndex()
-	if index <= max(c.steps.onQuorum, r.wal.committedAtStart) || r.Member.TermOf(index) != r.Term {
+	index := ps.Member.CommitIndex()
+	if index <= max(c.steps.onQuorum, ps.wal.committedAtStart) || ps.Member.TermOf(index) != ps.Term {
 		return
 	}
 	c.steps.onQuorum = index
-	r.requireQuorum(wal.LogEnd{Index: index, Term: r.Term}, c.Rosters.At(applied))
+	ps.requireQuorum(wal.LogEnd{Index: index, Term: ps.Term}, c.Rosters.At(applied))
 }
 
 // checkFirstApply checks an entry that checkCommit has not covered, as when its leader stepped down
 // in the same turn. That leader may not have applied the last membership change.
-func (r *life) checkFirstApply(e node.LogEntry) {
-	c := r.checks
+func (ps *processState) checkFirstApply(e node.LogEntry) {
+	c := ps.checks
 	_, elected := c.steps.electedAt[e.Term]
 	recovered := !elected ||
-		verdict.ForcedCommit.If(&c.Counts, r.Member == nil || e.Index <= r.wal.committedAtStart)
+		verdict.ForcedCommit.If(&c.Counts, ps.Member == nil || e.Index <= ps.wal.committedAtStart)
 	entry := wal.LogEnd{Index: e.Index, Term: e.Term}
 	if before := c.Rosters.Previous(); e.Index > c.steps.onQuorum && !recovered &&
 		len(c.holders(entry, before)) <= len(before.Voters)/2 {
-		r.requireQuorum(entry, c.Rosters.Now())
+		ps.requireQuorum(entry, c.Rosters.Now())
 	}
 }
 
-func (r *life) requireQuorum(entry wal.LogEnd, roster replicas.Roster) {
-	if holders := r.checks.holders(entry, roster); len(holders) <= len(roster.Voters)/2 {
-		r.failAt(entry.Index, promiseQuorum, "takes entry %d of term %d for committed. Of the "+
+func (ps *processState) requireQuorum(entry wal.LogEnd, roster replicas.Roster) {
+	if holders := ps.checks.holders(entry, roster); len(holders) <= len(roster.Voters)/2 {
+		ps.failAt(entry.Index, invariantQuorum, "takes entry %d of term %d for committed. Of the "+
 			"voters %x, only %x have fsynced it", entry.Index, entry.Term, roster.Voters, holders)
 	}
 }
@@ -123,58 +123,58 @@ func (c *Checks) holders(entry wal.LogEnd, roster replicas.Roster) []uint64 {
 }
 
 // checkBarrier checks the entry being applied, which changes the members or the format.
-func (r *life) checkBarrier() {
-	offline := r.Member == nil // a tool applies what it has read from the WAL
-	if e := r.applies; !offline && !r.hasSynced(e.Index, e.Term) {
-		r.failAt(e.Index, promiseBarrier, "applies entry %d, and has fsynced its WAL up to entry "+
-			"%d", e.Index, r.wal.synced.Index)
+func (ps *processState) checkBarrier() {
+	offline := ps.Member == nil // a tool applies what it has read from the WAL
+	if e := ps.applying; !offline && !ps.hasSynced(e.Index, e.Term) {
+		ps.failAt(e.Index, invariantBarrier, "applies entry %d, and has fsynced its WAL up to entry "+
+			"%d", e.Index, ps.wal.synced.Index)
 	}
 }
 
 // checkOwnSnapshot checks a snapshot file that the member begins to write.
-func (r *life) checkOwnSnapshot(name string) {
+func (ps *processState) checkOwnSnapshot(name string) {
 	var index, term uint64
 	if _, err := fmt.Sscanf(name, "snap-%16x-%16x", &index, &term); err != nil {
 		panic(fmt.Sprintf("check: unexpected name of a snapshot: %s: %v", name, err))
 	}
-	if index > r.wal.committedAtStart && !r.hasSynced(index, term) {
-		r.failAt(index, promiseSnapshot, "writes a snapshot of entry %d, and has fsynced its WAL "+
-			"up to entry %d", index, r.wal.synced.Index)
+	if index > ps.wal.committedAtStart && !ps.hasSynced(index, term) {
+		ps.failAt(index, invariantSnapshot, "writes a snapshot of entry %d, and has fsynced its WAL "+
+			"up to entry %d", index, ps.wal.synced.Index)
 	}
 }
 
 // checkSnapshotRecorded checks that the WAL on disk reaches a snapshot that is being installed. It
 // skips a WAL that a fault has damaged.
-func (r *life) checkSnapshotRecorded(index uint64) {
-	about, err := wal.Verify(r.Seat.Host.Disk("wal").Durable())
-	if err == nil && about.End().Index < index {
-		r.failAt(index, promiseSnapshot, "installs a snapshot of entry %d, and its WAL ends with "+
-			"entry %d", index, about.End().Index)
+func (ps *processState) checkSnapshotRecorded(index uint64) {
+	summary, err := wal.Verify(ps.Seat.Host.Disk("wal").Durable())
+	if err == nil && summary.End().Index < index {
+		ps.failAt(index, invariantSnapshot, "installs a snapshot of entry %d, and its WAL ends with "+
+			"entry %d", index, summary.End().Index)
 	}
 }
 
 // checkRunAhead checks, after a turn, how much the member has applied and not fsynced.
-func (r *life) checkRunAhead() {
-	c := r.checks
+func (ps *processState) checkRunAhead() {
+	c := ps.checks
 	limit := cmp.Or(c.Setup.Node.Limits.RunAheadBytes, 32<<20)
 	bytes := 0
 	const entryOverhead = 64
-	i := min(r.reached, uint64(len(c.turns.sizes)))
-	for ; i > r.wal.committedAtStart && !r.hasSynced(i, c.CommittedTerm(i)); i-- {
-		bytes += c.turns.sizes[i-1] + entryOverhead
+	i := min(ps.applied, uint64(len(c.sendQueue.sizes)))
+	for ; i > ps.wal.committedAtStart && !ps.hasSynced(i, c.CommittedTerm(i)); i-- {
+		bytes += c.sendQueue.sizes[i-1] + entryOverhead
 	}
 	if bytes > limit {
-		r.failAt(r.reached, promiseRunAhead, "has applied entry %d, and fsynced entry %d: that is "+
-			"%d bytes, and the limit is %d", r.reached, r.wal.synced.Index, bytes, limit)
+		ps.failAt(ps.applied, invariantRunAhead, "has applied entry %d, and fsynced entry %d: that is "+
+			"%d bytes, and the limit is %d", ps.applied, ps.wal.synced.Index, bytes, limit)
 	}
 }
 
-func (r *life) failAt(index uint64, promise, format string, args ...any) {
-	r.checks.Fail(&cluster.Failure{
-		Promise: promise,
-		Story:   r.Seat.Name + " " + fmt.Sprintf(format, args...),
+func (ps *processState) failAt(index uint64, invariant, format string, args ...any) {
+	ps.checks.Fail(&cluster.Failure{
+		Promise: invariant,
+		Story:   ps.Seat.Name + " " + fmt.Sprintf(format, args...),
 		Subject: linearizability.Subject{
-			Members: []uint64{uint64(r.Seat.Peer.ID)},
+			Members: []uint64{uint64(ps.Seat.Peer.ID)},
 			Entries: []uint64{index},
 		},
 	})

@@ -6,37 +6,37 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stepWritesMost bounds the writes to a member's own snapshot in one job of its lane: the blocks of
+// maxStepWrites bounds the writes to a member's own snapshot in one job of its lane: the blocks of
 // a step, the header and the trailer. Values wait for that lane, and writes wait for values.
-const stepWritesMost = 16 + 2
+const maxStepWrites = 16 + 2
 
 // Create implements port.Disk. A received snapshot is exempt: its member applies nothing meanwhile.
-func (d guardedDisk) Create(name string, size int64) (port.File, error) {
-	d.of.roots.created = name
-	d.of.roots.createdAt = d.of.checks.World.Now()
+func (d checkedDisk) Create(name string, size int64) (port.File, error) {
+	d.owner.roots.created = name
+	d.owner.roots.createdAt = d.owner.checks.World.Now()
 	f, err := d.Disk.Create(name, size)
-	r := d.of
-	if err != nil || !strings.HasPrefix(name, "snap-") || r.Member == nil ||
-		r.Member.Status().Installing {
+	ps := d.owner
+	if err != nil || !strings.HasPrefix(name, "snap-") || ps.Member == nil ||
+		ps.Member.Status().Installing {
 		return f, err
 	}
-	r.checkOwnSnapshot(name)
-	return ownSnapshot{f, r}, nil
+	ps.checkOwnSnapshot(name)
+	return ownSnapshot{f, ps}, nil
 }
 
 type ownSnapshot struct {
 	port.File
-	of *life
+	owner *processState
 }
 
 // WriteAt implements port.File.
 func (f ownSnapshot) WriteAt(p []byte, offset int64) (int, error) {
-	r := f.of
-	r.stepWrites++
-	if r.stepWrites > stepWritesMost {
-		r.checks.Failf("a snapshot does not block writes",
+	ps := f.owner
+	ps.stepWrites++
+	if ps.stepWrites > maxStepWrites {
+		ps.checks.Failf("a snapshot does not block writes",
 			"%s writes more than %d blocks of its snapshot without yielding the lane",
-			r.Seat.Name, stepWritesMost)
+			ps.Seat.Name, maxStepWrites)
 	}
 	return f.File.WriteAt(p, offset)
 }

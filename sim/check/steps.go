@@ -20,11 +20,11 @@ import (
 // message, or tells the network of its peers. Those that a member can check by itself are in
 // node/assert.go.
 
-// steps is what they remember of the whole cluster. All maps are looked up, never ranged over.
-type steps struct {
+// stepState is what they remember of the whole cluster. All maps are looked up, never ranged over.
+type stepState struct {
 	commits replicas.Commits
-	// emptyIn is the term of the last entry without data.
-	emptyIn uint64
+	// lastEmptyTerm is the term of the last entry without data.
+	lastEmptyTerm uint64
 	// electedAt is when each term got its leader, and sentAt when a batch was last sent to one, by its
 	// hash. proposedAt is the later of the two for each committed batch, by its index.
 	electedAt, sentAt, proposedAt map[uint64]int64
@@ -36,57 +36,57 @@ type steps struct {
 	onQuorum uint64
 }
 
-func newSteps() steps {
-	return steps{electedAt: map[uint64]int64{}, sentAt: map[uint64]int64{},
+func newSteps() stepState {
+	return stepState{electedAt: map[uint64]int64{}, sentAt: map[uint64]int64{},
 		proposedAt: map[uint64]int64{}, departing: map[uint64]bool{},
 		durableEnds: map[uint64]wal.LogEnd{}}
 }
 
 // beforeTurnEnd holds the calls of a turn to their rule.
-func (r *life) beforeTurnEnd() {
-	if err := r.Member.CheckCalls(); err != nil {
-		r.checks.Failf("what is applied is published", "%s: %v", r.Seat.Name, err)
+func (ps *processState) beforeTurnEnd() {
+	if err := ps.Member.CheckCalls(); err != nil {
+		ps.checks.Failf("what is applied is published", "%s: %v", ps.Seat.Name, err)
 	}
 }
 
 // afterTurn holds a commit index that has moved, and a new leader's log, to what others have committed.
-func (r *life) afterTurn() {
-	if r.Failed || r.Seat.WrongFrom > 0 {
+func (ps *processState) afterTurn() {
+	if ps.Failed || ps.Seat.WrongFrom > 0 {
 		return
 	}
-	run, m, id := r.checks, r.Member, uint64(r.Seat.Peer.ID)
-	commits := &run.steps.commits
-	if r.Role == node.Leader && r.led != r.Term {
-		r.led = r.Term
-		run.Violated(commits.Elected(id, r.Term, m.Progress().Last, m.TermOf))
+	c, m, id := ps.checks, ps.Member, uint64(ps.Seat.Peer.ID)
+	commits := &c.steps.commits
+	if ps.Role == node.Leader && ps.ledTerm != ps.Term {
+		ps.ledTerm = ps.Term
+		c.Violated(commits.Elected(id, ps.Term, m.Progress().Last, m.TermOf))
 	}
-	if to := m.CommitIndex(); to > r.committed {
-		run.Violated(commits.Moved(id, r.Term, r.committed, to, m.TermOf))
-		r.committed = to
+	if to := m.CommitIndex(); to > ps.committed {
+		c.Violated(commits.Moved(id, ps.Term, ps.committed, to, m.TermOf))
+		ps.committed = to
 	}
-	r.checkCommit(r.reached)
-	r.checkRunAhead()
-	r.whatIfItEnded()
+	ps.checkCommit(ps.applied)
+	ps.checkRunAhead()
+	ps.maybeCheckCrashImage()
 }
 
-// sends looks at a message that is about to leave.
-func (r *life) sends(payload []byte) {
-	run := r.checks
+// checkSend looks at a message that is about to leave.
+func (ps *processState) checkSend(payload []byte) {
+	c := ps.checks
 	if node.MessageKind(payload) == "forward" {
-		run.steps.sentAt[xxhash.Sum64(node.ForwardedBatch(payload))] = run.Now()
+		c.steps.sentAt[xxhash.Sum64(node.ForwardedBatch(payload))] = c.Now()
 		return
 	}
 	m := RaftOf(payload, raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgAppResp, raftpb.MsgReadIndexResp)
 	switch {
 	case m == nil || m.GetReject():
 	case m.GetType() == raftpb.MsgVote:
-		r.promised.Voted(m.GetTerm(), m.GetFrom())
+		ps.promised.Voted(m.GetTerm(), m.GetFrom())
 	case m.GetType() == raftpb.MsgVoteResp:
-		r.promised.Voted(m.GetTerm(), m.GetTo())
+		ps.promised.Voted(m.GetTerm(), m.GetTo())
 	case m.GetType() == raftpb.MsgReadIndexResp:
-		run.Violated(run.Kept.Confirms(m.GetFrom(), m.GetTerm(), m.GetIndex()))
-	case m.GetTerm() == r.Term: // else a later leader's entries may be on their way to the disk
-		r.promised.Acknowledged(m.GetTerm(), m.GetIndex(), r.Member.TermOf)
+		c.Violated(c.Kept.Confirms(m.GetFrom(), m.GetTerm(), m.GetIndex()))
+	case m.GetTerm() == ps.Term: // else a later leader's entries may be on their way to the disk
+		ps.promised.Acknowledged(m.GetTerm(), m.GetIndex(), ps.Member.TermOf)
 	}
 }
 
@@ -104,18 +104,18 @@ func RaftOf(payload []byte, types ...raftpb.MessageType) *raftpb.Message {
 	return m
 }
 
-// entryIsNew looks at an entry that the first member applies. hash is that of its data.
-func (c *Checks) entryIsNew(e node.LogEntry, hash uint64) {
+// recordNewEntry looks at an entry that the first member applies. hash is that of its data.
+func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 	s := &c.steps
 	s.proposedAt[e.Index] = max(s.electedAt[e.Term], s.sentAt[hash])
 	if len(e.Data) > 0 {
 		return
 	}
-	if e.Term == s.emptyIn {
+	if e.Term == s.lastEmptyTerm {
 		c.Fail(&cluster.Failure{Promise: "a leader writes one empty entry", Subject: linearizability.Subject{Entries: []uint64{e.Index}},
 			Story: fmt.Sprintf("entry %d is a second one of term %d: raft has refused a change of the members", e.Index, e.Term)})
 	}
-	s.emptyIn = e.Term
+	s.lastEmptyTerm = e.Term
 }
 
 // NotAbandoned holds a request that an entry has applied to the time at which its client gave it up.
@@ -128,11 +128,11 @@ func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
 	}
 }
 
-// sendsAway holds a member to the rule that a removed one is told to go only after its farewell.
-func (c *Checks) sendsAway(who string, peers []port.Peer) {
+// checkRemovedPeers holds a member to the rule that a removed one is told to go only after its farewell.
+func (c *Checks) checkRemovedPeers(name string, peers []port.Peer) {
 	for _, p := range peers {
 		if p.Removed && c.steps.departing[uint64(p.ID)] {
-			c.Failf("a removed member stays until its farewell is committed", "%s would tell %s to go", who, c.NameOf(p.ID))
+			c.Failf("a removed member stays until its farewell is committed", "%s would tell %s to go", name, c.NameOf(p.ID))
 		}
 	}
 }

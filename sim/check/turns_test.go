@@ -10,8 +10,8 @@ import (
 // A leader writes entries 1 to 9 at once. It applies one of them each second.
 func TestWaited_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
 	const entries, size = 9, 100
-	log := turns{written: make(map[uint64]int64)}
-	log.writes(1, entries, 0)
+	log := sendQueue{writtenAt: make(map[uint64]int64)}
+	log.recordWrite(1, entries, 0)
 	last, data := uint64(entries), make([]byte, size)
 	led := make(map[uint64]int64)
 	for i := uint64(1); i <= entries; i++ {
@@ -31,11 +31,11 @@ func TestWaited_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
 		{"bytes for four entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: 4 * size}, 5 * time.Second},
 		{"bytes for all entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: entries * size}, 0},
 	} {
-		if got := time.Duration(log.waited(&c.limits, node.LogEntry{Index: last, Data: data}, led)); got != c.want {
+		if got := time.Duration(log.waitTime(&c.limits, node.LogEntry{Index: last, Data: data}, led)); got != c.want {
 			t.Errorf("%s: the last entry waited %v, want %v", c.name, got, c.want)
 		}
 	}
-	if got := log.waited(&node.Limits{AppendBytes: 1, AppendsUnderWay: 1}, node.LogEntry{Index: last + 1, Data: data}, led); got != 0 {
+	if got := log.waitTime(&node.Limits{AppendBytes: 1, AppendsUnderWay: 1}, node.LogEntry{Index: last + 1, Data: data}, led); got != 0 {
 		t.Errorf("an entry that this leader did not write waited %v", time.Duration(got))
 	}
 }

@@ -61,15 +61,15 @@ func Pieces(s *cluster.Seat, v *statemachine.View) (all []statemachine.Piece) {
 // Plain returns the key-value that lies in a place; nil where it was made smaller.
 func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 	const (
-		head  = 9 // of a frame, see package values
-		plain = 2 // the kind of a frame, at the end of that
+		headerBytes = 9 // of a frame, see package values
+		plainKind   = 2 // the kind of a frame, at the end of that
 	)
 	f, err := s.Host.Disk("snap").Open(values.Name(p.File))
 	if err != nil {
 		return nil
 	}
 	frame, kv := make([]byte, p.Bytes), &mvccpb.KeyValue{}
-	if _, err := f.ReadAt(frame, p.Offset); err != nil || frame[head-1] != plain || proto.Unmarshal(frame[head:], kv) != nil {
+	if _, err := f.ReadAt(frame, p.Offset); err != nil || frame[headerBytes-1] != plainKind || proto.Unmarshal(frame[headerBytes:], kv) != nil {
 		return nil
 	}
 	return kv
@@ -77,33 +77,33 @@ func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 
 // Needs says whether a member needs one of the places that have defects, or its last snapshot has nothing
 // but such a place for a value that the member still has.
-func Needs(s *cluster.Seat, all []world.Defect) bool {
+func Needs(s *cluster.Seat, defects []world.Defect) bool {
 	if s.Process == nil {
 		return true
 	}
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
-	if overlap(s, v, all) {
+	if overlapsDefect(s, v, defects) {
 		return true
 	}
 	disk := s.Host.Disk("snap")
-	about, err := wal.Verify(s.Host.Disk("wal"))
-	if err != nil || about.Snapshot.Index == 0 {
+	summary, err := wal.Verify(s.Host.Disk("wal"))
+	if err != nil || summary.Snapshot.Index == 0 {
 		return err != nil
 	}
-	files, err := values.Open(disk, about.Identity, values.Options{})
+	files, err := values.Open(disk, summary.Identity, values.Options{})
 	if err != nil {
 		return true
 	}
-	machine, _, err := snapshot.LoadWith(disk, about.Snapshot, format.Newest, statemachine.Outside{From: 1, Files: files})
+	machine, _, err := snapshot.LoadWith(disk, summary.Snapshot, format.Newest, statemachine.Outside{From: 1, Files: files})
 	if err != nil {
 		return true
 	}
 	saved := machine.Published().Stored()
 	for _, ok, err := saved.Next(); ok || err != nil; _, ok, err = saved.Next() {
-		var unread *statemachine.ValueError
-		if errors.As(err, &unread) {
-			if kv, _ := v.ValueAt(unread.Key, unread.Revision); kv != nil {
+		var valueErr *statemachine.ValueError
+		if errors.As(err, &valueErr) {
+			if kv, _ := v.ValueAt(valueErr.Key, valueErr.Revision); kv != nil {
 				return true
 			}
 		}
@@ -111,9 +111,9 @@ func Needs(s *cluster.Seat, all []world.Defect) bool {
 	return false
 }
 
-func overlap(s *cluster.Seat, v *statemachine.View, all []world.Defect) bool {
+func overlapsDefect(s *cluster.Seat, v *statemachine.View, defects []world.Defect) bool {
 	return slices.ContainsFunc(Pieces(s, v), func(p statemachine.Piece) bool {
-		return slices.ContainsFunc(all, func(d world.Defect) bool {
+		return slices.ContainsFunc(defects, func(d world.Defect) bool {
 			return d.File == values.Name(p.File) && d.Off < p.Offset+int64(p.Bytes) && p.Offset < d.Off+d.Size
 		})
 	})

@@ -14,48 +14,48 @@ import (
 
 var (
 	errRefused = errors.New("connection refused")
-	errLate    = errors.New("no answer has come in time")
+	errTimeout = errors.New("no answer has come in time")
 )
 
-// anyOf draws a member.
-func (p *pair) anyOf(r *scenario.Run) *cluster.Seat { return r.Seats[p.chance.Intn(len(r.Seats))] }
+// randomMember draws a member.
+func (p *pair) randomMember(r *scenario.Run) *cluster.Seat { return r.Seats[p.rng.Intn(len(r.Seats))] }
 
 // delay is the time of one way.
 func (p *pair) delay() time.Duration {
-	if !p.healed && p.chance.Permille(10) {
-		return p.chance.Duration(quantum, 3*time.Second)
+	if !p.healed && p.rng.Permille(10) {
+		return p.rng.Duration(quantum, 3*time.Second)
 	}
-	return p.chance.Duration(quantum, 10*time.Millisecond)
+	return p.rng.Duration(quantum, 10*time.Millisecond)
 }
 
-func (p *pair) lost() bool { return !p.healed && p.chance.Permille(5) }
+func (p *pair) dropMessage() bool { return !p.healed && p.rng.Permille(5) }
 
-// visit has a member do something in a turn, and brings the outcome back. done is called once,
+// runOn has a member do something in a turn, and brings the outcome back. done is called once,
 // outside both clusters, within port.SourcePatience.
-func visit[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)),
+func runOn[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)),
 	done func(R, error)) {
-	var none R
-	over := false
-	end := func(r R, err error) {
-		if !over {
-			over = true
+	var zero R
+	finished := false
+	finish := func(r R, err error) {
+		if !finished {
+			finished = true
 			done(r, err)
 		}
 	}
-	answer := func(r R, err error) {
-		if d := p.delay(); !p.lost() {
-			p.after(d, d, func() { end(r, err) })
+	respond := func(r R, err error) {
+		if d := p.delay(); !p.dropMessage() {
+			p.after(d, d, func() { finish(r, err) })
 		}
 	}
-	p.after(port.SourcePatience, port.SourcePatience, func() { end(none, errLate) })
-	if p.lost() {
+	p.after(port.SourcePatience, port.SourcePatience, func() { finish(zero, errTimeout) })
+	if p.dropMessage() {
 		return
 	}
-	refuse := func() { answer(none, errRefused) }
+	refuse := func() { respond(zero, errRefused) }
 	s.Cluster.World.At(p.now()+p.delay(), world.Request, func() {
 		s.Host.Visit(0, world.Request, func() {
 			if m := s.Process; m != nil && m.Published > 0 {
-				do(m, answer)
+				do(m, respond)
 			} else {
 				refuse()
 			}
@@ -63,15 +63,15 @@ func visit[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, er
 	})
 }
 
-// ask makes a call at a member, through its gate, as one who may do everything.
-func ask[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req,
+// invoke makes a call at a member, through its gate, as one who may do everything.
+func invoke[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req,
 	done func(Resp, error)) {
-	p.first.Counts.Called.Add(u.Method, 1)
-	visit(p, s, func(m *cluster.Process, answer func(Resp, error)) {
-		p.intrude(m)
-		who := call.Caller{Caller: statemachine.Itself}
-		call.Do(p.gate, m.Member, who, u, r, func(resp Resp, _ *call.Outcome, err error) {
-			answer(resp, err)
+	p.parent.Counts.Called.Add(u.Method, 1)
+	runOn(p, s, func(m *cluster.Process, respond func(Resp, error)) {
+		p.checkClosedWhileCopying(m)
+		caller := call.Caller{Caller: statemachine.Itself}
+		call.Do(p.gate, m.Member, caller, u, r, func(resp Resp, _ *call.Outcome, err error) {
+			respond(resp, err)
 		})
 	}, done)
 }

@@ -17,78 +17,78 @@ import (
 // keeps what it finds until the shadow asks. At a member that is cut off it finds nothing.
 type feed struct {
 	sourcePort
-	seat *cluster.Seat
-	of   *cluster.Process // nil until it has been reached
-	next int64
-	open *held // nil: it is closed
+	seat    *cluster.Seat
+	process *cluster.Process // nil until it has been reached
+	next    int64
+	handles *handleCount // nil: it is closed
 
-	spool []*pb.WatchResponse
-	err   error
-	waits func([]*pb.WatchResponse, error)
+	buffered []*pb.WatchResponse
+	err      error
+	waiter   func([]*pb.WatchResponse, error)
 }
 
 var errBroken = errors.New("the watch is broken")
 
 // Watch implements port.Source.
 func (s sourcePort) Watch(endpoint string, from int64) port.Feed {
-	f := &feed{sourcePort: s, seat: s.seat(endpoint), next: from, open: s.opens()}
-	f.look()
+	f := &feed{sourcePort: s, seat: s.seat(endpoint), next: from, handles: s.openHandle()}
+	f.poll()
 	return f
 }
 
 // Next implements port.Feed.
 func (f *feed) Next(done func([]*pb.WatchResponse, error)) {
-	f.waits = done
-	f.give()
+	f.waiter = done
+	f.deliver()
 }
 
 // Close implements port.Feed.
 func (f *feed) Close() {
-	if f.open != nil {
-		f.open.open--
+	if f.handles != nil {
+		f.handles.open--
 	}
-	f.open, f.spool, f.err = nil, nil, errBroken
-	f.give()
+	f.handles, f.buffered, f.err = nil, nil, errBroken
+	f.deliver()
 }
 
-func (f *feed) give() {
-	if f.waits == nil || len(f.spool) == 0 && f.err == nil {
+func (f *feed) deliver() {
+	if f.waiter == nil || len(f.buffered) == 0 && f.err == nil {
 		return
 	}
-	done, err := f.waits, f.err
-	var some []*pb.WatchResponse
-	if len(f.spool) > 0 {
-		n := 1 + f.chance.Intn(len(f.spool))
-		some, f.spool, err = f.spool[:n], f.spool[n:], nil
+	done, err := f.waiter, f.err
+	var batch []*pb.WatchResponse
+	if len(f.buffered) > 0 {
+		n := 1 + f.rng.Intn(len(f.buffered))
+		batch, f.buffered, err = f.buffered[:n], f.buffered[n:], nil
 	}
-	f.waits = nil
-	f.inTurn(func() { done(some, err) })
+	f.waiter = nil
+	f.inTurn(func() { done(batch, err) })
 }
 
-func (f *feed) look() {
+func (f *feed) poll() {
 	switch {
 	case f.err != nil || f.member.Seat.Process != f.member:
 		return
-	case f.cut || f.severed:
-		f.after(0, time.Second, f.look)
+	case f.partitioned || f.severed:
+		f.after(0, time.Second, f.poll)
 		return
 	}
-	visit(f.pair, f.seat, func(m *cluster.Process, answer func([]*pb.WatchResponse, error)) {
-		if f.of != nil && f.of != m {
-			answer(nil, errBroken)
+	runOn(f.pair, f.seat, func(m *cluster.Process, respond func([]*pb.WatchResponse, error)) {
+		if f.process != nil && f.process != m {
+			respond(nil, errBroken)
 			return
 		}
-		f.of = m
-		answer(f.read(m))
+		f.process = m
+		respond(f.read(m))
 	}, func(all []*pb.WatchResponse, err error) {
 		if f.err != nil {
 			return
 		}
-		if f.spool, f.err = append(f.spool, all...), err; len(all) > 0 && all[0].GetCanceled() {
+		if f.buffered, f.err = append(f.buffered, all...), err; len(all) > 0 && all[0].GetCanceled() {
 			f.err = errBroken
 		}
-		f.give()
-		f.after(0, f.lag, f.look)
+		f.deliver()
+		f.after(0, f.watchLag, f.poll)
 	})
 }
 
@@ -104,8 +104,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	revisions, err := revisionsOf(v, f.next)
 	f.next = max(f.next, v.Revision()+1)
 	// By revision: a watch that lags is read only a few times in a move.
-	if (f.lie == skips || f.lie == repeats) && f.chance.Permille(min(500, 30*len(revisions))) {
-		if f.lied = true; f.lie == skips {
+	if (f.sourceBug == skipRevision || f.sourceBug == repeatRevision) && f.rng.Permille(min(500, 30*len(revisions))) {
+		if f.bugTriggered = true; f.sourceBug == skipRevision {
 			revisions = revisions[1:]
 		} else {
 			revisions = append(revisions, revisions[0])
@@ -114,8 +114,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	events := slices.Concat(revisions...)
 	for len(events) > 0 {
 		n := len(events)
-		if f.chance.Permille(400) {
-			n = 1 + f.chance.Intn(n)
+		if f.rng.Permille(400) {
+			n = 1 + f.rng.Intn(n)
 		}
 		all = append(all, &pb.WatchResponse{Header: header, Events: events[:n],
 			Fragment: n < len(events)})
@@ -135,14 +135,14 @@ func revisionsOf(v *statemachine.View, from int64) (all [][]*mvccpb.Event, _ err
 		if err := e.Load(false); err != nil {
 			return nil, err
 		}
-		one := &mvccpb.Event{Kv: e.KeyValue()}
+		event := &mvccpb.Event{Kv: e.KeyValue()}
 		if e.Deleted() {
-			one.Type = mvccpb.Event_DELETE
+			event.Type = mvccpb.Event_DELETE
 		}
 		if e.Revision().Main != last {
 			all, last = append(all, nil), e.Revision().Main
 		}
-		all[len(all)-1] = append(all[len(all)-1], one)
+		all[len(all)-1] = append(all[len(all)-1], event)
 	}
 	return all, nil
 }

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	promiseReadOnly = "a shadow adds no Raft entry to its source before a promotion"
-	promiseAsked    = "a shadow never freezes its source unasked"
-	promiseFenced   = "no unforced promotion succeeds after an unobserved thaw"
-	promiseExpires  = "an abandoned promotion expires"
+	invariantReadOnly        = "a shadow adds no Raft entry to its source before a promotion"
+	invariantFreezeRequested = "a shadow never freezes its source unasked"
+	invariantFenced          = "no unforced promotion succeeds after an unobserved thaw"
+	invariantExpires         = "an abandoned promotion expires"
 )
 
 // interruptions are the ways in which an operator abandons a promotion.
@@ -25,19 +25,19 @@ type interruptions struct {
 	deadline time.Duration
 	// resumesAt is when the promote command runs again.
 	resumesAt time.Duration
-	// thaws says that thawUnobserved is still to come.
-	thaws bool
+	// thawPending says that thawUnobserved is still to come.
+	thawPending bool
 	// severed says that the operator works at the source, which the shadow cannot reach.
 	severed bool
-	// spoiled and frozen are the first steps of the last promotion that was thawed unobserved, and
+	// thawedPromotion and frozen are the first steps of the last promotion that was thawed unobserved, and
 	// of the last that reached the phase Frozen.
-	spoiled, frozen uint64
+	thawedPromotion, frozenPromotion uint64
 }
 
 // renew is the running command's heartbeat.
 func (p *pair) renew() {
-	if p.newest.Phase.Promoting() && p.now() >= p.resumesAt {
-		ask(p, p.anyOf(p.shadow), &call.ShadowCommand, &inspectpb.ShadowCommand{
+	if p.following.Phase.Promoting() && p.now() >= p.resumesAt {
+		invoke(p, p.randomMember(p.shadow), &call.ShadowCommand, &inspectpb.ShadowCommand{
 			Action: inspectpb.ShadowCommand_RENEW, DeadlineMs: p.deadline.Milliseconds()}, ignore)
 	}
 	p.after(time.Second, time.Second, p.renew)
@@ -46,14 +46,14 @@ func (p *pair) renew() {
 // interrupt is Ctrl-C.
 func (p *pair) interrupt() {
 	p.shadow.Story.Say("the operator interrupts the promotion")
-	away := p.chance.Duration(time.Second, 30*time.Second)
-	p.resumesAt = p.now() + away
-	if p.chance.Permille(500) {
+	absence := p.rng.Duration(time.Second, 30*time.Second)
+	p.resumesAt = p.now() + absence
+	if p.rng.Permille(500) {
 		p.restartShadow()
-	} else if p.healed && away > p.deadline+15*time.Second {
-		p.after(away-time.Second, away-time.Second, func() {
-			if p.newest.Phase.Promoting() {
-				p.failf(promiseExpires, "after %v the shadow is at %+v", away, p.newest)
+	} else if p.healed && absence > p.deadline+15*time.Second {
+		p.after(absence-time.Second, absence-time.Second, func() {
+			if p.following.Phase.Promoting() {
+				p.failf(invariantExpires, "after %v the shadow is at %+v", absence, p.following)
 			}
 		})
 	}
@@ -66,25 +66,25 @@ func (p *pair) restartShadow() {
 	}
 }
 
-var markSpoiled = mark.Rare("a source is thawed and stopped while its shadow is away")
+var markUnobservedThaw = mark.Rare("a source is thawed and stopped while its shadow is away")
 
 // thawUnobserved lifts the alarm while the shadow is away, and lets clients write. Usually it then
 // stops the source. The operator carries on as if nothing had happened.
 func (p *pair) thawUnobserved() {
-	p.thaws = false
+	p.thawPending = false
 	p.severed = true
-	began := p.newest.Promotion.Began
-	away := 16 * time.Second // just beyond the documented window
-	if p.chance.Permille(500) {
+	began := p.following.Promotion.Began
+	outage := 16 * time.Second // just beyond the documented window
+	if p.rng.Permille(500) {
 		p.restartShadow()
-		away = 6 * time.Second // a restart leaves no window
+		outage = 6 * time.Second // a restart leaves no window
 	}
-	p.revive()
-	p.after(time.Second, 3*time.Second, p.liftAlarm)
-	p.after(away, away, func() {
-		if !p.theirs.frozen && p.chance.Permille(650) {
-			markSpoiled.Hit()
-			p.spoiled = began
+	p.restartSource()
+	p.after(time.Second, 3*time.Second, p.clearAlarm)
+	p.after(outage, outage, func() {
+		if !p.sourceState.frozen && p.rng.Permille(650) {
+			markUnobservedThaw.Hit()
+			p.thawedPromotion = began
 			for _, s := range p.source.Seats {
 				p.stop(s)
 			}
@@ -93,22 +93,22 @@ func (p *pair) thawUnobserved() {
 	})
 }
 
-// renewed is the last renewal that one life of a member has applied, and when it last applied one
+// lastRenewal is the last renewal that one life of a member has applied, and when it last applied one
 // as the leader.
-type renewed struct {
+type lastRenewal struct {
 	count uint64
 	at    time.Duration
 }
 
-func (p *pair) noteRenewal(m *cluster.Process, f *statemachine.Following) {
-	if r := cluster.Local[renewed](m); r.count != f.Promotion.Renewals {
+func (p *pair) recordRenewal(m *cluster.Process, f *statemachine.Following) {
+	if r := cluster.Local[lastRenewal](m); r.count != f.Promotion.Renewals {
 		r.count = f.Promotion.Renewals
 		if s := m.Member.Status(); s.Leader == s.ID {
 			r.at = p.now()
 		}
 	}
 	if f.Phase == statemachine.Frozen {
-		p.frozen = max(p.frozen, f.Promotion.Began)
+		p.frozenPromotion = max(p.frozenPromotion, f.Promotion.Began)
 	}
 }
 
@@ -116,7 +116,7 @@ func (p *pair) noteRenewal(m *cluster.Process, f *statemachine.Following) {
 func (s sourcePort) checkHarmless(request proto.Message) {
 	switch r := request.(type) {
 	case *pb.AuthStatusRequest:
-		if s.blind {
+		if s.hasEtcd34 {
 			s.failf("a shadow does not crash etcd 3.4", "%s sends AuthStatus", s.member.Seat)
 		}
 	case *pb.LeaseRevokeRequest:
@@ -125,23 +125,23 @@ func (s sourcePort) checkHarmless(request proto.Message) {
 		}
 	case *pb.AlarmRequest:
 		if r.GetAction() == pb.AlarmRequest_ACTIVATE {
-			s.checkAsked()
+			s.checkFreezeRequested()
 		}
 	default:
 		return
 	}
 	if !s.commanded {
-		s.failf(promiseReadOnly, "%s sends a %T", s.member.Seat, request)
+		s.failf(invariantReadOnly, "%s sends a %T", s.member.Seat, request)
 	}
 }
 
-func (s sourcePort) checkAsked() {
+func (s sourcePort) checkFreezeRequested() {
 	v := s.member.Member.AcquireView()
 	defer v.Release()
 	f := v.Following()
-	s.noteRenewal(s.member, f)
-	age := s.now() - cluster.Local[renewed](s.member).at
-	if age > 3100*time.Millisecond || f.Step == s.newest.Step && f.Promotion.Began == s.frozen {
-		s.failf(promiseAsked, "%s raises the alarm %v after a renewal, at %+v", s.member.Seat, age, *f)
+	s.recordRenewal(s.member, f)
+	age := s.now() - cluster.Local[lastRenewal](s.member).at
+	if age > 3100*time.Millisecond || f.Step == s.following.Step && f.Promotion.Began == s.frozenPromotion {
+		s.failf(invariantFreezeRequested, "%s raises the alarm %v after a renewal, at %+v", s.member.Seat, age, *f)
 	}
 }

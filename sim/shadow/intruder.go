@@ -10,18 +10,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-const promiseClosed = "a shadow that is still copying serves only status calls"
+const invariantClosed = "a shadow that is still copying serves only status calls"
 
-// intrude sends an anonymous membership change to a member that is still copying, and so has no
+// checkClosedWhileCopying sends an anonymous membership change to a member that is still copying, and so has no
 // users to check it against. It names no existing member: only the kind of refusal matters.
-func (p *pair) intrude(m *cluster.Process) {
+func (p *pair) checkClosedWhileCopying(m *cluster.Process) {
 	if m.Member.Status().Follow.Phase != statemachine.Copying {
 		return
 	}
 	call.Do(p.gate, m.Member, call.Caller{}, &call.MemberRemove, &pb.MemberRemoveRequest{},
 		func(_ *pb.MemberRemoveResponse, _ *call.Outcome, err error) {
 			if !errors.Is(err, statemachine.ErrCopying) {
-				p.failf(promiseClosed, "%s answers MemberRemove with: %v", m.Seat, err)
+				p.failf(invariantClosed, "%s answers MemberRemove with: %v", m.Seat, err)
 			}
 		})
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// truth is what the two clusters have come to, by the members that have come furthest.
-type truth struct {
+// observed is what the two clusters have come to, by the members that have come furthest.
+type observed struct {
 	// events are the source's, by revision. They are taken from the model of its log, when one is
 	// wanted that is not here yet.
 	events map[int64][]*mvccpb.Event
-	// theirs is the source, and own the shadow, of which newest says how it follows.
-	theirs, own summary
-	newest      statemachine.Following
-	// term is the source's highest; lied says that it has told a lie.
-	term uint64
-	lied bool
+	// sourceState is the source, and own the shadow, of which newest says how it follows.
+	sourceState, shadowState summary
+	following                statemachine.Following
+	// sourceTerm is the source's highest; lied says that it has told a lie.
+	sourceTerm   uint64
+	bugTriggered bool
 }
 
 // summary is a state without its keys.
@@ -54,32 +54,32 @@ func summaryOf(v *statemachine.View) summary {
 	return s
 }
 
-const promiseSame = "a shadow has its source's revisions, and no others"
+const invariantSameRevisions = "a shadow has its source's revisions, and no others"
 
-// looked is how far one life of a member of the shadow was held to the truth; 0: not yet.
-type looked struct{ revision int64 }
+// checkedUpTo is how far one life of a member of the shadow was held to the truth; 0: not yet.
+type checkedUpTo struct{ revision int64 }
 
-func (p *pair) listen() {
+func (p *pair) addChecks() {
 	p.source.On.TurnEnded.Add(func(m *cluster.Process) bool {
 		v := m.Member.AcquireView()
 		defer v.Release()
-		if index, _ := v.Applied(); index > p.theirs.index {
-			p.theirs = summaryOf(v)
+		if index, _ := v.Applied(); index > p.sourceState.index {
+			p.sourceState = summaryOf(v)
 		}
-		p.term = max(p.term, m.Term)
+		p.sourceTerm = max(p.sourceTerm, m.Term)
 		return false
 	})
 	p.shadow.On.TurnEnded.Add(func(m *cluster.Process) bool {
 		v := m.Member.AcquireView()
 		defer v.Release()
-		p.noteRenewal(m, v.Following())
+		p.recordRenewal(m, v.Following())
 		if phase := v.Following().Phase; phase > statemachine.Copying {
-			p.compare(m, v)
+			p.compareEvents(m, v)
 		}
-		if index, _ := v.Applied(); index > p.own.index {
-			was := p.newest
-			p.own, p.newest = summaryOf(v), *v.Following()
-			p.stepped(&was)
+		if index, _ := v.Applied(); index > p.shadowState.index {
+			previous := p.following
+			p.shadowState, p.following = summaryOf(v), *v.Following()
+			p.checkTransition(&previous)
 		}
 		return false
 	})
@@ -97,9 +97,9 @@ func (p *pair) eventsOf(revision int64) []*mvccpb.Event {
 	return p.events[revision]
 }
 
-// compare holds what is new in a member to the source's history.
-func (p *pair) compare(m *cluster.Process, v *statemachine.View) {
-	l, last := cluster.Local[looked](m), v.Revision()
+// compareEvents holds what is new in a member to the source's history.
+func (p *pair) compareEvents(m *cluster.Process, v *statemachine.View) {
+	l, last := cluster.Local[checkedUpTo](m), v.Revision()
 	if f := v.Following(); f.Phase == statemachine.Promoted {
 		last = f.Final
 	}
@@ -114,7 +114,7 @@ func (p *pair) compare(m *cluster.Process, v *statemachine.View) {
 	for revision := from; revision <= last; revision++ {
 		if i := int(revision - from); err != nil || i >= len(all) ||
 			!slices.EqualFunc(all[i], p.eventsOf(revision), equal[*mvccpb.Event]) {
-			p.failf(promiseSame, "the source's revision %d is %v. From there on %s has %v (%v)",
+			p.failf(invariantSameRevisions, "the source's revision %d is %v. From there on %s has %v (%v)",
 				revision, p.eventsOf(revision), m.Seat, all[min(i, len(all)):], err)
 			return
 		}
@@ -135,64 +135,64 @@ func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision in
 			}
 		}
 	}
-	has, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision})
+	got, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision})
 	if err == nil {
-		err = has.Load()
+		err = got.Load()
 	}
-	if err != nil || has.Len() != len(want) {
-		p.failf(promiseSame, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision,
+	if err != nil || got.Len() != len(want) {
+		p.failf(invariantSameRevisions, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision,
 			err)
 		return
 	}
-	for i := range has.Len() {
-		if kv := has.KeyValue(i); !proto.Equal(kv, want[string(kv.GetKey())]) {
-			p.failf(promiseSame, "at revision %d %s has %v", revision, m.Seat, kv)
+	for i := range got.Len() {
+		if kv := got.KeyValue(i); !proto.Equal(kv, want[string(kv.GetKey())]) {
+			p.failf(invariantSameRevisions, "at revision %d %s has %v", revision, m.Seat, kv)
 		}
 	}
 }
 
-// stepped holds the shadow's newest state to the source's.
-func (p *pair) stepped(was *statemachine.Following) {
-	f := &p.newest
-	if f.Step != was.Step {
-		p.shadow.Story.Say("the shadow is %v in step %d, at revision %d", f.Phase, f.Step, p.own.revision)
+// checkTransition holds the shadow's newest state to the source's.
+func (p *pair) checkTransition(previous *statemachine.Following) {
+	f := &p.following
+	if f.Step != previous.Step {
+		p.shadow.Story.Say("the shadow is %v in step %d, at revision %d", f.Phase, f.Step, p.shadowState.revision)
 	}
 	switch {
-	case f.Phase.Follows() && p.own.compacted > p.theirs.compacted:
+	case f.Phase.Follows() && p.shadowState.compacted > p.sourceState.compacted:
 		p.failf("a shadow compacts only as its source has", "to %d; the source to %d",
-			p.own.compacted, p.theirs.compacted)
-	case f.Stopped != "" && was.Stopped == "":
-		overtaken := p.theirs.compacted > p.own.revision+1 && strings.Contains(f.Stopped, "compacted")
-		if !p.lied && !overtaken {
+			p.shadowState.compacted, p.sourceState.compacted)
+	case f.Stopped != "" && previous.Stopped == "":
+		overtaken := p.sourceState.compacted > p.shadowState.revision+1 && strings.Contains(f.Stopped, "compacted")
+		if !p.bugTriggered && !overtaken {
 			p.failf("a shadow stops only where its source is at fault", "%s", f.Stopped)
 		}
-	case f.Phase == statemachine.Shadowing && was.Phase == statemachine.Thawing && p.theirs.frozen &&
-		!(p.lied && p.lie == restoredLie):
+	case f.Phase == statemachine.Shadowing && previous.Phase == statemachine.Thawing && p.sourceState.frozen &&
+		!(p.bugTriggered && p.sourceBug == revisionRollback):
 		p.failf("a promotion that is called off leaves the source as it was", "it is still frozen")
-	case f.Phase == statemachine.Promoted && was.Phase != statemachine.Promoted:
-		if !f.Forced && was.Promotion.Began == p.spoiled {
-			p.failf(promiseFenced, "it has revision %d of %d", f.Final, p.theirs.revision)
+	case f.Phase == statemachine.Promoted && previous.Phase != statemachine.Promoted:
+		if !f.Forced && previous.Promotion.Began == p.thawedPromotion {
+			p.failf(invariantFenced, "it has revision %d of %d", f.Final, p.sourceState.revision)
 		}
-		p.promoted()
+		p.checkPromoted()
 	}
 }
 
-const promiseWhole = "a promoted cluster has all that its source had"
+const invariantComplete = "a promoted cluster has all that its source had"
 
-func (p *pair) promoted() {
-	f, theirs, own := &p.newest, &p.theirs, &p.own
+func (p *pair) checkPromoted() {
+	f, source, shadow := &p.following, &p.sourceState, &p.shadowState
 	switch {
-	case f.Forced && (own.compacted <= theirs.revision || !p.doomed):
+	case f.Forced && (shadow.compacted <= source.revision || !p.sourceLost):
 		p.failf("a forced promotion has clients start over", "it is compacted to %d, and the source "+
-			"had revision %d", own.compacted, theirs.revision)
+			"had revision %d", shadow.compacted, source.revision)
 	case f.Forced:
 	case slices.ContainsFunc(p.source.Seats, func(s *cluster.Seat) bool { return s.Process != nil }):
 		p.failf("a shadow is promoted only when its source is stopped", "a member of it runs")
-	case f.Final != theirs.revision:
-		p.failf(promiseWhole, "it has revision %d of %d", f.Final, theirs.revision)
-	case p.lie == otherHash:
-		p.failf(promiseWhole, "its hash is another one")
-	case own.revision == f.Final && (own.leases != theirs.leases || own.users != theirs.users):
-		p.failf(promiseWhole, "it has %+v, and the source %+v", *own, *theirs)
+	case f.Final != source.revision:
+		p.failf(invariantComplete, "it has revision %d of %d", f.Final, source.revision)
+	case p.sourceBug == wrongHash:
+		p.failf(invariantComplete, "its hash is another one")
+	case shadow.revision == f.Final && (shadow.leases != source.leases || shadow.users != source.users):
+		p.failf(invariantComplete, "it has %+v, and the source %+v", *shadow, *source)
 	}
 }

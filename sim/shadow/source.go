@@ -18,14 +18,14 @@ import (
 
 // A lie is how the source breaks its promises in some runs. The shadow may stop then, and must not
 // hold anything but the truth.
-type lie int
+type sourceBug int
 
 const (
-	honest      lie = iota
-	skips           // a watch leaves out a revision
-	repeats         // a watch tells a revision twice
-	otherHash       // HashKV is another one at a majority
-	restoredLie     // its revision falls back
+	noBug            sourceBug = iota
+	skipRevision               // a watch leaves out a revision
+	repeatRevision             // a watch tells a revision twice
+	wrongHash                  // HashKV is another one at a majority
+	revisionRollback           // its revision falls back
 )
 
 // sourcePort implements port.Source for one life of a member of the shadow.
@@ -52,103 +52,103 @@ func (s sourcePort) inTurn(f func()) {
 	}
 }
 
-// timesOut has a call come to nothing if the way is cut, and says so.
-func (s sourcePort) timesOut(done func()) bool {
-	if s.cut || s.severed {
+// timeOutIfCut has a call come to nothing if the way is cut, and says so.
+func (s sourcePort) timeOutIfCut(done func()) bool {
+	if s.partitioned || s.severed {
 		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })
 	}
-	return s.cut || s.severed
+	return s.partitioned || s.severed
 }
 
 // Ask implements port.Source.
 func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
 	s.checkHarmless(request)
-	if s.timesOut(func() { done(nil, errLate) }) {
+	if s.timeOutIfCut(func() { done(nil, errTimeout) }) {
 		return
 	}
 	switch r := request.(type) {
 	case *pb.RangeRequest:
-		pass(s, endpoint, &call.Range, r, done)
+		forward(s, endpoint, &call.Range, r, done)
 	case *pb.StatusRequest:
-		pass(s, endpoint, &call.Status, r, done)
+		forward(s, endpoint, &call.Status, r, done)
 	case *pb.MemberListRequest:
-		pass(s, endpoint, &call.MemberList, r, done)
+		forward(s, endpoint, &call.MemberList, r, done)
 	case *pb.HashKVRequest:
-		pass(s, endpoint, &call.HashKV, r, done)
+		forward(s, endpoint, &call.HashKV, r, done)
 	case *pb.LeaseLeasesRequest:
-		pass(s, endpoint, &call.LeaseLeases, r, done)
+		forward(s, endpoint, &call.LeaseLeases, r, done)
 	case *pb.LeaseTimeToLiveRequest:
-		pass(s, endpoint, &call.LeaseTimeToLive, r, done)
+		forward(s, endpoint, &call.LeaseTimeToLive, r, done)
 	case *pb.AuthStatusRequest:
-		pass(s, endpoint, &call.AuthStatus, r, done)
+		forward(s, endpoint, &call.AuthStatus, r, done)
 	case *pb.AuthenticateRequest:
-		pass(s, endpoint, &call.Authenticate, r, done)
+		forward(s, endpoint, &call.Authenticate, r, done)
 	case *pb.LeaseRevokeRequest:
-		pass(s, endpoint, &call.LeaseRevoke, r, done)
+		forward(s, endpoint, &call.LeaseRevoke, r, done)
 	case *pb.AlarmRequest:
-		pass(s, endpoint, &call.Alarm, r, done)
+		forward(s, endpoint, &call.Alarm, r, done)
 	default:
 		panic(fmt.Sprintf("sim: the port has no call for %T", request))
 	}
 }
 
-func pass[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Resp], r Req,
+func forward[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Resp], r Req,
 	done func(proto.Message, error)) {
-	ask(s.pair, s.seat(endpoint), u, r, func(resp Resp, err error) {
+	invoke(s.pair, s.seat(endpoint), u, r, func(resp Resp, err error) {
 		var m proto.Message
 		if err == nil {
-			m, err = s.asTold(resp, endpoint == s.endpoints()[0])
+			m, err = s.rewriteResponse(resp, endpoint == s.endpoints()[0])
 		}
 		s.inTurn(func() { done(m, err) })
 	})
 }
 
-// asTold is an answer as this source gives it.
-func (s sourcePort) asTold(answer any, first bool) (proto.Message, error) {
-	switch a := answer.(type) {
+// rewriteResponse is an answer as this source gives it.
+func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error) {
+	switch a := resp.(type) {
 	case call.RangeAnswer:
 		r := a.Response()
-		if s.lie == restoredLie && s.newest.Equal > 2 && s.chance.Permille(50) {
-			s.lied, r.Header.Revision = true, 1
+		if s.sourceBug == revisionRollback && s.following.Equal > 2 && s.rng.Permille(50) {
+			s.bugTriggered, r.Header.Revision = true, 1
 		}
 		return r, nil
 	case *pb.HashKVResponse:
-		if s.lie == otherHash && (!first || len(s.source.Seats) == 1) {
-			s.lied = true
+		if s.sourceBug == wrongHash && (!first || len(s.source.Seats) == 1) {
+			s.bugTriggered = true
 			a.Hash++
 		}
 	case *pb.StatusResponse:
-		if s.blind && first {
+		if s.hasEtcd34 && first {
 			a.Version = "3.4.40"
 		}
 	}
-	return answer.(proto.Message), nil
+	return resp.(proto.Message), nil
 }
 
 // Probe implements port.Source.
 func (s sourcePort) Probe(endpoint string, done func(refused bool)) {
-	if s.timesOut(func() { done(false) }) {
+	if s.timeOutIfCut(func() { done(false) }) {
 		return
 	}
-	visit(s.pair, s.seat(endpoint), func(_ *cluster.Process, answer func(bool, error)) {
-		answer(true, nil)
-	}, func(_ bool, err error) { s.inTurn(func() { done(err == errRefused && !s.vanishes) }) })
+	runOn(s.pair, s.seat(endpoint), func(_ *cluster.Process, respond func(bool, error)) {
+		respond(true, nil)
+	}, func(_ bool, err error) { s.inTurn(func() { done(err == errRefused && !s.losesAddress) }) })
 }
 
 // Snapshot implements port.Source.
 func (s sourcePort) Snapshot(endpoint string, done func(port.SourceFile, error)) {
-	if s.timesOut(func() { done(nil, errLate) }) {
+	if s.timeOutIfCut(func() { done(nil, errTimeout) }) {
 		return
 	}
-	visit(s.pair, s.seat(endpoint), func(m *cluster.Process, answer func([]byte, error)) {
-		answer(snapshotOf(m))
+	runOn(s.pair, s.seat(endpoint), func(m *cluster.Process, respond func([]byte, error)) {
+		respond(snapshotOf(m))
 	}, func(content []byte, err error) {
 		s.inTurn(func() {
 			if err != nil {
 				done(nil, err)
 				return
 			}
-			done(&file{Reader: bytes.NewReader(content), open: s.opens()}, nil)
+			done(&file{Reader: bytes.NewReader(content), handles: s.openHandle()}, nil)
 		})
 	})
 }
@@ -169,16 +169,16 @@ func snapshotOf(m *cluster.Process) (content []byte, _ error) {
 	return content[:len(content)-sha256.Size], nil
 }
 
-// openMost is more files and watches than a member of a shadow has a use for at a time.
-const openMost = 8
+// maxOpenHandles is more files and watches than a member of a shadow has a use for at a time.
+const maxOpenHandles = 8
 
-// held counts those of one life.
-type held struct{ open int }
+// handleCount counts those of one life.
+type handleCount struct{ open int }
 
-// opens counts one more.
-func (s sourcePort) opens() *held {
-	h := cluster.Local[held](s.member)
-	if h.open++; h.open > openMost {
+// openHandle counts one more.
+func (s sourcePort) openHandle() *handleCount {
+	h := cluster.Local[handleCount](s.member)
+	if h.open++; h.open > maxOpenHandles {
 		s.failf("a shadow gives back what it holds", "%s has %d files and watches", s.member.Seat, h.open)
 	}
 	return h
@@ -187,10 +187,10 @@ func (s sourcePort) opens() *held {
 // file implements port.SourceFile. A read after Close panics.
 type file struct {
 	*bytes.Reader
-	open *held
+	handles *handleCount
 }
 
 func (f *file) Close() {
-	f.open.open--
-	f.Reader, f.open = nil, nil
+	f.handles.open--
+	f.Reader, f.handles = nil, nil
 }

@@ -16,10 +16,11 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// advice is something that a refusal tells an operator to do.
+// advice is a remedy that a startup error recommends to the operator.
 type advice struct {
 	pattern *regexp.Regexp
-	// apply does it, given the words of the message. False: it is for another state than this one.
+	// apply follows the advice, given the pattern's submatches. It returns false if the advice does
+	// not fit the member's state.
 	apply func(s *cluster.Seat, m *mistake, match []string, refusal error) bool
 	mark  *mark.Mark
 }
@@ -29,7 +30,7 @@ func newAdvice(summary, pattern string, apply func(*cluster.Seat, *mistake, []st
 		mark.Rare("an operator is told " + summary + ", and does it")}
 }
 
-// knownAdvice are all that an operator understands. What is not among them is no way out.
+// knownAdvice lists the remedies that the simulated operator recognizes. No other counts.
 var knownAdvice = []advice{
 	newAdvice("which --wal-dir it was", `start without --wal-dir|start with --wal-dir=(\S+), or move it`,
 		func(s *cluster.Seat, _ *mistake, match []string, _ error) bool {
@@ -55,14 +56,14 @@ var knownAdvice = []advice{
 	newAdvice("that only a backup is left", "Restore a backup: `detcdutl snapshot restore",
 		func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
 			if m.onLoss != nil {
-				s.Flags.DataDir, s.Flags.WALDir = freshPath(s, "anew"), "" // nobody has one
+				s.Flags.DataDir, s.Flags.WALDir = freshPath(s, "anew"), "" // there is no backup
 				m.onLoss(0)
 			}
 			return m.onLoss != nil
 		}),
 }
 
-// maxRefusals is how often a member may refuse to start whose operator does as he is told.
+// maxRefusals is how often a member may refuse to start while its operator follows the advice.
 const maxRefusals = 8
 
 var operatorErrorExcuse = cluster.Excuse{
@@ -83,7 +84,7 @@ var operatorErrorExcuse = cluster.Excuse{
 	},
 }
 
-// followAdvice does one of the things that a message says. False: there is none that can be done.
+// followAdvice applies one remedy that the error names. It reports whether any was applicable.
 func (m *mistake) followAdvice(s *cluster.Seat, refusal error) bool {
 	if !s.Flags.RepairFromPeers && strings.Contains(refusal.Error(), "this member is not finished") {
 		s.Flags.RepairFromPeers = true // it was set for one start only
@@ -101,15 +102,14 @@ func (m *mistake) followAdvice(s *cluster.Seat, refusal error) bool {
 	return false
 }
 
-// MayLose has the operator of a member that is alone follow its messages also where that loses
-// data. what says what has befallen it. lose is told the last revision that a message promises to
-// save.
+// MayLose lets the operator of a sole member follow advice that loses data. description names the
+// damage. onLoss receives the last revision that the advice promises to save.
 func MayLose(s *cluster.Seat, description string, onLoss func(revision int64)) {
 	DisksOf(s).mistake = &mistake{description: description, onLoss: onLoss}
 }
 
-// Offline runs a command that works on the files of a member that is down. The machine may lose its
-// power in the midst of it; then it is run again.
+// Offline runs a command on the files of a stopped member. If the host loses power meanwhile, the
+// command runs again.
 func Offline(s *cluster.Seat, command func() error) (err error) {
 	DisksOf(s).durableWAL = nil // the command may write a new WAL
 	rng, crashAt := DisksOf(s).operatorRNG, -1
@@ -126,13 +126,14 @@ func Offline(s *cluster.Seat, command func() error) (err error) {
 	return err
 }
 
-// nopCloseDir is a data directory for datadir.Make.
+// nopCloseDir adapts a data directory for datadir.Make.
 type nopCloseDir struct{ *datadir.Dir }
 
 // Close implements datadir.Opened.
 func (nopCloseDir) Close() error { return nil }
 
-// restoreToRevision makes a new data directory of what there was at a revision, as `detcdutl restore` does.
+// restoreToRevision builds a new data directory from the state at a revision, as `detcdutl restore`
+// does.
 func restoreToRevision(s *cluster.Seat, m *mistake, match []string, _ error) bool {
 	from, walDir, to, tree := match[1], match[2], match[3], s.Host.Tree()
 	revision, err := strconv.ParseInt(match[4], 10, 64)

@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// PickLate has a minority of the members start for the first time when the others have begun, in some runs: soon after, or much later.
+// PickLate delays the first start of a minority of the members in some runs, by up to a minute.
 func PickLate(in *Injector) {
 	rng := in.World.Stream("late starts")
 	n := rng.Intn((len(in.Seats)+1)/2 + 1)
@@ -28,7 +28,7 @@ func PickLate(in *Injector) {
 	}
 }
 
-// StartFounders has each founder start within a second, or as late as was drawn.
+// StartFounders starts each initial member within a second, plus the delay from PickLate.
 func StartFounders(in *Injector) {
 	for _, s := range in.Seats {
 		in.After(s.Stagger(time.Second)+DisksOf(s).startDelay, func() {
@@ -39,8 +39,8 @@ func StartFounders(in *Injector) {
 	}
 }
 
-// PickInfancy gives some runs a wipe in the first leader's term. A minority knows only of the
-// election. One of the others is wiped, and the rest are down for a while. The running members
+// PickInfancy adds a wipe during the first leader's term to some runs. A minority is isolated after
+// the election. One of the others is wiped, and the rest are down for a while. The running members
 // then have no acknowledged write: they must wait, and not bootstrap again.
 func PickInfancy(in *Injector) {
 	rng := in.World.Stream("infancy")

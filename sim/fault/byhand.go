@@ -9,7 +9,7 @@ import (
 // These functions undo faults by hand, for the playground and for programs that script a cluster.
 // No seed calls them, and a batch fails if one undoes damage.
 
-// RepairDisks ends the full disks and I/O errors of a member.
+// RepairDisks heals a member's full disks and I/O errors.
 func RepairDisks(s *cluster.Seat) {
 	for _, name := range cluster.DiskNames {
 		s.Host.Disk(name).Drain()
@@ -29,7 +29,7 @@ func RepairAllDisks(in *Injector) {
 	}
 }
 
-// MendDisks removes the defects of a member's disks that match.
+// MendDisks removes the matching defects from a member's disks.
 func MendDisks(s *cluster.Seat, match func(world.Defect) bool) {
 	s.Cluster.Counts.UndoneDamage++
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // the member may have read them already

@@ -10,20 +10,19 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// choices are what an event of a run decides: whom a fault strikes, how long it lasts. Each has a
-// name, and a seed draws it, or a plan tells it. What a plan does not tell is as plain as it can
-// be: no, zero, the least time, the first member.
+// choices supplies the named parameters of one injection, such as its target and duration. They are
+// drawn from the seed, or read from a plan. One that the plan omits has its default: false, zero,
+// the minimum or the first member.
 type choices struct {
 	injector     *Injector
 	rng          *prng.Source
-	plan         *plan.Event // tells; nil: the seed decides
-	record       *plan.Event // gets what was decided, but for what is plain; nil: no plan is written
-	initialState uint64      // where the source stood at first
+	plan         *plan.Event // supplies the values; nil if the seed does
+	record       *plan.Event // receives non-default values; nil unless a plan is being recorded
+	initialState uint64      // of rng
 }
 
-// choose makes one choice. One without a name counts for nothing this time: another choice has
-// overruled it. The source draws it in any case: so what is drawn after it, without a name, is the
-// same where a plan tells it.
+// choose makes one choice. An empty name means that another choice has made it irrelevant. The
+// caller draws a value in any case, so that later unnamed draws are the same under a plan.
 func choose[T comparable](
 	c *choices, name string, drawn, defaultValue T, parse func(string) (T, error),
 ) T {
@@ -50,7 +49,7 @@ func choose[T comparable](
 	return planned
 }
 
-// nameIf is the name of a choice that counts in some cases only.
+// nameIf returns name if the choice applies, and otherwise "".
 func nameIf(applies bool, name string) string {
 	if applies {
 		return name
@@ -58,7 +57,7 @@ func nameIf(applies bool, name string) string {
 	return ""
 }
 
-// unnamedRNG is where all is drawn from that has no name.
+// unnamedRNG returns the source for unnamed draws, and records its initial state in the plan.
 func (c *choices) unnamedRNG() *prng.Source {
 	if c.record != nil && c.record.Value(plan.RestName) == "" {
 		c.record.Choose(plan.RestName, strconv.FormatUint(c.initialState, 16))
@@ -66,32 +65,32 @@ func (c *choices) unnamedRNG() *prng.Source {
 	return c.rng
 }
 
-// boolean decides something that comes so many times in a thousand.
+// boolean chooses true with a probability of permille/1000.
 func (c *choices) boolean(name string, permille int) bool {
 	return choose(c, name, c.rng.Permille(permille), false, func(text string) (bool, error) {
 		return text == plan.Yes || text == "true", nil
 	})
 }
 
-// intn draws a number that is less than n.
+// intn chooses a number in [0, n).
 func (c *choices) intn(name string, n int) int {
 	return choose(c, name, c.rng.Intn(n), 0, indexParser(n))
 }
 
-// between draws a number from least to most.
+// between chooses a number in [lo, hi].
 func (c *choices) between(name string, lo, hi int64) int64 {
 	return choose(c, name, c.rng.Between(lo, hi), lo, func(text string) (int64, error) {
 		return strconv.ParseInt(text, 10, 64)
 	})
 }
 
-// weighted draws one of several kinds, which have these weights.
+// weighted chooses an index into weights.
 func (c *choices) weighted(name string, weights ...int) int {
 	return choose(c, name, c.rng.Weighted(weights), 0, indexParser(len(weights)))
 }
 
-// indexParser reads a number that is less than n. Where a plan was changed there may be fewer things
-// than it counts: then it begins anew.
+// indexParser returns a parser for a number in [0, n). Larger numbers wrap around, as an edited
+// plan may have fewer items.
 func indexParser(n int) func(string) (int, error) {
 	return func(text string) (int, error) {
 		v, err := strconv.ParseUint(text, 10, 31)
@@ -99,19 +98,19 @@ func indexParser(n int) func(string) (int, error) {
 	}
 }
 
-// timeBetween draws a time from least to most.
+// timeBetween chooses a duration between lo and hi.
 func (c *choices) timeBetween(name string, lo, hi time.Duration) time.Duration {
 	return choose(c, name, c.rng.Duration(lo, hi), lo, time.ParseDuration)
 }
 
-// anyMember draws a member, whether it lives or not.
+// anyMember chooses a member, running or not.
 func (c *choices) anyMember(name string) *cluster.Seat {
 	seats := c.injector.Seats
 	return choose(c, name, seats[c.rng.Intn(len(seats))], seats[0], c.injector.SeatOf)
 }
 
-// runningMember draws a member that lives: often the leader, for whom there is the most to go wrong. nil
-// if none lives.
+// runningMember chooses a running member, often the leader. It returns nil if there is none, or the
+// planned one is down.
 func (c *choices) runningMember(name string) *cluster.Seat {
 	s := choose(c, name, pickRunningMember(c.injector, c.rng), nil, c.injector.SeatOf)
 	if c.plan != nil && s == nil {
@@ -123,7 +122,7 @@ func (c *choices) runningMember(name string) *cluster.Seat {
 	return s
 }
 
-// forkRNG returns a source for what follows later from this event.
+// forkRNG returns a separate source for the later steps of this injection.
 func (c *choices) forkRNG(name string) *prng.Source {
 	seed := choose(c, "course", c.rng.Uint64(), 0, func(text string) (uint64, error) {
 		return strconv.ParseUint(text, 10, 64)

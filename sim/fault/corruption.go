@@ -11,11 +11,11 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// These faults damage the disks of a running member. It meets the damage when it reads: for a
+// These faults damage the disks of a running member. It finds the damage when it reads: for a
 // follower, for a client, in a scrub, or at its next start.
 
-// pickDamageTarget draws a running member that the cluster can afford to lose, and records it as
-// corrupt. If there is none, it weakens the fault to a crash, and returns nil.
+// pickDamageTarget chooses a running member that the cluster can afford to lose, and records it as
+// corrupt. If there is none, it injects a crash instead, and returns nil.
 func (f *injection) pickDamageTarget() *cluster.Seat {
 	drawn := f.runningMember("who")
 	if drawn == nil {
@@ -32,7 +32,8 @@ func (f *injection) pickDamageTarget() *cluster.Seat {
 	return nil
 }
 
-// injectBitRot flip bits on a member's disks. At times they hit old entries that an isolated member needs.
+// injectBitRot flips bits on a member's disks, sometimes in old entries that an isolated member
+// needs.
 func injectBitRot(in *Injector, f *injection) bool {
 	inOldEntries, s := f.boolean("history", 500), f.pickDamageTarget()
 	switch {
@@ -58,7 +59,7 @@ func injectBitRot(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectBadSector make reads of a sector fail.
+// injectBadSector makes reads of a sector fail.
 func injectBadSector(in *Injector, f *injection) bool {
 	if s := f.pickDamageTarget(); s != nil {
 		if p, ok := pickOffset(s, f.unnamedRNG()); ok && p.disk.Spoil(p.file, p.off) {
@@ -69,7 +70,7 @@ func injectBadSector(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectMisdirectedWrite have a write of a member go nowhere, or elsewhere in the same file, though the disk says that it is done.
+// injectMisdirectedWrite makes a write succeed, but be lost or land elsewhere in its file.
 func injectMisdirectedWrite(in *Injector, f *injection) bool {
 	disk, file := "wal", "wal-"
 	if f.boolean("snap", 400) {
@@ -90,7 +91,7 @@ func injectMisdirectedWrite(in *Injector, f *injection) bool {
 	return true
 }
 
-// RotEntries flips a bit in some of the entries in a member's log: often of 1,000.
+// RotEntries flips a bit in each entry of a member's WAL, with a probability of permille/1000.
 func RotEntries(s *cluster.Seat, rng *prng.Source, permille int) {
 	damage.RecordCorruption(s)
 	log := s.Host.Disk("wal")
@@ -101,7 +102,7 @@ func RotEntries(s *cluster.Seat, rng *prng.Source, permille int) {
 	}
 }
 
-// HurtValue damages a place at which the member has a value.
+// HurtValue corrupts one value in a member's value files, or makes it unreadable.
 func HurtValue(s *cluster.Seat, rng *prng.Source) {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
@@ -122,15 +123,15 @@ func HurtValue(s *cluster.Seat, rng *prng.Source) {
 	}
 }
 
-// diskOffset is a byte of a file.
+// diskOffset identifies a byte of a file.
 type diskOffset struct {
 	disk *world.Disk
 	file string
 	off  int64
 }
 
-// pickOffset picks a byte that means something: in a record of the log, more often of its older half, in a snapshot, or in what lies beside that. ok is false where
-// there is none.
+// pickOffset picks a byte of a WAL record, mostly in the older half, or of a file in the snapshot
+// directory. ok is false if there is none.
 func pickOffset(s *cluster.Seat, rng *prng.Source) (p diskOffset, ok bool) {
 	inSnapshotDir, olderHalf, offsetRNG := rng.Permille(250), rng.Permille(700), prng.New(rng.Uint64(), "place")
 	if inSnapshotDir {

@@ -18,13 +18,13 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// walSummary is what a log says of itself: whose it is, and its last batch.
+// walSummary is a WAL's identity and the number of its last batch.
 type walSummary struct {
 	id    wal.Identity
 	batch uint64
 }
 
-// LogSummary reads a log; nil where there is none that can be read.
+// LogSummary verifies and summarizes a WAL. It returns nil if the WAL is missing or damaged.
 func LogSummary(s *cluster.Seat, d port.Disk) *walSummary {
 	sum, err := wal.Verify(d)
 	if err != nil {
@@ -42,7 +42,7 @@ func addDamageChecks(in *Injector) {
 		d, counter := DisksOf(s), &in.Counts.DefectsRefused
 		harm := d.Harm
 		if harm != nil || check.Defective(s) {
-			damage.RecordCorruption(s) // scripts and the playground do not ask the ledger
+			damage.RecordCorruption(s) // scripts and the playground bypass the ledger
 		}
 		if !damage.Corrupt(s) {
 			return false
@@ -71,7 +71,7 @@ func addDamageChecks(in *Injector) {
 	})
 }
 
-// recordDurableWAL records what a corrupt member has made durable in its WAL.
+// recordDurableWAL saves the summary of a corrupt member's durable WAL.
 func recordDurableWAL(s *cluster.Seat) {
 	if d := DisksOf(s); d.durableWAL == nil && damage.Corrupt(s) {
 		d.durableWAL = LogSummary(s, s.Host.Disk("wal").Durable())

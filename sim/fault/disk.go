@@ -25,7 +25,7 @@ func (in *Injector) slowDisk(s *cluster.Seat, percent int64, d time.Duration) {
 	in.Effects.SlowDisk(s.Host, int(percent)).For(d)
 }
 
-// injectSlowWAL make one member's WAL slow, so that it applies entries long before it fsyncs them. Then
+// injectSlowWAL slows one member's WAL, so that it applies entries long before it fsyncs them. Then
 // that member, or all members, lose power.
 func injectSlowWAL(in *Injector, f *injection) bool {
 	s, percent, d := f.runningMember("who"), int(f.between("percent", 1_000, 20_000)), f.duration()
@@ -45,8 +45,8 @@ func injectSlowWAL(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectIOHang stop one lane of a member for seconds, while all its others go on: a log that is not written
-// while snapshots come, or a value that is not read while entries do.
+// injectIOHang stalls one lane of a member for seconds, while the others run. For example, the WAL
+// hangs while snapshots arrive, or value reads hang while entries arrive.
 func injectIOHang(in *Injector, f *injection) bool {
 	s, lane, d := f.runningMember("who"), f.intn("lane", len(cluster.Lanes)), f.duration()
 	if s == nil {
@@ -68,7 +68,8 @@ var laneNames = map[string]string{
 	"HistoryLane": "catch-up", "ScrubLane": "scrubber", "ValueLane": "value file",
 }
 
-// injectBadDisk fills a disk, or fails a write or an fsync. The member may exit, but must lose nothing.
+// injectBadDisk fills a disk, or fails a write or an fsync. The member may exit, but must lose
+// nothing.
 func injectBadDisk(in *Injector, f *injection) bool {
 	s, disk := f.anyMember("who"), cluster.DiskNames[f.intn("disk", len(cluster.DiskNames))]
 	kind, freeBytes, d := f.weighted("kind", 2, 1, 1), f.between("spare", 0, 4<<10), f.duration()
@@ -86,8 +87,8 @@ func injectBadDisk(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectFailedSync fails the fsync of a large write. The next start may then find sectors in the page
-// cache that the disk lacks.
+// injectFailedSync fails the fsync of a large write. The next start may then find sectors in the
+// page cache that the disk lacks.
 func injectFailedSync(in *Injector, f *injection) bool {
 	s, disk := f.anyMember("who"), cluster.DiskNames[f.weighted("disk", 2, 1)]
 	in.Story.Highlight("%s's next large fsync will fail (%s disk)", s.Name, disk)
@@ -95,8 +96,8 @@ func injectFailedSync(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectIOErrors fails operations of every kind at random. A single failure nearly always hits the WAL,
-// but these also reach snapshots, value files, garbage collection and repairs.
+// injectIOErrors fails operations of every kind at random. A single failure nearly always hits the
+// WAL, but these also reach snapshots, value files, garbage collection and repairs.
 func injectIOErrors(in *Injector, f *injection) bool {
 	s, disk := f.anyMember("who"), cluster.DiskNames[f.weighted("disk", 1, 4)]
 	permille, d := 10<<f.intn("rate", 6), f.duration()
@@ -105,7 +106,8 @@ func injectIOErrors(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectFullDiskRestart restarts a member with a full snapshot disk. It may be sent a snapshot then.
+// injectFullDiskRestart restarts a member with a full snapshot disk. It may then be sent a
+// snapshot.
 func injectFullDiskRestart(in *Injector, f *injection) bool {
 	s, freeBytes, d := f.anyMember("who"), f.between("spare", 0, 2<<10), f.duration()
 	if !s.Host.Up() {

@@ -7,28 +7,28 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Disks is what faults know of a seat's disks, beside its cluster.Losses.
+// Disks is the fault state of a seat's disks, in addition to its cluster.Losses.
 type Disks struct {
-	// DiskFault says that they were made to fail by hand. RepairDisks clears it.
+	// DiskFault is set while a manually injected fault is active. RepairDisks clears it.
 	DiskFault bool
-	// Harm is damage that the next start is to find; nil: none.
+	// Harm is the damage to apply before the next start, or nil.
 	Harm *Harm
-	// Known: the member must never run on empty disks again. From format 13 on that holds once it
-	// has taken part in Raft; before, once a request of it is in the log.
+	// Known is set if the member must never run on empty disks again. From format 13 on that holds
+	// once it has taken part in Raft; before, once the log has a request from it.
 	Known bool
 
-	durableWAL  *walSummary   // as Harm.Owed, when the last life ended with defects on its disks
-	startDelay  time.Duration // by which its first start is later than the others'
-	operatorRNG *prng.Source  // draws what the operator does
-	mistake     *mistake      // nil: he has made none
-	// lostIncarnation is the newest incarnation of which an old copy knows nothing. A run with this number or
-	// a lower one is one that was lived before.
+	durableWAL  *walSummary   // like Harm.Owed, for a corrupt member's last process
+	startDelay  time.Duration // of the first start
+	operatorRNG *prng.Source  // draws the operator's actions
+	mistake     *mistake      // nil if the operator has made none
+	// lostIncarnation is the newest incarnation that a revert to an old copy has erased.
+	// Incarnations up to it are repeats.
 	lostIncarnation uint64
-	// foundStale: a member has found the present disks stale.
+	// foundStale is set once a member has found the current disks stale.
 	foundStale bool
 }
 
-// DisksOf returns those of a seat.
+// DisksOf returns the fault state of a seat's disks.
 func DisksOf(s *cluster.Seat) *Disks {
 	d := cluster.Local[Disks](s)
 	if d.operatorRNG == nil {

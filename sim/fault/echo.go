@@ -19,16 +19,16 @@ import (
 
 var markStaleResponse = mark.Rare("an answer to a member's former run meets a question of the same number")
 
-// staleResponses are answers that come once more: to a later run of the member, just when that has asked
-// its question of the same number. Each run counts from the start, but by chance alone the two would
-// hardly ever meet.
+// staleResponses replays a response to a later process of the requester, just when that sends a
+// request with the same sequence number. Each process restarts its numbering, but such collisions
+// hardly ever happen by chance.
 type staleResponses struct {
 	*Injector
-	responses map[requestKey]savedResponse // looked up, never ranged
+	responses map[requestKey]savedResponse // never iterated
 	session   *client.Session
 }
 
-// requestKey is what a question and its answer have in common, apart from the run.
+// requestKey matches a response with its request, ignoring the incarnation.
 type requestKey struct {
 	requester, responder port.MemberID
 	kind, sequence       string
@@ -36,11 +36,12 @@ type requestKey struct {
 
 type savedResponse struct {
 	payload []byte
-	starts  int // of the asker, when the answer left
+	starts  int // the requester's Seat.Starts when the response was sent
 }
 
-// sequenceFields says of each kind of question, and of its answer, which bytes are its number: see
-// node/internal/wire/kind.go and node/transfer/wire.go. A newborn has only one question.
+// sequenceFields locates the sequence number in each kind of request and response: see
+// node/internal/wire/kind.go and node/transfer/wire.go. An uninitialized member ("newborn") has
+// only one request.
 var sequenceFields = map[string]struct {
 	requestKind string
 	from, to    int
@@ -51,8 +52,8 @@ var sequenceFields = map[string]struct {
 	"newborn": {"newborn", 0, 0}, "newborn-answer": {"newborn", 0, 0},
 }
 
-// parseSequence returns the kind and the number of the question that a message asks or answers. No kind:
-// it does neither.
+// parseSequence returns the request kind and sequence number of a request or response. kind is
+// empty for other messages.
 func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
 	kind = node.MessageKind(payload)
 	if n, ok := sequenceFields[kind]; ok {
@@ -72,11 +73,12 @@ func newStaleResponses(in *Injector) actions {
 	return actions{inject: e.restartTwice}
 }
 
-// handleSent keeps an answer, or has one that was kept meet a question.
+// handleSent saves a response, or replays a saved one for a matching request.
 func (e *staleResponses) handleSent(m cluster.Message) {
 	kind, sequence, isRequest := parseSequence(m.Payload)
 	p, from := m.From, m.From.Seat.Peer.ID
-	// A member that loses what it knew may live a run twice. Only as a newborn can it tell.
+	// A member that loses its state may repeat an incarnation. Then it can recognize only stale
+	// "newborn" responses.
 	if kind == "" || e.Healed || kind != "newborn" && mayRepeatIncarnation(e.Injector) {
 		return
 	}
@@ -98,8 +100,8 @@ func (e *staleResponses) handleSent(m cluster.Message) {
 	}
 }
 
-// restartTwice has a member begin two runs, soon after each other: so they have the same leader, mostly.
-// Each is asked the same as soon as it knows of that one.
+// restartTwice restarts a member twice in quick succession, usually under the same leader. Both
+// processes get the same requests as soon as they know the leader.
 func (e *staleResponses) restartTwice(f *injection) bool {
 	s, down := f.anyMember("who"), f.duration()
 	if !isHealthy(s) || s == e.Leader() || mayRepeatIncarnation(e.Injector) {
@@ -119,7 +121,7 @@ func (e *staleResponses) restart(s *cluster.Seat, down time.Duration, done func(
 	e.sendRequestsWhenReady(s, e.World.Now()+down+2*e.Setup.ElectionTimeout(), done)
 }
 
-// sendRequestsWhenReady reads through a member once that knows of a leader, and asks it about a lease.
+// sendRequestsWhenReady sends a read and a lease query to a member once it has a leader.
 func (e *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Duration, done func()) {
 	e.Effects.After(5*time.Millisecond, func() {
 		c := e.session

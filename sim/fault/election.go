@@ -12,8 +12,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// injectLeaderChange depose the leader at even intervals, in runs where nothing else goes wrong. Each leader has the time to do what it owes; what it did not
-// write down is lost with it. It crashes, or is held still until there is another leader.
+// injectLeaderChange crashes the leader, or pauses it through an election. It runs at regular
+// intervals, and without other faults. So each leader has time for its background tasks, and loses
+// only the state that it did not log.
 func injectLeaderChange(in *Injector, f *injection) bool {
 	pause, d := f.boolean("still", 400), f.duration()
 	l := in.Leader()
@@ -35,10 +36,11 @@ func injectLeaderChange(in *Injector, f *injection) bool {
 	return true
 }
 
-// hasOnlyLeaderChanges says whether the run is one of those.
+// hasOnlyLeaderChanges reports whether the run uses injectLeaderChange.
 func hasOnlyLeaderChanges(in *Injector) bool { return in.Setup.Faults["depose"] > 0 }
 
-// newLeaderCrashLoops crashes leaders as soon as they are elected, so that terms grow and logs diverge.
+// newLeaderCrashLoops crashes leaders as soon as they are elected, so that terms grow and logs
+// diverge.
 func newLeaderCrashLoops(in *Injector) actions {
 	var current *injection
 	kills := 0
@@ -76,7 +78,7 @@ var (
 )
 
 // powerLossAfter returns a fault that slows all disks, and cuts the power of the next member that
-// sends a vote or an acknowledgement. Its restart must find that promise (check/restarts.go).
+// sends a vote or an acknowledgement. Its restart must find that on disk (check/restarts.go).
 func powerLossAfter(message raftpb.MessageType, reached *mark.Mark) func(*Injector) actions {
 	return func(in *Injector) actions {
 		var armed *prng.Source
@@ -110,7 +112,8 @@ func powerLossAfter(message raftpb.MessageType, reached *mark.Mark) func(*Inject
 	}
 }
 
-// injectFalseSuspicion have members believe that their leader's process has ended, though it lives: as where a firewall refuses for a moment.
+// injectFalseSuspicion reports to followers that their running leader has exited, as when a
+// firewall briefly refuses connections.
 func injectFalseSuspicion(in *Injector, f *injection) bool {
 	all, l, injected := f.boolean("all", 300), in.Leader(), false
 	for _, s := range in.Seats {

@@ -21,14 +21,15 @@ const invariantExposed = "peers expose an old copy before it votes"
 
 var markEvidence = mark.Rare("an old copy receives evidence of a run that it has forgotten")
 
-// evidenceIndex is the entry up to which the log has a request of an old copy's member, or 0.
+// evidenceIndex is an index at or before which the log has a request from an old copy's member, or
+// 0.
 type evidenceIndex uint64
 
-// evidenceState is what the checks of evidence know of a process.
+// evidenceState is the per-process state of these checks.
 type evidenceState struct {
 	// lastRunTo is the receiver of its last message, if that was evidence.
 	lastRunTo port.MemberID
-	// incarnation is its own, if it runs on an old copy. hadLeader: it may have made requests.
+	// incarnation is set if it runs on an old copy. With hadLeader, it may have made requests.
 	incarnation uint64
 	hadLeader   bool
 	// exposed reports that it has received evidence against itself in this turn.
@@ -73,7 +74,7 @@ func addEvidenceChecks(in *Injector) {
 	})
 }
 
-// handleLastRun reads the incarnation of a message of node/internal/request/lastrun.go.
+// handleLastRun reads the incarnation from a message of node/internal/request/lastrun.go.
 func (w *evidenceState) handleLastRun(payload []byte) {
 	seen := binary.LittleEndian.Uint64(payload[9:])
 	if w.incarnation != 0 && (seen > w.incarnation || seen == w.incarnation && !w.hadLeader) {

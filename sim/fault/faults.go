@@ -1,6 +1,8 @@
 // Package fault injects the random faults of a simulated run. Each kind is a row of the table in
-// kinds.go, and only decides what to hit and when. It neither undoes its work nor judges what the
-// cluster survives: sim/internal/effect owns reversible faults, and sim/internal/damage the others.
+// kinds.go, and only chooses a target and a time. sim/internal/effect owns and heals reversible
+// faults. sim/internal/damage admits an irreversible one only if the cluster must survive it.
+//
+// All code runs on the cluster's goroutine.
 package fault
 
 import (
@@ -16,20 +18,20 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Injector brings the faults of one run about.
+// Injector injects the faults of one run.
 type Injector struct {
 	*cluster.Cluster
 	checks  *check.Checks
 	clients *client.Clients
-	// Ways are the members' addresses; nil: messages find members by their ids.
+	// Ways routes the members' peer URLs. It is nil if messages are routed by member id.
 	Ways      *Ways
 	ledger    *damage.Ledger
 	earlyWipe bool            // see PickInfancy
-	midChange *midChangeCrash // nil: no leader is to die within a change
+	midChange *midChangeCrash // nil unless that fault is armed
 }
 
-// New prepares faults for a cluster that has no seats yet. Scripts and the playground do by hand
-// what some kinds do, so their checks and excuses are there in each run.
+// New returns an Injector for a cluster that has no seats yet. Scripts and the playground inject
+// some faults manually, so every run gets their checks and excuses.
 func New(c *client.Clients) *Injector {
 	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
 	in.Excuses = append(in.Excuses, olderBuildExcuse, diskErrorExcuse, in.damageExcuse(verdict.Wiped, isWiped),
@@ -45,39 +47,39 @@ func New(c *client.Clients) *Injector {
 	return in
 }
 
-// actions are what a kind of fault does in one run.
+// actions implements a kind of fault for one run.
 type actions struct {
-	// inject does it once, and schedules its own end. It says whether it did: there may be nobody to
-	// strike. Nil: the fault does not go together with what else the run has.
+	// inject injects the fault once, and schedules its end. It returns false if it finds no target.
+	// It is nil if the fault is incompatible with the run's setup.
 	inject func(*injection) bool
-	// begin, unless nil, is called once, when the first strike is scheduled.
+	// begin, unless nil, is called once, when the first injection is scheduled.
 	begin func(*activeKind)
-	// alwaysInPlan makes plans name the kind, whether it strikes or not.
+	// alwaysInPlan makes plans name the kind even if it is never injected.
 	alwaysInPlan bool
 }
 
-// stateless makes the actions of a kind that keeps nothing between its strikes.
+// stateless returns the constructor of a kind that keeps no state between injections.
 func stateless(do func(*Injector, *injection) bool) func(*Injector) actions {
 	return func(in *Injector) actions {
 		return actions{inject: func(f *injection) bool { return do(in, f) }}
 	}
 }
 
-// persistent returns the actions of a kind that changes a run even if it never strikes.
+// persistent returns the actions of a kind that changes a run even if it is never injected.
 func persistent(in *Injector, do func(*Injector, *injection) bool) actions {
 	return actions{alwaysInPlan: true, inject: func(f *injection) bool { return do(in, f) }}
 }
 
-// activeKind is a kind of fault in a run that has it.
+// activeKind is a kind of fault that is enabled in this run.
 type activeKind struct {
 	kind
 	actions
 	meanInterval time.Duration
-	kindRNG      *prng.Source // draws when it strikes, and all that it does
+	kindRNG      *prng.Source // draws the times and parameters of its injections
 
 }
 
-// Begin begins all faults that the run has.
+// Begin schedules all faults that the run enables.
 func (in *Injector) Begin() {
 	for _, k := range kinds {
 		mean := in.Setup.Faults[k.name]
@@ -131,7 +133,7 @@ func (in *Injector) inLongOutage() bool {
 // StayDown names the part that checks liveness while the faults outside a core quorum last.
 const StayDown = "stay down"
 
-// injection is one time that a fault strikes.
+// injection is one occurrence of a fault.
 type injection struct {
 	*activeKind
 	choices
@@ -142,7 +144,7 @@ func (f *injection) duration() time.Duration {
 	return f.timeBetween("for", f.lasts.Least, max(f.lasts.Least, f.injector.Setup.FaultTime(f.lasts.Most)))
 }
 
-// injectOnce has a fault strike once: as its plan says, or as its stream does.
+// injectOnce injects a fault. Its parameters come from planned or, if that is nil, from its stream.
 func (in *Injector) injectOnce(f *activeKind, planned *plan.Event) {
 	s := &injection{f, choices{injector: in, rng: f.kindRNG, plan: planned, initialState: f.kindRNG.State()}}
 	if in.clients.Notes != nil {
@@ -155,7 +157,7 @@ func (in *Injector) injectOnce(f *activeKind, planned *plan.Event) {
 	in.clients.Notes.Note(s.record)
 }
 
-// Freeze ends the injection of faults. The active ones stay as they are.
+// Freeze stops injecting faults. The active ones become permanent.
 func (in *Injector) Freeze() {
 	in.Healed = true
 	in.Effects.Freeze()
@@ -177,8 +179,8 @@ func (in *Injector) Heal() {
 	in.StartAll()
 }
 
-// pickRunningMember picks a member that lives: often the leader, for whom there is the most to go wrong. nil
-// if none lives.
+// pickRunningMember returns a running member, or nil. It favors the leader, whose failure tests the
+// most.
 func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Seat {
 	preferLeader, n := rng.Permille(400), rng.Intn(len(in.Seats))
 	if l := in.Leader(); preferLeader && l != nil {
@@ -192,7 +194,7 @@ func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Seat {
 	return nil
 }
 
-// schedulePlanned has a fault strike when the plan says so.
+// schedulePlanned schedules the plan's injections of a kind.
 func (in *Injector) schedulePlanned(f *activeKind) {
 	for i := range in.clients.Plan.Events {
 		e := &in.clients.Plan.Events[i]
@@ -200,16 +202,16 @@ func (in *Injector) schedulePlanned(f *activeKind) {
 			continue
 		}
 		in.Effects.After(e.At-in.World.Now(), func() {
-			// What a strike draws late may come after the next one has begun, and from where
-			// that one stands. So all strikes of a kind draw from one source.
+			// An injection's late draws may follow the start of the next one, and must continue
+			// from that one's state. So all injections of a kind share one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
 				*f.kindRNG = *prng.At(state)
 			} else if in.Setup.Chance != 0 {
 				*f.kindRNG = *prng.New(in.Setup.Seed, f.name+e.At.String())
 			}
 			in.injectOnce(f, e)
-			// A seed draws here when the fault strikes next. What follows later from this
-			// strike is drawn after that.
+			// Without a plan, the time of the next injection is drawn here, before this one's late
+			// draws.
 			f.kindRNG.Uint64()
 		})
 	}

@@ -14,20 +14,20 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// HarmKind is a way in which data is damaged.
+// HarmKind is a kind of damage to a stopped member's disks.
 type HarmKind int
 
 const (
-	FlipLast   HarmKind = iota // a bit of the last batch
-	FlipAny                    // a bit of any record
-	CutShort                   // a segment ends early
-	Zeroed                     // a segment is zero from somewhere on
-	Garbled                    // a segment is garbage from somewhere on
-	LogGone                    // no segment is there
-	foreignLog                 // the log of another member
-	LogOlder                   // the log as it was some time ago
-	FlipBeside                 // a bit of a file beside the log
-	BesideGone                 // no file is there beside the log
+	FlipLast   HarmKind = iota // a bit flips in the last batch
+	FlipAny                    // a bit flips in any record
+	CutShort                   // a segment is truncated
+	Zeroed                     // part of a segment is zeroed
+	Garbled                    // part of a segment is randomized
+	LogGone                    // all segments are deleted
+	foreignLog                 // the WAL is another member's
+	LogOlder                   // the WAL is an old copy
+	FlipBeside                 // a bit flips in the snapshot directory
+	BesideGone                 // the snapshot directory is emptied
 )
 
 var harmTexts = [...]string{
@@ -43,17 +43,17 @@ var harmTexts = [...]string{
 	BesideGone: "its snapshot directory is emptied",
 }
 
-// Harm is damage that a member is to find.
+// Harm is damage to apply before a member's next start.
 type Harm struct {
 	Kind      HarmKind
 	powerLoss bool
 	olderWAL  *world.Image // an earlier state of the WAL, or nil
-	Owed      *walSummary  // what the log held, durably, when the member crashed
+	Owed      *walSummary  // the durable WAL when the member crashed
 	Chance    *prng.Source
 }
 
-// injectDamageAtRest crash a member, and damage its disks before it starts again. Some wait until it is idle,
-// and cut its power too.
+// injectDamageAtRest crashes a member, and damages its disks before it restarts. Sometimes it waits
+// until the member is idle, and cuts its power too.
 func injectDamageAtRest(in *Injector, f *injection) bool {
 	h := &Harm{Kind: HarmKind(f.weighted("kind", 8, 3, 3, 3, 3, 2, 1, 2, 2, 1)),
 		Chance: f.forkRNG("harm")}
@@ -76,7 +76,7 @@ func injectDamageAtRest(in *Injector, f *injection) bool {
 	return true
 }
 
-// Damage restarts a member, and inflicts h meanwhile. It cuts the power only of an idle member, as
+// Damage restarts a member, and applies h meanwhile. It cuts the power only of an idle member, as
 // damage to a recent write would look like a torn write (see package wal).
 func Damage(s *cluster.Seat, h *Harm, powerLoss bool) {
 	h.powerLoss = powerLoss && min(s.Host.Calm(), s.Host.Disk("wal").SinceSync()) > RestAfter(s.Cluster)
@@ -85,13 +85,14 @@ func Damage(s *cluster.Seat, h *Harm, powerLoss bool) {
 	crash(s, h.powerLoss, ", and "+harmTexts[h.Kind])
 }
 
-// RestAfter is the time without a write after which a member must be at rest, with all that protects its log durable: half a second and two ticks by a slow
-// clock, and three pieces of work that each wait for the disk.
+// RestAfter returns the time without writes after which a member must have made its WAL's watermark
+// durable: half a second and two ticks on a slow clock, plus three disk jobs.
 func RestAfter(c *cluster.Cluster) time.Duration {
 	return (500*time.Millisecond+2*c.Setup.Node.TickInterval)*11/10 + 3*11*c.Setup.DiskMost
 }
 
-// applyHarm damages the seat's disks as planned, just before its member starts. It says whether there was something to damage.
+// applyHarm damages a seat's disks just before its member starts. It reports whether there was
+// anything to damage.
 func applyHarm(s *cluster.Seat, h *Harm) bool {
 	walDisk, snapDisk, rng := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
 	switch h.Kind {
@@ -116,7 +117,7 @@ func applyHarm(s *cluster.Seat, h *Harm) bool {
 	return h.DamageLog(walDisk)
 }
 
-// DamageLog damages a place in the log that holds a record.
+// DamageLog damages a random record of a WAL, and reports whether it did.
 func (h *Harm) DamageLog(log *world.Disk) bool {
 	records := walRecords(log)
 	last := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {

@@ -13,19 +13,19 @@ import (
 	"github.com/detcd/detcd/sim/stock"
 )
 
-// An operator in a hurry stops a member, moves or removes some of its files, or gives it other
-// flags. Then he does what its messages say (advice.go). Nothing may be lost by that.
+// The operator stops a member, and mistakenly moves or removes files, or changes flags. The
+// operator then follows the advice in its errors (advice.go). No data may be lost.
 
-// mistake is what he has done to a member that has not started since.
+// mistake is an operator error on a member that has not started since.
 type mistake struct {
 	description string
-	movedWALDir string // the --wal-dir to which he has moved the log; empty: he has not
+	movedWALDir string // the WAL's new --wal-dir, if it was moved
 	refusals    int
-	// lose, unless nil, lets him do what loses data, and is told the last revision that is left.
+	// onLoss, unless nil, permits advice that loses data, and receives the last remaining revision.
 	onLoss func(revision int64)
 }
 
-// mistakeKinds are what he does. They say whether there was anything to do.
+// mistakeKinds lists the operator errors. apply reports whether it had any effect.
 var mistakeKinds = []struct {
 	description string
 	apply       func(in *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool
@@ -39,7 +39,7 @@ var mistakeKinds = []struct {
 	{"has --repair-from-peers toggled", toggleRepair},
 }
 
-// newOperatorErrors gives some members a directory for their log.
+// newOperatorErrors also gives some members a separate --wal-dir.
 func newOperatorErrors(in *Injector) actions {
 	maybeSeparateWAL := func(s *cluster.Seat) {
 		if s.Starts == 0 && DisksOf(s).operatorRNG.Permille(400) {
@@ -68,12 +68,12 @@ func injectOperatorError(in *Injector, f *injection) bool {
 	return true
 }
 
-// freshPath is one where there is nothing yet.
+// freshPath returns an unused path.
 func freshPath(s *cluster.Seat, name string) string {
 	return filepath.FromSlash(fmt.Sprintf("/%s-%d", name, s.Cluster.Stamp()))
 }
 
-// LogDir is where the log is of a member whose flags are right.
+// LogDir returns the WAL directory of a member whose flags are correct.
 func LogDir(s *cluster.Seat) string {
 	dir, _ := datadir.FindLog(s.Host.Tree(), cmp.Or(s.Flags.WALDir, s.Flags.DataDir))
 	return dir
@@ -87,7 +87,7 @@ func setWrongWALDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bo
 	} else {
 		s.Flags.WALDir = freshPath(s, "another")
 	}
-	s.Flags.RepairFromPeers = false // it would take the log for lost
+	s.Flags.RepairFromPeers = false // it would treat the WAL as lost
 	return true
 }
 
@@ -100,7 +100,7 @@ func moveWAL(_ *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool {
 	return s.Host.Tree().Move(LogDir(s), to) == nil
 }
 
-// moveMemberDir takes member/ for all of the data, as many scripts do.
+// moveMemberDir moves only member/ to a new data directory, as many scripts do.
 func moveMemberDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
 	from := memberDir(s)
 	s.Flags.DataDir = freshPath(s, "volume")
@@ -123,7 +123,7 @@ func removeDataDir(in *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) 
 	return s.Host.Tree().RemoveAll([]string{s.Flags.DataDir, memberDir(s)}[rng.Intn(2)]) == nil
 }
 
-// damageMetadataFiles spoils the short texts of a data directory that can be done without.
+// damageMetadataFiles deletes or truncates the dispensable text files of a data directory.
 func damageMetadataFiles(_ *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) bool {
 	tree, truncate := s.Host.Tree(), rng.Permille(500)
 	for _, path := range []string{
@@ -134,7 +134,7 @@ func damageMetadataFiles(_ *Injector, s *cluster.Seat, _ *mistake, rng *prng.Sou
 		switch text, err := tree.Read(path); {
 		case err != nil || rng.Permille(500):
 		case truncate:
-			_ = tree.Write(path, text[:rng.Intn(len(text)+1)]) // it is there
+			_ = tree.Write(path, text[:rng.Intn(len(text)+1)]) // it exists
 		default:
 			_ = tree.Remove(path)
 		}
@@ -151,7 +151,7 @@ func startStockEtcd(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) b
 	return true
 }
 
-// toggleRepair gives a flag that has nothing to do, until the member's data is lost.
+// toggleRepair toggles --repair-from-peers, which has no effect until the member's data is lost.
 func toggleRepair(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
 	s.Flags.RepairFromPeers = !s.Flags.RepairFromPeers && in.MembersChange()
 	return in.MembersChange()

@@ -8,8 +8,7 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// kind is a row of kinds. It is all that a run needs to know of a fault: which seeds have it, what
-// the swarm switches off, what begins, and what is counted.
+// kind describes a fault: which seeds enable it, how often it occurs, and how it is injected.
 type kind struct {
 	// These are as in setup.Rate. A kind without seeds gets its rate from a draw in package setup.
 	name, stream  string
@@ -17,11 +16,11 @@ type kind struct {
 	every         span
 	always, early bool
 
-	// lasts bounds how long it lasts, for a strike that asks for that (strike.duration).
+	// lasts bounds the result of injection.duration.
 	lasts span
-	// minMembers is how many there must be.
+	// minMembers is the smallest cluster that gets it.
 	minMembers int
-	// periodic: it comes at about even intervals.
+	// periodic makes its intervals nearly equal.
 	periodic bool
 	new      func(*Injector) actions
 }
@@ -30,7 +29,7 @@ type span setup.Span
 
 const ms, sec = time.Millisecond, time.Second
 
-// kinds is the table of all faults. A new one goes to the end.
+// kinds is the table of all faults. Add new ones at the end.
 var kinds = []kind{
 	{name: "crash", early: true, seeds: 850, every: span{4 * sec, 30 * sec},
 		new: stateless(injectCrash)},
@@ -64,8 +63,7 @@ var kinds = []kind{
 		lasts: span{sec, 120 * sec}, new: newStrays},
 	{name: "limp", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
 		new: stateless(injectGrayFailure)},
-	// A shorter one would not show in when a leader was at work (see check.Checks.Tenures), and
-	// several of them would add up.
+	// A shorter suspension would not show in check.Checks.Tenures, and several would add up.
 	{name: "doze", seeds: 150, every: span{10 * sec, 40 * sec}, lasts: span{1500 * ms, 15 * sec},
 		new: stateless(injectSuspend)},
 	{name: "wipe", minMembers: 3, new: newWipes},
@@ -109,7 +107,7 @@ var kinds = []kind{
 		new: stateless(injectIOErrors)},
 }
 
-// Rates says of each kind which seeds have it, for setup.Draw.
+// Rates returns the frequency of each kind, for setup.Draw.
 func Rates() (all []setup.Rate) {
 	for _, k := range kinds {
 		all = append(all, setup.Rate{Name: k.name, Stream: k.stream, Seeds: k.seeds,

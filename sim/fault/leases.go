@@ -16,7 +16,7 @@ import (
 
 type leaderChurn struct {
 	*Injector
-	session *client.Session // asks for leases in upheavals
+	session *client.Session // grants, revokes and compacts
 }
 
 func newLeaderChurn(in *Injector) actions {
@@ -27,8 +27,8 @@ func newLeaderChurn(in *Injector) actions {
 	return actions{inject: u.inject}
 }
 
-// inject have leaders succeed each other quickly, and clients ask about leases all that time: each session that keeps a lease renews it again and again, a lease is
-// ended and granted anew, and the history is compacted. So such requests come right before, while and right after a member is elected.
+// inject causes leader changes in quick succession. Meanwhile clients renew, revoke and regrant
+// leases, and compact. So such requests arrive just before, during and just after an election.
 func (u *leaderChurn) inject(f *injection) bool {
 	election, at := u.Setup.ElectionTimeout(), time.Duration(0)
 	for range 1 + f.intn("more", 3) {
@@ -41,7 +41,7 @@ func (u *leaderChurn) inject(f *injection) bool {
 	return true
 }
 
-// disableLeader takes the leader away until there is time for an election.
+// disableLeader restarts the leader, or pauses it long enough for an election.
 func (u *leaderChurn) disableLeader(f *injection, election time.Duration) {
 	l := u.Leader()
 	if l == nil || l.Host.Paused() {
@@ -55,7 +55,7 @@ func (u *leaderChurn) disableLeader(f *injection, election time.Duration) {
 	u.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(election, 3*election))
 }
 
-// sendLeaseRequests has many clients ask about their leases at once.
+// sendLeaseRequests sends a burst of lease requests from many clients.
 func (u *leaderChurn) sendLeaseRequests(f *injection) {
 	own := u.session
 	for _, s := range u.clients.Sessions {
@@ -78,7 +78,7 @@ var markFailedTwice = mark.Rare("a leader fails right after it has renewed a lea
 
 type secondFailure struct {
 	*Injector
-	session *client.Session // has a lease that lives for long
+	session *client.Session // owns a lease with a long TTL
 }
 
 func newSecondFailures(in *Injector) actions {
@@ -89,9 +89,9 @@ func newSecondFailures(in *Injector) actions {
 	return actions{inject: s.inject, begin: func(*activeKind) { s.grantLongLease() }}
 }
 
-// inject has a leader fail, and its successor as well, as soon as clients have noticed that there is
-// one. What the second one has said counts all the same, though it had no time for anything else. So a
-// lease is renewed in that time, and then no more.
+// inject crashes the leader, and then its successor soon after the election. In between, a lease is
+// renewed for the last time. That renewal must hold, although the successor had no time for
+// anything else.
 func (sf *secondFailure) inject(f *injection) bool {
 	l, powerLoss := sf.Leader(), f.boolean("power", 300)
 	if l == nil || l.Host.Paused() {
@@ -120,7 +120,7 @@ func (sf *secondFailure) grantLongLease() {
 	})
 }
 
-// failSuccessor looks for another leader than that one, and has it fail.
+// failSuccessor waits for a leader other than former, and crashes it.
 func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, until time.Duration) {
 	sf.Effects.After(5*time.Millisecond, func() {
 		l, s := sf.Leader(), sf.session
@@ -132,7 +132,7 @@ func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, u
 			return
 		}
 		fail := func(wait time.Duration) {
-			if !sf.Healed { // the renewal may be answered after the faults
+			if !sf.Healed { // the response may arrive after the faults end
 				sf.Effects.After(wait, func() { crash(l, false, ", like the leader before it") })
 			}
 		}
@@ -141,7 +141,7 @@ func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, u
 			return
 		}
 		s.Calls.At = l
-		if rng.Permille(500) { // the answer may be the last that it says
+		if rng.Permille(500) { // crash around the time of the response
 			fail(rng.Duration(0, 40*time.Millisecond))
 		}
 		s.RenewOnce(s.Lease, func(answer *leases.Answer) {

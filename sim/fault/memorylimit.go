@@ -11,20 +11,20 @@ import (
 
 const invariantLowSpace = "a member knows whether it is short of space"
 
-// memoryLimits have members measure their room, as in production, and give one of them far too little
-// memory for a while. It raises the alarm for space then, and ends it when there is room again.
+// memoryLimits makes members monitor their space, as in production, and briefly gives one a tiny
+// memory limit. That member raises the NOSPACE alarm, and clears it when the limit is lifted.
 type memoryLimits struct {
 	*Injector
-	limited        *cluster.Seat // nil: all have enough
-	rejectSnapshot bool          // the next snapshot that any member is sent does not fit beside its state
+	limited        *cluster.Seat // nil if no member is limited
+	rejectSnapshot bool          // the next received snapshot does not fit in memory
 }
 
-// wasLimited says that a member has had a reason to be short in this life.
+// wasLimited records that a process has had a memory limit or a bounded disk.
 type wasLimited bool
 
 func newMemoryLimits(in *Injector) actions {
 	if in.Setup.Node.AlarmQuota == 0 {
-		return actions{} // no alarm ends by itself
+		return actions{} // no alarm clears automatically
 	}
 	m := &memoryLimits{Injector: in}
 	in.On.Wiring.Add(m.wire)
@@ -66,7 +66,7 @@ func (m *memoryLimits) inject(f *injection) bool {
 	m.Story.Highlight("%s is over its memory limit for %v", s.Name, d)
 	p := s.Process
 	m.rejectSnapshot = true
-	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // before that it does not look
+	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // it checks no limit before
 	m.limited, joined = s, joined && hasKeys(p)                        // an empty store fits into any limit
 	m.Effects.Global("memory limit", func(on bool) {
 		if !on {
@@ -88,7 +88,8 @@ func hasKeys(p *cluster.Process) bool {
 	return v.Keys() > 0
 }
 
-// injectMemoryShortage shrink the memory budget of all members for a while, so that more calls wait.
+// injectMemoryShortage shrinks the memory budget of all members for a while, so that more calls
+// wait.
 func injectMemoryShortage(in *Injector, f *injection) bool {
 	in.Story.Highlight("all members are short of memory")
 	in.Effects.Global("shortage", func(on bool) { in.clients.MemoryShort = on }).For(f.duration())

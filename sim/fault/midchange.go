@@ -16,24 +16,24 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// midChangeCrash is a leader that dies within a change of the members. Its last messages reach some and
-// not others. So those who know that the change is committed need not be those with the longest log.
+// midChangeCrash crashes a leader during a membership change. Its last messages reach only some
+// members. So the members that know of the commit need not have the longest log.
 type midChangeCrash struct {
 	injector *Injector
 	rng      *prng.Source
-	// onCrash is called when the leader is.
+	// onCrash is called after the leader's crash.
 	onCrash func(*cluster.Seat)
 
-	// From the moment at which a leader sends a change:
+	// These are set once a leader sends a change.
 	leader  *cluster.Process
 	index   uint64
-	filters map[port.MemberID]dropFilter // looked up, never ranged over
+	filters map[port.MemberID]dropFilter // never iterated
 }
 
-// dropFilter is what a member is not told: that the change is committed, and the entries behind it.
+// dropFilter selects the messages that a member misses: the change's commit, or later entries.
 type dropFilter struct{ dropCommit, dropLaterEntries bool }
 
-// newMidChangeCrashes has the leader die that sends the next change. It stays down for long.
+// newMidChangeCrashes crashes the leader that sends the next membership change. It stays down long.
 func newMidChangeCrashes(in *Injector) actions {
 	if !in.MembersChange() {
 		return actions{}
@@ -48,18 +48,19 @@ func newMidChangeCrashes(in *Injector) actions {
 	}}
 }
 
-// KillWithinChange has the leader die that sends the next change. Then dead is called.
+// KillWithinChange crashes the leader that sends the next membership change, and then calls
+// onCrash.
 func (in *Injector) KillWithinChange(rng *prng.Source, onCrash func(*cluster.Seat)) {
 	in.midChange = &midChangeCrash{injector: in, rng: rng, onCrash: onCrash}
 }
 
-// AwaitsChange says whether that has yet to happen.
+// AwaitsChange reports whether a KillWithinChange is pending.
 func (in *Injector) AwaitsChange() bool { return in.midChange != nil }
 
-// EndMidChange calls it off.
+// EndMidChange cancels a pending KillWithinChange.
 func (in *Injector) EndMidChange() { in.midChange = nil }
 
-// shouldDrop looks at a message that is about to leave, and says whether it is lost.
+// shouldDrop reports whether an outgoing message is to be dropped.
 func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
 	from, to, payload := sent.From.Seat, sent.To, sent.Payload
 	if m == nil || m.leader != nil && m.leader != from.Process {
@@ -73,7 +74,8 @@ func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
 	return m.filters[to].dropLaterEntries && beyond || m.filters[to].dropCommit && msg.GetCommit() >= m.index
 }
 
-// maybeBegin says whether a message has a change that is not committed, and draws what follows.
+// maybeBegin reports whether a message has an uncommitted membership change. If so, it draws the
+// filters, and schedules the crash.
 func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) bool {
 	at := slices.IndexFunc(msg.GetEntries(), func(e *raftpb.Entry) bool {
 		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() > msg.GetCommit()
@@ -85,7 +87,7 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 	in, leader := m.injector, from.Process
 	m.leader, m.index, m.filters = leader, msg.GetEntries()[at].GetIndex(), map[port.MemberID]dropFilter{}
 	draw := func() dropFilter { return dropFilter{m.rng.Permille(500), m.rng.Permille(500)} }
-	subject := draw() // that of the member whom the change is about; the others mostly have the opposite
+	subject := draw() // for the changed member; most others get the opposite
 	for _, s := range in.Seats {
 		filter := subject
 		if uint64(s.Peer.ID) != change.GetNodeId() {
@@ -96,7 +98,7 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 		m.filters[s.Peer.ID] = filter
 		in.Story.Say("%s will hear from %s that entry %d is committed: %v; of later entries: %v", s.Name, from.Name, m.index, !filter.dropCommit, !filter.dropLaterEntries)
 	}
-	from.Host.Do(0, world.Fault, func() { // an entry behind the change, which changes nothing
+	from.Host.Do(0, world.Fault, func() { // a no-op entry after the change
 		noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
 		statemachine.Itself.Sign(noop)
 		leader.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})

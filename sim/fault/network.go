@@ -9,12 +9,12 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// cutLink is a direction between two members that is cut.
+// cutLink is one blocked direction between two members.
 type cutLink struct{ from, to *cluster.Seat }
 
 func (c cutLink) String() string { return c.from.Name + ">" + c.to.Name }
 
-// injectPartition cuts links between members: one member off, a minority from the rest, or single directions.
+// injectPartition isolates one member, splits the cluster in two, or cuts random directions.
 func injectPartition(in *Injector, f *injection) bool {
 	if len(in.Seats) < 2 {
 		return false
@@ -86,7 +86,7 @@ func (in *Injector) isolate(s *cluster.Seat, d time.Duration) {
 	in.Effects.Isolate(s.Host).For(d)
 }
 
-// forEachLink calls hit for all links, or for a share of them.
+// forEachLink calls hit for all links, or for a random share of them.
 func (f *injection) forEachLink(all bool, permille int, hit func(from, to *world.Host)) {
 	for _, a := range f.injector.Seats {
 		for _, b := range f.injector.Seats {
@@ -97,7 +97,7 @@ func (f *injection) forEachLink(all bool, permille int, hit func(from, to *world
 	}
 }
 
-// injectLossyLinks gives some links, or all, foul weather: messages lost, repeated, late and out of order.
+// injectLossyLinks makes some or all links drop, duplicate, delay and reorder messages.
 func injectLossyLinks(in *Injector, f *injection) bool {
 	weather := world.Weather{Loss: f.intn("loss", 400), Repeat: f.intn("repeat", 400), Reorder: f.intn("reorder", 1000), Tail: f.intn("tail", 300),
 		DelayLeast: f.timeBetween("delay", 0, 20*time.Millisecond), DelayTail: f.timeBetween("late", 0, 5*time.Second), BulkBytesPerSecond: 1 << 20}
@@ -119,8 +119,8 @@ func allOrSome(all bool) string {
 	return "some"
 }
 
-// injectMessageCorruption have bits flip in messages between members, on some links or on all. What arrives is what was sent, or does not arrive: whatever a member makes of a damaged
-// message would break another promise.
+// injectMessageCorruption flips bits in peer messages, on some or all links. A member must drop
+// such a message: acting on it would violate another invariant.
 func injectMessageCorruption(in *Injector, f *injection) bool {
 	permille, d, everywhere := 1+f.intn("more", 100), f.duration(), f.boolean("everywhere", 500)
 	in.Story.Highlight("bit flips in %.1f%% of messages on %s links for %v",
@@ -129,7 +129,8 @@ func injectMessageCorruption(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectGrayFailure make members slow at one thing only: at the work of one lane, or in the messages of one class, or of all, that one of them sends to another.
+// injectGrayFailure slows one part of a member: a lane, or its messages to one peer, of one class
+// or all.
 func injectGrayFailure(in *Injector, f *injection) bool {
 	s, to := f.runningMember("who"), f.anyMember("to")
 	disk, lane, percent := f.boolean("disk", 500), f.intn("lane", len(cluster.Lanes)), int(f.between("percent", 1_000, 200_000))
@@ -157,7 +158,8 @@ func injectGrayFailure(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectBucketFault has the bucket for backups be away, full or slow, lose answers and deliver late.
+// injectBucketFault makes the backup bucket unavailable, full or slow, or loses its responses and
+// delays its requests.
 func injectBucketFault(in *Injector, f *injection) bool {
 	t := world.BucketTrouble{Away: f.boolean("away", 250), Full: f.boolean("full", 150)}
 	if f.boolean("loses", 500) {

@@ -20,8 +20,8 @@ var (
 	markOldCopyDetected = mark.New("a member finds out that its disks are an old copy, and ends")
 )
 
-// maxMessageDelay is the longest time that messages are under way. A member stays down that long before
-// it gets an old copy: that repeats an incarnation, and would take a late response for its own.
+// maxMessageDelay is the longest time that a message is in flight. A member stays down that long
+// before it gets an old copy, which repeats an incarnation and would accept a late response.
 const maxMessageDelay = 6 * time.Second
 
 func injectOldCopy(in *Injector, f *injection) bool {
@@ -33,9 +33,9 @@ func injectOldCopy(in *Injector, f *injection) bool {
 	return allowed
 }
 
-// Revert copies a member's disks while it is down, and puts the copy back later. The other members
-// run on, or are stopped too, so that no leader remembers its acknowledgements. evidence.go checks
-// what they owe then.
+// Revert copies a member's disks while it is down, and restores the copy later. The other members
+// keep running, or are stopped too, so that no leader remembers its acknowledgements. evidence.go
+// checks their response.
 func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng.Source) {
 	crash(s, false, ", and its disks are copied")
 	old, err := wal.Verify(s.Host.Disk("wal"))
@@ -74,7 +74,7 @@ func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng
 	})
 }
 
-// isOldCopy reports whether a member rightly calls its data stale.
+// isOldCopy reports whether a member correctly reports its data as stale.
 func isOldCopy(s *cluster.Seat, err error, _ bool) bool {
 	stale := DisksOf(s).lostIncarnation > 0 && DisksOf(s).foundStale && errors.Is(err, node.ErrStaleData)
 	markOldCopyDetected.HitIf(stale)

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// injectCrash kills a member: the process alone, or the machine with what its disks had not synced.
+// injectCrash kills a member's process, or cuts its host's power, which loses unsynced writes.
 func injectCrash(in *Injector, f *injection) bool {
 	powerLoss, mode, lateOp := f.boolean("power", 700), f.weighted("where", 2, 3, 5, 1), f.intn("far", 30)
 	earlyOp, dirOp := f.weighted("near", 4, 4, 2, 1), f.weighted("named", 1, 4, 4, 2)
@@ -18,8 +18,8 @@ func injectCrash(in *Injector, f *injection) bool {
 		return false
 	}
 	doCrash := func() { crash(s, powerLoss, "") }
-	// Most crashes come in the middle of disk work: it is rare that work is going on, and that is
-	// when there is something to lose.
+	// Most crashes are timed to interrupt disk I/O. Random timing would rarely do so, and that is
+	// when data can be lost.
 	switch mode {
 	case 0:
 		doCrash()
@@ -41,7 +41,7 @@ func crash(s *cluster.Seat, powerLoss bool, suffix string) {
 	}
 }
 
-// injectBlackout crash all members, or some of them, within a moment.
+// injectBlackout crashes some or all members at nearly the same time.
 func injectBlackout(in *Injector, f *injection) bool {
 	all := f.boolean("all", 600)
 	for _, s := range in.Seats {
@@ -61,7 +61,7 @@ func crashVerb(powerLoss bool) string {
 	return "is killed"
 }
 
-// injectRestart stops a member in good order and starts it again, as an upgrade does.
+// injectRestart shuts a member down gracefully and restarts it, as an upgrade does.
 func injectRestart(in *Injector, f *injection) bool {
 	s := f.runningMember("who")
 	if s == nil || s.Stopping || s.Host.Paused() {
@@ -71,7 +71,7 @@ func injectRestart(in *Injector, f *injection) bool {
 	return true
 }
 
-// Stop has a member end in good order, and calls then when it has.
+// Stop shuts a member down gracefully, and then calls done.
 func (in *Injector) Stop(s *cluster.Seat, done func()) {
 	in.Story.Highlight("%s shuts down gracefully", s.Name)
 	s.Stopping = true
@@ -90,7 +90,7 @@ func (in *Injector) Stop(s *cluster.Seat, done func()) {
 	})
 }
 
-// injectPause holds a member still for a while: it keeps all it knows, and learns late how old it is.
+// injectPause pauses a member for a while. It resumes with outdated state.
 func injectPause(in *Injector, f *injection) bool {
 	d := f.duration()
 	if f.boolean("long", 200) {
@@ -105,8 +105,9 @@ func injectPause(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectSuspend suspend members, as when a virtual machine is stopped: nothing happens there for a while, and the monotonic clock stands still, too. (Where the clock goes on, it
-// is a pause.) A leader that wakes up believes that it leads, and that its leases have all their time left.
+// injectSuspend suspends a member like a virtual machine. Unlike a pause, this also stops the
+// monotonic clock. A leader resumes believing that it still leads, and that its leases have not
+// aged.
 func injectSuspend(in *Injector, f *injection) bool {
 	d, s := f.duration(), f.runningMember("who")
 	if s == nil || s.Host.Paused() {
@@ -124,7 +125,7 @@ func takeDown(s *cluster.Seat, powerLoss bool, d time.Duration) {
 	s.StartAfter(d)
 }
 
-// isHealthy reports whether a member runs, and nothing is wrong with it or with its disks.
+// isHealthy reports whether a member is running normally, on intact and working disks.
 func isHealthy(s *cluster.Seat) bool {
 	return s.Process != nil && !s.Process.Failed && !s.Host.Paused() && !s.Stopping &&
 		s.Began && !damage.Damaged(s) &&

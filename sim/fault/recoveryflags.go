@@ -11,7 +11,7 @@ import (
 
 var markUnusedForce = mark.New("a member of a larger cluster restarts with --force-new-cluster")
 
-// newRecoveryFlags gives flags to members from their first start on, and changes them later.
+// newRecoveryFlags sets recovery flags from each member's first start, and changes them later.
 func newRecoveryFlags(in *Injector) actions {
 	rng := in.World.Stream("first recovery flags")
 	repair := rng.Permille(600)
@@ -19,7 +19,7 @@ func newRecoveryFlags(in *Injector) actions {
 	in.AllowChanges()
 	configure := func(s *cluster.Seat) {
 		s.Flags.RepairFromPeers = repair
-		// The first start uses the flag up. On a member with data it would remove the others.
+		// The first start consumes the flag. On a member with data it would remove the others.
 		s.Flags.ForceNewCluster = force && rng.Permille(700)
 	}
 	for _, s := range in.Seats {
@@ -55,8 +55,8 @@ func injectFlagChange(in *Injector, f *injection) bool {
 	return true
 }
 
-// RearmForce makes --force-new-cluster effective for a stopped member that has used it up: that
-// takes one start without the flag.
+// RearmForce makes --force-new-cluster effective again for a stopped member that has consumed it.
+// That takes one start without the flag.
 func RearmForce(s *cluster.Seat) {
 	if s.Flags.ForceNewCluster {
 		s.Flags.ForceNewCluster = false

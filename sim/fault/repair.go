@@ -60,7 +60,7 @@ func (in *Injector) repair(s *cluster.Seat, refusal error) {
 	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, node.ErrBootstrapped):
 		refusal = nil
 	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, node.ErrStaleData),
-		errors.Is(refusal, datadir.ErrWALPlace): // the flag leaves data alone that may be intact
+		errors.Is(refusal, datadir.ErrWALPlace): // the flag keeps data that may be intact
 		in.replaceDisk(s)
 		refusal = nil
 	default:
@@ -85,8 +85,8 @@ func (in *Injector) replaceDisk(s *cluster.Seat) {
 	in.Empty(s, false)
 }
 
-// ReplaceDamagedDisks has the operator replace the members that run on damaged disks, and reports
-// whether there were any. Call it once the product has had the time for its own repairs.
+// ReplaceDamagedDisks replaces the disks of members that run with damage, and reports whether there
+// were any. Call it once the product has had time for its own repairs.
 func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
 	for _, s := range in.Present() {
 		switch {
@@ -101,7 +101,8 @@ func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
 	return replaced
 }
 
-// addStaleDiskChecks checks that a member which has found its disks stale never starts on them again.
+// addStaleDiskChecks checks that a member which has found its disks stale never starts on them
+// again.
 func addStaleDiskChecks(in *Injector) {
 	in.On.Failed.Add(func(p *cluster.Process, err error) {
 		if errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData) {
@@ -116,8 +117,8 @@ func addStaleDiskChecks(in *Injector) {
 	})
 }
 
-// removeStaleMarker deletes the record of a verdict, as an ephemeral volume does at each restart. Without
-// that no run would reach the defences that lie behind the verdict.
+// removeStaleMarker deletes the file that marks the disks as stale, as an ephemeral volume does at
+// each restart. Otherwise no run would reach the defences behind that marker.
 func removeStaleMarker(s *cluster.Seat) {
 	s.Cluster.Story.Say("%s loses the record that its disks are stale", s.Name)
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.StaleName)

@@ -10,15 +10,14 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// chunkReplayer are pieces of snapshots that go astray. They come once more when the same member sends the same
-// follower another snapshot, just where that one waits for the piece with the same number. By chance
-// alone, two numbers would hardly ever meet like that.
+// chunkReplayer replays a chunk of an earlier snapshot when the same sender's next transfer to that
+// follower expects its sequence number. Such collisions hardly ever happen by chance.
 type chunkReplayer struct {
 	rng    *prng.Source
-	recent []chunk // the last ones
+	recent []chunk // oldest first
 }
 
-// chunk is a piece of a snapshot on its way (node/transfer).
+// chunk is a message of a snapshot transfer (node/transfer).
 type chunk struct {
 	from     *cluster.Seat
 	to       port.MemberID
@@ -29,10 +28,10 @@ type chunk struct {
 
 const (
 	maxRecentChunks = 100
-	replayPermille  = 300 // of 1,000 pieces for which there is one
+	replayPermille  = 300 // of the chunks that have a match
 )
 
-// handleSent sees a piece leave, and has one of another snapshot follow it at times.
+// handleSent records a chunk, and sometimes sends one of another snapshot after it.
 func (r *chunkReplayer) handleSent(m cluster.Message) {
 	to, payload := m.To, m.Payload
 	c := chunk{from: m.From.Seat, to: to, stream: binary.LittleEndian.Uint64(payload[1:]), sequence: binary.LittleEndian.Uint32(payload[9:]), payload: payload}
@@ -49,15 +48,15 @@ func (r *chunkReplayer) handleSent(m cluster.Message) {
 	r.recent = append(r.recent, c)
 }
 
-// newStrays has copies of messages come long after: of a former run of their sender, for a former run
-// of their receiver, of a term that is long over. Some come to another member than they were for.
+// newStrays delivers copies of messages much later: after the sender or receiver has restarted, or
+// the term has ended. Some copies go to the wrong member.
 //
-// Such a run has no member that may repeat an incarnation: see forgets.
+// It is disabled if a member may repeat an incarnation.
 func newStrays(in *Injector) actions {
 	if mayRepeatIncarnation(in) {
 		return actions{}
 	}
-	var replayer *chunkReplayer // nil: none go astray
+	var replayer *chunkReplayer // nil unless the fault is active
 	in.On.Sent.Add(func(m cluster.Message) {
 		if replayer != nil && m.Class == port.Bulk && node.MessageKind(m.Payload) == "chunk" {
 			replayer.handleSent(m)
@@ -81,14 +80,15 @@ func newStrays(in *Injector) actions {
 	}}
 }
 
-// mayRepeatIncarnation reports whether a member may repeat an incarnation that it has forgotten, and so take a
-// late message for one of this run. An old copy may, and before format 13 so may a wiped member.
+// mayRepeatIncarnation reports whether a member may reuse an incarnation, and so accept a stale
+// message. An old copy may, and before format 13 so may a wiped member.
 func mayRepeatIncarnation(in *Injector) bool {
 	wipes := in.Setup.Faults["wipe"] > 0 || in.earlyWipe
 	return in.Setup.Faults["old copy"] > 0 || wipes && !in.ledger.HasDiskIDs()
 }
 
-// canMisdeliver says whether a member looks whom such a message is for, or can't be harmed by one that is for another. Of the rest the network alone knows whom they are for.
+// canMisdeliver reports whether a message may go to the wrong member, because the receiver checks
+// its destination or cannot be harmed. Other messages rely on the transport's addressing.
 func canMisdeliver(payload []byte) bool {
 	switch node.MessageKind(payload) {
 	case "raft", "forward", "chunk", "newborn", "newborn-answer":

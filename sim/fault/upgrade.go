@@ -12,7 +12,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// pickOlderFormat draws what the older build reads. Most do not know users, and many are the last release.
+// pickOlderFormat draws the older build's newest format. It often predates users, or is the last
+// release's.
 func pickOlderFormat(in *Injector) {
 	in.checks.Older = format.Newest - 1
 	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{5, 3, 1}) {
@@ -23,7 +24,7 @@ func pickOlderFormat(in *Injector) {
 	}
 }
 
-// PickMixed has some clusters begin with members of two builds, of which the older one reads fewer format versions.
+// PickMixed starts some clusters with two builds, of which the older reads fewer format versions.
 func PickMixed(in *Injector, force bool) {
 	rng := prng.New(in.Setup.Seed, "mixed")
 	if mixed := rng.Permille(250) && in.Setup.OlderBuilds; !mixed && !force ||
@@ -40,8 +41,8 @@ func PickMixed(in *Injector, force bool) {
 	}
 }
 
-// injectBuildChange start a member with the other build: as a rule with the newer one, now and then with the
-// older one again.
+// injectBuildChange restarts a member with the other build: usually an upgrade, sometimes a
+// rollback.
 func injectBuildChange(in *Injector, f *injection) bool {
 	s, rollback := f.anyMember("who"), f.boolean("back", 300)
 	if older := s.Reads != 0; !isHealthy(s) || older == rollback {
@@ -52,7 +53,7 @@ func injectBuildChange(in *Injector, f *injection) bool {
 	return true
 }
 
-// ChangeBuild ends a member, and gives its seat the newer build, or with back the older one.
+// ChangeBuild kills a member, and gives its seat the newer build, or with rollback the older one.
 func (in *Injector) ChangeBuild(s *cluster.Seat, rollback bool) {
 	if rollback {
 		downgrade(in, s)
@@ -62,7 +63,7 @@ func (in *Injector) ChangeBuild(s *cluster.Seat, rollback bool) {
 	s.Crash(false)
 }
 
-// upgradeAll ends the trouble with builds: in most runs all members are of the newer one then.
+// upgradeAll upgrades the remaining older members, in most runs.
 func upgradeAll(in *Injector) {
 	if in.World.Stream("upgrade all").Permille(300) {
 		return
@@ -75,31 +76,31 @@ func upgradeAll(in *Injector) {
 	}
 }
 
-// downgrade gives the seat the older build, for its next start.
+// downgrade selects the older build for a seat's next start.
 func downgrade(in *Injector, s *cluster.Seat) {
 	in.Counts.SteppedBack++
 	s.Reads, *downgraded(s) = in.checks.Older, true
 	in.Story.Highlight("%s is rolled back to the older build", s.Name)
 }
 
-// upgrade gives it the newer one.
+// upgrade selects the newer build for a seat's next start.
 func upgrade(s *cluster.Seat) {
 	s.Cluster.Counts.Upgraded++
 	s.Reads, *downgraded(s) = 0, false
 	s.Cluster.Story.Highlight("%s is upgraded", s.Name)
 }
 
-// downgradedFlag says that a seat's build is an older one than it had before. Such a member may find that
-// its cluster has gone on meanwhile.
+// downgradedFlag records that a seat was rolled back. Its cluster may have upgraded the format
+// meanwhile.
 type downgradedFlag bool
 
 func downgraded(s *cluster.Seat) *downgradedFlag { return cluster.Local[downgradedFlag](s) }
 
-// handshakes has the peers that have told a process which formats they read.
+// handshakes lists the peers that have sent a process their supported formats.
 type handshakes []port.MemberID
 
-// trackMissedOlderBuilds notes the members of the older build that a new cluster's founders or leader
-// have not heard from. The format is raised without them, as if they had stepped back.
+// trackMissedOlderBuilds marks older members that a new cluster's initial members or leader have
+// not heard from. The format is upgraded without them, as if they were rolled back.
 func trackMissedOlderBuilds(in *Injector) {
 	in.On.Greeted.Add(func(p *cluster.Process, from port.MemberID) {
 		peers := cluster.Local[handshakes](p)
@@ -115,7 +116,7 @@ func trackMissedOlderBuilds(in *Injector) {
 			}
 		}
 	})
-	// Founders cannot withdraw their pledges for an older build that responds too late.
+	// Initial members cannot withdraw their pledges for an older build that responds too late.
 	in.On.Reconfigured.Add(func(p *cluster.Process, _ cluster.Change) {
 		if in.checks.Serving() || p.Member == nil || p.Member.Status().HistoryID == 0 {
 			return
@@ -133,8 +134,8 @@ var olderBuildExcuse = cluster.Excuse{
 	Applies: func(s *cluster.Seat, err error, _ bool) bool { return upgradeIfOutdated(s, err) },
 }
 
-// upgradeIfOutdated says whether a member may end like this: its cluster has gone on, and it was started with an older build than before, or was removed and has not heard of that yet. Its
-// operator starts the newer one.
+// upgradeIfOutdated reports whether a member may exit with ErrOutdated: it was rolled back, or
+// removed without knowing it. If so, the operator upgrades it.
 func upgradeIfOutdated(s *cluster.Seat, err error) bool {
 	if !errors.Is(err, node.ErrOutdated) || !bool(*downgraded(s)) && !s.Removed {
 		return false

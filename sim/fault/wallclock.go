@@ -10,8 +10,8 @@ import (
 // Wall clocks are wrong from the start, and jump in both directions. Most stay wrong when the
 // faults end: only timestamps, and retention and restores by time, may depend on them.
 
-// clockErrors are the magnitudes by which a wall clock is off: right, as after a missed leap
-// second, without NTP, in the wrong time zone, and after a dead battery.
+// clockErrors are the magnitudes of a wall clock's error: none, a missed leap second, no NTP, the
+// wrong time zone, and a dead battery.
 var clockErrors = []time.Duration{
 	0, 2 * time.Second, 2 * time.Minute, 12 * time.Hour, 10 * 365 * 24 * time.Hour,
 }

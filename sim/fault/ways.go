@@ -16,23 +16,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Ways is what a run knows of its members' addresses.
+// Ways simulates the members' peer URLs, and the routes to them.
 type Ways struct {
 	injector *Injector
 	Net      *world.Ways
 	Chance   *prng.Source
 	operator client.Connection
-	// Whose has the member that is to be at each address that was announced; nil: none yet. Looked
-	// up, never ranged.
+	// Whose maps each announced URL to its member, or to nil if it has none yet. It is never
+	// iterated.
 	Whose        map[string]*cluster.Seat
-	newAddresses int // how many new addresses there were
+	newAddresses int // counts the calls of Address
 
 }
 
-// WrongAddress begins each address at which nobody ever listens.
+// WrongAddress is the prefix of URLs at which no member ever listens.
 const WrongAddress = "http://wrong"
 
-// enableAddressing has the members reach each other by addresses, where the set-up says so.
+// enableAddressing makes members dial each other by peer URL, if the setup enables that.
 func enableAddressing(in *Injector) {
 	if !in.Setup.Ways {
 		return
@@ -54,7 +54,7 @@ func enableAddressing(in *Injector) {
 	}
 }
 
-// Place has the addresses of a new seat lead there.
+// Place routes a seat's peer URLs to its host.
 func (w *Ways) Place(s *cluster.Seat) {
 	for _, url := range s.Peer.PeerURLs {
 		w.Whose[url] = s
@@ -63,8 +63,7 @@ func (w *Ways) Place(s *cluster.Seat) {
 	s.Host.Advertise(s.Peer.PeerURLs)
 }
 
-// handleMembers has new addresses lead to their members, at once or some time after they were
-// announced.
+// handleMembers routes newly announced peer URLs to their members, at once or after a delay.
 func (w *Ways) handleMembers(members []statemachine.MemberInfo) {
 	for _, m := range members {
 		for _, url := range m.PeerURLs {
@@ -88,17 +87,17 @@ func (w *Ways) routeLater(url string, s *cluster.Seat) {
 		wait = 0
 	}
 	route := func() {
-		if w.Whose[url] == s { // else somebody has replaced it there since
+		if w.Whose[url] == s { // otherwise another member has taken the URL
 			w.Net.Lead(url, s.Host)
 		}
 	}
 	w.injector.After(wait, route)
 }
 
-// Mislead has an address lead nowhere, or to anybody.
+// Mislead makes a URL unresolvable, or routes it to a closed port or a random member.
 func (w *Ways) Mislead(url string) {
 	switch s := w.injector.Seats[w.Chance.Intn(len(w.injector.Seats))]; w.Chance.Intn(3) {
-	case 0: // nobody knows the name
+	case 0: // the name does not resolve
 	case 1:
 		w.Net.Lead(url, nil)
 	case 2:
@@ -106,7 +105,7 @@ func (w *Ways) Mislead(url string) {
 	}
 }
 
-// Shut are the kinds of ways that let nobody through, and leave alone what stands.
+// Shut lists the route states that block new connections, and keep established ones.
 var Shut = []world.Way{world.Unknown, world.Refused, world.Filtered}
 
 func newDialFaults(in *Injector) actions {
@@ -116,8 +115,8 @@ func newDialFaults(in *Injector) actions {
 	return stateless(injectDialFault)(in)
 }
 
-// injectDialFault has ways turn for a while: between two members, or between one and all others. Now and
-// then an operator announces new addresses, or strangers dial who say nothing.
+// injectDialFault makes dials fail for a while, between one member and one or all others. Sometimes
+// it changes a member's peer URLs instead, or floods it with idle connections.
 func injectDialFault(in *Injector, f *injection) bool {
 	w, s := in.Ways, f.anyMember("who")
 	switch f.weighted("kind", 6, 3, 1) {
@@ -145,14 +144,14 @@ func injectDialFault(in *Injector, f *injection) bool {
 	return true
 }
 
-// Crowd has strangers dial a member who say nothing.
+// Crowd floods a member's peer port with idle connections.
 func (w *Ways) Crowd(s *cluster.Seat, conns int, interval time.Duration) {
 	w.injector.Story.Highlight("%d idle connections flood %s's peer port, one every %v",
 		conns, s.Name, interval)
 	s.Host.Crowd(conns, interval)
 }
 
-// changePeerURLs announces new addresses of a member: one more, or one in place of the others.
+// changePeerURLs gives a member a new peer URL, in addition to its others or instead of them.
 func (w *Ways) changePeerURLs(s *cluster.Seat, keepOld bool) {
 	urls := []string{w.Address(s)}
 	if keepOld {
@@ -161,13 +160,13 @@ func (w *Ways) changePeerURLs(s *cluster.Seat, keepOld bool) {
 	w.Announce(s, urls, func(bool) {})
 }
 
-// Address makes up one that no member has had.
+// Address returns an unused peer URL.
 func (w *Ways) Address(s *cluster.Seat) string {
 	w.newAddresses++
 	return fmt.Sprintf("http://%s-%d.simulated:2380", s.Name, w.newAddresses)
 }
 
-// Announce asks once for new addresses of a member.
+// Announce sends one MemberUpdate request for a member's peer URLs.
 func (w *Ways) Announce(s *cluster.Seat, urls []string, done func(ok bool)) {
 	w.operator.Move()
 	w.injector.Story.Say("%s is asked to announce that %s is at %v", w.operator.At.Name, s.Name, urls)
@@ -182,7 +181,7 @@ func (w *Ways) Announce(s *cluster.Seat, urls []string, done func(ok bool)) {
 	})
 }
 
-// OpenAll opens all ways.
+// OpenAll unblocks all routes.
 func (w *Ways) OpenAll() {
 	for _, a := range w.injector.Seats {
 		for _, b := range w.injector.Seats {
@@ -191,7 +190,7 @@ func (w *Ways) OpenAll() {
 	}
 }
 
-// Turn opens or shuts the way from one member to another.
+// Turn sets the state of the route from one member to another.
 func (w *Ways) Turn(from, to *cluster.Seat, way world.Way) {
 	w.injector.Story.Say("the way from %s to %s is %v", from.Name, to.Name, way)
 	w.Net.Turn(from.Host, to.Host, way)

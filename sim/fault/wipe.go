@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/internal/damage"
 )
 
-// newWipes has a member lose its disks in the first seconds of some runs, too.
+// newWipes also schedules a wipe in the first seconds of some runs.
 func newWipes(in *Injector) actions {
 	return actions{inject: func(f *injection) bool { return injectWipe(in, f) }, begin: func(f *activeKind) {
 		if in.clients.Plan == nil && f.kindRNG.Permille(600) {
@@ -20,10 +20,9 @@ func newWipes(in *Injector) actions {
 	}}
 }
 
-// injectWipe empty the disks of a minority. Such a member must not come back as if
-// it were new. Often another member lags at that time and the leader goes down for a while, so that
-// the members that are there lack what was acknowledged. Some wipes come very early, when no
-// request of the member is in the log by which the others could know it.
+// injectWipe empties a member's disks. It must not rejoin as if it were new. Often another member
+// lags and the leader goes down, so that the running members lack acknowledged writes. Some wipes
+// come before the log has a request by which the others could recognize the member.
 func injectWipe(in *Injector, f *injection) bool {
 	powerLoss, wipeOnly, preferUnknown := f.boolean("power", 700), f.boolean("alone", 400), f.boolean("stranger", 500)
 	lag, leaderDowntime := f.timeBetween("lag", 200*time.Millisecond, 4*time.Second), f.timeBetween("away", time.Second, 15*time.Second)
@@ -48,7 +47,8 @@ func injectWipe(in *Injector, f *injection) bool {
 	return true
 }
 
-// firstWithoutRequests returns the first of some members, from n on, of whom no request is in the log, n if there is none.
+// firstWithoutRequests returns the index of the first seat, cyclically from n, that has no request
+// in the log. It returns n if there is none.
 func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
 	for i := range seats {
 		if at := (n + i) % len(seats); in.checks.Newest[uint64(seats[at].Peer.ID)] == 0 {

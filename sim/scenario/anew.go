@@ -24,11 +24,11 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// At the end of a run, tools begin new clusters with one member's data: with a backup of it, and
-// with its disks, on which a byte of a file of values may have gone bad. They have as little memory
-// as the members.
+// At the end of a run, the offline tools create new clusters from one member's data: from a backup,
+// and from its disks, where a byte of a value file may be corrupt. The tools get the members'
+// memory limits.
 
-// offlineRestore is the data that the tools begin with.
+// offlineRestore is the input of the offline tools.
 type offlineRestore struct {
 	config   node.Config
 	disks    node.Ports
@@ -36,7 +36,7 @@ type offlineRestore struct {
 	bump     int64
 }
 
-// BeginsAnew begins the new clusters, and looks at what they have.
+// BeginsAnew restores and recovers new clusters offline, and checks their data.
 func BeginsAnew(r *Run) {
 	rng := r.World.Stream("anew")
 	if !r.begin(r.Setup.Node.Limits.ValuesFrom > 0) {
@@ -71,7 +71,7 @@ func BeginsAnew(r *Run) {
 	}
 }
 
-// checkRestore restores a backup, and a damaged copy of it, which must be refused.
+// checkRestore restores a backup, and checks that a damaged copy fails verification.
 func (a *offlineRestore) checkRestore(rng *prng.Source) error {
 	file, err := backupOf(a.original)
 	if errors.Is(err, errNoBackup) {
@@ -102,7 +102,7 @@ func (a *offlineRestore) checkRestore(rng *prng.Source) error {
 	return nil
 }
 
-// checkRecover does without what a bad byte has cost.
+// checkRecover recovers from the disks, dropping the values that a corrupt byte has destroyed.
 func (a *offlineRestore) checkRecover(rng *prng.Source) error {
 	from, badFile, maxLost := a.disks, "", 0
 	files, err := values.Open(from.SnapshotDisk, wal.Identity{}, values.Options{})
@@ -156,7 +156,7 @@ func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 		return fmt.Errorf("it has %v, and should have %v", got, want)
 	}
 	if a.bump == 0 && !dropped.Any() {
-		wantHash, _, _ := a.original.HashKV(0) // that of the head never fails
+		wantHash, _, _ := a.original.HashKV(0) // cannot fail at the current revision
 		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
 			return errors.New("it has another history")
 		}
@@ -175,7 +175,8 @@ func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
 	return all.Response().GetKvs(), nil
 }
 
-// checkSnapshotLayout refuses a snapshot that has large values whole, where they should be in files.
+// checkSnapshotLayout checks that the snapshot loads and, with wantValueFiles, has no large values
+// inline.
 func (a *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
 	files, err := values.Open(d, wal.Identity{}, values.Options{})
 	if err != nil {

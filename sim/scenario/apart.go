@@ -12,15 +12,16 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// These are the invariants of two histories that meet. A foreign entry would fail the ledger too,
-// but only once it is applied, which takes luck with terms and indexes. Any response is too much.
+// These invariants hold while two cluster histories are connected. A foreign entry would fail the
+// ledger too, but only if it is applied, which needs matching terms and indexes. So any response is
+// a violation.
 
 const (
 	invariantIsolation       = "members of different histories ignore each other"
 	invariantForeignReported = "a member reports the peers of another history"
 )
 
-// addIsolationChecks checks each side's messages and leaders, while the two meet.
+// addIsolationChecks checks each side's messages and leaders, while the two are connected.
 func (p *splitBrain) addIsolationChecks() {
 	p.connected = true
 	p.checkIgnores(p.Cluster, p.rival.Seats)
@@ -51,8 +52,8 @@ func (p *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat)
 	})
 }
 
-// isResponse reports whether a message shows that its sender has accepted one of the receiver's. Of
-// a hash check, all but the request does: the hash, and the verdict that the receiver is corrupt.
+// isResponse reports whether a message shows that its sender has accepted one of the receiver's. In
+// a hash check, both the hash and the corruption verdict do.
 func isResponse(payload []byte) bool {
 	switch node.MessageKind(payload) {
 	case "chunk-ack", "lease-answer", "ready-answer":
@@ -70,8 +71,8 @@ const (
 	historyHashRequest = 0x80
 )
 
-// awaitReports waits until each member that hears the other history says so. damaged reports that
-// the first survivor cannot start.
+// awaitReports waits until each member that receives messages from the other history reports it.
+// damaged means that the first survivor cannot start.
 func (p *splitBrain) awaitReports(damaged bool) {
 	var silent *cluster.Seat
 	reported := func() bool {
@@ -86,8 +87,8 @@ func (p *splitBrain) awaitReports(damaged bool) {
 	}
 }
 
-// firstUnreported returns a member that owes a report, or nil. The second history's leader hears the
-// survivors campaign, and sends heartbeats to those that are initial members.
+// firstUnreported returns a member whose report is missing, or nil. The second history's leader
+// receives the survivors' campaigns, and sends heartbeats to those that are initial members.
 func (p *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
 	leader := p.rival.Leader()
 	if leader == nil {

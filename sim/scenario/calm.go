@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Calm lets clients go on for a while without any trouble, in some runs.
+// Calm runs a steady load without faults, in some runs. Responses must meet their deadlines.
 func Calm(r *Run) {
 	rng := r.World.Stream("calm")
 	if !r.begin(rng.Permille(500)) {
@@ -41,8 +41,8 @@ func Calm(r *Run) {
 	r.Clients.RestConnections()
 }
 
-// injectBriefStall has one member, or its disks, stand still for a moment of some calm times: too short for
-// an election. From then on it is well again, and owes what any other does.
+// injectBriefStall sometimes stalls one member or its disks, too briefly for an election.
+// Afterwards the member must meet the same deadlines as the others.
 func injectBriefStall(r *Run) {
 	rng := r.World.Stream("brief stalls")
 	if !rng.Permille(500) {
@@ -65,8 +65,8 @@ func injectBriefStall(r *Run) {
 	})
 }
 
-// AwaitExpiries lets the cluster idle until most leases have to be gone. That gives the final
-// check of leases a deadline for them, however short the earlier leaders' terms were.
+// AwaitExpiries lets the cluster idle until most leases must have expired. That gives the final
+// lease check a deadline for them, however short the earlier leaders' terms were.
 func AwaitExpiries(r *Run) {
 	if !r.begin(len(r.Clients.Leases) > 0) {
 		return
@@ -74,7 +74,7 @@ func AwaitExpiries(r *Run) {
 	r.Clients.EndRenewals()
 	idle := 22 * time.Second // a TTL of 12 s, clock drift, and the check's slack
 	if r.Setup.Load.Rate == 0 {
-		idle += 20 * time.Second // most longer ones too, where time is cheap
+		idle += 20 * time.Second // most longer TTLs too, where time is cheap
 	}
 	for end := r.World.Now() + idle; r.Failure == nil && r.World.Now() < end; {
 		if l := r.Leader(); l != nil {
@@ -84,19 +84,19 @@ func AwaitExpiries(r *Run) {
 	}
 }
 
-// releaseTimeout is how soon after the last request a member must have forgotten all that is over. A
-// snapshot may be on its way until then, and a comparison of the members.
+// releaseTimeout is how soon after the last request a member must release its per-request state. A
+// snapshot transfer or a hash check may last until then.
 const releaseTimeout = 30 * time.Second
 
-// Remains holds members, when all is calm, to remembering no more than ones that began just now: however
-// much they were asked, and for however long. With a member's next question about a lease its leader
-// learns which answers have come. So the members go on asking, and one answer for each of them is left.
+// Remains checks for leaks: an idle member must retain no more than a new one, regardless of its
+// past load. A member's next lease request acknowledges the leader's earlier responses. So the
+// members keep sending such requests, and one response for each remains.
 func Remains(r *Run) {
 	if !r.begin(true) {
 		return
 	}
-	inFlight := make(map[*cluster.Process]bool) // looked up, never ranged
-	released := make(map[*cluster.Seat]bool)    // likewise
+	inFlight := make(map[*cluster.Process]bool) // never iterated
+	released := make(map[*cluster.Seat]bool)    // never iterated
 	for end := r.World.Now() + releaseTimeout; r.Failure == nil; r.sleep(100 * time.Millisecond) {
 		members, remaining := r.Present(), 0
 		for _, s := range members {

@@ -11,7 +11,7 @@ import (
 const invariantBackupReports = "backup failures are reported while they last"
 
 // EmptiesBucket unmounts the backup volume for a while: it is empty, and rejects uploads. The
-// leader must report each failure with its cause,  and recover by itself.
+// leader must report each failure with its cause, and recover by itself.
 func EmptiesBucket(r *Run) {
 	if !r.begin(hasBackups(r)) || !awaitStableLeader(r) || !awaitUpload(r) {
 		return
@@ -44,8 +44,8 @@ func backupFailures(r *Run) (causes []string) {
 	return causes
 }
 
-// awaitBackupFailure waits until the leader reports a cause, or no longer does. It gives up at a change
-// of leader, as the next one knows nothing of earlier failures.
+// awaitBackupFailure waits until the leader reports a cause, or no longer does. It gives up at a
+// leader change, as the next leader knows nothing of earlier failures.
 func awaitBackupFailure(r *Run, cause string, want bool) {
 	leaders := r.Counts.Leaders
 	deadline := r.World.Now() + uploadTimeout + time.Minute // the probe's interval

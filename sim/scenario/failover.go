@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Failover holds the cluster to this promise: where a leader's process ends in a calm time, and the others notice that, the next write is acknowledged long before an
-// election timeout is over.
+// Failover kills the leader of a healthy cluster whose members detect that. The next write must be
+// acknowledged well within an election timeout.
 func Failover(r *Run) {
 	rng := r.World.Stream("failover")
 	timeout := failoverTimeout(r)
@@ -22,7 +22,7 @@ func Failover(r *Run) {
 		return
 	}
 	defer useFastNetwork(r)()
-	if r.Faults.Ways != nil { // until no connection is new
+	if r.Faults.Ways != nil { // until all connections are old enough
 		r.sleep(minConnectionAge)
 	}
 	if !awaitStableLeader(r) {
@@ -36,11 +36,11 @@ func Failover(r *Run) {
 		return
 	}
 	acknowledged := false
-	write := func() { // what needs no space: the quota may be used up
+	write := func() { // a delete, as the quota may be exhausted
 		c.Send(&pb.DeleteRangeRequest{Key: []byte("a/failover")}, "a")
 	}
 	c.Done = func(ok bool) {
-		if acknowledged = ok; !ok { // as where the client asks for a leader
+		if acknowledged = ok; !ok { // for example if the client requires a leader
 			r.World.After(fastHopDelay, world.Client, write)
 		}
 	}
@@ -57,10 +57,10 @@ func Failover(r *Run) {
 	Recover(r, "after a leader was killed in a calm time")
 }
 
-// fastHopDelay is the longest time that a message takes then.
+// fastHopDelay is the maximum message delay under useFastNetwork.
 const fastHopDelay = 2 * time.Millisecond
 
-// useFastNetwork makes the disks steady, and lets no message be lost or take longer than fastHopDelay.
+// useFastNetwork makes the disks steady and the network lossless, with delays up to fastHopDelay.
 func useFastNetwork(r *Run) (undo func()) {
 	undo = liveness.Steady(r.Cluster)
 	r.Effects.SetBaseline(world.Weather{DelayLeast: fastHopDelay / 10, DelayMost: fastHopDelay,
@@ -69,8 +69,9 @@ func useFastNetwork(r *Run) (undo func()) {
 	return undo
 }
 
-// failoverTimeout is how long a failover may take. The first that stands for election waits for half a tick. What follows is some twenty messages one after the other,
-// each of which may wait for a turn to end, and some writes to the log: a vote on two members, and two entries.
+// failoverTimeout returns how long a failover may take. The first candidate waits half a tick.
+// About twenty sequential messages follow, each of which may wait for a turn to end, and four WAL
+// writes: two votes and two entries.
 func failoverTimeout(r *Run) time.Duration {
 	return r.Setup.Node.TickInterval + 40*fastHopDelay + 8*r.Setup.DiskMost
 }

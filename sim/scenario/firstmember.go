@@ -63,8 +63,8 @@ func FirstMember(r *Run) {
 	Recover(r, "after the first member was wiped")
 }
 
-// checkWaitsForPeers fails the run if a lone member bootstraps before its peers could dial it twice,
-// or although one has.
+// checkWaitsForPeers fails the run if a lone member bootstraps before its peers could dial it
+// twice, or although one has.
 func checkWaitsForPeers(c *cluster.Cluster) {
 	var deadline time.Duration
 	contacted := false

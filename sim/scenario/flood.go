@@ -18,24 +18,24 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Flooder is a client that asks for as much as a member lets it, all the time. It is not in the history of
-// requests. Meanwhile requests take time: a member that has applied some is busy for a while.
+// Flooder is a client that keeps a member's request queue full. It is not in the operation history.
+// During a flood, applying a request keeps a member busy for simulated time.
 type Flooder struct {
 	run            *Run
 	To             *cluster.Seat
 	value          []byte
 	workPerRequest time.Duration // see floodWork
-	// stopped: it asks for no more. ended: requests take no time any more.
+	// stopped ends new requests. workDisabled ends the simulated cost of applying them.
 	stopped, workDisabled bool
-	// pending are the requests without an answer, and refused those for which there was no room.
+	// pending counts the requests in flight, and refused those that have failed.
 	pending, refused int
-	// requestsPerEntry is how many requests an entry has, by its index; looked up, never ranged.
+	// requestsPerEntry is keyed by index, and never iterated.
 	requestsPerEntry map[uint64]int
 }
 
-// Flood holds the members to two promises, in a calm time and while a client floods one of them. Who asks
-// about alarms has the answer as soon as what was under way is done. Another client's put waits for a turn
-// of the flood beside that, and not for the flood. Neither is refused.
+// Flood checks fairness while a client floods one member of a healthy cluster. An alarm request
+// waits only for the work in flight. Another client's put also waits for one round of the flood,
+// but not for its backlog. Neither is refused.
 func Flood(r *Run) {
 	timeout := 40*fastHopDelay + 8*r.Setup.DiskMost + 4*floodWindow
 	if !r.begin(r.Setup.Floods && !r.Setup.Users && !r.Setup.Mix.Alarms && timeout <= floodDuration/5) {
@@ -50,10 +50,10 @@ func Flood(r *Run) {
 	r.Story.Highlight("a client floods %s with puts of %d bytes", to.Name, size)
 	r.Counts.Floods++
 	f := Pour(r, to, floodWork, size)
-	r.sleep(floodDuration / 4) // until there is as much as may be
+	r.sleep(floodDuration / 4) // until the queue is full
 	leaders := r.Counts.Leaders
 	for n := 0; r.Failure == nil && n < 20; n++ {
-		// Where there is no such alarm, to end it changes nothing. But it goes through the log.
+		// Clearing an inactive alarm changes nothing, but goes through the log.
 		for _, action := range []pb.AlarmRequest_AlarmAction{pb.AlarmRequest_GET, pb.AlarmRequest_DEACTIVATE} {
 			request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE}
 			f.checkServed("an operator's request about alarms", timeout, "operator", request)
@@ -74,7 +74,7 @@ func Flood(r *Run) {
 	Recover(r, "after a flood")
 }
 
-// refill has the client ask for as much as it is let, now and again.
+// refill periodically sends more requests than the member can queue.
 func (f *Flooder) refill() {
 	if f.stopped || f.To.Process == nil || f.run.Failure != nil {
 		return
@@ -98,7 +98,7 @@ func (f *Flooder) refill() {
 	f.run.World.After(20*time.Millisecond, world.Client, f.refill)
 }
 
-// capacity is how many of the flood's requests a member has room for, at most.
+// capacity returns how many of the flood's requests a member can queue at most.
 func (f *Flooder) capacity() int {
 	n := &f.run.Setup.Node
 	if n.MaxPendingBytes == 0 {
@@ -107,7 +107,7 @@ func (f *Flooder) capacity() int {
 	return min(n.MaxPendingRequests, n.MaxPendingBytes/len(f.value))
 }
 
-// checkServed makes a request at the member that is flooded, which has to be answered within a time.
+// checkServed sends a request to the flooded member, which must serve it within the timeout.
 func (f *Flooder) checkServed(description string, timeout time.Duration, address string, request proto.Message) {
 	r := f.run
 	sentAt, answered := r.World.Now(), false
@@ -127,7 +127,7 @@ func (f *Flooder) fail(description, outcome string) {
 	f.run.Failf("a flood waits for itself", "while a client flooded %s in a calm time, %s %s", f.To.Name, description, outcome)
 }
 
-// chargeWork has a member be busy for as long as an entry takes that it applies.
+// chargeWork keeps a member busy for the simulated cost of applying an entry.
 func (f *Flooder) chargeWork(p *cluster.Process, e node.LogEntry) {
 	if f.workDisabled {
 		return
@@ -147,17 +147,17 @@ func (f *Flooder) chargeWork(p *cluster.Process, e node.LogEntry) {
 }
 
 const (
-	// floodWork is what a small request takes a member, and a large one for each 2 KiB: long enough for
-	// the flood to take seconds.
+	// floodWork is the cost of a small request, and of each 2 KiB of a large one. It makes the
+	// flood take seconds.
 	floodWork = 4 * time.Millisecond
-	// floodWindow is how much of the work is under way at a time, by the flood's bounds.
+	// floodWindow is the work in flight, under the flood's limits.
 	floodWindow   = 8 * floodWork
 	floodDuration = 2 * time.Second
-	// floodExcess is how many requests more are made than a member has room for at all.
+	// floodExcess is the number of requests beyond a member's capacity.
 	floodExcess = 20
 )
 
-// Pour begins a flood of values of a size. Each of them takes members as long as work.
+// Pour starts a flood of puts with values of the given size. Each keeps a member busy for work.
 func Pour(r *Run, to *cluster.Seat, work time.Duration, size int) *Flooder {
 	f := &Flooder{run: r, To: to, workPerRequest: work, value: make([]byte, size)}
 	r.On.Committed.Add(f.chargeWork)
@@ -165,5 +165,5 @@ func Pour(r *Run, to *cluster.Seat, work time.Duration, size int) *Flooder {
 	return f
 }
 
-// End ends the flood.
+// End stops the flood.
 func (f *Flooder) End() { f.stopped, f.workDisabled = true, true }

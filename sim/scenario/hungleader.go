@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// HungLeader hangs the WAL of one leader after another. Each must hand over, at whatever phase of
-// Raft's quorum check the hang begins.
+// HungLeader hangs the WAL of one leader after another. Each must hand over, regardless of the
+// phase of Raft's quorum check.
 func HungLeader(r *Run) {
 	if !r.begin(len(r.Voters()) >= 3) {
 		return
@@ -50,10 +50,10 @@ func hangWAL(r *Run, p *cluster.Process) effect.Handle {
 	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
 }
 
-// Unproved has a leader fail to prove that it leads, for a renewal through each member, and lead
-// on. Its log stalls for a moment, and its word to a successor is lost. All is well after that, so
-// each renewal must be answered. In trouble, one that was forgotten would just time out like many
-// others.
+// Unproved makes a leader fail to confirm its leadership for a renewal through each member, and
+// stay leader. Its WAL stalls briefly, and its MsgTimeoutNow is dropped. The cluster is healthy
+// afterwards, so each renewal must get a response. Among random faults, a forgotten one would time
+// out unnoticed.
 func Unproved(r *Run) {
 	election, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*election) {
@@ -98,5 +98,5 @@ func Unproved(r *Run) {
 	Recover(r, "after a leader's log has stalled")
 }
 
-// noLease is an id that no lease has. Its renewal needs the same proof, and prolongs nothing.
+// noLease is an unused lease id. Its renewal needs the same confirmation, and extends nothing.
 const noLease = -0x6e6f6e65

@@ -17,31 +17,32 @@ import (
 )
 
 const (
-	// catchUpTimeout is how long after its return the follower must be level. Writers make small requests one after the other, so less is written
-	// in that time than the follower can be sent.
+	// catchUpTimeout is how soon after its return the follower must catch up. Writers send small
+	// requests sequentially, so they write less than the follower can receive.
 	catchUpTimeout = 30 * time.Second
-	// catchUpSlack is how old the leader's state may be that a level follower has.
+	// catchUpSlack is how far a caught-up follower may trail the leader.
 	catchUpSlack = time.Second
-	// catchUpWatchTime is how long the follower is watched after that: no second snapshot may follow.
+	// catchUpWatchTime is how long the follower is then watched for a second snapshot.
 	catchUpWatchTime = 3 * time.Second
 )
 
-// lagRound is one time that a follower is away.
+// lagRound is one absence of a follower.
 type lagRound struct {
 	run           *Run
 	rng           *prng.Source
 	follower      *cluster.Seat
 	leader        *cluster.Process
 	term          uint64
-	activeWriters int    // writers that are not done
-	stopped       bool   // writers are to end
+	activeWriters int
+	stopped       bool   // the writers must finish
 	returned      bool   // the follower is back
-	snapshots     int    // begun since the follower is back
-	target        uint64 // what the leader had applied at targetAt
+	snapshots     int    // transfers begun since its return
+	target        uint64 // the leader's applied index at targetAt
 	targetAt      time.Duration
 }
 
-// Lag holds the cluster to this promise: under steady load, a follower that was away is level soon after its return, with at most one snapshot.
+// Lag checks that, under steady load, a follower catches up soon after an absence, with at most one
+// snapshot.
 func Lag(r *Run) {
 	rng := r.World.Stream("lag course")
 	if !r.begin(r.Setup.Lag.Rounds > 0 && len(r.Voters()) >= 3) {
@@ -59,7 +60,7 @@ func Lag(r *Run) {
 	}
 }
 
-// play lets a follower be away while others write, and then waits until it is level.
+// play disconnects the follower while clients write, and then waits until it catches up.
 func (l *lagRound) play() {
 	r, f := l.run, l.follower
 	l.activeWriters = r.Setup.Lag.Writers
@@ -69,14 +70,14 @@ func (l *lagRound) play() {
 	defer r.Effects.SlowDisk(f.Host, r.Setup.Lag.Slowness).Release()
 	downtime, long, mode := l.rng.Duration(200*time.Millisecond, 3*time.Second), l.rng.Permille(600), l.rng.Intn(3)
 	if long {
-		// So long that the leader does not wait for it any more.
+		// Long enough that the leader stops waiting for it.
 		downtime += node.AwaitedTicks * r.Setup.Node.TickInterval * 11 / 10
 	}
 	r.Story.Highlight("follower %s misses %v of writes, and must catch up", f.Name, downtime)
 	reconnect := l.disconnect(mode)
 	r.sleep(downtime)
 	if r.Setup.Lag.Rotten {
-		// The leader finds out as it reads old entries back for the follower, which must be level all the same.
+		// The leader finds the damage when it reads old entries. The follower must still catch up.
 		r.Story.Say("old entries rot on %s, who leads", l.leader.Seat.Name)
 		rotRNG := r.World.Stream("lag rot")
 		fault.RotEntries(l.leader.Seat, rotRNG, 30+rotRNG.Intn(970))
@@ -94,13 +95,14 @@ func (l *lagRound) play() {
 		r.Counts.Lags++
 		r.Counts.LagSnapshots += uint64(min(l.snapshots, 1))
 	}
-	if l.snapshots > 1 && !r.Setup.Lag.Rotten && l.sameLeader() { // behind a snapshot there may be more that can't be read
+	// entries after a snapshot may be corrupt too
+	if l.snapshots > 1 && !r.Setup.Lag.Rotten && l.sameLeader() {
 		r.Failf("catching up", "%s was away for %v and was then sent %d snapshots: one has to be enough",
 			f.Name, downtime, l.snapshots)
 	}
 }
 
-// disconnect takes the follower away: held still, cut off, or down. The function returned brings it back.
+// disconnect pauses, isolates or crashes the follower, and returns a function that undoes that.
 func (l *lagRound) disconnect(mode int) (reconnect func()) {
 	f := l.follower
 	switch mode {
@@ -114,7 +116,8 @@ func (l *lagRound) disconnect(mode int) (reconnect func()) {
 	}
 }
 
-// startWriter has a client of its own write to the leader until the lag is over. Now and then it compacts, so that the state stays small.
+// startWriter makes a client write to the leader until the round ends. It compacts regularly, to
+// keep the state small.
 func (l *lagRound) startWriter(c *client.Client) {
 	c.At = l.leader.Seat
 	key := fmt.Appendf(nil, "f/%d", c.ID)
@@ -141,7 +144,7 @@ func (l *lagRound) startWriter(c *client.Client) {
 	c.Done(true)
 }
 
-// caughtUp says whether the follower has what the leader had a moment ago.
+// caughtUp reports whether the follower has reached the leader's recent applied index.
 func (l *lagRound) caughtUp() bool {
 	r := l.run
 	if r.Leader() == nil || l.follower.Process == nil {
@@ -153,12 +156,13 @@ func (l *lagRound) caughtUp() bool {
 	return l.follower.Process.Member.Status().Applied >= l.target
 }
 
-// sameLeader says whether one leader has led all the time. Another one begins to bring the follower level from the start, so nothing is promised then.
+// sameLeader reports whether the leader is unchanged. A new one restarts the catch-up, so no bound
+// holds.
 func (l *lagRound) sameLeader() bool {
 	return l.leader.Seat.Process == l.leader && l.leader.Role == node.Leader && l.leader.Term == l.term
 }
 
-// countSnapshot counts what a follower is sent when it is back.
+// countSnapshot counts the snapshots sent to the follower after its return.
 func (l *lagRound) countSnapshot(follower port.MemberID, snapshot bool) {
 	if l.returned && snapshot && follower == l.follower.Peer.ID {
 		l.snapshots++

@@ -13,7 +13,7 @@ import (
 )
 
 // A survivor with damaged disks starts with --repair-from-peers, and only the second history has a
-// quorum. What is left on those disks may be the last copy, so they must stay in place.
+// quorum. The survivor's data may be the last copy, so it must stay in place.
 
 const invariantLastCopy = "no repair replaces the data of another history"
 
@@ -54,8 +54,8 @@ func (p *splitBrain) checkDataKept(s *cluster.Seat) {
 	}
 }
 
-// damagedSurvivorExcuse also does what the server does: after a refusal for damage it starts again, to
-// ask for a repair.
+// damagedSurvivorExcuse also acts like the server: after a refusal for damage, it restarts the
+// member to request a repair.
 var damagedSurvivorExcuse = cluster.Excuse{
 	Why: verdict.OtherHistory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {

@@ -19,10 +19,11 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// At the end of some runs all members but one are lost for good, while clients write. Its operator has the one that is left go on alone, as --force-new-cluster does, or makes a new
-// cluster of what it has, as detcdutl does. The one that is left is one that has all that was committed: else nobody could promise anything. It need not know that it is committed.
+// Some runs end with quorum loss: all members but one are lost while clients write. The operator
+// recovers from the survivor, with --force-new-cluster or detcdutl. The survivor has all committed
+// entries, or nothing could be guaranteed. It need not know that they are committed.
 
-// loseAllButOne has the cluster go on from one member, in some runs.
+// loseAllButOne plays that disaster.
 func loseAllButOne(r *Run) {
 	rng := r.World.Stream("last ones")
 	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.awaitConvergence() {
@@ -54,9 +55,9 @@ func loseAllButOne(r *Run) {
 	}
 }
 
-// recoverFromSurvivor starts one of the stopped members as the only one, by --force-new-cluster or by
-// `detcdutl recover`. It looks at first before the others, unless that is nil. history is the
-// cluster's id of it so far. It returns that member, or nil if the run has failed.
+// recoverFromSurvivor starts a stopped member as the only one, by --force-new-cluster or `detcdutl
+// recover`. It tries preferred first, unless that is nil. history is the old cluster history's id.
+// It returns the member, or nil if the run has failed.
 func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, history uint64) *cluster.Seat {
 	survivor := pickSurvivor(r, rng, preferred)
 	force := rng.Permille(500)
@@ -78,7 +79,7 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, hist
 		}
 	}
 	survivor.Removed, survivor.Learner, survivor.Flags.ForceNewCluster = false, false, force
-	r.Checks.Changes = replicas.Changes{} // the operator gives the others up
+	r.Checks.Changes = replicas.Changes{} // the operator abandons the other members
 	r.Counts.LastOnes++
 	r.On.Started.Add(func(*cluster.Process) { recordTerm(r, survivor) })
 	survivor.Start(true)
@@ -90,7 +91,8 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, hist
 
 const invariantFlagConsumed = "a flag that has done its work does nothing more"
 
-// checkForceFlagConsumed adds a member, and starts the first one again with --force-new-cluster still given.
+// checkForceFlagConsumed adds a member, and restarts the survivor with --force-new-cluster still
+// set.
 func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
 	addLearner(r)
 	survivor.Restart(false)
@@ -100,7 +102,7 @@ func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
 	}
 }
 
-// writerGroup are clients that write until it is over.
+// writerGroup is a set of clients that write until stopped.
 type writerGroup struct {
 	run     *Run
 	rng     *prng.Source
@@ -108,7 +110,7 @@ type writerGroup struct {
 	stopped bool
 }
 
-// startWriters adds some, and lets them write for a moment.
+// startWriters starts a few writers, and lets them run briefly.
 func startWriters(r *Run, rng *prng.Source) *writerGroup {
 	r.Clients.Quiet = false
 	w := &writerGroup{run: r, rng: rng}
@@ -119,7 +121,7 @@ func startWriters(r *Run, rng *prng.Source) *writerGroup {
 	return w
 }
 
-// add has one more client write: to this member first, and to another one where it is refused.
+// add starts a writer at the given member. It moves to another after a failure.
 func (w *writerGroup) add(at *cluster.Seat) {
 	c := w.run.Clients.Add()
 	c.At = at
@@ -141,8 +143,9 @@ func (w *writerGroup) add(at *cluster.Seat) {
 	c.Done(true)
 }
 
-// divergeLeader has a leader write much that is never committed, as it is cut off, and the others write little that is, in some runs. So the longest log, which
-// that leader has, is not the latest. It returns that leader, or nil.
+// divergeLeader isolates the leader in some runs, and gives it many entries that are never
+// committed, while the others commit a few. The longest log is then not the most up-to-date. It
+// returns that leader, or nil.
 func (w *writerGroup) divergeLeader() *cluster.Seat {
 	r, l := w.run, w.run.Leader()
 	if !w.rng.Permille(400) || l == nil || len(r.Voters()) < 3 {
@@ -159,7 +162,7 @@ func (w *writerGroup) divergeLeader() *cluster.Seat {
 	return l
 }
 
-// pickSurvivor picks a member that has all that was committed. It looks at first before the others, if there is one.
+// pickSurvivor returns a member that has all committed entries, or nil. It tries preferred first.
 func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat) *cluster.Seat {
 	committed := wal.LogEnd{Index: r.Checks.Next - 1, Term: r.Checks.Last}
 	// Two followers can commit an entry that their leader has neither written nor applied.
@@ -183,14 +186,15 @@ func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat) *cluster.Se
 	return nil
 }
 
-// recordTerm notes the term that was written to the member's log: nobody else tells of it.
+// recordTerm records the term in a member's WAL, which no hook reports.
 func recordTerm(r *Run, s *cluster.Seat) {
 	if summary, err := wal.Verify(s.Host.Disk("wal").Durable()); err == nil {
 		r.Checks.Headers.Reached(summary.Term, false)
 	}
 }
 
-// recoverOffline makes a new cluster of the latest data, as `detcdutl recover` does, and returns whose it is.
+// recoverOffline creates a cluster from the latest data, as `detcdutl recover` does, and returns
+// its member.
 func recoverOffline(r *Run, first *cluster.Seat, rng *prng.Source) *cluster.Seat {
 	id := rng.Uint64() | 1
 	survivor := runOnLatest(r, first, func(s *cluster.Seat, others []string) error {
@@ -199,7 +203,7 @@ func recoverOffline(r *Run, first *cluster.Seat, rng *prng.Source) *cluster.Seat
 			return err
 		}
 		if identity, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir); identity.Cluster == id {
-			others = nil // it was done before the power was lost
+			others = nil // it had finished before the power loss
 		}
 		opts := boot.Recovery{Refounding: offline.Refounding{Cluster: id}, Others: others,
 			WALDir: s.Flags.WALDir, Logger: s.Logger(), Means: offline.Means{Observer: s.Observer()}}

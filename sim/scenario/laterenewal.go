@@ -17,9 +17,9 @@ import (
 
 var markLateRenewal = mark.New("a lease's deadline passes while its renewal waits for a quorum")
 
-// LateRenewal renews a lease at the leader just before its deadline, while the leader's messages are
-// lost until just after it. The lease must survive. The history alone can't show this, because it
-// does not record when a renewal reached the leader.
+// LateRenewal renews a lease at the leader just before its deadline, while the leader's messages
+// are lost until just after it. The lease must survive. The operation history cannot show this, as
+// it does not record when a renewal reached the leader.
 func LateRenewal(r *Run) {
 	if !r.begin(len(r.Voters()) >= 2) {
 		return
@@ -55,8 +55,8 @@ func LateRenewal(r *Run) {
 	Recover(r, "after a late renewal")
 }
 
-// leaseAboutToExpire grants a lease, and waits until two ticks before its deadline at the leader. It
-// returns nil if the grant fails or its response is too late.
+// leaseAboutToExpire grants a lease, and waits until two ticks before its deadline at the leader.
+// It returns nil if the grant fails or its response is too late.
 func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
 	s := r.Clients.AddSession("late renewer", client.SessionIDs+len(r.Clients.Sessions))
 	s.Client.At = leader

@@ -20,11 +20,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Where a cluster has one member only, nobody can send it a value that is damaged on its disk. Then that
-// one value is lost, and nothing else: who reads the key is told so, all others are served, writes go
-// on, and a put of the key ends it.
+// A sole member has no peer from which to repair a damaged value. Only that value is lost: requests
+// that need it fail and name the key, all others succeed, and a put of the key replaces it.
 
-// LosesValue damages one value of a member that is alone, and holds it to that.
+// LosesValue corrupts one value of a sole member, and checks that outcome.
 func LosesValue(r *Run) {
 	rng := r.World.Stream("lost value")
 	if !r.begin(len(r.Present()) == 1 && hasValueFiles(r.Present()[0])) {
@@ -101,7 +100,8 @@ func clearAlarms(r *Run, s *cluster.Seat) {
 	}
 }
 
-// corruptValue damages the newest value of some key, which it returns; nil: no such value is in the files.
+// corruptValue corrupts the current value of a random key, and returns it. It returns nil if the
+// value files have no suitable one.
 func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
@@ -125,7 +125,7 @@ func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
 	return nil
 }
 
-// requestWithRetry makes a request until it is answered, or refused for a value.
+// requestWithRetry retries a request until it succeeds, or fails with a ValueError.
 func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) error {
 	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
 		o := r.request(c, m, group)

@@ -19,8 +19,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// DiesWithinChange has the leader of a calm cluster die for good while the number of voters goes from
-// an odd one to the next even one, or back. The others are a majority of both, and must serve.
+// DiesWithinChange crashes the leader, and keeps it down, while the number of voters changes from
+// odd to the next even number, or back. The others are a quorum of both configurations, and must
+// serve.
 func DiesWithinChange(r *Run) {
 	rng := r.World.Stream("dies within a change")
 	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
@@ -64,7 +65,7 @@ func restartAbsent(r *Run) {
 	Recover(r, "after all members are back")
 }
 
-// findLearner returns one, or nil.
+// findLearner returns a learner, or nil.
 func findLearner(r *Run) *cluster.Seat {
 	for _, s := range r.Seats {
 		if s.Learner && !s.Removed {
@@ -106,7 +107,7 @@ func changeUntil(
 	}
 }
 
-// requestChange asks the leader for a change of the members, if there is one.
+// requestChange submits a membership change to the leader, if there is one.
 func requestChange(r *Run, change statemachine.MemberChange) {
 	if l := r.Leader(); l != nil {
 		change.By = statemachine.Itself
@@ -133,8 +134,8 @@ func stopMinority(r *Run, rng *prng.Source) {
 	Recover(r, "without a minority")
 }
 
-// UnsafeChanges asks a cluster with a bare quorum for membership changes that would cost it that
-// quorum. It must refuse them.
+// UnsafeChanges requests membership changes that would cost a cluster its bare quorum. It must
+// refuse them.
 func UnsafeChanges(r *Run) {
 	if n := len(r.Voters()); !r.begin(n >= 3 && n%2 == 1 &&
 		r.Setup.Limits.StrictReconfig && findLearner(r) == nil) {
@@ -204,7 +205,7 @@ func Replaced(r *Run) {
 		return
 	}
 	added := r.Seats[seats]
-	added.Absent = true // it must not start on a machine of its own
+	added.Absent = true // it must not start on its own host
 	addedBy := r.Checks.Next - 1
 	lags := func(s *cluster.Seat) bool {
 		return s.Process == nil || r.Checks.Reached(s.Process) < addedBy

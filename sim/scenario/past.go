@@ -14,10 +14,10 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// pastSamples is how many points in time are looked at on each member.
+// pastSamples is the number of points of each kind that are restored per member.
 const pastSamples = 12
 
-// PastLeads holds what each member's disks hold of the past to the promise that the state can be wound back to any point of it.
+// PastLeads checks point-in-time recovery from each member's retained WAL and snapshots.
 func PastLeads(r *Run) {
 	if !r.begin(r.Setup.Node.RetainLog != (node.Retained{})) {
 		return
@@ -37,7 +37,7 @@ func PastLeads(r *Run) {
 	}
 }
 
-// checkStateAt winds one member's state back.
+// checkStateAt rebuilds a member's state at a point, and compares it with the cluster's.
 func checkStateAt(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 	failf := func(format string, args ...any) {
 		r.Failf("a state is wound back to what it was", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
@@ -64,15 +64,15 @@ func checkStateAt(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 		failf("it is that of revision %d", machine.Revision())
 	case at.Revision == 0 && known && hash != machine.StateHash():
 		failf("after entry %d it was another one", index)
-	case !at.Time.IsZero() && !r.WrongClocks: // else any state that there was will do
+	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
 		if reason := timeMismatch(r, index, s.Process.Member.Status().Applied, at.Time); reason != "" {
 			failf("it is that of entry %d, but %s", index, reason)
 		}
 	}
 }
 
-// timeMismatch says why an entry is not the last one of a time; empty: it is. An entry that was under
-// way then may count or not. last is the last entry that the member has.
+// timeMismatch explains why index is not the last entry at time t, or returns "". An entry in
+// flight at t may count or not. last is the member's last entry.
 func timeMismatch(r *Run, index, last uint64, t time.Time) string {
 	return cmp.Or(entryTooLate(r, index, t), entryTooEarly(r, index, last, t))
 }
@@ -81,7 +81,7 @@ func appliedAt(r *Run, index uint64) time.Time {
 	return cluster.CalendarBegins.Add(time.Duration(r.Checks.First[index-1].Time))
 }
 
-// entryTooLate says so if an entry does not belong to the state of a time.
+// entryTooLate returns a reason if an entry is not part of the state at t.
 func entryTooLate(r *Run, index uint64, t time.Time) string {
 	ms := r.Checks.UnixMs[index]
 	if index > 0 && index < r.Checks.Next && appliedAt(r, index).After(t) &&
@@ -91,22 +91,23 @@ func entryTooLate(r *Run, index uint64, t time.Time) string {
 	return ""
 }
 
-// entryTooEarly says so if one of the entries after index, up to last, belongs to the state of a time.
+// entryTooEarly returns a reason if an entry in (index, last] is part of the state at t.
 func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 	for i := index + 1; i <= last && appliedAt(r, i).Before(t); i++ {
-		if ms, requests := r.Checks.UnixMs[i]; requests && ms < t.UnixMilli() { // also without a time
+		// also without a timestamp
+		if ms, requests := r.Checks.UnixMs[i]; requests && ms < t.UnixMilli() {
 			return fmt.Sprintf("entry %d was applied before", i)
 		}
 	}
 	return ""
 }
 
-// retentionReason says why a member's disks must lead back to an entry; empty: they need not.
+// retentionReason explains why a member must be able to restore a point, or returns "".
 func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
 	keep := r.Setup.Node.RetainLog.For
 	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
 	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
-		return "" // the past ends where the disk has lost it
+		return "" // no guarantee, or retention has a gap
 	}
 	snapshots, err := snapshot.List(d)
 	if err != nil || len(snapshots) == 0 {

@@ -21,7 +21,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// formatUpgraded says whether the cluster's format version is the newest that all members read. Nobody knows that of members that are away.
+// formatUpgraded reports whether the format version is the newest that all members read. An absent
+// member excuses a pending upgrade, as its build is unknown.
 func formatUpgraded(r *Run) bool {
 	absent := slices.ContainsFunc(r.Seats,
 		func(s *cluster.Seat) bool { return s.Absent && !s.Removed })
@@ -39,8 +40,8 @@ func formatUpgraded(r *Run) bool {
 	return true
 }
 
-// Recover holds the cluster to its promise of liveness: a write and a linearizable read through every member, and then, with
-// nobody asking any more, the same state on all.
+// Recover checks liveness: every member must serve a write and a linearizable read. Then clients
+// stop, and all members must converge to the same state.
 func Recover(r *Run, when string) {
 	if r.Failure != nil {
 		return
@@ -49,7 +50,7 @@ func Recover(r *Run, when string) {
 	present := r.Present()
 	pending := 0
 	for _, s := range present {
-		if !s.Learner { // a learner serves nobody
+		if !s.Learner { // a learner serves no clients
 			pending++
 			audit(r, s, func() { pending-- })
 		}
@@ -59,7 +60,7 @@ func Recover(r *Run, when string) {
 	}
 	r.Clients.Quiet = true
 	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
-		awaitValueRepair(r, when) // which may take its time
+		awaitValueRepair(r, when) // this may take a while
 		awaitHistorySpill(r, when)
 	}
 	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
@@ -80,8 +81,8 @@ func Recover(r *Run, when string) {
 	}
 }
 
-// Repair is Recover for a cluster that may have damage. The product repairs what it can, and then
-// the operator replaces the disks that are still damaged. Afterwards all members are intact.
+// Repair is Recover for a cluster that may have damage. After the product's own repairs, the
+// operator replaces the disks that are still damaged. Then all members are intact.
 func Repair(r *Run, when string) {
 	Recover(r, when)
 	if r.Failure == nil && r.Faults.ReplaceDamagedDisks() {
@@ -90,7 +91,7 @@ func Repair(r *Run, when string) {
 	r.Clients.Damage.EndChanges()
 }
 
-// audit has a client of its own write and read through one member until both work.
+// audit starts a client that writes and then reads through one member, retrying until both succeed.
 func audit(r *Run, s *cluster.Seat, served func()) {
 	c := r.Clients.Add()
 	c.At = s
@@ -99,7 +100,7 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 	wrote := false
 	step = func(ok bool) {
 		switch {
-		case ok && wrote, s.Removed: // its removal was under way when trouble ended
+		case ok && wrote, s.Removed: // its removal was in flight when the faults ended
 			served()
 			return
 		case ok:
@@ -118,7 +119,7 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 	step(false)
 }
 
-// converged says whether nothing is under way and all members have applied and fsynced the same
+// converged reports whether nothing is in flight, and all members have applied and fsynced the same
 // entries.
 func converged(r *Run) bool {
 	if !formatUpgraded(r) || !removedMembersExited(r) || !learnersPromoted(r) || !actor.Relieved(r.Cluster) {
@@ -142,7 +143,8 @@ func converged(r *Run) bool {
 		return false
 	}
 	for _, s := range r.Present() {
-		// A snapshot that is taken over as a turn gives its answers is published by the next turn, which follows at once.
+		// A snapshot that is installed while a turn responds is published by the next turn, which
+		// follows at once.
 		v := s.Process.Member.AcquireView()
 		published, _ := v.Applied()
 		v.Release()
@@ -153,7 +155,8 @@ func converged(r *Run) bool {
 	return true
 }
 
-// compareStates holds all members' states against each other, and each one's running hash against one made from scratch.
+// compareStates compares all members' states, and each one's incremental hash with a recomputed
+// one.
 func compareStates(r *Run, when string) {
 	var first *statemachine.View
 	firstHistory := sync.OnceValues(func() (uint64, error) { return first.ScanHistoryHash() })
@@ -161,7 +164,8 @@ func compareStates(r *Run, when string) {
 	for _, s := range present {
 		st := s.Process.Member.Status()
 		r.Violated(r.Checks.Durability.Recovered(uint64(s.Peer.ID), st.Committed))
-		// A snapshot for its own disk and one to each other member may be under way, and two hashes of compactions: one that is made, and one that waits. Nobody else holds a view now.
+		// Views may be pinned by a local snapshot, a transfer to each peer, and two compaction
+		// hashes, one running and one queued.
 		if limit := len(r.Seats) + 2; st.PinnedViews > limit {
 			r.Failf("views are released", "%s: %s holds %d views, the oldest of entry %d; at most %d are in use",
 				when, s.Name, st.PinnedViews, st.OldestView, limit)
@@ -220,7 +224,8 @@ func LosesPower(r *Run) {
 	Recover(r, "after a loss of power of all members")
 }
 
-// isStranded says whether a removed member can't find out any more: all whom it knows are gone, too.
+// isStranded reports whether a removed member cannot learn of its removal, as all its known peers
+// are removed too.
 func isStranded(s *cluster.Seat) bool {
 	if s.Process == nil {
 		return false
@@ -237,7 +242,7 @@ func isStranded(s *cluster.Seat) bool {
 	})
 }
 
-// removedMembersExited says whether every removed member has found out.
+// removedMembersExited reports whether every removed member has exited, or is stranded.
 func removedMembersExited(r *Run) bool {
 	for _, s := range r.Seats {
 		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, isStranded(s)) {
@@ -247,17 +252,17 @@ func removedMembersExited(r *Run) bool {
 	return true
 }
 
-// learnersPromoted says whether no learner is left that the leader is to promote by itself.
+// learnersPromoted reports whether no learner awaits automatic promotion.
 func learnersPromoted(r *Run) bool {
 	return !r.Setup.Node.PromoteLearners || !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
 }
 
-// valueRepairTimeout is how long after the last fault a value that is damaged on one member's disk must be
-// there again. Others are asked in turns, and some of them start at that time.
+// valueRepairTimeout is how soon after the last fault a damaged value must be repaired. Peers are
+// queried one at a time, and some are just starting.
 const valueRepairTimeout = 30 * time.Second
 
-// awaitValueRepair has all members read their values, as a scrub does. What is damaged must come from the
-// other members.
+// awaitValueRepair reads all values on all members, as a scrub does, until peers have repaired the
+// damaged ones.
 func awaitValueRepair(r *Run, when string) {
 	if !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }) {
 		return
@@ -273,11 +278,11 @@ func awaitValueRepair(r *Run, when string) {
 	}
 }
 
-// historySpillTimeout is how long after the last fault old history must have left the memory. A member that
-// has found no room on its disk waits 10 s.
+// historySpillTimeout is how soon after the last fault old revisions must leave memory. A member
+// that has found its disk full waits 10 s.
 const historySpillTimeout = 15 * time.Second
 
-// awaitHistorySpill holds all members to their bound for history in memory.
+// awaitHistorySpill waits until each member's revision history in memory is within its limit.
 func awaitHistorySpill(r *Run, when string) {
 	limit := r.Setup.Node.Limits.HistoryBytes
 	for until := r.World.Now() + historySpillTimeout; limit > 0 && r.Failure == nil; {
@@ -299,11 +304,11 @@ func awaitHistorySpill(r *Run, when string) {
 	}
 }
 
-// findUnreadableValue returns a member that can't read one of its values, and why.
+// findUnreadableValue returns a member that cannot read one of its values, and the error.
 func findUnreadableValue(r *Run) (member *cluster.Seat, readErr error) {
 	for _, s := range r.Present() {
 		v := s.Process.Member.AcquireView()
-		v.CheckValues(0, math.MaxInt64) // it tells the member of all that is damaged
+		v.CheckValues(0, math.MaxInt64) // reports all damage to the member
 		all := v.Stored()
 		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
 			if err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// collectTimeout is how soon after the last request the bound holds for all files.
+// collectTimeout is how soon after the last request all value files must meet the space bound.
 const collectTimeout = time.Minute
 
-// Rest holds all members to the bound when nobody writes any more. In half of the runs that have
-// files, a last compaction comes before, perhaps of a store that was emptied, perhaps with a crash.
+// Rest checks the space bound of value files on an idle cluster. Half of the runs with value files
+// compact first, sometimes after deleting all keys, and sometimes with a crash.
 func Rest(r *Run) {
 	rng := r.World.Stream("rest")
 	if !r.begin(true) {
@@ -43,8 +43,8 @@ func Rest(r *Run) {
 	}
 }
 
-// idleWithLowSpace leaves the members little room beside their snapshots for a while, in half of the
-// runs. They have garbage to collect just now.
+// idleWithLowSpace briefly leaves the members little free space while they collect garbage, in half
+// of the runs.
 func idleWithLowSpace(r *Run) {
 	rng := r.World.Stream("cramped rest")
 	if r.Failure != nil || !rng.Permille(500) {
@@ -60,7 +60,7 @@ func idleWithLowSpace(r *Run) {
 	r.sleep(r.Setup.Ticks(2 * check.CollectTicks))
 }
 
-// compactAll has a client compact all history, after it has deleted all keys if it is to.
+// compactAll compacts the whole revision history, optionally after deleting all keys.
 func compactAll(r *Run, deleteKeys bool) {
 	c := r.Clients.Add()
 	if deleteKeys {

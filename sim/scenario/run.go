@@ -1,8 +1,8 @@
 // Package scenario assembles a simulated run, and has the scenarios that follow its random faults.
 //
 // A scenario states its precondition with begin. It then finds a repaired cluster without active
-// faults, so it never has to guess what the cluster owes. After that, an await that times out fails
-// the run, and only an exemption can skip its verdict.
+// faults, so the expected outcome is exact. After that, an await that times out fails the run, and
+// only an exemption can skip its verdict. All code runs on the cluster's goroutine.
 package scenario
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Run is one run.
+// Run is a simulated cluster with its checks, clients and faults.
 type Run struct {
 	*cluster.Cluster
 	Checks  *check.Checks
@@ -33,7 +33,7 @@ type Run struct {
 	Actors  *actor.Actors
 	Faults  *fault.Injector
 
-	// check is the scenario in progress, which has begun or was skipped.
+	// check names the current scenario.
 	check            verdict.Check
 	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
@@ -41,7 +41,8 @@ type Run struct {
 	electedAt time.Duration
 }
 
-// New returns a run whose founders have seats, and have not started. With telling it has a story.
+// New returns a run whose initial members have seats, and have not started. withStory enables the
+// story.
 func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r := &Run{Cluster: cluster.New(s, tracer)}
 	if withStory {
@@ -73,16 +74,16 @@ func (r *Run) begin(precondition bool) bool {
 	return r.started
 }
 
-// skipIf gives up the scenario's verdict if an exemption applies.
+// skipIf skips the scenario's verdict if an exemption applies.
 func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
 	r.skipped = r.skipped || r.check.SkipIf(&r.Counts, applies, e)
 	return applies
 }
 
-// sleep lets time pass.
+// sleep advances simulated time.
 func (r *Run) sleep(d time.Duration) { r.Advance(r.World.Now()+d, nil) }
 
-// await waits for something that a healthy cluster owes, and fails the run if it does not happen.
+// await waits for a condition that a healthy cluster must reach, and fails the run on timeout.
 func (r *Run) await(description string, done func() bool) bool {
 	if !r.Advance(r.World.Now()+client.ServeWithin, done) {
 		r.Fail(&cluster.Failure{Promise: "liveness", Subject: r.Clients.Waiting(),
@@ -97,7 +98,7 @@ func (r *Run) awaitConvergence() bool {
 	return r.await("the members to agree", func() bool { return converged(r) })
 }
 
-// awaitStableLeader waits until one leader has been in office for four election timeouts.
+// awaitStableLeader waits until one leader has lasted four election timeouts.
 func awaitStableLeader(r *Run) bool {
 	return r.await("a stable leader", func() bool {
 		return r.World.Now()-r.electedAt > 4*r.Setup.ElectionTimeout() && r.Leader() != nil
@@ -108,7 +109,7 @@ func awaitStableLeader(r *Run) bool {
 func (r *Run) request(c *client.Client, m proto.Message, group string) *linearizability.Operation {
 	c.Done = func(bool) {}
 	op := c.Send(m, group)
-	r.Clients.WidenWindows() // with a tiny one a long list takes longer than any client waits
+	r.Clients.WidenWindows() // with a tiny window a long list would time out
 	r.await("a response", func() bool { return c.Op < 0 })
 	return &r.Clients.History[op]
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// At the end of a run a byte of one member's log goes bad, and its cluster is gone. What
-// offline.ReadIntact saves then must be a state that there was.
+// At the end of a run, one byte of a member's WAL is corrupted, and its cluster is lost.
+// offline.ReadIntact must recover a state that the cluster had.
 
-// corruptDisk is a disk on which one byte is read as another one, or can't be read.
+// corruptDisk is a disk on which one byte is corrupt or unreadable.
 type corruptDisk struct {
 	port.Disk
 	name       string
@@ -52,17 +52,17 @@ func (f *corruptFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// lastIntactIndex is the last entry of the batches before the byte. A batch counts as a whole or not at all.
+// lastIntactIndex returns the last entry of the complete batches before the corrupt byte.
 func (d *corruptDisk) lastIntactIndex() (last uint64) {
 	var pending uint64
 	_ = wal.Dump(d.Disk, func(r wal.Record) error {
 		if r.File == d.name && r.Offset+r.Bytes > d.offset {
-			return errBadSector // enough
+			return errBadSector // stops the dump
 		}
 		switch {
 		case r.Entry != nil:
 			pending = r.Entry.GetIndex()
-		case r.Kind == "snapshot" && strings.HasSuffix(r.Text, "true"): // entries were voided
+		case r.Kind == "snapshot" && strings.HasSuffix(r.Text, "true"): // entries were discarded
 			pending = 0
 		}
 		if r.Last {
@@ -73,7 +73,7 @@ func (d *corruptDisk) lastIntactIndex() (last uint64) {
 	return last
 }
 
-// Salvage saves what is intact of a damaged log.
+// Salvage checks the recovery of the intact prefix of a damaged WAL.
 func Salvage(r *Run) {
 	if !r.begin(true) {
 		return
@@ -94,7 +94,7 @@ func Salvage(r *Run) {
 	salvaged, err := offline.ReadIntact(node.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
 	switch {
 	case errors.Is(err, offline.ErrNothingLeft) && summary.Snapshot.Index == 0:
-		return // the damage is where the log begins
+		return // the damage is at the start of the WAL
 	case err != nil:
 		failf("%v", err)
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Scrub damages the disks of a minority, and waits until nothing there is damaged any more.
+// Scrub damages the disks of a minority, and waits until the scrubber has repaired them.
 func Scrub(r *Run) {
 	rng := r.World.Stream("scrubs")
 	if !r.begin(r.Setup.Node.ScrubInterval > 0) || !awaitStableLeader(r) {
@@ -22,18 +22,18 @@ func Scrub(r *Run) {
 	}
 	present := shuffled(r.Present(), rng)
 	targets := present[:max(1, (len(present)-1)/2)]
-	r.sleep(fault.RestAfter(r.Cluster)) // what the members have to say of their rest is written
+	r.sleep(fault.RestAfter(r.Cluster)) // until the idle members have finished writing
 	r.Story.Highlight("a minority's disks are corrupted: the scrubber must repair them")
 	r.Counts.Scrubs++
 	written, valueRNG := true, r.World.Stream("scrubs of values")
 	for _, s := range targets {
-		s.Host.Disk("wal").Tight(false) // a new segment needs room
+		s.Host.Disk("wal").Tight(false) // a new segment needs space
 		written = damageAtRest(s, rng) && written
 		if len(present) > 1 && valueRNG.Permille(600) {
 			fault.HurtValue(s, valueRNG)
 		}
 	}
-	if !written { // a write is to get lost, so there must be one
+	if !written { // a misdirected write needs a write
 		r.Clients.Quiet = false
 		audit(r, r.Clients.PickMember(rng), func() { r.Clients.Quiet = true })
 	}
@@ -50,8 +50,8 @@ func Scrub(r *Run) {
 	}
 }
 
-// needsRepair says whether a disk of the seat has damage that matters. Files of values are not written
-// anew: what was damaged there is to have another place.
+// needsRepair reports whether a seat's disks have damage that matters. Value files are not
+// rewritten: their damaged values must move elsewhere.
 func needsRepair(s *cluster.Seat) bool {
 	var valueDefects []world.Defect
 	for _, name := range cluster.DiskNames {
@@ -69,14 +69,15 @@ func needsRepair(s *cluster.Seat) bool {
 		return false
 	}
 	cache := cluster.Local[neededValueCache](s)
-	if now := s.Cluster.World.Now(); now >= cache.checkedAt+time.Second { // it takes long to find out
+	// check.Needs is expensive
+	if now := s.Cluster.World.Now(); now >= cache.checkedAt+time.Second {
 		cache.checkedAt, cache.needed = now, check.Needs(s, valueDefects)
 	}
 	return cache.needed
 }
 
-// isLostSettleMark says whether a defect is just the mark of a member at rest, after the last batch
-// of a full segment. That mark is never synced, so the log is the same as after a loss of power.
+// isLostSettleMark reports whether a defect is only an idle member's settle mark, after the last
+// batch of a full segment. That mark is never fsynced, so a power loss has the same effect.
 func isLostSettleMark(log *world.Disk, d world.Defect) bool {
 	const markBytes = 24
 	if d.Size != markBytes {
@@ -92,7 +93,8 @@ func isLostSettleMark(log *world.Disk, d world.Defect) bool {
 	return err == nil && full && end == d.Off
 }
 
-// damageAtRest damages a member's log or its snapshot in one place. It returns false where the damage is that the next write of the log gets lost.
+// damageAtRest damages a member's WAL or snapshot at one offset. It returns false if it misdirects
+// the next WAL write instead.
 func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 	log, snap := s.Host.Disk("wal"), s.Host.Disk("snap")
 	bit, unreadable, mode := byte(1)<<rng.Intn(8), rng.Permille(400), rng.Intn(4)
@@ -115,8 +117,8 @@ func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 	}
 	if file == "" {
 		var records []wal.Record
-		_ = wal.Dump(log, func(e wal.Record) error { // after an error, the records before it will do
-			if e.Kind != "settled" { // that one may be lost
+		_ = wal.Dump(log, func(e wal.Record) error { // the records before an error suffice
+			if e.Kind != "settled" { // a settle mark may be lost
 				records = append(records, e)
 			}
 			return nil
@@ -136,7 +138,8 @@ func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 	return true
 }
 
-// scrubTimeout is the time in which these members must have read all that is on their disks, once more than one pass, and have mended what was damaged there.
+// scrubTimeout returns the time in which the members must finish two scrub passes, and repair the
+// damage.
 func scrubTimeout(r *Run, seats []*cluster.Seat) (timeout time.Duration) {
 	n := &r.Setup.Node
 	bytes := cmp.Or(int64(n.Limits.ScrubBytes), 256<<10)
@@ -148,7 +151,7 @@ func scrubTimeout(r *Run, seats []*cluster.Seat) (timeout time.Duration) {
 	return timeout + 20*time.Second
 }
 
-// neededValueCache says whether a member needs a value that is damaged on its disk, and when that was found out.
+// neededValueCache caches whether a member needs a value that is damaged on its disk.
 type neededValueCache struct {
 	needed    bool
 	checkedAt time.Duration

@@ -20,9 +20,9 @@ import (
 )
 
 // At the end of some runs a majority of the initial members is wiped while the survivors are away,
-// and bootstraps a second history under the same cluster id. Then the two sides meet (apart.go,
-// lastcopy.go). At last the operator recovers from a survivor. The run's ledger and clients go on
-// from there, so all their checks show whether anything was lost.
+// and bootstraps a second history under the same cluster id. Then the two sides reconnect
+// (apart.go, lastcopy.go). Finally the operator recovers from a survivor. The run's ledger and
+// clients continue, so their checks show whether anything was lost.
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
 
@@ -38,7 +38,7 @@ type splitBrain struct {
 	connected bool
 }
 
-// SecondHistory has wiped members bootstrap again, and the operator recover the first history.
+// SecondHistory bootstraps wiped members again, and then recovers the first history.
 func SecondHistory(r *Run) {
 	rng := r.World.Stream("second history")
 	p := &splitBrain{Run: r, rng: rng}
@@ -68,7 +68,7 @@ func SecondHistory(r *Run) {
 }
 
 // chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
-// that are left are too few to bootstrap.
+// are too few to bootstrap.
 func (p *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	voters := p.Voters()
 	if p.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
@@ -94,8 +94,8 @@ func (p *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	return wiped
 }
 
-// separate takes the survivors away, and gives the wiped members' machines to a rival cluster. All
-// other members are lost for good.
+// separate disconnects the survivors, and gives the wiped members' hosts to a rival cluster. All
+// other members are lost permanently.
 func (p *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
 	p.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, p.survivors)
 	p.rival = p.NewRival()
@@ -186,10 +186,10 @@ func (p *splitBrain) reconnect() {
 	}
 	p.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
 	p.checkDataKept(p.survivors[0])
-	p.destroyed = damaged // only offline tools can use what is left: see Salvage
+	p.destroyed = damaged // only offline tools can use the remains: see Salvage
 }
 
-// recover follows the runbook: one survivor goes on alone, and the others rejoin as new members.
+// recover follows the runbook: one survivor starts alone, and the others rejoin as new members.
 func (p *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
 	p.Story.Highlight("the operator stops all members, and recovers the first history")
 	for _, s := range p.survivors {
@@ -206,7 +206,7 @@ func (p *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
 		addVoter(p.Run, s.Peer.PeerURLs)
 	}
 	members := len(p.Present())
-	p.restart(survivor) // with the flags that it has
+	p.restart(survivor) // with unchanged flags
 	Recover(p.Run, "after the wiped members have rejoined")
 	if p.Failure == nil && len(p.Present()) < members {
 		p.Failf(invariantFlagConsumed, "%s has removed members that have rejoined", survivor.Name)

@@ -30,23 +30,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Some runs have a sequel: another run, in a world of its own, whose members begin with what is
-// left of the first one's. It has a few faults and no clients but audits. Each step is checked as
-// in any run, and it must begin with the keys that the first cluster had, but for what a message
-// has named as lost.
+// Some runs have a successor: a second run, in its own world, that starts from the first cluster's
+// data. It has a few faults, and only audit clients. All invariants are checked, and it must start
+// with the first cluster's keys, except those that an error has reported as lost.
 
-// successor is what it is owed.
+// successor is that run, with its expected initial state.
 type successor struct {
 	*Run
 	rng   *prng.Source
 	truth *linearizability.Truth // of the first run
-	// minRevision is the last revision that must be there, and bump what is added to it.
+	// minRevision is the revision that must survive, and bump is the restore's revision bump.
 	minRevision, bump int64
-	authEnabled       bool // authentication is on
+	authEnabled       bool
 	opened            bool
 }
 
-// Sequel has another cluster begin with the data of this one.
+// Sequel starts a successor cluster from this cluster's data.
 func Sequel(r *Run) {
 	rng, alone := r.World.Stream("sequel"), len(r.Seats) == 1
 	selected := alone || r.Setup.Users || r.Bucket != nil ||
@@ -83,7 +82,7 @@ func Sequel(r *Run) {
 	}
 }
 
-// newRun makes the new run.
+// newRun creates the successor's run.
 func (sc *successor) newRun(first *Run, members int) {
 	const sec = time.Second
 	s := first.Setup
@@ -103,7 +102,8 @@ func (sc *successor) newRun(first *Run, members int) {
 	})
 }
 
-// export stops the members one after the other, and begins with the one that lags.
+// export stops one voter early, and then the others. It exports the latest state, trying the
+// lagging member first.
 func (sc *successor) export(r *Run) (file []byte) {
 	laggard := r.Voters()[sc.rng.Intn(len(r.Voters()))]
 	laggard.Absent = true
@@ -123,7 +123,7 @@ func (sc *successor) export(r *Run) (file []byte) {
 	return file
 }
 
-// restore gives all members a backup.
+// restore restores a backup on all members.
 func (sc *successor) restore(r *Run, file []byte) {
 	if r.Failure != nil {
 		return
@@ -142,11 +142,11 @@ func (sc *successor) restore(r *Run, file []byte) {
 	}
 }
 
-// copyDamaged goes on with a copy of the only member's directories: one that is made while it runs, or
-// one with a damaged byte in its log.
+// copyDamaged starts from a bad copy of the sole member's directories: one taken while it ran, one
+// with a corrupt WAL, or one without WAL and snapshots.
 func (sc *successor) copyDamaged(r *Run) {
 	from, whileRunning := r.Seats[0], sc.rng.Permille(400)
-	// Of what was written just before the end nobody can tell whether it was synced.
+	// Damage to a recent write would look like a torn write.
 	r.sleep(fault.RestAfter(r.Cluster))
 	early := world.New(0, nil).AddHost(0, 0).Tree()
 	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
@@ -176,17 +176,17 @@ func (sc *successor) copyDamaged(r *Run) {
 
 var markInheritedAlarm = mark.Staged("a restored cluster starts with an active alarm")
 
-// handleOpening looks at the data with which the first member is opened, and begins the checks there.
+// handleOpening checks the data of the first member that opens, and starts the ledger from it.
 func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused bool) {
 	if sc.opened {
 		return false
 	}
 	config := s.Config()
-	config.Lived = sc.minRevision > 0 // else it was told to begin empty
+	config.Lived = sc.minRevision > 0 // otherwise it was advised to start empty
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
 	data, err := offline.Read(config, disks, false)
 	if err != nil {
-		return false // it is refused
+		return false // the member will refuse to start
 	}
 	defer data.Close()
 	sc.opened = true
@@ -208,13 +208,13 @@ func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused boo
 	return false
 }
 
-// diff says how a state differs from the first cluster's at its revision; empty: it does not.
+// diff describes how a state differs from the first cluster's at its revision, or returns "".
 func (sc *successor) diff(v *statemachine.View) string {
 	revision := v.Revision() - sc.bump
 	if revision < sc.minRevision {
 		return fmt.Sprintf("has revision %d, and is owed %d", revision, sc.minRevision)
 	}
-	want := map[string]*mvccpb.KeyValue{} // looked up, never ranged
+	want := map[string]*mvccpb.KeyValue{} // never iterated
 	for _, e := range sc.truth.Since(0) {
 		if key := string(e.GetKv().GetKey()); e.GetKv().GetModRevision() > revision {
 			break
@@ -231,8 +231,8 @@ func (sc *successor) diff(v *statemachine.View) string {
 	return ""
 }
 
-// checkAuth holds a member to its promises about the key for tokens: whoever has the backup can
-// make the first one, and it is replaced by switching authentication off and on.
+// checkAuth checks that a restore preserves whether authentication is enabled. The first token key
+// can be derived from the backup, so a member must replace it before it serves.
 func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()
@@ -249,7 +249,7 @@ func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	return false
 }
 
-// run runs the sequel, and tells the first run how that went.
+// run plays the successor, and reports the outcome to the first run.
 func (sc *successor) run(first *Run) {
 	defer sc.Close()
 	fault.StartFounders(sc.Faults)

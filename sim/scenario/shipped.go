@@ -22,10 +22,11 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// uploadTimeout is how soon after its trouble a bucket has all: uploads that were slow have to end.
+// uploadTimeout is how soon after its faults a bucket must be up to date. Slow uploads must finish
+// first.
 const uploadTimeout = 2 * time.Minute
 
-// backupState is how the backups stand, as the leader has it; zero without one.
+// backupState returns the leader's backup state, or the zero value without a leader.
 func backupState(r *Run) (s statemachine.Shipping) {
 	if l := r.Leader(); l != nil {
 		v := l.Process.Member.AcquireView()
@@ -41,7 +42,7 @@ func hasBackups(r *Run) bool {
 		r.Leader().Process.Member.Status().Format >= format.Backups
 }
 
-// awaitUpload waits until all that was written by now counts as shipped.
+// awaitUpload waits until all writes so far are recorded as uploaded.
 func awaitUpload(r *Run) bool {
 	written := backupState(r).Written
 	for end := r.World.Now() + uploadTimeout; r.Failure == nil; {
@@ -55,8 +56,8 @@ func awaitUpload(r *Run) bool {
 	return false
 }
 
-// Ships holds a cluster in a calm time to its promises: a write is in the bucket within the
-// interval, members say truly how old the rest is, and an idle cluster uploads nothing.
+// Ships checks continuous backup on a healthy cluster: a write is in the bucket within the
+// interval, the reported backlog is correct, and an idle cluster uploads nothing.
 func Ships(r *Run) {
 	if !r.begin(hasBackups(r)) || !awaitStableLeader(r) || !awaitUpload(r) {
 		return
@@ -67,7 +68,7 @@ func Ships(r *Run) {
 	leaders := r.Counts.Leaders
 	putAuditKey(r)
 
-	// A survey may come first, and the leader's clock may be slow.
+	// A scan of the bucket may come first, and the leader's clock may be slow.
 	interval, before := r.Setup.ShipInterval(), backupState(r)
 	timeout := interval + interval/20 + r.Setup.Ticks(4) + 4*world.BucketTakes
 	r.sleep(timeout)
@@ -80,7 +81,7 @@ func Ships(r *Run) {
 	if !awaitUpload(r) {
 		return
 	}
-	r.sleep(3*interval + time.Second) // a base may be due, and etcd's file
+	r.sleep(3*interval + time.Second) // a full backup and an etcd snapshot may be due
 	before, uploads := backupState(r), r.Counts.Shipped
 	r.sleep(3*interval + time.Second)
 	if backupState(r).Written == before.Written && !before.Behind() && r.Counts.Leaders == leaders {
@@ -94,10 +95,10 @@ func putAuditKey(r *Run) {
 		&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("ship")}, "a")
 }
 
-// checkIdleUploads looks at a cluster in which nothing was written while it has uploaded so many objects.
+// checkIdleUploads checks a cluster that has uploaded this many objects while idle.
 func checkIdleUploads(r *Run, uploaded uint64) {
-	// The last writes may be followed by a base and by etcd's file when their time has come, each
-	// with the notes before it.
+	// The last writes may be followed by a full backup and an etcd snapshot, each preceded by
+	// notes.
 	if uploaded > 4 {
 		r.Failf("an idle cluster uploads nothing", "it has uploaded %d objects", uploaded)
 	}
@@ -106,16 +107,16 @@ func checkIdleUploads(r *Run, uploaded uint64) {
 	}
 }
 
-// restoreSamples is how many moments of each kind are restored of each span.
+// restoreSamples is the number of points of each kind that are restored per restorable interval.
 const restoreSamples = 2
 
-// ShippedLeads restores moments that the bucket offers, and verifies all of it.
+// ShippedLeads checks point-in-time recovery from the bucket, and verifies all its objects.
 func ShippedLeads(r *Run) {
 	if !r.begin(r.Bucket != nil) {
 		return
 	}
 	rng := r.World.Stream("restoring")
-	all, _ := archive.List(r.Bucket) // it is well
+	all, _ := archive.List(r.Bucket) // the bucket is healthy
 	for _, catalog := range all {
 		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
 		spans := catalog.Spans()
@@ -129,7 +130,7 @@ func ShippedLeads(r *Run) {
 				checkRestoreAt(r, from, offline.Moment{Index: uint64(index)})
 				checkRestoreAt(r, from, offline.Moment{Revision: rng.Between(s.From.Revision, s.To.Revision)})
 				if r.WrongClocks && s.From.UnixMs > s.To.UnixMs {
-					continue // it offers no time
+					continue // the interval has no restorable time
 				}
 				ms := rng.Between(s.From.UnixMs, s.To.UnixMs)
 				checkRestoreAt(r, from, offline.Moment{Time: time.UnixMilli(ms)})
@@ -152,7 +153,7 @@ func suggestsEntries(err error) bool {
 		strings.Contains(err.Error(), "a member's clock was wrong")
 }
 
-// checkRestoreAt compares the state of a moment with the one that the cluster had.
+// checkRestoreAt restores a point from the bucket, and compares it with the cluster's state.
 func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 	machine, _, err := from.StateAt(at, statemachine.Outside{})
 	inexact := verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
@@ -180,9 +181,10 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 		}
 	case !known || hash != machine.StateHash():
 		reason = "the cluster's was another one"
-	case !at.Time.IsZero() && !r.WrongClocks: // else any state that there was will do
+	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
 		timed := index
-		for timed > 0 && r.Checks.UnixMs[timed] == 0 { // what has no time counts with the last write
+		// an undated entry counts with the previous write
+		for timed > 0 && r.Checks.UnixMs[timed] == 0 {
 			timed--
 		}
 		reason = cmp.Or(entryTooLate(r, timed, at.Time),
@@ -193,24 +195,24 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 	}
 }
 
-// lastUploadedAt is the last entry that a leader had shipped when a time had come. A leader that
-// is deposed may not have had all entries of that time.
+// lastUploadedAt returns the index of the first object dated t or later. A deposed leader may not
+// have had all entries of that time.
 func lastUploadedAt(c *archive.Catalog, t time.Time) uint64 {
 	all := slices.Concat(c.Bases, c.Logs)
 	slices.SortFunc(all, func(a, b archive.Object) int { return cmp.Compare(a.Index, b.Index) })
 	return all[slices.IndexFunc(all, func(o archive.Object) bool { return !o.Time().Before(t) })].Index
 }
 
-// startEmpty has the cluster begin empty, with the flags and the bucket of the one before.
+// startEmpty starts the successor without data, but with the first cluster's flags and bucket.
 func (sc *successor) startEmpty(r *Run) {
 	sc.newRun(r, r.Setup.Members)
 	sc.Bucket.Take(r.Bucket)
 	sc.opened, sc.authEnabled = true, false
 }
 
-// restoreFromBucket gives all members the newest state in the bucket.
+// restoreFromBucket restores the bucket's newest state on all members.
 func (sc *successor) restoreFromBucket(r *Run) {
-	all, _ := archive.List(r.Bucket) // it is well
+	all, _ := archive.List(r.Bucket) // the bucket is healthy
 	history := backupState(r).History
 	own := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == history })
 	from := &offline.Shipped{Bucket: r.Bucket, Catalog: all[own]}
@@ -229,8 +231,8 @@ func (sc *successor) restoreFromBucket(r *Run) {
 	}
 }
 
-// mayLoseLog reports whether a leader may have lacked the entries between two indexes before it
-// could upload them: after a fault, or as they exceed what it retains.
+// mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
+// upload them: after a fault, or as they exceed its retention limit.
 func mayLoseLog(r *Run, from, to uint64) bool {
 	size := 0
 	for _, a := range r.Checks.Log {

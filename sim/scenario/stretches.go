@@ -21,32 +21,32 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Disks lose whole stretches, and files of values are cut or deleted. That may happen to all members
-// at once, while nothing else is wrong. Only a value that is hit on every member may be lost then.
-// Readers get all others at their first try, and members mend all of them after they have met one.
+// Extents of value files are corrupted, and files are truncated or deleted, possibly on all members
+// at once. Only a value that is damaged on every member may be lost. Reads of all others must
+// succeed at the first attempt, and a member that finds one damaged value must repair all.
 
 const invariantValueLoss = "only a value that is hit on every member is lost"
 
-// extentLoss is one such case.
+// extentLoss is the state of that disaster.
 type extentLoss struct {
 	run *Run
 	rng *prng.Source
-	// damaged are the versions that a member can't read, oldest first; looked up, never ranged.
+	// damaged lists each member's unreadable versions, oldest first. It is never iterated.
 	damaged map[*cluster.Seat][]statemachine.Stored
-	// lostFiles is the member whose files are cut or deleted; nil: none. It starts again, and then has its
-	// values in other places. So the run takes all of them for hit.
+	// lostFiles is the member whose files are truncated or deleted, or nil. Its values move when it
+	// restarts, so all of them count as damaged.
 	lostFiles    *cluster.Seat
-	pendingReads int // that have no answer yet
+	pendingReads int
 }
 
-// LosesStretches damages stretches of value files, on any number of members.
+// LosesStretches corrupts extents of value files, on any number of members.
 func LosesStretches(r *Run) {
 	c := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
 	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !awaitStableLeader(r) {
 		return
 	}
-	defer liveness.Steady(r.Cluster)() // a reader gives up on a peer that is silent for a moment
-	// A value that is on its way to another place could be hit there, and the run would not know.
+	defer liveness.Steady(r.Cluster)() // a reader gives up on a briefly silent peer
+	// A value that is being moved could be damaged at its new location, unknown to the run.
 	busy := func(s *cluster.Seat) bool { return s.Process == nil || s.Host.LanesBusy() }
 	if !r.await("idle disks",
 		func() bool { return converged(r) && !slices.ContainsFunc(r.Present(), busy) }) {
@@ -65,10 +65,10 @@ func LosesStretches(r *Run) {
 	r.awaitConvergence()
 }
 
-// inject damages the members' disks, and has each member meet some of the damage.
+// inject damages the members' disks, and makes each member read some of the damage.
 func (c *extentLoss) inject(present []*cluster.Seat) {
 	c.rng.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
-	// Another member stays whole then, and no retained snapshot needs these files.
+	// Another member then stays intact, and no retained snapshot needs these files.
 	if len(present) > 1 && c.run.Setup.Node.RetainLog == (node.Retained{}) && c.rng.Permille(500) {
 		c.loseFiles(present[0])
 		present = present[2:]
@@ -85,7 +85,7 @@ func (c *extentLoss) inject(present []*cluster.Seat) {
 	}
 }
 
-// corruptExtents damages a stretch in some of a member's files, and notes the versions that need it.
+// corruptExtents corrupts an extent in some of a member's files, and records the affected versions.
 func (c *extentLoss) corruptExtents(s *cluster.Seat) {
 	disk := s.Host.Disk("snap")
 	var defects []world.Defect
@@ -115,21 +115,21 @@ func (c *extentLoss) corruptExtents(s *cluster.Seat) {
 	}
 }
 
-// loseFiles cuts and deletes files of a member: while it is down, or a while before it starts again.
+// loseFiles truncates and deletes files of a member, while it is down or shortly before a restart.
 func (c *extentLoss) loseFiles(s *cluster.Seat) {
 	r, disk, whileRunning := c.run, s.Host.Disk("snap"), c.rng.Permille(400)
 	if c.lostFiles, s.ValuesDamaged = s, true; !whileRunning {
 		s.Crash(true)
 	}
 	files := check.ValueFiles(s)
-	if whileRunning { // it takes no more writes without the file that it writes to
+	if whileRunning { // without its active file it would accept no writes
 		files = files[:max(0, len(files)-1)]
 	}
 	for _, f := range files {
 		switch name := values.Name(f.Number); c.rng.Intn(3) {
 		case 0:
 			r.Story.Say("%s is deleted on the disk of %s", name, s.Name)
-			_ = disk.Remove(name) // it is there
+			_ = disk.Remove(name) // it exists
 		case 1:
 			size := c.rng.Between(0, max(0, f.Bytes-1))
 			r.Story.Say("%s is cut to %d bytes on the disk of %s", name, size, s.Name)
@@ -142,13 +142,14 @@ func (c *extentLoss) loseFiles(s *cluster.Seat) {
 	})
 }
 
-// readDamaged has a member read one damaged value, or all keys, or take a backup. It is called in a turn.
+// readDamaged reads one damaged value, and sometimes all keys or a snapshot. It must be called in a
+// turn.
 func (c *extentLoss) readDamaged(s *cluster.Seat) {
 	m := s.Process.Member
 	v := m.AcquireView()
 	defer v.Release()
 	version := c.damaged[s][c.rng.Intn(len(c.damaged[s]))]
-	_, _ = v.ValueAt(version.Key, version.Revision) // the member is told
+	_, _ = v.ValueAt(version.Key, version.Revision) // reports the damage to the member
 	done := func(err error) {
 		c.pendingReads--
 		c.checkValueError(s, "a reader is refused", err)
@@ -162,7 +163,7 @@ func (c *extentLoss) readDamaged(s *cluster.Seat) {
 	}
 }
 
-// checkValueError judges an error of a member. Only one about a value counts.
+// checkValueError fails the run if err is a ValueError for a value that some member has intact.
 func (c *extentLoss) checkValueError(s *cluster.Seat, description string, err error) {
 	var valueErr *statemachine.ValueError
 	if !errors.As(err, &valueErr) {
@@ -179,8 +180,8 @@ func (c *extentLoss) checkValueError(s *cluster.Seat, description string, err er
 	}
 }
 
-// hasCompacted says whether a compaction has taken a version from a member. The clock may bring one
-// at any time, and a backup that began before it still needs that version.
+// hasCompacted reports whether a member has compacted a version. Auto-compaction may run at any
+// time, and a backup that began earlier still needs that version.
 func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
 	if s.Process == nil {
 		return false
@@ -191,7 +192,7 @@ func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
 	return kv == nil && err == nil && v.CompactRevision() > version.Revision.Main
 }
 
-// repairTime is the time for two quick passes over all values.
+// repairTime returns the time for two fast passes over all values.
 func (c *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
 	n := &c.run.Setup.Node
 	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*c.run.Setup.DiskMost

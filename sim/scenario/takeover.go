@@ -17,11 +17,11 @@ import (
 
 const invariantTakeover = "a takeover of etcd's directory loses nothing, wherever it is cut off"
 
-// maxTakeoverSteps is about the steps of a takeover with few values.
+// maxTakeoverSteps is roughly the number of disk operations in a takeover with few values.
 const maxTakeoverSteps = 60
 
-// restoreAsEtcd gives a member a backup as a host does that restores with etcd's own code. Some
-// hosts restore twice, the first time with another bump. Some clear the directories before.
+// restoreAsEtcd restores a backup as tools do that use etcd's own code. Some restore twice, the
+// first time with another bump. Some clear the directories first.
 func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
 	tree, f := s.Host.Tree(), &s.Flags
 	for round := sc.rng.Intn(2); round >= 0 && sc.Failure == nil; round-- {
@@ -40,8 +40,8 @@ func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
 	}
 }
 
-// takeOver begins starts, each cut off a little later than the one before, until one comes to its
-// end. Between them etcd finds its own data whole, or is kept away.
+// takeOver starts a member repeatedly, cutting the power a little later each time, until a start
+// completes. In between, etcd must find its data intact, or be locked out.
 func (sc *successor) takeOver(s *cluster.Seat, label string, opts boot.Restoration) (err error) {
 	tree, f := s.Host.Tree(), s.Flags
 	crashAt := sc.rng.Intn(maxTakeoverSteps)
@@ -66,7 +66,7 @@ func (sc *successor) takeOver(s *cluster.Seat, label string, opts boot.Restorati
 	return err
 }
 
-// etcdFilesKept says whether a restore lies aside, whole.
+// etcdFilesKept reports whether etcd's restored files were moved aside intact.
 func etcdFilesKept(s *cluster.Seat, label string) bool {
 	for _, name := range []string{"etcd-before", "etcd-before-2"} {
 		walDir := s.Flags.WALDir
@@ -80,7 +80,7 @@ func etcdFilesKept(s *cluster.Seat, label string) bool {
 	return false
 }
 
-// restorationOf says how a backup becomes the data of one founder.
+// restorationOf returns the options that restore a backup for one initial member.
 func restorationOf(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) boot.Restoration {
 	n := &s.Cluster.Setup.Node

@@ -15,10 +15,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What detcdutl does to the directories of members that are down.
+// This file simulates detcdutl's commands on the directories of stopped members.
 
-// runOnLatest runs a command with --compare-with on one member, and on the one that it then says to
-// take instead, until it has success. It returns that member; nil: the run has failed.
+// runOnLatest runs a command with --compare-with on a member, and then on each member that its
+// error recommends, until it succeeds. It returns that member, or nil if the run has failed.
 func runOnLatest(r *Run, s *cluster.Seat,
 	command func(s *cluster.Seat, others []string) error) *cluster.Seat {
 	var err error
@@ -38,7 +38,7 @@ func runOnLatest(r *Run, s *cluster.Seat,
 		if instead == nil {
 			break
 		}
-		s, _ = r.SeatOf(instead[1]) // it is one of those above
+		s, _ = r.SeatOf(instead[1]) // it is one of the members above
 	}
 	r.Failf("a cluster goes on from what is left", "%s: %v", s.Name, err)
 	return nil
@@ -46,7 +46,7 @@ func runOnLatest(r *Run, s *cluster.Seat,
 
 var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 
-// dataOf is what the directories of a member hold.
+// dataOf locates a member's data.
 func dataOf(s *cluster.Seat) (*offline.Data, error) {
 	tree, f := s.Host.Tree(), &s.Flags
 	at, err := datadir.Look(tree, f.DataDir, f.WALDir)
@@ -58,7 +58,7 @@ func dataOf(s *cluster.Seat) (*offline.Data, error) {
 	return data, nil
 }
 
-// export makes a database of etcd's of all that a member has.
+// export converts a member's data to an etcd snapshot file.
 func export(s *cluster.Seat, others []string) ([]byte, error) {
 	data, err := dataOf(s)
 	if err != nil {
@@ -76,7 +76,7 @@ func export(s *cluster.Seat, others []string) ([]byte, error) {
 	return backupOf(state)
 }
 
-// errNoBackup says that a state has names for which a backup has no place.
+// errNoBackup means that a state has names that a snapshot file cannot represent.
 var errNoBackup = errors.New("there is no backup of this state")
 
 func backupOf(v *statemachine.View) (file []byte, err error) {
@@ -90,8 +90,8 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 	return file, w.Err()
 }
 
-// Restore makes the data of one founder of a new cluster from a backup, as `detcdutl snapshot
-// restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
+// Restore creates an initial member's data from a backup, as `detcdutl snapshot restore` does. Like
+// users' scripts, it first removes only member/. It returns the initial state.
 func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
 	opts := restorationOf(s, file, founders, bump)
@@ -104,7 +104,7 @@ func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	return first, err
 }
 
-// restoreInto makes a member's data anew.
+// restoreInto replaces member/ by a restored one.
 func restoreInto(s *cluster.Seat, opts boot.Restoration) error {
 	tree := s.Host.Tree()
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {

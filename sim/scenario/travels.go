@@ -9,23 +9,22 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// minConnectionAge is how long a connection must have stood for its end to be followed by an attempt
-// to dial at once.
+// minConnectionAge is how old a connection must be for its loss to trigger an immediate redial.
 const minConnectionAge = 4 * time.Second
 
 const (
-	// electionDeadline is how soon members have a leader who have started anew. An attempt to dial takes
-	// two seconds where nobody answers, and only then messages take the peer's connection. Some
-	// elections follow, as votes may be divided.
+	// electionDeadline is how soon restarted members must have a leader. An unanswered dial takes
+	// two seconds, and only then do messages use the peer's connection. Split votes may need
+	// several elections.
 	electionDeadline = 20 * time.Second
-	// peerURLUpdateTimeout is how soon a change of addresses must be acknowledged. A request may be lost,
+	// peerURLUpdateTimeout is how soon a MemberUpdate must be acknowledged. An attempt may be lost,
 	// and time out.
 	peerURLUpdateTimeout = 30 * time.Second
 )
 
-// Travels holds the cluster to what it promises of connections, when trouble is over: members that
-// reach each other from one side only have a leader, and new addresses stop nobody, whether anybody
-// listens there yet or not.
+// Travels checks peer connectivity after the faults. Members that can dial each other in only one
+// direction must elect a leader. New peer URLs must not stop the cluster, even before members
+// listen there.
 func Travels(r *Run) {
 	w := r.Faults.Ways
 	if r.begin(w != nil && r.Setup.Turnover == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
@@ -36,8 +35,8 @@ func Travels(r *Run) {
 	}
 }
 
-// restartWithOneWayDials has all members start anew where each two of them reach each other from one side. At
-// first a minority may be out of reach.
+// restartWithOneWayDials restarts all members while each pair can dial in only one direction. At
+// first a minority may be unreachable.
 func restartWithOneWayDials(r *Run) {
 	w := r.Faults.Ways
 	all := shuffled(r.Present(), w.Chance)
@@ -79,8 +78,8 @@ func restartWithOneWayDials(r *Run) {
 	Recover(r, "where each two members reach each other from one side only")
 }
 
-// relocate has an operator announce new addresses of all members, and only then move them there.
-// Or the addresses are wrong, and the operator takes them back.
+// relocate updates all members' peer URLs, and only then moves the members there. Sometimes the
+// URLs are wrong, and the operator reverts them.
 func relocate(r *Run) {
 	w := r.Faults.Ways
 	r.sleep(electionDeadline / 4) // until failed dials have been retried
@@ -90,7 +89,7 @@ func relocate(r *Run) {
 		if urls[i] = w.Address(s); useWrongURLs {
 			urls[i] = fmt.Sprintf("%s%d.simulated:2380", fault.WrongAddress, i)
 		}
-		w.Whose[urls[i]] = nil // nobody is there yet
+		w.Whose[urls[i]] = nil // no member listens there yet
 		w.Mislead(urls[i])
 		mustUpdatePeerURLs(r, s, []string{urls[i]})
 	}
@@ -114,7 +113,7 @@ func relocate(r *Run) {
 	}
 }
 
-// mustUpdatePeerURLs announces new addresses of a member, which has to succeed.
+// mustUpdatePeerURLs updates a member's peer URLs, or fails the run.
 func mustUpdatePeerURLs(r *Run, s *cluster.Seat, urls []string) {
 	w := r.Faults.Ways
 	if r.Failure != nil {

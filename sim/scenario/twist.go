@@ -16,7 +16,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// corruptMemory does all that. It says whether it has come to it: then members are missing, and the run is over.
+// corruptMemory corrupts the state of a minority, which must detect that and exit. It reports
+// whether it ran or failed, either of which ends the run.
 func corruptMemory(r *Run) bool {
 	rng := r.World.Stream("twists")
 	healthy := shuffled(r.Voters(), rng)
@@ -31,9 +32,10 @@ func corruptMemory(r *Run) bool {
 	for _, s := range corrupt {
 		r.Story.Highlight("%s is restarted without clients, to have its memory corrupted", s.Name)
 		s.Closed = true
-		s.Restart(false) // ends the streams of clients
+		s.Restart(false) // ends the clients' streams
 	}
-	// A leader is told nothing that it could mishear, and a candidate may become one.
+	// Only received entries are corrupted. A leader receives none, and a candidate may become
+	// leader.
 	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
 	if !r.awaitConvergence() ||
 		!awaitStableLeader(r) || slices.ContainsFunc(corrupt, mayLead) {
@@ -57,8 +59,8 @@ func corruptMemory(r *Run) bool {
 		r.Clients.Quiet = true
 		return r.Advance(r.World.Now()+timeout, detected)
 	}
-	// A client that makes room may delete the wrong value before states are compared. Then they
-	// are equal again, and must be twisted anew.
+	// A client that frees space may delete the corrupt value before a hash check. The states are
+	// then equal, and must be corrupted again.
 	if !writeAndAwaitDetection() && r.Failure == nil && !hasAuditKey(healthy[0]) {
 		writeAndAwaitDetection()
 	}
@@ -71,7 +73,7 @@ func corruptMemory(r *Run) bool {
 	return true
 }
 
-// hasAuditKey says whether the seat's member has the key that audits write.
+// hasAuditKey reports whether a member has the key that audits write.
 func hasAuditKey(s *cluster.Seat) bool {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
@@ -79,7 +81,8 @@ func hasAuditKey(s *cluster.Seat) bool {
 	return err == nil && found.Len() > 0
 }
 
-// corruptReceived is what a member takes a message for whose memory fails: what audits write has another letter.
+// corruptReceived simulates faulty memory: it flips a bit in the audit values that a member
+// receives.
 func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
 	if p.Seat.WrongFrom == 0 {
 		return payload
@@ -88,19 +91,20 @@ func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte
 	if at < 0 || node.MessageKind(payload) != "raft" {
 		return payload
 	}
-	payload = bytes.Clone(payload) // others may have the same bytes
+	payload = bytes.Clone(payload) // other receivers may share the bytes
 	payload[at] ^= 1
 	return payload
 }
 
-// TwistsOrLoses ends the run with members whose memory fails, or with one member that is left.
+// TwistsOrLoses ends the run with memory corruption in a minority, or with the loss of all members
+// but one.
 func TwistsOrLoses(r *Run) {
 	if !corruptMemory(r) {
 		loseAllButOne(r)
 	}
 }
 
-// corruptMemoryExcuse has a member stay away that has found out.
+// corruptMemoryExcuse keeps a member down once it has detected its corruption.
 var corruptMemoryExcuse = cluster.Excuse{
 	Why: verdict.CorruptMemory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {

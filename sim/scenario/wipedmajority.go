@@ -19,8 +19,8 @@ var (
 )
 
 // WipedMajority wipes all members but one, which may lag, while clients write. The wiped ones must
-// stay out. The operator then forces a new cluster from the survivor, and loses only what
-// docs/disaster-recovery.md states: the entries that it did not have on disk.
+// stay out. The operator then forces a new cluster from the survivor. As docs/disaster-recovery.md
+// states, only the entries that it did not have on disk are lost.
 func WipedMajority(r *Run) {
 	if !r.begin(len(r.Voters()) >= 2 && r.Clients.Damage.HasDiskIDs()) {
 		return

@@ -12,12 +12,12 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// backupState is what the checks know of the bucket. Its maps are looked up, never ranged.
+// backupState tracks the bucket. Its maps are never iterated.
 type backupState struct {
-	// catalogs are what this run has shipped, by history.
+	// catalogs lists this run's uploads, by cluster history.
 	catalogs map[string]*archive.Catalog
-	// owners say which of the run's clusters has written each history: it is another one after
-	// all members but one were given up.
+	// owners maps each history to the cluster that wrote it. Recovery from quorum loss starts a new
+	// cluster.
 	owners map[string]uint64
 }
 
@@ -32,7 +32,7 @@ func (c *Checks) addBucketChecks() {
 	})
 }
 
-// Restorable is the last entry of a history that can be restored; 0: none can.
+// Restorable returns the last restorable entry of a history, or 0.
 func (c *Checks) Restorable(history string) (index uint64) {
 	for _, s := range c.catalog(history).Spans() {
 		index = s.To.Index
@@ -40,7 +40,7 @@ func (c *Checks) Restorable(history string) (index uint64) {
 	return index
 }
 
-// isRestorable says whether an entry of a history can be restored, or could be until it was pruned.
+// isRestorable reports whether an entry of a history can be restored, or could until it was pruned.
 func (c *Checks) isRestorable(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
@@ -55,8 +55,8 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 	return c.backups.catalogs[history]
 }
 
-// startsBeforeRetention reports whether all before a span is older than what is to be kept, by any
-// member's clock. Any of its bases proves that: the first may be dated far ahead.
+// startsBeforeRetention reports whether everything before a span is past retention, by any member's
+// clock. Any of its full backups proves that: the first may be dated far ahead.
 func (c *Checks) startsBeforeRetention(s archive.Span) bool {
 	keep := c.Setup.Node.BackupKeep
 	limit := c.LatestDate().Add(time.Millisecond - keep)
@@ -69,8 +69,8 @@ func (c *Checks) startsBeforeRetention(s archive.Span) bool {
 	})
 }
 
-// checkShipNote sees a note of shipping that is committed. By it members let go of the log, and say that
-// all is well.
+// checkShipNote checks a committed record of an upload. Members rely on it to truncate the log, and
+// to report healthy backups.
 func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
 	if n != nil && n.Shipped > 0 && !c.isRestorable(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
@@ -107,7 +107,7 @@ func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
 	}
 }
 
-// checkedBucket is the bucket as one life of a member has it.
+// checkedBucket checks one process's writes to the bucket.
 type checkedBucket struct {
 	port.Bucket
 	checks  *Checks
@@ -129,7 +129,7 @@ func (g checkedBucket) checkOwner(name string) {
 	o, _ := archive.Parse(name)
 	owners := g.checks.backups.owners
 	if _, known := owners[o.History]; !known {
-		exists := false // then it is of the run before this one
+		exists := false // if so, it belongs to the preceding run
 		_ = g.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
 		if !exists {
 			owners[o.History] = g.cluster

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// checkReadable holds a message to the promise that nobody is sent what it can't read.
+// checkReadable checks that a member is sent no entry in a format that it cannot read.
 func checkReadable(s *cluster.Seat, payload []byte) {
 	if s.Reads == 0 {
 		return
@@ -23,7 +23,7 @@ func checkReadable(s *cluster.Seat, payload []byte) {
 	}
 }
 
-// entriesIn returns what a message has of the log's entries, or is to become one.
+// entriesIn returns the data of a message's log entries, or its forwarded batch.
 func entriesIn(payload []byte) (entries [][]byte) {
 	switch node.MessageKind(payload) {
 	case "forward":
@@ -43,10 +43,10 @@ func entriesIn(payload []byte) (entries [][]byte) {
 type downMember struct {
 	term  uint64
 	seat  *cluster.Seat
-	epoch uint32 // of its last life
+	epoch uint32 // of its last process
 }
 
-// recordDownMembers notes who is down when a leader is elected.
+// recordDownMembers records the members that are down when a leader is elected.
 func (c *Checks) recordDownMembers(term uint64) {
 	if c.Older == 0 {
 		return
@@ -58,9 +58,10 @@ func (c *Checks) recordDownMembers(term uint64) {
 	}
 }
 
-// checkFormatUpgrade sees that the leader of a term has raised the format version. It had to hear of every member first: one that is away may come back with an older build.
-// What that reads as well it may raise without: so a member can be removed that was never there.
-// A cluster that has not served yet waits for no member.
+// checkFormatUpgrade checks that the leader of a term has heard from every member before a format
+// upgrade: an absent one may return with an older build. Formats that the older build reads are
+// exempt, so that a member that never started can be removed. A cluster that has not served yet
+// waits for no member.
 func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 	if to <= c.Older || !c.serving {
 		return
@@ -72,8 +73,8 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 	}
 }
 
-// checkServingFormat checks the entry that sets the cluster version, which members wait for before they
-// serve: the format must be the newest that all builds of the run read.
+// checkServingFormat checks the entry that sets the cluster version, which members wait for before
+// they serve: the format must be the newest that all builds of the run read.
 func (c *Checks) checkServingFormat(index uint64) {
 	if !c.serving && c.format < cmp.Or(c.Older, format.Newest) {
 		c.Failf("a new cluster serves in the newest format",

@@ -1,5 +1,6 @@
-// Package check holds the members of a simulated run to what must be true at each step, and keeps
-// the log that they have committed. What clients saw is held to that log in package client.
+// Package check checks the invariants of a simulated run at each step, and records the committed
+// log. Package client checks the operation history against that log. Checks run in the cluster's
+// hooks, on its goroutine.
 package check
 
 import (
@@ -21,22 +22,22 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Checks listens to a cluster.
+// Checks checks the invariants of one cluster.
 type Checks struct {
 	*cluster.Cluster
 	ledger
-	// Older is what the older build reads, where members are of two builds; 0: they are not.
+	// Older is the older build's newest format in a mixed cluster, and otherwise 0.
 	Older format.Version
-	// OnPutOff is told of each request that is put off.
+	// OnPutOff is called for each request that is aborted on a conflict.
 	OnPutOff func(linearizability.Applied)
 
-	downAtElection []downMember // members that were down when a leader was elected
-	imageRNG       *prng.Source // see whatif.go
-	slowReadRNG    *prng.Source // see roots.go; nil: nobody reads slowly
+	downAtElection []downMember
+	imageRNG       *prng.Source // see crashimage.go
+	slowReadRNG    *prng.Source // see roots.go; nil disables slow readers
 	backups        backupState
 }
 
-// ledger is what is known of one cluster's log. All its maps are looked up, never ranged.
+// ledger records one cluster's log. Its maps are never iterated.
 type ledger struct {
 	States     replicas.Equality
 	Headers    replicas.Headers
@@ -52,26 +53,27 @@ type ledger struct {
 	// Next is the first entry that no member has applied yet, and Last the term of the one before.
 	Next, Last   uint64
 	format       format.Version // the cluster's, before that entry
-	upgradeIndex uint64         // the entry that last raised it
+	upgradeIndex uint64         // the entry that last upgraded it
 	serving      bool           // the cluster version is set
 	applied      map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
-	// First says when the first member applied each entry, from index 1 on. Signed says whether it
-	// has a place for authors.
+	// First is when each entry was first applied, from index 1 on. Signed is whether its format
+	// records authors.
 	First  []linearizability.Moment
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
 	UnixMs, Led map[uint64]int64
-	// ClockError is by how much UnixMs is ahead of the true time, where it is not 0.
+	// ClockError is how far UnixMs is ahead of the true time.
 	ClockError map[uint64]time.Duration
-	// Tenures say when a leader applied entries of its own term. For Begun see leases.Bounds.
+	// Tenures are the intervals in which a leader applied entries of its term. For Begun see
+	// leases.Bounds.
 	Tenures       []leases.Tenure
 	Begun         []int64
 	sendQueue     sendQueue
-	leaderTerm    uint64   // of the newest leader that was at work
+	leaderTerm    uint64   // of the newest active leader
 	tenureTerm    uint64   // of the last tenure
-	corruptAlarms []uint64 // members for which the alarm for corruption is up
+	corruptAlarms []uint64 // ids with an active CORRUPT alarm
 }
 
 func newLedger(cluster uint64) ledger {
@@ -81,7 +83,7 @@ func newLedger(cluster uint64) ledger {
 		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
-// BeginAnew begins the checks of a new cluster, whose first state holds these requests.
+// BeginAnew resets the checks for a new cluster, whose initial state contains the given requests.
 func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Applied) {
 	index, _ := first.Applied()
 	c.ledger, c.Rosters = newLedger(c.Setup.Node.ClusterID), replicas.Members{}
@@ -91,12 +93,12 @@ func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Appl
 	c.sendQueue.sizes = make([]int, index)
 }
 
-// Truth is what the log says, as far as it goes.
+// Truth returns the model of the committed log so far.
 func (c *Checks) Truth() *linearizability.Truth {
 	return linearizability.NewTruth(c.Log, func(index uint64) linearizability.Moment { return c.First[index-1] })
 }
 
-// handleCommitted sees an entry that a member is about to apply.
+// handleCommitted checks and records an entry that a member is about to apply.
 func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	ps.applying, ps.readsBeforeApply = e, ps.Seat.Host.Disk("snap").Reads()
 	c.Violated(c.Kept.Committed(e.Index, e.Term))
@@ -136,16 +138,16 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)
 	}
 	origin := b.Origin
-	if origin == (statemachine.Origin{}) && b.Raise != 0 { // a genesis has no proposer
+	if origin == (statemachine.Origin{}) && b.Raise != 0 { // a bootstrap entry has no proposer
 		c.format = b.Raise
 		return
 	}
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
-		return // who was removed changes nothing any more
+		return // a removed member's batch has no effect
 	}
 	if c.applied[origin] || b.Incarnation < c.Newest[b.Proposer] {
-		// The state machine's rule, made anew and naively: a batch counts once, and a batch of a proposer's earlier life does not count after one
-		// of a later life.
+		// This naively reimplements the state machine's deduplication. A batch counts once, and not
+		// after one from a later incarnation of its proposer.
 		c.Counts.Duplicates++
 		return
 	}
@@ -164,7 +166,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		}
 	}
 	for i, req := range b.Requests {
-		req.ProtoReflect().SetUnknown(nil) // the model decides without the proposer's findings
+		req.ProtoReflect().SetUnknown(nil) // the model ignores the proposer's read set
 		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
 		if req.GetClusterVersionSet() != nil {
 			c.checkServingFormat(e.Index)
@@ -176,7 +178,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	}
 }
 
-// handleRaftEntry sees an entry that is raft's own: empty, or a change of the members.
+// handleRaftEntry records an empty entry or a membership change.
 func (c *Checks) handleRaftEntry(e node.LogEntry) {
 	var cc raftpb.ConfChange
 	if len(e.Data) == 0 || proto.Unmarshal(e.Data, &cc) != nil {
@@ -197,7 +199,7 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 	}
 }
 
-// handleCorruptAlarm keeps the members for which the alarm for corruption is up.
+// handleCorruptAlarm tracks the active CORRUPT alarms.
 func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
 	others := slices.DeleteFunc(c.corruptAlarms, func(id uint64) bool { return id == a.GetMemberID() })
 	switch a.GetAction() {
@@ -208,7 +210,7 @@ func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
 	}
 }
 
-// checkState sees which state a member has come to, by an entry or by a snapshot that it installed.
+// checkState checks a member's state after it has applied an entry or installed a snapshot.
 func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) {
 	if last := ps.applied; s.Index <= last || !installed && last != 0 && s.Index != last+1 {
 		c.Failf("order of application", "%s applies entry %d after %d", ps.Seat.Name, s.Index, last)
@@ -220,7 +222,7 @@ func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) 
 	}
 }
 
-// checkCompactedSize sees a member that has finished removing what a compaction made unreachable, at the end of that turn.
+// checkCompactedSize checks a member's published size after the turn that finishes a compaction.
 func (c *Checks) checkCompactedSize(ps *processState) {
 	published, stored := ps.Member.Sizes()
 	c.Counts.Removals++
@@ -229,7 +231,7 @@ func (c *Checks) checkCompactedSize(ps *processState) {
 	}
 }
 
-// handleElected sees a member become leader.
+// handleElected checks and records a new leader.
 func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.Kept.Elected(term)
 	c.steps.electedAt[term] = c.Now()
@@ -237,18 +239,18 @@ func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.recordDownMembers(term)
 }
 
-// TenureGap is how long nothing may be applied by a leader for it still to count as one that can commit.
+// TenureGap is the longest time that a leader may apply nothing, and still count as able to commit.
 const TenureGap = int64(time.Second)
 
-// recordTenure notes that a leader applies an entry of its own term, which is a sign that it can do its work. That the entry is committed would be no
-// such sign: where the leader's disk is slow, the others commit it without the leader, and it knows of a lease only later.
+// recordTenure records that a leader applies an entry of its term, which shows that it is working.
+// A commit would not show that: the others can commit without a leader whose disk is slow, and it
+// learns of a lease only later.
 //
-// It is no such sign either where the entry had to wait for its turn: what this leader adds to its
-// log now comes after all that waits there.
+// Neither does an entry that was queued for long: the leader's new entries wait behind that queue.
 func (c *Checks) recordTenure(e node.LogEntry) {
 	now, term := c.Now(), e.Term
 	if term < c.leaderTerm {
-		return // its successor is at work
+		return // its successor is active
 	}
 	if term > c.leaderTerm {
 		c.leaderTerm, c.Begun = term, append(c.Begun, now)
@@ -262,7 +264,7 @@ func (c *Checks) recordTenure(e node.LogEntry) {
 // the absence of faults shows that.
 func (c *Checks) ExtendTenure(term uint64) {
 	if len(c.corruptAlarms) > 0 || term != c.leaderTerm {
-		return // nobody can end a lease in a corrupt store
+		return // no lease can expire in a corrupt store
 	}
 	now := c.Now()
 	if n := len(c.Tenures); n > 0 && term == c.tenureTerm && now-c.Tenures[n-1].To <= TenureGap {

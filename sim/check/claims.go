@@ -17,7 +17,7 @@ const invariantClaims = "a member's claims about its disk are true"
 // largeStore is the number of live keys above which a run counts as large.
 const largeStore = 2000
 
-// claims is what has been checked of one process.
+// claims is the per-process state of these checks.
 type claims struct {
 	checkedAt time.Duration
 	snapshot  uint64
@@ -58,8 +58,7 @@ func (ps *processState) checkClaims() {
 	}
 }
 
-// checkSyncedClaim compares what a member calls fsynced with an image of its disks after a power
-// loss.
+// checkSyncedClaim compares a member's fsynced index with an image of its disks after a power loss.
 func (ps *processState) checkSyncedClaim(image *node.Member) {
 	verdict.SyncClaim.Pass(&ps.checks.Counts)
 	status := ps.Member.Status()

@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// checkNoDiskReads holds a member to the promise that it reads no value as it applies an entry. Only
-// those of older formats need that.
+// checkNoDiskReads checks that applying an entry has read no value from disk. Entries in older
+// formats are exempt.
 func (ps *processState) checkNoDiskReads() {
 	reads := ps.Seat.Host.Disk("snap").Reads() - ps.readsBeforeApply
 	if reads == 0 || statemachine.Needs(ps.applying.Data) < format.Findings {
@@ -22,8 +22,8 @@ func (ps *processState) checkNoDiskReads() {
 		Story:   fmt.Sprintf("%s reads its disk %d times while it applies entry %d", ps.Seat.Name, reads, ps.applying.Index)})
 }
 
-// handleAborted is told of requests that are put off. They count as if they were not in the log. So the model
-// tells if one has had an effect all the same, and the hashes tell if members don't agree on them.
+// handleAborted removes requests that were aborted on a conflict from Log. The model then detects
+// any effect that they had, and the hashes detect members that disagree.
 func (ps *processState) handleAborted(index uint64, positions []int) {
 	c := ps.checks
 	if ps.Seat.WrongFrom > 0 || index+1 != c.Next {

@@ -14,52 +14,52 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// Files of values take no more than three times what is stored, and two full files. More exactly:
-// twice what their values take, as a file may be half garbage, and as much as is stored, which is
-// what another snapshot would cost. What only snapshots of the past name comes on top.
+// Value files take at most three times the stored data, plus two full files. More exactly: twice
+// their live values, as a file may be half garbage, plus the stored size, which is the cost of
+// another snapshot. Files that only retained snapshots reference are extra.
 //
-// Garbage takes a while to go. So under load the bound is about the files that were there some
-// seconds ago, and what was needed then. At rest it is about all.
+// Collection takes time. So under load the bound covers the files and live values of some seconds
+// ago. On an idle cluster it covers all files.
 
-// SpacePromise is held under load here, and at rest by a scenario.
+// SpacePromise names that invariant. It is checked here under load, and by a scenario when idle.
 const SpacePromise = "files of values go when they are garbage"
 
 // Times in ticks.
 const (
-	// CollectTicks is how long garbage may stay while nothing disturbs a member, and readTicks how
-	// much longer for each snapshot of the past, which a start has yet to read.
+	// CollectTicks is how long garbage may stay on an undisturbed member. readTicks is added for
+	// each retained snapshot, which a restarted member must read first.
 	CollectTicks, readTicks = 60, 10
-	// slowTicks is how long a piece of work on a disk may take, or a pause, without disturbing.
+	// slowTicks is how long a disk job or a pause may take without deferring the check.
 	slowTicks = 5
-	// noSpaceTicks is for how long a member may write no values after a disk has refused something,
-	// and stuckTicks for how long it may leave a file alone that has a damaged one.
+	// noSpaceTicks is how long a member may write no values after an I/O error, and stuckTicks how
+	// long it may skip a file with a damaged value.
 	noSpaceTicks, stuckTicks = 200, 600
 )
 
-// garbageState is what a run knows of how a member collects its files of values.
+// garbageState tracks a process's collection of value files.
 type garbageState struct {
 	checkedAt time.Duration
 	ioErrors  uint64
-	// pendingSince is when each piece of work was given to a lane that is not done.
+	// pendingSince has the submission time of each unfinished lane job.
 	pendingSince []time.Duration
-	// deferredUntil is when the last disturbance is over.
+	// deferredUntil is when the last disturbance ends.
 	deferredUntil time.Duration
-	// The files before the newest are to be within the bound at dueAt; 0: none are watched.
+	// The files before newest must be within the bound at dueAt, unless that is 0.
 	dueAt              time.Duration
 	newest             uint32
 	referenced, stored int64
-	// margin is of the last piece of work in a lane: see Cleaned.
+	// margin is that of the last lane job: see checkCleaningMargin.
 	margin spaceMargin
 }
 
-// spaceMargin is what there was around a piece of work on a disk that is short of room.
+// spaceMargin describes a bounded disk after a lane job.
 type spaceMargin struct {
-	referenced []uint32 // by the newest snapshot
-	// A snapshot takes about as much as the last one, or as is stored. room was left after the work.
+	referenced []uint32 // files of the newest snapshot
+	// snapshotBytes estimates the next snapshot: the smaller of the last one and the stored size.
 	snapshotBytes, freeBytes int64
 }
 
-// timedLane is a lane whose delays are noted.
+// timedLane is a lane that records its delays.
 type timedLane struct {
 	port.Lane
 	owner *processState
@@ -97,8 +97,9 @@ func (ps *processState) currentMargin(stored int64) (m spaceMargin) {
 	return m
 }
 
-// checkCleaningMargin is told of files whose values were copied. A file that the newest snapshot names goes only after the next
-// one. So its copy must leave room for that.
+// checkCleaningMargin is called with files whose values were copied. A file that the newest
+// snapshot references is deleted only after the next snapshot, so the copy must leave space for
+// that.
 func (ps *processState) checkCleaningMargin(files []uint32) {
 	m := ps.garbage.margin
 	i := slices.IndexFunc(files, func(f uint32) bool { return slices.Contains(m.referenced, f) })
@@ -109,14 +110,14 @@ func (ps *processState) checkCleaningMargin(files []uint32) {
 	}
 }
 
-// deferGarbageCheck notes that a member may be kept from collecting for so many ticks.
+// deferGarbageCheck suspends the check for a number of ticks, in which collection may be blocked.
 func (ps *processState) deferGarbageCheck(ticks int) {
 	c := ps.checks
 	verdict.Garbage.SkipIf(&c.Counts, ps.garbage.dueAt != 0, verdict.BusyCollector)
 	ps.garbage.deferredUntil, ps.garbage.dueAt = max(ps.garbage.deferredUntil, c.World.Now()+c.Setup.Ticks(ticks)), 0
 }
 
-// detectCollectorDelays looks for what keeps a member from collecting.
+// detectCollectorDelays defers the check if anything keeps the member from collecting.
 func (ps *processState) detectCollectorDelays() {
 	s, c, g := ps.Seat, ps.checks, &ps.garbage
 	slow := c.World.Now() - c.Setup.Ticks(slowTicks)
@@ -176,7 +177,7 @@ func (ps *processState) lacksSpaceToCollect() bool {
 	return hasGarbage
 }
 
-// checkGarbage holds a member to the bound under load. It looks once a tick.
+// checkGarbage checks the space bound under load, once per tick.
 func (ps *processState) checkGarbage() {
 	c, g := ps.checks, &ps.garbage
 	now := c.World.Now()
@@ -213,10 +214,10 @@ func spaceBound(c *cluster.Cluster, needed, stored int64) int64 {
 	return 2*needed + stored + 2*int64(cmp.Or(c.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
-// ValueFiles are those on the seat's disk, oldest first.
+// ValueFiles returns the value files on a seat's disk, oldest first.
 func ValueFiles(s *cluster.Seat) (all []values.File) {
 	disk, _ := s.Host.Disk("snap").Peek()
-	names, _ := disk.List() // never fails, and neither does what follows
+	names, _ := disk.List() // never fails, nor do Open and Size
 	for _, name := range names {
 		if number, ok := valueFileNumber(name); ok {
 			f, _ := disk.Open(name)
@@ -241,7 +242,8 @@ func (ps *processState) retainedFiles() map[uint32]bool {
 	return files
 }
 
-// bytesBefore is what the files before a number take: those that the past keeps, and all others.
+// bytesBefore returns the size of the files before a number. Those that only retained snapshots
+// need count as retained.
 func (ps *processState) bytesBefore(number uint32) (bytes, retained int64) {
 	retainedFiles := ps.retainedFiles()
 	v := ps.Member.AcquireView()
@@ -258,7 +260,7 @@ func (ps *processState) bytesBefore(number uint32) (bytes, retained int64) {
 	return bytes, retained
 }
 
-// referencedBytes is what the values take in the files that the member's state leads to.
+// referencedBytes returns the size of the live values in the member's files.
 func (ps *processState) referencedBytes() (bytes int64) {
 	v := ps.Member.AcquireView()
 	defer v.Release()
@@ -268,7 +270,7 @@ func (ps *processState) referencedBytes() (bytes int64) {
 	return bytes
 }
 
-// Stored is how many bytes a member stores.
+// Stored returns the number of bytes that a member stores.
 func Stored(p *cluster.Process) int64 {
 	v := p.Member.AcquireView()
 	defer v.Release()
@@ -276,7 +278,7 @@ func Stored(p *cluster.Process) int64 {
 	return bytes
 }
 
-// TakesTooMuch says how a member at rest is beyond the bound; empty: it is not.
+// TakesTooMuch describes how an idle member exceeds the space bound, or returns "".
 func (c *Checks) TakesTooMuch(s *cluster.Seat) string {
 	if s.Process == nil {
 		return s.Name + " is down"

@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// New has a cluster checked. It must have no seats yet.
+// New adds the checks to a cluster, which must have no seats yet.
 func New(cl *cluster.Cluster) *Checks {
 	c := &Checks{
 		Cluster:  cl,
@@ -31,23 +31,23 @@ func New(cl *cluster.Cluster) *Checks {
 	return c
 }
 
-// processState is what the checks know of a member in one life.
+// processState is the per-process state of the checks.
 type processState struct {
 	*cluster.Process
 	checks *Checks
-	// applying is the entry that is being applied, and reads how often its disk had been read before.
+	// applying is the current entry, and readsBeforeApply the disk's read count before it.
 	applying         node.LogEntry
 	readsBeforeApply uint64
-	// applied is what it has applied up to, and surveyed the entry after which it was surveyed last.
+	// applied is the applied index, and usageCheckedAt the index that schedules checkUsage.
 	applied, usageCheckedAt uint64
-	// compactedTo is the revision below which it has removed everything.
+	// compactedTo is the revision up to which compaction has finished.
 	compactedTo int64
-	// promised is what it has told others. committed is its commit index after the last turn, and
-	// led the last term in which it has led at the end of one.
+	// promised has the votes and acknowledgements that it has sent. committed is its commit index
+	// after the last turn, and ledTerm the last term in which it ended a turn as leader.
 	promised           *replicas.Promised
 	committed, ledTerm uint64
-	// syncs are those of its disks after the last turn, and step how far it was in a change of the
-	// members then, whose first step came with the entry changeIndex.
+	// syncs and step are its fsync count and its step in a membership change, as last sampled.
+	// changeIndex is its last index at that change's first step.
 	syncs, changeIndex uint64
 	step               changeStep
 	roots              rootState
@@ -64,19 +64,19 @@ func (c *Checks) stateOf(p *cluster.Process) *processState {
 	return ps
 }
 
-// Reached is the last entry that a member has applied.
+// Reached returns a member's applied index.
 func (c *Checks) Reached(p *cluster.Process) uint64 { return c.stateOf(p).applied }
 
-// Committed is a member's commit index after its last turn.
+// Committed returns a member's commit index after its last turn.
 func (c *Checks) Committed(p *cluster.Process) uint64 { return c.stateOf(p).committed }
 
-// CommittedEnd is the last entry that any member has committed.
+// CommittedEnd returns the last entry that any member has committed.
 func (c *Checks) CommittedEnd() wal.LogEnd {
 	index := c.steps.commits.Highest()
 	return wal.LogEnd{Index: index, Term: c.CommittedTerm(index)}
 }
 
-// CommittedTerm is the term of a committed entry, or 0 if it is not known.
+// CommittedTerm returns the term of a committed entry, or 0 if it is unknown.
 func (c *Checks) CommittedTerm(index uint64) uint64 { return c.steps.commits.TermOf(index) }
 
 func (c *Checks) addProcessChecks() {

@@ -14,39 +14,39 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A member may remove a file of values only where nothing leads to it. The run finds the roots by
-// itself, and looks at the removal: the read that would fail may never come.
+// A member may remove a value file only if nothing references it. The check finds the roots
+// independently, at the removal, because the read that would fail may never happen.
 
 const invariantRoots = "no file goes that something leads to"
 
-// rootState is what a run knows of what leads to a member's files.
+// rootState tracks the references to a process's value files.
 type rootState struct {
-	// removed are the files that it has removed in this life.
+	// removed has the files that this process has removed.
 	removed map[uint32]bool
-	// created is the file that it has created last, at createdAt.
+	// created is the last file that it has created, at createdAt.
 	created   string
 	createdAt time.Duration
-	// snapshotFiles has the files of each snapshot that was looked at; looked up, never ranged.
+	// snapshotFiles caches the files that each snapshot references. It is never iterated.
 	snapshotFiles map[snapshot.Info][]uint32
-	// slowView is a view that somebody reads until slowUntil; nil: nobody does.
+	// slowView, unless nil, is pinned by a slow reader until slowUntil.
 	slowView  *statemachine.View
 	slowUntil time.Duration
 }
 
-// checkedDisk is the disk with a member's snapshots and values.
+// checkedDisk checks the operations on a member's snapshots and value files.
 type checkedDisk struct {
 	port.Disk
 	owner *processState
 }
 
-// isFailedRescue reports whether a removal only takes back the copy of a deleted value file, which
+// isFailedRescue reports whether a removal only discards the copy of a deleted value file, which
 // the member has just failed to restore from its open descriptor.
 func (ps *processState) isFailedRescue(name string) bool {
 	return ps.Seat.ValuesDamaged && ps.roots.created == name &&
 		ps.roots.createdAt == ps.checks.World.Now()
 }
 
-// Remove implements port.Disk. What a start that is refused takes back is its own affair.
+// Remove implements port.Disk. Removals during startup are not checked.
 func (d checkedDisk) Remove(name string) error {
 	ps := d.owner
 	if number, ok := valueFileNumber(name); ok && ps.Member != nil && !ps.isFailedRescue(name) {
@@ -61,14 +61,14 @@ func (d checkedDisk) Remove(name string) error {
 	return d.Disk.Remove(name)
 }
 
-// Rename implements port.Disk. A snapshot that gets its name shows what a state on its way in has
-// needed, and values that were being written.
+// Rename implements port.Disk. A finished snapshot must reference no removed file. That covers
+// states that were being received, and values that were being written.
 func (d checkedDisk) Rename(from, to string) error {
 	ps := d.owner
 	if err := d.Disk.Rename(from, to); err != nil || !strings.HasPrefix(to, "snap-") {
 		return err
 	}
-	ps.roots.snapshotFiles = nil // it may have taken another one's place
+	ps.roots.snapshotFiles = nil // it may have replaced another snapshot
 	now, _ := ps.Seat.Host.Disk("snap").Peek()
 	for _, snap := range listSnapshots(now) {
 		if snap.Name != to {
@@ -95,7 +95,7 @@ func listSnapshots(d port.Disk) []snapshot.Info {
 	return all
 }
 
-// findRoot says what leads to a file; empty: nothing.
+// findRoot describes something that references a file, or returns "".
 func (ps *processState) findRoot(number uint32) string {
 	v := ps.Member.AcquireView()
 	defer v.Release()
@@ -119,8 +119,7 @@ func (ps *processState) findRoot(number uint32) string {
 	return ""
 }
 
-// referencedFiles returns the files that a snapshot on the member's disk names. Of one that the run has
-// damaged, these are the files up to the damage.
+// referencedFiles returns the value files that a snapshot references, up to the first damage in it.
 func (ps *processState) referencedFiles(d port.Disk, snap snapshot.Info) []uint32 {
 	files, known := ps.roots.snapshotFiles[snap]
 	if !known {
@@ -133,11 +132,10 @@ func (ps *processState) referencedFiles(d port.Disk, snap snapshot.Info) []uint3
 	return files
 }
 
-// AddSlowReaders has views be read for seconds, as a backup is, while their member takes over
-// another one's state.
+// AddSlowReaders pins views for seconds, as a backup does, while their member receives a snapshot.
 func (c *Checks) AddSlowReaders() { c.slowReadRNG = c.World.Stream("slow readers") }
 
-// maybeStartSlowRead is told of each message that comes.
+// maybeStartSlowRead sometimes pins a view when a snapshot chunk arrives.
 func (ps *processState) maybeStartSlowRead(payload []byte) {
 	c := ps.checks
 	if c.slowReadRNG == nil || c.Healed || ps.roots.slowView != nil || node.MessageKind(payload) != "chunk" {
@@ -149,7 +147,7 @@ func (ps *processState) maybeStartSlowRead(payload []byte) {
 	}
 }
 
-// maybeEndSlowRead gives the view back when its time is over, or the trouble.
+// maybeEndSlowRead releases the view at its deadline, or when the faults end.
 func (ps *processState) maybeEndSlowRead() {
 	if c := ps.checks; ps.roots.slowView != nil && (c.Healed || c.World.Now() >= ps.roots.slowUntil) {
 		ps.roots.slowView.Release()

@@ -13,9 +13,9 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
-// A member applies committed entries before its own fsync. This file checks what must hold instead
-// of "applied implies durable here". It follows each WAL write from its start to its end, so it
-// does not depend on what a member believes to be durable, or on what it acknowledges.
+// A member applies committed entries before its own fsync. This file checks the invariants that
+// replace "applied implies locally durable". It follows each WAL write from start to end, so it
+// does not rely on a member's bookkeeping or acknowledgements.
 
 const (
 	invariantQuorum   = "an applied entry is durable on a quorum"
@@ -24,12 +24,12 @@ const (
 	invariantRunAhead = "a member runs ahead of its disk by a bounded amount"
 )
 
-// walProgress is what one run of a member has made durable.
+// walProgress is the durable part of one process's WAL.
 type walProgress struct {
 	// writing is the last entry of the write in flight, and synced that of the last finished one.
 	writing, synced wal.LogEnd
-	// committedAtStart is the commit index that the run began with. An operator's recovery may have
-	// set it without a quorum.
+	// committedAtStart is the process's initial commit index. An operator's recovery may have set
+	// it without a quorum.
 	committedAtStart uint64
 }
 
@@ -62,8 +62,8 @@ func (c *Checks) addRunAheadChecks() {
 	})
 }
 
-// recordSynced records the end of a member's durable log. A later wipe does not undo that: the entries
-// were durable when the member acknowledged them.
+// recordSynced records the end of a member's durable log. A later wipe does not undo that: the
+// entries were durable when the member acknowledged them.
 func (ps *processState) recordSynced(end wal.LogEnd) {
 	ps.wal.synced = end
 	id := uint64(ps.Seat.Peer.ID)
@@ -122,9 +122,10 @@ func (c *Checks) holders(entry wal.LogEnd, roster replicas.Roster) []uint64 {
 	})
 }
 
-// checkBarrier checks the entry being applied, which changes the members or the format.
+// checkBarrier checks that the current entry, a membership change or format upgrade, is locally
+// durable.
 func (ps *processState) checkBarrier() {
-	offline := ps.Member == nil // a tool applies what it has read from the WAL
+	offline := ps.Member == nil // an offline tool replays the WAL
 	if e := ps.applying; !offline && !ps.hasSynced(e.Index, e.Term) {
 		ps.failAt(e.Index, invariantBarrier, "applies entry %d, and has fsynced its WAL up to entry "+
 			"%d", e.Index, ps.wal.synced.Index)

@@ -16,19 +16,18 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// This file has the invariants that are held at each step: when a member ends a turn, sends a
-// message, or tells the network of its peers. Those that a member can check by itself are in
-// node/assert.go.
+// This file has the invariants that are checked at each step: when a member ends a turn, sends a
+// message, or updates its peers. Those that a member can check itself are in node/assert.go.
 
-// stepState is what they remember of the whole cluster. All maps are looked up, never ranged over.
+// stepState is their cluster-wide state. Its maps are never iterated.
 type stepState struct {
 	commits replicas.Commits
 	// lastEmptyTerm is the term of the last entry without data.
 	lastEmptyTerm uint64
-	// electedAt is when each term got its leader, and sentAt when a batch was last sent to one, by its
-	// hash. proposedAt is the later of the two for each committed batch, by its index.
+	// electedAt is when each term got its leader, and sentAt when a batch was last sent to one, by
+	// its hash. proposedAt is the later of the two for each committed batch, by its index.
 	electedAt, sentAt, proposedAt map[uint64]int64
-	// departing are the removed members of which each state knows that they have had no farewell.
+	// departing has the removed members whose farewell is not committed yet.
 	departing map[uint64]bool
 	// durableEnds is the most up-to-date log that each member has ever fsynced.
 	durableEnds map[uint64]wal.LogEnd
@@ -42,14 +41,14 @@ func newSteps() stepState {
 		durableEnds: map[uint64]wal.LogEnd{}}
 }
 
-// beforeTurnEnd holds the calls of a turn to their rule.
+// beforeTurnEnd checks that the turn's calls into the member have published all that they applied.
 func (ps *processState) beforeTurnEnd() {
 	if err := ps.Member.CheckCalls(); err != nil {
 		ps.checks.Failf("what is applied is published", "%s: %v", ps.Seat.Name, err)
 	}
 }
 
-// afterTurn holds a commit index that has moved, and a new leader's log, to what others have committed.
+// afterTurn checks a new commit index, and a new leader's log, against the committed entries.
 func (ps *processState) afterTurn() {
 	if ps.Failed || ps.Seat.WrongFrom > 0 {
 		return
@@ -69,7 +68,7 @@ func (ps *processState) afterTurn() {
 	ps.maybeCheckCrashImage()
 }
 
-// checkSend looks at a message that is about to leave.
+// checkSend checks and records an outgoing message.
 func (ps *processState) checkSend(payload []byte) {
 	c := ps.checks
 	if node.MessageKind(payload) == "forward" {
@@ -85,12 +84,12 @@ func (ps *processState) checkSend(payload []byte) {
 		ps.promised.Voted(m.GetTerm(), m.GetTo())
 	case m.GetType() == raftpb.MsgReadIndexResp:
 		c.Violated(c.Kept.Confirms(m.GetFrom(), m.GetTerm(), m.GetIndex()))
-	case m.GetTerm() == ps.Term: // else a later leader's entries may be on their way to the disk
+	case m.GetTerm() == ps.Term: // otherwise a later leader's entries may be overwriting these
 		ps.promised.Acknowledged(m.GetTerm(), m.GetIndex(), ps.Member.TermOf)
 	}
 }
 
-// RaftOf decodes one of raft's messages, if it is of one of these types; else it returns nil.
+// RaftOf decodes a Raft message of one of the given types. It returns nil for any other payload.
 func RaftOf(payload []byte, types ...raftpb.MessageType) *raftpb.Message {
 	const typeTag = 1 << 3 // members write the type first
 	if node.MessageKind(payload) != "raft" ||
@@ -104,7 +103,7 @@ func RaftOf(payload []byte, types ...raftpb.MessageType) *raftpb.Message {
 	return m
 }
 
-// recordNewEntry looks at an entry that the first member applies. hash is that of its data.
+// recordNewEntry records an entry when it is first applied. hash is that of its data.
 func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 	s := &c.steps
 	s.proposedAt[e.Index] = max(s.electedAt[e.Term], s.sentAt[hash])
@@ -118,7 +117,7 @@ func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 	s.lastEmptyTerm = e.Term
 }
 
-// NotAbandoned holds a request that an entry has applied to the time at which its client gave it up.
+// NotAbandoned checks that an applied request was not proposed after its client gave up at goneAt.
 func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
 	if at := c.steps.proposedAt[index]; goneAt != 0 && at > goneAt {
 		c.Fail(&cluster.Failure{Promise: "what its client has given up is not proposed again",
@@ -128,7 +127,8 @@ func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
 	}
 }
 
-// checkRemovedPeers holds a member to the rule that a removed one is told to go only after its farewell.
+// checkRemovedPeers checks that a removed member is dismissed only after its farewell entry is
+// committed.
 func (c *Checks) checkRemovedPeers(name string, peers []port.Peer) {
 	for _, p := range peers {
 		if p.Removed && c.steps.departing[uint64(p.ID)] {

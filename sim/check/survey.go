@@ -8,11 +8,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// usageRunInterval is the part of all runs, and usageEntryInterval the part of the entries in these, after
-// which a member is asked what du and find ask. It keeps sums from one question to the next.
+// checkUsage runs in one of usageRunInterval runs, after every usageEntryInterval entries or more.
+// A member caches sums between du queries.
 const usageRunInterval, usageEntryInterval = 4, 3
 
-// checkUsage holds the answers to what a range of all keys says of the same view. It is no event.
+// checkUsage compares the results of du and find with a range over the same view. It adds no event.
 func (ps *processState) checkUsage() {
 	c := ps.checks
 	if c.Setup.Seed%usageRunInterval != 1 || ps.applying.Index < ps.usageCheckedAt+usageEntryInterval || ps.Failed || c.ByHand {
@@ -21,7 +21,7 @@ func (ps *processState) checkUsage() {
 	ps.usageCheckedAt = ps.applying.Index
 	v := ps.Member.AcquireView()
 	defer v.Release()
-	ps.usageCheckedAt += uint64(v.Keys() / 10) // a survey reads all keys
+	ps.usageCheckedAt += uint64(v.Keys() / 10) // the check reads all keys
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	access := v.Access(statemachine.Itself)
 	query := &statemachine.UsageQuery{Separator: []byte("/"), Parts: 1, Largest: 1, Since: v.Revision() * 3 / 4}

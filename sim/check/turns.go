@@ -6,26 +6,24 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// sendQueue tell how long entries wait in a leader's log before they can be sent. In production they
-// don't: more can be under way than a leader adds meanwhile. Where the drawn limits have one entry
-// under way at a time, and messages are late, a leader may add entries faster than it can send
-// them. Then each new one waits for all before it.
+// sendQueue estimates how long entries wait in a leader's log before they can be sent. Production's
+// in-flight limits are too high for that. But with a drawn limit of one entry, and slow messages, a
+// leader may append faster than it can send. Each entry then waits for all earlier ones.
 type sendQueue struct {
-	writtenAt map[uint64]int64 // when a leader last began to write an entry; looked up, never ranged
+	writtenAt map[uint64]int64 // when a leader last began to write each entry; never iterated
 	sizes     []int            // of the committed entries' data, from index 1 on
 }
 
-// recordWrite notes that a leader begins to write the entries from first to last.
+// recordWrite records that a leader begins to write the entries in [first, last].
 func (q *sendQueue) recordWrite(first, last uint64, now int64) {
 	for i := first; i <= last; i++ {
 		q.writtenAt[i] = now
 	}
 }
 
-// waitTime is the time from when a leader wrote an entry until the limits let it be sent: when so
-// many of those before it were committed that the others leave room for it. led says when the
-// leader applied each. All are taken to travel in as few messages as they can, so the entry has
-// waited at least as long.
+// waitTime returns the time from a leader's write of an entry until enough earlier entries were
+// committed for the in-flight limits to admit it. appliedAt is when the leader applied each. It
+// assumes the fewest possible messages, so the result is a lower bound.
 func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint64]int64) int64 {
 	perMessage := cmp.Or(l.AppendBytes, 1<<20)
 	maxMessages, maxBytes := cmp.Or(l.AppendsUnderWay, 2048), cmp.Or(l.AppendsUnderWayBytes, 32<<20)
@@ -33,7 +31,8 @@ func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint
 	if !known {
 		return 0
 	}
-	before, inMessage, bytes := 0, len(e.Data), 0 // messages before the one that has this entry, and what they hold
+	// before and bytes cover the messages ahead of this entry's
+	before, inMessage, bytes := 0, len(e.Data), 0
 	for i := e.Index - 1; i > 0 && appliedAt[i] > written; i-- {
 		size := q.sizes[i-1]
 		if inMessage += size; inMessage > perMessage {

@@ -17,11 +17,12 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Defects are places of a disk that do not give back what was written (world.Defect). They come while a member runs, which then meets them when it reads: old segments
-// of its log for a follower, a snapshot that it has received, and all that it needs at its next start. It must not believe them. While it runs it goes on, and
-// gives the follower a snapshot in place of old entries. At its start it refuses, says why and changes nothing, or it has lost nothing.
+// A defect (world.Defect) is a disk extent that does not return the written data. A member finds
+// one when it reads old WAL segments for a follower, a received snapshot, or its files at startup.
+// It must not trust such data. A running member continues, and sends the follower a snapshot
+// instead. A starting member refuses, reports the cause and changes nothing, or has lost nothing.
 
-// Defective says whether a disk of the seat has defects.
+// Defective reports whether any of a seat's disks has defects.
 func Defective(s *cluster.Seat) bool {
 	for _, name := range cluster.DiskNames {
 		if len(s.Host.Disk(name).Defects()) > 0 {
@@ -31,24 +32,24 @@ func Defective(s *cluster.Seat) bool {
 	return false
 }
 
-// Large values lie in files beside the snapshots. Once the log has given up an entry, such a file is
-// all that a member has of the value. A member that finds one damaged gets it from another member.
-// So a run damages values on a minority only, and never where the others may lack them.
+// Large values are in files beside the snapshots. Once the WAL is truncated, such a file is the
+// member's only copy, and it repairs a damaged value from a peer. So a run damages values only on a
+// minority, and never if the others may lack them.
 
-// ValuePrefix is how the names of these files begin.
+// ValuePrefix is the prefix of the names of value files.
 const ValuePrefix = "values-"
 
-// IsValueFile says whether a file beside the log has values.
+// IsValueFile reports whether name is that of a value file.
 func IsValueFile(name string) bool { return strings.HasPrefix(name, ValuePrefix) }
 
-// LacksValues says whether values on the seat's disk are damaged, or the next one will be.
+// LacksValues reports whether a seat's value files are damaged, or will be by the next write.
 func LacksValues(s *cluster.Seat) bool {
 	disk := s.Host.Disk("snap")
 	return disk.Misdirects(ValuePrefix) ||
 		slices.ContainsFunc(disk.Defects(), func(d world.Defect) bool { return IsValueFile(d.File) })
 }
 
-// Pieces are where the values lie that a view leads to.
+// Pieces returns the file locations of the values that a view references.
 func Pieces(s *cluster.Seat, v *statemachine.View) (all []statemachine.Piece) {
 	for _, f := range ValueFiles(s) {
 		for _, p := range v.Pieces(f.Number) {
@@ -58,11 +59,11 @@ func Pieces(s *cluster.Seat, v *statemachine.View) (all []statemachine.Piece) {
 	return all
 }
 
-// Plain returns the key-value that lies in a place; nil where it was made smaller.
+// Plain returns the key-value at a location, or nil if it is compressed or unreadable.
 func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 	const (
-		headerBytes = 9 // of a frame, see package values
-		plainKind   = 2 // the kind of a frame, at the end of that
+		headerBytes = 9 // of a frame: see package values
+		plainKind   = 2 // a frame kind, in the header's last byte
 	)
 	f, err := s.Host.Disk("snap").Open(values.Name(p.File))
 	if err != nil {
@@ -75,8 +76,8 @@ func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 	return kv
 }
 
-// Needs says whether a member needs one of the places that have defects, or its last snapshot has nothing
-// but such a place for a value that the member still has.
+// Needs reports whether a member's state references one of the defects, or its last snapshot cannot
+// read a value that the member still has.
 func Needs(s *cluster.Seat, defects []world.Defect) bool {
 	if s.Process == nil {
 		return true

@@ -21,20 +21,21 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// What if it ended now? A crash does harm only in a few moments, and a fault seldom hits them. So a
-// run asks that question instead: it opens copies of members' disks, as a loss of power may leave
-// them, in a world of their own. That is no event, and changes nothing in the run.
+// This file checks crash consistency. A crash does harm only at a few moments, which faults seldom
+// hit. So a run boots images of members' disks, as a power loss might leave them, in a separate
+// world. That adds no event, and changes nothing in the run.
 
-// imageInterval is the part of a member's syncs after which it is asked, beside those of changes.
+// imageInterval is the mean number of turns with an fsync between two random images.
 const imageInterval = 40
 
-// changeStep says how far a member is in a change of the members. Each other value is a step.
+// changeStep is a member's progress in a membership change. Each new value is a step.
 type changeStep struct {
 	open, departing int
-	last, snapshot  uint64 // while there is one of those
+	last, snapshot  uint64 // set only during a change
 }
 
-// maybeCheckCrashImage asks at a start, now and then, and at each step of a change of the members.
+// maybeCheckCrashImage boots an image at random, after a start that follows I/O errors, and at each
+// step of a membership change.
 func (ps *processState) maybeCheckCrashImage() {
 	s, c := ps.Seat, ps.checks
 	walSyncs, snapSyncs := s.Host.Disk("wal").Syncs(), s.Host.Disk("snap").Syncs()
@@ -49,7 +50,7 @@ func (ps *processState) maybeCheckCrashImage() {
 		if ps.changeIndex == 0 {
 			ps.changeIndex = p.Last
 		}
-		// What matters is whether there are entries behind the change, and not how many.
+		// It matters only whether entries follow the change, not how many.
 		step.last, step.snapshot = min(p.Last, ps.changeIndex+1), ps.Member.Status().SnapshotIndex
 	} else {
 		ps.changeIndex = 0
@@ -67,14 +68,14 @@ func (ps *processState) maybeCheckCrashImage() {
 	}
 }
 
-// sideWorld is a world beside the run's, for copies of members.
+// sideWorld is a separate world for copies of members.
 type sideWorld struct {
 	checks *Checks
 	world  *world.World
 	copies []*memberCopy
 }
 
-// withSideWorld calls fn with a new one.
+// withSideWorld calls fn with a new sideWorld.
 func (c *Checks) withSideWorld(fn func(*sideWorld)) {
 	w := &sideWorld{checks: c, world: world.New(c.imageRNG.Uint64(), nil)}
 	defer func(reader io.Reader) { rand.Reader = reader }(rand.Reader)
@@ -88,12 +89,12 @@ type memberCopy struct {
 	*node.Member
 	seat      *cluster.Seat
 	host      *world.Host
-	peers     []port.Peer // as it has told the network
+	peers     []port.Peer // as last passed to SetPeers
 	wasLeader bool
 	exitErr   error
 }
 
-// copyMember copies a seat's disks. It returns nil where the run has damaged them.
+// copyMember copies a seat's disks. It returns nil if a fault has damaged them.
 func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
 	c := &memberCopy{seat: s, host: w.world.AddHost(s.Peer.ID, 0)}
 	for _, name := range cluster.DiskNames {
@@ -119,7 +120,7 @@ func (c *memberCopy) ports() node.Ports {
 		WALDisk: c.host.Disk("wal"), SnapshotDisk: c.host.Disk("snap"), WALLane: lane, SnapshotLane: lane, ReachLane: lane}
 }
 
-// open starts the copy, and says whether it does.
+// open starts the copy, and reports whether it succeeded.
 func (c *memberCopy) open() bool {
 	var err error
 	if c.Member, err = node.Open(c.config(), c.ports()); err != nil {
@@ -135,7 +136,7 @@ func (c *memberCopy) fail(invariant, format string, args ...any) {
 		Story: fmt.Sprintf("were %s to lose its power now, ", c.seat.Name) + fmt.Sprintf(format, args...)})
 }
 
-// storedState is what a member's start has found.
+// storedState returns the Raft state that a member has recovered from disk.
 func storedState(m *node.Member) replicas.Stored {
 	p := m.Progress()
 	if p.Commit == 0 && m.TermOf(p.Last) == 1 {
@@ -144,7 +145,8 @@ func storedState(m *node.Member) replicas.Stored {
 	return replicas.Stored{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, OpenChanges: p.OpenChanges}
 }
 
-// checkBoot holds a copy of a running member to what that has promised.
+// checkBoot boots an image of a running member, and checks it against that member's votes and
+// acknowledgements.
 func (w *sideWorld) checkBoot(ps *processState) {
 	c := w.copyMember(ps.Seat)
 	if verdict.ImageBoot.SkipIf(&w.checks.Counts, c == nil, verdict.DamagedImage) || !c.open() {
@@ -159,7 +161,7 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	if c.exitErr != nil {
 		c.fail("recoverability", "it would start, and end: %v", c.exitErr)
 	}
-	if c.Status().Applied < w.checks.Next { // else it knows of entries that the run has yet to see
+	if c.Status().Applied < w.checks.Next { // otherwise it has entries that the ledger lacks
 		w.checks.checkRemovedPeers("after a loss of power now, "+ps.Seat.Name, c.peers)
 	}
 	last := c.Progress().Last
@@ -169,14 +171,14 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	}
 }
 
-// electionState is what the last copy of a member would have gone into an election with.
+// electionState is the state with which a member's last image would enter an election.
 type electionState struct {
 	end    wal.LogEnd
 	commit uint64
 	voters []uint64
 }
 
-// checkForcedStart holds --force-new-cluster to its promise where a change of the members is open.
+// checkForcedStart checks --force-new-cluster on an image with a pending membership change.
 func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
 	c := w.copyMember(s)
 	if c == nil {
@@ -193,7 +195,7 @@ func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
 	}
 }
 
-// voters are those of the state that the copy has come to.
+// voters returns the voters in the copy's applied state.
 func (c *memberCopy) voters() (ids []uint64) {
 	v := c.AcquireView()
 	defer v.Release()
@@ -205,8 +207,8 @@ func (c *memberCopy) voters() (ids []uint64) {
 	return ids
 }
 
-// checkElections holds a cluster of three or more voters to its promise that it goes on without any
-// one of them. Mostly the ballots show that at a glance. Else copies of the others are let run.
+// checkElections checks that three or more voters can elect a leader without any one of them. The
+// recorded election states usually prove that. Otherwise it runs copies of the others.
 func (c *Checks) checkElections() {
 	newest := slices.MaxFunc(c.Seats, func(a, b *cluster.Seat) int { return cmp.Compare(electionStateOf(a).commit, electionStateOf(b).commit) })
 	voters := slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
@@ -219,7 +221,7 @@ func (c *Checks) checkElections() {
 	}
 }
 
-// electable says whether one of these gets the votes of a majority of those whom it takes for voters.
+// electable reports whether one of the seats would win a quorum of its own configuration.
 func electable(seats []*cluster.Seat) bool {
 	return slices.ContainsFunc(seats, func(s *cluster.Seat) bool {
 		b, votes := electionStateOf(s), 0
@@ -232,10 +234,10 @@ func electable(seats []*cluster.Seat) bool {
 	})
 }
 
-// maxElectionTimeouts is how many election timeouts copies get to elect a leader.
+// maxElectionTimeouts is the time that copies get to elect a leader.
 const maxElectionTimeouts = 30
 
-// checkElection lets the copies of all but one member run until they have a leader.
+// checkElection runs copies of all members but one until they have a leader.
 func (w *sideWorld) checkElection(without *cluster.Seat) {
 	if verdict.ImageElection.SkipIf(&w.checks.Counts, !w.startAll(without), verdict.UnreadyVoter) ||
 		len(w.voters()) < 3 {
@@ -258,8 +260,8 @@ func (w *sideWorld) checkElection(without *cluster.Seat) {
 	w.checks.Fail(&cluster.Failure{Promise: "a cluster goes on without any one member", Story: message})
 }
 
-// startAll opens copies of all members that are left but one. It returns false where one is damaged,
-// or a voter has not begun, or is of a build without hints: then nothing is promised.
+// startAll opens copies of all remaining members but one. It returns false if no guarantee holds: a
+// member is damaged, not ready, or of a build without commit hints.
 func (w *sideWorld) startAll(without *cluster.Seat) bool {
 	for _, s := range w.checks.Seats {
 		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
@@ -274,7 +276,7 @@ func (w *sideWorld) startAll(without *cluster.Seat) bool {
 			return false
 		}
 		if c.EndTurn(); c.Status().Applied < c.CommitIndex() {
-			return false // it stands still for a value
+			return false // it is blocked on a value
 		}
 	}
 	return len(w.copies) > 0 && !slices.ContainsFunc(w.voters(), func(id uint64) bool {
@@ -283,7 +285,7 @@ func (w *sideWorld) startAll(without *cluster.Seat) bool {
 	})
 }
 
-// voters are those of the copy that has come furthest.
+// voters returns the voters of the copy with the highest commit index.
 func (w *sideWorld) voters() []uint64 {
 	return slices.MaxFunc(w.copies, func(a, b *memberCopy) int { return cmp.Compare(a.CommitIndex(), b.CommitIndex()) }).voters()
 }
@@ -300,7 +302,7 @@ func (c *memberCopy) Log(port.Level, string, ...any) {}
 // Muted implements port.MutedLogger.
 func (c *memberCopy) Muted() bool { return true }
 
-// copyNetwork is a copy's way to the network.
+// copyNetwork records the peers that a copy sets.
 type copyNetwork struct {
 	*world.Door
 	owner *memberCopy

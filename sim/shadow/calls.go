@@ -17,10 +17,9 @@ var (
 	errTimeout = errors.New("no answer has come in time")
 )
 
-// randomMember draws a member.
 func (p *pair) randomMember(r *scenario.Run) *cluster.Seat { return r.Seats[p.rng.Intn(len(r.Seats))] }
 
-// delay is the time of one way.
+// delay draws a one-way network delay.
 func (p *pair) delay() time.Duration {
 	if !p.healed && p.rng.Permille(10) {
 		return p.rng.Duration(quantum, 3*time.Second)
@@ -30,8 +29,8 @@ func (p *pair) delay() time.Duration {
 
 func (p *pair) dropMessage() bool { return !p.healed && p.rng.Permille(5) }
 
-// runOn has a member do something in a turn, and brings the outcome back. done is called once,
-// outside both clusters, within port.SourcePatience.
+// runOn calls do in a turn of a member, and passes its result to done. done is called once, outside
+// both clusters, within port.SourcePatience.
 func runOn[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)),
 	done func(R, error)) {
 	var zero R
@@ -63,7 +62,7 @@ func runOn[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, er
 	})
 }
 
-// invoke makes a call at a member, through its gate, as one who may do everything.
+// invoke makes a call at a member, through its gate, with full permissions.
 func invoke[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req,
 	done func(Resp, error)) {
 	p.parent.Counts.Called.Add(u.Method, 1)

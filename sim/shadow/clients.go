@@ -13,20 +13,20 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// history is what clients have seen at both clusters. Revisions are its order. So it is
-// linearizable if no answer has a lower one than an answer that came before its request, each
-// revision is one write's, and a read finds the last write of its key up to its own.
+// history is the operation history of both clusters, ordered by revision. It is linearizable if no
+// response has a lower revision than one that preceded its request, each revision has one write,
+// and a read returns its key's last write up to its revision.
 type history struct {
 	maxRevision int64
-	// writes are the acknowledged puts of the registers, by revision; last is the newest of each key.
+	// writes has the acknowledged puts by revision, and lastWrite each key's newest revision.
 	writes     map[int64]string
 	lastWrite  map[string]int64
 	valueCount int
-	// firstWrite is a revision from which on there are keys.
+	// firstWrite is a revision from which keys exist.
 	firstWrite int64
-	// promotedResponses counts the answers of the promoted cluster.
+	// promotedResponses counts the responses of the promoted cluster.
 	promotedResponses int
-	// lockHeldUntil is until when each holder may take the lock for its own.
+	// lockHeldUntil is when each client must assume that it has lost the lock.
 	lockHeldUntil [3]time.Duration
 }
 
@@ -43,7 +43,7 @@ func (p *pair) startClients() {
 	p.runChurnClient()
 }
 
-// pickEndpoint draws a member of either cluster, mostly of the one that takes writes.
+// pickEndpoint draws a member of the writable cluster or, with otherPermille, of the other.
 func (p *pair) pickEndpoint(otherPermille int) *cluster.Seat {
 	if (p.following.Phase == statemachine.Promoted) != p.rng.Permille(otherPermille) {
 		return p.randomMember(p.shadow)
@@ -51,7 +51,7 @@ func (p *pair) pickEndpoint(otherPermille int) *cluster.Seat {
 	return p.randomMember(p.source)
 }
 
-// maxPause is the longest that a client makes between two requests.
+// maxPause returns the longest pause between a client's requests.
 func (p *pair) maxPause() time.Duration {
 	if p.healed && p.now() > p.slowDownAt && p.following.Phase.Follows() {
 		return 8 * time.Second
@@ -65,7 +65,7 @@ func (p *pair) nextValue() []byte {
 		bytes.Repeat([]byte{'.'}, p.rng.Intn(3)*p.rng.Intn(200))...)
 }
 
-// checkHeader holds an answer to those that had come when its request was made.
+// checkHeader checks a response against those that preceded its request.
 func (p *pair) checkHeader(s *cluster.Seat, h *pb.ResponseHeader, minRevision int64) {
 	if h.GetRevision() < minRevision {
 		p.failf(invariantLinearizable, "%s answers with revision %d; it must be %d at least", s, h.GetRevision(),
@@ -80,7 +80,7 @@ func (p *pair) checkHeader(s *cluster.Seat, h *pb.ResponseHeader, minRevision in
 	}
 }
 
-// runRegisterClient writes or reads one of a few keys, again and again.
+// runRegisterClient repeatedly writes or reads one of a few keys.
 func (p *pair) runRegisterClient() {
 	key, before := fmt.Sprint("r/", p.rng.Intn(3)), p.maxRevision
 	next := func() { p.after(0, p.maxPause(), p.runRegisterClient) }
@@ -123,7 +123,7 @@ func (p *pair) runRegisterClient() {
 // leaseSeconds is the TTL of a holder's lease.
 const leaseSeconds = 4
 
-// acquireLock has a holder try for the lock, with a new lease.
+// acquireLock tries to take the lock with a new lease.
 func (p *pair) acquireLock(holder int) {
 	retry := func() { p.after(0, 2*time.Second, func() { p.acquireLock(holder) }) }
 	s, until := p.pickEndpoint(100), p.now()+leaseSeconds*time.Second
@@ -146,7 +146,7 @@ func (p *pair) acquireLock(holder int) {
 		})
 }
 
-// holdLock notes until when a holder has the lock, and renews its lease for a while, at both clusters.
+// holdLock checks mutual exclusion, and renews the holder's lease for a while, at both clusters.
 func (p *pair) holdLock(holder int, lease int64, until time.Duration, done func()) {
 	p.lockHeldUntil[holder] = until
 	for other, otherUntil := range p.lockHeldUntil {
@@ -178,10 +178,11 @@ func putOp(key, value []byte, lease int64) *pb.RequestOp {
 		RequestPut: &pb.PutRequest{Key: key, Value: value, Lease: lease}}}
 }
 
-// ignore is the end of a call whose answer nobody looks at.
+// ignore is a callback that discards a response.
 func ignore[R any](R, error) {}
 
-// runChurnClient makes what is hard to follow: large revisions, leases without keys, and compactions.
+// runChurnClient makes changes that are hard to replicate: large revisions, leases without keys,
+// and compactions.
 func (p *pair) runChurnClient() {
 	p.after(0, p.maxPause(), p.runChurnClient)
 	s, group := p.pickEndpoint(50), fmt.Sprint("g/", p.rng.Intn(4))

@@ -13,14 +13,14 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// feed implements port.Feed. It looks at one life of a member of the source again and again, and
-// keeps what it finds until the shadow asks. At a member that is cut off it finds nothing.
+// feed implements port.Feed. It polls one process of the source, and buffers the events until the
+// shadow requests them. A partitioned member yields none.
 type feed struct {
 	sourcePort
 	seat    *cluster.Seat
-	process *cluster.Process // nil until it has been reached
+	process *cluster.Process // nil until the first contact
 	next    int64
-	handles *handleCount // nil: it is closed
+	handles *handleCount // nil after Close
 
 	buffered []*pb.WatchResponse
 	err      error
@@ -92,7 +92,7 @@ func (f *feed) poll() {
 	})
 }
 
-// read makes the responses of what is new, some of them as fragments.
+// read returns the new events as watch responses, some of them fragments.
 func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	v := m.Member.AcquireView()
 	defer v.Release()
@@ -103,7 +103,7 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	}
 	revisions, err := revisionsOf(v, f.next)
 	f.next = max(f.next, v.Revision()+1)
-	// By revision: a watch that lags is read only a few times in a move.
+	// The probability is per revision, as a lagging watch is polled only a few times.
 	if (f.sourceBug == skipRevision || f.sourceBug == repeatRevision) && f.rng.Permille(min(500, 30*len(revisions))) {
 		if f.bugTriggered = true; f.sourceBug == skipRevision {
 			revisions = revisions[1:]
@@ -124,7 +124,7 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	return all, err
 }
 
-// revisionsOf returns the events of each revision from one on, which must not be compacted.
+// revisionsOf returns the events since from, grouped by revision. from must not be compacted.
 func revisionsOf(v *statemachine.View, from int64) (all [][]*mvccpb.Event, _ error) {
 	events, err := v.Events(from)
 	if err != nil {

@@ -20,17 +20,17 @@ const (
 	invariantExpires         = "an abandoned promotion expires"
 )
 
-// interruptions are the ways in which an operator abandons a promotion.
+// interruptions is the state of abandoned promotions.
 type interruptions struct {
 	deadline time.Duration
 	// resumesAt is when the promote command runs again.
 	resumesAt time.Duration
-	// thawPending says that thawUnobserved is still to come.
+	// thawPending is set while thawUnobserved may still run.
 	thawPending bool
-	// severed says that the operator works at the source, which the shadow cannot reach.
+	// severed is set while the operator works on the source, which the shadow cannot reach.
 	severed bool
-	// thawedPromotion and frozen are the first steps of the last promotion that was thawed unobserved, and
-	// of the last that reached the phase Frozen.
+	// thawedPromotion and frozenPromotion are the first steps of the last promotion that was thawed
+	// unobserved, and of the last that reached the phase Frozen.
 	thawedPromotion, frozenPromotion uint64
 }
 
@@ -43,7 +43,7 @@ func (p *pair) renew() {
 	p.after(time.Second, time.Second, p.renew)
 }
 
-// interrupt is Ctrl-C.
+// interrupt simulates Ctrl-C on the promote command.
 func (p *pair) interrupt() {
 	p.shadow.Story.Say("the operator interrupts the promotion")
 	absence := p.rng.Duration(time.Second, 30*time.Second)
@@ -68,8 +68,8 @@ func (p *pair) restartShadow() {
 
 var markUnobservedThaw = mark.Rare("a source is thawed and stopped while its shadow is away")
 
-// thawUnobserved lifts the alarm while the shadow is away, and lets clients write. Usually it then
-// stops the source. The operator carries on as if nothing had happened.
+// thawUnobserved clears the alarm while the shadow is disconnected, and lets clients write. Usually
+// it then stops the source. The operator continues the promotion.
 func (p *pair) thawUnobserved() {
 	p.thawPending = false
 	p.severed = true
@@ -93,8 +93,8 @@ func (p *pair) thawUnobserved() {
 	})
 }
 
-// lastRenewal is the last renewal that one life of a member has applied, and when it last applied one
-// as the leader.
+// lastRenewal is the last renewal that a process has applied, and when it last applied one as
+// leader.
 type lastRenewal struct {
 	count uint64
 	at    time.Duration
@@ -112,7 +112,7 @@ func (p *pair) recordRenewal(m *cluster.Process, f *statemachine.Following) {
 	}
 }
 
-// checkHarmless judges a request by what it would do in etcd.
+// checkHarmless checks a request by the effect that it would have on etcd.
 func (s sourcePort) checkHarmless(request proto.Message) {
 	switch r := request.(type) {
 	case *pb.AuthStatusRequest:

@@ -12,8 +12,9 @@ import (
 
 const invariantClosed = "a shadow that is still copying serves only status calls"
 
-// checkClosedWhileCopying sends an anonymous membership change to a member that is still copying, and so has no
-// users to check it against. It names no existing member: only the kind of refusal matters.
+// checkClosedWhileCopying sends an anonymous membership change to a member that is still copying,
+// and so has no users to check it against. It names no existing member: only the kind of refusal
+// matters.
 func (p *pair) checkClosedWhileCopying(m *cluster.Process) {
 	if m.Member.Status().Follow.Phase != statemachine.Copying {
 		return

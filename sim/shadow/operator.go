@@ -14,20 +14,20 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// operator promotes the shadow. At each step he may kill its leader, call the promotion off, change
-// the frozen source, or start it again. He keeps to what docs/migration.md asks of him.
+// operator promotes the shadow, within the rules of docs/migration.md. At each step it may kill the
+// shadow's leader, abort the promotion, or change or restart the frozen source.
 type operator struct {
 	beginsAt time.Duration
-	// commanded says that he has given a command. confirmed is the last step that he has confirmed.
+	// commanded is set after the first command. confirmed is the last confirmed step.
 	commanded bool
 	confirmed uint64
-	// detoursLeft is how often he may still do something that is not needed.
+	// detoursLeft is the number of unnecessary actions that it may still take.
 	detoursLeft int
-	// settledAt is when the last change of the source that he has asked for is done, or void.
+	// settledAt is when its last change to the source has taken effect, or no longer can.
 	settledAt time.Duration
 }
 
-// operatorStop says whether he has stopped a member of the source.
+// operatorStop records whether the operator has stopped a member of the source.
 type operatorStop struct{ active bool }
 
 func (p *pair) startOperator() {
@@ -84,7 +84,7 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 	firstRunning := slices.IndexFunc(p.source.Seats, func(s *cluster.Seat) bool {
 		return !cluster.Local[operatorStop](s).active
 	})
-	// Once he has declared the source stopped, he does not start it.
+	// The operator never restarts a source after confirming that it is stopped.
 	mayRestart := phase == statemachine.Silent && p.confirmed != step && !p.losesAddress
 	switch leader := p.shadow.Leader(); {
 	case phase <= statemachine.Copying || phase == statemachine.Promoted:
@@ -104,7 +104,7 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		p.thawPending && (!p.healed || p.now() < p.slowDownAt) && p.rng.Permille(600):
 		p.thawUnobserved()
 	case phase <= statemachine.Freezing:
-		// A comparison of hashes says nothing without keys.
+		// Comparing hashes proves nothing without keys.
 		if p.restartSource(); phase == statemachine.Shadowing && p.firstWrite > 0 && p.shadowState.revision >= p.firstWrite {
 			p.command(inspectpb.ShadowCommand_PROMOTE, 0)
 		}
@@ -122,8 +122,8 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 	}
 }
 
-// stopIfFrozen stops a member of the source, unless he has changed that, and the shadow has yet to
-// see it. He does not look at revisions or leases.
+// stopIfFrozen stops a member of the frozen source, unless the shadow has yet to see a change by
+// the operator. It ignores revisions and leases.
 func (p *pair) stopIfFrozen(s *cluster.Seat) {
 	switch {
 	case p.now() < p.settledAt:
@@ -151,12 +151,12 @@ func (p *pair) restartSource() {
 	}
 }
 
-// recordSourceChange notes a request to the source that may take effect for a while.
+// recordSourceChange records a request to the source that may take effect later.
 func (p *pair) recordSourceChange() {
 	p.settledAt = p.now() + 4*time.Second + p.source.Setup.RequestTimeout()
 }
 
-// changeFrozenSource changes what a frozen source lets change.
+// changeFrozenSource makes one of the changes that a frozen source accepts.
 func (p *pair) changeFrozenSource() {
 	if p.rng.Permille(400) {
 		p.changeUsers()

@@ -1,8 +1,8 @@
-// Package shadow simulates a move: one cluster follows another, and is promoted, while both have
-// faults and clients go to both.
+// Package shadow simulates a migration: one cluster replicates another and is promoted, while both
+// have faults and clients.
 //
-// Each cluster is a run in a world of its own, with all checks of its steps. The two worlds go on
-// in turns, a millisecond at a time, and whatever passes between them takes at least as long.
+// Each cluster is a run in its own world, with all invariants checked. The worlds alternate on one
+// goroutine, a millisecond at a time, and a message between them takes at least that long.
 package shadow
 
 import (
@@ -22,25 +22,25 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// pair is the two clusters, and all that is between them.
+// pair is the two clusters, with their network, clients and operator.
 type pair struct {
 	parent         *scenario.Run
 	source, shadow *scenario.Run
-	current        *scenario.Run // whose world goes on just now
+	current        *scenario.Run // the run whose world is advancing
 	rng            *prng.Source
 	gate           *call.Gate
 
-	// partitioned says that nothing passes from the shadow to the source; healed, that trouble is over.
+	// partitioned blocks the shadow's calls to the source. healed is set once the faults end.
 	partitioned, healed bool
 	// slowDownAt is when clients begin to write less: a shadow with tiny entries may not keep up.
 	slowDownAt time.Duration
-	// hasEtcd34: one member of the source claims to be etcd 3.4. reckless: it is
-	// compacted without regard to the shadow. doomed: it is lost, and the promotion is forced.
+	// With hasEtcd34, one member of the source claims to be etcd 3.4. With compactsAhead, the
+	// source compacts regardless of the shadow. With sourceLost, the promotion is forced.
 	hasEtcd34, compactsAhead, sourceLost bool
 	sourceBug                            sourceBug
-	// losesAddress says that a stopped member of the source loses its address, as a pod does.
+	// losesAddress makes a stopped member of the source lose its address, as a pod does.
 	losesAddress bool
-	// watchLag is how long an event may wait at the source before a watch tells of it.
+	// watchLag is how long the source may delay a watch event.
 	watchLag time.Duration
 
 	observed
@@ -51,11 +51,11 @@ type pair struct {
 
 const (
 	quantum = time.Millisecond
-	// maxFaultTime is for how long there are faults at most. migrationTimeout is the time that is left then.
+	// maxFaultTime bounds the faults. The migration must finish within migrationTimeout after them.
 	maxFaultTime, migrationTimeout = 40 * time.Second, 2 * time.Minute
 )
 
-// Move has some runs end with a move between two new clusters that are set up as theirs.
+// Move ends some runs with a migration between two new clusters with the same setup.
 func Move(r *scenario.Run) {
 	rng := r.World.Stream("shadow")
 	if r.Failure != nil || !r.Setup.Moves {
@@ -106,7 +106,7 @@ func (p *pair) run() {
 	fault.StartFounders(p.source.Faults)
 	p.source.Faults.Begin()
 	p.startClients()
-	// The source has a past when the shadow comes.
+	// The source already has data when the shadow starts.
 	p.advance(p.rng.Duration(0, 8*time.Second), nil)
 	fault.StartFounders(p.shadow.Faults)
 	p.shadow.Faults.Begin()
@@ -123,8 +123,8 @@ func (p *pair) run() {
 	}
 }
 
-// finished says that the promoted cluster has served clients for a while, or that the shadow has
-// stopped and left the source as it was.
+// finished reports whether the promoted cluster has served clients for a while, or the shadow has
+// stopped and left the source unchanged.
 func (p *pair) finished() bool {
 	const minResponses = 40
 	return p.promotedResponses >= minResponses ||
@@ -132,7 +132,7 @@ func (p *pair) finished() bool {
 			p.following.Phase == statemachine.Shadowing && !p.sourceLost)
 }
 
-// advance lets both worlds go on for a time, or until a condition holds, and says whether it does.
+// advance runs both worlds for d, or until cond holds, and reports whether it does.
 func (p *pair) advance(d time.Duration, cond func() bool) bool {
 	for end := p.now() + d; p.now() < end && p.source.Failure == nil && p.shadow.Failure == nil; {
 		if cond != nil && cond() {
@@ -148,12 +148,12 @@ func (p *pair) advance(d time.Duration, cond func() bool) bool {
 
 func (p *pair) now() time.Duration { return p.current.World.Now() }
 
-// after has something happen outside both clusters.
+// after schedules f outside both clusters, with a delay between lo and hi.
 func (p *pair) after(lo, hi time.Duration, f func()) {
 	p.shadow.World.At(p.now()+max(quantum, p.rng.Duration(lo, hi)), world.Client, f)
 }
 
-// schedulePartition breaks the way from the shadow to the source now and then.
+// schedulePartition repeatedly cuts the shadow off from the source.
 func (p *pair) schedulePartition() {
 	p.after(2*time.Second, 30*time.Second, func() {
 		p.partitioned = !p.healed
@@ -170,7 +170,7 @@ func (p *pair) failf(invariant, format string, args ...any) {
 	}
 }
 
-// report tells the first run how the move went.
+// report passes the outcome to the parent run.
 func (p *pair) report() {
 	p.parent.Story.Highlight("live migration between two more clusters, with their own faults")
 	p.parent.Counts.Moves++

@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// observed is what the two clusters have come to, by the members that have come furthest.
+// observed is the state of both clusters, as of their most advanced members.
 type observed struct {
-	// events are the source's, by revision. They are taken from the model of its log, when one is
-	// wanted that is not here yet.
+	// events caches the source's events by revision. A miss reloads them from the model of its log.
 	events map[int64][]*mvccpb.Event
-	// sourceState is the source, and own the shadow, of which newest says how it follows.
+	// following is the replication state that belongs to shadowState.
 	sourceState, shadowState summary
 	following                statemachine.Following
-	// sourceTerm is the source's highest; lied says that it has told a lie.
+	// sourceTerm is the source's highest term. bugTriggered is set once its sourceBug has had an
+	// effect.
 	sourceTerm   uint64
 	bugTriggered bool
 }
@@ -56,7 +56,7 @@ func summaryOf(v *statemachine.View) summary {
 
 const invariantSameRevisions = "a shadow has its source's revisions, and no others"
 
-// checkedUpTo is how far one life of a member of the shadow was held to the truth; 0: not yet.
+// checkedUpTo is the last revision that compareEvents has checked in a process, or 0.
 type checkedUpTo struct{ revision int64 }
 
 func (p *pair) addChecks() {
@@ -97,7 +97,7 @@ func (p *pair) eventsOf(revision int64) []*mvccpb.Event {
 	return p.events[revision]
 }
 
-// compareEvents holds what is new in a member to the source's history.
+// compareEvents compares a member's new revisions with the source's.
 func (p *pair) compareEvents(m *cluster.Process, v *statemachine.View) {
 	l, last := cluster.Local[checkedUpTo](m), v.Revision()
 	if f := v.Following(); f.Phase == statemachine.Promoted {
@@ -124,9 +124,9 @@ func (p *pair) compareEvents(m *cluster.Process, v *statemachine.View) {
 
 func equal[M proto.Message](a, b M) bool { return proto.Equal(a, b) }
 
-// compareKeys holds all keys of a revision to the source's.
+// compareKeys compares all keys at a revision with the source's.
 func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision int64) {
-	want := map[string]*mvccpb.KeyValue{} // looked up, never ranged
+	want := map[string]*mvccpb.KeyValue{} // never iterated
 	for main := int64(2); main <= revision; main++ {
 		for _, e := range p.eventsOf(main) {
 			key := string(e.GetKv().GetKey())
@@ -151,7 +151,7 @@ func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision in
 	}
 }
 
-// checkTransition holds the shadow's newest state to the source's.
+// checkTransition checks the shadow's newest state against the source's.
 func (p *pair) checkTransition(previous *statemachine.Following) {
 	f := &p.following
 	if f.Step != previous.Step {

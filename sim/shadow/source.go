@@ -16,19 +16,19 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// A lie is how the source breaks its promises in some runs. The shadow may stop then, and must not
-// hold anything but the truth.
+// A sourceBug is how the source violates etcd's guarantees in some runs. The shadow may then stop,
+// but must hold no wrong data.
 type sourceBug int
 
 const (
 	noBug            sourceBug = iota
-	skipRevision               // a watch leaves out a revision
-	repeatRevision             // a watch tells a revision twice
-	wrongHash                  // HashKV is another one at a majority
-	revisionRollback           // its revision falls back
+	skipRevision               // a watch omits a revision
+	repeatRevision             // a watch sends a revision twice
+	wrongHash                  // HashKV is wrong on a majority
+	revisionRollback           // the revision decreases
 )
 
-// sourcePort implements port.Source for one life of a member of the shadow.
+// sourcePort implements port.Source for one process of the shadow.
 type sourcePort struct {
 	*pair
 	member *cluster.Process
@@ -45,14 +45,15 @@ func (s sourcePort) seat(endpoint string) *cluster.Seat {
 	return s.source.Seats[slices.Index(s.endpoints(), endpoint)]
 }
 
-// inTurn calls f in a turn of the member, if it still lives. It is for what happens outside both.
+// inTurn calls f in a turn of the process, if that still runs. It delivers events from outside both
+// clusters.
 func (s sourcePort) inTurn(f func()) {
 	if seat := s.member.Seat; seat.Process == s.member {
 		seat.Host.Do(0, world.Answer, f)
 	}
 }
 
-// timeOutIfCut has a call come to nothing if the way is cut, and says so.
+// timeOutIfCut reports whether the source is unreachable. If so, it calls done after the timeout.
 func (s sourcePort) timeOutIfCut(done func()) bool {
 	if s.partitioned || s.severed {
 		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })
@@ -103,7 +104,7 @@ func forward[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Re
 	})
 }
 
-// rewriteResponse is an answer as this source gives it.
+// rewriteResponse applies the source's bug and version to a response.
 func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error) {
 	switch a := resp.(type) {
 	case call.RangeAnswer:
@@ -169,13 +170,13 @@ func snapshotOf(m *cluster.Process) (content []byte, _ error) {
 	return content[:len(content)-sha256.Size], nil
 }
 
-// maxOpenHandles is more files and watches than a member of a shadow has a use for at a time.
+// maxOpenHandles exceeds the number of files and watches that a process needs at once.
 const maxOpenHandles = 8
 
-// handleCount counts those of one life.
+// handleCount counts a process's open files and watches.
 type handleCount struct{ open int }
 
-// openHandle counts one more.
+// openHandle counts a new file or watch.
 func (s sourcePort) openHandle() *handleCount {
 	h := cluster.Local[handleCount](s.member)
 	if h.open++; h.open > maxOpenHandles {

@@ -1,9 +1,9 @@
 // Package damage owns the irreversible faults of a simulated run: wipes, corruption, old copies
 // and the removal of members.
 //
-// Each of them asks the Ledger first, which admits only what the cluster promises to survive. So
+// Each needs approval from the Ledger, which admits only damage that the cluster must survive. So
 // nothing is ever undone. A damaged member counts as lost until the product or the simulated
-// operator has replaced it. Scenarios that exceed the promise state their own outcome.
+// operator has replaced it. Scenarios that exceed that limit state their own outcome.
 //
 // The ledger learns from injected faults and observed messages, never from the product's own
 // decisions about identity.

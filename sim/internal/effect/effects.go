@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// toggle starts an effect without a value. set is told whether the target has any.
+// toggle starts an effect without a value. set receives whether the target has any.
 func (t *Table) toggle(target Target, set func(on bool)) Handle {
 	return start(t, target, true, func(all []bool) { set(len(all) > 0) })
 }
@@ -19,7 +19,7 @@ func strongest[T ~int | ~int64 | ~uint8](t *Table, target Target, level T, set f
 	return start(t, target, level, func(all []T) { set(slices.Max(append(all, 0))) })
 }
 
-// Global starts an effect that belongs to no host. set is told whether any of that name is active.
+// Global starts an effect that belongs to no host. set receives whether any of that name is active.
 func (t *Table) Global(name string, set func(on bool)) Handle {
 	return t.toggle(Target{Kind: global, Part: name}, set)
 }

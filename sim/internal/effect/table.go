@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Kind is what an effect changes.
+// Kind is the type of an effect.
 type Kind int
 
 // The kinds of effects.
@@ -39,7 +39,7 @@ type Target struct {
 	Kind Kind
 	// Host is nil for a global effect. Peer is the receiving end of a link, or nil.
 	Host, Peer *world.Host
-	// Part tells targets of one kind apart: a lane's index, a disk or a message class.
+	// Part distinguishes targets of one kind: a lane's index, a disk or a message class.
 	Part any
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 // balancer is a probe that behaves like clientv3 with all endpoints. It sends each call to the next
-// member, sick or not, and repeats only what clientv3 repeats. Its watch requires a leader, and
+// member, healthy or not, and retries only as clientv3 does. Its watch requires a leader, and
 // stays open between rounds: it must deliver each write, or end.
 type balancer struct {
 	*probe

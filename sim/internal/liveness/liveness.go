@@ -5,9 +5,9 @@
 // must then settle, keep one leader, and serve its clients in time. The idea is from the liveness
 // mode of TigerBeetle's simulator.
 //
-// A client with all endpoints must be served too, although it also calls the faulty members. In half
-// of the runs those get their last fault only after the core has settled. That client's calls must
-// then succeed from three election timeouts later on.
+// A client with all endpoints must be served too, although it also calls the faulty members. In
+// half of the runs those get their last fault only after the core has settled. That client's calls
+// must then succeed from three election timeouts later on.
 //
 // Concurrency: none. It runs on the goroutine of its cluster.
 package liveness
@@ -286,7 +286,7 @@ func (c *core) adapt() {
 	informed := func(s *cluster.Seat) bool {
 		return s.Process != nil && !s.Removed && c.Checks.Reached(s.Process) >= index
 	}
-	// Older builds do not tell each other that a change is committed.
+	// Older builds send no commit hints for a membership change.
 	if !slices.ContainsFunc(c.members, informed) || c.Checks.Older != 0 && c.MembersChange() {
 		c.addQuorum(previous)
 	}

@@ -38,8 +38,8 @@ type probe struct {
 
 	// roundAt is when the current round began, and succeededAt when the last complete one did.
 	roundAt, succeededAt time.Duration
-	// failedAt is when a step last timed out or was unavailable, and failedFrom when that step began.
-	// problem is the last error.
+	// failedAt is when a step last timed out or was unavailable, and failedFrom when that step
+	// began. problem is the last error.
 	failedAt, failedFrom time.Duration
 	problem              string
 	// excusedAt is when its member last did not owe it service.

@@ -32,7 +32,7 @@ func choose(events []event, failed bool) []event {
 		}
 	}
 	s.take(slices.IndexFunc(events, func(e event) bool { return e.class == election }))
-	// The scenario that the latest recovery follows, so that it is clear what it recovered from.
+	// Show the scenario before the latest recovery, as its cause.
 	recovery := lastIndex(events, func(e event) bool { return e.class == milestone })
 	s.take(lastIndex(events[:recovery+1], func(e event) bool { return e.class == scenario }))
 	for range electionRows - 1 {

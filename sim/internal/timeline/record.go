@@ -1,5 +1,5 @@
-// Package timeline shows a simulated run on one screen: its setup, a selection of its events, what
-// was checked, and the verdict. It only listens, so it does not change the run's fingerprint.
+// Package timeline shows a simulated run on one screen: its setup, a selection of its events, the
+// checks, and the verdict. It only listens, so it does not change the run's fingerprint.
 package timeline
 
 import (

@@ -38,7 +38,7 @@ type Floor struct {
 	Percent uint64
 }
 
-// Floors has a row for each check. Each leaves room for chance in MinRuns seeds. Never lower one
+// Floors has a row for each check. Each allows for the variance of MinRuns seeds. Never lower one
 // to make a batch pass: find out why the check has stopped deciding.
 var Floors = []Floor{
 	{CoreLiveness, 1000, 100},

@@ -31,7 +31,7 @@ func (c Check) Add(n *counts.Counts, verdicts, skips uint64, e Exemption) {
 // Exemption is a condition under which a check is skipped or relaxed.
 type Exemption struct {
 	Name string
-	// Reason says what is tolerated, and why.
+	// Reason describes and justifies the tolerated behaviour.
 	Reason string
 }
 

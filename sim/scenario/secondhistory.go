@@ -21,7 +21,7 @@ import (
 
 // At the end of some runs a majority of the initial members is wiped while the survivors are away,
 // and bootstraps a second history under the same cluster id. Then the two sides reconnect
-// (apart.go, lastcopy.go). Finally the operator recovers from a survivor. The run's ledger and
+// (isolation.go, lastcopy.go). Finally the operator recovers from a survivor. The run's ledger and
 // clients continue, so their checks show whether anything was lost.
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")

@@ -8,7 +8,7 @@ import (
 )
 
 // A leader writes entries 1 to 9 at once. It applies one of them each second.
-func TestWaited_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
+func TestWaitTime_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
 	const entries, size = 9, 100
 	log := sendQueue{writtenAt: make(map[uint64]int64)}
 	log.recordWrite(1, entries, 0)

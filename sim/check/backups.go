@@ -81,7 +81,7 @@ func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
 func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
 	o, ok := archive.Parse(name)
 	if !ok {
-		c.Failf("each moment that is offered restores", "no tool knows the object %s", name)
+		c.Failf("each moment that is offered restores", "the object %s has an unknown name", name)
 		return
 	}
 	catalog := c.catalog(o.History)
@@ -136,6 +136,6 @@ func (g checkedBucket) checkOwner(name string) {
 		}
 	}
 	if owner, known := owners[o.History]; !known || owner != g.cluster {
-		g.checks.Failf("a cluster leaves the backups of others alone", "%s touches %s", g.seat, name)
+		g.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", g.seat, name)
 	}
 }

@@ -68,7 +68,7 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 	}
 	for _, a := range c.downAtElection {
 		if a.term == term && !a.seat.Removed && !a.seat.Host.Up() && a.seat.Host.Epoch() == a.epoch {
-			c.Failf("the format version is raised when all members are there", "the leader of term %d has raised it, and %s is down since before that term", term, a.seat.Name)
+			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, a.seat.Name)
 		}
 	}
 }

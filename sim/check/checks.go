@@ -227,7 +227,7 @@ func (c *Checks) checkCompactedSize(ps *processState) {
 	published, stored := ps.Member.Sizes()
 	c.Counts.Removals++
 	if published != stored {
-		c.Failf("published figures are true", "%s says that it stores %d bytes, and stores %d", ps.Seat.Name, published, stored)
+		c.Failf("published figures are true", "%s reports %d stored bytes, but stores %d", ps.Seat.Name, published, stored)
 	}
 }
 

@@ -133,7 +133,7 @@ func (c *memberCopy) open() bool {
 
 func (c *memberCopy) fail(invariant, format string, args ...any) {
 	c.seat.Cluster.Fail(&cluster.Failure{Promise: invariant, Subject: linearizability.Subject{Members: []uint64{uint64(c.seat.Peer.ID)}},
-		Story: fmt.Sprintf("were %s to lose its power now, ", c.seat.Name) + fmt.Sprintf(format, args...)})
+		Story: fmt.Sprintf("if %s lost power now, ", c.seat.Name) + fmt.Sprintf(format, args...)})
 }
 
 // storedState returns the Raft state that a member has recovered from disk.
@@ -159,10 +159,10 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	open := c.Progress().OpenChanges
 	c.EndTurn() // applies the log
 	if c.exitErr != nil {
-		c.fail("recoverability", "it would start, and end: %v", c.exitErr)
+		c.fail("recoverability", "it would start, and then exit: %v", c.exitErr)
 	}
 	if c.Status().Applied < w.checks.Next { // otherwise it has entries that the ledger lacks
-		w.checks.checkRemovedPeers("after a loss of power now, "+ps.Seat.Name, c.peers)
+		w.checks.checkRemovedPeers("after a power loss now, "+ps.Seat.Name, c.peers)
 	}
 	last := c.Progress().Last
 	*electionStateOf(ps.Seat) = electionState{wal.LogEnd{Index: last, Term: c.TermOf(last)}, c.CommitIndex(), c.voters()}
@@ -191,7 +191,7 @@ func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
 	}
 	verdict.ImageForce.Pass(&w.checks.Counts)
 	if c.EndTurn(); c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
-		c.fail("a member that is forced to be alone is", "and be forced to be alone, it would wait for the voters %x", c.voters())
+		c.fail("a member that is forced to be alone is", "and started with --force-new-cluster, it would wait for the voters %x", c.voters())
 	}
 }
 
@@ -251,7 +251,7 @@ func (w *sideWorld) checkElection(without *cluster.Seat) {
 			return
 		}
 	}
-	message := fmt.Sprintf("were %s gone for good now, and the others started anew, they would elect nobody in %d election timeouts",
+	message := fmt.Sprintf("if %s were lost now, and the others restarted, they would elect no leader in %d election timeouts",
 		without.Name, maxElectionTimeouts)
 	for _, c := range w.copies {
 		message += fmt.Sprintf("; %s has the entries up to %d, the commit index %d and the voters %x",

@@ -205,7 +205,7 @@ func (ps *processState) checkGarbage() {
 	verdict.Garbage.Pass(&c.Counts)
 	if bytes, _ := ps.bytesBefore(g.newest); bytes > spaceBound(c.Cluster, g.referenced, g.stored) {
 		c.Failf(SpacePromise,
-			"the files of %s before %s take %d bytes. For %d ticks no more than %d were needed there, and %d stored",
+			"the files of %s before %s take %d bytes. For %d ticks at most %d were referenced, and %d stored",
 			ps.Seat.Name, values.Name(g.newest), bytes, CollectTicks, g.referenced, g.stored)
 	}
 }
@@ -287,10 +287,10 @@ func (c *Checks) TakesTooMuch(s *cluster.Seat) string {
 	bytes, retained := ps.bytesBefore(math.MaxUint32)
 	stored := Stored(ps.Process)
 	if needed := min(ps.referencedBytes(), stored); bytes > spaceBound(s.Cluster, needed, stored) {
-		return fmt.Sprintf("the files of %s take %d bytes. %d are needed there, and %d stored", s.Name, bytes, needed, stored)
+		return fmt.Sprintf("the files of %s take %d bytes. %d are referenced, and %d stored", s.Name, bytes, needed, stored)
 	}
 	if limit := s.Cluster.Setup.Node.RetainLog.Bytes; limit > 0 && retained > limit {
-		return fmt.Sprintf("the past of %s keeps %d bytes of files, and may take %d", s.Name, retained, limit)
+		return fmt.Sprintf("the retained snapshots of %s keep %d bytes of files, and the limit is %d", s.Name, retained, limit)
 	}
 	return ""
 }

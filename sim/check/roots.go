@@ -76,7 +76,7 @@ func (d checkedDisk) Rename(from, to string) error {
 		}
 		files, _ := snapshot.Files(now, snap.Index, snap.Term, format.Newest) // see referencedFiles
 		if i := slices.IndexFunc(files, func(n uint32) bool { return ps.roots.removed[n] }); i >= 0 {
-			ps.checks.Failf(invariantRoots, "%s has removed %s, and %s names it", ps.Seat.Name, values.Name(files[i]), to)
+			ps.checks.Failf(invariantRoots, "%s has removed %s, but %s references it", ps.Seat.Name, values.Name(files[i]), to)
 		}
 	}
 	return nil
@@ -113,7 +113,7 @@ func (ps *processState) findRoot(number uint32) string {
 	}
 	for _, snap := range listSnapshots(durable) {
 		if slices.Contains(ps.referencedFiles(durable, snap), number) {
-			return snap.Name + ", as a loss of power may leave it,"
+			return snap.Name + ", as it may be after a power loss,"
 		}
 	}
 	return ""

@@ -109,7 +109,7 @@ func (ps *processState) checkFirstApply(e node.LogEntry) {
 
 func (ps *processState) requireQuorum(entry wal.LogEnd, roster replicas.Roster) {
 	if holders := ps.checks.holders(entry, roster); len(holders) <= len(roster.Voters)/2 {
-		ps.failAt(entry.Index, invariantQuorum, "takes entry %d of term %d for committed. Of the "+
+		ps.failAt(entry.Index, invariantQuorum, "considers entry %d of term %d committed. Of the "+
 			"voters %x, only %x have fsynced it", entry.Index, entry.Term, roster.Voters, holders)
 	}
 }

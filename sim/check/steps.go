@@ -112,7 +112,7 @@ func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 	}
 	if e.Term == s.lastEmptyTerm {
 		c.Fail(&cluster.Failure{Promise: "a leader writes one empty entry", Subject: linearizability.Subject{Entries: []uint64{e.Index}},
-			Story: fmt.Sprintf("entry %d is a second one of term %d: raft has refused a change of the members", e.Index, e.Term)})
+			Story: fmt.Sprintf("entry %d is the second empty entry of term %d: Raft has refused a membership change", e.Index, e.Term)})
 	}
 	s.lastEmptyTerm = e.Term
 }
@@ -122,7 +122,7 @@ func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
 	if at := c.steps.proposedAt[index]; goneAt != 0 && at > goneAt {
 		c.Fail(&cluster.Failure{Promise: "what its client has given up is not proposed again",
 			Subject: linearizability.Subject{Ops: []int{op}, Entries: []uint64{index}},
-			Story: fmt.Sprintf("op %d was given up at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
+			Story: fmt.Sprintf("op %d was abandoned at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
 				op, linearizability.Clock(goneAt), index, linearizability.Clock(at))})
 	}
 }
@@ -132,7 +132,7 @@ func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
 func (c *Checks) checkRemovedPeers(name string, peers []port.Peer) {
 	for _, p := range peers {
 		if p.Removed && c.steps.departing[uint64(p.ID)] {
-			c.Failf("a removed member stays until its farewell is committed", "%s would tell %s to go", name, c.NameOf(p.ID))
+			c.Failf("a removed member stays until its farewell is committed", "%s would dismiss %s", name, c.NameOf(p.ID))
 		}
 	}
 }

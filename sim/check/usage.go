@@ -34,12 +34,12 @@ func (ps *processState) checkUsage() {
 	}
 	if !matches {
 		c.Failf("du and find tell what is there",
-			"at revision %d %s has %d keys (%v). du counts %d, and find tells %v",
+			"at revision %d %s has %d keys (%v). du counts %d, and find returns %v",
 			v.Revision(), ps.Seat.Name, v.Keys(), err, usage.Total.Keys, found.Keys)
 	}
 	if counted := v.CountUsage(query.Since); usage.Total != counted {
 		c.Failf("du and find tell what is there",
-			"at revision %d du on %s tells %+v. Counted anew, it is %+v",
+			"at revision %d du on %s returns %+v, but a recount gives %+v",
 			v.Revision(), ps.Seat.Name, usage.Total, counted)
 	}
 }

@@ -49,7 +49,7 @@ func enableAddressing(in *Injector) {
 	})
 	if in.Ways = w; in.Story.Telling {
 		w.Net.Told = func(h *world.Host, peer port.MemberID, text string) {
-			in.Story.Say("%s, on its way to %s, %s", in.Seats[h.Index()].Name, in.NameOf(peer), text)
+			in.Story.Say("%s, connecting to %s, %s", in.Seats[h.Index()].Name, in.NameOf(peer), text)
 		}
 	}
 }
@@ -169,13 +169,13 @@ func (w *Ways) Address(s *cluster.Seat) string {
 // Announce sends one MemberUpdate request for a member's peer URLs.
 func (w *Ways) Announce(s *cluster.Seat, urls []string, done func(ok bool)) {
 	w.operator.Move()
-	w.injector.Story.Say("%s is asked to announce that %s is at %v", w.operator.At.Name, s.Name, urls)
+	w.injector.Story.Say("%s is sent a request to set the peer URLs of %s to %v", w.operator.At.Name, s.Name, urls)
 	timeout := w.injector.Setup.RequestTimeout() + time.Second
 	request := &pb.MemberUpdateRequest{ID: uint64(s.Peer.ID), PeerURLs: urls}
 	w.operator.Invoke(timeout, request, func(p client.Reply) {
 		_, ok := p.Value.(*pb.MemberUpdateResponse)
 		if !ok {
-			w.injector.Story.Say("the addresses of %s are not announced: %v", s.Name, p.Value)
+			w.injector.Story.Say("the peer URLs of %s are not updated: %v", s.Name, p.Value)
 		}
 		done(ok)
 	})
@@ -192,6 +192,6 @@ func (w *Ways) OpenAll() {
 
 // Turn sets the state of the route from one member to another.
 func (w *Ways) Turn(from, to *cluster.Seat, way world.Way) {
-	w.injector.Story.Say("the way from %s to %s is %v", from.Name, to.Name, way)
+	w.injector.Story.Say("the route from %s to %s is %v", from.Name, to.Name, way)
 	w.Net.Turn(from.Host, to.Host, way)
 }

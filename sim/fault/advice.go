@@ -27,17 +27,17 @@ type advice struct {
 
 func newAdvice(summary, pattern string, apply func(*cluster.Seat, *mistake, []string, error) bool) advice {
 	return advice{regexp.MustCompile("(?s)" + pattern), apply,
-		mark.Rare("an operator is told " + summary + ", and does it")}
+		mark.Rare("an operator follows advice " + summary)}
 }
 
 // knownAdvice lists the remedies that the simulated operator recognizes. No other counts.
 var knownAdvice = []advice{
-	newAdvice("which --wal-dir it was", `start without --wal-dir|start with --wal-dir=(\S+), or move it`,
+	newAdvice("to use the original --wal-dir", `start without --wal-dir|start with --wal-dir=(\S+), or move it`,
 		func(s *cluster.Seat, _ *mistake, match []string, _ error) bool {
 			s.Flags.WALDir = match[1]
 			return true
 		}),
-	newAdvice("to give the --wal-dir to which the log was moved", "set --wal-dir to its new location",
+	newAdvice("to set --wal-dir to the moved WAL", "set --wal-dir to its new location",
 		func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
 			s.Flags.WALDir = cmp.Or(m.movedWALDir, s.Flags.WALDir)
 			return m.movedWALDir != ""
@@ -46,14 +46,14 @@ var knownAdvice = []advice{
 		func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
 			return m.onLoss != nil && s.Host.Tree().MakeDir(s.Flags.WALDir) == nil
 		}),
-	newAdvice("to remove a note", `(\S*(?:FORMAT|IDENTITY))\b.*remove (?:it|this file)`,
+	newAdvice("to remove a metadata file", `(\S*(?:FORMAT|IDENTITY))\b.*remove (?:it|this file)`,
 		func(s *cluster.Seat, _ *mistake, match []string, _ error) bool {
 			return s.Host.Tree().Remove(match[1]) == nil
 		}),
-	newAdvice("to save what is intact",
+	newAdvice("to restore the intact revisions",
 		"`detcdutl restore --from (\\S+?)(?: --from-wal-dir (\\S+))? --data-dir (\\S+) --to-revision (\\d+)`",
 		restoreToRevision),
-	newAdvice("that only a backup is left", "Restore a backup: `detcdutl snapshot restore",
+	newAdvice("to restore a backup", "Restore a backup: `detcdutl snapshot restore",
 		func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
 			if m.onLoss != nil {
 				s.Flags.DataDir, s.Flags.WALDir = freshPath(s, "anew"), "" // there is no backup
@@ -75,10 +75,10 @@ var operatorErrorExcuse = cluster.Excuse{
 		}
 		if m.refusals++; m.refusals > maxRefusals {
 			s.Cluster.Failf("each way out that a message names helps",
-				"%s %s, and does not start whatever its operator does. It says: %v", s.Name, m.description, err)
+				"%s %s, and does not start although its operator follows the advice: %v", s.Name, m.description, err)
 		} else if !m.followAdvice(s, err) {
 			s.Cluster.Failf("a refusal names a way out",
-				"%s %s. Nothing that it says can be done here: %v", s.Name, m.description, err)
+				"%s %s. Its error has no applicable advice: %v", s.Name, m.description, err)
 		}
 		return true
 	},
@@ -119,7 +119,7 @@ func Offline(s *cluster.Seat, command func() error) (err error) {
 	for completed := false; !completed; crashAt = -1 {
 		s.Host.Begin()
 		if completed = s.Host.BurnFuse(crashAt, func() { err = command() }); !completed {
-			s.Cluster.Story.Say("%s loses its power meanwhile: it is done again", s.Name)
+			s.Cluster.Story.Say("%s loses power during the command, which is retried", s.Name)
 		}
 		s.Host.Crash(!completed)
 	}

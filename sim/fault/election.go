@@ -72,9 +72,9 @@ func newLeaderCrashLoops(in *Injector) actions {
 }
 
 var (
-	markVoteLost     = mark.New("a member crashes as it asks for votes, or has just got them")
-	markVoterCrashed = mark.New("a member loses its power when it has just given its vote")
-	markAckLost      = mark.New("a member loses its power when it has just acknowledged an entry")
+	markVoteLost     = mark.New("a candidate crashes while it requests votes, or just after it gets them")
+	markVoterCrashed = mark.New("a member loses power just after it grants a vote")
+	markAckLost      = mark.New("a member loses power just after it acknowledges an entry")
 )
 
 // powerLossAfter returns a fault that slows all disks, and cuts the power of the next member that

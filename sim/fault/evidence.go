@@ -19,7 +19,7 @@ import (
 
 const invariantExposed = "peers expose an old copy before it votes"
 
-var markEvidence = mark.Rare("an old copy receives evidence of a run that it has forgotten")
+var markEvidence = mark.Rare("an old copy receives evidence of a lost incarnation")
 
 // evidenceIndex is an index at or before which the log has a request from an old copy's member, or
 // 0.
@@ -67,8 +67,8 @@ func addEvidenceChecks(in *Injector) {
 	})
 	in.On.TurnEnded.Add(func(p *cluster.Process) bool {
 		if p.Seat.Behind > 0 && cluster.Local[evidenceState](p).exposed && !p.Failed && !p.Seat.Stopping {
-			in.Failf(invariantExposed, "%s goes on, though a peer has a request of a run that it has "+
-				"forgotten", p.Seat.Name)
+			in.Failf(invariantExposed, "%s keeps running, although a peer has a request from an "+
+				"incarnation that it has lost", p.Seat.Name)
 		}
 		return false
 	})

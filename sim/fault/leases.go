@@ -74,7 +74,7 @@ func (u *leaderChurn) sendLeaseRequests(f *injection) {
 	}
 }
 
-var markFailedTwice = mark.Rare("a leader fails right after it has renewed a lease that a former one had kept")
+var markFailedTwice = mark.Rare("a new leader fails just after it renews an inherited lease")
 
 type secondFailure struct {
 	*Injector

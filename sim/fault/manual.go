@@ -17,7 +17,7 @@ func RepairDisks(s *cluster.Seat) {
 		s.Host.Disk(name).FailWrites(0)
 	}
 	if DisksOf(s).DiskFault {
-		s.Cluster.Story.Say("the disks of %s are well again", s.Name)
+		s.Cluster.Story.Say("the disk faults of %s are healed", s.Name)
 		DisksOf(s).DiskFault = false
 	}
 }

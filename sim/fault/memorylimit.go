@@ -34,7 +34,7 @@ func newMemoryLimits(in *Injector) actions {
 			*limited = true
 		}
 		if !bool(*limited) && p.Member.Status().Short {
-			in.Failf(invariantLowSpace, "%s says that it is, and has had room all its life", p.Seat.Name)
+			in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit", p.Seat.Name)
 		}
 		return false
 	})
@@ -76,7 +76,7 @@ func (m *memoryLimits) inject(f *injection) bool {
 	m.Effects.After(d, func() {
 		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
 		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
-			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not say so", s.Name, d)
+			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not report it", s.Name, d)
 		}
 	})
 	return true

@@ -96,7 +96,7 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 			}
 		}
 		m.filters[s.Peer.ID] = filter
-		in.Story.Say("%s will hear from %s that entry %d is committed: %v; of later entries: %v", s.Name, from.Name, m.index, !filter.dropCommit, !filter.dropLaterEntries)
+		in.Story.Say("%s will receive from %s the commit of entry %d: %v; later entries: %v", s.Name, from.Name, m.index, !filter.dropCommit, !filter.dropLaterEntries)
 	}
 	from.Host.Do(0, world.Fault, func() { // a no-op entry after the change
 		noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}

@@ -17,7 +17,7 @@ var (
 	markOldCopy = mark.New(
 		"the disks of a member are replaced by an old copy, while all members are down")
 	markOldCopyLive     = mark.New("the disks of a member are replaced by an old copy, while others run")
-	markOldCopyDetected = mark.New("a member finds out that its disks are an old copy, and ends")
+	markOldCopyDetected = mark.New("a member detects that its disks are an old copy, and exits")
 )
 
 // maxMessageDelay is the longest time that a message is in flight. A member stays down that long

@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-var markStaleResponse = mark.Rare("an answer to a member's former run meets a question of the same number")
+var markStaleResponse = mark.Rare("a response to an earlier incarnation arrives for a request with the same sequence number")
 
 // staleResponses replays a response to a later process of the requester, just when that sends a
 // request with the same sequence number. Each process restarts its numbering, but such collisions
@@ -93,7 +93,7 @@ func (e *staleResponses) handleSent(m cluster.Message) {
 		delete(e.responses, key)
 		p.Seat.Host.Do(0, world.Fault, func() {
 			markStaleResponse.Hit()
-			e.Story.Say("%s gets what %s has answered in its life %d (%s)",
+			e.Story.Say("%s receives a stale response that %s sent to its process %d (%s)",
 				p.Seat.Name, e.NameOf(m.To), old.starts, kind)
 			p.Member.Receive(m.To, old.payload)
 		})

@@ -36,7 +36,7 @@ func PickMixed(in *Injector, force bool) {
 	for _, s := range in.Seats {
 		if rng.Permille(700) {
 			s.Reads = in.checks.Older
-			in.Story.Say("%s is of the older build", s.Name)
+			in.Story.Say("%s runs the older build", s.Name)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func awaitUpload(r *Run) bool {
 		if s := backupState(r); s.Shipped > 0 && s.Shipped >= written {
 			return true
 		} else if r.World.Now() > end {
-			r.Failf("backups go on", "after %v without trouble they stand at %+v", uploadTimeout, s)
+			r.Failf("backups go on", "after %v without faults, the backup state is %+v", uploadTimeout, s)
 		}
 		r.sleep(r.Setup.Ticks(1))
 	}
@@ -103,7 +103,7 @@ func checkIdleUploads(r *Run, uploaded uint64) {
 		r.Failf("an idle cluster uploads nothing", "it has uploaded %d objects", uploaded)
 	}
 	if l := r.Leader(); l != nil && l.Process.Member.Status().Backup.Unshipped > 0 {
-		r.Failf("backups go on", "all is shipped, and %s says %+v", l, l.Process.Member.Status().Backup)
+		r.Failf("backups go on", "everything is uploaded, but %s reports %+v", l, l.Process.Member.Status().Backup)
 	}
 }
 
@@ -173,14 +173,14 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 	reason := ""
 	switch hash, known := r.Checks.States.At(index); {
 	case at.Index != 0 && index != at.Index:
-		reason = "that is another one"
+		reason = "that is not the requested entry"
 	case at.Revision != 0:
 		reason = (&successor{truth: r.Checks.Truth(), minRevision: at.Revision}).diff(machine.Publish())
 		if machine.Revision() > at.Revision {
 			reason = fmt.Sprintf("has revision %d", machine.Revision())
 		}
 	case !known || hash != machine.StateHash():
-		reason = "the cluster's was another one"
+		reason = "the cluster's state was different"
 	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
 		timed := index
 		// an undated entry counts with the previous write

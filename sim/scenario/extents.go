@@ -132,7 +132,7 @@ func (c *extentLoss) loseFiles(s *cluster.Seat) {
 			_ = disk.Remove(name) // it exists
 		case 1:
 			size := c.rng.Between(0, max(0, f.Bytes-1))
-			r.Story.Say("%s is cut to %d bytes on the disk of %s", name, size, s.Name)
+			r.Story.Say("%s is truncated to %d bytes on the disk of %s", name, size, s.Name)
 			disk.Truncate(name, size)
 		}
 	}
@@ -206,7 +206,7 @@ func (c *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
 func (c *extentLoss) verify(present []*cluster.Seat) {
 	r := c.run
 	if r.Failure == nil && c.pendingReads > 0 {
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: "a reader of damaged values has no answer"})
+		r.Fail(&cluster.Failure{Promise: "liveness", Story: "a read of damaged values has no response"})
 	}
 	for _, s := range present {
 		if r.Failure != nil || s.Process == nil {
@@ -215,12 +215,12 @@ func (c *extentLoss) verify(present []*cluster.Seat) {
 		v := s.Process.Member.AcquireView()
 		all := v.Stored()
 		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
-			c.checkValueError(s, "a value is not mended", err)
+			c.checkValueError(s, "a value is not repaired", err)
 		}
 		v.Release()
 	}
 	if s := c.lostFiles; s != nil && r.Failure == nil && check.Needs(s, nil) {
-		r.Failf(invariantValueLoss, "the snapshot of %s still names values in files that are cut or deleted", s.Name)
+		r.Failf(invariantValueLoss, "the snapshot of %s still references files that are truncated or deleted", s.Name)
 	}
 }
 

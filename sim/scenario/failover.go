@@ -49,12 +49,12 @@ func Failover(r *Run) {
 	l.Crash(false)
 	write()
 	if !r.Advance(r.World.Now()+timeout, func() bool { return acknowledged }) {
-		r.Fail(&cluster.Failure{Promise: "prompt failover", Story: fmt.Sprintf("%s, who led, was killed, and %v later no write was acknowledged; an election timeout is %v",
+		r.Fail(&cluster.Failure{Promise: "prompt failover", Story: fmt.Sprintf("leader %s was killed, and %v later no write was acknowledged; an election timeout is %v",
 			l.Name, timeout, r.Setup.ElectionTimeout()), Subject: r.Clients.Waiting()})
 		return
 	}
 	l.StartSoon()
-	Recover(r, "after a leader was killed in a calm time")
+	Recover(r, "after the leader of a healthy cluster was killed")
 }
 
 // fastHopDelay is the maximum message delay under useFastNetwork.

@@ -56,20 +56,20 @@ func Flood(r *Run) {
 		// Clearing an inactive alarm changes nothing, but goes through the log.
 		for _, action := range []pb.AlarmRequest_AlarmAction{pb.AlarmRequest_GET, pb.AlarmRequest_DEACTIVATE} {
 			request := &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE}
-			f.checkServed("an operator's request about alarms", timeout, "operator", request)
+			f.checkServed("an operator's alarm request", timeout, "operator", request)
 		}
 		put := &pb.PutRequest{Key: append(bytes.Clone(client.FloodKey), "beside"...)}
 		f.checkServed("another client's put", timeout+2*floodWindow, "another", put)
 		r.sleep(rng.Duration(0, floodDuration/10))
 	}
 	if r.Counts.Leaders != leaders {
-		r.Failf("a flood deposes no leader", "%s was flooded in a calm time, and then another member came to lead", f.To.Name)
+		r.Failf("a flood deposes no leader", "%s was flooded in a healthy cluster, and the leader changed", f.To.Name)
 	}
 	f.stopped = true
 	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return f.pending == 0 })
 	f.End()
 	if f.refused == 0 {
-		r.Fail(&cluster.Failure{Promise: "a flood is refused", Story: "a client asked for more than the members let wait, and nothing was refused"})
+		r.Fail(&cluster.Failure{Promise: "a flood is refused", Story: "a client exceeded the limit of pending requests, and none was refused"})
 	}
 	Recover(r, "after a flood")
 }
@@ -119,12 +119,12 @@ func (f *Flooder) checkServed(description string, timeout time.Duration, address
 		})
 	})
 	if !r.Advance(sentAt+timeout, func() bool { return answered }) {
-		f.fail(description, fmt.Sprintf("had no answer %v later", timeout))
+		f.fail(description, fmt.Sprintf("had no response %v later", timeout))
 	}
 }
 
 func (f *Flooder) fail(description, outcome string) {
-	f.run.Failf("a flood waits for itself", "while a client flooded %s in a calm time, %s %s", f.To.Name, description, outcome)
+	f.run.Failf("a flood waits for itself", "while a client flooded %s in a healthy cluster, %s %s", f.To.Name, description, outcome)
 }
 
 // chargeWork keeps a member busy for the simulated cost of applying an entry.

@@ -80,22 +80,22 @@ func Unproved(r *Run) {
 		renewed := func(_ int64, err error) {
 			if pending--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 				r.Failf("a renewal is tried again whose proof has failed",
-					"%s has led all the time, and its log works again, but %s says: %v", l.Name, s.Name, err)
+					"%s is still the leader, and its WAL has resumed, but %s returns: %v", l.Name, s.Name, err)
 			}
 		}
 		pending++
 		s.Host.Do(0, world.Request, func() { p.Member.Renew(noLease, renewed) })
 	}
 	r.sleep(tick)
-	r.Story.Say("the log of %s works again", l.Name)
+	r.Story.Say("the WAL of %s resumes", l.Name)
 	hang.Release()
 	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
 		func() bool { return pending == 0 }) {
-		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed",
+		r.Failf(client.PromiseAnswered, "%d renewals have no response after %s failed to confirm its leadership",
 			pending, l.Name)
 	}
 	blockTransfer = false
-	Recover(r, "after a leader's log has stalled")
+	Recover(r, "after a leader's WAL has stalled")
 }
 
 // noLease is an unused lease id. Its renewal needs the same confirmation, and extends nothing.

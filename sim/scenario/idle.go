@@ -38,7 +38,7 @@ func Rest(r *Run) {
 			return
 		}
 		if r.World.Now() >= until {
-			r.Failf(check.SpacePromise, "after %v of rest, %s", collectTimeout, problem)
+			r.Failf(check.SpacePromise, "after %v without writes, %s", collectTimeout, problem)
 		}
 	}
 }

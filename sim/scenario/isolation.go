@@ -81,7 +81,7 @@ func (p *splitBrain) awaitReports(damaged bool) {
 	}
 	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !reported(); {
 		if p.World.Now() > until {
-			p.Failf(invariantForeignReported, "%s has not, after %v", silent.Name, client.ServeWithin)
+			p.Failf(invariantForeignReported, "%s has not reported them after %v", silent.Name, client.ServeWithin)
 		}
 		p.sleep(p.Setup.Ticks(2))
 	}

@@ -78,7 +78,7 @@ func (l *lagRound) play() {
 	r.sleep(downtime)
 	if r.Setup.Lag.Rotten {
 		// The leader finds the damage when it reads old entries. The follower must still catch up.
-		r.Story.Say("old entries rot on %s, who leads", l.leader.Seat.Name)
+		r.Story.Say("old entries are corrupted on leader %s", l.leader.Seat.Name)
 		rotRNG := r.World.Stream("lag rot")
 		fault.RotEntries(l.leader.Seat, rotRNG, 30+rotRNG.Intn(970))
 	}
@@ -87,7 +87,7 @@ func (l *lagRound) play() {
 	reconnect()
 	caughtUp := r.Advance(r.World.Now()+catchUpTimeout, l.caughtUp)
 	if r.Failure == nil && !caughtUp && l.sameLeader() {
-		r.Failf("catching up", "%s was away for %v and is not level %v after it was back: %s",
+		r.Failf("catching up", "%s was away for %v and has not caught up %v after its return: %s",
 			f.Name, downtime, catchUpTimeout, r.Clients.Positions())
 	}
 	r.sleep(catchUpWatchTime)
@@ -97,7 +97,7 @@ func (l *lagRound) play() {
 	}
 	// entries after a snapshot may be corrupt too
 	if l.snapshots > 1 && !r.Setup.Lag.Rotten && l.sameLeader() {
-		r.Failf("catching up", "%s was away for %v and was then sent %d snapshots: one has to be enough",
+		r.Failf("catching up", "%s was away for %v and was then sent %d snapshots, but one must suffice",
 			f.Name, downtime, l.snapshots)
 	}
 }

@@ -72,7 +72,7 @@ func LosesValue(r *Run) {
 		if namesKey := errors.As(err, &valueErr) && string(valueErr.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); namesKey != step.fails {
 			r.Fail(&cluster.Failure{Promise: "a lost value costs nothing but itself",
 				Subject: linearizability.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
-				Story:   fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. A request is to fail for that: %v. It was answered: %v", lost.Key, lost.ModRevision, step.fails, err)})
+				Story:   fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. The request must fail: %v. Its error: %v", lost.Key, lost.ModRevision, step.fails, err)})
 			return
 		}
 	}

@@ -52,7 +52,7 @@ func DiesWithinChange(r *Run) {
 	if r.skipIf(dead == nil, verdict.NotReached) {
 		return
 	}
-	Recover(r, "without a leader that has died within a change of the members")
+	Recover(r, "after the leader crashed during a membership change")
 	restartAbsent(r)
 }
 

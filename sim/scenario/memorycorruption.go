@@ -65,10 +65,10 @@ func corruptMemory(r *Run) bool {
 		writeAndAwaitDetection()
 	}
 	if !detected() && r.Failure == nil {
-		r.Failf("corruption of a minority is named", "%v after the states of %d members went wrong, one of them still takes part", timeout, n)
+		r.Failf("corruption of a minority is named", "%v after the states of %d members were corrupted, one of them still runs", timeout, n)
 	}
 	r.Counts.Twisted += uint64(n)
-	Recover(r, "after the states of a minority went wrong")
+	Recover(r, "after the states of a minority were corrupted")
 	r.destroyed = true
 	return true
 }

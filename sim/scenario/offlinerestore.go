@@ -66,7 +66,7 @@ func BeginsAnew(r *Run) {
 	if err != nil {
 		r.Fail(&cluster.Failure{
 			Promise: "a new cluster has all but what it names as lost, with its values in files",
-			Story:   fmt.Sprintf("of %s, %d revisions later: %v", s.Name, a.bump, err),
+			Story:   fmt.Sprintf("from %s, with a revision bump of %d: %v", s.Name, a.bump, err),
 		})
 	}
 }
@@ -121,7 +121,7 @@ func (a *offlineRestore) checkRecover(rng *prng.Source) error {
 	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
 		err = nil // an entry depends on the value
 	case err == nil && (len(result.Dropped.Values) > maxLost || badFile == "" && result.Dropped.Any()):
-		err = fmt.Errorf("at most %d values are damaged, and it says that %v",
+		err = fmt.Errorf("at most %d values are damaged, but it reports that %v",
 			maxLost, &result.Dropped)
 	case err == nil:
 		err = a.checkState(to, result.Dropped, a.original.Format() >= format.ValueFiles)
@@ -158,7 +158,7 @@ func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 	if a.bump == 0 && !dropped.Any() {
 		wantHash, _, _ := a.original.HashKV(0) // cannot fail at the current revision
 		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
-			return errors.New("it has another history")
+			return errors.New("its revision history has another hash")
 		}
 	}
 	return a.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
@@ -185,7 +185,7 @@ func (a *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wa
 	outside := statemachine.Outside{From: a.config.Limits.ValuesFrom, Files: files}
 	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
 	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
-		err = fmt.Errorf("its snapshot has %d bytes of large values whole", machine.ValuesInMemory())
+		err = fmt.Errorf("its snapshot has %d bytes of large values inline", machine.ValuesInMemory())
 	}
 	return errors.Join(err, files.Close())
 }

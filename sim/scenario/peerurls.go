@@ -68,14 +68,14 @@ func restartWithOneWayDials(r *Run) {
 		})
 	}
 	if !r.Advance(r.World.Now()+electionDeadline, func() bool { return r.Leader() != nil }) {
-		r.Failf("members that reach each other from one side have a leader", "all have started anew, %d of them out of reach, and %v later nobody leads: %s",
+		r.Failf("members that reach each other from one side have a leader", "all have restarted, %d of them unreachable, and %v later there is no leader: %s",
 			len(unreachable), electionDeadline, r.Clients.Positions())
 		return
 	}
 	for _, l := range later {
 		w.Turn(l.from, l.to, world.Open)
 	}
-	Recover(r, "where each two members reach each other from one side only")
+	Recover(r, "while each pair of members can dial in only one direction")
 }
 
 // relocate updates all members' peer URLs, and only then moves the members there. Sometimes the
@@ -93,7 +93,7 @@ func relocate(r *Run) {
 		w.Mislead(urls[i])
 		mustUpdatePeerURLs(r, s, []string{urls[i]})
 	}
-	Recover(r, "with nobody at the addresses that were announced")
+	Recover(r, "while no member listens at the new peer URLs")
 	for i, s := range r.Seats {
 		if r.Failure != nil {
 			return
@@ -130,7 +130,7 @@ func mustUpdatePeerURLs(r *Run, s *cluster.Seat, urls []string) {
 	}
 	send()
 	if !r.Advance(r.World.Now()+peerURLUpdateTimeout, func() bool { return done }) {
-		r.Failf("new addresses stop no cluster", "%v after it was asked for, no change of the addresses of %s to %v is acknowledged: %s",
+		r.Failf("new addresses stop no cluster", "after %v, the update of the peer URLs of %s to %v is not acknowledged: %s",
 			peerURLUpdateTimeout, s.Name, urls, r.Clients.Positions())
 	}
 }

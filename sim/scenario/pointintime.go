@@ -59,14 +59,14 @@ func checkStateAt(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
 	index, _ := machine.Applied()
 	switch hash, known := r.Checks.States.At(index); {
 	case at.Index != 0 && index != at.Index:
-		failf("it is that of entry %d", index)
+		failf("the state is at entry %d", index)
 	case at.Revision != 0 && machine.Revision() != at.Revision:
-		failf("it is that of revision %d", machine.Revision())
+		failf("the state is at revision %d", machine.Revision())
 	case at.Revision == 0 && known && hash != machine.StateHash():
-		failf("after entry %d it was another one", index)
+		failf("the state after entry %d differs from the cluster's", index)
 	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
 		if reason := timeMismatch(r, index, s.Process.Member.Status().Applied, at.Time); reason != "" {
-			failf("it is that of entry %d, but %s", index, reason)
+			failf("the state is at entry %d, but %s", index, reason)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func entryTooLate(r *Run, index uint64, t time.Time) string {
 	ms := r.Checks.UnixMs[index]
 	if index > 0 && index < r.Checks.Next && appliedAt(r, index).After(t) &&
 		(ms <= 0 || ms >= t.UnixMilli()) {
-		return "that was proposed later"
+		return "that entry was proposed later"
 	}
 	return ""
 }
@@ -111,11 +111,11 @@ func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) st
 	}
 	snapshots, err := snapshot.List(d)
 	if err != nil || len(snapshots) == 0 {
-		return "it has no snapshot yet, and so all of the log"
+		return "it has no snapshot yet, so its WAL is complete"
 	}
 	applied := time.Duration(r.Checks.First[at.Index-1].Time)
 	if age := r.World.Now() - applied; age+s.ClockSpread() < keep {
-		return fmt.Sprintf("that was applied %v ago, and %v are kept", age, keep)
+		return fmt.Sprintf("that entry was applied %v ago, and the retention is %v", age, keep)
 	}
 	return ""
 }

@@ -96,9 +96,9 @@ const invariantFlagConsumed = "a flag that has done its work does nothing more"
 func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
 	addLearner(r)
 	survivor.Restart(false)
-	if Recover(r, "with a flag that was not dropped"); r.Failure == nil && len(r.Present()) < 2 {
+	if Recover(r, "with --force-new-cluster still set"); r.Failure == nil && len(r.Present()) < 2 {
 		r.Failf(invariantFlagConsumed,
-			"%s has thrown out the member that was added since --force-new-cluster was given", survivor.Name)
+			"%s has removed the member that was added after --force-new-cluster", survivor.Name)
 	}
 }
 
@@ -151,7 +151,7 @@ func (w *writerGroup) divergeLeader() *cluster.Seat {
 	if !w.rng.Permille(400) || l == nil || len(r.Voters()) < 3 {
 		return nil
 	}
-	r.Story.Say("%s, who leads, is cut off", l.Name)
+	r.Story.Say("leader %s is isolated", l.Name)
 	defer r.Effects.Isolate(l.Host).Release()
 	for range 8 {
 		w.add(l)
@@ -210,7 +210,7 @@ func recoverOffline(r *Run, first *cluster.Seat, rng *prng.Source) *cluster.Seat
 		opts.Means.SegmentBytes = r.Setup.Node.SegmentBytes
 		result, err := boot.Recover(s.Host.Tree(), dir, opts)
 		if err == nil {
-			r.Story.Say("%s begins cluster %x, with all up to entry %d", s.Name, id, result.Index)
+			r.Story.Say("%s bootstraps cluster %x, with the entries up to %d", s.Name, id, result.Index)
 			r.Rosters.Refounded(result.Index)
 		}
 		return err

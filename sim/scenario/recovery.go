@@ -65,10 +65,10 @@ func Recover(r *Run, when string) {
 	}
 	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
 		if !actor.Relieved(r.Cluster) {
-			r.Failf("an alarm never outlives its cause", "%s: there is room, and the alarm for space is still up after %v", when, client.AgreeWithin)
+			r.Failf("an alarm never outlives its cause", "%s: there is free space, but the NOSPACE alarm is still active after %v", when, client.AgreeWithin)
 			return
 		}
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: the members do not come to the same state within %v: %s",
+		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: the members do not converge within %v: %s",
 			when, client.AgreeWithin, r.Clients.Positions()), Subject: r.Clients.Waiting()})
 		return
 	}
@@ -176,7 +176,7 @@ func compareStates(r *Run, when string) {
 		if v.StateHash() != v.ScanStateHash() {
 			_, readErr := v.ScanHistoryHash()
 			r.Failf("replica equality",
-				"%s: the running hash of %s is not that of its state. What can't be read of it: %v", when, s.Name, readErr)
+				"%s: the incremental hash of %s does not match its state. Read error: %v", when, s.Name, readErr)
 			return
 		}
 		if first == nil {
@@ -221,7 +221,7 @@ func LosesPower(r *Run) {
 	for _, s := range r.Seats {
 		s.Restart(true)
 	}
-	Recover(r, "after a loss of power of all members")
+	Recover(r, "after all members lost power")
 }
 
 // isStranded reports whether a removed member cannot learn of its removal, as all its known peers

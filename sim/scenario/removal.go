@@ -40,7 +40,7 @@ func writeUntilRefused(r *Run, s *cluster.Seat) {
 	op := -1
 	c.Done = func(ok bool) {
 		if op >= 0 && errors.Is(r.Clients.History[op].Err, rpctypes.ErrGRPCStopped) {
-			r.Failf("a removed member fails no client", "%s cannot tell the outcome of op %d", s.Name, op)
+			r.Failf("a removed member fails no client", "%s cannot report the outcome of op %d", s.Name, op)
 		}
 		if !ok || s.Process == nil {
 			c.Done = func(bool) {}

@@ -106,10 +106,10 @@ func Salvage(r *Run) {
 	case salvaged.Index < summary.Snapshot.Index:
 		failf("it ends with entry %d, before the snapshot of entry %d: %v", salvaged.Index, summary.Snapshot.Index, salvaged.Damage)
 	case salvaged.Index < bad.lastIntactIndex():
-		failf("it ends with entry %d, and the log is in order up to entry %d: %v", salvaged.Index, bad.lastIntactIndex(), salvaged.Damage)
+		failf("it ends with entry %d, but the WAL is intact up to entry %d: %v", salvaged.Index, bad.lastIntactIndex(), salvaged.Damage)
 	case salvaged.Damage != nil && !strings.Contains(salvaged.Damage.Error(), "wal-"):
-		failf("it blames something else: %v", salvaged.Damage)
+		failf("the error does not name the WAL: %v", salvaged.Damage)
 	case salvaged.Index == salvaged.Committed && known && hash != salvaged.StateHash():
-		failf("after entry %d the state was another one", salvaged.Index)
+		failf("the state after entry %d differs from the cluster's", salvaged.Index)
 	}
 }

@@ -41,7 +41,7 @@ func Scrub(r *Run) {
 	damaged := func(s *cluster.Seat) bool {
 		return needsRepair(s) || s.Host.Disk("wal").Misdirects("wal-")
 	}
-	r.await("a write beside damaged disks", func() bool { return r.Clients.Quiet })
+	r.await("a write while disks are damaged", func() bool { return r.Clients.Quiet })
 	r.Advance(r.World.Now()+timeout, func() bool { return !slices.ContainsFunc(targets, damaged) })
 	if i := slices.IndexFunc(targets, damaged); i >= 0 {
 		s := targets[i]
@@ -111,7 +111,7 @@ func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 		if rng.Permille(500) {
 			target = world.Nowhere
 		}
-		s.Cluster.Story.Say("the next write of %s to its log will miss its place", s.Name)
+		s.Cluster.Story.Say("%s's next WAL write will be lost or misdirected", s.Name)
 		log.Misdirect("wal-", target)
 		return false
 	}

@@ -37,7 +37,7 @@ func Calm(r *Run) {
 	}
 	c.On, c.To, r.Clients.Quiet = false, r.Now(), true
 	r.Counts.Calm += uint64(c.To-c.From) / uint64(time.Second)
-	r.Story.Say("the calm time ends")
+	r.Story.Say("the steady load ends")
 	r.Clients.RestConnections()
 }
 
@@ -55,7 +55,7 @@ func injectBriefStall(r *Run) {
 		if s.Process == nil || !r.Clients.Calm.On {
 			return
 		}
-		r.Story.Say("%s stands still for %v (only its disks: %v)", s.Name, d, disks)
+		r.Story.Say("%s stalls for %v (only its disks: %v)", s.Name, d, disks)
 		if disks {
 			r.Effects.SlowDisk(s.Host, max(100, int(25*d/r.Setup.DiskMost))).For(d)
 		} else {
@@ -112,7 +112,7 @@ func Remains(r *Run) {
 				return
 			}
 			if r.World.Now() > end {
-				r.Failf("nobody remembers what is over", "%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d answers to questions about leases",
+				r.Failf("nobody remembers what is over", "%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d responses to lease requests",
 					s.Name, status.PinnedViews, status.OldestView, status.Applied, status.LeaseAnswers)
 				return
 			}

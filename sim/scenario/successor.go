@@ -97,7 +97,7 @@ func (sc *successor) newRun(first *Run, members int) {
 	sc.On.TurnEnded.Add(sc.checkAuth)
 	sc.On.Started.Add(func(p *cluster.Process) {
 		if !sc.opened {
-			sc.Failf("no start with an empty or foreign log", "%s starts with what no tool can read", p.Seat)
+			sc.Failf("no start with an empty or foreign log", "%s starts with data that the offline tools cannot read", p.Seat)
 		}
 	})
 }
@@ -162,12 +162,12 @@ func (sc *successor) copyDamaged(r *Run) {
 	}
 	description := "is a copy that was made while it ran"
 	if s.Host.Tree().Copy(early, snapshots, snapshots); !whileRunning {
-		description = "has a damaged log"
+		description = "has a damaged WAL"
 		harm := fault.Harm{Kind: fault.FlipAny, Chance: sc.rng}
 		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))
 	}
 	if sc.rng.Permille(300) {
-		description = "has lost its log and its snapshots"
+		description = "has lost its WAL and its snapshots"
 		_ = errors.Join(s.Host.Tree().RemoveAll(fault.LogDir(s)), s.Host.Tree().RemoveAll(snapshots))
 	}
 	s.MayBeDamaged = true
@@ -203,7 +203,7 @@ func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused boo
 	if _, err := data.State.Range(&pb.RangeRequest{Key: []byte("a"),
 		Revision: sc.minRevision + 1}); sc.bump > 0 && err == nil {
 		sc.Failf("who has seen later revisions than a backup has starts over",
-			"%s tells what was at revision %d, which may be another cluster's", s.Name, sc.minRevision+1)
+			"%s serves a read at revision %d, which may be another cluster's", s.Name, sc.minRevision+1)
 	}
 	return false
 }
@@ -212,7 +212,7 @@ func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused boo
 func (sc *successor) diff(v *statemachine.View) string {
 	revision := v.Revision() - sc.bump
 	if revision < sc.minRevision {
-		return fmt.Sprintf("has revision %d, and is owed %d", revision, sc.minRevision)
+		return fmt.Sprintf("has revision %d, but must have at least %d", revision, sc.minRevision)
 	}
 	want := map[string]*mvccpb.KeyValue{} // never iterated
 	for _, e := range sc.truth.Since(0) {
@@ -243,7 +243,7 @@ func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name,
 			on)
 	case on && known && p.Published > 0:
-		sc.Failf("a restored cluster is never open", "%s serves with the key that a backup tells",
+		sc.Failf("a restored cluster is never open", "%s serves with a token key that the backup reveals",
 			p.Seat.Name)
 	}
 	return false
@@ -262,9 +262,9 @@ func (sc *successor) run(first *Run) {
 	first.Counts.Sequels++
 	first.World.Note(world.Judged, 0, sc.World.Fingerprint(), 0)
 	for _, l := range sc.Story.Lines {
-		first.Story.SayOf(l.Kind, "in the sequel, at %.3fs, %s", l.At.Seconds(), l.Text)
+		first.Story.SayOf(l.Kind, "in the successor cluster, at %.3fs, %s", l.At.Seconds(), l.Text)
 	}
 	if f := sc.Failure; f != nil {
-		first.Failf(f.Promise, "in the sequel: %s", f.Story)
+		first.Failf(f.Promise, "in the successor cluster: %s", f.Story)
 	}
 }

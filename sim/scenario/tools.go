@@ -33,7 +33,7 @@ func runOnLatest(r *Run, s *cluster.Seat,
 		if err = fault.Offline(s, func() error { return command(s, others) }); err == nil {
 			return s
 		}
-		r.Story.Say("%s is not taken: %v", s.Name, err)
+		r.Story.Say("%s is rejected: %v", s.Name, err)
 		instead := useInsteadPattern.FindStringSubmatch(err.Error())
 		if instead == nil {
 			break

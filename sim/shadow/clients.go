@@ -68,7 +68,7 @@ func (p *pair) nextValue() []byte {
 // checkHeader checks a response against those that preceded its request.
 func (p *pair) checkHeader(s *cluster.Seat, h *pb.ResponseHeader, minRevision int64) {
 	if h.GetRevision() < minRevision {
-		p.failf(invariantLinearizable, "%s answers with revision %d; it must be %d at least", s, h.GetRevision(),
+		p.failf(invariantLinearizable, "%s responds with revision %d, but it must be at least %d", s, h.GetRevision(),
 			minRevision)
 	}
 	p.maxRevision = max(p.maxRevision, h.GetRevision())

@@ -22,7 +22,7 @@ func (p *pair) checkClosedWhileCopying(m *cluster.Process) {
 	call.Do(p.gate, m.Member, call.Caller{}, &call.MemberRemove, &pb.MemberRemoveRequest{},
 		func(_ *pb.MemberRemoveResponse, _ *call.Outcome, err error) {
 			if !errors.Is(err, statemachine.ErrCopying) {
-				p.failf(invariantClosed, "%s answers MemberRemove with: %v", m.Seat, err)
+				p.failf(invariantClosed, "%s responds to MemberRemove with: %v", m.Seat, err)
 			}
 		})
 }

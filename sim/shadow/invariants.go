@@ -140,7 +140,7 @@ func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision in
 		err = got.Load()
 	}
 	if err != nil || got.Len() != len(want) {
-		p.failf(invariantSameRevisions, "%s has not the %d keys of revision %d (%v)", m.Seat, len(want), revision,
+		p.failf(invariantSameRevisions, "%s does not have the %d keys of revision %d (%v)", m.Seat, len(want), revision,
 			err)
 		return
 	}
@@ -187,11 +187,11 @@ func (p *pair) checkPromoted() {
 			"had revision %d", shadow.compacted, source.revision)
 	case f.Forced:
 	case slices.ContainsFunc(p.source.Seats, func(s *cluster.Seat) bool { return s.Process != nil }):
-		p.failf("a shadow is promoted only when its source is stopped", "a member of it runs")
+		p.failf("a shadow is promoted only when its source is stopped", "a member of the source is still running")
 	case f.Final != source.revision:
 		p.failf(invariantComplete, "it has revision %d of %d", f.Final, source.revision)
 	case p.sourceBug == wrongHash:
-		p.failf(invariantComplete, "its hash is another one")
+		p.failf(invariantComplete, "its hash differs from the source's")
 	case shadow.revision == f.Final && (shadow.leases != source.leases || shadow.users != source.users):
 		p.failf(invariantComplete, "it has %+v, and the source %+v", *shadow, *source)
 	}

@@ -59,7 +59,7 @@ func (p *pair) pollStatus() {
 
 func (p *pair) command(action inspectpb.ShadowCommand_Action, step uint64) {
 	p.commanded = true
-	p.shadow.Story.Say("the operator says %v in step %d", action, step)
+	p.shadow.Story.Say("the operator sends %v in step %d", action, step)
 	c := &inspectpb.ShadowCommand{Action: action, Step: step, DeadlineMs: p.deadline.Milliseconds()}
 	if action == inspectpb.ShadowCommand_ATTEST {
 		for _, m := range p.following.Source.Members {
@@ -167,7 +167,7 @@ func (p *pair) changeFrozenSource() {
 
 func (p *pair) clearAlarm() {
 	p.recordSourceChange()
-	p.shadow.Story.Say("the operator lifts the source's alarm")
+	p.shadow.Story.Say("the operator clears the source's alarm")
 	request := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, Alarm: pb.AlarmType_CORRUPT}
 	invoke(p, p.randomMember(p.source), &call.Alarm, request, ignore)
 }

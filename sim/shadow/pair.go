@@ -118,7 +118,7 @@ func (p *pair) run() {
 		r.Faults.Heal()
 	}
 	if !p.advance(migrationTimeout, p.finished) {
-		p.failf("a move comes to an end", "%v after the last fault the shadow stands at %+v",
+		p.failf("a move comes to an end", "%v after the last fault the shadow is at %+v",
 			migrationTimeout, p.following)
 	}
 }
@@ -181,7 +181,7 @@ func (p *pair) report() {
 			p.parent.Story.SayOf(l.Kind, "in the %s, at %.3fs, %s", name, l.At.Seconds(), l.Text)
 		}
 		if f := r.Failure; f != nil {
-			p.parent.Failf(f.Promise, "in a move, at %.3fs in the %s: %s", f.At.Seconds(), name, f.Story)
+			p.parent.Failf(f.Promise, "in a migration, at %.3fs in the %s: %s", f.At.Seconds(), name, f.Story)
 		}
 	}
 }

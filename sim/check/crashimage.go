@@ -99,7 +99,8 @@ func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
 	c := &memberCopy{seat: s, host: w.world.AddHost(s.Peer.ID, 0)}
 	for _, name := range cluster.DiskNames {
 		d := c.host.Disk(name)
-		if d.Inherit(s.Host.Disk(name)); len(d.Defects()) > 0 || s.MayBeDamaged {
+		d.Inherit(s.Host.Disk(name))
+		if len(d.Defects()) > 0 || s.MayBeDamaged {
 			return nil
 		}
 	}
@@ -190,7 +191,8 @@ func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
 		return
 	}
 	verdict.ImageForce.Pass(&w.checks.Counts)
-	if c.EndTurn(); c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
+	c.EndTurn()
+	if c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
 		c.fail("a member that is forced to be alone is", "and started with --force-new-cluster, it would wait for the voters %x", c.voters())
 	}
 }
@@ -275,7 +277,8 @@ func (w *sideWorld) startAll(without *cluster.Seat) bool {
 		if c == nil || !c.open() {
 			return false
 		}
-		if c.EndTurn(); c.Status().Applied < c.CommitIndex() {
+		c.EndTurn()
+		if c.Status().Applied < c.CommitIndex() {
 			return false // it is blocked on a value
 		}
 	}

@@ -76,7 +76,8 @@ func (l timedLane) Run(work, done func()) {
 	var m spaceMargin
 	l.Lane.Run(func() {
 		l.owner.stepWrites = 0
-		if work(); stored > 0 {
+		work()
+		if stored > 0 {
 			m = l.owner.currentMargin(stored)
 		}
 	}, func() {

@@ -91,7 +91,8 @@ func (c *Checks) addProcessChecks() {
 		func(p *cluster.Process, _ string, _ int64, _ bool) { c.stateOf(p).deferGarbageCheck(stuckTicks) })
 	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.stateOf(p).checkCleaningMargin(files) })
 	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		if c.Headers.Reached(s.Term, s.Role == node.Leader); s.Role == node.Leader {
+		c.Headers.Reached(s.Term, s.Role == node.Leader)
+		if s.Role == node.Leader {
 			c.handleElected(c.stateOf(p), s.Term)
 		}
 	})

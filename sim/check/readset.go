@@ -33,11 +33,12 @@ func (ps *processState) handleAborted(index uint64, positions []int) {
 	for first > 0 && c.Log[first-1].Index == index {
 		first--
 	}
-	c.Log = c.Log[:first+len(slices.DeleteFunc(c.Log[first:], func(a linearizability.Applied) bool {
+	kept := slices.DeleteFunc(c.Log[first:], func(a linearizability.Applied) bool {
 		if !slices.Contains(positions, int(a.Position)) {
 			return false
 		}
 		c.OnPutOff(a)
 		return true
-	}))]
+	})
+	c.Log = c.Log[:first+len(kept)]
 }

@@ -73,7 +73,8 @@ var operatorErrorExcuse = cluster.Excuse{
 		if !starting || m == nil {
 			return false
 		}
-		if m.refusals++; m.refusals > maxRefusals {
+		m.refusals++
+		if m.refusals > maxRefusals {
 			s.Cluster.Failf("each way out that a message names helps",
 				"%s %s, and does not start although its operator follows the advice: %v", s.Name, m.description, err)
 		} else if !m.followAdvice(s, err) {
@@ -92,8 +93,11 @@ func (m *mistake) followAdvice(s *cluster.Seat, refusal error) bool {
 	}
 	first := DisksOf(s).operatorRNG.Intn(len(knownAdvice))
 	for _, a := range slices.Concat(knownAdvice[first:], knownAdvice[:first]) {
-		if match := a.pattern.FindStringSubmatch(refusal.Error()); match != nil &&
-			a.apply(s, m, match, refusal) {
+		match := a.pattern.FindStringSubmatch(refusal.Error())
+		if match == nil {
+			continue
+		}
+		if a.apply(s, m, match, refusal) {
 			s.Cluster.Story.Say("the operator of %s follows the advice %q", s.Name, match[0])
 			a.mark.Hit()
 			return true

@@ -52,7 +52,9 @@ func addDamageChecks(in *Injector) {
 			d.Harm = nil
 			d.durableWAL = harm.Owed
 			counter = &in.Counts.Damaged
-			s.MayBeDamaged = applyHarm(s, harm) || s.MayBeDamaged
+			if applyHarm(s, harm) {
+				s.MayBeDamaged = true
+			}
 		}
 		if verdict.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s), verdict.UndetectableDamage) {
 			s.MayBeDamaged = s.Host.Disk("wal").Clear()

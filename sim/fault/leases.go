@@ -113,7 +113,8 @@ func (sf *secondFailure) grantLongLease() {
 		}
 		s.Move()
 		s.Grant(&pb.LeaseGrantRequest{TTL: s.Chance.Between(20, 40)}, func(ok bool) {
-			if s.Abandon(); !ok {
+			s.Abandon()
+			if !ok {
 				sf.grantLongLease()
 			}
 		})

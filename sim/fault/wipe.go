@@ -40,7 +40,11 @@ func injectWipe(in *Injector, f *injection) bool {
 	}
 	in.isolate(laggard, lag)
 	in.Effects.After(lag, func() {
-		if l := in.Leader(); l != nil && l != s && l != laggard && in.Wipe(s, powerLoss) {
+		l := in.Leader()
+		if l == nil || l == s || l == laggard {
+			return
+		}
+		if in.Wipe(s, powerLoss) {
 			takeDown(l, powerLoss, leaderDowntime)
 		}
 	})

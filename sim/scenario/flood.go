@@ -85,7 +85,8 @@ func (f *Flooder) refill() {
 			puts[i].Key, puts[i].Value = append(bytes.Clone(client.FloodKey), '0'+byte(i)), f.value
 		}
 		done := func(err error) {
-			if f.pending--; err != nil {
+			f.pending--
+			if err != nil {
 				f.refused++
 			}
 		}

@@ -78,7 +78,8 @@ func Unproved(r *Run) {
 	for _, s := range r.Voters() {
 		p := s.Process
 		renewed := func(_ int64, err error) {
-			if pending--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+			pending--
+			if err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 				r.Failf("a renewal is tried again whose proof has failed",
 					"%s is still the leader, and its WAL has resumed, but %s returns: %v", l.Name, s.Name, err)
 			}

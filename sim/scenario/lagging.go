@@ -133,7 +133,8 @@ func (l *lagRound) startWriter(c *client.Client) {
 			pause *= 5
 		}
 		l.run.World.After(pause, world.Client, func() {
-			if c.Audits++; c.Audits%20 == 0 && c.Seen > 10 {
+			c.Audits++
+			if c.Audits%20 == 0 && c.Seen > 10 {
 				c.Send(&pb.CompactionRequest{Revision: c.Seen - 10}, "")
 				return
 			}

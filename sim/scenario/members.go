@@ -172,7 +172,8 @@ func Learners(r *Run) {
 	}
 	r.AllowChanges()
 	for range 2 {
-		if addLearner(r); len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
+		addLearner(r)
+		if len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
 			sole := statemachine.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
 			requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
 		}

@@ -96,7 +96,8 @@ const invariantFlagConsumed = "a flag that has done its work does nothing more"
 func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
 	addLearner(r)
 	survivor.Restart(false)
-	if Recover(r, "with --force-new-cluster still set"); r.Failure == nil && len(r.Present()) < 2 {
+	Recover(r, "with --force-new-cluster still set")
+	if r.Failure == nil && len(r.Present()) < 2 {
 		r.Failf(invariantFlagConsumed,
 			"%s has removed the member that was added after --force-new-cluster", survivor.Name)
 	}

@@ -28,7 +28,9 @@ func Scrub(r *Run) {
 	written, valueRNG := true, r.World.Stream("scrubs of values")
 	for _, s := range targets {
 		s.Host.Disk("wal").Tight(false) // a new segment needs space
-		written = damageAtRest(s, rng) && written
+		if !damageAtRest(s, rng) {
+			written = false
+		}
 		if len(present) > 1 && valueRNG.Permille(600) {
 			fault.HurtValue(s, valueRNG)
 		}

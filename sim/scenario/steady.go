@@ -107,7 +107,8 @@ func Remains(r *Run) {
 			if released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseAnswers <= len(members); released[s] {
 				continue
 			}
-			if remaining++; r.World.Now() > end && resources != "" {
+			remaining++
+			if r.World.Now() > end && resources != "" {
 				r.Fail(&cluster.Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.Name + " has " + resources})
 				return
 			}

@@ -150,7 +150,8 @@ func (sc *successor) copyDamaged(r *Run) {
 	r.sleep(fault.RestAfter(r.Cluster))
 	early := world.New(0, nil).AddHost(0, 0).Tree()
 	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
-	if early.Copy(from.Host.Tree(), snapshots, snapshots); whileRunning {
+	early.Copy(from.Host.Tree(), snapshots, snapshots)
+	if whileRunning {
 		Recover(r, "while its directory is copied")
 	}
 	sc.newRun(r, 1)
@@ -161,7 +162,8 @@ func (sc *successor) copyDamaged(r *Run) {
 		s.Host.Tree().Copy(from.Host.Tree(), dir, dir)
 	}
 	description := "is a copy that was made while it ran"
-	if s.Host.Tree().Copy(early, snapshots, snapshots); !whileRunning {
+	s.Host.Tree().Copy(early, snapshots, snapshots)
+	if !whileRunning {
 		description = "has a damaged WAL"
 		harm := fault.Harm{Kind: fault.FlipAny, Chance: sc.rng}
 		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))

@@ -74,7 +74,8 @@ func (p *pair) checkHeader(s *cluster.Seat, h *pb.ResponseHeader, minRevision in
 	p.maxRevision = max(p.maxRevision, h.GetRevision())
 	if f := &p.following; f.Phase == statemachine.Promoted && h.GetRevision() > f.Final &&
 		s.Cluster == p.shadow.Cluster {
-		if p.promotedResponses++; h.GetRaftTerm() <= p.sourceTerm {
+		p.promotedResponses++
+		if h.GetRaftTerm() <= p.sourceTerm {
 			p.failf("a promoted cluster shows a higher term", "%d, after %d", h.GetRaftTerm(), p.sourceTerm)
 		}
 	}
@@ -88,7 +89,8 @@ func (p *pair) runRegisterClient() {
 		s, value := p.pickEndpoint(150), p.nextValue()
 		invoke(p, s, &call.Put, &pb.PutRequest{Key: []byte(key), Value: value},
 			func(r *pb.PutResponse, err error) {
-				if next(); err != nil {
+				next()
+				if err != nil {
 					return
 				}
 				p.checkHeader(s, r.GetHeader(), before+1)
@@ -103,7 +105,8 @@ func (p *pair) runRegisterClient() {
 	}
 	s, written := p.pickEndpoint(500), p.lastWrite[key]
 	invoke(p, s, &call.Range, &pb.RangeRequest{Key: []byte(key)}, func(a call.RangeAnswer, err error) {
-		if next(); err != nil {
+		next()
+		if err != nil {
 			return
 		}
 		r := a.Response()

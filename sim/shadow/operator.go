@@ -105,7 +105,8 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 		p.thawUnobserved()
 	case phase <= statemachine.Freezing:
 		// Comparing hashes proves nothing without keys.
-		if p.restartSource(); phase == statemachine.Shadowing && p.firstWrite > 0 && p.shadowState.revision >= p.firstWrite {
+		p.restartSource()
+		if phase == statemachine.Shadowing && p.firstWrite > 0 && p.shadowState.revision >= p.firstWrite {
 			p.command(inspectpb.ShadowCommand_PROMOTE, 0)
 		}
 	case phase == statemachine.Frozen && firstRunning == 0 && p.takeDetour(400):

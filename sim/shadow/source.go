@@ -179,7 +179,8 @@ type handleCount struct{ open int }
 // openHandle counts a new file or watch.
 func (s sourcePort) openHandle() *handleCount {
 	h := cluster.Local[handleCount](s.member)
-	if h.open++; h.open > maxOpenHandles {
+	h.open++
+	if h.open > maxOpenHandles {
 		s.failf("a shadow gives back what it holds", "%s has %d files and watches", s.member.Seat, h.open)
 	}
 	return h

@@ -8,8 +8,7 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// kind is a row of kinds. It is all that a run needs to know of a fault: which seeds have it, what
-// the swarm switches off, what begins, and what is counted.
+// kind describes a fault: which seeds enable it, how often it occurs, and how it is injected.
 type kind struct {
 	// These are as in setup.Rate. A kind without seeds gets its rate from a draw in package setup.
 	name, stream  string
@@ -17,99 +16,98 @@ type kind struct {
 	every         span
 	always, early bool
 
-	// lasts bounds how long it lasts, for a strike that asks for that (strike.duration).
+	// lasts bounds the result of injection.duration.
 	lasts span
-	// members is how many there must be.
-	members int
-	// steady: it comes at about even intervals.
-	steady bool
-	new    func(*Injector) actions
+	// minMembers is the smallest cluster that gets it.
+	minMembers int
+	// periodic makes its intervals nearly equal.
+	periodic bool
+	new      func(*Injector) actions
 }
 
 type span setup.Span
 
 const ms, sec = time.Millisecond, time.Second
 
-// kinds is the table of all faults. A new one goes to the end.
+// kinds is the table of all faults. Add new ones at the end.
 var kinds = []kind{
 	{name: "crash", early: true, seeds: 850, every: span{4 * sec, 30 * sec},
-		new: stateless(crashes)},
+		new: stateless(injectCrash)},
 	{name: "blackout", early: true, seeds: 350, every: span{20 * sec, 60 * sec},
-		new: stateless(blackouts)},
+		new: stateless(injectBlackout)},
 	{name: "restart", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
-		new: stateless(restarts)},
+		new: stateless(injectRestart)},
 	{name: "pause", early: true, seeds: 500, every: span{5 * sec, 40 * sec},
-		lasts: span{50 * ms, 3 * sec}, new: stateless(pauses)},
+		lasts: span{50 * ms, 3 * sec}, new: stateless(injectPause)},
 	{name: "partition", early: true, seeds: 750, every: span{5 * sec, 30 * sec},
-		lasts: span{200 * ms, 15 * sec}, new: stateless(partitions)},
+		lasts: span{200 * ms, 15 * sec}, new: stateless(injectPartition)},
 	{name: "storm", early: true, seeds: 500, every: span{10 * sec, 40 * sec},
-		lasts: span{sec, 20 * sec}, new: stateless(storms)},
+		lasts: span{sec, 20 * sec}, new: stateless(injectLossyLinks)},
 	{name: "slow disk", early: true, seeds: 400, every: span{10 * sec, 60 * sec},
-		lasts: span{sec, 15 * sec}, new: stateless(slowDisks)},
+		lasts: span{sec, 15 * sec}, new: stateless(injectSlowDisk)},
 	{name: "bad disk", early: true, seeds: 350, every: span{15 * sec, 60 * sec},
-		lasts: span{10 * sec, 60 * sec}, new: stateless(badDisks)},
-	{name: "usurper", early: true, seeds: 350, every: span{5 * sec, 40 * sec}, new: newUsurpers},
-	{name: "damage", seeds: 400, every: span{5 * sec, 30 * sec}, new: stateless(damages)},
-	{name: "depose", lasts: span{2 * sec, 5 * sec}, steady: true, new: stateless(deposals)},
-	{name: "upgrade", always: true, new: stateless(upgrades)},
+		lasts: span{10 * sec, 60 * sec}, new: stateless(injectBadDisk)},
+	{name: "usurper", early: true, seeds: 350, every: span{5 * sec, 40 * sec}, new: newLeaderCrashLoops},
+	{name: "damage", seeds: 400, every: span{5 * sec, 30 * sec}, new: stateless(injectDamageAtRest)},
+	{name: "depose", lasts: span{2 * sec, 5 * sec}, periodic: true, new: stateless(injectLeaderChange)},
+	{name: "upgrade", always: true, new: stateless(injectBuildChange)},
 	{name: "rot", seeds: 200, every: span{3 * sec, 15 * sec}, lasts: span{sec, 10 * sec},
-		new: stateless(rots)},
+		new: stateless(injectBitRot)},
 	{name: "unreadable", stream: "unreadable sectors", seeds: 150, every: span{5 * sec, 30 * sec},
-		new: stateless(unreadables)},
+		new: stateless(injectBadSector)},
 	{name: "misdirect", stream: "misdirected writes", seeds: 150, every: span{8 * sec, 40 * sec},
-		new: stateless(misdirections)},
+		new: stateless(injectMisdirectedWrite)},
 	{name: "noise", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 15 * sec},
-		new: stateless(noises)},
+		new: stateless(injectMessageCorruption)},
 	{name: "stray", stream: "stray messages", seeds: 200, every: span{10 * sec, 40 * sec},
 		lasts: span{sec, 120 * sec}, new: newStrays},
 	{name: "limp", seeds: 200, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
-		new: stateless(limps)},
-	// A shorter one would not show in when a leader was at work (see check.Checks.Tenures), and
-	// several of them would add up.
+		new: stateless(injectGrayFailure)},
+	// A shorter suspension would not show in check.Checks.Tenures, and several would add up.
 	{name: "doze", seeds: 150, every: span{10 * sec, 40 * sec}, lasts: span{1500 * ms, 15 * sec},
-		new: stateless(dozes)},
-	{name: "wipe", members: 3, new: newWipes},
-	{name: "old copy", stream: "old copies", members: 3, seeds: 250, every: span{5 * sec, 25 * sec},
-		new: stateless(oldCopies)},
-	{name: "lost vote", stream: "forgotten votes", members: 3, seeds: 150,
+		new: stateless(injectSuspend)},
+	{name: "wipe", minMembers: 3, new: newWipes},
+	{name: "old copy", stream: "old copies", minMembers: 3, seeds: 250, every: span{5 * sec, 25 * sec},
+		new: stateless(injectOldCopy)},
+	{name: "lost vote", stream: "forgotten votes", minMembers: 3, seeds: 150,
 		every: span{8 * sec, 25 * sec}, new: powerLossAfter(raftpb.MsgVote, markVoteLost)},
-	{name: "second vote", stream: "second votes", members: 3, seeds: 200,
+	{name: "second vote", stream: "second votes", minMembers: 3, seeds: 200,
 		every: span{4 * sec, 15 * sec}, new: powerLossAfter(raftpb.MsgVoteResp, markVoterCrashed)},
-	{name: "lost acknowledgement", stream: "lost acknowledgements", members: 3, seeds: 200,
+	{name: "lost acknowledgement", stream: "lost acknowledgements", minMembers: 3, seeds: 200,
 		every: span{4 * sec, 15 * sec}, new: powerLossAfter(raftpb.MsgAppResp, markAckLost)},
-	{name: "upheaval", stream: "upheavals", always: true, members: 2, seeds: 300,
-		every: span{8 * sec, 30 * sec}, new: newUpheavals},
-	{name: "false alarm", always: true, new: stateless(falseAlarms)},
+	{name: "upheaval", stream: "upheavals", always: true, minMembers: 2, seeds: 300,
+		every: span{8 * sec, 30 * sec}, new: newLeaderChurn},
+	{name: "false alarm", always: true, new: stateless(injectFalseSuspicion)},
 	{name: "shortage of memory", always: true, lasts: span{100 * ms, 4 * sec},
-		new: stateless(shortages)},
-	{name: "way", always: true, lasts: span{500 * ms, 20 * sec}, new: newTurningWays},
-	{name: "second failure", always: true, members: 3, seeds: 200, every: span{8 * sec, 20 * sec},
+		new: stateless(injectMemoryShortage)},
+	{name: "way", always: true, lasts: span{500 * ms, 20 * sec}, new: newDialFaults},
+	{name: "second failure", always: true, minMembers: 3, seeds: 200, every: span{8 * sec, 20 * sec},
 		new: newSecondFailures},
 	{name: "hang", seeds: 300, every: span{5 * sec, 30 * sec}, lasts: span{sec, 20 * sec},
-		new: stateless(hangs)},
+		new: stateless(injectIOHang)},
 	{name: "failed sync", seeds: 150, every: span{10 * sec, 40 * sec},
-		lasts: span{5 * sec, 30 * sec}, new: stateless(failsSync)},
+		lasts: span{5 * sec, 30 * sec}, new: stateless(injectFailedSync)},
 	{name: "crammed", seeds: 200, every: span{10 * sec, 40 * sec}, lasts: span{5 * sec, 30 * sec},
-		new: stateless(crams)},
-	{name: "death within a change", members: 3, seeds: 300, every: span{5 * sec, 20 * sec},
-		lasts: span{5 * sec, 60 * sec}, new: newMidChanges},
+		new: stateless(injectFullDiskRestart)},
+	{name: "death within a change", minMembers: 3, seeds: 300, every: span{5 * sec, 20 * sec},
+		lasts: span{5 * sec, 60 * sec}, new: newMidChangeCrashes},
 	{name: "memory limit", always: true, seeds: 700, every: span{10 * sec, 40 * sec},
 		lasts: span{200 * ms, 6 * sec}, new: newMemoryLimits},
-	{name: "hurry", seeds: 400, every: span{4 * sec, 20 * sec}, new: newHurries},
-	{name: "echo", always: true, members: 2, seeds: 300, every: span{5 * sec, 20 * sec},
-		lasts: span{200 * ms, 4 * sec}, new: newEchoes},
+	{name: "hurry", seeds: 400, every: span{4 * sec, 20 * sec}, new: newOperatorErrors},
+	{name: "echo", always: true, minMembers: 2, seeds: 300, every: span{5 * sec, 20 * sec},
+		lasts: span{200 * ms, 4 * sec}, new: newStaleResponses},
 	{name: "bucket", always: true, lasts: span{sec, 40 * sec},
-		new: stateless(troublesBucket)},
+		new: stateless(injectBucketFault)},
 	{name: "recovery flags", seeds: 300, every: span{10 * sec, 40 * sec}, new: newRecoveryFlags},
 	{name: "wrong clock", always: true, seeds: 300, every: span{3 * sec, 30 * sec},
 		new: newWrongClocks},
-	{name: "slow WAL", members: 3, seeds: 300, every: span{8 * sec, 30 * sec},
-		lasts: span{500 * ms, 8 * sec}, new: stateless(slowWALs)},
+	{name: "slow WAL", minMembers: 3, seeds: 300, every: span{8 * sec, 30 * sec},
+		lasts: span{500 * ms, 8 * sec}, new: stateless(injectSlowWAL)},
 	{name: "io errors", seeds: 300, every: span{5 * sec, 25 * sec}, lasts: span{2 * sec, 20 * sec},
-		new: stateless(ioErrors)},
+		new: stateless(injectIOErrors)},
 }
 
-// Rates says of each kind which seeds have it, for setup.Draw.
+// Rates returns the frequency of each kind, for setup.Draw.
 func Rates() (all []setup.Rate) {
 	for _, k := range kinds {
 		all = append(all, setup.Rate{Name: k.name, Stream: k.stream, Seeds: k.seeds,

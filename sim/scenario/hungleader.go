@@ -14,17 +14,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// HungLeader hangs the WAL of one leader after another. Each must hand over, at whatever phase of
-// Raft's quorum check the hang begins.
+// HungLeader hangs the WAL of one leader after another. Each must hand over, regardless of the
+// phase of Raft's quorum check.
 func HungLeader(r *Run) {
 	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
-	chance, timeout := r.World.Stream("hung leader"), r.Setup.ElectionTimeout()
+	rng, timeout := r.World.Stream("hung leader"), r.Setup.ElectionTimeout()
 	const leaders, attempts = 6, 10 // a transfer may fail by a lost message
 	for range leaders {
-		r.sleep(4*timeout + chance.Duration(0, 2*timeout))
-		if !settles(r) {
+		r.sleep(4*timeout + rng.Duration(0, 2*timeout))
+		if !awaitStableLeader(r) {
 			return
 		}
 		l := r.Leader()
@@ -50,10 +50,10 @@ func hangWAL(r *Run, p *cluster.Process) effect.Handle {
 	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
 }
 
-// Unproved has a leader fail to prove that it leads, for a renewal through each member, and lead
-// on. Its log stalls for a moment, and its word to a successor is lost. All is well after that, so
-// each renewal must be answered. In trouble, one that was forgotten would just time out like many
-// others.
+// Unproved makes a leader fail to confirm its leadership for a renewal through each member, and
+// stay leader. Its WAL stalls briefly, and its MsgTimeoutNow is dropped. The cluster is healthy
+// afterwards, so each renewal must get a response. Among random faults, a forgotten one would time
+// out unnoticed.
 func Unproved(r *Run) {
 	election, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*election) {
@@ -62,41 +62,42 @@ func Unproved(r *Run) {
 	for _, s := range r.Voters() {
 		defer r.Effects.SlowDisk(s.Host, 10).Release()
 	}
-	defer quicken(r)()
-	if !settles(r) {
+	defer useFastNetwork(r)()
+	if !awaitStableLeader(r) {
 		return
 	}
 	l, leaders := r.Leader(), r.Counts.Leaders
-	stays := true
+	blockTransfer := true
 	r.On.Sending.Add(func(m cluster.Message) bool {
-		return stays && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
+		return blockTransfer && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)
 	r.sleep(election + 3*tick)
-	left := 0
+	pending := 0
 	for _, s := range r.Voters() {
 		p := s.Process
 		renewed := func(_ int64, err error) {
-			if left--; err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+			pending--
+			if err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 				r.Failf("a renewal is tried again whose proof has failed",
-					"%s has led all the time, and its log works again, but %s says: %v", l.Name, s.Name, err)
+					"%s is still the leader, and its WAL has resumed, but %s returns: %v", l.Name, s.Name, err)
 			}
 		}
-		left++
+		pending++
 		s.Host.Do(0, world.Request, func() { p.Member.Renew(noLease, renewed) })
 	}
 	r.sleep(tick)
-	r.Story.Say("the log of %s works again", l.Name)
+	r.Story.Say("the WAL of %s resumes", l.Name)
 	hang.Release()
 	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
-		func() bool { return left == 0 }) {
-		r.Failf(client.PromiseAnswered, "%d renewals have no answer whose proof %s has failed",
-			left, l.Name)
+		func() bool { return pending == 0 }) {
+		r.Failf(client.PromiseAnswered, "%d renewals have no response after %s failed to confirm its leadership",
+			pending, l.Name)
 	}
-	stays = false
-	Recover(r, "after a leader's log has stalled")
+	blockTransfer = false
+	Recover(r, "after a leader's WAL has stalled")
 }
 
-// noLease is an id that no lease has. Its renewal needs the same proof, and prolongs nothing.
+// noLease is an unused lease id. Its renewal needs the same confirmation, and extends nothing.
 const noLease = -0x6e6f6e65

@@ -19,10 +19,11 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// DiesWithinChange has the leader of a calm cluster die for good while the number of voters goes from
-// an odd one to the next even one, or back. The others are a majority of both, and must serve.
+// DiesWithinChange crashes the leader, and keeps it down, while the number of voters changes from
+// odd to the next even number, or back. The others are a quorum of both configurations, and must
+// serve.
 func DiesWithinChange(r *Run) {
-	chance := r.World.Stream("dies within a change")
+	rng := r.World.Stream("dies within a change")
 	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
 	lacksHints := func(s *cluster.Seat) bool { return s.Reads != 0 && s.Reads < format.Departures }
 	if !r.begin(len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), lacksHints)) {
@@ -32,17 +33,17 @@ func DiesWithinChange(r *Run) {
 	if len(r.Voters())%2 == 1 {
 		addLearner(r)
 	}
-	if !r.awaitAgreement() || !settles(r) {
+	if !r.awaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	change := statemachine.MemberChange{Kind: statemachine.Remove}
-	change.Member.ID = uint64(followers(r, chance)[0].Peer.ID)
+	change.Member.ID = uint64(followers(r, rng)[0].Peer.ID)
 	if len(r.Voters())%2 == 1 {
-		change.Kind, change.Member.ID = statemachine.Promote, uint64(learner(r).Peer.ID)
+		change.Kind, change.Member.ID = statemachine.Promote, uint64(findLearner(r).Peer.ID)
 	}
 	var dead *cluster.Seat
 	voters := len(r.Voters())
-	r.Faults.KillWithinChange(chance, func(s *cluster.Seat) { dead, s.Absent = s, true })
+	r.Faults.KillWithinChange(rng, func(s *cluster.Seat) { dead, s.Absent = s, true })
 	changeUntil(r, change.Kind, change.Member, func() bool {
 		return !r.Faults.AwaitsChange() || len(r.Voters()) != voters
 	})
@@ -51,12 +52,12 @@ func DiesWithinChange(r *Run) {
 	if r.skipIf(dead == nil, verdict.NotReached) {
 		return
 	}
-	Recover(r, "without a leader that has died within a change of the members")
-	bringBack(r)
+	Recover(r, "after the leader crashed during a membership change")
+	restartAbsent(r)
 }
 
-// bringBack starts the members that a scenario has kept down.
-func bringBack(r *Run) {
+// restartAbsent starts the members that a scenario has kept down.
+func restartAbsent(r *Run) {
 	for _, s := range r.Seats {
 		s.Absent = s.Gone
 	}
@@ -64,8 +65,8 @@ func bringBack(r *Run) {
 	Recover(r, "after all members are back")
 }
 
-// learner returns one, or nil.
-func learner(r *Run) *cluster.Seat {
+// findLearner returns a learner, or nil.
+func findLearner(r *Run) *cluster.Seat {
 	for _, s := range r.Seats {
 		if s.Learner && !s.Removed {
 			return s
@@ -78,7 +79,7 @@ func learner(r *Run) *cluster.Seat {
 func addLearner(r *Run) {
 	url := fmt.Sprintf("http://learner%d.simulated:2380", len(r.Seats))
 	member := statemachine.MemberInfo{PeerURLs: []string{url}}
-	changeUntil(r, statemachine.AddLearner, member, func() bool { return learner(r) != nil })
+	changeUntil(r, statemachine.AddLearner, member, func() bool { return findLearner(r) != nil })
 }
 
 // addVoter adds a voter, and waits until it counts.
@@ -101,13 +102,13 @@ func changeUntil(
 		if r.World.Now() > until {
 			r.Failf("liveness", "the change %v of %+v fails: %s", kind, m, r.Clients.Positions())
 		}
-		askForChange(r, statemachine.MemberChange{Kind: kind, Member: m})
+		requestChange(r, statemachine.MemberChange{Kind: kind, Member: m})
 		r.Advance(r.World.Now()+r.Setup.RequestTimeout(), done)
 	}
 }
 
-// askForChange asks the leader for a change of the members, if there is one.
-func askForChange(r *Run, change statemachine.MemberChange) {
+// requestChange submits a membership change to the leader, if there is one.
+func requestChange(r *Run, change statemachine.MemberChange) {
 	if l := r.Leader(); l != nil {
 		change.By = statemachine.Itself
 		member := l.Process.Member
@@ -119,36 +120,36 @@ func askForChange(r *Run, change statemachine.MemberChange) {
 func WithoutSome(r *Run) {
 	if r.begin(len(r.Voters()) >= 3) {
 		stopMinority(r, r.World.Stream("without some"))
-		bringBack(r)
+		restartAbsent(r)
 	}
 }
 
-func stopMinority(r *Run, chance *prng.Source) {
-	voters := shuffled(r.Voters(), chance)
+func stopMinority(r *Run, rng *prng.Source) {
+	voters := shuffled(r.Voters(), rng)
 	for _, s := range voters[:(len(voters)-1)/2] {
 		r.Story.Highlight("%s stays down", s.Name)
 		s.Absent = true
-		s.Crash(chance.Permille(300))
+		s.Crash(rng.Permille(300))
 	}
 	Recover(r, "without a minority")
 }
 
-// UnsafeChanges asks a cluster with a bare quorum for membership changes that would cost it that
-// quorum. It must refuse them.
+// UnsafeChanges requests membership changes that would cost a cluster its bare quorum. It must
+// refuse them.
 func UnsafeChanges(r *Run) {
 	if n := len(r.Voters()); !r.begin(n >= 3 && n%2 == 1 &&
-		r.Setup.Limits.StrictReconfig && learner(r) == nil) {
+		r.Setup.Limits.StrictReconfig && findLearner(r) == nil) {
 		return
 	}
-	chance, c := r.World.Stream("unsafe changes"), r.Clients.Add()
+	rng, c := r.World.Stream("unsafe changes"), r.Clients.Add()
 	r.AllowChanges()
 	addLearner(r)
 	unstarted := r.Seats[len(r.Seats)-1]
 	unstarted.Absent = true
-	stopMinority(r, chance)
+	stopMinority(r, rng)
 	r.sleep(10 * time.Second) // until the connections to them have timed out
 	c.Move()
-	needed := r.Clients.PickMember(chance)
+	needed := r.Clients.PickMember(rng)
 	for _, request := range []proto.Message{
 		&pb.MemberPromoteRequest{ID: uint64(unstarted.Peer.ID)},
 		&pb.MemberRemoveRequest{ID: uint64(needed.Peer.ID)},
@@ -160,7 +161,7 @@ func UnsafeChanges(r *Run) {
 			r.Failf("a change that would cost the quorum is refused", "%T has taken effect", request)
 		}
 	}
-	bringBack(r)
+	restartAbsent(r)
 }
 
 // Learners adds two learners in a row, which a leader with PromoteLearners must both promote. A
@@ -171,9 +172,10 @@ func Learners(r *Run) {
 	}
 	r.AllowChanges()
 	for range 2 {
-		if addLearner(r); len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
+		addLearner(r)
+		if len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
 			sole := statemachine.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
-			askForChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
+			requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
 		}
 		Recover(r, "after a learner was added")
 	}
@@ -204,7 +206,7 @@ func Replaced(r *Run) {
 		return
 	}
 	added := r.Seats[seats]
-	added.Absent = true // it must not start on a machine of its own
+	added.Absent = true // it must not start on its own host
 	addedBy := r.Checks.Next - 1
 	lags := func(s *cluster.Seat) bool {
 		return s.Process == nil || r.Checks.Reached(s.Process) < addedBy
@@ -226,15 +228,15 @@ func Replaced(r *Run) {
 // RevertedDisk starts a voter from an old copy of its disks, while clients write. It must lose
 // none of their writes, and exit once a peer exposes it. The operator then replaces it.
 func RevertedDisk(r *Run) {
-	chance := r.World.Stream("reverted disk")
-	s := shuffled(r.Voters(), chance)[0]
+	rng := r.World.Stream("reverted disk")
+	s := shuffled(r.Voters(), rng)[0]
 	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
 	r.Clients.Quiet = false
-	r.Faults.Revert(s, 3*time.Second, chance)
+	r.Faults.Revert(s, 3*time.Second, rng)
 	for range 12 {
-		audit(r, r.Clients.PickMember(chance), func() {})
+		audit(r, r.Clients.PickMember(rng), func() {})
 		r.sleep(800 * time.Millisecond)
 	}
 	r.skipIf(!damage.Damaged(s), verdict.UnsafeOldCopy)

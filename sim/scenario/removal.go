@@ -19,14 +19,14 @@ func RemovedUnderLoad(r *Run) {
 		return
 	}
 	r.AllowChanges()
-	if !r.awaitAgreement() || !settles(r) {
+	if !r.awaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	s := followers(r, r.World.Stream("removed under load"))[0]
 	writeUntilRefused(r, s)
 	cut := r.Effects.Cut(r.Leader().Host, s.Host)
 	member := statemachine.MemberInfo{ID: uint64(s.Peer.ID)}
-	askForChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: member})
+	requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: member})
 	r.Advance(r.World.Now()+r.Setup.Ticks(2), func() bool { return s.Removed })
 	cut.Release()
 	removeMember(r, s)
@@ -40,7 +40,7 @@ func writeUntilRefused(r *Run, s *cluster.Seat) {
 	op := -1
 	c.Done = func(ok bool) {
 		if op >= 0 && errors.Is(r.Clients.History[op].Err, rpctypes.ErrGRPCStopped) {
-			r.Failf("a removed member fails no client", "%s cannot tell the outcome of op %d", s.Name, op)
+			r.Failf("a removed member fails no client", "%s cannot report the outcome of op %d", s.Name, op)
 		}
 		if !ok || s.Process == nil {
 			c.Done = func(bool) {}

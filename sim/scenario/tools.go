@@ -15,11 +15,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What detcdutl does to the directories of members that are down.
+// This file simulates detcdutl's commands on the directories of stopped members.
 
-// onLatest runs a command with --compare-with on one member, and on the one that it then says to
-// take instead, until it has success. It returns that member; nil: the run has failed.
-func onLatest(r *Run, s *cluster.Seat,
+// runOnLatest runs a command with --compare-with on a member, and then on each member that its
+// error recommends, until it succeeds. It returns that member, or nil if the run has failed.
+func runOnLatest(r *Run, s *cluster.Seat,
 	command func(s *cluster.Seat, others []string) error) *cluster.Seat {
 	var err error
 	for range r.Seats {
@@ -33,20 +33,20 @@ func onLatest(r *Run, s *cluster.Seat,
 		if err = fault.Offline(s, func() error { return command(s, others) }); err == nil {
 			return s
 		}
-		r.Story.Say("%s is not taken: %v", s.Name, err)
-		instead := takeInstead.FindStringSubmatch(err.Error())
+		r.Story.Say("%s is rejected: %v", s.Name, err)
+		instead := useInsteadPattern.FindStringSubmatch(err.Error())
 		if instead == nil {
 			break
 		}
-		s, _ = r.SeatOf(instead[1]) // it is one of those above
+		s, _ = r.SeatOf(instead[1]) // it is one of the members above
 	}
 	r.Failf("a cluster goes on from what is left", "%s: %v", s.Name, err)
 	return nil
 }
 
-var takeInstead = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
+var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 
-// dataOf is what the directories of a member hold.
+// dataOf locates a member's data.
 func dataOf(s *cluster.Seat) (*offline.Data, error) {
 	tree, f := s.Host.Tree(), &s.Flags
 	at, err := datadir.Look(tree, f.DataDir, f.WALDir)
@@ -58,25 +58,25 @@ func dataOf(s *cluster.Seat) (*offline.Data, error) {
 	return data, nil
 }
 
-// export makes a database of etcd's of all that a member has.
+// export converts a member's data to an etcd snapshot file.
 func export(s *cluster.Seat, others []string) ([]byte, error) {
 	data, err := dataOf(s)
 	if err != nil {
 		return nil, err
 	}
-	held, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
+	loaded, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
 	if err != nil {
 		return nil, err
 	}
-	defer held.Close()
-	state, err := held.Alone(held.Identity.Member)
+	defer loaded.Close()
+	state, err := loaded.Alone(loaded.Identity.Member)
 	if err != nil {
 		return nil, err
 	}
 	return backupOf(state)
 }
 
-// errNoBackup says that a state has names for which a backup has no place.
+// errNoBackup means that a state has names that a snapshot file cannot represent.
 var errNoBackup = errors.New("there is no backup of this state")
 
 func backupOf(v *statemachine.View) (file []byte, err error) {
@@ -90,29 +90,29 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 	return file, w.Err()
 }
 
-// Restore makes the data of one founder of a new cluster from a backup, as `detcdutl snapshot
-// restore` does. Scripts remove member/ before, and nothing else. It returns the first state.
+// Restore creates an initial member's data from a backup, as `detcdutl snapshot restore` does. Like
+// users' scripts, it first removes only member/. It returns the initial state.
 func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
-	how := restorationOf(s, file, founders, bump)
-	state := how.State
-	how.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
+	opts := restorationOf(s, file, founders, bump)
+	state := opts.State
+	opts.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
 		first, err = state(b)
 		return first, err
 	}
-	err = restoreInto(s, how)
+	err = restoreInto(s, opts)
 	return first, err
 }
 
-// restoreInto makes a member's data anew.
-func restoreInto(s *cluster.Seat, how boot.Restoration) error {
+// restoreInto replaces member/ by a restored one.
+func restoreInto(s *cluster.Seat, opts boot.Restoration) error {
 	tree := s.Host.Tree()
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
 		return err
 	}
 	dir, err := s.OpenDir(true)
 	if err == nil {
-		_, err = boot.Restore(tree, dir, how)
+		_, err = boot.Restore(tree, dir, opts)
 	}
 	return err
 }

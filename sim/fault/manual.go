@@ -9,7 +9,7 @@ import (
 // These functions undo faults by hand, for the playground and for programs that script a cluster.
 // No seed calls them, and a batch fails if one undoes damage.
 
-// RepairDisks ends the full disks and I/O errors of a member.
+// RepairDisks heals a member's full disks and I/O errors.
 func RepairDisks(s *cluster.Seat) {
 	for _, name := range cluster.DiskNames {
 		s.Host.Disk(name).Drain()
@@ -17,19 +17,19 @@ func RepairDisks(s *cluster.Seat) {
 		s.Host.Disk(name).FailWrites(0)
 	}
 	if DisksOf(s).DiskFault {
-		s.Cluster.Story.Say("the disks of %s are well again", s.Name)
+		s.Cluster.Story.Say("the disk faults of %s are healed", s.Name)
 		DisksOf(s).DiskFault = false
 	}
 }
 
 // RepairAllDisks is RepairDisks for all members.
-func RepairAllDisks(r *Injector) {
-	for _, s := range r.Seats {
+func RepairAllDisks(in *Injector) {
+	for _, s := range in.Seats {
 		RepairDisks(s)
 	}
 }
 
-// MendDisks removes the defects of a member's disks that match.
+// MendDisks removes the matching defects from a member's disks.
 func MendDisks(s *cluster.Seat, match func(world.Defect) bool) {
 	s.Cluster.Counts.UndoneDamage++
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // the member may have read them already
@@ -56,5 +56,5 @@ func PutDisksBack(s *cluster.Seat) {
 	s.PutBack()
 	s.PutBack = nil
 	s.LacksUpTo = 0
-	*DisksOf(s) = Disks{operator: DisksOf(s).operator}
+	*DisksOf(s) = Disks{operatorRNG: DisksOf(s).operatorRNG}
 }

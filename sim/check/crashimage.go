@@ -1,0 +1,320 @@
+package check
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// This file checks crash consistency. A crash does harm only at a few moments, which faults seldom
+// hit. So a run boots images of members' disks, as a power loss might leave them, in a separate
+// world. That adds no event, and changes nothing in the run.
+
+// imageInterval is the mean number of turns with an fsync between two random images.
+const imageInterval = 40
+
+// changeStep is a member's progress in a membership change. Each new value is a step.
+type changeStep struct {
+	open, departing int
+	last, snapshot  uint64 // set only during a change
+}
+
+// maybeCheckCrashImage boots an image at random, after a start that follows I/O errors, and at each
+// step of a membership change.
+func (ps *processState) maybeCheckCrashImage() {
+	s, c := ps.Seat, ps.checks
+	walSyncs, snapSyncs := s.Host.Disk("wal").Syncs(), s.Host.Disk("snap").Syncs()
+	if walSyncs+snapSyncs == ps.syncs || c.ByHand {
+		return
+	}
+	started := ps.syncs == 0
+	ps.syncs = walSyncs + snapSyncs
+	p := ps.Member.Progress()
+	step := changeStep{open: p.OpenChanges, departing: p.Departing}
+	if step != (changeStep{}) {
+		if ps.changeIndex == 0 {
+			ps.changeIndex = p.Last
+		}
+		// It matters only whether entries follow the change, not how many.
+		step.last, step.snapshot = min(p.Last, ps.changeIndex+1), ps.Member.Status().SnapshotIndex
+	} else {
+		ps.changeIndex = 0
+	}
+	stepChanged := step != ps.step
+	ps.step = step
+	due := c.imageRNG.Intn(imageInterval) == 0 || stepChanged || started && s.RefusalsAtStart > 0
+	// The cost of a boot grows with the data, so large members are sampled less often.
+	if !due || c.imageRNG.Between(0, Stored(ps.Process)) > 16<<10 {
+		return
+	}
+	c.withSideWorld(func(w *sideWorld) { w.checkBoot(ps) })
+	if stepChanged {
+		c.checkElections()
+	}
+}
+
+// sideWorld is a separate world for copies of members.
+type sideWorld struct {
+	checks *Checks
+	world  *world.World
+	copies []*memberCopy
+}
+
+// withSideWorld calls fn with a new sideWorld.
+func (c *Checks) withSideWorld(fn func(*sideWorld)) {
+	w := &sideWorld{checks: c, world: world.New(c.imageRNG.Uint64(), nil)}
+	defer func(reader io.Reader) { rand.Reader = reader }(rand.Reader)
+	rand.Reader = w.world.Draws(w.world.Stream("raft"))
+	mark.Aside(func() { fn(w) })
+}
+
+// memberCopy is a member on a copy of a seat's disks.
+type memberCopy struct {
+	node.Ignore
+	*node.Member
+	seat      *cluster.Seat
+	host      *world.Host
+	peers     []port.Peer // as last passed to SetPeers
+	wasLeader bool
+	exitErr   error
+}
+
+// copyMember copies a seat's disks. It returns nil if a fault has damaged them.
+func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
+	c := &memberCopy{seat: s, host: w.world.AddHost(s.Peer.ID, 0)}
+	for _, name := range cluster.DiskNames {
+		d := c.host.Disk(name)
+		d.Inherit(s.Host.Disk(name))
+		if len(d.Defects()) > 0 || s.MayBeDamaged {
+			return nil
+		}
+	}
+	c.host.Begin()
+	w.copies = append(w.copies, c)
+	return c
+}
+
+func (c *memberCopy) config() node.Config {
+	config := c.seat.Config()
+	config.KnownFormat = 0
+	return config
+}
+
+func (c *memberCopy) ports() node.Ports {
+	lane := c.host.Lane(time.Millisecond, time.Millisecond)
+	return node.Ports{Clock: c.host.Clock(), Network: copyNetwork{c.host.Network(), c}, Logger: c, Observer: c,
+		WALDisk: c.host.Disk("wal"), SnapshotDisk: c.host.Disk("snap"), WALLane: lane, SnapshotLane: lane, ReachLane: lane}
+}
+
+// open starts the copy, and reports whether it succeeded.
+func (c *memberCopy) open() bool {
+	var err error
+	if c.Member, err = node.Open(c.config(), c.ports()); err != nil {
+		c.fail("recoverability", "it would not start: %v", err)
+		return false
+	}
+	c.host.Attach(c)
+	return true
+}
+
+func (c *memberCopy) fail(invariant, format string, args ...any) {
+	c.seat.Cluster.Fail(&cluster.Failure{Promise: invariant, Subject: linearizability.Subject{Members: []uint64{uint64(c.seat.Peer.ID)}},
+		Story: fmt.Sprintf("if %s lost power now, ", c.seat.Name) + fmt.Sprintf(format, args...)})
+}
+
+// storedState returns the Raft state that a member has recovered from disk.
+func storedState(m *node.Member) replicas.Stored {
+	p := m.Progress()
+	if p.Commit == 0 && m.TermOf(p.Last) == 1 {
+		p.OpenChanges = 0 // with part of the bootstrap it has no configuration, and cannot campaign
+	}
+	return replicas.Stored{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, OpenChanges: p.OpenChanges}
+}
+
+// checkBoot boots an image of a running member, and checks it against that member's votes and
+// acknowledgements.
+func (w *sideWorld) checkBoot(ps *processState) {
+	c := w.copyMember(ps.Seat)
+	if verdict.ImageBoot.SkipIf(&w.checks.Counts, c == nil, verdict.DamagedImage) || !c.open() {
+		return
+	}
+	verdict.ImageBoot.Pass(&w.checks.Counts)
+	ps.checkSyncedClaim(c.Member)
+	w.checks.Counts.WhatIfs++
+	w.checks.Violated(ps.promised.Check(uint64(ps.Seat.Peer.ID), storedState(c.Member)))
+	open := c.Progress().OpenChanges
+	c.EndTurn() // applies the log
+	if c.exitErr != nil {
+		c.fail("recoverability", "it would start, and then exit: %v", c.exitErr)
+	}
+	if c.Status().Applied < w.checks.Next { // otherwise it has entries that the ledger lacks
+		w.checks.checkRemovedPeers("after a power loss now, "+ps.Seat.Name, c.peers)
+	}
+	last := c.Progress().Last
+	*electionStateOf(ps.Seat) = electionState{wal.LogEnd{Index: last, Term: c.TermOf(last)}, c.CommitIndex(), c.voters()}
+	if open > 0 && (len(electionStateOf(ps.Seat).voters) == 2 || w.checks.imageRNG.Permille(100)) {
+		w.checks.withSideWorld(func(w *sideWorld) { w.checkForcedStart(ps.Seat) })
+	}
+}
+
+// electionState is the state with which a member's last image would enter an election.
+type electionState struct {
+	end    wal.LogEnd
+	commit uint64
+	voters []uint64
+}
+
+// checkForcedStart checks --force-new-cluster on an image with a pending membership change.
+func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
+	c := w.copyMember(s)
+	if c == nil {
+		return
+	}
+	_, _, err := offline.StandAlone(c.config(), c.ports())
+	if verdict.ImageForce.SkipIf(&w.checks.Counts, err != nil, verdict.ForcedImageRefused) ||
+		!c.open() {
+		return
+	}
+	verdict.ImageForce.Pass(&w.checks.Counts)
+	c.EndTurn()
+	if c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
+		c.fail("a member that is forced to be alone is", "and started with --force-new-cluster, it would wait for the voters %x", c.voters())
+	}
+}
+
+// voters returns the voters in the copy's applied state.
+func (c *memberCopy) voters() (ids []uint64) {
+	v := c.AcquireView()
+	defer v.Release()
+	for _, m := range v.Members() {
+		if m.Votes() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// checkElections checks that three or more voters can elect a leader without any one of them. The
+// recorded election states usually prove that. Otherwise it runs copies of the others.
+func (c *Checks) checkElections() {
+	newest := slices.MaxFunc(c.Seats, func(a, b *cluster.Seat) int { return cmp.Compare(electionStateOf(a).commit, electionStateOf(b).commit) })
+	voters := slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
+		return !slices.Contains(electionStateOf(newest).voters, uint64(s.Peer.ID))
+	})
+	for i, absent := range voters {
+		if len(voters) >= 3 && !electable(slices.Delete(slices.Clone(voters), i, i+1)) {
+			c.withSideWorld(func(w *sideWorld) { w.checkElection(absent) })
+		}
+	}
+}
+
+// electable reports whether one of the seats would win a quorum of its own configuration.
+func electable(seats []*cluster.Seat) bool {
+	return slices.ContainsFunc(seats, func(s *cluster.Seat) bool {
+		b, votes := electionStateOf(s), 0
+		for _, o := range seats {
+			if slices.Contains(b.voters, uint64(o.Peer.ID)) && !electionStateOf(o).end.Later(b.end) {
+				votes++
+			}
+		}
+		return slices.Contains(b.voters, uint64(s.Peer.ID)) && votes > len(b.voters)/2
+	})
+}
+
+// maxElectionTimeouts is the time that copies get to elect a leader.
+const maxElectionTimeouts = 30
+
+// checkElection runs copies of all members but one until they have a leader.
+func (w *sideWorld) checkElection(without *cluster.Seat) {
+	if verdict.ImageElection.SkipIf(&w.checks.Counts, !w.startAll(without), verdict.UnreadyVoter) ||
+		len(w.voters()) < 3 {
+		return
+	}
+	verdict.ImageElection.Pass(&w.checks.Counts)
+	w.checks.Counts.WhatIfElections++
+	w.world.Net().SetWeather(world.Weather{DelayLeast: time.Millisecond, DelayMost: time.Millisecond})
+	for until := maxElectionTimeouts * w.checks.Setup.ElectionTimeout(); w.world.Step(until); {
+		if slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return c.wasLeader }) {
+			return
+		}
+	}
+	message := fmt.Sprintf("if %s were lost now, and the others restarted, they would elect no leader in %d election timeouts",
+		without.Name, maxElectionTimeouts)
+	for _, c := range w.copies {
+		message += fmt.Sprintf("; %s has the entries up to %d, the commit index %d and the voters %x",
+			c.seat.Name, c.Progress().Last, c.CommitIndex(), c.voters())
+	}
+	w.checks.Fail(&cluster.Failure{Promise: "a cluster goes on without any one member", Story: message})
+}
+
+// startAll opens copies of all remaining members but one. It returns false if no guarantee holds: a
+// member is damaged, not ready, or of a build without commit hints.
+func (w *sideWorld) startAll(without *cluster.Seat) bool {
+	for _, s := range w.checks.Seats {
+		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
+			continue
+		}
+		if older := s.Reads; s.Unready() || s.LacksUpTo > 0 || s.WrongFrom > 0 ||
+			older != 0 && older < format.Departures {
+			return false
+		}
+		c := w.copyMember(s)
+		if c == nil || !c.open() {
+			return false
+		}
+		c.EndTurn()
+		if c.Status().Applied < c.CommitIndex() {
+			return false // it is blocked on a value
+		}
+	}
+	return len(w.copies) > 0 && !slices.ContainsFunc(w.voters(), func(id uint64) bool {
+		return id != uint64(without.Peer.ID) &&
+			!slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return uint64(c.seat.Peer.ID) == id })
+	})
+}
+
+// voters returns the voters of the copy with the highest commit index.
+func (w *sideWorld) voters() []uint64 {
+	return slices.MaxFunc(w.copies, func(a, b *memberCopy) int { return cmp.Compare(a.CommitIndex(), b.CommitIndex()) }).voters()
+}
+
+// RoleChanged implements node.Observer.
+func (c *memberCopy) RoleChanged(s node.Standing) { c.wasLeader = c.wasLeader || s.Role == node.Leader }
+
+// Failed implements node.Observer.
+func (c *memberCopy) Failed(err error) { c.exitErr = err }
+
+// Log implements port.Logger.
+func (c *memberCopy) Log(port.Level, string, ...any) {}
+
+// Muted implements port.MutedLogger.
+func (c *memberCopy) Muted() bool { return true }
+
+// copyNetwork records the peers that a copy sets.
+type copyNetwork struct {
+	*world.Door
+	owner *memberCopy
+}
+
+// SetPeers implements port.Network.
+func (d copyNetwork) SetPeers(peers []port.Peer) {
+	d.owner.peers = peers
+	d.Door.SetPeers(peers)
+}
+
+func electionStateOf(s *cluster.Seat) *electionState { return cluster.Local[electionState](s) }

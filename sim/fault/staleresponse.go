@@ -1,0 +1,151 @@
+package fault
+
+import (
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world"
+)
+
+var markStaleResponse = mark.Rare("a response to an earlier incarnation arrives for a request with the same sequence number")
+
+// staleResponses replays a response to a later process of the requester, just when that sends a
+// request with the same sequence number. Each process restarts its numbering, but such collisions
+// hardly ever happen by chance.
+type staleResponses struct {
+	*Injector
+	responses map[requestKey]savedResponse // never iterated
+	session   *client.Session
+}
+
+// requestKey matches a response with its request, ignoring the incarnation.
+type requestKey struct {
+	requester, responder port.MemberID
+	kind, sequence       string
+}
+
+type savedResponse struct {
+	payload []byte
+	starts  int // the requester's Seat.Starts when the response was sent
+}
+
+// sequenceFields locates the sequence number in each kind of request and response: see
+// node/internal/wire/kind.go and node/transfer/wire.go. An uninitialized member ("newborn") has
+// only one request.
+var sequenceFields = map[string]struct {
+	requestKind string
+	from, to    int
+}{
+	"lease": {"lease", 17, 25}, "lease-answer": {"lease", 9, 17},
+	"ready": {"ready", 9, 17}, "ready-answer": {"ready", 9, 17},
+	"chunk": {"chunk", 1, 5}, "chunk-ack": {"chunk", 1, 5},
+	"newborn": {"newborn", 0, 0}, "newborn-answer": {"newborn", 0, 0},
+}
+
+// parseSequence returns the request kind and sequence number of a request or response. kind is
+// empty for other messages.
+func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
+	kind = node.MessageKind(payload)
+	if n, ok := sequenceFields[kind]; ok {
+		return n.requestKind, string(payload[n.from:n.to]), kind == n.requestKind
+	}
+	m := check.RaftOf(payload, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp)
+	if m == nil {
+		return "", "", false
+	}
+	context := m.GetEntries()[0].GetData() // see node/internal/request/reads.go
+	return "read", string(context[len(context)-8:]), m.GetType() == raftpb.MsgReadIndex
+}
+
+func newStaleResponses(in *Injector) actions {
+	e := &staleResponses{in, map[requestKey]savedResponse{}, in.clients.AddSession("echoes", client.SessionIDs+800)}
+	in.On.Sent.Add(e.handleSent)
+	return actions{inject: e.restartTwice}
+}
+
+// handleSent saves a response, or replays a saved one for a matching request.
+func (e *staleResponses) handleSent(m cluster.Message) {
+	kind, sequence, isRequest := parseSequence(m.Payload)
+	p, from := m.From, m.From.Seat.Peer.ID
+	// A member that loses its state may repeat an incarnation. Then it can recognize only stale
+	// "newborn" responses.
+	if kind == "" || e.Healed || kind != "newborn" && mayRepeatIncarnation(e.Injector) {
+		return
+	}
+	if !isRequest {
+		if to, err := e.SeatOf(e.NameOf(m.To)); err == nil {
+			e.responses[requestKey{m.To, from, kind, sequence}] = savedResponse{m.Payload, to.Starts}
+		}
+		return
+	}
+	key := requestKey{from, m.To, kind, sequence}
+	if old, ok := e.responses[key]; ok && old.starts < p.Seat.Starts {
+		delete(e.responses, key)
+		p.Seat.Host.Do(0, world.Fault, func() {
+			markStaleResponse.Hit()
+			e.Story.Say("%s receives a stale response that %s sent to its process %d (%s)",
+				p.Seat.Name, e.NameOf(m.To), old.starts, kind)
+			p.Member.Receive(m.To, old.payload)
+		})
+	}
+}
+
+// restartTwice restarts a member twice in quick succession, usually under the same leader. Both
+// processes get the same requests as soon as they know the leader.
+func (e *staleResponses) restartTwice(f *injection) bool {
+	s, down := f.anyMember("who"), f.duration()
+	if !isHealthy(s) || s == e.Leader() || mayRepeatIncarnation(e.Injector) {
+		return false
+	}
+	e.restart(s, 0, func() { e.restart(s, down, func() {}) })
+	return true
+}
+
+func (e *staleResponses) restart(s *cluster.Seat, down time.Duration, done func()) {
+	if e.Healed || !isHealthy(s) {
+		return
+	}
+	e.Story.Highlight("%s is killed, to test stale responses after its restart", s.Name)
+	s.Crash(false)
+	s.StartAfter(down)
+	e.sendRequestsWhenReady(s, e.World.Now()+down+2*e.Setup.ElectionTimeout(), done)
+}
+
+// sendRequestsWhenReady sends a read and a lease query to a member once it has a leader.
+func (e *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Duration, done func()) {
+	e.Effects.After(5*time.Millisecond, func() {
+		c := e.session
+		switch {
+		case e.World.Now() > until || e.clients.HistoryFull():
+		case s.Process == nil || s.Process.Member.Status().Leader == 0 || c.Op >= 0:
+			e.sendRequestsWhenReady(s, until, done)
+		default:
+			c.At, c.Calls.At = s, s
+			if lease := e.newestLease(); lease != nil {
+				c.LookAt(lease, false)
+			}
+			c.Ask("a", &pb.RangeRequest{Key: []byte(client.AuditKey)}, func(int, bool) {
+				e.After(e.Setup.Node.TickInterval, done)
+			})
+		}
+	})
+}
+
+func (e *staleResponses) newestLease() (newest *leases.Record) {
+	for _, l := range e.clients.Leases {
+		if l.Grant.Outcome == linearizability.Answered {
+			newest = l
+		}
+	}
+	return newest
+}

@@ -1,0 +1,245 @@
+package scenario
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// uploadTimeout is how soon after its faults a bucket must be up to date. Slow uploads must finish
+// first.
+const uploadTimeout = 2 * time.Minute
+
+// backupState returns the leader's backup state, or the zero value without a leader.
+func backupState(r *Run) (s statemachine.Shipping) {
+	if l := r.Leader(); l != nil {
+		v := l.Process.Member.AcquireView()
+		defer v.Release()
+		s = v.Shipping()
+	}
+	return s
+}
+
+// hasBackups reports whether the run has a bucket, and a format that can use it.
+func hasBackups(r *Run) bool {
+	return r.Bucket != nil && r.Leader() != nil &&
+		r.Leader().Process.Member.Status().Format >= format.Backups
+}
+
+// awaitUpload waits until all writes so far are recorded as uploaded.
+func awaitUpload(r *Run) bool {
+	written := backupState(r).Written
+	for end := r.World.Now() + uploadTimeout; r.Failure == nil; {
+		if s := backupState(r); s.Shipped > 0 && s.Shipped >= written {
+			return true
+		} else if r.World.Now() > end {
+			r.Failf("backups go on", "after %v without faults, the backup state is %+v", uploadTimeout, s)
+		}
+		r.sleep(r.Setup.Ticks(1))
+	}
+	return false
+}
+
+// Ships checks continuous backup on a healthy cluster: a write is in the bucket within the
+// interval, the reported backlog is correct, and an idle cluster uploads nothing.
+func Ships(r *Run) {
+	if !r.begin(hasBackups(r)) || !awaitStableLeader(r) || !awaitUpload(r) {
+		return
+	}
+	if slices.Contains(backupFailures(r), "objects_missing") {
+		r.Failf(invariantBackupReports, "objects are reported missing, but none was deleted")
+	}
+	leaders := r.Counts.Leaders
+	putAuditKey(r)
+
+	// A scan of the bucket may come first, and the leader's clock may be slow.
+	interval, before := r.Setup.ShipInterval(), backupState(r)
+	timeout := interval + interval/20 + r.Setup.Ticks(4) + 4*world.BucketTakes
+	r.sleep(timeout)
+	if r.skipIf(r.Counts.Leaders != leaders || before.History == "", verdict.LeaderChange) {
+		return
+	}
+	if r.Checks.Restorable(before.History) < before.Written {
+		r.Failf("backups go on", "entry %d is not in the bucket after %v", before.Written, timeout)
+	}
+	if !awaitUpload(r) {
+		return
+	}
+	r.sleep(3*interval + time.Second) // a full backup and an etcd snapshot may be due
+	before, uploads := backupState(r), r.Counts.Shipped
+	r.sleep(3*interval + time.Second)
+	if backupState(r).Written == before.Written && !before.Behind() && r.Counts.Leaders == leaders {
+		checkIdleUploads(r, r.Counts.Shipped-uploads)
+	}
+}
+
+// putAuditKey puts a key, and waits for the response.
+func putAuditKey(r *Run) {
+	r.request(r.Clients.Add(),
+		&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("ship")}, "a")
+}
+
+// checkIdleUploads checks a cluster that has uploaded this many objects while idle.
+func checkIdleUploads(r *Run, uploaded uint64) {
+	// The last writes may be followed by a full backup and an etcd snapshot, each preceded by
+	// notes.
+	if uploaded > 4 {
+		r.Failf("an idle cluster uploads nothing", "it has uploaded %d objects", uploaded)
+	}
+	if l := r.Leader(); l != nil && l.Process.Member.Status().Backup.Unshipped > 0 {
+		r.Failf("backups go on", "everything is uploaded, but %s reports %+v", l, l.Process.Member.Status().Backup)
+	}
+}
+
+// restoreSamples is the number of points of each kind that are restored per restorable interval.
+const restoreSamples = 2
+
+// ShippedLeads checks point-in-time recovery from the bucket, and verifies all its objects.
+func ShippedLeads(r *Run) {
+	if !r.begin(r.Bucket != nil) {
+		return
+	}
+	rng := r.World.Stream("restoring")
+	all, _ := archive.List(r.Bucket) // the bucket is healthy
+	for _, catalog := range all {
+		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
+		spans := catalog.Spans()
+		for i, s := range spans {
+			if i > 0 && !mayLoseLog(r, spans[i-1].To.Index, s.From.Index) {
+				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
+			}
+			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})
+			for range restoreSamples {
+				index := rng.Between(int64(s.From.Index), int64(s.To.Index))
+				checkRestoreAt(r, from, offline.Moment{Index: uint64(index)})
+				checkRestoreAt(r, from, offline.Moment{Revision: rng.Between(s.From.Revision, s.To.Revision)})
+				if r.WrongClocks && s.From.UnixMs > s.To.UnixMs {
+					continue // the interval has no restorable time
+				}
+				ms := rng.Between(s.From.UnixMs, s.To.UnixMs)
+				checkRestoreAt(r, from, offline.Moment{Time: time.UnixMilli(ms)})
+			}
+		}
+		found, err := from.Verify(offline.Means{Limits: r.Setup.Node.Limits,
+			Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }})
+		if err != nil || len(found.Bad) > 0 {
+			r.Failf(invariantRestorable, "history %s does not verify: %v %v", catalog.History, err, found.Bad)
+		}
+	}
+}
+
+const invariantRestorable = "each moment that is offered restores"
+
+// suggestsEntries reports whether a refused restore by time offers entries instead.
+func suggestsEntries(err error) bool {
+	var gap *offline.UnreachableError
+	return errors.As(err, &gap) && len(gap.Bad) == 0 && gap.Before.Index+gap.After.Index > 0 ||
+		strings.Contains(err.Error(), "a member's clock was wrong")
+}
+
+// checkRestoreAt restores a point from the bucket, and compares it with the cluster's state.
+func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
+	machine, _, err := from.StateAt(at, statemachine.Outside{})
+	inexact := verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		verdict.WrongClock)
+	if err != nil && inexact && suggestsEntries(err) {
+		return
+	}
+	if err != nil {
+		r.Failf(invariantRestorable, "%v: %v", at, err)
+		return
+	}
+	r.Counts.Restored++
+	if !inexact {
+		verdict.PointInTime.Pass(&r.Counts)
+	}
+	index, _ := machine.Applied()
+	reason := ""
+	switch hash, known := r.Checks.States.At(index); {
+	case at.Index != 0 && index != at.Index:
+		reason = "that is not the requested entry"
+	case at.Revision != 0:
+		reason = (&successor{truth: r.Checks.Truth(), minRevision: at.Revision}).diff(machine.Publish())
+		if machine.Revision() > at.Revision {
+			reason = fmt.Sprintf("has revision %d", machine.Revision())
+		}
+	case !known || hash != machine.StateHash():
+		reason = "the cluster's state was different"
+	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
+		timed := index
+		// an undated entry counts with the previous write
+		for timed > 0 && r.Checks.UnixMs[timed] == 0 {
+			timed--
+		}
+		reason = cmp.Or(entryTooLate(r, timed, at.Time),
+			entryTooEarly(r, index, lastUploadedAt(from.Catalog, at.Time), at.Time))
+	}
+	if reason != "" {
+		r.Failf(invariantRestorable, "%v gives a state of entry %d, but %s", at, index, reason)
+	}
+}
+
+// lastUploadedAt returns the index of the first object dated t or later. A deposed leader may not
+// have had all entries of that time.
+func lastUploadedAt(c *archive.Catalog, t time.Time) uint64 {
+	all := slices.Concat(c.Bases, c.Logs)
+	slices.SortFunc(all, func(a, b archive.Object) int { return cmp.Compare(a.Index, b.Index) })
+	return all[slices.IndexFunc(all, func(o archive.Object) bool { return !o.Time().Before(t) })].Index
+}
+
+// startEmpty starts the successor without data, but with the first cluster's flags and bucket.
+func (sc *successor) startEmpty(r *Run) {
+	sc.newRun(r, r.Setup.Members)
+	sc.Bucket.Take(r.Bucket)
+	sc.opened, sc.authEnabled = true, false
+}
+
+// restoreFromBucket restores the bucket's newest state on all members.
+func (sc *successor) restoreFromBucket(r *Run) {
+	all, _ := archive.List(r.Bucket) // the bucket is healthy
+	history := backupState(r).History
+	own := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == history })
+	from := &offline.Shipped{Bucket: r.Bucket, Catalog: all[own]}
+	sc.newRun(r, 1+2*sc.rng.Intn(2))
+	sc.Bucket.Take(r.Bucket)
+	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
+	for _, s := range sc.Seats {
+		opts := restorationOf(s, nil, sc.Setup.Node.Bootstrap, uint64(sc.bump))
+		opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+			machine, _, err := from.Begin(offline.Moment{}, b)
+			return machine, err
+		}
+		if err := fault.Offline(s, func() error { return restoreInto(s, opts) }); err != nil {
+			sc.Failf(invariantRestorable, "%s: %v", s.Name, err)
+		}
+	}
+}
+
+// mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
+// upload them: after a fault, or as they exceed its retention limit.
+func mayLoseLog(r *Run, from, to uint64) bool {
+	size := 0
+	for _, a := range r.Checks.Log {
+		if from < a.Index && a.Index <= to {
+			size += proto.Size(a.Request)
+		}
+	}
+	return r.Counts.Struck["bucket"]+r.Counts.Installed+r.World.Counts.DefectsMet > 0 ||
+		r.Setup.TightDisks || r.World.Counts.DiskFull > 0 || int64(size) > r.Setup.Node.RetainBytes
+}

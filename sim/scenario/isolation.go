@@ -1,0 +1,115 @@
+package scenario
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+)
+
+// These invariants hold while two cluster histories are connected. A foreign entry would fail the
+// ledger too, but only if it is applied, which needs matching terms and indexes. So any response is
+// a violation.
+
+const (
+	invariantIsolation       = "members of different histories ignore each other"
+	invariantForeignReported = "a member reports the peers of another history"
+)
+
+// addIsolationChecks checks each side's messages and leaders, while the two are connected.
+func (p *splitBrain) addIsolationChecks() {
+	p.connected = true
+	p.checkIgnores(p.Cluster, p.rival.Seats)
+	p.checkIgnores(p.rival, p.survivors)
+}
+
+func (p *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat) {
+	foreign := func(id port.MemberID) bool {
+		return p.connected &&
+			slices.ContainsFunc(others, func(s *cluster.Seat) bool { return s.Peer.ID == id })
+	}
+	side.On.Sending.Add(func(m cluster.Message) bool {
+		if foreign(m.To) && isResponse(m.Payload) {
+			p.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Seat.Name, p.NameOf(m.To),
+				node.MessageText(m.Payload))
+		}
+		return false
+	})
+	side.On.RoleChanged.Add(func(member *cluster.Process, s node.Standing) {
+		if foreign(s.Leader) {
+			p.Failf(invariantIsolation, "%s follows %s", member.Seat.Name, p.NameOf(s.Leader))
+		}
+	})
+	side.On.Failed.Add(func(member *cluster.Process, err error) {
+		if p.connected {
+			p.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
+		}
+	})
+}
+
+// isResponse reports whether a message shows that its sender has accepted one of the receiver's. In
+// a hash check, both the hash and the corruption verdict do.
+func isResponse(payload []byte) bool {
+	switch node.MessageKind(payload) {
+	case "chunk-ack", "lease-answer", "ready-answer":
+		return true
+	case "hash":
+		return payload[1] != hashRequest && payload[1] != historyHashRequest
+	}
+	return check.RaftOf(payload, raftpb.MsgAppResp, raftpb.MsgHeartbeatResp, raftpb.MsgVoteResp,
+		raftpb.MsgPreVoteResp, raftpb.MsgReadIndexResp) != nil
+}
+
+// The requests among the operations of node/internal/integrity/hashmessage.go.
+const (
+	hashRequest        = 0
+	historyHashRequest = 0x80
+)
+
+// awaitReports waits until each member that receives messages from the other history reports it.
+// damaged means that the first survivor cannot start.
+func (p *splitBrain) awaitReports(damaged bool) {
+	var silent *cluster.Seat
+	reported := func() bool {
+		silent = p.firstUnreported(damaged)
+		return silent == nil
+	}
+	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !reported(); {
+		if p.World.Now() > until {
+			p.Failf(invariantForeignReported, "%s has not reported them after %v", silent.Name, client.ServeWithin)
+		}
+		p.sleep(p.Setup.Ticks(2))
+	}
+}
+
+// firstUnreported returns a member whose report is missing, or nil. The second history's leader
+// receives the survivors' campaigns, and sends heartbeats to those that are initial members.
+func (p *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
+	leader := p.rival.Leader()
+	if leader == nil {
+		return p.rival.Seats[0]
+	}
+	for i, s := range p.survivors {
+		switch {
+		case i == 0 && damaged:
+			if !cluster.Local[survivorState](s).refused {
+				return s
+			}
+		case leader.Peer.ID == p.removed: // the survivors' transport rejects it
+		case s.Joins == nil && !reportsForeign(s, leader):
+			return s
+		case !reportsForeign(leader, s):
+			return leader
+		}
+	}
+	return nil
+}
+
+func reportsForeign(s, foreign *cluster.Seat) bool {
+	return s.Process != nil && slices.Contains(s.Process.Member.Status().Foreign, foreign.Peer.ID)
+}

@@ -1,0 +1,116 @@
+package scenario
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// corruptMemory corrupts the state of a minority, which must detect that and exit. It reports
+// whether it ran or failed, either of which ends the run.
+func corruptMemory(r *Run) bool {
+	rng := r.World.Stream("twists")
+	healthy := shuffled(r.Voters(), rng)
+	if r.Setup.Node.CompareInterval == time.Hour || len(healthy) < 3 ||
+		slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
+			return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
+		}) || !r.begin(true) {
+		return false
+	}
+	n := 1 + rng.Intn((len(healthy)-1)/2)
+	corrupt, healthy := healthy[:n], healthy[n:]
+	for _, s := range corrupt {
+		r.Story.Highlight("%s is restarted without clients, to have its memory corrupted", s.Name)
+		s.Closed = true
+		s.Restart(false) // ends the clients' streams
+	}
+	// Only received entries are corrupted. A leader receives none, and a candidate may become
+	// leader.
+	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
+	if !r.awaitConvergence() ||
+		!awaitStableLeader(r) || slices.ContainsFunc(corrupt, mayLead) {
+		for _, s := range corrupt {
+			s.Closed = false
+		}
+		return r.Failure != nil
+	}
+	for _, s := range corrupt {
+		s.WrongFrom = r.Checks.Next
+	}
+	timeout := 3*r.Setup.Node.CompareInterval + 10*r.Setup.ElectionTimeout() + 10*time.Second
+	detected := func() bool {
+		return !slices.ContainsFunc(corrupt, func(s *cluster.Seat) bool { return !s.Absent })
+	}
+	writeAndAwaitDetection := func() bool {
+		written := false
+		r.Clients.Quiet = false
+		audit(r, healthy[0], func() { written = true })
+		r.Advance(r.World.Now()+client.ServeWithin, func() bool { return written })
+		r.Clients.Quiet = true
+		return r.Advance(r.World.Now()+timeout, detected)
+	}
+	// A client that frees space may delete the corrupt value before a hash check. The states are
+	// then equal, and must be corrupted again.
+	if !writeAndAwaitDetection() && r.Failure == nil && !hasAuditKey(healthy[0]) {
+		writeAndAwaitDetection()
+	}
+	if !detected() && r.Failure == nil {
+		r.Failf("corruption of a minority is named", "%v after the states of %d members were corrupted, one of them still runs", timeout, n)
+	}
+	r.Counts.Twisted += uint64(n)
+	Recover(r, "after the states of a minority were corrupted")
+	r.destroyed = true
+	return true
+}
+
+// hasAuditKey reports whether a member has the key that audits write.
+func hasAuditKey(s *cluster.Seat) bool {
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	found, err := v.Range(&pb.RangeRequest{Key: []byte(client.AuditKey), KeysOnly: true})
+	return err == nil && found.Len() > 0
+}
+
+// corruptReceived simulates faulty memory: it flips a bit in the audit values that a member
+// receives.
+func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
+	if p.Seat.WrongFrom == 0 {
+		return payload
+	}
+	at := bytes.Index(payload, []byte("audit "))
+	if at < 0 || node.MessageKind(payload) != "raft" {
+		return payload
+	}
+	payload = bytes.Clone(payload) // other receivers may share the bytes
+	payload[at] ^= 1
+	return payload
+}
+
+// TwistsOrLoses ends the run with memory corruption in a minority, or with the loss of all members
+// but one.
+func TwistsOrLoses(r *Run) {
+	if !corruptMemory(r) {
+		loseAllButOne(r)
+	}
+}
+
+// corruptMemoryExcuse keeps a member down once it has detected its corruption.
+var corruptMemoryExcuse = cluster.Excuse{
+	Why: verdict.CorruptMemory.Name,
+	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+		named := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
+		s.Absent = s.Absent || named
+		return named
+	},
+	Exited: func(*cluster.Seat) {},
+}

@@ -1,0 +1,191 @@
+package scenario
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// At the end of a run, the offline tools create new clusters from one member's data: from a backup,
+// and from its disks, where a byte of a value file may be corrupt. The tools get the members'
+// memory limits.
+
+// offlineRestore is the input of the offline tools.
+type offlineRestore struct {
+	config   node.Config
+	disks    node.Ports
+	original *statemachine.View
+	bump     int64
+}
+
+// BeginsAnew restores and recovers new clusters offline, and checks their data.
+func BeginsAnew(r *Run) {
+	rng := r.World.Stream("anew")
+	if !r.begin(r.Setup.Node.Limits.ValuesFrom > 0) {
+		return
+	}
+	s := shuffled(r.Present(), rng)[0]
+	a := &offlineRestore{config: r.Setup.Node, bump: int64(rng.Below(2))}
+	a.config.ID = s.Peer.ID
+	a.disks = node.Ports{
+		WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable(),
+		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) },
+	}
+	data, err := offline.Read(a.config, a.disks, false)
+	if err != nil {
+		r.Failf("recoverability", "the disks of %s cannot be read: %v", s.Name, err)
+		return
+	}
+	defer data.Close()
+	_, isMember := data.State.Member(uint64(s.Peer.ID))
+	if r.skipIf(!isMember || data.Whole(false) != nil, verdict.NotReached) {
+		return
+	}
+	a.original = data.State
+	if err = a.checkRestore(rng); err == nil {
+		err = a.checkRecover(rng)
+	}
+	if err != nil {
+		r.Fail(&cluster.Failure{
+			Promise: "a new cluster has all but what it names as lost, with its values in files",
+			Story:   fmt.Sprintf("from %s, with a revision bump of %d: %v", s.Name, a.bump, err),
+		})
+	}
+}
+
+// checkRestore restores a backup, and checks that a damaged copy fails verification.
+func (a *offlineRestore) checkRestore(rng *prng.Source) error {
+	file, err := backupOf(a.original)
+	if errors.Is(err, errNoBackup) {
+		return nil
+	}
+	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
+	cluster := offline.NewCluster{
+		ID: a.config.ClusterID, Members: []node.Peer{{ID: a.config.ID}}, RevisionBump: uint64(a.bump),
+	}
+	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
+	err = offline.WriteBeginning(a.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
+		return saved.State(cluster.Beginning(o).Change)
+	})
+	if err == nil {
+		err = a.checkState(to, statemachine.Loss{}, true)
+	}
+	if err != nil {
+		return fmt.Errorf("a restore: %w", err)
+	}
+	at := rng.Intn(len(file))
+	file[at] ^= 1
+	if rng.Permille(500) {
+		saved.Size = int64(at)
+	}
+	if saved.Verify() == nil {
+		return fmt.Errorf("a backup verifies although it is damaged at byte %d", at)
+	}
+	return nil
+}
+
+// checkRecover recovers from the disks, dropping the values that a corrupt byte has destroyed.
+func (a *offlineRestore) checkRecover(rng *prng.Source) error {
+	from, badFile, maxLost := a.disks, "", 0
+	files, err := values.Open(from.SnapshotDisk, wal.Identity{}, values.Options{})
+	if err != nil {
+		return err
+	}
+	if all := files.List(); len(all) > 0 && rng.Permille(700) {
+		f := all[rng.Intn(len(all))]
+		badFile, maxLost = values.Name(f.Number), len(a.original.Pieces(f.Number))
+		from.SnapshotDisk = corruptDisk{Disk: from.SnapshotDisk, name: badFile, offset: rng.Between(0, f.Bytes)}
+	}
+	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
+	opts := offline.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
+	result, err := offline.Refound(a.config, from, opts, to)
+	switch {
+	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
+		err = nil // an entry depends on the value
+	case err == nil && (len(result.Dropped.Values) > maxLost || badFile == "" && result.Dropped.Any()):
+		err = fmt.Errorf("at most %d values are damaged, but it reports that %v",
+			maxLost, &result.Dropped)
+	case err == nil:
+		err = a.checkState(to, result.Dropped, a.original.Format() >= format.ValueFiles)
+	}
+	if err != nil {
+		err = fmt.Errorf("a recovery, with a bad byte in %q: %w", badFile, err)
+	}
+	return errors.Join(err, files.Close())
+}
+
+// checkState compares a new cluster's data with the old state.
+func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wantValueFiles bool) error {
+	data, err := offline.Read(a.config, to, false)
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	if err := errors.Join(data.Whole(false), data.Check()); err != nil {
+		return err
+	}
+	want, err := liveKeys(a.original)
+	got, readErr := liveKeys(data.State)
+	if err = errors.Join(err, readErr); err != nil {
+		return err
+	}
+	want = slices.DeleteFunc(want, func(kv *mvccpb.KeyValue) bool {
+		return slices.ContainsFunc(dropped.Values, func(v statemachine.LostValue) bool {
+			return v.Present && bytes.Equal(v.Key, kv.GetKey()) && v.Revision.Main == kv.GetModRevision()
+		})
+	})
+	if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
+		return fmt.Errorf("it has %v, and should have %v", got, want)
+	}
+	if a.bump == 0 && !dropped.Any() {
+		wantHash, _, _ := a.original.HashKV(0) // cannot fail at the current revision
+		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
+			return errors.New("its revision history has another hash")
+		}
+	}
+	return a.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
+}
+
+func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
+	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
+	if err == nil {
+		err = all.Load()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all.Response().GetKvs(), nil
+}
+
+// checkSnapshotLayout checks that the snapshot loads and, with wantValueFiles, has no large values
+// inline.
+func (a *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
+	files, err := values.Open(d, wal.Identity{}, values.Options{})
+	if err != nil {
+		return err
+	}
+	outside := statemachine.Outside{From: a.config.Limits.ValuesFrom, Files: files}
+	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
+	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
+		err = fmt.Errorf("its snapshot has %d bytes of large values inline", machine.ValuesInMemory())
+	}
+	return errors.Join(err, files.Close())
+}

@@ -1,0 +1,121 @@
+package scenario
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
+)
+
+// pastSamples is the number of points of each kind that are restored per member.
+const pastSamples = 12
+
+// PastLeads checks point-in-time recovery from each member's retained WAL and snapshots.
+func PastLeads(r *Run) {
+	if !r.begin(r.Setup.Node.RetainLog != (node.Retained{})) {
+		return
+	}
+	rng := r.World.Stream("winding back")
+	for _, s := range r.Present() {
+		p := node.Ports{WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable()}
+		last := s.Process.Member.Status().Applied
+		for range pastSamples {
+			if last == 0 || r.Failure != nil {
+				break
+			}
+			checkStateAt(r, s, p, offline.Moment{Index: 1 + rng.Below(last)})
+			checkStateAt(r, s, p, offline.Moment{Time: cluster.CalendarBegins.Add(rng.Duration(0, r.World.Now()))})
+			checkStateAt(r, s, p, offline.Moment{Revision: 1 + int64(rng.Below(last))})
+		}
+	}
+}
+
+// checkStateAt rebuilds a member's state at a point, and compares it with the cluster's.
+func checkStateAt(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
+	failf := func(format string, args ...any) {
+		r.Failf("a state is wound back to what it was", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
+	}
+	machine, err := offline.StateAt(node.Config{}, p, at)
+	if err != nil {
+		if reason := retentionReason(r, s, p.SnapshotDisk, at); reason != "" {
+			failf("%v; but %s", err, reason)
+		} else if !errors.Is(err, offline.ErrNoMoment) {
+			failf("%v", err)
+		}
+		return
+	}
+	r.Counts.WoundBack++
+	if !verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		verdict.WrongClock) {
+		verdict.PointInTime.Pass(&r.Counts)
+	}
+	index, _ := machine.Applied()
+	switch hash, known := r.Checks.States.At(index); {
+	case at.Index != 0 && index != at.Index:
+		failf("the state is at entry %d", index)
+	case at.Revision != 0 && machine.Revision() != at.Revision:
+		failf("the state is at revision %d", machine.Revision())
+	case at.Revision == 0 && known && hash != machine.StateHash():
+		failf("the state after entry %d differs from the cluster's", index)
+	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
+		if reason := timeMismatch(r, index, s.Process.Member.Status().Applied, at.Time); reason != "" {
+			failf("the state is at entry %d, but %s", index, reason)
+		}
+	}
+}
+
+// timeMismatch explains why index is not the last entry at time t, or returns "". An entry in
+// flight at t may count or not. last is the member's last entry.
+func timeMismatch(r *Run, index, last uint64, t time.Time) string {
+	return cmp.Or(entryTooLate(r, index, t), entryTooEarly(r, index, last, t))
+}
+
+func appliedAt(r *Run, index uint64) time.Time {
+	return cluster.CalendarBegins.Add(time.Duration(r.Checks.First[index-1].Time))
+}
+
+// entryTooLate returns a reason if an entry is not part of the state at t.
+func entryTooLate(r *Run, index uint64, t time.Time) string {
+	ms := r.Checks.UnixMs[index]
+	if index > 0 && index < r.Checks.Next && appliedAt(r, index).After(t) &&
+		(ms <= 0 || ms >= t.UnixMilli()) {
+		return "that entry was proposed later"
+	}
+	return ""
+}
+
+// entryTooEarly returns a reason if an entry in (index, last] is part of the state at t.
+func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
+	for i := index + 1; i <= last && appliedAt(r, i).Before(t); i++ {
+		// also without a timestamp
+		if ms, requests := r.Checks.UnixMs[i]; requests && ms < t.UnixMilli() {
+			return fmt.Sprintf("entry %d was applied before", i)
+		}
+	}
+	return ""
+}
+
+// retentionReason explains why a member must be able to restore a point, or returns "".
+func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
+	keep := r.Setup.Node.RetainLog.For
+	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
+	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
+		return "" // no guarantee, or retention has a gap
+	}
+	snapshots, err := snapshot.List(d)
+	if err != nil || len(snapshots) == 0 {
+		return "it has no snapshot yet, so its WAL is complete"
+	}
+	applied := time.Duration(r.Checks.First[at.Index-1].Time)
+	if age := r.World.Now() - applied; age+s.ClockSpread() < keep {
+		return fmt.Sprintf("that entry was applied %v ago, and the retention is %v", age, keep)
+	}
+	return ""
+}

@@ -1,0 +1,221 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// Some runs end with quorum loss: all members but one are lost while clients write. The operator
+// recovers from the survivor, with --force-new-cluster or detcdutl. The survivor has all committed
+// entries, or nothing could be guaranteed. It need not know that they are committed.
+
+// loseAllButOne plays that disaster.
+func loseAllButOne(r *Run) {
+	rng := r.World.Stream("last ones")
+	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.awaitConvergence() {
+		return
+	}
+	var history uint64
+	if l := r.Leader(); l != nil {
+		history = l.Process.Member.Status().HistoryID
+	}
+	w := startWriters(r, rng)
+	diverged := w.divergeLeader()
+	if r.Failure != nil {
+		return
+	}
+	r.Story.Highlight("quorum loss: all members but one are lost for good")
+	for _, s := range r.Seats {
+		s.Crash(rng.Permille(700))
+		s.StartPlanned = true
+	}
+	w.stopped = true
+	survivor := recoverFromSurvivor(r, rng, diverged, history)
+	if survivor == nil {
+		return
+	}
+	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return w.active == 0 })
+	Recover(r, "after all other members were lost for good")
+	if survivor.Flags.ForceNewCluster && r.MembersChange() && r.Failure == nil {
+		checkForceFlagConsumed(r, survivor)
+	}
+}
+
+// recoverFromSurvivor starts a stopped member as the only one, by --force-new-cluster or `detcdutl
+// recover`. It tries preferred first, unless that is nil. history is the old cluster history's id.
+// It returns the member, or nil if the run has failed.
+func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, history uint64) *cluster.Seat {
+	survivor := pickSurvivor(r, rng, preferred)
+	force := rng.Permille(500)
+	if survivor == nil {
+		r.Failf("durability", "entry %d was committed, and no member has it any more", r.Checks.Next-1)
+		return nil
+	}
+	if force {
+		fault.RearmForce(survivor)
+	} else {
+		survivor = recoverOffline(r, cmp.Or(preferred, r.Present()[rng.Intn(len(r.Present()))]), rng)
+	}
+	if survivor == nil {
+		return nil
+	}
+	for _, s := range r.Seats {
+		if s != survivor {
+			s.Gone, s.Absent = true, true
+		}
+	}
+	survivor.Removed, survivor.Learner, survivor.Flags.ForceNewCluster = false, false, force
+	r.Checks.Changes = replicas.Changes{} // the operator abandons the other members
+	r.Counts.LastOnes++
+	r.On.Started.Add(func(*cluster.Process) { recordTerm(r, survivor) })
+	survivor.Start(true)
+	if p := survivor.Process; force && p != nil && history != 0 && p.Member.Status().HistoryID == history {
+		r.Failf("a forced start begins a new history", "%s still has the history %x", survivor.Name, history)
+	}
+	return survivor
+}
+
+const invariantFlagConsumed = "a flag that has done its work does nothing more"
+
+// checkForceFlagConsumed adds a member, and restarts the survivor with --force-new-cluster still
+// set.
+func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
+	addLearner(r)
+	survivor.Restart(false)
+	Recover(r, "with --force-new-cluster still set")
+	if r.Failure == nil && len(r.Present()) < 2 {
+		r.Failf(invariantFlagConsumed,
+			"%s has removed the member that was added after --force-new-cluster", survivor.Name)
+	}
+}
+
+// writerGroup is a set of clients that write until stopped.
+type writerGroup struct {
+	run     *Run
+	rng     *prng.Source
+	active  int
+	stopped bool
+}
+
+// startWriters starts a few writers, and lets them run briefly.
+func startWriters(r *Run, rng *prng.Source) *writerGroup {
+	r.Clients.Quiet = false
+	w := &writerGroup{run: r, rng: rng}
+	for range 2 + rng.Intn(3) {
+		w.add(r.Clients.PickMember(rng))
+	}
+	r.sleep(rng.Duration(50*time.Millisecond, time.Second))
+	return w
+}
+
+// add starts a writer at the given member. It moves to another after a failure.
+func (w *writerGroup) add(at *cluster.Seat) {
+	c := w.run.Clients.Add()
+	c.At = at
+	w.active++
+	c.Done = func(ok bool) {
+		if w.stopped || w.run.Failure != nil {
+			w.active--
+			c.Done = func(bool) {}
+			return
+		}
+		if !ok {
+			c.Move()
+		}
+		w.run.World.After(w.rng.Duration(0, 20*time.Millisecond), world.Client, func() {
+			c.Audits++
+			c.Send(&pb.PutRequest{Key: fmt.Appendf(nil, "l/%d", c.ID), Value: fmt.Appendf(nil, "last %d.%d", c.ID, c.Audits)}, "l")
+		})
+	}
+	c.Done(true)
+}
+
+// divergeLeader isolates the leader in some runs, and gives it many entries that are never
+// committed, while the others commit a few. The longest log is then not the most up-to-date. It
+// returns that leader, or nil.
+func (w *writerGroup) divergeLeader() *cluster.Seat {
+	r, l := w.run, w.run.Leader()
+	if !w.rng.Permille(400) || l == nil || len(r.Voters()) < 3 {
+		return nil
+	}
+	r.Story.Say("leader %s is isolated", l.Name)
+	defer r.Effects.Isolate(l.Host).Release()
+	for range 8 {
+		w.add(l)
+	}
+	leaders := r.Counts.Leaders
+	r.Advance(r.World.Now()+5*r.Setup.ElectionTimeout(), func() bool { return r.Counts.Leaders != leaders })
+	r.sleep(w.rng.Duration(0, 50*time.Millisecond))
+	return l
+}
+
+// pickSurvivor returns a member that has all committed entries, or nil. It tries preferred first.
+func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat) *cluster.Seat {
+	committed := wal.LogEnd{Index: r.Checks.Next - 1, Term: r.Checks.Last}
+	// Two followers can commit an entry that their leader has neither written nor applied.
+	if end := r.Checks.CommittedEnd(); end.Later(committed) {
+		committed = end
+	}
+	n := rng.Intn(len(r.Seats))
+	if preferred != nil {
+		n = slices.Index(r.Seats, preferred)
+	}
+	for i := range r.Seats {
+		s := r.Seats[(n+i)%len(r.Seats)]
+		if s.Absent || s.Removed {
+			continue
+		}
+		summary, err := wal.Verify(s.Host.Disk("wal").Durable())
+		if err == nil && !committed.Later(summary.End()) {
+			return s
+		}
+	}
+	return nil
+}
+
+// recordTerm records the term in a member's WAL, which no hook reports.
+func recordTerm(r *Run, s *cluster.Seat) {
+	if summary, err := wal.Verify(s.Host.Disk("wal").Durable()); err == nil {
+		r.Checks.Headers.Reached(summary.Term, false)
+	}
+}
+
+// recoverOffline creates a cluster from the latest data, as `detcdutl recover` does, and returns
+// its member.
+func recoverOffline(r *Run, first *cluster.Seat, rng *prng.Source) *cluster.Seat {
+	id := rng.Uint64() | 1
+	survivor := runOnLatest(r, first, func(s *cluster.Seat, others []string) error {
+		dir, err := s.OpenDir(false)
+		if err != nil {
+			return err
+		}
+		if identity, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir); identity.Cluster == id {
+			others = nil // it had finished before the power loss
+		}
+		opts := boot.Recovery{Refounding: offline.Refounding{Cluster: id}, Others: others,
+			WALDir: s.Flags.WALDir, Logger: s.Logger(), Means: offline.Means{Observer: s.Observer()}}
+		opts.Means.SegmentBytes = r.Setup.Node.SegmentBytes
+		result, err := boot.Recover(s.Host.Tree(), dir, opts)
+		if err == nil {
+			r.Story.Say("%s bootstraps cluster %x, with the entries up to %d", s.Name, id, result.Index)
+			r.Rosters.Refounded(result.Index)
+		}
+		return err
+	})
+	r.Setup.Node.ClusterID, r.Checks.Headers.Cluster, r.Clients.Refounded = id, id, r.Now()
+	return survivor
+}

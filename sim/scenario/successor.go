@@ -1,0 +1,272 @@
+package scenario
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// Some runs have a successor: a second run, in its own world, that starts from the first cluster's
+// data. It has a few faults, and only audit clients. All invariants are checked, and it must start
+// with the first cluster's keys, except those that an error has reported as lost.
+
+// successor is that run, with its expected initial state.
+type successor struct {
+	*Run
+	rng   *prng.Source
+	truth *linearizability.Truth // of the first run
+	// minRevision is the revision that must survive, and bump is the restore's revision bump.
+	minRevision, bump int64
+	authEnabled       bool
+	opened            bool
+}
+
+// Sequel starts a successor cluster from this cluster's data.
+func Sequel(r *Run) {
+	rng, alone := r.World.Stream("sequel"), len(r.Seats) == 1
+	selected := alone || r.Setup.Users || r.Bucket != nil ||
+		rng.Permille(120) // few runs have users, or one member
+	if !r.begin(selected) || !awaitStableLeader(r) {
+		return
+	}
+	defer func() { r.destroyed = true }()
+	verdict.SuccessorCluster.If(&r.Counts, true)
+	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
+	sc := &successor{rng: rng}
+	v := r.Leader().Process.Member.AcquireView()
+	sc.minRevision = v.Revision()
+	sc.authEnabled, _ = v.Auth()
+	file, err := backupOf(v)
+	v.Release()
+	switch {
+	case r.Bucket != nil && !r.Setup.Users && rng.Permille(250):
+		sc.startEmpty(r)
+	case hasBackups(r) && rng.Permille(400) && awaitUpload(r):
+		sc.restoreFromBucket(r)
+	case alone && !sc.authEnabled && rng.Permille(700):
+		sc.copyDamaged(r)
+	case errors.Is(err, errNoBackup):
+	case err != nil:
+		r.Failf("a cluster begins with a backup", "%v", err)
+	case len(r.Voters()) >= 3 && len(r.Present()) >= len(r.Voters()) && rng.Permille(500):
+		sc.restore(r, sc.export(r))
+	default:
+		sc.restore(r, file)
+	}
+	if !r.skipIf(sc.Run == nil, verdict.NotReached) {
+		sc.run(r)
+	}
+}
+
+// newRun creates the successor's run.
+func (sc *successor) newRun(first *Run, members int) {
+	const sec = time.Second
+	s := first.Setup
+	s.Seed, s.Members, s.Drift = sc.rng.Uint64(), members, make([]int64, members)
+	s.Publishing, s.Ways, s.Asked = true, false, 0
+	s.GrowTo = 0
+	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec,
+		"pause": 3 * sec}
+	sc.truth, sc.Run = first.Checks.Truth(), New(s, nil, first.Story.Telling)
+	sc.Clients.Passwords, sc.Without = first.Clients.Passwords, first.Without
+	sc.On.Opening.Add(sc.handleOpening)
+	sc.On.TurnEnded.Add(sc.checkAuth)
+	sc.On.Started.Add(func(p *cluster.Process) {
+		if !sc.opened {
+			sc.Failf("no start with an empty or foreign log", "%s starts with data that the offline tools cannot read", p.Seat)
+		}
+	})
+}
+
+// export stops one voter early, and then the others. It exports the latest state, trying the
+// lagging member first.
+func (sc *successor) export(r *Run) (file []byte) {
+	laggard := r.Voters()[sc.rng.Intn(len(r.Voters()))]
+	laggard.Absent = true
+	laggard.Crash(false)
+	Recover(r, "without the member that is stopped first")
+	if laggard.Absent = false; r.Failure != nil {
+		return nil
+	}
+	sc.minRevision = r.Checks.Truth().Revision()
+	for _, s := range r.Seats {
+		s.Crash(sc.rng.Permille(300))
+	}
+	runOnLatest(r, laggard, func(s *cluster.Seat, others []string) (err error) {
+		file, err = export(s, others)
+		return err
+	})
+	return file
+}
+
+// restore restores a backup on all members.
+func (sc *successor) restore(r *Run, file []byte) {
+	if r.Failure != nil {
+		return
+	}
+	sc.newRun(r, 1+2*sc.rng.Intn(2))
+	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
+	for _, s := range sc.Seats {
+		if sc.rng.Permille(400) {
+			sc.restoreAsEtcd(s, file)
+		} else if err := fault.Offline(s, func() error {
+			_, err := Restore(s, file, sc.Setup.Node.Bootstrap, uint64(sc.bump))
+			return err
+		}); err != nil {
+			sc.Failf("a cluster begins with a backup", "%s: %v", s.Name, err)
+		}
+	}
+}
+
+// copyDamaged starts from a bad copy of the sole member's directories: one taken while it ran, one
+// with a corrupt WAL, or one without WAL and snapshots.
+func (sc *successor) copyDamaged(r *Run) {
+	from, whileRunning := r.Seats[0], sc.rng.Permille(400)
+	// Damage to a recent write would look like a torn write.
+	r.sleep(fault.RestAfter(r.Cluster))
+	early := world.New(0, nil).AddHost(0, 0).Tree()
+	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
+	early.Copy(from.Host.Tree(), snapshots, snapshots)
+	if whileRunning {
+		Recover(r, "while its directory is copied")
+	}
+	sc.newRun(r, 1)
+	s := sc.Seats[0]
+	s.Flags.DataDir = from.Flags.DataDir
+	s.Flags.WALDir = from.Flags.WALDir
+	for _, dir := range []string{s.Flags.DataDir, cmp.Or(s.Flags.WALDir, s.Flags.DataDir)} {
+		s.Host.Tree().Copy(from.Host.Tree(), dir, dir)
+	}
+	description := "is a copy that was made while it ran"
+	s.Host.Tree().Copy(early, snapshots, snapshots)
+	if !whileRunning {
+		description = "has a damaged WAL"
+		harm := fault.Harm{Kind: fault.FlipAny, Chance: sc.rng}
+		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))
+	}
+	if sc.rng.Permille(300) {
+		description = "has lost its WAL and its snapshots"
+		_ = errors.Join(s.Host.Tree().RemoveAll(fault.LogDir(s)), s.Host.Tree().RemoveAll(snapshots))
+	}
+	s.MayBeDamaged = true
+	fault.MayLose(s, description, func(revision int64) { sc.minRevision = min(sc.minRevision, revision) })
+}
+
+var markInheritedAlarm = mark.Staged("a restored cluster starts with an active alarm")
+
+// handleOpening checks the data of the first member that opens, and starts the ledger from it.
+func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused bool) {
+	if sc.opened {
+		return false
+	}
+	config := s.Config()
+	config.Lived = sc.minRevision > 0 // otherwise it was advised to start empty
+	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
+	data, err := offline.Read(config, disks, false)
+	if err != nil {
+		return false // the member will refuse to start
+	}
+	defer data.Close()
+	sc.opened = true
+	sc.Checks.BeginAnew(data.State, nil)
+	if len(data.State.Alarms()) > 0 {
+		// A snapshot file keeps alarms, as etcd's does, and so does a copy of the directory.
+		markInheritedAlarm.Hit()
+		actor.CallOperator(sc.Actors)
+	}
+	if reason := sc.diff(data.State); reason != "" {
+		sc.Failf("what was acknowledged is there, or a message says that it is lost", "%s %s",
+			s.Name, reason)
+	}
+	if _, err := data.State.Range(&pb.RangeRequest{Key: []byte("a"),
+		Revision: sc.minRevision + 1}); sc.bump > 0 && err == nil {
+		sc.Failf("who has seen later revisions than a backup has starts over",
+			"%s serves a read at revision %d, which may be another cluster's", s.Name, sc.minRevision+1)
+	}
+	return false
+}
+
+// diff describes how a state differs from the first cluster's at its revision, or returns "".
+func (sc *successor) diff(v *statemachine.View) string {
+	revision := v.Revision() - sc.bump
+	if revision < sc.minRevision {
+		return fmt.Sprintf("has revision %d, but must have at least %d", revision, sc.minRevision)
+	}
+	want := map[string]*mvccpb.KeyValue{} // never iterated
+	for _, e := range sc.truth.Since(0) {
+		if key := string(e.GetKv().GetKey()); e.GetKv().GetModRevision() > revision {
+			break
+		} else if want[key] = e.GetKv(); e.GetType() == mvccpb.Event_DELETE {
+			delete(want, key)
+		}
+	}
+	got, err := liveKeys(v)
+	differs := func(kv *mvccpb.KeyValue) bool { return !proto.Equal(kv, want[string(kv.GetKey())]) }
+	if err != nil || len(got) != len(want) || slices.ContainsFunc(got, differs) {
+		return fmt.Sprintf("has other keys than the %d of revision %d: %v (%v)", len(want),
+			revision, got, err)
+	}
+	return ""
+}
+
+// checkAuth checks that a restore preserves whether authentication is enabled. The first token key
+// can be derived from the backup, so a member must replace it before it serves.
+func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
+	v := p.Member.AcquireView()
+	defer v.Release()
+	on, _ := v.Auth()
+	switch known := bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)); {
+	case p.Seat.MayBeDamaged:
+	case on != sc.authEnabled:
+		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name,
+			on)
+	case on && known && p.Published > 0:
+		sc.Failf("a restored cluster is never open", "%s serves with a token key that the backup reveals",
+			p.Seat.Name)
+	}
+	return false
+}
+
+// run plays the successor, and reports the outcome to the first run.
+func (sc *successor) run(first *Run) {
+	defer sc.Close()
+	fault.StartFounders(sc.Faults)
+	sc.Faults.Begin()
+	sc.Advance(sc.rng.Duration(time.Second, 8*time.Second), nil)
+	sc.Faults.Heal()
+	Recover(sc.Run, "after its faults end")
+	sc.await("ready members", func() bool { return !slices.ContainsFunc(sc.Present(), unpublished) })
+	first.Story.Highlight("disaster recovery: a successor cluster runs, with its own faults")
+	first.Counts.Sequels++
+	first.World.Note(world.Judged, 0, sc.World.Fingerprint(), 0)
+	for _, l := range sc.Story.Lines {
+		first.Story.SayOf(l.Kind, "in the successor cluster, at %.3fs, %s", l.At.Seconds(), l.Text)
+	}
+	if f := sc.Failure; f != nil {
+		first.Failf(f.Promise, "in the successor cluster: %s", f.Story)
+	}
+}

@@ -18,22 +18,22 @@ import (
 // Narrator listens to a run that has a story, and adds to it.
 type Narrator struct {
 	*client.Clients
-	entries map[uint64][]*appliedEntry // by index: one for each content that members had there
-	members [][]standing               // by seat: what each was, from time to time
-	heard   [][]heard                  // by seat: what came from whom
-	links   links
+	entries  map[uint64][]*appliedEntry // by index: one for each content that members had there
+	statuses [][]memberStatus           // by seat: what each was, from time to time
+	received [][]receipt                // by seat: what came from whom
+	links    linkTracker
 }
 
 // New begins to listen.
 func New(c *client.Clients) *Narrator {
 	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
-	c.On.Stepped.Add(r.observe)
+	c.On.Stepped.Add(r.observeMembers)
 	r.links.states = map[[2]*cluster.Seat]linkState{}
 	c.On.Stepped.Add(r.observeLinks)
-	c.On.Committed.Add(r.applied)
+	c.On.Committed.Add(r.recordApply)
 	c.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
-		r.hears(p.Seat, from)
-		tellMessage(p.Seat, from, payload)
+		r.recordReceipt(p.Seat, from)
+		logMessage(p.Seat, from, payload)
 		return payload
 	})
 	return r
@@ -46,26 +46,26 @@ func (r *Narrator) Account() string {
 	}
 	r.Story.Finish(r.Checks.Truth)
 	var b strings.Builder
-	w := r.windowOf(r.Failure)
-	fmt.Fprintf(&b, "\n%s\n", summary(&r.Setup, r.Checks.Older != 0))
-	w.tellEntries(&b)
+	w := r.newWindow(r.Failure)
+	fmt.Fprintf(&b, "\n%s\n", setupSummary(&r.Setup, r.Checks.Older != 0))
+	w.writeEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
-	r.tellStandings(&b, w.end)
-	r.tellLinks(&b)
-	r.tellStates(&b)
-	r.tellWaiting(&b)
+	r.writeMembers(&b, w.end)
+	r.writeLinks(&b)
+	r.writeStateDiffs(&b)
+	r.writePending(&b)
 	b.WriteString("what happened:\n")
-	w.tellLines(&b)
+	w.writeLines(&b)
 	return b.String()
 }
 
 // FailedAt returns when a failed run went wrong. History checks notice that only at the end.
 func FailedAt(c *client.Clients) time.Duration {
-	return (&Narrator{Clients: c}).windowOf(c.Failure).end
+	return (&Narrator{Clients: c}).newWindow(c.Failure).end
 }
 
-// tellWaiting says who waits for what, where a run could not go on.
-func (r *Narrator) tellWaiting(b *strings.Builder) {
+// writePending says who waits for what, where a run could not go on.
+func (r *Narrator) writePending(b *strings.Builder) {
 	if r.Failure.Judged {
 		return
 	}
@@ -80,8 +80,8 @@ func (r *Narrator) tellWaiting(b *strings.Builder) {
 	}
 }
 
-// summary says in a line what kind of run it was.
-func summary(c *setup.Setup, mixed bool) string {
+// setupSummary says in a line what kind of run it was.
+func setupSummary(c *setup.Setup, mixed bool) string {
 	text := fmt.Sprintf("%d members, %d clients; faults for up to %s",
 		c.Members, c.Clients, story.Brief(c.Trouble))
 	if mixed {

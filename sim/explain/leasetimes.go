@@ -12,59 +12,59 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// leaseTimes are the deadlines of leases as a member keeps them: a leader should, and nobody else.
-type leaseTimes struct {
-	ends []lessor.End           // in the order of ids
-	over map[int64]port.Instant // those that have passed, looked up only
+// leaseDeadlines are the deadlines of leases as a member keeps them: a leader should, and nobody else.
+type leaseDeadlines struct {
+	deadlines []lessor.End           // in the order of ids
+	expired   map[int64]port.Instant // those that have passed, looked up only
 }
 
-// tellLeaseTimes tells what has changed in a member's mind about when leases end.
-func tellLeaseTimes(r *cluster.Process) {
-	t := cluster.Local[leaseTimes](r)
-	before, now := t.ends, r.Seat.Host.Clock().Now()
-	t.ends = r.Member.LeaseEnds()
-	slices.SortFunc(t.ends, byLease)
-	for _, e := range t.ends {
-		left := e.At.Sub(now)
-		was, known := endOf(before, e.ID)
+// logLeaseChanges tells what has changed in a member's mind about when leases end.
+func logLeaseChanges(p *cluster.Process) {
+	t := cluster.Local[leaseDeadlines](p)
+	before, now := t.deadlines, p.Seat.Host.Clock().Now()
+	t.deadlines = p.Member.LeaseEnds()
+	slices.SortFunc(t.deadlines, compareLeaseIDs)
+	for _, e := range t.deadlines {
+		remaining := e.At.Sub(now)
+		previous, known := findDeadline(before, e.ID)
 		switch {
-		case !known && r.Role == node.Leader:
-			sayOfLease(r, "%s, who leads, begins to count the time of lease %x: it has %s left", r.Seat.Name, e.ID, seconds(left))
+		case !known && p.Role == node.Leader:
+			logLease(p, "%s, who leads, begins to count the time of lease %x: it has %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
 		case !known:
-			sayOfLease(r, "%s, who does not lead, begins to count the time of lease %x: it has %s left", r.Seat.Name, e.ID, seconds(left))
-		case was != e.At:
-			sayOfLease(r, "%s gives lease %x %s from now on; it had %s left", r.Seat.Name, e.ID, seconds(left), seconds(was.Sub(now)))
-		case left <= 0 && t.over[e.ID] != e.At:
-			if t.over == nil {
-				t.over = make(map[int64]port.Instant)
+			logLease(p, "%s, who does not lead, begins to count the time of lease %x: it has %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
+		case previous != e.At:
+			logLease(p, "%s gives lease %x %s from now on; it had %s left", p.Seat.Name, e.ID, formatRemaining(remaining), formatRemaining(previous.Sub(now)))
+		case remaining <= 0 && t.expired[e.ID] != e.At:
+			if t.expired == nil {
+				t.expired = make(map[int64]port.Instant)
 			}
-			t.over[e.ID] = e.At
-			sayOfLease(r, "%s (%v) finds that the time of lease %x is over", r.Seat.Name, r.Role, e.ID)
+			t.expired[e.ID] = e.At
+			logLease(p, "%s (%v) finds that the time of lease %x is over", p.Seat.Name, p.Role, e.ID)
 		}
 	}
 	for _, e := range before {
-		if _, still := endOf(t.ends, e.ID); !still {
-			sayOfLease(r, "%s (%v) counts the time of lease %x no more; it had %s left", r.Seat.Name, r.Role, e.ID, seconds(e.At.Sub(now)))
+		if _, found := findDeadline(t.deadlines, e.ID); !found {
+			logLease(p, "%s (%v) counts the time of lease %x no more; it had %s left", p.Seat.Name, p.Role, e.ID, formatRemaining(e.At.Sub(now)))
 		}
 	}
 }
 
-func sayOfLease(r *cluster.Process, format string, args ...any) {
-	r.Seat.Cluster.Story.SayOf(story.OfLease, format, args...)
+func logLease(p *cluster.Process, format string, args ...any) {
+	p.Seat.Cluster.Story.SayOf(story.OfLease, format, args...)
 }
 
-func byLease(a, b lessor.End) int { return cmp.Compare(a.ID, b.ID) }
+func compareLeaseIDs(a, b lessor.End) int { return cmp.Compare(a.ID, b.ID) }
 
-func endOf(all []lessor.End, id int64) (port.Instant, bool) {
-	at, found := slices.BinarySearchFunc(all, lessor.End{ID: id}, byLease)
+func findDeadline(deadlines []lessor.End, id int64) (port.Instant, bool) {
+	i, found := slices.BinarySearchFunc(deadlines, lessor.End{ID: id}, compareLeaseIDs)
 	if !found {
 		return 0, false
 	}
-	return all[at].At, true
+	return deadlines[i].At, true
 }
 
-// seconds writes what is left of a time; nothing, if it has passed.
-func seconds(d time.Duration) string {
+// formatRemaining writes what is left of a time; nothing, if it has passed.
+func formatRemaining(d time.Duration) string {
 	if d <= 0 {
 		return "nothing"
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// links are the directions between two members, as they were when the run failed: faults are mended
+// linkTracker are the directions between two members, as they were when the run failed: faults are mended
 // after that.
-type links struct {
+type linkTracker struct {
 	states     map[[2]*cluster.Seat]linkState // from, to; looked up, never ranged
 	leaderless bool
-	lines      int // of the story, at the last look
+	linesSeen  int // of the story, at the last look
 }
 
 type linkState struct {
@@ -30,26 +30,26 @@ func (r *Narrator) observeLinks() {
 	if r.Failure != nil {
 		return
 	}
-	cause, said := "", r.Story.Lines[min(r.links.lines, len(r.Story.Lines)):]
-	if i := slices.IndexFunc(said,
+	cause, newLines := "", r.Story.Lines[min(r.links.linesSeen, len(r.Story.Lines)):]
+	if i := slices.IndexFunc(newLines,
 		func(l story.Line) bool { return l.Kind == story.OfMembers }); i >= 0 {
-		cause = said[i].Text
+		cause = newLines[i].Text
 	}
-	r.links.lines, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
+	r.links.linesSeen, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
 	for _, from := range r.Seats {
 		for _, to := range r.Seats {
-			ends := [2]*cluster.Seat{from, to}
-			now := strings.Join(r.World.Net().Obstacles(from.Host, to.Host), ", ")
-			if now != r.links.states[ends].obstacles {
-				r.links.states[ends] = linkState{now, r.World.Now(), cause}
+			link := [2]*cluster.Seat{from, to}
+			obstacles := strings.Join(r.World.Net().Obstacles(from.Host, to.Host), ", ")
+			if obstacles != r.links.states[link].obstacles {
+				r.links.states[link] = linkState{obstacles, r.World.Now(), cause}
 			}
 		}
 	}
 }
 
-// tellLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that
+// writeLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that
 // is silent it also tells what last changed it.
-func (r *Narrator) tellLinks(b *strings.Builder) {
+func (r *Narrator) writeLinks(b *strings.Builder) {
 	f := r.Failure
 	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
 		return
@@ -61,25 +61,25 @@ func (r *Narrator) tellLinks(b *strings.Builder) {
 				continue
 			}
 			l, last := r.links.states[[2]*cluster.Seat{from, to}], "nothing has ever come"
-			came, ever := r.lastCame(from, to, f.At)
-			if ever {
-				last = "the last message came " + story.Brief(f.At-came) + " ago"
+			receivedAt, found := r.lastReceived(from, to, f.At)
+			if found {
+				last = "the last message came " + story.Brief(f.At-receivedAt) + " ago"
 			}
 			fmt.Fprintf(b, "  %s > %s: %s (for %s); %s\n",
 				from.Name, to.Name, cmp.Or(l.obstacles, "open"), story.Brief(f.At-l.since), last)
-			if l.cause != "" && f.At-came > r.Setup.ElectionTimeout() {
-				fmt.Fprintf(b, "      since this: %s\n", shorten(l.cause, lineShown))
+			if l.cause != "" && f.At-receivedAt > r.Setup.ElectionTimeout() {
+				fmt.Fprintf(b, "      since this: %s\n", truncate(l.cause, maxLineLength))
 			}
 		}
 	}
 }
 
-// lastCame says when a member had last heard another one, by a time.
-func (r *Narrator) lastCame(from, to *cluster.Seat, by time.Duration) (at time.Duration,
-	ever bool) {
-	if i := to.Host.Index(); i < len(r.heard) {
-		for _, h := range slices.Backward(r.heard[i]) {
-			if h.from == from.Host.Index() && h.at <= by {
+// lastReceived says when a member had last heard another one, by a time.
+func (r *Narrator) lastReceived(from, to *cluster.Seat, asOf time.Duration) (at time.Duration,
+	found bool) {
+	if i := to.Host.Index(); i < len(r.received) {
+		for _, h := range slices.Backward(r.received[i]) {
+			if h.from == from.Host.Index() && h.at <= asOf {
 				return h.at, true
 			}
 		}

@@ -10,18 +10,18 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// tellMessage tells of a message that a member takes: of elections, of entries, of reads. Heartbeats are too many, and say nothing by themselves.
-func tellMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
-	told := s.Cluster.Story
+// logMessage tells of a message that a member takes: of elections, of entries, of reads. Heartbeats are too many, and say nothing by themselves.
+func logMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
+	log := s.Cluster.Story
 	sender := s.Cluster.NameOf(from)
 	switch node.MessageKind(payload) {
 	case "raft":
 	case "forward":
 		e := story.NewEntry(node.LogEntry{Data: node.ForwardedBatch(payload)})
-		told.SayOf(story.OfWork, "%s > %s: please propose: %s", sender, s.Name, e)
+		log.SayOf(story.OfWork, "%s > %s: please propose: %s", sender, s.Name, e)
 		return
 	default:
-		told.SayOf(story.OfWork, "%s > %s: %s", sender, s.Name, node.MessageText(payload))
+		log.SayOf(story.OfWork, "%s > %s: %s", sender, s.Name, node.MessageText(payload))
 		return
 	}
 	m := &raftpb.Message{}
@@ -29,6 +29,6 @@ func tellMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
 		return
 	}
 	if text := story.MessageText(m); text != "" {
-		told.SayOf(story.OfWork, "%s > %s: %s (term %d)", sender, s.Name, text, m.GetTerm())
+		log.SayOf(story.OfWork, "%s > %s: %s (term %d)", sender, s.Name, text, m.GetTerm())
 	}
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// standing is what a member was from a time on, as a story remembers it.
-type standing struct {
-	at         time.Duration
-	life       int
-	up, paused bool
-	slowness   int // of its disks, in percent
-	// deafTo and unheardBy are the members to which links are cut, as bits by their seats.
-	deafTo, unheardBy uint64
+// memberStatus is what a member was from a time on, as a story remembers it.
+type memberStatus struct {
+	at           time.Duration
+	incarnation  int
+	up, paused   bool
+	diskSlowness int // of its disks, in percent
+	// blockedFrom and blockedTo are the members to which links are cut, as bits by their seats.
+	blockedFrom, blockedTo uint64
 
 	role             node.Role
 	term             uint64
@@ -30,122 +30,122 @@ type standing struct {
 	proposals, reads int // that wait
 }
 
-// heard is a message that came from the member of a seat.
-type heard struct {
+// receipt is a message that came from the member of a seat.
+type receipt struct {
 	at   time.Duration
 	from int
 }
 
-// observe notes what has changed for the members since the last event.
-func (r *Narrator) observe() {
-	for len(r.members) < len(r.Seats) {
-		r.members, r.heard = append(r.members, nil), append(r.heard, nil)
+// observeMembers notes what has changed for the members since the last event.
+func (r *Narrator) observeMembers() {
+	for len(r.statuses) < len(r.Seats) {
+		r.statuses, r.received = append(r.statuses, nil), append(r.received, nil)
 	}
 	for i, s := range r.Seats {
-		var last standing
-		if n := len(r.members[i]); n > 0 {
-			last = r.members[i][n-1]
+		var last memberStatus
+		if n := len(r.statuses[i]); n > 0 {
+			last = r.statuses[i][n-1]
 		}
-		now := last
-		now.life, now.up, now.paused, now.slowness = s.Starts, s.Process != nil, s.Host.Paused(), s.Host.Slowness()
-		now.deafTo, now.unheardBy = 0, 0
+		current := last
+		current.incarnation, current.up, current.paused, current.diskSlowness = s.Starts, s.Process != nil, s.Host.Paused(), s.Host.Slowness()
+		current.blockedFrom, current.blockedTo = 0, 0
 		for j, o := range r.Seats {
 			if r.World.Net().Blocked(o.Host, s.Host) {
-				now.deafTo |= 1 << j
+				current.blockedFrom |= 1 << j
 			}
 			if r.World.Net().Blocked(s.Host, o.Host) {
-				now.unheardBy |= 1 << j
+				current.blockedTo |= 1 << j
 			}
 		}
-		if s.Process != nil && (r.World.Acting() == s.Host || now.life != last.life || !last.up) {
+		if s.Process != nil && (r.World.Acting() == s.Host || current.incarnation != last.incarnation || !last.up) {
 			st := s.Process.Member.Status()
-			now.role, now.term, now.leader, now.commit, now.applied = st.Role, st.Term, st.Leader, st.Committed, st.Applied
-			now.proposals, now.reads, now.format = st.PendingProposals, st.PendingReads, int(st.Format)
-			tellLeaseTimes(s.Process)
+			current.role, current.term, current.leader, current.commit, current.applied = st.Role, st.Term, st.Leader, st.Committed, st.Applied
+			current.proposals, current.reads, current.format = st.PendingProposals, st.PendingReads, int(st.Format)
+			logLeaseChanges(s.Process)
 		}
-		if now.at = last.at; now != last || len(r.members[i]) == 0 {
-			now.at = r.World.Now()
-			r.members[i] = append(r.members[i], now)
+		if current.at = last.at; current != last || len(r.statuses[i]) == 0 {
+			current.at = r.World.Now()
+			r.statuses[i] = append(r.statuses[i], current)
 		}
 	}
 }
 
-// standingAt returns what a member was at a time, and since when it was neither started nor stopped, held still nor let go.
-func (r *Narrator) standingAt(seat int, at time.Duration) (now standing, since time.Duration) {
-	all := r.members[seat]
+// statusAt returns what a member was at a time, and since when it was neither started nor stopped, held still nor let go.
+func (r *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, since time.Duration) {
+	all := r.statuses[seat]
 	n := sort.Search(len(all), func(i int) bool { return all[i].at > at })
 	if n == 0 {
-		return standing{}, 0
+		return memberStatus{}, 0
 	}
-	now, since = all[n-1], all[n-1].at
-	for i := n - 1; i >= 0 && all[i].up == now.up && all[i].paused == now.paused && all[i].life == now.life; i-- {
+	status, since = all[n-1], all[n-1].at
+	for i := n - 1; i >= 0 && all[i].up == status.up && all[i].paused == status.paused && all[i].incarnation == status.incarnation; i-- {
 		since = all[i].at
 	}
-	return now, since
+	return status, since
 }
 
-// tellStandings writes a line for each member: what it was at a time.
-func (r *Narrator) tellStandings(b *strings.Builder, at time.Duration) {
-	if len(r.members) < len(r.Seats) {
+// writeMembers writes a line for each member: what it was at a time.
+func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
+	if len(r.statuses) < len(r.Seats) {
 		return
 	}
-	mixed := false
+	mixedFormats := false
 	for i := range r.Seats {
-		one, _ := r.standingAt(i, at)
-		other, _ := r.standingAt(0, at)
-		mixed = mixed || one.format != other.format
+		status, _ := r.statusAt(i, at)
+		other, _ := r.statusAt(0, at)
+		mixedFormats = mixedFormats || status.format != other.format
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "  \trole\tterm\tfollows\tcommitted\tapplied\tlast heard\tbeside\n")
 	for i, s := range r.Seats {
-		now, since := r.standingAt(i, at)
-		beside := r.beside(now, at-since)
+		status, since := r.statusAt(i, at)
+		notes := r.statusNotes(status, at-since)
 		if s.Reads != 0 {
-			beside = append(beside, "of the older build")
+			notes = append(notes, "of the older build")
 		}
-		if mixed && now.life > 0 {
-			beside = append(beside, fmt.Sprintf("format version %d", now.format))
+		if mixedFormats && status.incarnation > 0 {
+			notes = append(notes, fmt.Sprintf("format version %d", status.format))
 		}
-		if !now.up {
-			fmt.Fprintf(w, "  %s\tdown\t\t\t\t\t\t%s\n", s.Name, strings.Join(beside, "; "))
+		if !status.up {
+			fmt.Fprintf(w, "  %s\tdown\t\t\t\t\t\t%s\n", s.Name, strings.Join(notes, "; "))
 			continue
 		}
-		fmt.Fprintf(w, "  %s\t%v\t%d\t%s\t%d\t%d\t%s\t%s\n", s.Name, now.role, now.term, r.NameOf(now.leader), now.commit, now.applied,
-			r.lastHeard(i, at), strings.Join(beside, "; "))
+		fmt.Fprintf(w, "  %s\t%v\t%d\t%s\t%d\t%d\t%s\t%s\n", s.Name, status.role, status.term, r.NameOf(status.leader), status.commit, status.applied,
+			r.formatLastReceived(i, at), strings.Join(notes, "; "))
 	}
 	w.Flush() // into memory
 }
 
-// beside says what else is to be known of a member that has been as it is for some time.
-func (r *Narrator) beside(now standing, lasted time.Duration) (notes []string) {
-	if now.life == 0 {
+// statusNotes says what else is to be known of a member that has been as it is for some time.
+func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []string) {
+	if status.incarnation == 0 {
 		return []string{"has not started yet"}
 	}
-	for_ := "for " + story.Brief(lasted)
+	duration := "for " + story.Brief(age)
 	switch {
-	case !now.up:
-		notes = append(notes, for_)
-	case now.paused:
-		notes = append(notes, "held still "+for_)
+	case !status.up:
+		notes = append(notes, duration)
+	case status.paused:
+		notes = append(notes, "held still "+duration)
 	default:
-		notes = append(notes, fmt.Sprintf("life %d %s", now.life, for_))
+		notes = append(notes, fmt.Sprintf("life %d %s", status.incarnation, duration))
 	}
-	if names := r.seatNames(now.deafTo); names != "" {
+	if names := r.memberNames(status.blockedFrom); names != "" {
 		notes = append(notes, "can't hear "+names)
 	}
-	if names := r.seatNames(now.unheardBy); names != "" {
+	if names := r.memberNames(status.blockedTo); names != "" {
 		notes = append(notes, "not heard by "+names)
 	}
-	if now.up && now.slowness != 100 {
-		notes = append(notes, fmt.Sprintf("disks %d times slower", now.slowness/100))
+	if status.up && status.diskSlowness != 100 {
+		notes = append(notes, fmt.Sprintf("disks %d times slower", status.diskSlowness/100))
 	}
-	if now.up && now.proposals+now.reads > 0 {
-		notes = append(notes, fmt.Sprintf("%d proposals and %d reads wait in it", now.proposals, now.reads))
+	if status.up && status.proposals+status.reads > 0 {
+		notes = append(notes, fmt.Sprintf("%d proposals and %d reads wait in it", status.proposals, status.reads))
 	}
 	return notes
 }
 
-func (r *Narrator) seatNames(bits uint64) string {
+func (r *Narrator) memberNames(bits uint64) string {
 	var names []string
 	for i, s := range r.Seats {
 		if bits&(1<<i) != 0 {
@@ -155,12 +155,12 @@ func (r *Narrator) seatNames(bits uint64) string {
 	return strings.Join(names, " ")
 }
 
-// lastHeard says how long ago a member had heard each of the others.
-func (r *Narrator) lastHeard(seat int, at time.Duration) string {
+// formatLastReceived says how long ago a member had heard each of the others.
+func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
 	var texts []string
 	for _, s := range r.Seats {
-		if when, known := r.lastCame(s, r.Seats[seat], at); known {
-			texts = append(texts, s.Name+" "+story.Brief(at-when)+" ago")
+		if receivedAt, known := r.lastReceived(s, r.Seats[seat], at); known {
+			texts = append(texts, s.Name+" "+story.Brief(at-receivedAt)+" ago")
 		}
 	}
 	if len(texts) == 0 {
@@ -169,11 +169,11 @@ func (r *Narrator) lastHeard(seat int, at time.Duration) string {
 	return strings.Join(texts, ", ")
 }
 
-// hears notes that a message came.
-func (r *Narrator) hears(s *cluster.Seat, from port.MemberID) {
-	for _, o := range r.Seats {
-		if at := s.Host.Index(); o.Peer.ID == from && at < len(r.heard) {
-			r.heard[at] = append(r.heard[at], heard{r.World.Now(), o.Host.Index()})
+// recordReceipt notes that a message came.
+func (r *Narrator) recordReceipt(s *cluster.Seat, from port.MemberID) {
+	for _, sender := range r.Seats {
+		if receiver := s.Host.Index(); sender.Peer.ID == from && receiver < len(r.received) {
+			r.received[receiver] = append(r.received[receiver], receipt{r.World.Now(), sender.Host.Index()})
 		}
 	}
 }

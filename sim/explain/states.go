@@ -12,29 +12,29 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// tellStates holds what each member's state holds now, at the end of a run that failed, to what the log says. It tells only what differs: it is
+// writeStateDiffs holds what each member's state holds now, at the end of a run that failed, to what the log says. It tells only what differs: it is
 // there to explain, and no promise.
-func (r *Narrator) tellStates(b *strings.Builder) {
+func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 	for _, s := range r.Seats {
 		if s.Process == nil || s.Process.Failed {
 			continue
 		}
 		v := s.Process.Member.AcquireView()
 		index, _ := v.Applied()
-		differs := r.stateDiffers(v, index)
+		diffs := r.diffState(v, index)
 		v.Release()
-		if len(differs) == 0 {
+		if len(diffs) == 0 {
 			continue
 		}
 		fmt.Fprintf(b, "the state of %s after entry %d is not what the log says:\n", s.Name, index)
-		for _, d := range differs[:min(len(differs), statesShown)] {
+		for _, d := range diffs[:min(len(diffs), maxStateDiffs)] {
 			fmt.Fprintf(b, "  %s\n", d)
 		}
 	}
 }
 
-// stateDiffers compares the keys and the leases of a view with the model's, once that has replayed as much of the log.
-func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []string) {
+// diffState compares the keys and the leases of a view with the model's, once that has replayed as much of the log.
+func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string) {
 	state := model.New()
 	var leases []int64
 	for _, a := range r.Checks.Log {
@@ -63,7 +63,7 @@ func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []str
 		texts = append(texts, d.String())
 	}
 	for _, id := range leases {
-		if _, there := v.Lease(id); !there {
+		if _, found := v.Lease(id); !found {
 			texts = append(texts, fmt.Sprintf("lease %x is not there", id))
 		}
 	}
@@ -73,5 +73,5 @@ func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []str
 	return texts
 }
 
-// statesShown is how many differences are told of a state.
-const statesShown = 12
+// maxStateDiffs is how many differences are told of a state.
+const maxStateDiffs = 12

@@ -21,114 +21,114 @@ import (
 // question, and what befell members and clients shortly before. Of a failure that was made small
 // that is nearly all there is.
 type window struct {
-	run     *Narrator
-	names   *regexp.Regexp // finds what is in question, as lines name it
-	members *regexp.Regexp // finds the members in question
-	entries map[uint64]bool
-	named   map[uint64]bool // those of them that the failure's own words name
-	event   uint64          // in which the run found out; 0: it was over by then
-	end     time.Duration   // by then it had gone wrong
+	narrator       *Narrator
+	subjectPattern *regexp.Regexp // finds what is in question, as lines name it
+	memberPattern  *regexp.Regexp // finds the members in question
+	entries        map[uint64]bool
+	namedEntries   map[uint64]bool // those of them that the failure's own words name
+	failureEvent   uint64          // in which the run found out; 0: it was over by then
+	end            time.Duration   // by then it had gone wrong
 }
 
 const (
-	// linesShown and entriesShown are how many lines of a story, and entries of the log, a window
-	// has, lineShown how many characters of each.
-	linesShown, entriesShown, lineShown = 50, 8, 180
-	// repeatedMost is how often a line is shown that is said again and again, but for numbers.
-	repeatedMost = 4
-	// foldLeast is how many lines in a row must be left out to be counted for the reader.
-	foldLeast = 100
-	// aftermath is how long a window goes on when it has gone wrong.
-	aftermath = 200 * time.Millisecond
+	// maxLines and maxEntries are how many lines of a story, and entries of the log, a window
+	// has, maxLineLength how many characters of each.
+	maxLines, maxEntries, maxLineLength = 50, 8, 180
+	// maxRepeats is how often a line is shown that is said again and again, but for numbers.
+	maxRepeats = 4
+	// minFoldedLines is how many lines in a row must be left out to be counted for the reader.
+	minFoldedLines = 100
+	// windowTail is how long a window goes on when it has gone wrong.
+	windowTail = 200 * time.Millisecond
 )
 
 var (
-	memberName = regexp.MustCompile(`\bm\d+\b`)
-	entryNames = regexp.MustCompile(`\b(?:entry|entries|index) (\d+)(?: (?:to|and) (\d+))?`)
-	digits     = regexp.MustCompile(`\b[0-9.]+`)
+	memberNamePattern = regexp.MustCompile(`\bm\d+\b`)
+	entryIndexPattern = regexp.MustCompile(`\b(?:entry|entries|index) (\d+)(?: (?:to|and) (\d+))?`)
+	numberPattern     = regexp.MustCompile(`\b[0-9.]+`)
 )
 
-// windowOf finds out what a failure is about.
-func (r *Narrator) windowOf(f *cluster.Failure) *window {
-	w := &window{run: r, entries: map[uint64]bool{}, named: map[uint64]bool{}}
-	members, names := memberName.FindAllString(f.Story, -1), []string(nil)
-	w.moment(f.From)
-	w.moment(f.Until)
+// newWindow finds out what a failure is about.
+func (r *Narrator) newWindow(f *cluster.Failure) *window {
+	w := &window{narrator: r, entries: map[uint64]bool{}, namedEntries: map[uint64]bool{}}
+	members, subjects := memberNamePattern.FindAllString(f.Story, -1), []string(nil)
+	w.extendTo(f.From)
+	w.extendTo(f.Until)
 	for _, i := range f.Ops {
 		if i < len(r.History) { // others were made by a member itself: they stand in the log only
 			o := &r.History[i]
 			w.entries[o.Index] = true
-			w.moment(o.Call)
-			w.moment(o.Return)
+			w.extendTo(o.Call)
+			w.extendTo(o.Return)
 			members = append(members, r.Named(fmt.Sprintf("%x", o.Member)))
-			names = append(names, fmt.Sprintf("op %d", i))
+			subjects = append(subjects, fmt.Sprintf("op %d", i))
 		}
 	}
 	for _, i := range f.Watches {
-		names = append(names, fmt.Sprintf("watch %d", i))
-		if told := r.Watches[i].Told; f.Until == 0 && len(told) > 0 {
-			w.moment(told[len(told)-1].Stamp)
+		subjects = append(subjects, fmt.Sprintf("watch %d", i))
+		if responses := r.Watches[i].Told; f.Until == 0 && len(responses) > 0 {
+			w.extendTo(responses[len(responses)-1].Stamp)
 		}
 	}
 	for _, id := range f.Clients {
 		if len(f.Ops) == 0 { // else these tell which of their requests matter
-			names = append(names, fmt.Sprintf("(client|watcher|observer) %d", id))
+			subjects = append(subjects, fmt.Sprintf("(client|watcher|observer) %d", id))
 		}
 	}
 	for _, id := range f.Leases {
-		names = append(names, fmt.Sprintf("lease %x", id))
+		subjects = append(subjects, fmt.Sprintf("lease %x", id))
 	}
 	for _, id := range f.Members {
 		members = append(members, r.Named(fmt.Sprintf("%x", id)))
 	}
-	for _, index := range append(r.entriesOf(f.Revisions), f.Entries...) {
+	for _, index := range append(r.entriesForRevisions(f.Revisions), f.Entries...) {
 		w.entries[index] = true
 		if n := len(r.Checks.First); index > 0 && index <= uint64(n) {
-			w.moment(r.Checks.First[index-1].Stamp)
+			w.extendTo(r.Checks.First[index-1].Stamp)
 		}
 	}
-	for _, found := range entryNames.FindAllStringSubmatch(f.Story, -1) {
-		for _, number := range found[1:] {
+	for _, match := range entryIndexPattern.FindAllStringSubmatch(f.Story, -1) {
+		for _, number := range match[1:] {
 			if index, err := strconv.ParseUint(number, 10, 64); err == nil {
-				w.entries[index], w.named[index] = true, true
-				names = append(names, "entry "+number)
+				w.entries[index], w.namedEntries[index] = true, true
+				subjects = append(subjects, "entry "+number)
 			}
 		}
 	}
 	if !f.Judged {
-		w.event = f.Event
+		w.failureEvent = f.Event
 	}
 	if !f.Judged || w.end == 0 {
 		w.end = f.At
 	}
-	w.names, w.members = anyOf(names), anyOf(members)
+	w.subjectPattern, w.memberPattern = wordsPattern(subjects), wordsPattern(members)
 	return w
 }
 
-// anyOf finds any of some words; none: it finds nothing.
-func anyOf(words []string) *regexp.Regexp {
+// wordsPattern finds any of some words; none: it finds nothing.
+func wordsPattern(words []string) *regexp.Regexp {
 	if len(words) == 0 {
 		return regexp.MustCompile(`$.`)
 	}
 	return regexp.MustCompile(`\b(` + strings.Join(words, "|") + `)\b`)
 }
 
-// moment notes a time at which it went wrong, or later.
-func (w *window) moment(stamp uint64) {
+// extendTo notes a time at which it went wrong, or later.
+func (w *window) extendTo(stamp uint64) {
 	if stamp < math.MaxInt64 {
-		w.end = max(w.end, min(time.Duration(stamp), w.run.World.Now()))
+		w.end = max(w.end, min(time.Duration(stamp), w.narrator.World.Now()))
 	}
 }
 
-// entriesOf returns the entries that made revisions.
-func (r *Narrator) entriesOf(revisions []int64) (entries []uint64) {
+// entriesForRevisions returns the entries that made revisions.
+func (r *Narrator) entriesForRevisions(revisions []int64) (entries []uint64) {
 	if len(revisions) == 0 {
 		return nil
 	}
 	t := r.Checks.Truth()
 	for _, revision := range revisions {
-		if place := t.PlaceOf(revision); place != linearizability.Nowhere {
-			entries = append(entries, t.Log()[place].Index)
+		if position := t.PlaceOf(revision); position != linearizability.Nowhere {
+			entries = append(entries, t.Log()[position].Index)
 		}
 	}
 	return entries
@@ -137,68 +137,68 @@ func (r *Narrator) entriesOf(revisions []int64) (entries []uint64) {
 // rank says which lines come first where there is no room for all; aside: this one is left out.
 func (w *window) rank(l *story.Line) int {
 	switch {
-	case l.At > w.end+aftermath, l.Kind == story.OfTrifles, l.Kind == story.OfDisk && w.event == 0:
-		return leftOut
-	case l.Event == w.event && w.event != 0, w.names.MatchString(l.Text):
+	case l.At > w.end+windowTail, l.Kind == story.OfTrifles, l.Kind == story.OfDisk && w.failureEvent == 0:
+		return rankOmitted
+	case l.Event == w.failureEvent && w.failureEvent != 0, w.subjectPattern.MatchString(l.Text):
 		return 0
 	case l.Kind == story.OfMembers || l.Kind == story.OfClients:
 		return 1
-	case w.members.MatchString(l.Text):
+	case w.memberPattern.MatchString(l.Text):
 		return 2
 	}
-	return leftOut
+	return rankOmitted
 }
 
-const leftOut = 3
+const rankOmitted = 3
 
-// tellLines writes lines in their order, and how many are folded in between.
-func (w *window) tellLines(b *strings.Builder) {
-	lines := w.run.Story.Lines[:w.run.Failure.Lines]
-	type ranked struct{ place, rank int }
+// writeLines writes lines in their order, and how many are folded in between.
+func (w *window) writeLines(b *strings.Builder) {
+	lines := w.narrator.Story.Lines[:w.narrator.Failure.Lines]
+	type ranked struct{ index, rank int }
 	var all []ranked
-	said := make(map[string]int) // looked up, never ranged
+	repeats := make(map[string]int) // looked up, never ranged
 	for i := len(lines) - 1; i >= 0; i-- {
-		rank, text := w.rank(&lines[i]), digits.ReplaceAllString(lines[i].Text, "")
-		if rank == 0 || rank != leftOut && said[text] < repeatedMost {
-			said[text]++
+		rank, text := w.rank(&lines[i]), numberPattern.ReplaceAllString(lines[i].Text, "")
+		if rank == 0 || rank != rankOmitted && repeats[text] < maxRepeats {
+			repeats[text]++
 			all = append(all, ranked{i, rank})
 		}
 	}
 	slices.SortStableFunc(all, func(x, y ranked) int { return cmp.Compare(x.rank, y.rank) })
-	all = all[:min(len(all), linesShown)]
-	slices.SortFunc(all, func(x, y ranked) int { return cmp.Compare(x.place, y.place) })
+	all = all[:min(len(all), maxLines)]
+	slices.SortFunc(all, func(x, y ranked) int { return cmp.Compare(x.index, y.index) })
 	next := 0
-	for _, one := range all {
-		if n := one.place - next; n >= foldLeast {
+	for _, selected := range all {
+		if n := selected.index - next; n >= minFoldedLines {
 			fmt.Fprintf(b, "              … %d lines folded\n", n)
 		}
-		l := lines[one.place]
-		l.Text = shorten(l.Text, lineShown)
+		l := lines[selected.index]
+		l.Text = truncate(l.Text, maxLineLength)
 		b.WriteString("  " + l.String() + "\n")
-		next = one.place + 1
+		next = selected.index + 1
 	}
-	if n := len(lines) - next; n >= foldLeast {
+	if n := len(lines) - next; n >= minFoldedLines {
 		fmt.Fprintf(b, "              … %d lines more, until the run was over\n", n)
 	}
 }
 
-func shorten(text string, most int) string {
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most]) + "…"
+func truncate(text string, limit int) string {
+	if runes := []rune(text); len(runes) > limit {
+		return string(runes[:limit]) + "…"
 	}
 	return text
 }
 
-// tellEntries writes the entries of the log that the failure names. As there is room, others follow
+// writeEntries writes the entries of the log that the failure names. As there is room, others follow
 // that are in question, and then the last ones before it went wrong.
-func (w *window) tellEntries(b *strings.Builder) {
-	known := w.run.entries
-	all, shown := slices.Sorted(maps.Keys(known)), slices.Sorted(maps.Keys(w.named))
-	for _, inQuestion := range []bool{true, false} {
+func (w *window) writeEntries(b *strings.Builder) {
+	known := w.narrator.entries
+	all, shown := slices.Sorted(maps.Keys(known)), slices.Sorted(maps.Keys(w.namedEntries))
+	for _, involved := range []bool{true, false} {
 		for _, index := range slices.Backward(all) {
 			first := known[index][0]
-			told := inQuestion || len(first.Requests) > 0 && first.by[0].at <= w.end
-			if w.entries[index] == inQuestion && told && !w.named[index] && len(shown) < entriesShown {
+			eligible := involved || len(first.Requests) > 0 && first.applies[0].at <= w.end
+			if w.entries[index] == involved && eligible && !w.namedEntries[index] && len(shown) < maxEntries {
 				shown = append(shown, index)
 			}
 		}
@@ -214,32 +214,32 @@ func (w *window) tellEntries(b *strings.Builder) {
 		}
 		for _, e := range known[index] {
 			fmt.Fprintf(b, "  entry %d of term %d: %s\n      applied by %s\n",
-				index, e.Term, w.contentOf(index, e), appliers(e, w.run, w.end))
+				index, e.Term, w.formatEntry(index, e), formatApplies(e, w.narrator, w.end))
 		}
 	}
 }
 
-// contentOf tells the requests of an entry, and who asked for them.
-func (w *window) contentOf(index uint64, e *appliedEntry) string {
+// formatEntry tells the requests of an entry, and who asked for them.
+func (w *window) formatEntry(index uint64, e *appliedEntry) string {
 	if len(e.Requests) == 0 {
 		return e.Text
 	}
-	askers := make(map[uint32]string)
-	for i := range w.run.History {
-		if o := &w.run.History[i]; o.Index == index && requests.Writes(o.Request) {
-			askers[o.Position] = fmt.Sprintf(" (op %d of client %d)", i, o.Client)
+	origins := make(map[uint32]string)
+	for i := range w.narrator.History {
+		if o := &w.narrator.History[i]; o.Index == index && requests.Writes(o.Request) {
+			origins[o.Position] = fmt.Sprintf(" (op %d of client %d)", i, o.Client)
 		}
 	}
 	var texts []string
 	for n, request := range e.Requests {
-		asker := askers[uint32(n)]
-		if asker == "" && e.Proposer != 0 {
-			asker = fmt.Sprintf(" (through %s)", w.run.NameOf(e.Proposer))
+		origin := origins[uint32(n)]
+		if origin == "" && e.Proposer != 0 {
+			origin = fmt.Sprintf(" (through %s)", w.narrator.NameOf(e.Proposer))
 		}
-		texts = append(texts, shorten(linearizability.Text(request), lineShown)+asker)
+		texts = append(texts, truncate(linearizability.Text(request), maxLineLength)+origin)
 	}
-	if others := len(texts) - entriesShown; others > 0 {
-		texts = append(texts[:entriesShown], fmt.Sprintf("%d others", others))
+	if others := len(texts) - maxEntries; others > 0 {
+		texts = append(texts[:maxEntries], fmt.Sprintf("%d others", others))
 	}
 	return strings.Join(texts, "; ")
 }

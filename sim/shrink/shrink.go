@@ -23,16 +23,16 @@ type Trial func(plans []*plan.Plan) int
 
 // Small finds a small plan that fails as a run does. trial makes what runs plans, given the kind of
 // the failure (Failure.Kind); nil: they run here, one at a time.
-func Small(o sim.Options, trial func(kind string) Trial, over func() bool) (*plan.Plan, error) {
+func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bool) (*plan.Plan, error) {
 	o.Noted = o.Plan == nil
 	r := sim.Simulate(o)
 	if r.Failure == nil {
 		return nil, fmt.Errorf("it keeps all promises: %s", r.Line())
 	}
-	if trial == nil {
-		trial = func(kind string) Trial { return runHere(o, kind) }
+	if newTrial == nil {
+		newTrial = func(kind string) Trial { return inProcessTrial(o, kind) }
 	}
-	try, p := trial(r.Failure.Kind()), o.Plan
+	try, p := newTrial(r.Failure.Kind()), o.Plan
 	if p == nil {
 		p = r.Noted
 		if try([]*plan.Plan{p}) < 0 {
@@ -43,7 +43,7 @@ func Small(o sim.Options, trial func(kind string) Trial, over func() bool) (*pla
 	if at := r.Failure.At; !r.Failure.Judged {
 		p.Until = at + at/4 + 2*time.Second // with other luck it may come later
 	}
-	p = (&shrinker{kind: r.Failure.Kind(), plan: p, try: try, over: over, note: func(p *plan.Plan) map[string][]plan.Event {
+	p = (&shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop, recordRequests: func(p *plan.Plan) map[string][]plan.Event {
 		return sim.Simulate(sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}).Noted.Spare
 	}}).shrink()
 	p.Until = 0
@@ -51,8 +51,8 @@ func Small(o sim.Options, trial func(kind string) Trial, over func() bool) (*pla
 	return p, nil
 }
 
-// runHere runs plans one after the other.
-func runHere(o sim.Options, kind string) Trial {
+// inProcessTrial runs plans one after the other.
+func inProcessTrial(o sim.Options, kind string) Trial {
 	return func(plans []*plan.Plan) int {
 		return slices.IndexFunc(plans, func(p *plan.Plan) bool {
 			r := sim.Simulate(sim.Options{Plan: p, Mixed: o.Mixed, Without: o.Without})
@@ -65,148 +65,148 @@ func runHere(o sim.Options, kind string) Trial {
 // requests, faults and members, shorter times, and a set-up that is plain but for what matters. It
 // ends when nothing more can go, or when over says so.
 func (s *shrinker) shrink() *plan.Plan {
-	s.forgetTheRest()
-	s.settle()
+	s.dropAfterFailure()
+	s.useKeyedRandomness()
 	for {
 		before := s.plan.String()
 		// What costs most goes first: each later trial is the quicker for it.
-		s.drop(len(s.plan.With), func(p *plan.Plan, from, to int) { p.With = slices.Delete(p.With, from, to) })
-		s.unfold()
-		s.endSooner()
+		s.deltaDebug(len(s.plan.With), func(p *plan.Plan, from, to int) { p.With = slices.Delete(p.With, from, to) })
+		s.inlineParts()
+		s.shortenFaultPhase()
 		s.dropEvents()
-		s.hurry()
-		s.drop(len(s.plan.Set), func(p *plan.Plan, from, to int) { p.Set = slices.Delete(p.Set, from, to) })
-		s.fewer(lucksTried)
-		s.lowerBounds()
-		s.simplify()
+		s.shortenGaps()
+		s.deltaDebug(len(s.plan.Set), func(p *plan.Plan, from, to int) { p.Set = slices.Delete(p.Set, from, to) })
+		s.reduceCounts(defaultChanceTrials)
+		s.halveSettings()
+		s.simplifyChoices()
 		s.simplifyRequests()
-		s.hurry()
+		s.shortenGaps()
 		if s.plan.String() == before && !isSmall(s.plan) {
-			s.tryHarder()
+			s.tryExpensivePasses()
 		}
-		if s.plan.String() == before || s.over() {
+		if s.plan.String() == before || s.shouldStop() {
 			return s.plan
 		}
 	}
 }
 
-// forgetTheRest drops what comes after the failure: it can't have led there. That changes nothing of
+// dropAfterFailure drops what comes after the failure: it can't have led there. That changes nothing of
 // the run before it, also where chance is drawn from streams.
-func (s *shrinker) forgetTheRest() {
-	s.take(s.change(func(p *plan.Plan) { p.With = slices.DeleteFunc(p.With, isLater) }))
-	s.endSooner()
+func (s *shrinker) dropAfterFailure() {
+	s.adoptFirstFailing(s.modified(func(p *plan.Plan) { p.With = slices.DeleteFunc(p.With, runsAfterFaults) }))
+	s.shortenFaultPhase()
 }
 
-// isLater says whether a part of that name comes when trouble is over.
-func isLater(name string) bool {
+// runsAfterFaults says whether a part of that name comes when trouble is over.
+func runsAfterFaults(name string) bool {
 	return slices.ContainsFunc(sim.Parts, func(p sim.Part) bool { return p.Later && p.Name == name })
 }
 
-// settle has chance follow from place and time, if the failure comes with that, too: then less
+// useKeyedRandomness has chance follow from place and time, if the failure comes with that, too: then less
 // depends on what goes.
-func (s *shrinker) settle() {
-	if s.value("Chance") != "0" {
+func (s *shrinker) useKeyedRandomness() {
+	if s.setting("Chance") != "0" {
 		return
 	}
 	var plans []*plan.Plan
-	for number := range chancesTried {
-		plans = append(plans, s.with("Chance", number+1))
+	for number := range keyedRandomnessTrials {
+		plans = append(plans, s.withSetting("Chance", number+1))
 	}
-	s.take(plans...)
+	s.adoptFirstFailing(plans...)
 }
 
-// chancesTried is how many numbers are tried for Setup.Chance.
-const chancesTried = 24
+// keyedRandomnessTrials is how many numbers are tried for Setup.Chance.
+const keyedRandomnessTrials = 24
 
 type shrinker struct {
-	kind string // of the failure in question
-	plan *plan.Plan
-	try  Trial
-	over func() bool
-	// vain are the texts of plans that were tried in vain. They come again when all has been tried
+	failureKind string // of the failure in question
+	plan        *plan.Plan
+	try         Trial
+	shouldStop  func() bool
+	// rejected are the texts of plans that were tried in vain. They come again when all has been tried
 	// once more.
-	vain map[string]bool
-	// note runs a plan, and returns the requests that its parts make by themselves, by their names.
-	note func(*plan.Plan) map[string][]plan.Event
+	rejected map[string]bool
+	// recordRequests runs a plan, and returns the requests that its parts make by themselves, by their names.
+	recordRequests func(*plan.Plan) map[string][]plan.Event
 }
 
-// change makes a copy of the plan with something changed.
-func (s *shrinker) change(fn func(p *plan.Plan)) *plan.Plan {
-	was := s.plan
-	p := &plan.Plan{Set: slices.Clone(was.Set), With: slices.Clone(was.With),
-		Events: slices.Clone(was.Events), Until: was.Until}
+// modified makes a copy of the plan with something changed.
+func (s *shrinker) modified(fn func(p *plan.Plan)) *plan.Plan {
+	current := s.plan
+	p := &plan.Plan{Set: slices.Clone(current.Set), With: slices.Clone(current.With),
+		Events: slices.Clone(current.Events), Until: current.Until}
 	fn(p)
 	return p
 }
 
-// first returns the index of the first plan that will do; -1: none does.
-func (s *shrinker) first(plans []*plan.Plan) int {
-	var fresh []*plan.Plan
+// firstFailing returns the index of the first plan that will do; -1: none does.
+func (s *shrinker) firstFailing(plans []*plan.Plan) int {
+	var untried []*plan.Plan
 	var texts []string
-	var places []int
+	var indexes []int
 	for i, p := range plans {
-		if text := p.String(); !s.vain[text] {
-			fresh, texts, places = append(fresh, p), append(texts, text), append(places, i)
+		if text := p.String(); !s.rejected[text] {
+			untried, texts, indexes = append(untried, p), append(texts, text), append(indexes, i)
 		}
 	}
-	if len(fresh) == 0 {
+	if len(untried) == 0 {
 		return -1
 	}
-	at := s.try(fresh)
-	if s.vain == nil {
-		s.vain = make(map[string]bool)
+	found := s.try(untried)
+	if s.rejected == nil {
+		s.rejected = make(map[string]bool)
 	}
 	for i, text := range texts {
-		if at >= 0 && i >= at {
-			return places[at]
+		if found >= 0 && i >= found {
+			return indexes[found]
 		}
-		s.vain[text] = true
+		s.rejected[text] = true
 	}
 	return -1
 }
 
-// take tries plans, and goes on from the first that will do.
-func (s *shrinker) take(plans ...*plan.Plan) bool {
-	if len(plans) == 0 || s.over() {
+// adoptFirstFailing tries plans, and goes on from the first that will do.
+func (s *shrinker) adoptFirstFailing(plans ...*plan.Plan) bool {
+	if len(plans) == 0 || s.shouldStop() {
 		return false
 	}
-	at := s.first(plans)
-	if at >= 0 {
-		s.plan = plans[at]
+	found := s.firstFailing(plans)
+	if found >= 0 {
+		s.plan = plans[found]
 	}
-	return at >= 0
+	return found >= 0
 }
 
-// drop takes away as much as can go of n things: all of them, else halves, quarters and so on, down
+// deltaDebug takes away as much as can go of n things: all of them, else halves, quarters and so on, down
 // to single ones. (The idea is "delta debugging": Zeller and Hildebrandt, 2002.) Later things go
 // first, as nothing before them depends on them.
-func (s *shrinker) drop(n int, remove func(p *plan.Plan, from, to int)) {
-	for size := n; size > 0 && !s.over(); size = min(size/2, n) {
+func (s *shrinker) deltaDebug(n int, remove func(p *plan.Plan, from, to int)) {
+	for size := n; size > 0 && !s.shouldStop(); size = min(size/2, n) {
 		for end := n; end > 0; {
 			var plans []*plan.Plan
 			var cuts [][2]int
-			for to := end; to > 0 && len(plans) < triedAtOnce; to -= size {
+			for to := end; to > 0 && len(plans) < trialBatchSize; to -= size {
 				from := max(0, to-size)
 				cuts = append(cuts, [2]int{from, to})
-				plans = append(plans, s.change(func(p *plan.Plan) { remove(p, from, to) }))
+				plans = append(plans, s.modified(func(p *plan.Plan) { remove(p, from, to) }))
 			}
-			if s.over() {
+			if s.shouldStop() {
 				return
 			}
-			at := s.first(plans)
-			if at < 0 {
+			found := s.firstFailing(plans)
+			if found < 0 {
 				end = cuts[len(cuts)-1][0]
 				continue
 			}
-			s.plan = plans[at]
-			n -= cuts[at][1] - cuts[at][0]
-			end = cuts[at][0]
+			s.plan = plans[found]
+			n -= cuts[found][1] - cuts[found][0]
+			end = cuts[found][0]
 		}
 	}
 }
 
-// triedAtOnce is how many plans are given to a trial at a time.
-const triedAtOnce = 8
+// trialBatchSize is how many plans are given to a trial at a time.
+const trialBatchSize = 8
 
 // dropEvents takes events away: whole clients and kinds of faults first.
 func (s *shrinker) dropEvents() {
@@ -223,16 +223,16 @@ func (s *shrinker) dropEvents() {
 		}
 	}
 	for _, g := range groups {
-		s.take(s.change(func(p *plan.Plan) {
+		s.adoptFirstFailing(s.modified(func(p *plan.Plan) {
 			p.Events = slices.DeleteFunc(p.Events, func(e plan.Event) bool { return group(&e) == g })
 		}))
 	}
-	s.drop(len(s.plan.Events), func(p *plan.Plan, from, to int) { p.Events = slices.Delete(p.Events, from, to) })
+	s.deltaDebug(len(s.plan.Events), func(p *plan.Plan, from, to int) { p.Events = slices.Delete(p.Events, from, to) })
 }
 
-// with returns the plan with a field set.
-func (s *shrinker) with(path string, value any) *plan.Plan {
-	return s.change(func(p *plan.Plan) {
+// withSetting returns the plan with a field set.
+func (s *shrinker) withSetting(path string, value any) *plan.Plan {
+	return s.modified(func(p *plan.Plan) {
 		p.Set = slices.DeleteFunc(p.Set, func(line string) bool {
 			return strings.HasPrefix(line, path+" ")
 		})
@@ -240,85 +240,85 @@ func (s *shrinker) with(path string, value any) *plan.Plan {
 	})
 }
 
-// value is what the plan sets a field to; empty: it does not.
-func (s *shrinker) value(path string) string {
+// setting is what the plan sets a field to; empty: it does not.
+func (s *shrinker) setting(path string) string {
 	for _, line := range s.plan.Set {
-		if text, is := strings.CutPrefix(line, path+" "); is {
+		if text, found := strings.CutPrefix(line, path+" "); found {
 			return text
 		}
 	}
 	return ""
 }
 
-// endSooner ends the time of trouble sooner, with all that comes after it.
-func (s *shrinker) endSooner() {
-	trouble, err := time.ParseDuration(s.value("Trouble"))
+// shortenFaultPhase ends the time of trouble sooner, with all that comes after it.
+func (s *shrinker) shortenFaultPhase() {
+	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
 	if err != nil {
 		return
 	}
-	for step := trouble / 2; step > time.Second && !s.over(); step /= 2 {
-		end := trouble - step
-		p := s.with("Trouble", end.Round(time.Millisecond))
+	for step := faultPhase / 2; step > time.Second && !s.shouldStop(); step /= 2 {
+		end := faultPhase - step
+		p := s.withSetting("Trouble", end.Round(time.Millisecond))
 		p.Events = slices.DeleteFunc(p.Events, func(e plan.Event) bool { return e.At > end })
-		if s.take(p) {
-			trouble = end
+		if s.adoptFirstFailing(p) {
+			faultPhase = end
 		}
 	}
 }
 
-// unfold has the requests of parts in their place, as lines that can go one by one: those of all
+// inlineParts has the requests of parts in their place, as lines that can go one by one: those of all
 // parts, or else of as many as can be.
-func (s *shrinker) unfold() {
-	if len(s.plan.With) == 0 || s.over() {
+func (s *shrinker) inlineParts() {
+	if len(s.plan.With) == 0 || s.shouldStop() {
 		return
 	}
-	spare := s.note(s.plan)
-	unfolded := func(parts ...string) *plan.Plan {
-		return s.change(func(p *plan.Plan) {
+	recorded := s.recordRequests(s.plan)
+	inlined := func(parts ...string) *plan.Plan {
+		return s.modified(func(p *plan.Plan) {
 			for _, name := range parts {
-				if requests := spare[name]; len(requests) > 0 && s.canTell(name) {
+				if requests := recorded[name]; len(requests) > 0 && s.canInline(name) {
 					p.With = slices.DeleteFunc(p.With, func(w string) bool { return w == name })
 					p.Events = append(p.Events, requests...)
 				}
 			}
 			p.Sort()
-			nameLeases(p)
+			assignLeaseIDs(p)
 		})
 	}
-	if len(spare) == 0 || s.take(s.troubled(unfolded(s.plan.With...)), unfolded(s.plan.With...)) {
+	if len(recorded) == 0 || s.adoptFirstFailing(s.extendFaultPhase(inlined(s.plan.With...)), inlined(s.plan.With...)) {
 		return
 	}
 	for _, name := range slices.Clone(s.plan.With) {
-		if len(spare[name]) > 0 && s.take(unfolded(name)) {
-			spare = s.note(s.plan) // the others may do something else now
+		if len(recorded[name]) > 0 && s.adoptFirstFailing(inlined(name)) {
+			recorded = s.recordRequests(s.plan) // the others may do something else now
 		}
 	}
 }
 
-// canTell says whether lines can take the place of a part. Some parts know more than their requests
+// canInline says whether lines can take the place of a part. Some parts know more than their requests
 // say. Clients that hold locks and lead go by what they were answered, and lines do not: these may
 // break such a promise by themselves.
-func (s *shrinker) canTell(part string) bool {
+func (s *shrinker) canInline(part string) bool {
 	switch part {
 	case actor.ExecutionerPart:
 		return false
 	case actor.TurnoverPart:
 		return true
 	case "lockers", "candidates", "sharers", actor.CalmClients:
-		return !slices.Contains(ofHolders, s.kind)
+		return !slices.Contains(lockInvariants, s.failureKind)
 	}
 	// Where members change, a run with lines may come to rest later than one with clients (seed 56).
-	return s.kind != "liveness" || s.value("Turnover") == ""
+	return s.failureKind != "liveness" || s.setting("Turnover") == ""
 }
 
-// ofHolders are the promises that hold only for who keeps the rules of locks and elections.
-var ofHolders = []string{"fencing", "one holder of a lock", "election"}
+// lockInvariants are the promises that hold only for who keeps the rules of locks and elections.
+var lockInvariants = []string{"fencing", "one holder of a lock", "election"}
 
-// nameLeases has all requests for leases name one. What a member chooses might be the id that
+// assignLeaseIDs has all requests for leases name one. What a member chooses might be the id that
 // another line names, as that was chosen in the same way.
-func nameLeases(p *plan.Plan) {
+func assignLeaseIDs(p *plan.Plan) {
 	for i := range p.Events {
-		if q, is := p.Events[i].Request.(*pb.LeaseGrantRequest); is && q.GetID() == 0 {
+		if q, ok := p.Events[i].Request.(*pb.LeaseGrantRequest); ok && q.GetID() == 0 {
 			q = proto.CloneOf(q)
 			q.ID = 1<<52 + int64(i)
 			p.Events[i].Request = q
@@ -326,47 +326,47 @@ func nameLeases(p *plan.Plan) {
 	}
 }
 
-// troubled is a plan in which nothing comes after the trouble, which lasts until all requests were
+// extendFaultPhase is a plan in which nothing comes after the trouble, which lasts until all requests were
 // made.
-func (s *shrinker) troubled(p *plan.Plan) *plan.Plan {
-	now := s.plan
-	defer func() { s.plan = now }()
+func (s *shrinker) extendFaultPhase(p *plan.Plan) *plan.Plan {
+	saved := s.plan
+	defer func() { s.plan = saved }()
 	s.plan = p
-	trouble, err := time.ParseDuration(s.value("Trouble"))
-	if n := len(p.Events); n > 0 && (err != nil || trouble < p.Events[n-1].At) {
-		p = s.with("Trouble", p.Events[n-1].At+time.Second)
+	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
+	if n := len(p.Events); n > 0 && (err != nil || faultPhase < p.Events[n-1].At) {
+		p = s.withSetting("Trouble", p.Events[n-1].At+time.Second)
 	}
-	p.With = slices.DeleteFunc(p.With, isLater)
+	p.With = slices.DeleteFunc(p.With, runsAfterFaults)
 	return p
 }
 
-// fewEvents are so few that each can be tried several times.
-const fewEvents = 30
+// smallPlanEvents are so few that each can be tried several times.
+const smallPlanEvents = 30
 
-// fewer leaves fewer members, and fewer clients of each kind.
-func (s *shrinker) fewer(lucks int) {
+// reduceCounts leaves fewer members, and fewer clients of each kind.
+func (s *shrinker) reduceCounts(trials int) {
 	for _, members := range []int{1, 3} {
-		if was, err := strconv.Atoi(cmp.Or(s.value("Members"), "3")); err != nil || was <= members {
+		if current, err := strconv.Atoi(cmp.Or(s.setting("Members"), "3")); err != nil || current <= members {
 			break
 		}
-		if s.take(s.luck(s.with("Members", members), lucks)...) {
+		if s.adoptFirstFailing(s.chanceVariants(s.withSetting("Members", members), trials)...) {
 			break
 		}
 	}
 	for _, kind := range []string{"Watchers", "Holders", "Lockers", "Candidates", "Clients"} {
 		for {
-			n, err := strconv.Atoi(s.value(kind))
-			if err != nil || n < 2 || !s.take(s.with(kind, 1), s.with(kind, n-1)) {
+			n, err := strconv.Atoi(s.setting(kind))
+			if err != nil || n < 2 || !s.adoptFirstFailing(s.withSetting(kind, 1), s.withSetting(kind, n-1)) {
 				break
 			}
 		}
 	}
 }
 
-// lowerBounds halves the numbers of the set-up. Where something comes after so many entries, fewer
+// halveSettings halves the numbers of the set-up. Where something comes after so many entries, fewer
 // requests lead to it then.
-func (s *shrinker) lowerBounds() {
-	if s.kind == "liveness" || s.kind == "catching up" {
+func (s *shrinker) halveSettings() {
+	if s.failureKind == "liveness" || s.failureKind == "catching up" {
 		return // with bounds that are low enough no cluster does that in time, whatever its code
 	}
 	for _, line := range slices.Clone(s.plan.Set) {
@@ -375,45 +375,45 @@ func (s *shrinker) lowerBounds() {
 		if err != nil || path == "Seed" || path == "Chance" || path == "Members" {
 			continue
 		}
-		for n > 1 && s.take(s.with(path, n/2)) {
+		for n > 1 && s.adoptFirstFailing(s.withSetting(path, n/2)) {
 			n /= 2
 		}
 	}
 }
 
-// simplify takes choices away from events, and halves times.
-func (s *shrinker) simplify() {
-	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= fewEvents; i++ {
-		for c := 0; c < len(s.plan.Events[i].Choices) && !s.over(); {
+// simplifyChoices takes choices away from events, and halves times.
+func (s *shrinker) simplifyChoices() {
+	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
+		for c := 0; c < len(s.plan.Events[i].Choices) && !s.shouldStop(); {
 			var plans []*plan.Plan
 			choice := s.plan.Events[i].Choices[c]
 			if choice.Name != "who" || s.plan.Events[i].What != plan.ClientEvent {
-				plans = append(plans, s.change(func(p *plan.Plan) {
+				plans = append(plans, s.modified(func(p *plan.Plan) {
 					e := &p.Events[i]
 					e.Choices = slices.Delete(slices.Clone(e.Choices), c, c+1)
 				}))
 			}
 			if d, err := time.ParseDuration(choice.Value); err == nil && d > 10*time.Millisecond {
-				plans = append(plans, s.change(func(p *plan.Plan) {
+				plans = append(plans, s.modified(func(p *plan.Plan) {
 					e := &p.Events[i]
 					e.Choices = slices.Clone(e.Choices)
 					e.Choices[c].Value = (d / 2).Round(time.Millisecond).String()
 				}))
 			}
-			if !s.take(plans...) {
+			if !s.adoptFirstFailing(plans...) {
 				c++
 			}
 		}
 	}
 }
 
-// hurry has all come sooner that comes after a long pause.
-func (s *shrinker) hurry() {
+// shortenGaps has all come sooner that comes after a long pause.
+func (s *shrinker) shortenGaps() {
 	last := time.Duration(0)
-	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= fewEvents; i++ {
+	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
 		for {
-			pause := s.plan.Events[i].At - last
-			if pause <= pauseLeast || !s.take(s.sooner(i, pause/2)) {
+			gap := s.plan.Events[i].At - last
+			if gap <= minGap || !s.adoptFirstFailing(s.shiftEarlier(i, gap/2)) {
 				break
 			}
 		}
@@ -421,18 +421,18 @@ func (s *shrinker) hurry() {
 	}
 }
 
-// pauseLeast is the shortest pause that is worth a trial.
-const pauseLeast = 200 * time.Millisecond
+// minGap is the shortest pause that is worth a trial.
+const minGap = 200 * time.Millisecond
 
-// sooner has the events from the i-th on come sooner, and the end of the trouble with them.
-func (s *shrinker) sooner(i int, by time.Duration) *plan.Plan {
-	by = by.Round(time.Millisecond)
-	p := s.change(func(*plan.Plan) {})
-	if trouble, err := time.ParseDuration(s.value("Trouble")); err == nil {
-		p = s.with("Trouble", trouble-by)
+// shiftEarlier has the events from the i-th on come sooner, and the end of the trouble with them.
+func (s *shrinker) shiftEarlier(i int, delta time.Duration) *plan.Plan {
+	delta = delta.Round(time.Millisecond)
+	p := s.modified(func(*plan.Plan) {})
+	if faultPhase, err := time.ParseDuration(s.setting("Trouble")); err == nil {
+		p = s.withSetting("Trouble", faultPhase-delta)
 	}
 	for ; i < len(p.Events); i++ {
-		p.Events[i].At -= by
+		p.Events[i].At -= delta
 	}
 	return p
 }

@@ -30,14 +30,14 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 		return pause >= 0 && put > pause && slices.Contains(p.Set, "Node.ElectionTicks 7")
 	}
 	small := (&shrinker{plan: p, try: func(plans []*plan.Plan) int { return slices.IndexFunc(plans, fails) },
-		over: func() bool { return false }, note: func(*plan.Plan) map[string][]plan.Event { return nil }}).shrink()
+		shouldStop: func() bool { return false }, recordRequests: func(*plan.Plan) map[string][]plan.Event { return nil }}).shrink()
 	if _, err := small.Setup(); err != nil {
 		t.Fatal(err)
 	}
 	if got := Size(small); got != "1 members, 1 requests, 1 faults" || !fails(small) {
 		t.Errorf("what is left has %s:\n%s", got, small)
 	}
-	if len(small.Set) > 3 || small.Events[1].At-small.Events[0].At > pauseLeast {
+	if len(small.Set) > 3 || small.Events[1].At-small.Events[0].At > minGap {
 		t.Errorf("it is not as small as it can be:\n%s", small)
 	}
 	if runs > 500 {
@@ -46,22 +46,22 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 }
 
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
-// must break no promise by themselves, but for those of which canTell knows.
+// must break no promise by themselves, but for those of which canInline knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
 	for seed := uint64(1); seed <= toldSeeds; seed++ {
 		r := sim.Simulate(sim.Options{Seed: seed, Noted: true})
-		s := &shrinker{plan: r.Noted, over: func() bool { return false },
-			note: func(p *plan.Plan) map[string][]plan.Event { return p.Spare }}
+		s := &shrinker{plan: r.Noted, shouldStop: func() bool { return false },
+			recordRequests: func(p *plan.Plan) map[string][]plan.Event { return p.Spare }}
 		s.try = func(plans []*plan.Plan) int {
 			for _, p := range plans {
 				r := sim.Simulate(sim.Options{Plan: p})
-				if r.Failure != nil && !slices.Contains(ofHolders, r.Failure.Kind()) {
+				if r.Failure != nil && !slices.Contains(lockInvariants, r.Failure.Kind()) {
 					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Promise, r.Failure)
 				}
 			}
 			return 0
 		}
-		s.unfold()
+		s.inlineParts()
 	}
 }
 

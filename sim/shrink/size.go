@@ -12,22 +12,22 @@ import (
 // isSmall says whether a person sees at once what the plan does.
 func isSmall(p *plan.Plan) bool {
 	c, err := p.Setup()
-	requests, faults := count(p)
-	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(parts(p, sim.Asks)) == 0
+	requests, faults := countEvents(p)
+	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(partsOfKind(p, sim.Asks)) == 0
 }
 
-// count counts the requests of clients and the faults.
-func count(p *plan.Plan) (requests, faults int) {
+// countEvents counts the requests of clients and the faults.
+func countEvents(p *plan.Plan) (requests, faults int) {
 	for _, e := range p.Events {
 		if e.What == plan.ClientEvent {
 			requests++
 		}
 	}
-	return requests, len(p.Events) - requests + len(parts(p, sim.Strikes))
+	return requests, len(p.Events) - requests + len(partsOfKind(p, sim.Strikes))
 }
 
-// parts names those of a kind that the plan has.
-func parts(p *plan.Plan, kind sim.PartKind) (names []string) {
+// partsOfKind names those of a kind that the plan has.
+func partsOfKind(p *plan.Plan, kind sim.PartKind) (names []string) {
 	for _, q := range sim.Parts {
 		if q.Kind == kind && slices.Contains(p.With, q.Name) {
 			names = append(names, q.Name)
@@ -44,9 +44,9 @@ func Size(p *plan.Plan) string {
 	if err != nil {
 		return err.Error()
 	}
-	requests, faults := count(p)
+	requests, faults := countEvents(p)
 	text := fmt.Sprintf("%d members, %d requests, %d faults", c.Members, requests, faults)
-	if others := parts(p, sim.Asks); len(others) > 0 {
+	if others := partsOfKind(p, sim.Asks); len(others) > 0 {
 		text += ", with " + strings.Join(others, ", ")
 	}
 	return text

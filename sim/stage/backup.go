@@ -19,56 +19,56 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// wholeBackup is a call whose answer is a backup in one piece.
-func wholeBackup(c *client.Connection) *client.Call {
-	e := c.Prepare(stageLasts, &pb.SnapshotRequest{}, func(client.Reply) {})
-	var whole []byte
-	e.Hears = func(m proto.Message) { // the last message is the answer
-		piece := m.(*pb.SnapshotResponse)
-		whole = append(whole, piece.Blob...)
-		piece.Blob = whole
+// prepareSnapshotCall is a call whose answer is a backup in one piece.
+func prepareSnapshotCall(c *client.Connection) *client.Call {
+	call := c.Prepare(maxDuration, &pb.SnapshotRequest{}, func(client.Reply) {})
+	var blob []byte
+	call.Hears = func(m proto.Message) { // the last message is the answer
+		chunk := m.(*pb.SnapshotResponse)
+		blob = append(blob, chunk.Blob...)
+		chunk.Blob = blob
 	}
-	return e
+	return call
 }
 
 // Restore gives a wiped member the data of a backup. The first one begins a new cluster, so all
 // must be down and wiped then. Its members have the names and addresses of the old ones.
 func (s *Stage) Restore(member string, file []byte) error {
-	one, err := s.seat(member)
+	target, err := s.seat(member)
 	if err != nil {
 		return err
 	}
-	used := func(s *cluster.Seat) bool { return s.Process != nil || s.PutBack == nil && !s.Removed }
+	hasData := func(s *cluster.Seat) bool { return s.Process != nil || s.PutBack == nil && !s.Removed }
 	switch {
-	case used(one) || one.Removed:
+	case hasData(target) || target.Removed:
 		return fmt.Errorf("the data directory of %s is not empty: wipe it first", member)
-	case !slices.ContainsFunc(s.run.Seats, used):
-		if err := s.beginWith(file); err != nil {
+	case !slices.ContainsFunc(s.run.Seats, hasData):
+		if err := s.prepareRestore(file); err != nil {
 			return err
 		}
-	case !bytes.Equal(file, s.restored) || fault.DisksOf(one).Known:
+	case !bytes.Equal(file, s.restoredBackup) || fault.DisksOf(target).Known:
 		return errors.New("a restore creates a new cluster: wipe all members, then restore each from the same backup")
 	}
-	s.camera.byHand("mend", member, member+" is restored from the backup.")
-	fault.PutDisksBack(one)
+	s.recorder.recordManual("mend", member, member+" is restored from the backup.")
+	fault.PutDisksBack(target)
 	return nil
 }
 
-// beginWith makes each member's disks of a backup, and keeps them aside until it is restored.
-func (s *Stage) beginWith(file []byte) error {
-	r, log := s.run, s.jury.logs[string(file)]
+// prepareRestore makes each member's disks of a backup, and keeps them aside until it is restored.
+func (s *Stage) prepareRestore(file []byte) error {
+	r, log := s.run, s.checker.backupLogs[string(file)]
 	backup := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	if err := backup.Verify(); err != nil {
 		return err
 	}
-	var upTo uint64
+	var backupIndex uint64
 	if _, err := backup.State(func(state *statemachine.Imported) error {
-		upTo = state.Index
+		backupIndex = state.Index
 		return nil
 	}); err != nil {
 		return err
 	}
-	s.judge()
+	s.checkHistory()
 	r.Setup.Node.ClusterID++
 	var founders []node.Peer
 	for _, seat := range r.Present() {
@@ -88,20 +88,20 @@ func (s *Stage) beginWith(file []byte) error {
 		}
 		seat.PutBack, fault.DisksOf(seat).Known = seat.Host.Wipe(), false
 	}
-	s.restored = file
-	s.checkAnew(machine, slices.DeleteFunc(slices.Clone(log), func(a linearizability.Applied) bool { return a.Index > upTo }))
+	s.restoredBackup = file
+	s.resetChecks(machine, slices.DeleteFunc(slices.Clone(log), func(a linearizability.Applied) bool { return a.Index > backupIndex }))
 	return nil
 }
 
-// checkAnew begins the checks of a new cluster. All requests that the backup should hold count as
+// resetChecks begins the checks of a new cluster. All requests that the backup should hold count as
 // its first entry, so later answers show whether it did.
-func (s *Stage) checkAnew(begins *statemachine.Machine, held []linearizability.Applied) {
-	r, j := s.run, &s.jury
-	index, _ := begins.Applied()
-	j.ops, j.watches, j.excuse = len(r.Clients.History), len(r.Clients.Watches), ""
-	for i := range held {
-		held[i].Index, held[i].Position = index, uint32(i)
-		j.inherited[held[i].Request] = true
+func (s *Stage) resetChecks(initial *statemachine.Machine, restored []linearizability.Applied) {
+	r, h := s.run, &s.checker
+	index, _ := initial.Applied()
+	h.firstOp, h.firstWatch, h.explanation = len(r.Clients.History), len(r.Clients.Watches), ""
+	for i := range restored {
+		restored[i].Index, restored[i].Position = index, uint32(i)
+		h.restored[restored[i].Request] = true
 	}
-	r.Checks.BeginAnew(begins.Published(), held)
+	r.Checks.BeginAnew(initial.Published(), restored)
 }

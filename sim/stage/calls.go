@@ -23,8 +23,8 @@ var (
 	ErrTimeout = errors.New("context deadline exceeded")
 )
 
-// noticeWithin is how long a client takes to notice that its member is gone.
-const noticeWithin = 250 * time.Millisecond
+// pollInterval is how long a client takes to notice that its member is gone.
+const pollInterval = 250 * time.Millisecond
 
 // Call is a client's request to a member.
 type Call struct {
@@ -37,91 +37,91 @@ type Call struct {
 }
 
 // Call makes a call. done is told once what came of it, in a later event or within giveUp.
-func (s *Stage) Call(c Call, done func(proto.Message, error)) (giveUp func(), err error) {
+func (s *Stage) Call(c Call, done func(proto.Message, error)) (cancel func(), err error) {
 	conn, err := s.connect(c.Client, c.Member)
 	if err != nil {
 		return nil, err
 	}
-	e, class := s.prepare(conn, c.Request)
+	call, class := s.prepareCall(conn, c.Request)
 	s.run.World.Because(0)
-	id := s.camera.cause(film.Event{Kind: film.Call, Class: class, Who: c.Client, To: c.Member,
-		Text: callText(c.Request), Until: film.TimeOf(s.Now() + e.There)})
-	e.Leaves = func(p client.Reply) {
-		class, text := describeReply(outcomeOf(p))
-		s.camera.record(film.Event{Kind: film.Answer, Class: class, Who: c.Member, To: c.Client, Of: id,
-			Text: text, Until: film.TimeOf(s.Now() + e.Back), Code: s.camera.code()})
+	id := s.recorder.recordCause(film.Event{Kind: film.Call, Class: class, Who: c.Client, To: c.Member,
+		Text: callText(c.Request), Until: film.TimeOf(s.Now() + call.There)})
+	call.Leaves = func(p client.Reply) {
+		class, text := describeReply(toAnswer(p))
+		s.recorder.record(film.Event{Kind: film.Answer, Class: class, Who: c.Member, To: c.Client, Of: id,
+			Text: text, Until: film.TimeOf(s.Now() + call.Back), Code: s.recorder.callerNames()})
 	}
-	noted := e.Over
-	e.Over = func(p client.Reply) {
-		noted(p)
-		a := outcomeOf(p)
-		switch r := a.Response.(type) {
+	onFinish := call.Over
+	call.Over = func(p client.Reply) {
+		onFinish(p)
+		answer := toAnswer(p)
+		switch r := answer.Response.(type) {
 		case *pb.LeaseGrantResponse:
-			s.camera.owners[r.GetID()] = c.Client
+			s.recorder.leaseOwners[r.GetID()] = c.Client
 		case *pb.SnapshotResponse:
-			s.jury.logs[string(r.GetBlob())] = s.run.Checks.Log
+			s.checker.backupLogs[string(r.GetBlob())] = s.run.Checks.Log
 		}
-		class, text := describeReply(a)
-		s.camera.record(film.Event{Kind: film.Return, Class: class, Who: c.Client, Of: id, Text: text})
-		s.camera.anyLease = true
-		s.jury.unchecked++
-		done(a.Response, a.Err)
+		class, text := describeReply(answer)
+		s.recorder.record(film.Event{Kind: film.Return, Class: class, Who: c.Client, Of: id, Text: text})
+		s.recorder.leasesDirty = true
+		s.checker.unchecked++
+		done(answer.Response, answer.Err)
 	}
-	e.SetOut()
+	call.SetOut()
 	if c.Patience > 0 {
-		s.After(c.Patience, e.GiveUp)
+		s.After(c.Patience, call.GiveUp)
 	}
-	s.lookAfter(e)
-	return e.GiveUp, nil
+	s.monitorCall(call)
+	return call.GiveUp, nil
 }
 
 // connect returns a connection of a client's to a member.
-func (s *Stage) connect(who, member string) (client.Connection, error) {
-	if s.visitors[who] == nil {
-		s.visitors[who] = &client.Connection{Run: s.run.Clients, ID: len(s.visitors), Chance: s.run.World.Stream("visitor " + who)}
+func (s *Stage) connect(name, member string) (client.Connection, error) {
+	if s.clients[name] == nil {
+		s.clients[name] = &client.Connection{Run: s.run.Clients, ID: len(s.clients), Chance: s.run.World.Stream("visitor " + name)}
 	}
-	conn := *s.visitors[who]
+	conn := *s.clients[name]
 	var err error
 	conn.At, err = s.seat(member)
 	return conn, err
 }
 
-// lookAfter ends a call whose member has ended.
-func (s *Stage) lookAfter(e *client.Call) {
-	s.After(noticeWithin, func() {
+// monitorCall ends a call whose member has ended.
+func (s *Stage) monitorCall(call *client.Call) {
+	s.After(pollInterval, func() {
 		switch {
-		case e.Over == nil:
-		case e.To.Process == nil || e.Epoch != 0 && e.Epoch != e.To.Host.Epoch():
-			e.End(client.Reply{Lost: true})
+		case call.Over == nil:
+		case call.To.Process == nil || call.Epoch != 0 && call.Epoch != call.To.Host.Epoch():
+			call.End(client.Reply{Lost: true})
 		default:
-			s.lookAfter(e)
+			s.monitorCall(call)
 		}
 	})
 }
 
-// prepare makes a call ready. Its class is "checked" if it is in the history.
-func (s *Stage) prepare(conn client.Connection, request proto.Message) (e *client.Call, class string) {
+// prepareCall makes a call ready. Its class is "checked" if it is in the history.
+func (s *Stage) prepareCall(conn client.Connection, request proto.Message) (call *client.Call, class string) {
 	conn.Address = fmt.Sprintf("10.0.0.%d", conn.ID+1)
-	if q, queues := request.(interface {
+	if q, isLock := request.(interface {
 		GetName() []byte
 		GetLease() int64
-	}); queues {
-		s.jury.queued[fmt.Sprintf("%s/%x", q.GetName(), q.GetLease())] = true
+	}); isLock {
+		s.checker.lockKeys[fmt.Sprintf("%s/%x", q.GetName(), q.GetLease())] = true
 	}
 	switch request.(type) {
 	case *pb.SnapshotRequest:
-		return wholeBackup(&conn), ""
+		return prepareSnapshotCall(&conn), ""
 	case *pb.LeaseKeepAliveRequest, *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest,
 		*pb.MemberAddRequest, *pb.MemberPromoteRequest, *pb.MemberRemoveRequest, *pb.MoveLeaderRequest,
 		*v3lockpb.LockRequest, *v3electionpb.CampaignRequest:
-		return conn.Prepare(stageLasts, request, func(client.Reply) {}), ""
+		return conn.Prepare(maxDuration, request, func(client.Reply) {}), ""
 	}
 	c := &client.Client{Connection: conn, Done: func(bool) {}}
 	return c.Ask(request, ""), "checked"
 }
 
-// outcomeOf is a reply of any kind as an answer.
-func outcomeOf(p client.Reply) client.Answer {
+// toAnswer is a reply of any kind as an answer.
+func toAnswer(p client.Reply) client.Answer {
 	switch v := p.Value.(type) {
 	case client.Answer:
 		return v

@@ -21,9 +21,9 @@ func callText(m proto.Message) string {
 	case *pb.PutResponse:
 		return fmt.Sprintf("OK, at revision %d", r.GetHeader().GetRevision())
 	case *pb.RangeRequest:
-		return getText(r)
+		return rangeRequestText(r)
 	case *pb.RangeResponse:
-		return foundText(r)
+		return rangeResponseText(r)
 	case *pb.DeleteRangeRequest:
 		return "delete " + keysText(r.GetKey(), r.GetRangeEnd())
 	case *pb.DeleteRangeResponse:
@@ -76,7 +76,7 @@ func callText(m proto.Message) string {
 	return linearizability.Text(m)
 }
 
-func getText(r *pb.RangeRequest) string {
+func rangeRequestText(r *pb.RangeRequest) string {
 	text := "get " + keysText(r.GetKey(), r.GetRangeEnd())
 	if r.GetSerializable() {
 		text += ", serializable"
@@ -87,14 +87,14 @@ func getText(r *pb.RangeRequest) string {
 	return text
 }
 
-// foundText names the keys that a read has found, or counts them if they are many.
-func foundText(r *pb.RangeResponse) string {
-	const namedMost = 3
+// rangeResponseText names the keys that a read has found, or counts them if they are many.
+func rangeResponseText(r *pb.RangeResponse) string {
+	const maxListed = 3
 	var found []string
 	switch n := len(r.GetKvs()); {
 	case r.GetCount() == 0:
 		found = []string{"no key"}
-	case n > namedMost || int64(n) != r.GetCount():
+	case n > maxListed || int64(n) != r.GetCount():
 		found = []string{fmt.Sprintf("%d found", r.GetCount())}
 	default:
 		for _, kv := range r.GetKvs() {

@@ -14,25 +14,25 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// look films what has changed in the last event.
-func (c *camera) look() {
+// recordChanges films what has changed in the last event.
+func (c *recorder) recordChanges() {
 	for _, s := range c.run.Seats {
-		was, known := c.members[s]
-		if known && !c.everybody && c.run.World.Acting() != s.Host && was.Process == processState(s) {
+		previous, known := c.members[s]
+		if known && !c.allDirty && c.run.World.Acting() != s.Host && previous.Process == processState(s) {
 			continue
 		}
-		if now := portrait(s, was); now != was {
-			c.members[s] = now
-			c.record(film.Event{Kind: film.State, Who: s.Name, Member: new(now)})
+		if current := memberState(s, previous); current != previous {
+			c.members[s] = current
+			c.record(film.Event{Kind: film.State, Who: s.Name, Member: new(current)})
 		}
 	}
-	if c.everybody || c.anyLease {
-		if now := c.allLeases(); !reflect.DeepEqual(now, c.leases) {
-			c.leases = now
-			c.record(film.Event{Kind: film.Leases, Leases: now})
+	if c.allDirty || c.leasesDirty {
+		if current := c.allLeases(); !reflect.DeepEqual(current, c.leases) {
+			c.leases = current
+			c.record(film.Event{Kind: film.Leases, Leases: current})
 		}
 	}
-	c.everybody, c.anyLease = false, false
+	c.allDirty, c.leasesDirty = false, false
 }
 
 // processState is film.Member.Process.
@@ -48,9 +48,9 @@ func processState(s *cluster.Seat) string {
 	return "up"
 }
 
-// portrait is the member as it is now, given how it was.
-func portrait(s *cluster.Seat, was film.Member) film.Member {
-	m := was
+// memberState is the member as it is now, given how it was.
+func memberState(s *cluster.Seat, previous film.Member) film.Member {
+	m := previous
 	switch {
 	case s.Process != nil:
 		status, tail := s.Process.Member.Status(), s.Process.Member.Tail()
@@ -66,8 +66,8 @@ func portrait(s *cluster.Seat, was film.Member) film.Member {
 	default:
 		m.Waiting, m.Unsynced = 0, 0
 	}
-	m.Process, m.Disk, m.Cut, m.Drift = processState(s), diskTroubles(s), "", s.Host.Drift()
-	m.Ahead = was.Ahead + film.TimeOf(s.Cluster.World.Now())*film.Time(was.Drift-m.Drift)/1_000_000
+	m.Process, m.Disk, m.Cut, m.Drift = processState(s), diskFaults(s), "", s.Host.Drift()
+	m.Ahead = previous.Ahead + film.TimeOf(s.Cluster.World.Now())*film.Time(previous.Drift-m.Drift)/1_000_000
 	for _, o := range s.Cluster.Seats {
 		if s.Cluster.World.Net().Blocked(s.Host, o.Host) {
 			m.Cut = strings.TrimSpace(m.Cut + " " + o.Name)
@@ -76,62 +76,62 @@ func portrait(s *cluster.Seat, was film.Member) film.Member {
 	return m
 }
 
-func diskTroubles(s *cluster.Seat) string {
+func diskFaults(s *cluster.Seat) string {
 	var all []string
-	for _, trouble := range []struct {
-		name string
-		is   bool
+	for _, f := range []struct {
+		name   string
+		active bool
 	}{
 		{"slow", s.Host.Slowness() != 100}, {"full", s.Host.Disk("wal").Bounded()},
 		{"damaged", check.Defective(s)}, {"wiped", s.PutBack != nil},
 	} {
-		if trouble.is {
-			all = append(all, trouble.name)
+		if f.active {
+			all = append(all, f.name)
 		}
 	}
 	return strings.Join(all, " ")
 }
 
-// leasesShown bounds the leases in a film, and the keys of each.
-const leasesShown = 12
+// maxLeases bounds the leases in a film, and the keys of each.
+const maxLeases = 12
 
-func (c *camera) allLeases() (all []film.Lease) {
-	var furthest *cluster.Seat
+func (c *recorder) allLeases() (all []film.Lease) {
+	var mostApplied *cluster.Seat
 	for _, s := range c.run.Seats {
-		if s.Process != nil && (furthest == nil || c.members[s].Applied > c.members[furthest].Applied) {
-			furthest = s
+		if s.Process != nil && (mostApplied == nil || c.members[s].Applied > c.members[mostApplied].Applied) {
+			mostApplied = s
 		}
 	}
-	if furthest == nil {
+	if mostApplied == nil {
 		return nil
 	}
-	v := furthest.Process.Member.AcquireView()
+	v := mostApplied.Process.Member.AcquireView()
 	defer v.Release()
 	v.Leases(func(l statemachine.Lease) bool {
-		all = append(all, c.lease(v, l))
-		return len(all) < leasesShown
+		all = append(all, c.describeLease(v, l))
+		return len(all) < maxLeases
 	})
 	return all
 }
 
-func (c *camera) lease(v *statemachine.View, l statemachine.Lease) film.Lease {
-	shown := film.Lease{ID: fmt.Sprintf("%016x", l.ID), Owner: c.owners[l.ID], TTL: l.TTL}
+func (c *recorder) describeLease(v *statemachine.View, l statemachine.Lease) film.Lease {
+	lease := film.Lease{ID: fmt.Sprintf("%016x", l.ID), Owner: c.leaseOwners[l.ID], TTL: l.TTL}
 	keys := v.LeaseKeys(l.ID)
-	for _, key := range keys[:min(len(keys), leasesShown)] {
-		name, queues := strings.CutSuffix(string(key), fmt.Sprintf("/%x", l.ID))
-		if !queues {
-			shown.Keys = append(shown.Keys, name)
+	for _, key := range keys[:min(len(keys), maxLeases)] {
+		name, isLockKey := strings.CutSuffix(string(key), fmt.Sprintf("/%x", l.ID))
+		if !isLockKey {
+			lease.Keys = append(lease.Keys, name)
 		} else if found, err := v.Range(&pb.RangeRequest{Key: key, KeysOnly: true}); err == nil {
-			shown.Lock, shown.Place = name, found.KeyValue(0).GetCreateRevision()
+			lease.Lock, lease.Place = name, found.KeyValue(0).GetCreateRevision()
 		}
 	}
 	if leader := c.run.Leader(); leader != nil {
-		for _, end := range leader.Process.Member.LeaseEnds() {
-			if end.ID == l.ID {
-				left := end.At.Sub(leader.Host.Clock().Now()) / time.Duration(1_000_000+leader.Host.Drift())
-				shown.Ends = film.TimeOf((c.run.World.Now() + left*1_000_000).Round(100 * time.Millisecond))
+		for _, deadline := range leader.Process.Member.LeaseEnds() {
+			if deadline.ID == l.ID {
+				remaining := deadline.At.Sub(leader.Host.Clock().Now()) / time.Duration(1_000_000+leader.Host.Drift())
+				lease.Ends = film.TimeOf((c.run.World.Now() + remaining*1_000_000).Round(100 * time.Millisecond))
 			}
 		}
 	}
-	return shown
+	return lease
 }

@@ -14,25 +14,25 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// handFault is something that a person does to a member. It lasts until it is mended.
-type handFault struct {
-	name, sentence string
-	// running: the member must run for it.
-	running bool
-	strike  func(*Stage, *cluster.Seat)
+// manualFault is something that a person does to a member. It lasts until it is mended.
+type manualFault struct {
+	name, caption string
+	// needsProcess: the member must run for it.
+	needsProcess bool
+	inject       func(*Stage, *cluster.Seat)
 }
 
 const (
-	// slowDisk is in percent, fastClock in microseconds a second.
-	slowDisk, fastClock = 2000, 500_000
-	// stageFloodWork is floodWork on a stage: what a flood has waiting outlasts a client's
+	// slowDiskPercent is in percent, fastClockDrift in microseconds a second.
+	slowDiskPercent, fastClockDrift = 2000, 500_000
+	// floodRequestCost is floodWork on a stage: what a flood has waiting outlasts a client's
 	// patience.
-	stageFloodWork = 8 * time.Millisecond
-	// stagePending and stageProposed are floodPending and floodProposed there.
-	stagePending, stageProposed = 1000, 64 << 10
+	floodRequestCost = 8 * time.Millisecond
+	// maxPendingRequests and maxProposedBytes are floodPending and floodProposed there.
+	maxPendingRequests, maxProposedBytes = 1000, 64 << 10
 )
 
-var handFaults = []handFault{
+var manualFaults = []manualFault{
 	{"crash", "%s loses power. Unsynced writes may be lost.", true,
 		func(_ *Stage, s *cluster.Seat) { s.Crash(true) }},
 	{"kill", "The process of %s is killed.", true,
@@ -42,27 +42,27 @@ var handFaults = []handFault{
 	{"isolate", "%s is partitioned from all other members.", false,
 		func(_ *Stage, s *cluster.Seat) { s.Isolate(true) }},
 	{"slow", "The disk of %s is 20 times slower.", false,
-		func(_ *Stage, s *cluster.Seat) { s.Host.SetSlowness(slowDisk) }},
+		func(_ *Stage, s *cluster.Seat) { s.Host.SetSlowness(slowDiskPercent) }},
 	{"full", "The disk of %s is full. Its WAL has preallocated space for a few more writes.", false,
 		func(_ *Stage, s *cluster.Seat) {
 			for _, name := range cluster.DiskNames {
 				s.Host.Disk(name).Fill(0)
 			}
 		}},
-	{"flip", "A bit flips in the WAL of %s.", true, (*Stage).flip},
+	{"flip", "A bit flips in the WAL of %s.", true, (*Stage).flipBit},
 	{"wipe", "%s is stopped, and its disk is wiped.", false, (*Stage).wipe},
 	{"clock", "The clock of %s runs at 1.5 times normal speed.", false,
-		func(_ *Stage, s *cluster.Seat) { s.Host.SetDrift(fastClock) }},
+		func(_ *Stage, s *cluster.Seat) { s.Host.SetDrift(fastClockDrift) }},
 	{"flood", "A client overloads %s with writes.", true,
 		func(st *Stage, s *cluster.Seat) {
 			st.endFlood()
-			st.flood = scenario.Pour(st.run, s, stageFloodWork, 0)
+			st.flood = scenario.Pour(st.run, s, floodRequestCost, 0)
 		}},
 }
 
 // HandFaults are the names that Stage.Break knows.
 func HandFaults() (names []string) {
-	for _, f := range handFaults {
+	for _, f := range manualFaults {
 		names = append(names, f.name)
 	}
 	return names
@@ -70,18 +70,18 @@ func HandFaults() (names []string) {
 
 // Break does one of HandFaults to a member.
 func (s *Stage) Break(name, member string) error {
-	at := slices.IndexFunc(handFaults, func(f handFault) bool { return f.name == name })
+	i := slices.IndexFunc(manualFaults, func(f manualFault) bool { return f.name == name })
 	seat, err := s.seat(member)
 	switch {
-	case at < 0:
+	case i < 0:
 		return fmt.Errorf("unknown fault %q: use one of %v", name, HandFaults())
 	case err != nil:
 		return err
-	case handFaults[at].running && seat.Process == nil:
+	case manualFaults[i].needsProcess && seat.Process == nil:
 		return fmt.Errorf("%s is down: restart it first", member)
 	}
-	s.camera.byHand("break", member, fmt.Sprintf(handFaults[at].sentence, member))
-	handFaults[at].strike(s, seat)
+	s.recorder.recordManual("break", member, fmt.Sprintf(manualFaults[i].caption, member))
+	manualFaults[i].inject(s, seat)
 	return nil
 }
 
@@ -98,28 +98,28 @@ func (s *Stage) Cut(from, to string) error {
 	if a == b {
 		return fmt.Errorf("%s has no link to itself: name two members", from)
 	}
-	s.camera.byHand("break", from, fmt.Sprintf("Messages from %s to %s are dropped.", from, to))
+	s.recorder.recordManual("break", from, fmt.Sprintf("Messages from %s to %s are dropped.", from, to))
 	s.run.World.Net().Block(a.Host, b.Host)
 	return nil
 }
 
-// flip damages the oldest record of the log that is still whole.
-func (*Stage) flip(s *cluster.Seat) {
-	log, done := s.Host.Disk("wal"), false
+// flipBit damages the oldest record of the log that is still whole.
+func (*Stage) flipBit(seat *cluster.Seat) {
+	log, flipped := seat.Host.Disk("wal"), false
 	_ = wal.Dump(log, func(r wal.Record) error { // an error: there is damage already
-		done = done || log.Rot(r.File, r.Offset+r.Bytes/2, 1)
+		flipped = flipped || log.Rot(r.File, r.Offset+r.Bytes/2, 1)
 		return nil
 	})
 }
 
-func (st *Stage) wipe(s *cluster.Seat) {
-	if s.PutBack == nil {
-		st.run.Faults.Empty(s, false)
+func (s *Stage) wipe(seat *cluster.Seat) {
+	if seat.PutBack == nil {
+		s.run.Faults.Empty(seat, false)
 	}
-	voters := slices.Clone(s.Cluster.Voters())
-	all := len(voters)
-	if len(slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })) <= all/2 {
-		st.jury.excuse = "This is expected: no quorum of disks survived. " +
+	voters := slices.Clone(seat.Cluster.Voters())
+	total := len(voters)
+	if len(slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })) <= total/2 {
+		s.checker.explanation = "This is expected: no quorum of disks survived. " +
 			"Recover from a survivor, or restore a backup."
 	}
 }
@@ -139,7 +139,7 @@ func (s *Stage) Start(member string) error {
 		return err
 	case seat.Gone:
 		return fmt.Errorf("%s was removed from the cluster: add a new member", member)
-	case s.restored != nil && seat.PutBack != nil:
+	case s.restoredBackup != nil && seat.PutBack != nil:
 		return fmt.Errorf("%s has no data, and its cluster was restored from a backup: restore it too", member)
 	}
 	s.start(seat)
@@ -148,7 +148,7 @@ func (s *Stage) Start(member string) error {
 
 func (s *Stage) start(seat *cluster.Seat) {
 	if seat.Process == nil && !seat.Gone {
-		s.camera.notice(seat, "start", "starts")
+		s.recorder.recordNotice(seat, "start", "starts")
 		seat.Start(false)
 	}
 }
@@ -156,49 +156,49 @@ func (s *Stage) start(seat *cluster.Seat) {
 // Mend ends all that is wrong with a member and its links, and starts it. A wiped member gets its
 // old disk back. Without a name it mends all.
 func (s *Stage) Mend(member string) error {
-	seats, sentence := s.run.Seats, "All faults are repaired."
+	seats, caption := s.run.Seats, "All faults are repaired."
 	if member != "" {
-		one, err := s.seat(member)
+		target, err := s.seat(member)
 		if err != nil {
 			return err
 		}
-		seats, sentence = []*cluster.Seat{one}, member+" is repaired."
+		seats, caption = []*cluster.Seat{target}, member+" is repaired."
 	}
-	s.camera.byHand("mend", member, sentence)
+	s.recorder.recordManual("mend", member, caption)
 	for _, seat := range seats {
-		s.mend(seat)
+		s.heal(seat)
 	}
 	return nil
 }
 
-func (st *Stage) mend(s *cluster.Seat) {
-	net := s.Cluster.World.Net()
-	for _, o := range s.Cluster.Seats {
-		for _, way := range [][2]*world.Host{{s.Host, o.Host}, {o.Host, s.Host}} {
-			for net.Blocked(way[0], way[1]) {
-				net.Unblock(way[0], way[1])
+func (s *Stage) heal(seat *cluster.Seat) {
+	net := seat.Cluster.World.Net()
+	for _, o := range seat.Cluster.Seats {
+		for _, link := range [][2]*world.Host{{seat.Host, o.Host}, {o.Host, seat.Host}} {
+			for net.Blocked(link[0], link[1]) {
+				net.Unblock(link[0], link[1])
 			}
 		}
 	}
-	if f := st.flood; f != nil && f.To == s {
-		st.endFlood()
+	if f := s.flood; f != nil && f.To == seat {
+		s.endFlood()
 	}
-	if s.PutBack != nil {
-		s.Crash(false)
-		fault.PutDisksBack(s)
+	if seat.PutBack != nil {
+		seat.Crash(false)
+		fault.PutDisksBack(seat)
 	}
-	s.Host.SetSlowness(100)
-	s.Host.SetDrift(0)
-	fault.RepairDisks(s)
-	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // it may have read the damage already, and say so later
-	fault.MendDisks(s, fault.AnyDefect)
-	s.Resume(s.Host.Epoch())
-	st.start(s)
+	seat.Host.SetSlowness(100)
+	seat.Host.SetDrift(0)
+	fault.RepairDisks(seat)
+	seat.MayBeDamaged = seat.MayBeDamaged || check.Defective(seat) // it may have read the damage already, and say so later
+	fault.MendDisks(seat, fault.AnyDefect)
+	seat.Resume(seat.Host.Epoch())
+	s.start(seat)
 }
 
-// byHand films what a person does, as the cause of what follows.
-func (c *camera) byHand(class, member, sentence string) {
+// recordManual films what a person does, as the cause of what follows.
+func (c *recorder) recordManual(class, member, caption string) {
 	c.run.World.Because(0)
-	c.cause(film.Event{Kind: film.Fault, Class: class, Who: member, Text: sentence})
-	c.everybody = true
+	c.recordCause(film.Event{Kind: film.Fault, Class: class, Who: member, Text: caption})
+	c.allDirty = true
 }

@@ -23,36 +23,36 @@ import (
 // All that changes the run must be called from an event (After), within Advance. How time is
 // divided among calls of Advance changes nothing.
 type Stage struct {
-	run    *scenario.Run
-	draws  io.Reader // what raft draws from
-	camera *camera
-	jury   jury
-	// visitors are the clients by their names; looked up, never ranged.
-	visitors map[string]*client.Connection
-	// restored is the backup that the cluster has begun with; nil: it has begun empty.
-	restored []byte
-	over     string
-	flood    *scenario.Flooder // nil: there is none
+	run      *scenario.Run
+	raftRand io.Reader // what raft draws from
+	recorder *recorder
+	checker  historyChecker
+	// clients are the clients by their names; looked up, never ranged.
+	clients map[string]*client.Connection
+	// restoredBackup is the backup that the cluster has begun with; nil: it has begun empty.
+	restoredBackup []byte
+	stopReason     string
+	flood          *scenario.Flooder // nil: there is none
 }
 
 const (
-	// stageMembersMost is how many members a stage can begin with.
-	stageMembersMost = 7
-	// stageLasts and filmMost bound a run, so that a browser can keep its film and repeat it.
-	stageLasts = 15 * time.Minute
-	filmMost   = 300_000
+	// maxMembers is how many members a stage can begin with.
+	maxMembers = 7
+	// maxDuration and maxFilmEvents bound a run, so that a browser can keep its film and repeat it.
+	maxDuration   = 15 * time.Minute
+	maxFilmEvents = 300_000
 )
 
 // stageSetup has messages and disks slow enough to be seen, and a log that rotates soon.
 func stageSetup() setup.Setup {
 	const ms = time.Millisecond
 	c := setup.Plain()
-	c.Chance, c.Publishing, c.NoticedEnds, c.Patience, c.Watches.Large = 0, true, true, stageLasts, true
+	c.Chance, c.Publishing, c.NoticedEnds, c.Patience, c.Watches.Large = 0, true, true, maxDuration, true
 	c.Fair.DelayLeast, c.Fair.DelayMost, c.DiskLeast, c.DiskMost = 16*ms, 22*ms, 15*ms, 25*ms
 	n := &c.Node
 	n.SegmentBytes, n.SnapshotEntries, n.ScrubInterval = 4<<10, 200, 2*time.Second
 	n.HealthyAfter, n.LeaseCheckpointInterval, n.RequestTimeout = time.Second, 30*time.Second, 7*time.Second
-	n.MaxPendingRequests, n.Limits.ProposedBytes = stagePending, stageProposed
+	n.MaxPendingRequests, n.Limits.ProposedBytes = maxPendingRequests, maxProposedBytes
 	return c
 }
 
@@ -63,12 +63,12 @@ func New(p *plan.Plan, stopAt uint64) (*Stage, error) {
 	if err := c.Set(p.Set); err != nil {
 		return nil, err
 	}
-	if c.Members > stageMembersMost {
-		return nil, fmt.Errorf("%d members are too many to show: use 1 to %d", c.Members, stageMembersMost)
+	if c.Members > maxMembers {
+		return nil, fmt.Errorf("%d members are too many to show: use 1 to %d", c.Members, maxMembers)
 	}
-	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
+	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
 	r := scenario.New(c, nil, false)
-	s := &Stage{run: r, draws: rand.Reader, camera: newCamera(r), jury: newJury(), visitors: map[string]*client.Connection{}}
+	s := &Stage{run: r, raftRand: rand.Reader, recorder: newRecorder(r), checker: newHistoryChecker(), clients: map[string]*client.Connection{}}
 	r.ByHand = true
 	r.World.StopAt(stopAt)
 	r.World.SteadyDisks(true)
@@ -84,7 +84,7 @@ func (s *Stage) Now() time.Duration { return s.run.World.Now() }
 
 // After has fn called once d has passed, as an event that nothing in the cluster has caused.
 func (s *Stage) After(d time.Duration, fn func()) {
-	s.run.World.After(min(d, 2*stageLasts), world.Client, func() {
+	s.run.World.After(min(d, 2*maxDuration), world.Client, func() {
 		s.run.World.Because(0)
 		fn()
 	})
@@ -92,41 +92,41 @@ func (s *Stage) After(d time.Duration, fn func()) {
 
 // Advance lets all happen that is due up to a time.
 func (s *Stage) Advance(until time.Duration) {
-	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
-	rand.Reader = s.draws
+	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
+	rand.Reader = s.raftRand
 	r := s.run
 	defer func() {
 		if p := recover(); p != nil {
 			r.Fail(r.Panicked(p))
-			s.over = "The run has ended with a panic."
+			s.stopReason = "The run has ended with a panic."
 		}
 	}()
-	for s.over == "" && r.World.Step(min(until, stageLasts)) {
-		s.camera.look()
-		if len(s.camera.events) > filmMost || r.World.Count() > cluster.EventsMost {
-			s.over = "The run has reached the playground's event limit."
+	for s.stopReason == "" && r.World.Step(min(until, maxDuration)) {
+		s.recorder.recordChanges()
+		if len(s.recorder.events) > maxFilmEvents || r.World.Count() > cluster.EventsMost {
+			s.stopReason = "The run has reached the playground's event limit."
 		}
 	}
-	if s.over == "" && until >= stageLasts {
-		s.over = fmt.Sprintf("A run lasts %.0f simulated minutes.", stageLasts.Minutes())
+	if s.stopReason == "" && until >= maxDuration {
+		s.stopReason = fmt.Sprintf("A run lasts %.0f simulated minutes.", maxDuration.Minutes())
 	}
 }
 
 // Reel returns the film without its first events. The caller must not change it.
-func (s *Stage) Reel(without int) film.Reel {
-	events := s.camera.events
+func (s *Stage) Reel(skip int) film.Reel {
+	events := s.recorder.events
 	return film.Reel{
 		Until: film.TimeOf(s.Now()), Fingerprint: fmt.Sprintf("%016x", s.run.World.Fingerprint()),
-		Verdict: s.verdict(), Over: s.over, Events: events[min(without, len(events)):],
+		Verdict: s.verdict(), Over: s.stopReason, Events: events[min(skip, len(events)):],
 	}
 }
 
 // Record adds an event of the director's to the film.
-func (s *Stage) Record(e film.Event) { s.camera.record(e) }
+func (s *Stage) Record(e film.Event) { s.recorder.record(e) }
 
 // Await has done called once, for the next event that fits. It must not touch the run at once.
-func (s *Stage) Await(fits func(*film.Event) bool, done func()) {
-	s.camera.awaited = append(s.camera.awaited, awaitedEvent{fits, done})
+func (s *Stage) Await(match func(*film.Event) bool, done func()) {
+	s.recorder.waiters = append(s.recorder.waiters, eventWaiter{match, done})
 }
 
 // Members are the names of all that were not removed.

@@ -18,40 +18,40 @@ type Watch struct {
 // Watch begins a watch. heard is given each response, and nil at last if the member is gone. The
 // error is ErrRefused where the member takes no watches now.
 func (s *Stage) Watch(
-	who, member string, r *pb.WatchCreateRequest, heard func(*pb.WatchResponse),
+	name, member string, r *pb.WatchCreateRequest, onResponse func(*pb.WatchResponse),
 ) (*Watch, error) {
-	conn, err := s.connect(who, member)
+	conn, err := s.connect(name, member)
 	if err != nil {
 		return nil, err
 	}
 	if processState(conn.At) != "up" || !client.Serves(conn.At) {
 		return nil, ErrRefused
 	}
-	w := &Watch{stage: s, client: who, watcher: &client.Watcher{Connection: conn, Packs: conn.Chance}}
-	w.id = s.camera.cause(film.Event{Kind: film.Watch, Who: who, To: member,
+	w := &Watch{stage: s, client: name, watcher: &client.Watcher{Connection: conn, Packs: conn.Chance}}
+	w.id = s.recorder.recordCause(film.Event{Kind: film.Watch, Who: name, To: member,
 		Text: keysText(r.GetKey(), r.GetRangeEnd())})
 	w.watcher.Heard = func(resp *pb.WatchResponse) {
 		if all := resp.GetEvents(); len(all) > 0 {
-			s.camera.record(film.Event{Kind: film.Told, Who: who, Of: w.id, Text: callText(all[len(all)-1])})
+			s.recorder.record(film.Event{Kind: film.Told, Who: name, Of: w.id, Text: callText(all[len(all)-1])})
 		}
-		s.jury.unchecked++
-		heard(resp)
+		s.checker.unchecked++
+		onResponse(resp)
 	}
 	w.watcher.Stream = client.NewWatchStream(w.watcher)
 	w.watcher.Create(r, nil)
-	w.lookAfter(func() { heard(nil) })
+	w.monitor(func() { onResponse(nil) })
 	return w, nil
 }
 
-func (w *Watch) lookAfter(gone func()) {
-	w.stage.After(noticeWithin, func() {
+func (w *Watch) monitor(onLost func()) {
+	w.stage.After(pollInterval, func() {
 		switch stream := w.watcher.Stream; {
 		case stream == nil:
 		case stream.Stands():
-			w.lookAfter(gone)
+			w.monitor(onLost)
 		default:
 			w.Close()
-			gone()
+			onLost()
 		}
 	})
 }
@@ -68,6 +68,6 @@ func (w *Watch) Close() {
 	if stream := w.watcher.Stream; stream != nil {
 		w.watcher.Stream, stream.Records[0].Live = nil, false
 		stream.Close()
-		w.stage.camera.record(film.Event{Kind: film.Watch, Who: w.client, Of: w.id})
+		w.stage.recorder.record(film.Event{Kind: film.Watch, Who: w.client, Of: w.id})
 	}
 }

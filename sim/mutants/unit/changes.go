@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// change is one small fault. It is in the code of the built tests from the start, and takes effect where the process is told its number.
-type change struct {
-	number int
-	where  token.Position
-	what   string
+// mutation is one small fault. It is in the code of the built tests from the start, and takes effect where the process is told its number.
+type mutation struct {
+	number      int
+	pos         token.Position
+	description string
 }
 
-func (c *change) String() string {
-	return fmt.Sprintf("%s:%d:%d: %s", c.where.Filename, c.where.Line, c.where.Column, c.what)
+func (c *mutation) String() string {
+	return fmt.Sprintf("%s:%d:%d: %s", c.pos.Filename, c.pos.Line, c.pos.Column, c.description)
 }
 
 // The functions that changed code calls. They are added to the package under test. Numbers begin with 1.
-const switches = `package %s
+const runtimeSource = `package %s
 
 import (
 	"os"
@@ -65,74 +65,74 @@ func unitOff[T interface{ ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uin
 }
 `
 
-// changer puts changes into the text of one file. It only inserts text, so that changes can stand within each other.
-type changer struct {
-	set     *token.FileSet
-	info    *types.Info
-	pkg     *types.Package
-	source  []byte
-	changes *[]change
-	before  map[int]string    // by offset in source: what begins there, outermost first
-	after   map[int]string    // what ends there, innermost first
-	places  map[ast.Expr]bool // expressions that must stay what they are: written to, pointed at, or called for what they do
+// mutator puts changes into the text of one file. It only inserts text, so that changes can stand within each other.
+type mutator struct {
+	fset      *token.FileSet
+	info      *types.Info
+	pkg       *types.Package
+	source    []byte
+	mutations *[]mutation
+	before    map[int]string    // by offset in source: what begins there, outermost first
+	after     map[int]string    // what ends there, innermost first
+	protected map[ast.Expr]bool // expressions that must stay what they are: written to, pointed at, or called for what they do
 }
 
-func (c *changer) text(n ast.Node) string {
-	return string(c.source[c.set.Position(n.Pos()).Offset:c.set.Position(n.End()).Offset])
+func (c *mutator) text(n ast.Node) string {
+	return string(c.source[c.fset.Position(n.Pos()).Offset:c.fset.Position(n.End()).Offset])
 }
 
 // add notes a change of a node, and returns its number.
-func (c *changer) add(n ast.Node, what string) int {
-	number := len(*c.changes) + 1
+func (c *mutator) add(n ast.Node, description string) int {
+	number := len(*c.mutations) + 1
 	line, _, _ := strings.Cut(c.text(n), "\n")
-	*c.changes = append(*c.changes, change{number, c.set.Position(n.Pos()), what + ": " + line})
+	*c.mutations = append(*c.mutations, mutation{number, c.fset.Position(n.Pos()), description + ": " + line})
 	return number
 }
 
-func (c *changer) wrap(n ast.Node, before, after string) {
-	from, to := c.set.Position(n.Pos()).Offset, c.set.Position(n.End()).Offset
+func (c *mutator) wrap(n ast.Node, before, after string) {
+	from, to := c.fset.Position(n.Pos()).Offset, c.fset.Position(n.End()).Offset
 	c.before[from] += before
 	c.after[to] = after + c.after[to]
 }
 
 // visit is called for each node, outer ones first. It returns false where nothing within may be changed.
-func (c *changer) visit(n ast.Node) bool {
+func (c *mutator) visit(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.GenDecl:
 		return n.Tok == token.VAR
 	case *ast.ArrayType:
 		return false // its length is a constant
 	case *ast.BlockStmt:
-		c.statements(n.List)
+		c.mutateStatements(n.List)
 	case *ast.CaseClause:
-		c.statements(n.Body)
+		c.mutateStatements(n.Body)
 	case *ast.AssignStmt:
 		for _, e := range n.Lhs {
-			c.places[e] = true
+			c.protected[e] = true
 		}
 	case *ast.ExprStmt:
-		c.places[n.X] = true
+		c.protected[n.X] = true
 	case *ast.DeferStmt:
-		c.places[n.Call] = true
+		c.protected[n.Call] = true
 	case *ast.RangeStmt:
-		c.places[n.Key], c.places[n.Value] = true, true
+		c.protected[n.Key], c.protected[n.Value] = true, true
 	case ast.Expr:
 		v, known := c.info.Types[n]
 		if v.Value != nil || v.IsType() {
 			return false
 		}
 		if and, ok := n.(*ast.UnaryExpr); ok && and.Op == token.AND {
-			c.places[and.X] = true
+			c.protected[and.X] = true
 		}
-		if known && !c.places[n] {
-			c.expression(n, v.Type)
+		if known && !c.protected[n] {
+			c.mutateExpression(n, v.Type)
 		}
 	}
 	return true
 }
 
-// statements has each statement be left out that can be.
-func (c *changer) statements(list []ast.Stmt) {
+// mutateStatements has each statement be left out that can be.
+func (c *mutator) mutateStatements(list []ast.Stmt) {
 	for _, s := range list {
 		switch s := s.(type) {
 		case *ast.ExprStmt:
@@ -155,20 +155,20 @@ func (c *changer) statements(list []ast.Stmt) {
 	}
 }
 
-func (c *changer) expression(e ast.Expr, t types.Type) {
+func (c *mutator) mutateExpression(e ast.Expr, t types.Type) {
 	basic, ok := t.(*types.Basic)
 	binary, _ := e.(*ast.BinaryExpr)
 	switch {
 	case ok && basic.Info()&types.IsBoolean != 0:
-		c.condition(e, binary)
-	case binary != nil && (binary.Op == token.ADD || binary.Op == token.SUB) && c.named(t) != "":
-		c.wrap(e, "(", fmt.Sprintf(" + unitOff[%s](%d))", c.named(t), c.add(e, "one more")))
+		c.mutateCondition(e, binary)
+	case binary != nil && (binary.Op == token.ADD || binary.Op == token.SUB) && c.integerTypeName(t) != "":
+		c.wrap(e, "(", fmt.Sprintf(" + unitOff[%s](%d))", c.integerTypeName(t), c.add(e, "one more")))
 	}
 }
 
-// condition has an expression be true, or false, whatever it says, and moves the border of a comparison. Those that join or negate others are left as they are:
+// mutateCondition has an expression be true, or false, whatever it says, and moves the border of a comparison. Those that join or negate others are left as they are:
 // the changes of their parts say as much.
-func (c *changer) condition(e ast.Expr, binary *ast.BinaryExpr) {
+func (c *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
 	if _, paren := e.(*ast.ParenExpr); paren {
 		return
 	}
@@ -190,8 +190,8 @@ func (c *changer) condition(e ast.Expr, binary *ast.BinaryExpr) {
 	c.wrap(e, fmt.Sprintf("(unitOn(%d) || !unitOn(%d) && (", c.add(e, "always true"), c.add(e, "always false")), "))")
 }
 
-// named is the name of an integer's type, as the package itself may write it; empty: it is none, or of another package.
-func (c *changer) named(t types.Type) string {
+// integerTypeName is the name of an integer's type, as the package itself may write it; empty: it is none, or of another package.
+func (c *mutator) integerTypeName(t types.Type) string {
 	if b, ok := t.Underlying().(*types.Basic); !ok || b.Info()&types.IsInteger == 0 || b.Info()&types.IsUntyped != 0 {
 		return ""
 	}
@@ -203,7 +203,7 @@ func (c *changer) named(t types.Type) string {
 }
 
 // apply returns the text with all changes in it.
-func (c *changer) apply() []byte {
+func (c *mutator) apply() []byte {
 	var out []byte
 	for i := range len(c.source) + 1 {
 		out = append(append(out, c.after[i]...), c.before[i]...)

@@ -35,13 +35,13 @@ func TestChanger_PutsChangesIntoTheText(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var changes []change
-		c := changer{set: set, info: info, pkg: pkg, source: []byte(source), changes: &changes, before: map[int]string{}, after: map[int]string{}, places: map[ast.Expr]bool{}}
+		var changes []mutation
+		c := mutator{fset: set, info: info, pkg: pkg, source: []byte(source), mutations: &changes, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
 		ast.Inspect(f, c.visit)
 		if got := string(c.apply()); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		if slices.ContainsFunc(changes, func(c change) bool { return c.where.Line != 3 || c.what == "" }) {
+		if slices.ContainsFunc(changes, func(c mutation) bool { return c.pos.Line != 3 || c.description == "" }) {
 			t.Errorf("%s: %v", source, changes)
 		}
 	}

@@ -75,7 +75,7 @@ func run(pattern string, limit time.Duration, only string, full bool) error {
 	if err := p.readVerdicts(); err != nil {
 		return err
 	}
-	tests, err := p.tests()
+	tests, err := p.profileTests()
 	if err != nil {
 		return err
 	}
@@ -85,19 +85,19 @@ func run(pattern string, limit time.Duration, only string, full bool) error {
 	}
 	defer out.Close() // each line is written at once
 	// In an order of chance, so that what a run of a few minutes finds is a fair sample. What has survived comes first: there may be new tests.
-	order := rand.New(rand.NewPCG(1, 1)).Perm(len(p.changes))
-	slices.SortStableFunc(order, func(a, b int) int { return p.escapes(b) - p.escapes(a) })
-	for end := time.Now().Add(limit); len(order) > 0 && time.Now().Before(end); order = order[1:] {
-		c := &p.changes[order[0]]
-		if p.verdicts[c.String()] != "" || !wanted.MatchString(c.String()) || full && !p.escaped[c.String()] {
+	order := rand.New(rand.NewPCG(1, 1)).Perm(len(p.mutations))
+	slices.SortStableFunc(order, func(a, b int) int { return p.priority(b) - p.priority(a) })
+	for deadline := time.Now().Add(limit); len(order) > 0 && time.Now().Before(deadline); order = order[1:] {
+		c := &p.mutations[order[0]]
+		if p.verdicts[c.String()] != "" || !wanted.MatchString(c.String()) || full && !p.undetected[c.String()] {
 			continue
 		}
-		verdict, err := p.try(c, tests)
+		verdict, err := p.testMutation(c, tests)
 		if err != nil {
 			return err
 		}
 		p.verdicts[c.String()] = verdict
-		if _, err := fmt.Fprintf(out, "%s\t%s\t%s\n", verdict, p.stamp(verdict), c); err != nil {
+		if _, err := fmt.Fprintf(out, "%s\t%s\t%s\n", verdict, p.cacheKey(verdict), c); err != nil {
 			return err
 		}
 	}
@@ -112,54 +112,54 @@ const (
 	unreached = "unreached" // no test comes there
 )
 
-// subject is the package under test.
-type subject struct {
+// target is the package under test.
+type target struct {
 	ImportPath, Dir, Name string
 	GoFiles               []string
 
-	full     bool   // tests run in their long form
-	work     string // the folder for what is made
-	binary   string
-	flags    []string // for the binary
-	code     string   // a hash of the package's code, without its tests
-	built    string   // a hash of the binary
-	changes  []change
-	verdicts map[string]string // by change
-	escaped  map[string]bool   // changes that no test has noticed the last time, with whatever tests there were
+	full       bool   // tests run in their long form
+	workDir    string // the folder for what is made
+	binary     string
+	flags      []string // for the binary
+	sourceHash string   // a hash of the package's code, without its tests
+	binaryHash string   // a hash of the binary
+	mutations  []mutation
+	verdicts   map[string]string // by change
+	undetected map[string]bool   // changes that no test has noticed the last time, with whatever tests there were
 }
 
 // load finds a package and makes changed copies of its files.
-func load(pattern string) (*subject, error) {
+func load(pattern string) (*target, error) {
 	list := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Name,GoFiles,Export", pattern)
 	list.Stderr = os.Stderr
 	listed, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	p, exports := &subject{verdicts: map[string]string{}, escaped: map[string]bool{}}, map[string]string{}
+	p, exports := &target{verdicts: map[string]string{}, undetected: map[string]bool{}}, map[string]string{}
 	for in := json.NewDecoder(strings.NewReader(string(listed))); ; {
-		one := struct {
-			*subject
+		pkg := struct {
+			*target
 			Export string
-		}{subject: &subject{}}
-		if err := in.Decode(&one); errors.Is(err, io.EOF) {
+		}{target: &target{}}
+		if err := in.Decode(&pkg); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			return nil, err
 		}
-		exports[one.ImportPath] = one.Export
-		p.ImportPath, p.Dir, p.Name, p.GoFiles = one.ImportPath, one.Dir, one.Name, one.GoFiles // the package itself comes last
+		exports[pkg.ImportPath] = pkg.Export
+		p.ImportPath, p.Dir, p.Name, p.GoFiles = pkg.ImportPath, pkg.Dir, pkg.Name, pkg.GoFiles // the package itself comes last
 	}
-	p.work, err = filepath.Abs(filepath.Join("tmp", "unit-mutants", strings.ReplaceAll(strings.Trim(pattern, "./"), "/", "-")))
+	p.workDir, err = filepath.Abs(filepath.Join("tmp", "unit-mutants", strings.ReplaceAll(strings.Trim(pattern, "./"), "/", "-")))
 	if err != nil {
 		return nil, err
 	}
-	return p, p.change(exports)
+	return p, p.instrument(exports)
 }
 
-// change writes changed copies of the package's files, and the overlay that puts them in the place of the files.
-func (p *subject) change(exports map[string]string) error {
-	set := token.NewFileSet()
+// instrument writes changed copies of the package's files, and the overlay that puts them in the place of the files.
+func (p *target) instrument(exports map[string]string) error {
+	fset := token.NewFileSet()
 	var files []*ast.File
 	var sources [][]byte
 	hash := sha256.New()
@@ -168,49 +168,49 @@ func (p *subject) change(exports map[string]string) error {
 		if err != nil {
 			return err
 		}
-		f, err := parser.ParseFile(set, name, source, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(fset, name, source, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
 		hash.Write(source)
 		files, sources = append(files, f), append(sources, source)
 	}
-	p.code = fmt.Sprintf("%x", hash.Sum(nil)[:6])
+	p.sourceHash = fmt.Sprintf("%x", hash.Sum(nil)[:6])
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	config := types.Config{Importer: importer.ForCompiler(set, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
-	pkg, err := config.Check(p.ImportPath, set, files, info)
+	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
+	pkg, err := config.Check(p.ImportPath, fset, files, info)
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(p.work, 0o755); err != nil {
+	if err := os.MkdirAll(p.workDir, 0o755); err != nil {
 		return err
 	}
 	overlay := map[string]string{}
-	put := func(name string, text []byte) error {
-		overlay[filepath.Join(p.Dir, name)] = filepath.Join(p.work, name)
-		return os.WriteFile(filepath.Join(p.work, name), text, 0o644)
+	writeFile := func(name string, text []byte) error {
+		overlay[filepath.Join(p.Dir, name)] = filepath.Join(p.workDir, name)
+		return os.WriteFile(filepath.Join(p.workDir, name), text, 0o644)
 	}
 	for i, f := range files {
-		c := changer{set: set, info: info, pkg: pkg, source: sources[i], changes: &p.changes, before: map[int]string{}, after: map[int]string{}, places: map[ast.Expr]bool{}}
+		c := mutator{fset: fset, info: info, pkg: pkg, source: sources[i], mutations: &p.mutations, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
 		ast.Inspect(f, c.visit)
-		if err := put(p.GoFiles[i], c.apply()); err != nil {
+		if err := writeFile(p.GoFiles[i], c.apply()); err != nil {
 			return err
 		}
 	}
-	if err := put("unit_mutants.go", fmt.Appendf(nil, switches, p.Name, len(p.changes)+1)); err != nil {
+	if err := writeFile("unit_mutants.go", fmt.Appendf(nil, runtimeSource, p.Name, len(p.mutations)+1)); err != nil {
 		return err
 	}
 	text, err := json.Marshal(map[string]any{"Replace": overlay})
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(p.work, "overlay.json"), text, 0o644)
+	return os.WriteFile(filepath.Join(p.workDir, "overlay.json"), text, 0o644)
 }
 
 // build builds the tests, with all changes in them.
-func (p *subject) build() error {
-	p.binary = filepath.Join(p.work, "tests")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(p.work, "overlay.json"), "-o", p.binary, p.ImportPath)
+func (p *target) build() error {
+	p.binary = filepath.Join(p.workDir, "tests")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(p.workDir, "overlay.json"), "-o", p.binary, p.ImportPath)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build the changed tests: %w", err)
@@ -219,29 +219,29 @@ func (p *subject) build() error {
 	if err != nil {
 		return err
 	}
-	p.built = fmt.Sprintf("%x", sha256.Sum256(binary))[:12]
+	p.binaryHash = fmt.Sprintf("%x", sha256.Sum256(binary))[:12]
 	if bytes.Contains(binary, []byte("rapid.nofailfile")) {
 		p.flags = []string{"-rapid.nofailfile"} // else each failure would leave a file in the package's testdata
 	}
 	return nil
 }
 
-func (p *subject) verdictFile() string { return filepath.Join(p.work, "verdicts.txt") }
+func (p *target) verdictFile() string { return filepath.Join(p.workDir, "verdicts.txt") }
 
-// stamp says what a verdict holds for. Who is killed stays so for as long as the code is the same, as tests are rarely taken away; who survived is tried
+// cacheKey says what a verdict holds for. Who is killed stays so for as long as the code is the same, as tests are rarely taken away; who survived is tried
 // again when the tests have changed.
-func (p *subject) stamp(verdict string) string {
+func (p *target) cacheKey(verdict string) string {
 	switch {
 	case verdict == killed:
-		return p.code
+		return p.sourceHash
 	case p.full:
-		return p.built + "-full"
+		return p.binaryHash + "-full"
 	}
-	return p.built
+	return p.binaryHash
 }
 
 // readVerdicts takes in what earlier runs have found.
-func (p *subject) readVerdicts() error {
+func (p *target) readVerdicts() error {
 	f, err := os.Open(p.verdictFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -253,21 +253,21 @@ func (p *subject) readVerdicts() error {
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
-		w := strings.SplitN(lines.Text(), "\t", 3)
-		if len(w) != 3 {
+		fields := strings.SplitN(lines.Text(), "\t", 3)
+		if len(fields) != 3 {
 			continue // cut off
 		}
-		p.escaped[w[2]] = w[0] != killed
-		if w[1] == p.stamp(w[0]) {
-			p.verdicts[w[2]] = w[0]
+		p.undetected[fields[2]] = fields[0] != killed
+		if fields[1] == p.cacheKey(fields[0]) {
+			p.verdicts[fields[2]] = fields[0]
 		}
 	}
 	return lines.Err()
 }
 
-// escapes is 1 where no test has noticed a change so far.
-func (p *subject) escapes(i int) int {
-	if p.escaped[p.changes[i].String()] {
+// priority is 1 where no test has noticed a change so far.
+func (p *target) priority(i int) int {
+	if p.undetected[p.mutations[i].String()] {
 		return 1
 	}
 	return 0
@@ -280,31 +280,31 @@ type test struct {
 	cost    time.Duration
 }
 
-// tests runs each test alone, the sound code in it, and returns them, the cheapest first.
-func (p *subject) tests() (all []test, err error) {
+// profileTests runs each test alone, the sound code in it, and returns them, the cheapest first.
+func (p *target) profileTests() (all []test, err error) {
 	list := exec.Command(p.binary, "-test.list", ".")
 	list.Dir = p.Dir
 	names, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the tests: %w", err)
 	}
-	report := filepath.Join(p.work, "reached")
+	coverageFile := filepath.Join(p.workDir, "reached")
 	for _, name := range strings.Fields(string(names)) {
 		if strings.HasPrefix(name, "Benchmark") {
 			continue
 		}
 		t := test{name: name}
-		if err := os.WriteFile(report, make([]byte, len(p.changes)+1), 0o644); err != nil {
+		if err := os.WriteFile(coverageFile, make([]byte, len(p.mutations)+1), 0o644); err != nil {
 			return nil, err
 		}
-		passed, cost, err := p.start(0, report, []string{name}, 10*time.Minute)
+		passed, cost, err := p.runTests(0, coverageFile, []string{name}, 10*time.Minute)
 		if err != nil {
 			return nil, err
 		}
 		if !passed {
 			return nil, fmt.Errorf("%s fails without any change", name)
 		}
-		if t.reached, err = os.ReadFile(report); err != nil {
+		if t.reached, err = os.ReadFile(coverageFile); err != nil {
 			return nil, err
 		}
 		t.cost = cost
@@ -314,16 +314,16 @@ func (p *subject) tests() (all []test, err error) {
 	return all, nil
 }
 
-// cheap is how much computing the tests may take that run together in one process.
-const cheap = 500 * time.Millisecond
+// maxBatchCost is how much computing the tests may take that run together in one process.
+const maxBatchCost = 500 * time.Millisecond
 
-// try runs the tests that reach a change, the cheapest first, until one fails.
-func (p *subject) try(c *change, tests []test) (verdict string, err error) {
+// testMutation runs the tests that reach a change, the cheapest first, until one fails.
+func (p *target) testMutation(c *mutation, tests []test) (verdict string, err error) {
 	verdict = unreached
 	for len(tests) > 0 {
 		var names []string
 		var cost time.Duration
-		for len(tests) > 0 && (len(names) == 0 || cost+tests[0].cost < cheap) {
+		for len(tests) > 0 && (len(names) == 0 || cost+tests[0].cost < maxBatchCost) {
 			if tests[0].reached[c.number] != 0 {
 				names, cost = append(names, tests[0].name), cost+tests[0].cost
 			}
@@ -332,7 +332,7 @@ func (p *subject) try(c *change, tests []test) (verdict string, err error) {
 		if len(names) == 0 {
 			break
 		}
-		passed, _, err := p.start(c.number, "", names, cost)
+		passed, _, err := p.runTests(c.number, "", names, cost)
 		if err != nil || !passed {
 			return killed, err
 		}
@@ -341,8 +341,8 @@ func (p *subject) try(c *change, tests []test) (verdict string, err error) {
 	return verdict, nil
 }
 
-// start runs tests with a change in effect, 0: none. They fail, too, where they take far more than they should, counted in computing time: the machine may be busy.
-func (p *subject) start(number int, report string, names []string, cost time.Duration) (passed bool, took time.Duration, err error) {
+// runTests runs tests with a change in effect, 0: none. They fail, too, where they take far more than they should, counted in computing time: the machine may be busy.
+func (p *target) runTests(number int, coverageFile string, names []string, cost time.Duration) (passed bool, cpuTime time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // for those that wait for ever
 	defer cancel()
 	// A change may make a loop endless: such a process must neither go on nor take all memory.
@@ -350,22 +350,22 @@ func (p *subject) start(number int, report string, names []string, cost time.Dur
 	args := append([]string{"-c", limits, "sh", p.binary, fmt.Sprintf("-test.short=%v", !p.full), "-test.failfast", "-test.run", "^(" + strings.Join(names, "|") + ")$"}, p.flags...)
 	cmd := exec.CommandContext(ctx, "sh", args...)
 	cmd.Dir = p.Dir
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400", fmt.Sprintf("UNIT_MUTANT=%d", number), "UNIT_REACHED="+report)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400", fmt.Sprintf("UNIT_MUTANT=%d", number), "UNIT_REACHED="+coverageFile)
 	err = cmd.Run()
-	if failed := new(exec.ExitError); err != nil && !errors.As(err, &failed) {
+	if exitErr := new(exec.ExitError); err != nil && !errors.As(err, &exitErr) {
 		return false, 0, err
 	}
 	return err == nil, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
 }
 
 // report prints what came of all changes, and those that no test notices.
-func (p *subject) report() {
+func (p *target) report() {
 	count := map[string]int{}
-	for i := range p.changes {
-		count[p.verdicts[p.changes[i].String()]]++
+	for i := range p.mutations {
+		count[p.verdicts[p.mutations[i].String()]]++
 	}
 	fmt.Printf("%s: %d changes: %d killed, %d survived, %d reached by no test, %d not tried yet\n",
-		p.ImportPath, len(p.changes), count[killed], count[survived], count[unreached], count[""])
+		p.ImportPath, len(p.mutations), count[killed], count[survived], count[unreached], count[""])
 	for _, c := range slices.Sorted(maps.Keys(p.verdicts)) {
 		if v := p.verdicts[c]; v != killed {
 			fmt.Printf("  %-9s %s\n", v, c)

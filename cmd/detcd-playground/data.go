@@ -18,26 +18,26 @@ import (
 )
 
 // writeData writes the list of scenes, the recordings, and the code that films name.
-func writeData(root, folder string) error {
+func writeData(root, dir string) error {
 	code, err := readCode(root)
 	if err != nil {
 		return err
 	}
 	files := map[string]any{"scenes": play.Scenes(), "code": code}
-	for _, s := range recorded() {
+	for _, s := range recordedScenes() {
 		r, err := readRecording(root, s)
 		if err != nil {
 			return err
 		}
 		files["recorded-"+s.Name] = r
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for name, content := range files {
 		text, err := json.Marshal(content)
 		if err == nil {
-			err = os.WriteFile(filepath.Join(folder, name+".json"), text, 0o644)
+			err = os.WriteFile(filepath.Join(dir, name+".json"), text, 0o644)
 		}
 		if err != nil {
 			return err
@@ -53,9 +53,9 @@ type function struct {
 	Text string `json:"text"`
 }
 
-// filmed are the packages whose functions run when a member does something that is filmed,
+// recordedPackages are the packages whose functions run when a member does something that is filmed,
 // besides the layers under node/internal.
-var filmed = []string{"node", "node/call", "node/serve", "node/transfer"}
+var recordedPackages = []string{"node", "node/call", "node/serve", "node/transfer"}
 
 // readCode returns their functions, by the names that film.Event.Code has.
 func readCode(root string) (map[string]function, error) {
@@ -64,7 +64,7 @@ func readCode(root string) (map[string]function, error) {
 		return nil, err
 	}
 	all := map[string]function{}
-	for _, pkg := range append(layers, filmed...) {
+	for _, pkg := range append(layers, recordedPackages...) {
 		files, err := os.ReadDir(filepath.Join(root, pkg))
 		for i := 0; i < len(files) && err == nil; i++ {
 			if name := files[i].Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
@@ -83,25 +83,25 @@ func readFunctions(root, file string, into map[string]function) error {
 	if err != nil {
 		return err
 	}
-	places := token.NewFileSet()
-	parsed, err := parser.ParseFile(places, file, text, parser.ParseComments|parser.SkipObjectResolution)
+	fset := token.NewFileSet()
+	parsed, err := parser.ParseFile(fset, file, text, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
 	for _, d := range parsed.Decls {
-		f, is := d.(*ast.FuncDecl)
-		if !is {
+		f, ok := d.(*ast.FuncDecl)
+		if !ok {
 			continue
 		}
-		name, from := f.Name.Name, places.Position(f.Pos())
+		name, from := f.Name.Name, fset.Position(f.Pos())
 		if f.Doc != nil {
-			from = places.Position(f.Doc.Pos())
+			from = fset.Position(f.Doc.Pos())
 		}
 		if f.Recv != nil {
 			receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"), "[")
 			name = receiver + "." + name
 		}
-		into[path.Dir(file)+"."+name] = function{file, from.Line, string(text[from.Offset:places.Position(f.End()).Offset])}
+		into[path.Dir(file)+"."+name] = function{file, from.Line, string(text[from.Offset:fset.Position(f.End()).Offset])}
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// question is what the page asks (page/src/simulator.ts). The answer is a film.Reel, or an error.
-type question struct {
+// request is what the page asks (page/src/simulator.ts). The answer is a film.Reel, or an error.
+type request struct {
 	// Open begins the run of an address. With Aside, the run that there is stays.
 	Open  string
 	Aside bool
@@ -29,7 +29,7 @@ type worker struct{ run *play.Run }
 func main() {
 	w := &worker{}
 	js.Global().Set("detcdAsk", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		text, err := w.answer([]byte(args[0].String()))
+		text, err := w.handle([]byte(args[0].String()))
 		if err != nil {
 			text, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings can be encoded
 		}
@@ -38,32 +38,32 @@ func main() {
 	select {}
 }
 
-func (w *worker) answer(text []byte) ([]byte, error) {
-	var q question
-	if err := json.Unmarshal(text, &q); err != nil {
+func (w *worker) handle(text []byte) ([]byte, error) {
+	var req request
+	if err := json.Unmarshal(text, &req); err != nil {
 		return nil, err
 	}
-	if q.Aside {
+	if req.Aside {
 		w = &worker{}
 		defer w.close()
 	}
-	if q.Open != "" {
-		if err := w.open(q.Open); err != nil {
+	if req.Open != "" {
+		if err := w.open(req.Open); err != nil {
 			return nil, err
 		}
 	}
 	if w.run == nil {
 		return nil, errors.New("no run is open")
 	}
-	more, err := sim.ReadPlan(strings.NewReader(q.Add))
+	more, err := sim.ReadPlan(strings.NewReader(req.Add))
 	if err == nil {
 		err = w.run.Add(more)
 	}
 	if err != nil {
 		return nil, err
 	}
-	w.run.Advance(q.Until.Duration())
-	return json.Marshal(w.run.Reel(q.Without))
+	w.run.Advance(req.Until.Duration())
+	return json.Marshal(w.run.Reel(req.Without))
 }
 
 func (w *worker) open(address string) error {

@@ -29,8 +29,8 @@ type recording struct {
 	Reel  film.Reel `json:"reel"`
 }
 
-// recorded are the scenes that have a recording.
-func recorded() []*play.Scene {
+// recordedScenes are the scenes that have a recording.
+func recordedScenes() []*play.Scene {
 	return slices.DeleteFunc(slices.Clone(play.Scenes()), func(s *play.Scene) bool {
 		return s.Name != play.Opening && len(s.Without) == 0
 	})
@@ -41,11 +41,11 @@ func recordingPath(root string, s *play.Scene) string {
 }
 
 func readRecording(root string, s *play.Scene) (r recording, err error) {
-	packed, err := os.ReadFile(recordingPath(root, s))
+	compressed, err := os.ReadFile(recordingPath(root, s))
 	if err != nil {
 		return r, err
 	}
-	text, err := gzip.NewReader(bytes.NewReader(packed))
+	text, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err == nil {
 		err = json.NewDecoder(text).Decode(&r)
 	}
@@ -53,33 +53,33 @@ func readRecording(root string, s *play.Scene) (r recording, err error) {
 }
 
 func recordAll(root string) error {
-	for _, s := range recorded() {
-		r, err := soundRecording(root, s)
+	for _, s := range recordedScenes() {
+		r, err := baselineRecording(root, s)
 		if err == nil && r.Patch != "" {
-			r.Reel, err = filmMutated(root, s)
+			r.Reel, err = recordMutated(root, s)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)
 		}
-		var packed bytes.Buffer
-		w := gzip.NewWriter(&packed)
+		var compressed bytes.Buffer
+		w := gzip.NewWriter(&compressed)
 		if err := errors.Join(json.NewEncoder(w).Encode(r), w.Close()); err != nil {
 			return err
 		}
-		if err := os.WriteFile(recordingPath(root, s), packed.Bytes(), 0o644); err != nil {
+		if err := os.WriteFile(recordingPath(root, s), compressed.Bytes(), 0o644); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// wholeScene are the arguments that print a scene's film.
-func wholeScene(s *play.Scene) []string {
+// replayArgs are the arguments that print a scene's film.
+func replayArgs(s *play.Scene) []string {
 	return []string{"replay", "-json", "-to-end", "scene=" + s.Name}
 }
 
-// soundRecording is a scene's recording, but with the film of the tree as it is.
-func soundRecording(root string, s *play.Scene) (r recording, err error) {
+// baselineRecording is a scene's recording, but with the film of the tree as it is.
+func baselineRecording(root string, s *play.Scene) (r recording, err error) {
 	for _, number := range s.Without {
 		paths, _ := filepath.Glob(filepath.Join(root, "sim", "mutants", number+"-*.mutant"))
 		if len(paths) != 1 {
@@ -92,7 +92,7 @@ func soundRecording(root string, s *play.Scene) (r recording, err error) {
 		r.Patch += string(mutant[bytes.Index(mutant, []byte("\n@@"))+1:]) // without the header
 	}
 	var text bytes.Buffer
-	if err := run(wholeScene(s), &text); err != nil {
+	if err := run(replayArgs(s), &text); err != nil {
 		return r, err
 	}
 	r.Sound = fmt.Sprintf("%x", sha256.Sum256(text.Bytes()))
@@ -100,8 +100,8 @@ func soundRecording(root string, s *play.Scene) (r recording, err error) {
 	return r, err
 }
 
-// filmMutated films a scene with a build that has the scene's mutants.
-func filmMutated(root string, s *play.Scene) (reel film.Reel, err error) {
+// recordMutated films a scene with a build that has the scene's mutants.
+func recordMutated(root string, s *play.Scene) (reel film.Reel, err error) {
 	dir, err := os.MkdirTemp("", "detcd-record-")
 	if err != nil {
 		return reel, err
@@ -113,7 +113,7 @@ func filmMutated(root string, s *play.Scene) (reel film.Reel, err error) {
 		return reel, err
 	}
 	args := []string{"-overlay=" + strings.TrimSpace(string(overlay)), "./cmd/detcd-playground"}
-	text, err := goRun(root, append(args, wholeScene(s)...)...)
+	text, err := goRun(root, append(args, replayArgs(s)...)...)
 	if err != nil {
 		return reel, err
 	}

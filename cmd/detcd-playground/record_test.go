@@ -21,8 +21,8 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range recorded() {
-		now, err := soundRecording(root, s)
+	for _, s := range recordedScenes() {
+		now, err := baselineRecording(root, s)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,12 +44,12 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 // or without it, all are true of what visitors see.
 func TestScenes_SayEverySentence(t *testing.T) {
 	for _, s := range play.Scenes() {
-		sound, err := soundRecording(root, s)
+		sound, err := baselineRecording(root, s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		text := film.Transcript(sound.Reel)
-		if slices.Contains(recorded(), s) {
+		if slices.Contains(recordedScenes(), s) {
 			kept, err := readRecording(root, s)
 			if err != nil {
 				t.Fatal(err)

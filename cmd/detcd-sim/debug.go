@@ -10,12 +10,12 @@ import (
 	"runtime/debug"
 )
 
-// delve is the debugger where none is on the PATH.
-const delve = "github.com/go-delve/delve/cmd/dlv@v1.27.2"
+// delvePackage is the debugger where none is on the PATH.
+const delvePackage = "github.com/go-delve/delve/cmd/dlv@v1.27.2"
 
-// inDebugger runs a seed or a plan in a debugger, and stops it where a step begins. It is to be
+// debugCommand runs a seed or a plan in a debugger, and stops it where a step begins. It is to be
 // called in the root of the tree.
-func inDebugger(args []string) error {
+func debugCommand(args []string) error {
 	set := flag.NewFlagSet("detcd-sim debug", flag.ContinueOnError)
 	at := set.Uint64("at", 0, "the `event` to stop at, as numbered by -story and -trace")
 	seed := set.Uint64("seed", 1, "debug the run of this `seed`")
@@ -46,7 +46,7 @@ func inDebugger(args []string) error {
 		run = append(run, fmt.Sprintf("-seed=%d", *seed))
 	}
 	// Only detcd's own packages are built for the debugger: the others would take minutes.
-	err = attached("go", "build", "-tags="+ownTags(), "-gcflags=github.com/detcd/detcd/...=-N -l",
+	err = runAttached("go", "build", "-tags="+buildTags(), "-gcflags=github.com/detcd/detcd/...=-N -l",
 		"-o", program, main)
 	if err != nil {
 		return err
@@ -58,13 +58,13 @@ func inDebugger(args []string) error {
 	fmt.Printf("Stopping at event %d. Type `step` to enter the member that handles it.\n", *at)
 	run = append([]string{"exec", "--init=" + script, program, "--"}, run...)
 	if dlv, err := exec.LookPath("dlv"); err == nil {
-		return attached(dlv, run...)
+		return runAttached(dlv, run...)
 	}
-	return attached("go", append([]string{"run", delve}, run...)...)
+	return runAttached("go", append([]string{"run", delvePackage}, run...)...)
 }
 
-// ownTags are the build tags of this program.
-func ownTags() string {
+// buildTags are the build tags of this program.
+func buildTags() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == "-tags" {
@@ -75,8 +75,8 @@ func ownTags() string {
 	return ""
 }
 
-// attached runs a program on the caller's terminal.
-func attached(name string, args ...string) error {
+// runAttached runs a program on the caller's terminal.
+func runAttached(name string, args ...string) error {
 	cmd := exec.Command(name, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {

@@ -54,21 +54,21 @@ type flags struct {
 	asJSON      bool
 	keepGoing   bool
 	limit       time.Duration
-	one         uint64
+	seed        uint64
 	plan        string
 	plans       bool
-	shrink      time.Duration
-	at          uint64
+	shrinkTime  time.Duration
+	stopAt      uint64
 	trace       string
 	story       string
 	timeline    bool
 	batch       bool
-	untold      bool
-	pictures    string
+	noExplain   bool
+	outputDir   string
 	mixed       bool
 	without     string
 	marks       bool
-	rare        string
+	rareFile    string
 	profile     string
 }
 
@@ -83,30 +83,30 @@ func (f *flags) define() *flag.FlagSet {
 	set.IntVar(&f.procs, "procs", runtime.NumCPU(), procsHelp)
 	set.BoolVar(&f.asJSON, "json", false, "print the summary of many seeds as JSON")
 	set.BoolVar(&f.keepGoing, "keep-going", false, "continue after a seed fails")
-	set.Var(parse.DurationFlag(&f.limit, hungAfter), "limit",
+	set.Var(parse.DurationFlag(&f.limit, defaultRunTimeout), "limit",
 		"`timeout` for each run; one event may take a quarter of it")
 	set.BoolVar(&f.marks, "marks", false, "add coverage marks and detailed counts to the summary")
-	set.StringVar(&f.rare, "rare", "", "list the seeds that reached rare marks in this `file`")
+	set.StringVar(&f.rareFile, "rare", "", "list the seeds that reached rare marks in this `file`")
 
-	set.Uint64Var(&f.one, "seed", 0, "run only this `seed`")
+	set.Uint64Var(&f.seed, "seed", 0, "run only this `seed`")
 	set.StringVar(&f.plan, "plan", "", "run the plan in this `file`")
 	set.BoolVar(&f.timeline, "timeline", false,
 		"with -seed or -plan: print the setup, main events, checks and verdict")
 	set.StringVar(&f.story, "story", "", "with -seed or -plan: write a readable log to this `file`")
 	set.StringVar(&f.trace, "trace", "", "with -seed or -plan: write every event to this `file`")
-	set.Var(parse.DurationFlag(&f.shrink, 30*time.Second), "shrink",
+	set.Var(parse.DurationFlag(&f.shrinkTime, 30*time.Second), "shrink",
 		"with -seed: `time` to spend minimizing a failure; 0 skips it")
 
-	set.StringVar(&f.pictures, "pictures", os.TempDir(),
+	set.StringVar(&f.outputDir, "pictures", os.TempDir(),
 		"`directory` for minimized plans and diagrams of non-linearizable histories")
 	set.BoolVar(&f.mixed, "mixed", false, mixedHelp)
 	set.StringVar(&f.without, "without", "", withoutHelp)
 
 	set.BoolVar(&f.batch, "batch", false, "internal: run seeds as a worker, and print JSON lines")
 	set.BoolVar(&f.plans, "plans", false, "internal: run plans from standard input as a worker")
-	set.BoolVar(&f.untold, "untold", false, "with -batch: do not explain failures")
+	set.BoolVar(&f.noExplain, "untold", false, "with -batch: do not explain failures")
 	set.StringVar(&f.profile, "profile", "", "with -batch: write a CPU profile to this `file`")
-	set.Uint64Var(&f.at, "at", 0, "internal: the `event` at which detcd-sim debug stops")
+	set.Uint64Var(&f.stopAt, "at", 0, "internal: the `event` at which detcd-sim debug stops")
 	return set
 }
 

@@ -44,7 +44,7 @@ func run(args []string, out io.Writer) error {
 		case "plan":
 			return writePlan(args[1:], out)
 		case "debug":
-			return inDebugger(args[1:])
+			return debugCommand(args[1:])
 		case "shrink":
 			return shrinkCommand(args[1:], out)
 		case "serve":
@@ -58,13 +58,13 @@ func run(args []string, out io.Writer) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
-	if f.at == 0 { // a debugger may stop for any time
+	if f.stopAt == 0 { // a debugger may stop for any time
 		go watchForLoops(f.limit)
 	}
-	given := false
-	set.Visit(func(g *flag.Flag) { given = given || g.Name == "seed" })
+	seedSet := false
+	set.Visit(func(g *flag.Flag) { seedSet = seedSet || g.Name == "seed" })
 	switch {
-	case given || f.plan != "":
+	case seedSet || f.plan != "":
 		return runOne(f, out)
 	case f.trace != "" || f.story != "" || f.timeline:
 		return errors.New("-timeline, -story and -trace describe one run: add -seed=N or -plan=FILE")
@@ -78,7 +78,7 @@ func run(args []string, out io.Writer) error {
 
 // runOne runs one seed here.
 func runOne(f flags, out io.Writer) error {
-	o := sim.Options{Seed: f.one, Mixed: f.mixed, Without: f.without, StopAt: f.at,
+	o := sim.Options{Seed: f.seed, Mixed: f.mixed, Without: f.without, StopAt: f.stopAt,
 		Timeline: f.timeline}
 	if f.plan != "" {
 		var err error
@@ -86,19 +86,19 @@ func runOne(f flags, out io.Writer) error {
 			return err
 		}
 	}
-	for _, to := range []struct {
+	for _, output := range []struct {
 		path string
 		out  *io.Writer
 	}{{f.trace, &o.Trace}, {f.story, &o.Story}} {
-		if to.path == "" {
+		if output.path == "" {
 			continue
 		}
-		file, err := os.Create(to.path)
+		file, err := os.Create(output.path)
 		if err != nil {
 			return err
 		}
 		defer file.Close()
-		*to.out = file
+		*output.out = file
 	}
 	r := sim.Simulate(o)
 	fmt.Fprintln(out, r.Timeline+r.Line())
@@ -108,31 +108,31 @@ func runOne(f flags, out io.Writer) error {
 	if r.Timeline != "" {
 		return errFailed // it names the command for the full report
 	}
-	if f.shrink > 0 && o.Plan == nil && o.Story == nil && o.Trace == nil && o.StopAt == 0 {
-		if err := tellSmall(o, f, out); err == nil {
+	if f.shrinkTime > 0 && o.Plan == nil && o.Story == nil && o.Trace == nil && o.StopAt == 0 {
+		if err := explainMinimized(o, f, out); err == nil {
 			return errFailed
 		}
 	}
-	fmt.Fprint(out, sim.Explain(r, picturesIn(f.pictures)))
+	fmt.Fprint(out, sim.Explain(r, fileCreator(f.outputDir)))
 	return errFailed
 }
 
-// tellSmall tells a failure by the smallest plan that has it, too. There may be none.
-func tellSmall(o sim.Options, f flags, out io.Writer) error {
-	fmt.Fprintf(out, "minimizing the failure for up to %v (-shrink=0 skips this)\n", f.shrink)
-	plan, _, err := makeSmall(o, f.procs, f.shrink)
+// explainMinimized tells a failure by the smallest plan that has it, too. There may be none.
+func explainMinimized(o sim.Options, f flags, out io.Writer) error {
+	fmt.Fprintf(out, "minimizing the failure for up to %v (-shrink=0 skips this)\n", f.shrinkTime)
+	plan, _, err := minimize(o, f.procs, f.shrinkTime)
 	if err == nil {
-		err = savePlan(plan, filepath.Join(f.pictures, fmt.Sprintf("detcd-seed-%d.plan", o.Seed)))
+		err = savePlan(plan, filepath.Join(f.outputDir, fmt.Sprintf("detcd-seed-%d.plan", o.Seed)))
 	}
 	if err != nil {
 		fmt.Fprintln(out, err)
 		return err
 	}
 	fmt.Fprintf(out, "minimized plan saved to %s: %s\n", plan.Path, shrink.Size(plan))
-	return tell(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, out)
+	return explainPlan(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, out)
 }
 
-func picturesIn(dir string) func(string) (string, io.WriteCloser, error) {
+func fileCreator(dir string) func(string) (string, io.WriteCloser, error) {
 	return func(name string) (string, io.WriteCloser, error) {
 		path := filepath.Join(dir, name)
 		file, err := os.Create(path)
@@ -167,8 +167,8 @@ func runBatch(f flags, out io.Writer) error {
 		before := cpuTime()
 		r := sim.Simulate(sim.Options{Seed: seed, Mixed: f.mixed, Without: f.without})
 		rep := report{Result: r, Line: r.Line(), CPU: cpuTime() - before}
-		if r.Failure != nil && !f.untold {
-			rep.Story = sim.Explain(r, picturesIn(f.pictures))
+		if r.Failure != nil && !f.noExplain {
+			rep.Story = sim.Explain(r, fileCreator(f.outputDir))
 		}
 		rep.Result.Picture = nil
 		if err := enc.Encode(rep); err != nil {

@@ -103,7 +103,7 @@ func TestVerdict_FailsIfManySeedsMissAFloorOrAMark(t *testing.T) {
 		sim.ManySeeds - 1: "FAIL: all 2999 seeds passed, but checked too little",
 		sim.ManySeeds:     "FAIL: all 3000 seeds passed, but missed 1 of the coverage marks",
 	} {
-		m := &many{flags: flags{from: 1, seeds: seeds}}
+		m := &coordinator{flags: flags{from: 1, seeds: seeds}}
 		m.sum.Totals = sim.Totals{Runs: seeds, Marks: sim.Marks{{Name: "never reached"}}}
 		if got := m.verdict(); !strings.HasPrefix(got, "\n"+want) {
 			t.Errorf("%d seeds: %s", seeds, got)

@@ -18,7 +18,7 @@ import (
 
 // A process runs enough seeds to be worth its start: the system has to clear its memory. Towards
 // the end batches get smaller, so that all processes end at about the same time.
-const batchLeast, batchMost = 20, 500
+const minBatch, maxBatch = 20, 500
 
 // runMany spreads the seeds over processes of this program.
 func runMany(f flags, out io.Writer) error {
@@ -26,7 +26,7 @@ func runMany(f flags, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	m := &many{flags: f, self: self, out: out, next: f.from}
+	m := &coordinator{flags: f, executable: self, out: out, next: f.from}
 	m.progress = startProgress(f)
 	start := time.Now()
 	var wg sync.WaitGroup
@@ -41,7 +41,7 @@ func runMany(f flags, out io.Writer) error {
 		fmt.Fprintf(os.Stderr, "no seed reached this coverage mark (%s): %s\n",
 			mark.Where, mark.Name)
 	}
-	if err := errors.Join(m.summary(), m.keepRare()); err != nil {
+	if err := errors.Join(m.writeSummary(), m.writeRareMarks()); err != nil {
 		return err
 	}
 	if len(m.failed) > 0 || len(missed) > 0 || len(m.missedFloors()) > 0 {
@@ -51,7 +51,7 @@ func runMany(f flags, out io.Writer) error {
 }
 
 // missedMarks returns the coverage marks that so many passing seeds should have reached.
-func (m *many) missedMarks() sim.Marks {
+func (m *coordinator) missedMarks() sim.Marks {
 	if m.flags.seeds < sim.ManySeeds || m.flags.mixed || len(m.failed) > 0 {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (m *many) missedMarks() sim.Marks {
 }
 
 // missedFloors describes the checks that a batch of passing seeds has skipped too often.
-func (m *many) missedFloors() []string {
+func (m *coordinator) missedFloors() []string {
 	if m.flags.mixed || len(m.failed) > 0 {
 		return nil
 	}
@@ -79,10 +79,10 @@ type summary struct {
 	PerCPUSecondAsBytes, PerCPUSecondDirect float64
 }
 
-type many struct {
-	flags flags
-	self  string
-	out   io.Writer
+type coordinator struct {
+	flags      flags
+	executable string
+	out        io.Writer
 
 	mu       sync.Mutex
 	next     uint64
@@ -91,7 +91,7 @@ type many struct {
 	progress *progress
 	sum      summary
 	// Of the seeds with three members; of those whose calls go as bytes, and of the others.
-	three, asBytes, direct speed
+	threeMembers, viaGRPC, direct speed
 }
 
 // speed is how much was simulated in how much time of a processor.
@@ -110,12 +110,12 @@ func (s speed) ratio() float64 {
 	return s.simulated.Seconds() / s.cpu.Seconds()
 }
 
-func (m *many) work() {
+func (m *coordinator) work() {
 	for {
 		m.mu.Lock()
-		left := m.flags.from + m.flags.seeds - m.next
-		share := left / uint64(2*max(1, m.flags.procs))
-		from, n := m.next, min(left, max(batchLeast, min(batchMost, share)))
+		remaining := m.flags.from + m.flags.seeds - m.next
+		share := remaining / uint64(2*max(1, m.flags.procs))
+		from, n := m.next, min(remaining, max(minBatch, min(maxBatch, share)))
 		m.next += n
 		stop := m.stop
 		m.mu.Unlock()
@@ -123,25 +123,25 @@ func (m *many) work() {
 			return
 		}
 		for n > 0 && !m.stopped() {
-			done, err := m.batch(from, n)
+			done, err := m.runWorker(from, n)
 			from, n = from+done, n-done
 			if err != nil {
-				m.lost(from, err)
+				m.addMissing(from, err)
 				from, n = from+1, max(n, 1)-1
 			}
 		}
 	}
 }
 
-func (m *many) stopped() bool {
+func (m *coordinator) stopped() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stop
 }
 
-// batch has a process run seeds. It returns how many were reported; the process is killed when one takes too long.
-func (m *many) batch(from, n uint64) (done uint64, err error) {
-	cmd := exec.Command(m.self, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.pictures, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
+// runWorker has a process run seeds. It returns how many were reported; the process is killed when one takes too long.
+func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
+	cmd := exec.Command(m.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.outputDir, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
 	cmd.Args = append(cmd.Args, "-limit="+m.flags.limit.String())
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
@@ -164,7 +164,7 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 		}
 		watchdog.Reset(m.flags.limit)
 		done++
-		if m.take(r); m.stopped() {
+		if m.addReport(r); m.stopped() {
 			watchdog.Stop()
 			_ = cmd.Process.Kill() // it may have ended just now
 			_ = cmd.Wait()
@@ -174,24 +174,24 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 	if watchdog.Stop() && done == n {
 		return done, cmd.Wait()
 	}
-	waited := cmd.Wait()
+	waitErr := cmd.Wait()
 	if hung.Load() {
 		return done, fmt.Errorf("took more than %v", m.flags.limit)
 	}
-	return done, errors.Join(err, waited)
+	return done, errors.Join(err, waitErr)
 }
 
-// take adds up one seed's report.
-func (m *many) take(r report) {
+// addReport adds up one seed's report.
+func (m *coordinator) addReport(r report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sum.Totals.Add(r.Result)
 	m.sum.CPU += r.CPU
 	if r.Result.Members == 3 {
-		m.three.add(&r)
+		m.threeMembers.add(&r)
 	}
 	if r.Result.Counts.Posts > 0 {
-		m.asBytes.add(&r)
+		m.viaGRPC.add(&r)
 	} else {
 		m.direct.add(&r)
 	}
@@ -201,8 +201,8 @@ func (m *many) take(r report) {
 	m.progress.advance(len(m.failed))
 }
 
-// lost notes a seed of which there is no report.
-func (m *many) lost(seed uint64, err error) {
+// addMissing notes a seed of which there is no report.
+func (m *coordinator) addMissing(seed uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := sim.Result{Seed: seed, Mixed: m.flags.mixed}
@@ -213,20 +213,20 @@ func (m *many) lost(seed uint64, err error) {
 }
 
 // fail prints the report of a failed seed. The caller holds mu.
-func (m *many) fail(seed uint64, report string) {
+func (m *coordinator) fail(seed uint64, report string) {
 	m.progress.clear()
 	fmt.Fprintln(os.Stderr, report)
 	m.failed = append(m.failed, seed)
 	m.stop = m.stop || !m.flags.keepGoing
 }
 
-func (m *many) summary() error {
+func (m *coordinator) writeSummary() error {
 	s := &m.sum
 	if s.CPU > 0 {
 		s.PerCPUSecond = float64(s.Totals.SimulatedSeconds) / s.CPU.Seconds()
 	}
-	s.PerCPUSecondOfThree = m.three.ratio()
-	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.asBytes.ratio(), m.direct.ratio()
+	s.PerCPUSecondOfThree = m.threeMembers.ratio()
+	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.viaGRPC.ratio(), m.direct.ratio()
 	if m.flags.asJSON {
 		enc := json.NewEncoder(m.out)
 		enc.SetIndent("", "  ")
@@ -236,15 +236,15 @@ func (m *many) summary() error {
 	return err
 }
 
-// keepRare writes the seeds that have reached rare marks to the file that was asked for.
-func (m *many) keepRare() error {
-	if m.flags.rare == "" {
+// writeRareMarks writes the seeds that have reached rare marks to the file that was asked for.
+func (m *coordinator) writeRareMarks() error {
+	if m.flags.rareFile == "" {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(m.flags.rare), 0o777); err != nil {
+	if err := os.MkdirAll(filepath.Dir(m.flags.rareFile), 0o777); err != nil {
 		return err
 	}
-	file, err := os.Create(m.flags.rare)
+	file, err := os.Create(m.flags.rareFile)
 	if err != nil {
 		return err
 	}

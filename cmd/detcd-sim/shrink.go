@@ -20,8 +20,8 @@ import (
 	"github.com/detcd/detcd/sim/shrink"
 )
 
-// hungAfter is how long a seed may take before it counts as hung.
-const hungAfter = 2 * time.Minute
+// defaultRunTimeout is how long a seed may take before it counts as hung.
+const defaultRunTimeout = 2 * time.Minute
 
 // shrinkCommand makes the failure of a seed, or of a plan, as small as it can, and writes the plan that is
 // left.
@@ -30,10 +30,10 @@ func shrinkCommand(args []string, out io.Writer) error {
 	var o sim.Options
 	set.Uint64Var(&o.Seed, "seed", 0, "shrink the failure of this `seed`")
 	path := set.String("plan", "", "shrink the failure of the plan in this `file`")
-	to := set.String("o", "", "write the minimized plan to this `file` (default: print it)")
+	output := set.String("o", "", "write the minimized plan to this `file` (default: print it)")
 	procs := set.Int("procs", runtime.NumCPU(), procsHelp)
-	var within time.Duration
-	set.Var(parse.DurationFlag(&within, time.Minute), "within",
+	var timeout time.Duration
+	set.Var(parse.DurationFlag(&timeout, time.Minute), "within",
 		"`time` limit; the smallest plan so far is kept")
 	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
 	set.StringVar(&o.Without, "without", "", withoutHelp)
@@ -46,37 +46,37 @@ func shrinkCommand(args []string, out io.Writer) error {
 			return err
 		}
 	}
-	go watchForLoops(hungAfter)
-	plan, runs, err := makeSmall(o, *procs, within)
+	go watchForLoops(defaultRunTimeout)
+	plan, runs, err := minimize(o, *procs, timeout)
 	if err != nil {
 		return err
 	}
-	if *to == "" {
+	if *output == "" {
 		if _, err := io.WriteString(out, plan.String()); err != nil {
 			return err
 		}
 	} else {
-		if err := savePlan(plan, *to); err != nil {
+		if err := savePlan(plan, *output); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "%s: %s; %d runs\n", *to, shrink.Size(plan), runs)
+		fmt.Fprintf(out, "%s: %s; %d runs\n", *output, shrink.Size(plan), runs)
 	}
-	return tell(plan, o, out)
+	return explainPlan(plan, o, out)
 }
 
-// makeSmall finds the smallest plan that fails as a run does. It says how many runs that took.
-func makeSmall(o sim.Options, procs int, within time.Duration) (*plan.Plan, int, error) {
-	end := time.Now().Add(within)
-	s := &shrinking{}
+// minimize finds the smallest plan that fails as a run does. It says how many runs that took.
+func minimize(o sim.Options, procs int, timeout time.Duration) (*plan.Plan, int, error) {
+	deadline := time.Now().Add(timeout)
+	s := &workerPool{}
 	for range max(1, procs) {
 		flags := []string{"-plans", fmt.Sprintf("-mixed=%v", o.Mixed), "-without=" + o.Without}
 		s.workers = append(s.workers, &worker{flags: flags})
 	}
 	defer s.stop()
 	plan, err := shrink.Small(o, func(kind string) shrink.Trial {
-		s.promise = kind
+		s.failureKind = kind
 		return s.try
-	}, func() bool { return s.err != nil || time.Now().After(end) })
+	}, func() bool { return s.err != nil || time.Now().After(deadline) })
 	return plan, s.runs, errors.Join(s.err, err)
 }
 
@@ -85,14 +85,14 @@ func savePlan(plan *plan.Plan, path string) error {
 	return os.WriteFile(path, []byte(plan.String()), 0o644)
 }
 
-// tell tells the story of a plan that fails.
-func tell(plan *plan.Plan, o sim.Options, out io.Writer) error {
+// explainPlan tells the story of a plan that fails.
+func explainPlan(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	o.Plan = plan
 	r := sim.Simulate(o)
 	if r.Failure == nil {
 		return fmt.Errorf("it is not deterministic: the plan failed, and does not any more: %s", r.Line())
 	}
-	_, err := io.WriteString(out, sim.Explain(r, picturesIn(os.TempDir())))
+	_, err := io.WriteString(out, sim.Explain(r, fileCreator(os.TempDir())))
 	return err
 }
 
@@ -101,53 +101,53 @@ func writePlan(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim plan", flag.ContinueOnError)
 	o := sim.Options{Noted: true}
 	set.Uint64Var(&o.Seed, "seed", 1, "write the plan of this `seed`")
-	to := set.String("o", "", "output `file` (default: print it)")
+	output := set.String("o", "", "output `file` (default: print it)")
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
-	go watchForLoops(hungAfter)
+	go watchForLoops(defaultRunTimeout)
 	r := sim.Simulate(o)
 	r.Noted.Title = r.Line()
-	if *to == "" {
+	if *output == "" {
 		_, err := io.WriteString(out, r.Noted.String())
 		return err
 	}
-	return savePlan(r.Noted, *to)
+	return savePlan(r.Noted, *output)
 }
 
-// shrinking tries plans in processes of this program, as there can be only one run at a time in
+// workerPool tries plans in processes of this program, as there can be only one run at a time in
 // each.
-type shrinking struct {
-	promise string // that has to be broken, as Failure.Kind says it
-	workers []*worker
-	runs    int
-	err     error
+type workerPool struct {
+	failureKind string // that has to be broken, as Failure.Kind says it
+	workers     []*worker
+	runs        int
+	err         error
 }
 
-func (s *shrinking) stop() {
+func (s *workerPool) stop() {
 	for _, w := range s.workers {
 		w.stop()
 	}
 }
 
 // try implements shrink.Trial.
-func (s *shrinking) try(plans []*plan.Plan) int {
+func (s *workerPool) try(plans []*plan.Plan) int {
 	for from := 0; from < len(plans); from += len(s.workers) {
-		now := plans[from:min(len(plans), from+len(s.workers))]
-		broken := make([]string, len(now))
-		errs := make([]error, len(now))
+		batch := plans[from:min(len(plans), from+len(s.workers))]
+		kinds := make([]string, len(batch))
+		errs := make([]error, len(batch))
 		var wg sync.WaitGroup
-		for i, p := range now {
-			wg.Go(func() { broken[i], errs[i] = s.workers[i].run(p) })
+		for i, p := range batch {
+			wg.Go(func() { kinds[i], errs[i] = s.workers[i].run(p) })
 		}
 		wg.Wait()
-		s.runs += len(now)
+		s.runs += len(batch)
 		if err := errors.Join(errs...); err != nil {
 			s.err = err
 			return -1
 		}
-		for i, kind := range broken {
-			if kind == s.promise {
+		for i, kind := range kinds {
+			if kind == s.failureKind {
 				return from + i
 			}
 		}
@@ -163,8 +163,8 @@ type worker struct {
 	out   *bufio.Reader
 }
 
-// planWithin is how long a plan may run. One that takes longer is no smaller than the one before.
-const planWithin = 20 * time.Second
+// planTimeout is how long a plan may run. One that takes longer is no smaller than the one before.
+const planTimeout = 20 * time.Second
 
 // run runs a plan. It returns the kind of its failure; empty: it has none, or takes too long.
 func (w *worker) run(p *plan.Plan) (kind string, err error) {
@@ -178,8 +178,8 @@ func (w *worker) run(p *plan.Plan) (kind string, err error) {
 		return "", err
 	}
 	kill := func() { _ = w.cmd.Process.Kill() } // it may have ended just now
-	late := time.AfterFunc(planWithin, kill)
-	defer late.Stop()
+	timer := time.AfterFunc(planTimeout, kill)
+	defer timer.Stop()
 	if _, err = w.in.Write(append(text, '\n')); err == nil {
 		var line string
 		if line, err = w.out.ReadString('\n'); err == nil {

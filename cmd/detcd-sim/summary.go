@@ -87,11 +87,11 @@ func (s *summary) details(b *table) {
 	b.row("", "-json has all counters\n")
 }
 
-// failedListed is how many failed seeds the verdict names. Each has its own report above.
-const failedListed = 10
+// maxFailedListed is how many failed seeds the verdict names. Each has its own report above.
+const maxFailedListed = 10
 
 // verdict ends the output.
-func (m *many) verdict() string {
+func (m *coordinator) verdict() string {
 	ran := m.sum.Totals.Runs + m.sum.Hung
 	missed := len(m.missedMarks())
 	switch {
@@ -113,8 +113,8 @@ func (m *many) verdict() string {
 	if ran < m.flags.seeds {
 		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", m.flags.seeds)
 	}
-	list := strings.Trim(fmt.Sprint(failed[:min(len(failed), failedListed)]), "[]")
-	if len(failed) > failedListed {
+	list := strings.Trim(fmt.Sprint(failed[:min(len(failed), maxFailedListed)]), "[]")
+	if len(failed) > maxFailedListed {
 		list += " …"
 	}
 	if m.sum.Hung > 0 {

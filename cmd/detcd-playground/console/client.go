@@ -22,28 +22,28 @@ import (
 type client struct {
 	*console
 	*shell.Process
-	flags     *pflag.FlagSet
-	look      show.Options
-	endpoints string        // between commas; empty: all members
-	timeout   time.Duration // 0: none
+	flags         *pflag.FlagSet
+	outputOptions show.Options
+	endpoints     string        // between commas; empty: all members
+	timeout       time.Duration // 0: none
 }
 
 // command registers its flags with the client, and returns what runs once they are parsed.
 type command func(c *client) func(args []string) error
 
 const (
-	usualTimeout = 5 * time.Second
-	// dialPause is the time until endpoints are tried again that have all refused.
-	dialPause = time.Second
+	defaultTimeout = 5 * time.Second
+	// dialBackoff is the time until endpoints are tried again that have all refused.
+	dialBackoff = time.Second
 )
 
 func (con *console) detcdctl(p *shell.Process, args []string) error {
 	c := &client{console: con, Process: p, flags: shell.NewFlags("detcdctl")}
-	c.flags.StringVarP(&c.look.Format, "write-out", "w", "simple", strings.Join(show.Formats, ", "))
-	c.flags.BoolVar(&c.look.Hex, "hex", false, "print byte strings as hex")
+	c.flags.StringVarP(&c.outputOptions.Format, "write-out", "w", "simple", strings.Join(show.Formats, ", "))
+	c.flags.BoolVar(&c.outputOptions.Hex, "hex", false, "print byte strings as hex")
 	c.flags.StringVar(&c.endpoints, "endpoints", p.Variable(EndpointsVariable), "comma-separated member names")
-	c.flags.DurationVar(&c.timeout, "command-timeout", usualTimeout, "request timeout")
-	name, args, err := c.find(args)
+	c.flags.DurationVar(&c.timeout, "command-timeout", defaultTimeout, "request timeout")
+	name, args, err := c.findCommand(args)
 	if errors.Is(err, pflag.ErrHelp) {
 		return help(p, nil)
 	} else if err != nil {
@@ -55,7 +55,7 @@ func (con *console) detcdctl(p *shell.Process, args []string) error {
 		return c.printf("Flags of %s:\n%s", name, c.flags.FlagUsages())
 	case err != nil:
 		return err
-	case !slices.Contains(show.Formats, c.look.Format):
+	case !slices.Contains(show.Formats, c.outputOptions.Format):
 		return errFormat
 	}
 	err = run(c.flags.Args())
@@ -66,8 +66,8 @@ func (con *console) detcdctl(p *shell.Process, args []string) error {
 	return err
 }
 
-// find reads the words that name a command, and global flags before them. A word may be shortened.
-func (c *client) find(args []string) (name string, rest []string, err error) {
+// findCommand reads the words that name a command, and global flags before them. A word may be shortened.
+func (c *client) findCommand(args []string) (name string, rest []string, err error) {
 	c.flags.SetInterspersed(false)
 	defer c.flags.SetInterspersed(true)
 	for commands[name] == nil {
@@ -77,33 +77,33 @@ func (c *client) find(args []string) (name string, rest []string, err error) {
 		if args = c.flags.Args(); len(args) == 0 || args[0] == "help" {
 			return "", nil, pflag.ErrHelp
 		}
-		begun := strings.TrimSpace(name + " " + args[0])
-		var fitting []string
+		prefix := strings.TrimSpace(name + " " + args[0])
+		var matches []string
 		for _, known := range slices.Sorted(maps.Keys(commands)) {
-			if after, fits := strings.CutPrefix(known, begun); fits {
+			if after, ok := strings.CutPrefix(known, prefix); ok {
 				end, _, _ := strings.Cut(after, " ")
-				fitting = append(fitting, begun+end)
+				matches = append(matches, prefix+end)
 			}
 		}
-		if len(slices.Compact(fitting)) != 1 {
-			return "", nil, fmt.Errorf("the playground has no command %q; run help for a list", begun)
+		if len(slices.Compact(matches)) != 1 {
+			return "", nil, fmt.Errorf("the playground has no command %q; run help for a list", prefix)
 		}
-		name, args = fitting[0], args[1:]
+		name, args = matches[0], args[1:]
 	}
 	return name, args, nil
 }
 
 var errFormat = fmt.Errorf("unsupported output format: use one of %v", show.Formats)
 
-func printAs(p *shell.Process, look show.Options, a show.Answer) error {
-	printer, known := show.New(p.Stdout, look)
+func printAs(p *shell.Process, options show.Options, a show.Answer) error {
+	printer, known := show.New(p.Stdout, options)
 	if !known {
 		return errFormat
 	}
 	return printer.Print(a)
 }
 
-func (c *client) print(a show.Answer) error { return printAs(c.Process, c.look, a) }
+func (c *client) print(a show.Answer) error { return printAs(c.Process, c.outputOptions, a) }
 
 func (c *client) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(c.Stdout, format, args...)
@@ -112,28 +112,28 @@ func (c *client) printf(format string, args ...any) error {
 
 func (c *client) name() string { return c.Variable(ClientVariable) }
 
-// all are the endpoints.
-func (c *client) all() []string {
+// endpointList are the endpoints.
+func (c *client) endpointList() []string {
 	if c.endpoints == "" {
 		return c.stage.Members()
 	}
 	return strings.Split(c.endpoints, ",")
 }
 
-// at is the same client with one endpoint.
-func (c client) at(endpoint string) *client {
+// withEndpoint is the same client with one endpoint.
+func (c client) withEndpoint(endpoint string) *client {
 	c.endpoints = endpoint
 	return &c
 }
 
-// patient is the same client without a timeout.
-func (c client) patient() *client {
+// withoutTimeout is the same client without a timeout.
+func (c client) withoutTimeout() *client {
 	c.timeout = 0
 	return &c
 }
 
-// beside runs fn in another thread of the command, until end is called.
-func (c client) beside(fn func(*client)) (end func()) {
+// goBackground runs fn in another thread of the command, until end is called.
+func (c client) goBackground(fn func(*client)) (stop func()) {
 	return c.Go(func(p *shell.Process) {
 		c.Process = p
 		fn(&c)
@@ -142,45 +142,45 @@ func (c client) beside(fn func(*client)) (end func()) {
 
 // dial tries the endpoints until one takes what try asks of it. left is the time that is left; 0:
 // any.
-func (c *client) dial(try func(member string, left time.Duration) error) error {
-	begun := c.stage.Now()
+func (c *client) dial(try func(member string, remaining time.Duration) error) error {
+	start := c.stage.Now()
 	for tried := 1; ; tried++ {
-		all, left := c.all(), time.Duration(0)
+		all, remaining := c.endpointList(), time.Duration(0)
 		if c.timeout != 0 {
-			if left = begun + c.timeout - c.stage.Now(); left <= 0 {
+			if remaining = start + c.timeout - c.stage.Now(); remaining <= 0 {
 				return fmt.Errorf("%w: cannot connect to %s", stage.ErrTimeout, strings.Join(all, ", "))
 			}
 		}
-		err := rpctypes.Error(try(c.member(all[c.favourites[c.name()]%len(all)]), left))
+		err := rpctypes.Error(try(c.resolveMember(all[c.preferredEndpoint[c.name()]%len(all)]), remaining))
 		refused := err == stage.ErrRefused || len(all) > 1 && err == errLearner
 		if refused || err == stage.ErrTimeout || err == stage.ErrLost {
-			c.favourites[c.name()]++
+			c.preferredEndpoint[c.name()]++
 		}
 		if !refused {
 			return err
 		}
 		if tried%len(all) == 0 {
-			c.Sleep(dialPause)
+			c.Sleep(dialBackoff)
 		}
 	}
 }
 
 var errLearner = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)
 
-// ask makes a call, and waits for its answer.
-func ask[Resp proto.Message](c *client, r proto.Message) (response Resp, err error) {
-	err = c.dial(func(member string, left time.Duration) (err error) {
-		var giveUp func()
+// invoke makes a call, and waits for its answer.
+func invoke[Resp proto.Message](c *client, r proto.Message) (response Resp, err error) {
+	err = c.dial(func(member string, remaining time.Duration) (err error) {
+		var cancel func()
 		defer func() {
-			if giveUp != nil {
-				giveUp() // which matters after a signal only
+			if cancel != nil {
+				cancel() // which matters after a signal only
 			}
 		}()
 		c.Wait(func(done func()) {
-			call := stage.Call{Client: c.name(), Member: member, Request: proto.Clone(r), Patience: left}
-			giveUp, err = c.stage.Call(call, func(m proto.Message, failed error) {
+			call := stage.Call{Client: c.name(), Member: member, Request: proto.Clone(r), Patience: remaining}
+			cancel, err = c.stage.Call(call, func(m proto.Message, callErr error) {
 				response, _ = m.(Resp)
-				err = failed
+				err = callErr
 				done()
 			})
 			if err != nil {
@@ -192,32 +192,32 @@ func ask[Resp proto.Message](c *client, r proto.Message) (response Resp, err err
 	return response, err
 }
 
-// asking is what runs for a command of one request and one answer.
-func asking[Req, Resp proto.Message](
-	c *client, read func([]string) (Req, error), tell func(Req, Resp) error,
+// unaryCommand is what runs for a command of one request and one answer.
+func unaryCommand[Req, Resp proto.Message](
+	c *client, parse func([]string) (Req, error), handle func(Req, Resp) error,
 ) func([]string) error {
 	return func(args []string) error {
-		r, err := read(args)
+		r, err := parse(args)
 		if err != nil {
 			return err
 		}
-		response, err := ask[Resp](c, r)
+		response, err := invoke[Resp](c, r)
 		if err != nil {
 			return err
 		}
-		return tell(r, response)
+		return handle(r, response)
 	}
 }
 
-// showing is asking for an answer that says all by itself.
-func showing[Req, Resp proto.Message](
-	c *client, read func([]string) (Req, error), shown func(Resp) show.Answer,
+// printingCommand is asking for an answer that says all by itself.
+func printingCommand[Req, Resp proto.Message](
+	c *client, parse func([]string) (Req, error), format func(Resp) show.Answer,
 ) func([]string) error {
-	return asking(c, read, func(_ Req, r Resp) error { return c.print(shown(r)) })
+	return unaryCommand(c, parse, func(_ Req, r Resp) error { return c.print(format(r)) })
 }
 
-// flagsOf registers a command's flags.
-func flagsOf[F any, P interface {
+// registerFlags registers a command's flags.
+func registerFlags[F any, P interface {
 	*F
 	Register(*pflag.FlagSet)
 }](c *client) P {

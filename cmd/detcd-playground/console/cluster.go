@@ -11,24 +11,24 @@ import (
 )
 
 func memberList(c *client) func([]string) error {
-	return showing(c, flagsOf[request.MemberList](c).Request, show.MemberList)
+	return printingCommand(c, registerFlags[request.MemberList](c).Request, show.MemberList)
 }
 
-// membersMost is how many members the page has room for.
-const membersMost = 8
+// maxMembers is how many members the page has room for.
+const maxMembers = 8
 
 func memberAdd(c *client) func([]string) error {
-	f := flagsOf[request.MemberAdd](c)
-	return asking(c, func(args []string) (*pb.MemberAddRequest, error) {
+	f := registerFlags[request.MemberAdd](c)
+	return unaryCommand(c, func(args []string) (*pb.MemberAddRequest, error) {
 		if f.Wait || f.Promote {
 			return nil, errors.New("the playground does not support --wait or --promote: use boot and member promote")
 		}
-		if len(c.stage.Members()) >= membersMost {
-			return nil, fmt.Errorf("the playground supports at most %d members: remove one first", membersMost)
+		if len(c.stage.Members()) >= maxMembers {
+			return nil, fmt.Errorf("the playground supports at most %d members: remove one first", maxMembers)
 		}
 		return f.Request(args)
 	}, func(_ *pb.MemberAddRequest, r *pb.MemberAddResponse) error {
-		if err := c.print(show.MemberAdd(r)); err != nil || c.look.Format != "simple" {
+		if err := c.print(show.MemberAdd(r)); err != nil || c.outputOptions.Format != "simple" {
 			return err
 		}
 		members := c.stage.Members()
@@ -42,59 +42,59 @@ func moveLeader(c *client) func([]string) error {
 		if err != nil {
 			return err
 		}
-		for _, endpoint := range c.all() {
-			status, err := ask[*pb.StatusResponse](c.at(endpoint), &pb.StatusRequest{})
+		for _, endpoint := range c.endpointList() {
+			status, err := invoke[*pb.StatusResponse](c.withEndpoint(endpoint), &pb.StatusRequest{})
 			if err != nil || status.GetLeader() != status.GetHeader().GetMemberId() {
 				continue
 			}
-			moved, err := ask[*pb.MoveLeaderResponse](c.at(endpoint), r)
+			moved, err := invoke[*pb.MoveLeaderResponse](c.withEndpoint(endpoint), r)
 			if err != nil {
 				return err
 			}
 			return c.print(show.MoveLeader(status.GetLeader(), r.GetTargetID(), moved))
 		}
-		return fmt.Errorf("no leader endpoint given at %v", c.all())
+		return fmt.Errorf("no leader endpoint given at %v", c.endpointList())
 	}
 }
 
-// ofEach is a command that asks each endpoint, and shows what those say that answer.
-func ofEach[Row any](c *client, row func(at *client) (Row, error), shown func([]Row) show.Answer) func([]string) error {
+// perEndpoint is a command that asks each endpoint, and shows what those say that answer.
+func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, error), format func([]Row) show.Answer) func([]string) error {
 	cluster := c.flags.Bool("cluster", false, "use all members instead of --endpoints")
-	return func([]string) (failed error) {
+	return func([]string) (errs error) {
 		if *cluster {
 			c.endpoints = ""
 		}
 		var rows []Row
-		for _, endpoint := range c.all() {
-			if r, err := row(c.at(endpoint)); err != nil {
-				failed = errors.Join(failed, fmt.Errorf("%s is unhealthy: %w", endpoint, err))
+		for _, endpoint := range c.endpointList() {
+			if r, err := row(c.withEndpoint(endpoint)); err != nil {
+				errs = errors.Join(errs, fmt.Errorf("%s is unhealthy: %w", endpoint, err))
 			} else {
 				rows = append(rows, r)
 			}
 		}
-		return errors.Join(c.print(shown(rows)), failed)
+		return errors.Join(c.print(format(rows)), errs)
 	}
 }
 
 func endpointHealth(c *client) func([]string) error {
-	return ofEach(c, func(at *client) (show.Health, error) {
-		begun := c.stage.Now()
-		_, err := ask[*pb.RangeResponse](at, &pb.RangeRequest{Key: []byte("health")})
-		return show.Health{Endpoint: at.endpoints, Healthy: true, Took: (c.stage.Now() - begun).String()}, err
+	return perEndpoint(c, func(at *client) (show.Health, error) {
+		start := c.stage.Now()
+		_, err := invoke[*pb.RangeResponse](at, &pb.RangeRequest{Key: []byte("health")})
+		return show.Health{Endpoint: at.endpoints, Healthy: true, Took: (c.stage.Now() - start).String()}, err
 	}, show.EndpointHealth)
 }
 
 func endpointStatus(c *client) func([]string) error {
-	return ofEach(c, func(at *client) (show.Status, error) {
-		r, err := ask[*pb.StatusResponse](at, &pb.StatusRequest{})
+	return perEndpoint(c, func(at *client) (show.Status, error) {
+		r, err := invoke[*pb.StatusResponse](at, &pb.StatusRequest{})
 		return show.Status{Endpoint: at.endpoints, Status: r}, err
 	}, show.EndpointStatus)
 }
 
 func endpointHashKV(c *client) func([]string) error {
 	revision := c.flags.Int64("rev", 0, "maximum revision to hash (default: latest)")
-	return ofEach(c, func(at *client) (show.HashKV, error) {
-		r, err := ask[*pb.HashKVResponse](at, &pb.HashKVRequest{Revision: *revision})
+	return perEndpoint(c, func(at *client) (show.HashKV, error) {
+		r, err := invoke[*pb.HashKVResponse](at, &pb.HashKVRequest{Revision: *revision})
 		return show.HashKV{Endpoint: at.endpoints, HashKV: r}, err
 	}, show.EndpointHashKV)
 }
@@ -104,7 +104,7 @@ func snapshotSave(c *client) func([]string) error {
 		if len(args) != 1 {
 			return errors.New("snapshot save expects one argument <filename>")
 		}
-		r, err := ask[*pb.SnapshotResponse](c, &pb.SnapshotRequest{})
+		r, err := invoke[*pb.SnapshotResponse](c, &pb.SnapshotRequest{})
 		if err != nil {
 			return err
 		}

@@ -16,77 +16,77 @@ var commands = map[string]command{
 	"put": put, "get": get, "del": del, "txn": txn, "compaction": compaction, "watch": watch,
 	"lock": lock, "elect": elect,
 
-	"lease grant":      plain(request.LeaseGrant, show.LeaseGrant),
-	"lease revoke":     byID(request.LeaseRevoke, show.LeaseRevoke),
-	"lease list":       plain(allLeases, show.Leases),
+	"lease grant":      simpleCommand(request.LeaseGrant, show.LeaseGrant),
+	"lease revoke":     commandWithID(request.LeaseRevoke, show.LeaseRevoke),
+	"lease list":       simpleCommand(allLeases, show.Leases),
 	"lease timetolive": timeToLive,
 	"lease keep-alive": keepAlive,
 
 	"member list":    memberList,
 	"member add":     memberAdd,
-	"member promote": byID(request.MemberPromote, show.MemberPromote),
-	"member remove":  byID(request.MemberRemove, show.MemberRemove),
+	"member promote": commandWithID(request.MemberPromote, show.MemberPromote),
+	"member remove":  commandWithID(request.MemberRemove, show.MemberRemove),
 	"move-leader":    moveLeader,
 
 	"endpoint health": endpointHealth,
 	"endpoint status": endpointStatus,
 	"endpoint hashkv": endpointHashKV,
-	"alarm list":      plain(request.AlarmList, show.Alarm),
+	"alarm list":      simpleCommand(request.AlarmList, show.Alarm),
 	"snapshot save":   snapshotSave,
 	"version":         showVersion,
 }
 
-// plain is a command without flags.
-func plain[Req, Resp proto.Message](read func([]string) (Req, error), shown func(Resp) show.Answer) command {
-	return func(c *client) func([]string) error { return showing(c, read, shown) }
+// simpleCommand is a command without flags.
+func simpleCommand[Req, Resp proto.Message](parse func([]string) (Req, error), format func(Resp) show.Answer) command {
+	return func(c *client) func([]string) error { return printingCommand(c, parse, format) }
 }
 
-// byID is plain for an answer that is shown with the id that was asked about.
-func byID[ID any, Req interface {
+// commandWithID is plain for an answer that is shown with the id that was asked about.
+func commandWithID[ID any, Req interface {
 	proto.Message
 	GetID() ID
-}, Resp proto.Message](read func([]string) (Req, error), shown func(ID, Resp) show.Answer) command {
+}, Resp proto.Message](parse func([]string) (Req, error), format func(ID, Resp) show.Answer) command {
 	return func(c *client) func([]string) error {
-		return asking(c, read, func(q Req, r Resp) error { return c.print(shown(q.GetID(), r)) })
+		return unaryCommand(c, parse, func(q Req, r Resp) error { return c.print(format(q.GetID(), r)) })
 	}
 }
 
 func put(c *client) func([]string) error {
-	f := flagsOf[request.Put](c)
-	return showing(c, func(args []string) (*pb.PutRequest, error) { return f.Request(args, c) }, show.Put)
+	f := registerFlags[request.Put](c)
+	return printingCommand(c, func(args []string) (*pb.PutRequest, error) { return f.Request(args, c) }, show.Put)
 }
 
 func get(c *client) func([]string) error {
-	f := flagsOf[request.Get](c)
-	return asking(c, f.Request, func(_ *pb.RangeRequest, r *pb.RangeResponse) error {
-		if err := f.ShownAs(c.look.Format); err != nil {
+	f := registerFlags[request.Get](c)
+	return unaryCommand(c, f.Request, func(_ *pb.RangeRequest, r *pb.RangeResponse) error {
+		if err := f.ShownAs(c.outputOptions.Format); err != nil {
 			return err
 		}
-		c.look.ValueOnly = f.ValueOnly
+		c.outputOptions.ValueOnly = f.ValueOnly
 		return c.print(show.Get(r))
 	})
 }
 
 func del(c *client) func([]string) error {
-	return showing(c, flagsOf[request.Del](c).Request, show.Delete)
+	return printingCommand(c, registerFlags[request.Del](c).Request, show.Delete)
 }
 
 func txn(c *client) func([]string) error {
 	interactive := c.flags.BoolP("interactive", "i", false, "prompt for each part of the transaction")
-	return showing(c, func(args []string) (*pb.TxnRequest, error) {
+	return printingCommand(c, func(args []string) (*pb.TxnRequest, error) {
 		if len(args) > 0 {
 			return nil, errors.New("txn command does not accept argument")
 		}
-		return request.ReadTxn(c, func(what string) {
+		return request.ReadTxn(c, func(prompt string) {
 			if *interactive {
-				_ = c.printf("%s:\n", what)
+				_ = c.printf("%s:\n", prompt)
 			}
 		})
 	}, show.Txn)
 }
 
 func compaction(c *client) func([]string) error {
-	return asking(c, flagsOf[request.Compaction](c).Request, func(q *pb.CompactionRequest, _ *pb.CompactionResponse) error {
+	return unaryCommand(c, registerFlags[request.Compaction](c).Request, func(q *pb.CompactionRequest, _ *pb.CompactionResponse) error {
 		return c.printf("compacted revision %d\n", q.GetRevision())
 	})
 }

@@ -25,13 +25,13 @@ type console struct {
 	stage *stage.Stage
 	// aliases are members by the addresses and directories that detcd was started with.
 	aliases map[string]string
-	// favourites say which of its endpoints each client asks first.
-	favourites map[string]int
+	// preferredEndpoint say which of its endpoints each client asks first.
+	preferredEndpoint map[string]int
 }
 
 // Install adds the programs to a system. detcdctl's commands also work without its name.
 func Install(system *shell.System, stage *stage.Stage) {
-	c := &console{stage: stage, aliases: map[string]string{}, favourites: map[string]int{}}
+	c := &console{stage: stage, aliases: map[string]string{}, preferredEndpoint: map[string]int{}}
 	maps.Copy(system.Commands, map[string]shell.Command{
 		"detcdctl": c.detcdctl, "etcdctl": c.detcdctl, "detcdutl": c.detcdutl, "etcdutl": c.detcdutl,
 		"detcd": c.detcd, "rm": c.remove, "fault": c.fault, "mend": c.mend, "boot": c.boot, "help": help,
@@ -67,15 +67,15 @@ Shell:
 
 func help(p *shell.Process, _ []string) error {
 	names := slices.Sorted(maps.Keys(commands))
-	_, err := fmt.Fprintf(p.Stdout, helpText, inLines(names, 3), inLines(stage.HandFaults(), 5))
+	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3), wrapList(stage.HandFaults(), 5))
 	return err
 }
 
-// inLines lists names for helpText, so many a line.
-func inLines(names []string, each int) string {
+// wrapList lists names for helpText, so many a line.
+func wrapList(names []string, perLine int) string {
 	var lines []string
-	for some := range slices.Chunk(names, each) {
-		lines = append(lines, strings.Join(some, ", "))
+	for chunk := range slices.Chunk(names, perLine) {
+		lines = append(lines, strings.Join(chunk, ", "))
 	}
 	return strings.Join(lines, ",\n  ")
 }

@@ -19,15 +19,15 @@ import (
 func allLeases([]string) (*pb.LeaseLeasesRequest, error) { return &pb.LeaseLeasesRequest{}, nil }
 
 func timeToLive(c *client) func([]string) error {
-	f := flagsOf[request.LeaseTimeToLive](c)
-	return asking(c, f.Request, func(q *pb.LeaseTimeToLiveRequest, r *pb.LeaseTimeToLiveResponse) error {
+	f := registerFlags[request.LeaseTimeToLive](c)
+	return unaryCommand(c, f.Request, func(q *pb.LeaseTimeToLiveRequest, r *pb.LeaseTimeToLiveResponse) error {
 		return c.print(show.LeaseTimeToLive(r, q.GetKeys()))
 	})
 }
 
 func keepAlive(c *client) func([]string) error {
-	f := flagsOf[request.LeaseKeepAlive](c)
-	return asking(c, f.Request, func(q *pb.LeaseKeepAliveRequest, r *pb.LeaseKeepAliveResponse) error {
+	f := registerFlags[request.LeaseKeepAlive](c)
+	return unaryCommand(c, f.Request, func(q *pb.LeaseKeepAliveRequest, r *pb.LeaseKeepAliveResponse) error {
 		if f.Once && r.GetTTL() <= 0 {
 			return rpctypes.ErrLeaseNotFound
 		}
@@ -45,17 +45,17 @@ func (c client) renewLater(lease, ttl int64) *pb.LeaseKeepAliveResponse {
 	const pause = 500 * time.Millisecond
 	c.timeout = time.Duration(ttl) * time.Second / 3
 	for c.Sleep(c.timeout); ; c.Sleep(pause) {
-		if r, err := ask[*pb.LeaseKeepAliveResponse](&c, &pb.LeaseKeepAliveRequest{ID: lease}); err == nil {
+		if r, err := invoke[*pb.LeaseKeepAliveResponse](&c, &pb.LeaseKeepAliveRequest{ID: lease}); err == nil {
 			return r
 		}
 	}
 }
 
-// usualTTL is that of a session, in seconds.
-const usualTTL = 60
+// defaultTTL is that of a session, in seconds.
+const defaultTTL = 60
 
 func lock(c *client) func([]string) error {
-	f := flagsOf[request.Lock](c)
+	f := registerFlags[request.Lock](c)
 	return func(args []string) error {
 		if err := f.Arguments(args); err != nil {
 			return err
@@ -67,7 +67,7 @@ func lock(c *client) func([]string) error {
 }
 
 func elect(c *client) func([]string) error {
-	f := flagsOf[request.Elect](c)
+	f := registerFlags[request.Elect](c)
 	return func(args []string) error {
 		if err := f.Arguments(args); err != nil {
 			return err
@@ -75,42 +75,42 @@ func elect(c *client) func([]string) error {
 		if f.Listen {
 			return fmt.Errorf("the playground does not support --listen: use watch --prefix %s/", f.Name)
 		}
-		return c.hold(f.Name, usualTTL, nil, func(lease int64) proto.Message {
+		return c.hold(f.Name, defaultTTL, nil, func(lease int64) proto.Message {
 			return &v3electionpb.CampaignRequest{Name: []byte(f.Name), Lease: lease, Value: []byte(f.Proposal)}
 		})
 	}
 }
 
-var errSession = errors.New("session expired")
+var errSessionExpired = errors.New("session expired")
 
 // hold waits for a lock or an election. It holds that while a command runs, or until it is
 // interrupted.
-func (c *client) hold(name string, ttl int64, command []string, queueUp func(lease int64) proto.Message) error {
-	lease, err := ask[*pb.LeaseGrantResponse](c, &pb.LeaseGrantRequest{TTL: ttl})
+func (c *client) hold(name string, ttl int64, command []string, acquireRequest func(lease int64) proto.Message) error {
+	lease, err := invoke[*pb.LeaseGrantResponse](c, &pb.LeaseGrantRequest{TTL: ttl})
 	if err != nil {
 		return err
 	}
 	id, expired := lease.GetID(), false
 	// After an error the lease ends by itself.
-	defer func() { _, _ = ask[*pb.LeaseRevokeResponse](c, &pb.LeaseRevokeRequest{ID: id}) }()
-	defer c.beside(func(c *client) {
+	defer func() { _, _ = invoke[*pb.LeaseRevokeResponse](c, &pb.LeaseRevokeRequest{ID: id}) }()
+	defer c.goBackground(func(c *client) {
 		for !expired {
 			expired = c.renewLater(id, lease.GetTTL()).GetTTL() <= 0
 		}
 	})()
 	for err = stage.ErrLost; err == stage.ErrLost; {
-		_, err = ask[proto.Message](c.patient(), queueUp(id))
+		_, err = invoke[proto.Message](c.withoutTimeout(), acquireRequest(id))
 	}
 	if err != nil {
 		return err
 	}
 	key := fmt.Sprintf("%s/%x", name, id)
-	own, err := ask[*pb.RangeResponse](c, &pb.RangeRequest{Key: []byte(key)})
+	own, err := invoke[*pb.RangeResponse](c, &pb.RangeRequest{Key: []byte(key)})
 	switch {
 	case err != nil:
 		return err
 	case len(own.GetKvs()) == 0:
-		return errSession
+		return errSessionExpired
 	case len(command) > 0:
 		revision := fmt.Sprint(own.GetHeader().GetRevision())
 		return c.With("ETCD_LOCK_KEY", key).With("ETCD_LOCK_REV", revision).Run(command...)
@@ -121,5 +121,5 @@ func (c *client) hold(name string, ttl int64, command []string, queueUp func(lea
 	for !expired {
 		c.Sleep(time.Second)
 	}
-	return errSession
+	return errSessionExpired
 }

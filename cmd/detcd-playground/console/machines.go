@@ -33,24 +33,24 @@ func (m *machineFlags) register(flags *pflag.FlagSet) {
 	}
 }
 
-// machine is the member of that name, or the one at the name's place in --initial-cluster.
-func (c *console) machine(m *machineFlags) (string, error) {
+// resolveMachine is the member of that name, or the one at the name's place in --initial-cluster.
+func (c *console) resolveMachine(m *machineFlags) (string, error) {
 	members := c.stage.Members()
-	at := slices.Index(members, m.name)
-	if listed := strings.Split(m.cluster, ","); at < 0 && len(listed) == len(members) {
-		at = slices.IndexFunc(listed, func(one string) bool { return strings.HasPrefix(one, m.name+"=") })
+	i := slices.Index(members, m.name)
+	if listed := strings.Split(m.cluster, ","); i < 0 && len(listed) == len(members) {
+		i = slices.IndexFunc(listed, func(entry string) bool { return strings.HasPrefix(entry, m.name+"=") })
 	}
-	if at < 0 {
+	if i < 0 {
 		return "", fmt.Errorf("--name must be one of %v, or of an --initial-cluster with %d members", members, len(members))
 	}
 	for _, alias := range append(strings.Split(m.urls, ","), m.dir) {
-		c.aliases[strings.TrimPrefix(alias, "http://")] = members[at]
+		c.aliases[strings.TrimPrefix(alias, "http://")] = members[i]
 	}
-	return members[at], nil
+	return members[i], nil
 }
 
-// member is whom an endpoint or a directory belongs to: m1, http://m1.2:2379, m1.etcd, or an alias.
-func (c *console) member(name string) string {
+// resolveMember is whom an endpoint or a directory belongs to: m1, http://m1.2:2379, m1.etcd, or an alias.
+func (c *console) resolveMember(name string) string {
 	name = strings.TrimPrefix(name, "http://")
 	if member, known := c.aliases[name]; known {
 		return member
@@ -70,7 +70,7 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return fmt.Errorf("%w: the playground supports only name, directory and URL flags", err)
 	}
-	member, err := c.machine(&m)
+	member, err := c.resolveMachine(&m)
 	if err == nil {
 		err = c.stage.Start(member)
 	}
@@ -85,22 +85,22 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 // remove removes files, and wipes the members whose directories it names.
 func (c *console) remove(p *shell.Process, names []string) (err error) {
 	for _, name := range names {
-		_, missing := p.ReadFile(name)
-		switch member := c.member(name); {
+		_, readErr := p.ReadFile(name)
+		switch member := c.resolveMember(name); {
 		case strings.HasPrefix(name, "-"):
-		case missing == nil:
+		case readErr == nil:
 			delete(p.Files, name)
 		case member != name:
 			err = errors.Join(err, c.stage.Break("wipe", member))
 		default:
-			err = errors.Join(err, missing)
+			err = errors.Join(err, readErr)
 		}
 	}
 	return err
 }
 
-// restoreTakes is how long a restore takes. By then nothing of the old cluster is on its way.
-const restoreTakes = 300 * time.Millisecond
+// restoreDuration is how long a restore takes. By then nothing of the old cluster is on its way.
+const restoreDuration = 300 * time.Millisecond
 
 func (c *console) detcdutl(p *shell.Process, args []string) error {
 	var m machineFlags
@@ -118,11 +118,11 @@ func (c *console) detcdutl(p *shell.Process, args []string) error {
 		return err
 	}
 	if flags.Arg(1) == "restore" {
-		member, err := c.machine(&m)
+		member, err := c.resolveMachine(&m)
 		if err != nil {
 			return err
 		}
-		p.Sleep(restoreTakes)
+		p.Sleep(restoreDuration)
 		return c.stage.Restore(member, file)
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: flags.Arg(2)}

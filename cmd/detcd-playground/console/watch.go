@@ -22,18 +22,18 @@ func watch(c *client) func([]string) error {
 	return func(args []string) error {
 		keys := request.WatchKeys{Key: c.Variable("ETCDCTL_WATCH_KEY"), End: c.Variable("ETCDCTL_WATCH_RANGE_END")}
 		if *interactive {
-			return c.watchLines(keys)
+			return c.watchInteractive(keys)
 		}
 		if err := r.Arguments(args, c.flags.ArgsLenAtDash(), keys); err != nil {
 			return err
 		}
-		return (&watching{asked: &r}).follow(c)
+		return (&resumableWatch{options: &r}).run(c)
 	}
 }
 
-// watchLines begins a watch for each line of the standard input.
-func (c *client) watchLines(keys request.WatchKeys) error {
-	var all []*watching
+// watchInteractive begins a watch for each line of the standard input.
+func (c *client) watchInteractive(keys request.WatchKeys) error {
+	var all []*resumableWatch
 	lines := bufio.NewScanner(c)
 	for lines.Scan() {
 		switch words, err := request.Words(lines.Text()); {
@@ -50,9 +50,9 @@ func (c *client) watchLines(keys request.WatchKeys) error {
 			if err != nil {
 				return err
 			}
-			w := &watching{asked: r}
+			w := &resumableWatch{options: r}
 			all = append(all, w)
-			defer c.beside(func(c *client) { fmt.Fprintln(c.Stderr, "Error:", w.follow(c)) })()
+			defer c.goBackground(func(c *client) { fmt.Fprintln(c.Stderr, "Error:", w.run(c)) })()
 			c.Sleep(0) // it begins before the next line is read
 		default:
 			fmt.Fprintf(c.Stderr, "Invalid command: %s (watch and progress supported)\n", lines.Text())
@@ -61,29 +61,29 @@ func (c *client) watchLines(keys request.WatchKeys) error {
 	return lines.Err()
 }
 
-// watching is a watch that goes on at another member when its own is gone.
-type watching struct {
-	asked *request.Watch
-	// rest is the request for what was not told yet.
-	rest   *pb.WatchCreateRequest
-	stream *stage.Watch
+// resumableWatch is a watch that goes on at another member when its own is gone.
+type resumableWatch struct {
+	options *request.Watch
+	// resumeRequest is the request for what was not told yet.
+	resumeRequest *pb.WatchCreateRequest
+	stream        *stage.Watch
 }
 
-// follow shows what comes. It returns why it could not go on.
-func (w *watching) follow(c *client) (err error) {
-	for w.rest, err = w.asked.Request(); err == nil; {
-		err = w.followOne(c)
+// run shows what comes. It returns why it could not go on.
+func (w *resumableWatch) run(c *client) (err error) {
+	for w.resumeRequest, err = w.options.Request(); err == nil; {
+		err = w.runStream(c)
 	}
 	return err
 }
 
-// followOne shows what one member tells. It returns nil when that one is gone.
-func (w *watching) followOne(c *client) error {
-	var heard []*pb.WatchResponse
+// runStream shows what one member tells. It returns nil when that one is gone.
+func (w *resumableWatch) runStream(c *client) error {
+	var responses []*pb.WatchResponse
 	wake := func() {}
-	err := c.patient().dial(func(member string, _ time.Duration) (err error) {
-		w.stream, err = c.stage.Watch(c.name(), member, proto.CloneOf(w.rest), func(r *pb.WatchResponse) {
-			heard = append(heard, r)
+	err := c.withoutTimeout().dial(func(member string, _ time.Duration) (err error) {
+		w.stream, err = c.stage.Watch(c.name(), member, proto.CloneOf(w.resumeRequest), func(r *pb.WatchResponse) {
+			responses = append(responses, r)
 			wake()
 		})
 		return err
@@ -92,31 +92,31 @@ func (w *watching) followOne(c *client) error {
 		return err
 	}
 	defer w.stream.Close()
-	for ; err == nil; heard = heard[1:] {
-		if len(heard) == 0 {
+	for ; err == nil; responses = responses[1:] {
+		if len(responses) == 0 {
 			c.Wait(func(done func()) { wake = done })
 		}
-		if heard[0] == nil {
+		if responses[0] == nil {
 			break
 		}
-		err = w.show(c, heard[0])
+		err = w.handleResponse(c, responses[0])
 	}
 	return err
 }
 
-func (w *watching) show(c *client, r *pb.WatchResponse) error {
+func (w *resumableWatch) handleResponse(c *client, r *pb.WatchResponse) error {
 	revision := r.GetHeader().GetRevision()
 	switch {
 	case r.GetCanceled():
-		why := r.GetCancelReason()
+		reason := r.GetCancelReason()
 		if r.GetCompactRevision() > 0 {
-			why = rpctypes.ErrCompacted.Error()
+			reason = rpctypes.ErrCompacted.Error()
 		}
-		fmt.Fprintf(c.Stderr, "watch was canceled (%s)\n", why)
+		fmt.Fprintf(c.Stderr, "watch was canceled (%s)\n", reason)
 		return errors.New("watch is canceled by the server")
 	case r.GetCreated():
-		if w.rest.GetStartRevision() == 0 {
-			w.rest.StartRevision = revision + 1
+		if w.resumeRequest.GetStartRevision() == 0 {
+			w.resumeRequest.StartRevision = revision + 1
 		}
 		return nil
 	case len(r.GetEvents()) == 0:
@@ -124,13 +124,13 @@ func (w *watching) show(c *client, r *pb.WatchResponse) error {
 	}
 	err := c.print(show.Watch(r))
 	for _, e := range r.GetEvents() {
-		w.rest.StartRevision = e.GetKv().GetModRevision() + 1
-		if err == nil && len(w.asked.Command) > 0 {
+		w.resumeRequest.StartRevision = e.GetKv().GetModRevision() + 1
+		if err == nil && len(w.options.Command) > 0 {
 			err = c.With("ETCD_WATCH_REVISION", fmt.Sprint(revision)).
 				With("ETCD_WATCH_EVENT_TYPE", fmt.Sprintf("%q", e.GetType())).
 				With("ETCD_WATCH_KEY", fmt.Sprintf("%q", e.GetKv().GetKey())).
 				With("ETCD_WATCH_VALUE", fmt.Sprintf("%q", e.GetKv().GetValue())).
-				Run(w.asked.Command...)
+				Run(w.options.Command...)
 		}
 	}
 	return err

@@ -43,11 +43,11 @@ func ReadAddress(text string) (a Address, err error) {
 	if a.Plan, err = sim.ReadPlan(strings.NewReader(query.Get("plan"))); err != nil {
 		return a, err
 	}
-	others := len(a.Plan.With) > 0
+	unsupported := len(a.Plan.With) > 0
 	for _, line := range a.Plan.Set {
-		others = others || !strings.HasPrefix(line, "Seed ") && !strings.HasPrefix(line, "Members ")
+		unsupported = unsupported || !strings.HasPrefix(line, "Seed ") && !strings.HasPrefix(line, "Members ")
 	}
-	if others {
+	if unsupported {
 		return a, errors.New("a playground plan can set only Seed and Members: run others with detcd-sim -plan")
 	}
 	return a, nil

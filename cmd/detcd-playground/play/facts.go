@@ -45,14 +45,14 @@ func (n *narrator) await(p *shell.Process, args []string) error {
 	if err != nil {
 		return err
 	}
-	var who string
+	var actor string
 	p.Wait(func(done func()) {
 		n.stage.Await(func(e *film.Event) bool {
-			who = e.Who
+			actor = e.Who
 			return pattern.MatchString(eventLine(e))
 		}, done)
 	})
-	_, err = fmt.Fprintln(p.Stdout, who)
+	_, err = fmt.Fprintln(p.Stdout, actor)
 	return err
 }
 
@@ -62,7 +62,7 @@ func (n *narrator) occurrences(args []string) (int, error) {
 	if len(args) > 0 && args[0] == "--ever" {
 		args = args[1:]
 	} else {
-		events = sinceLastSentence(events)
+		events = sinceLastCaption(events)
 	}
 	if len(args) == 0 {
 		return 0, errors.New("a pattern is missing")
@@ -84,7 +84,7 @@ func (n *narrator) occurrences(args []string) (int, error) {
 	return matched / len(patterns), nil
 }
 
-func sinceLastSentence(events []film.Event) []film.Event {
+func sinceLastCaption(events []film.Event) []film.Event {
 	for i := range slices.Backward(events) {
 		if events[i].Kind == film.Say {
 			return events[i+1:]
@@ -116,13 +116,13 @@ func (n *narrator) of(p *shell.Process, args []string) error {
 	if len(args) != 2 {
 		return errors.New("usage: of NAME FIELD")
 	}
-	thing := lastState(n.stage.Reel(0).Events, args[0])
-	if thing == nil {
+	state := lastState(n.stage.Reel(0).Events, args[0])
+	if state == nil {
 		return fmt.Errorf("%s is neither a member nor a lease owner", args[0])
 	}
-	field := reflect.ValueOf(thing).FieldByName(args[1])
+	field := reflect.ValueOf(state).FieldByName(args[1])
 	if !field.IsValid() {
-		return fmt.Errorf("%T has no field %s", thing, args[1])
+		return fmt.Errorf("%T has no field %s", state, args[1])
 	}
 	_, err := fmt.Fprintln(p.Stdout, field)
 	return err

@@ -29,23 +29,23 @@ type narrator struct {
 	stage    *stage.Stage
 	terminal *shell.Terminal
 	echo     io.Writer
-	// checked says that a fact was given since the last sentence.
-	checked bool
-	ended   bool
+	// hasPrecondition says that a fact was given since the last sentence.
+	hasPrecondition bool
+	ended           bool
 }
 
-// offScript ends a scene whose next sentence is not true: another seed, or somebody at the console,
+// offScriptCaption ends a scene whose next sentence is not true: another seed, or somebody at the console,
 // has changed the run.
-const offScript = "The run no longer matches the scene's script. Continue on your own."
+const offScriptCaption = "The run no longer matches the scene's script. Continue on your own."
 
-// storyVariable is set for all that a scene runs.
-const storyVariable = "STORY"
+// sceneVariable is set for all that a scene runs.
+const sceneVariable = "STORY"
 
 func (r *Run) narrate(scene *Scene) {
 	screen := r.screen("story")
 	n := &narrator{stage: r.stage, echo: screen.Echo}
 	screen.Echo = io.Discard
-	n.terminal = r.system.Open(screen, map[string]string{console.ClientVariable: "operator", storyVariable: scene.Name})
+	n.terminal = r.system.Open(screen, map[string]string{console.ClientVariable: "operator", sceneVariable: scene.Name})
 	commands := r.system.Commands
 	maps.Copy(commands, map[string]shell.Command{
 		"say": n.say("stop"), "remark": n.say("remark"), "end": n.say("end"),
@@ -53,16 +53,16 @@ func (r *Run) narrate(scene *Scene) {
 		"as": n.as, "leader": n.leader, "follower": n.follower, "now": n.now,
 		"await": n.await, "saw": n.happened(true), "never": n.happened(false), "count": n.count,
 		"of": n.of, "broken": n.broken,
-		"fault": n.endedBy(commands["fault"]), "mend": n.endedBy(commands["mend"]),
+		"fault": n.interrupting(commands["fault"]), "mend": n.interrupting(commands["mend"]),
 	})
 	n.terminal.Type("{\n" + scene.Script + "}")
 }
 
-// endedBy has the story end when somebody else runs a command: what it would say may no longer be
+// interrupting has the story end when somebody else runs a command: what it would say may no longer be
 // so.
-func (n *narrator) endedBy(command shell.Command) shell.Command {
+func (n *narrator) interrupting(command shell.Command) shell.Command {
 	return func(p *shell.Process, args []string) error {
-		if p.Variable(storyVariable) == "" {
+		if p.Variable(sceneVariable) == "" {
 			n.interrupt("Scene stopped. You are in control.")
 		}
 		return command(p, args)
@@ -70,22 +70,22 @@ func (n *narrator) endedBy(command shell.Command) shell.Command {
 }
 
 // interrupt ends the scene before its last sentence, unless it has ended.
-func (n *narrator) interrupt(why string) {
+func (n *narrator) interrupt(reason string) {
 	if !n.ended {
 		n.terminal.Type("^C")
-		n.record("end", why)
+		n.record("end", reason)
 	}
 }
 
 func (n *narrator) record(class, text string) {
-	n.ended, n.checked = n.ended || class == "end", false
+	n.ended, n.hasPrecondition = n.ended || class == "end", false
 	n.stage.Record(film.Event{Kind: film.Say, Class: class, Text: text})
 }
 
 // abandon ends the scene from within, and says at its terminal why.
-func (n *narrator) abandon(p *shell.Process, why string) error {
-	fmt.Fprintln(p.Stderr, why)
-	n.interrupt(offScript)
+func (n *narrator) abandon(p *shell.Process, reason string) error {
+	fmt.Fprintln(p.Stderr, reason)
+	n.interrupt(offScriptCaption)
 	p.Sleep(0) // takes the interrupt, so that no further command runs
 	return shell.Exit(1)
 }
@@ -97,25 +97,25 @@ func (n *narrator) given(p *shell.Process, args []string) error {
 	if err := p.Run(args...); err != nil {
 		return n.abandon(p, fmt.Sprintf("Precondition failed: %s (%v)", strings.Join(args, " "), err))
 	}
-	n.checked = true
+	n.hasPrecondition = true
 	return nil
 }
 
 func (n *narrator) say(class string) shell.Command {
 	return func(p *shell.Process, words []string) error {
-		if !n.checked {
+		if !n.hasPrecondition {
 			return n.abandon(p, "Caption has no precondition: "+strings.Join(words, " "))
 		}
-		return n.speak(p, class, words)
+		return n.showCaption(p, class, words)
 	}
 }
 
 func (n *narrator) recall(p *shell.Process, words []string) error {
-	return n.speak(p, "stop", words)
+	return n.showCaption(p, "stop", words)
 }
 
-// speak lets a moment pass, so that the page does not show at the sentence what comes after it.
-func (n *narrator) speak(p *shell.Process, class string, words []string) error {
+// showCaption lets a moment pass, so that the page does not show at the sentence what comes after it.
+func (n *narrator) showCaption(p *shell.Process, class string, words []string) error {
 	n.record(class, strings.Join(words, " "))
 	p.Sleep(10 * time.Microsecond)
 	return nil
@@ -144,11 +144,11 @@ func (n *narrator) leader(p *shell.Process, _ []string) error {
 func (n *narrator) follower(p *shell.Process, args []string) error {
 	leader := n.awaitLeader(p)
 	others := slices.DeleteFunc(n.stage.Members(), func(m string) bool { return m == leader })
-	which, err := strconv.Atoi(append(args, "1")[0])
-	if err != nil || which < 1 || which > len(others) {
+	nth, err := strconv.Atoi(append(args, "1")[0])
+	if err != nil || nth < 1 || nth > len(others) {
 		return fmt.Errorf("usage: follower [N]; there are %d", len(others))
 	}
-	_, err = fmt.Fprintln(p.Stdout, others[which-1])
+	_, err = fmt.Fprintln(p.Stdout, others[nth-1])
 	return err
 }
 

@@ -17,15 +17,15 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// typists are the terminals that a plan can type at. The page's buttons type at "hand".
-var typists = []string{"you", "friend", "hand"}
+// inputTerminals are the terminals that a plan can type at. The page's buttons type at "hand".
+var inputTerminals = []string{"you", "friend", "hand"}
 
 // Run is a cluster with its terminals.
 type Run struct {
-	stage     *stage.Stage
-	system    *shell.System
-	terminals map[string]*shell.Terminal // looked up, never ranged
-	toType    []plan.Event
+	stage        *stage.Stage
+	system       *shell.System
+	terminals    map[string]*shell.Terminal // looked up, never ranged
+	pendingInput []plan.Event
 }
 
 // Begin makes the run of an address, at time zero. stopAt is sim.Options.StopAt.
@@ -39,7 +39,7 @@ func Begin(a Address, stopAt uint64) (*Run, error) {
 		return nil, err
 	}
 	console.Install(r.system, stage)
-	for _, name := range typists {
+	for _, name := range inputTerminals {
 		r.terminals[name] = r.system.Open(r.screen(name), map[string]string{console.ClientVariable: name})
 	}
 	r.narrate(a.Scene)
@@ -49,13 +49,13 @@ func Begin(a Address, stopAt uint64) (*Run, error) {
 // Add adds the lines of a plan. They must not be earlier than the run, or than those before.
 func (r *Run) Add(p *plan.Plan) error {
 	for _, e := range p.Events {
-		switch n := len(r.toType); {
-		case e.What != plan.TypeEvent || !slices.Contains(typists, e.Terminal):
-			return fmt.Errorf("%v: the playground supports only input to the terminals %v", &e, typists)
-		case e.At < r.stage.Now() || n > 0 && e.At < r.toType[n-1].At:
+		switch n := len(r.pendingInput); {
+		case e.What != plan.TypeEvent || !slices.Contains(inputTerminals, e.Terminal):
+			return fmt.Errorf("%v: the playground supports only input to the terminals %v", &e, inputTerminals)
+		case e.At < r.stage.Now() || n > 0 && e.At < r.pendingInput[n-1].At:
 			return fmt.Errorf("%v: that time has passed", &e)
 		}
-		r.toType = append(r.toType, e)
+		r.pendingInput = append(r.pendingInput, e)
 	}
 	return nil
 }
@@ -63,8 +63,8 @@ func (r *Run) Add(p *plan.Plan) error {
 // Advance goes on to a time. A line is typed after all else that happens at its time, so it makes
 // no difference when it was added.
 func (r *Run) Advance(until time.Duration) {
-	for ; len(r.toType) > 0 && r.toType[0].At <= until; r.toType = r.toType[1:] {
-		e := r.toType[0]
+	for ; len(r.pendingInput) > 0 && r.pendingInput[0].At <= until; r.pendingInput = r.pendingInput[1:] {
+		e := r.pendingInput[0]
 		r.stage.Advance(e.At)
 		r.stage.After(0, func() { r.terminals[e.Terminal].Type(e.Typed) })
 	}
@@ -72,7 +72,7 @@ func (r *Run) Advance(until time.Duration) {
 }
 
 // Reel is stage.Stage.Reel.
-func (r *Run) Reel(without int) film.Reel { return r.stage.Reel(without) }
+func (r *Run) Reel(skip int) film.Reel { return r.stage.Reel(skip) }
 
 // Close gives up what the terminals hold.
 func (r *Run) Close() { r.system.Close() }
@@ -90,8 +90,8 @@ func Film(a Address, stopAt uint64) (film.Reel, error) {
 
 // End finds out when the scene of an address says its last sentence.
 func End(a Address) (time.Duration, error) {
-	const sceneLasts = 40 * time.Second // at most
-	a.Moment = sceneLasts
+	const maxSceneDuration = 40 * time.Second // at most
+	a.Moment = maxSceneDuration
 	reel, err := Film(a, 0)
 	if err != nil {
 		return 0, err
@@ -101,7 +101,7 @@ func End(a Address) (time.Duration, error) {
 			return e.At.Duration(), nil
 		}
 	}
-	return 0, fmt.Errorf("the scene does not end within %v:\n%s", sceneLasts, film.Transcript(reel))
+	return 0, fmt.Errorf("the scene does not end within %v:\n%s", maxSceneDuration, film.Transcript(reel))
 }
 
 func (r *Run) screen(terminal string) shell.Screen {

@@ -44,7 +44,7 @@ func TestScenes_EndWell(t *testing.T) {
 		t.Run(s.Name, func(t *testing.T) {
 			text, broken := wholeScene("scene=" + s.Name)
 			fails := strings.Contains(text, "Error") && s.Name != "partition" ||
-				strings.Contains(text, "not found") || strings.Contains(text, offScript)
+				strings.Contains(text, "not found") || strings.Contains(text, offScriptCaption)
 			if fails || !strings.Contains(text, endings[s.Name]) || broken != nil || s.Title == "" {
 				t.Errorf("want %q, a title, and no error:\n%s", endings[s.Name], text)
 			}
@@ -59,7 +59,7 @@ func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
 			const address = "scene=%s&plan=set+Seed+%d%%0Aset+Members+%d&t=8"
 			a := must(ReadAddress(fmt.Sprintf(address, scene, seed, 1+2*(seed%4))))
 			text := film.Transcript(must(Film(a, 0)))
-			if !strings.Contains(text, "## ") || strings.Contains(text, offScript) {
+			if !strings.Contains(text, "## ") || strings.Contains(text, offScriptCaption) {
 				t.Errorf("%s, seed %d:\n%s", scene, seed, text)
 			}
 		}
@@ -69,7 +69,7 @@ func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
 func TestScene_DoesNotSayWhatAVisitorMadeUntrue(t *testing.T) {
 	text, _ := wholeScene("scene=partition&plan=4s+type+you+put+--endpoints=m2+door+open")
 	if !strings.Contains(text, "Precondition failed: never --ever apply m.: .*door=open") ||
-		!strings.HasSuffix(text, offScript+"\n") {
+		!strings.HasSuffix(text, offScriptCaption+"\n") {
 		t.Errorf("the scene does not notice that the door is open:\n%s", text)
 	}
 }
@@ -95,7 +95,7 @@ func TestNarrator_SaysOnlyWhatItHasChecked(t *testing.T) {
 		scene := readScene("test", script+"; end So.; echo after\n")
 		a := Address{Scene: scene, Plan: &plan.Plan{}, Moment: 4 * time.Second}
 		text := film.Transcript(must(Film(a, 0)))
-		astray := strings.HasSuffix(text, offScript+"\n")
+		astray := strings.HasSuffix(text, offScriptCaption+"\n")
 		if strings.Contains(text, "## So.\nafter") != said || astray == said {
 			t.Errorf("%s: want it said: %v\n%s", script, said, text)
 		}

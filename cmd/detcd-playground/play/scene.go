@@ -14,8 +14,8 @@ var sceneFiles embed.FS
 // Opening is the scene that the page begins with.
 const Opening = "opening"
 
-// usualSeed has m0 lead, and the next election end in one round.
-const usualSeed = "Seed 3"
+// defaultSeed has m0 lead, and the next election end in one round.
+const defaultSeed = "Seed 3"
 
 // Scene is a shell script in the folder scenes, NUMBER-NAME.sh, that directs a run and says what
 // there is to see (narrator.go has its commands). Comments at its head set these fields:
@@ -44,12 +44,12 @@ var Scenes = sync.OnceValue(func() (all []*Scene) {
 	paths, _ := fs.Glob(sceneFiles, "scenes/[0-9]*.sh") // the pattern is well-formed
 	for _, path := range paths {
 		_, name, _ := strings.Cut(strings.TrimSuffix(path, ".sh"), "-")
-		all = append(all, readScene(name, script(path)))
+		all = append(all, readScene(name, readScript(path)))
 	}
 	return all
 })
 
-func script(path string) string {
+func readScript(path string) string {
 	text, err := sceneFiles.ReadFile(path)
 	if err != nil {
 		panic("play: " + err.Error())
@@ -58,7 +58,7 @@ func script(path string) string {
 }
 
 func readScene(name, text string) *Scene {
-	s := &Scene{Name: name, Group: "lesson", set: []string{usualSeed}, Script: script("scenes/common.sh") + text}
+	s := &Scene{Name: name, Group: "lesson", set: []string{defaultSeed}, Script: readScript("scenes/common.sh") + text}
 	for line := range strings.Lines(text) {
 		switch field, value, _ := strings.Cut(strings.TrimSpace(line), ": "); field {
 		case "# title":

@@ -71,37 +71,37 @@ var comparisons = map[string][]int{
 }
 
 func test(_ *Process, args []string) error {
-	var holds bool
+	var result bool
 	switch {
 	case len(args) < 2:
-		holds = strings.Join(args, "") != ""
+		result = strings.Join(args, "") != ""
 	case len(args) == 2 && (args[0] == "-z" || args[0] == "-n"):
-		holds = (args[1] == "") == (args[0] == "-z")
+		result = (args[1] == "") == (args[0] == "-z")
 	case len(args) == 3 && (args[1] == "=" || args[1] == "!="):
-		holds = (args[0] == args[2]) == (args[1] == "=")
+		result = (args[0] == args[2]) == (args[1] == "=")
 	case len(args) == 3 && comparisons[args[1]] != nil:
 		a, errA := strconv.ParseInt(args[0], 10, 64)
 		b, errB := strconv.ParseInt(args[2], 10, 64)
 		if errA != nil || errB != nil {
 			return fmt.Errorf("test: %s compares numbers, not %q and %q", args[1], args[0], args[2])
 		}
-		holds = slices.Contains(comparisons[args[1]], cmp.Compare(a, b))
+		result = slices.Contains(comparisons[args[1]], cmp.Compare(a, b))
 	default:
 		return errors.New("test supports only -z, -n, =, != and -eq, -ne, -lt, -le, -gt, -ge")
 	}
-	if !holds {
+	if !result {
 		return Exit(1)
 	}
 	return nil
 }
 
-// running are this shell's jobs in the background that have not ended.
-func (p *Process) running() []*job {
-	return slices.DeleteFunc(slices.Clone(p.children), func(j *job) bool { return j.main.ended })
+// runningJobs are this shell's jobs in the background that have not ended.
+func (p *Process) runningJobs() []*job {
+	return slices.DeleteFunc(slices.Clone(p.children), func(j *job) bool { return j.main.exited })
 }
 
 func jobs(p *Process, _ []string) error {
-	for _, j := range p.running() {
+	for _, j := range p.runningJobs() {
 		fmt.Fprintln(p.Stdout, j.id)
 	}
 	return nil
@@ -122,9 +122,9 @@ func kill(p *Process, ids []string) error {
 	}
 	var unknown error
 	for _, id := range ids {
-		running := p.running()
-		if at := slices.IndexFunc(running, func(j *job) bool { return strconv.Itoa(j.id) == id }); at >= 0 {
-			running[at].send(signal)
+		running := p.runningJobs()
+		if i := slices.IndexFunc(running, func(j *job) bool { return strconv.Itoa(j.id) == id }); i >= 0 {
+			running[i].signal(signal)
 		} else {
 			unknown = fmt.Errorf("kill: no such job %s; run jobs for a list", id)
 		}
@@ -134,7 +134,7 @@ func kill(p *Process, ids []string) error {
 }
 
 func wait(p *Process, ids []string) error {
-	for _, j := range p.running() {
+	for _, j := range p.runningJobs() {
 		if len(ids) == 0 || slices.Contains(ids, strconv.Itoa(j.id)) {
 			p.thread.join(j.main)
 		}

@@ -6,25 +6,25 @@ import (
 	"io"
 )
 
-// bytesMost bounds a file, a variable, and what waits in a pipe.
-const bytesMost = 1 << 20
+// maxBytes bounds a file, a variable, and what waits in a pipe.
+const maxBytes = 1 << 20
 
 var errTooLarge = errors.New("more than 1 MiB, the size limit of this shell")
 
 // pipe is bytes on their way to a command. Writers never wait.
 type pipe struct {
-	waiting []byte
+	buf     []byte
 	closed  bool
 	readers []*thread
 	// taken, unless nil, sees what is read.
-	taken func([]byte)
+	onRead func([]byte)
 }
 
 func (p *pipe) Write(b []byte) (int, error) {
-	if len(p.waiting)+len(b) > bytesMost {
+	if len(p.buf)+len(b) > maxBytes {
 		return 0, errTooLarge
 	}
-	p.waiting = append(p.waiting, b...)
+	p.buf = append(p.buf, b...)
 	p.wake()
 	return len(b), nil
 }
@@ -43,14 +43,14 @@ func (p *pipe) wake() {
 
 // read takes a line at most, as from a terminal: what comes after it may be the next command.
 func (p *pipe) read(t *thread, b []byte) (int, error) {
-	t.until(func() bool {
-		ready := len(p.waiting) > 0 || p.closed
+	t.waitUntil(func() bool {
+		ready := len(p.buf) > 0 || p.closed
 		if !ready {
 			p.readers = append(p.readers, t)
 		}
 		return ready
 	})
-	line := p.waiting
+	line := p.buf
 	if len(line) == 0 {
 		return 0, io.EOF
 	}
@@ -58,8 +58,8 @@ func (p *pipe) read(t *thread, b []byte) (int, error) {
 		line = line[:end+1]
 	}
 	n := copy(b, line)
-	if p.waiting = p.waiting[n:]; p.taken != nil {
-		p.taken(b[:n])
+	if p.buf = p.buf[n:]; p.onRead != nil {
+		p.onRead(b[:n])
 	}
 	return n, nil
 }
@@ -71,7 +71,7 @@ type file struct {
 }
 
 func (f file) Write(b []byte) (int, error) {
-	if len(f.system.Files[f.name])+len(b) > bytesMost {
+	if len(f.system.Files[f.name])+len(b) > maxBytes {
 		return 0, errTooLarge
 	}
 	f.system.Files[f.name] = append(f.system.Files[f.name], b...)
@@ -80,8 +80,8 @@ func (f file) Write(b []byte) (int, error) {
 
 // ReadFile returns a file's content.
 func (s *System) ReadFile(name string) ([]byte, error) {
-	content, there := s.Files[name]
-	if !there {
+	content, ok := s.Files[name]
+	if !ok {
 		return nil, errors.New(name + ": no such file")
 	}
 	return content, nil

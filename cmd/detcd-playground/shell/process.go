@@ -58,20 +58,20 @@ func (p *Process) Variable(name string) string { return p.variables[name] }
 
 // Wait calls begin, and waits until somebody has called done.
 func (p *Process) Wait(begin func(done func())) {
-	t, over := p.thread, false
-	t.takeSignal()
+	t, finished := p.thread, false
+	t.handleSignal()
 	begin(func() {
-		over = true
+		finished = true
 		t.wake()
 	})
-	t.until(func() bool { return over })
+	t.waitUntil(func() bool { return finished })
 }
 
 // Sleep lets simulated time pass.
 func (p *Process) Sleep(d time.Duration) { p.Wait(func(done func()) { p.clock.After(d, done) }) }
 
 // Go runs fn beside the command, in the same job, until it returns or end is called.
-func (p *Process) Go(fn func(*Process)) (end func()) {
+func (p *Process) Go(fn func(*Process)) (stop func()) {
 	t := p.spawn(p.thread.job, fn)
 	return func() {
 		t.signal = Terminate
@@ -82,7 +82,7 @@ func (p *Process) Go(fn func(*Process)) (end func()) {
 // spawn runs fn in a subshell, in a new thread of a job; nil: of a new job.
 func (p *Process) spawn(j *job, fn func(*Process)) *thread {
 	sub := p.subshell()
-	sub.thread = p.start(j, func(*thread) { fn(sub) })
+	sub.thread = p.startThread(j, func(*thread) { fn(sub) })
 	return sub.thread
 }
 
@@ -121,7 +121,7 @@ func (e environment) Each(fn func(string, expand.Variable) bool) {
 }
 
 func (e environment) Set(name string, v expand.Variable) error {
-	if len(v.Str) > bytesMost {
+	if len(v.Str) > maxBytes {
 		return fmt.Errorf("%s: %w", name, errTooLarge)
 	}
 	e.variables[name] = v.Str

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// depthMost bounds calls within calls.
-	depthMost = 50
-	// roundTakes is the time that a round of a loop takes, and a call within a call. So what never
+	// maxDepth bounds calls within calls.
+	maxDepth = 50
+	// iterationTime is the time that a round of a loop takes, and a call within a call. So what never
 	// ends lets the cluster go on, and can be interrupted.
-	roundTakes = time.Millisecond
+	iterationTime = time.Millisecond
 )
 
-var errUnknown = errors.New("unsupported syntax: use pipes, redirections, if, for, while, until or functions")
+var errUnsupported = errors.New("unsupported syntax: use pipes, redirections, if, for, while, until or functions")
 
 func parse(text string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(text), "")
@@ -33,21 +33,21 @@ func (p *Process) Script(text string) error {
 	if err != nil {
 		return err
 	}
-	return p.list(f.Stmts...)
+	return p.runList(f.Stmts...)
 }
 
 // Run runs one command or function.
 func (p *Process) Run(args ...string) error {
 	callee := *p
-	if callee.depth++; callee.depth > depthMost {
+	if callee.depth++; callee.depth > maxDepth {
 		return fmt.Errorf("%s: calls are nested too deeply", args[0])
 	}
 	if callee.depth > 2 {
-		p.Sleep(roundTakes)
+		p.Sleep(iterationTime)
 	}
 	if body := p.functions[args[0]]; body != nil {
 		callee.args = args[1:]
-		return callee.list(body)
+		return callee.runList(body)
 	}
 	if command := p.Commands[args[0]]; command != nil {
 		return command(&callee, args[1:])
@@ -56,13 +56,13 @@ func (p *Process) Run(args ...string) error {
 	return Exit(127)
 }
 
-// list runs statements, and returns the Exit of the last one; nil: it went well.
-func (p *Process) list(statements ...*syntax.Stmt) error {
+// runList runs statements, and returns the Exit of the last one; nil: it went well.
+func (p *Process) runList(statements ...*syntax.Stmt) error {
 	for _, s := range statements {
 		if s.Background {
-			p.report(p.background(s))
+			p.setStatus(p.runBackground(s))
 		} else {
-			p.statement(s)
+			p.runStatement(s)
 		}
 	}
 	if p.status != 0 {
@@ -71,8 +71,8 @@ func (p *Process) list(statements ...*syntax.Stmt) error {
 	return nil
 }
 
-// report sets $?, and prints what went wrong.
-func (p *Process) report(err error) {
+// setStatus sets $?, and prints what went wrong.
+func (p *Process) setStatus(err error) {
 	var exit Exit
 	if err != nil && !errors.As(err, &exit) {
 		fmt.Fprintln(p.Stderr, "Error:", err)
@@ -81,97 +81,97 @@ func (p *Process) report(err error) {
 	p.status = int(exit)
 }
 
-func (p *Process) background(s *syntax.Stmt) error {
-	if len(p.threads) >= threadsMost {
-		return errThreads
+func (p *Process) runBackground(s *syntax.Stmt) error {
+	if len(p.threads) >= maxThreads {
+		return errTooManyThreads
 	}
 	j := p.spawn(nil, func(sub *Process) {
 		sub.stdin = &pipe{closed: true}
-		sub.statement(s)
+		sub.runStatement(s)
 	}).job
-	p.children, p.variables["!"] = append(p.running(), j), strconv.Itoa(j.id)
+	p.children, p.variables["!"] = append(p.runningJobs(), j), strconv.Itoa(j.id)
 	p.Sleep(0) // it begins before what follows it
 	return nil
 }
 
-func (p *Process) statement(s *syntax.Stmt) {
+func (p *Process) runStatement(s *syntax.Stmt) {
 	redirected := *p
 	var err error
 	for i := 0; i < len(s.Redirs) && err == nil; i++ {
 		err = redirected.redirect(s.Redirs[i])
 	}
 	if err == nil && s.Cmd != nil {
-		err = redirected.command(s.Cmd)
+		err = redirected.runCommand(s.Cmd)
 	}
-	if redirected.report(err); s.Negated {
+	if redirected.setStatus(err); s.Negated {
 		p.status = 1 - min(p.status, 1)
 	}
 }
 
-func (p *Process) command(c syntax.Command) error {
+func (p *Process) runCommand(c syntax.Command) error {
 	switch c := c.(type) {
 	case *syntax.CallExpr:
-		return p.call(c)
+		return p.runCall(c)
 	case *syntax.Block:
-		return p.list(c.Stmts...)
+		return p.runList(c.Stmts...)
 	case *syntax.Subshell:
-		return p.subshell().list(c.Stmts...)
+		return p.subshell().runList(c.Stmts...)
 	case *syntax.FuncDecl:
 		p.functions[c.Name.Value] = c.Body
 	case *syntax.BinaryCmd:
 		if c.Op == syntax.Pipe {
-			return p.pipeline(c.X, c.Y)
+			return p.runPipeline(c.X, c.Y)
 		}
-		if err := p.list(c.X); (err == nil) != (c.Op == syntax.AndStmt) {
+		if err := p.runList(c.X); (err == nil) != (c.Op == syntax.AndStmt) {
 			return err
 		}
-		return p.list(c.Y)
+		return p.runList(c.Y)
 	case *syntax.IfClause:
 		for ; c != nil; c = c.Else {
-			if len(c.Cond) == 0 || p.list(c.Cond...) == nil {
-				return p.list(c.Then...)
+			if len(c.Cond) == 0 || p.runList(c.Cond...) == nil {
+				return p.runList(c.Then...)
 			}
 		}
 	case *syntax.WhileClause:
 		var last error
-		for ; (p.list(c.Cond...) == nil) != c.Until; p.Sleep(roundTakes) {
-			last = p.list(c.Do...)
+		for ; (p.runList(c.Cond...) == nil) != c.Until; p.Sleep(iterationTime) {
+			last = p.runList(c.Do...)
 		}
 		return last
 	case *syntax.ForClause:
-		return p.each(c.Loop.(*syntax.WordIter), c.Do) // POSIX has no other kind
+		return p.runFor(c.Loop.(*syntax.WordIter), c.Do) // POSIX has no other kind
 	default:
-		return errUnknown
+		return errUnsupported
 	}
 	return nil
 }
 
-func (p *Process) each(over *syntax.WordIter, body []*syntax.Stmt) error {
-	items, last := expand.Fields(p.expansion(), over.Items...)
+func (p *Process) runFor(loop *syntax.WordIter, body []*syntax.Stmt) error {
+	items, last := expand.Fields(p.expandConfig(), loop.Items...)
 	for _, item := range items {
-		p.variables[over.Name.Value] = item
-		last = p.list(body...)
-		p.Sleep(roundTakes)
+		p.variables[loop.Name.Value] = item
+		last = p.runList(body...)
+		p.Sleep(iterationTime)
 	}
 	return last
 }
 
-func (p *Process) pipeline(from, to *syntax.Stmt) error {
-	if len(p.threads) >= threadsMost {
-		return errThreads
+func (p *Process) runPipeline(from, to *syntax.Stmt) error {
+	if len(p.threads) >= maxThreads {
+		return errTooManyThreads
 	}
 	reader := p.subshell()
 	reader.stdin = &pipe{}
 	defer p.Go(func(writer *Process) {
 		defer reader.stdin.close()
 		writer.Stdout = reader.stdin
-		writer.statement(from)
+		writer.runStatement(from)
 	})()
-	return reader.list(to)
+	return reader.runList(to)
 }
 
-func (p *Process) call(c *syntax.CallExpr) error {
-	args, err := expand.Fields(p.expansion(), c.Args...)
+func (p *Process) runCall(c *syntax.CallExpr) error {
+	args, err := expand.Fields(p.expandConfig(), c.Args...)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (p *Process) call(c *syntax.CallExpr) error {
 		p = p.subshell()
 	}
 	var substituted error // an assignment has the status of the last command within it
-	config := p.expansionTelling(&substituted)
+	config := p.expandConfigWithStatus(&substituted)
 	for _, a := range c.Assigns {
 		value, err := expand.Literal(config, a.Value)
 		if err == nil {
@@ -195,25 +195,25 @@ func (p *Process) call(c *syntax.CallExpr) error {
 	return p.Run(args...)
 }
 
-func (p *Process) expansion() *expand.Config { return p.expansionTelling(new(error)) }
+func (p *Process) expandConfig() *expand.Config { return p.expandConfigWithStatus(new(error)) }
 
-// expansionTelling sets exit to what came of each $(command).
-func (p *Process) expansionTelling(exit *error) *expand.Config {
+// expandConfigWithStatus sets exit to what came of each $(command).
+func (p *Process) expandConfigWithStatus(exit *error) *expand.Config {
 	return &expand.Config{Env: environment{p}, CmdSubst: func(out io.Writer, c *syntax.CmdSubst) error {
 		sub := p.subshell()
 		sub.Stdout = out
-		*exit = sub.list(c.Stmts...)
+		*exit = sub.runList(c.Stmts...)
 		return nil
 	}}
 }
 
 func (p *Process) redirect(r *syntax.Redirect) error {
 	if r.Op == syntax.Hdoc {
-		text, err := expand.Document(p.expansion(), r.Hdoc)
-		p.stdin = &pipe{waiting: []byte(text), closed: true}
+		text, err := expand.Document(p.expandConfig(), r.Hdoc)
+		p.stdin = &pipe{buf: []byte(text), closed: true}
 		return err
 	}
-	name, err := expand.Literal(p.expansion(), r.Word)
+	name, err := expand.Literal(p.expandConfig(), r.Word)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (p *Process) redirect(r *syntax.Redirect) error {
 	switch writes := r.Op == syntax.RdrOut || r.Op == syntax.AppOut; {
 	case r.Op == syntax.RdrIn:
 		p.stdin = &pipe{closed: true}
-		p.stdin.waiting, err = p.ReadFile(name)
+		p.stdin.buf, err = p.ReadFile(name)
 	case r.Op == syntax.DplOut && name == "1":
 		*out = p.Stdout
 	case r.Op == syntax.DplOut && name == "2":
@@ -237,7 +237,7 @@ func (p *Process) redirect(r *syntax.Redirect) error {
 		}
 		*out = file{p.System, name}
 	default:
-		return errUnknown
+		return errUnsupported
 	}
 	return err
 }

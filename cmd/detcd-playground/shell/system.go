@@ -29,10 +29,10 @@ type System struct {
 	Commands map[string]Command
 	Files    map[string][]byte
 
-	clock   Clock
-	threads []*thread // that have not ended
-	jobs    int       // that have begun
-	closed  bool
+	clock     Clock
+	threads   []*thread // that have not ended
+	lastJobID int       // that have begun
+	closed    bool
 }
 
 // NewSystem returns a machine with the usual small programs.
@@ -77,27 +77,27 @@ type thread struct {
 	stop   func()
 	yield  func(struct{}) bool
 	signal Signal // that it has yet to take
-	ended  bool
+	exited bool
 	// joiners wait for its end.
 	joiners []*thread
 }
 
-// threadsMost bounds the threads, against commands that start themselves.
-const threadsMost = 200
+// maxThreads bounds the threads, against commands that start themselves.
+const maxThreads = 200
 
-var errThreads = errors.New("too many processes: stop them with kill $(jobs -p)")
+var errTooManyThreads = errors.New("too many processes: stop them with kill $(jobs -p)")
 
-// start runs fn in a new thread of a job; nil: of a new job.
-func (s *System) start(j *job, fn func(*thread)) *thread {
+// startThread runs fn in a new thread of a job; nil: of a new job.
+func (s *System) startThread(j *job, fn func(*thread)) *thread {
 	t := &thread{system: s, job: j}
 	if j == nil {
-		s.jobs++
-		t.job = &job{id: s.jobs, main: t}
+		s.lastJobID++
+		t.job = &job{id: s.lastJobID, main: t}
 	}
 	t.resume, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		t.yield = yield
-		defer t.end()
-		t.takeSignal()
+		defer t.exit()
+		t.handleSignal()
 		fn(t)
 	})
 	s.threads = append(s.threads, t)
@@ -105,9 +105,9 @@ func (s *System) start(j *job, fn func(*thread)) *thread {
 	return t
 }
 
-// end is deferred by each thread. A signal ends a thread by a panic.
-func (t *thread) end() {
-	t.ended = true
+// exit is deferred by each thread. A signal ends a thread by a panic.
+func (t *thread) exit() {
+	t.exited = true
 	t.system.threads = slices.DeleteFunc(t.system.threads, func(o *thread) bool { return o == t })
 	for _, o := range t.joiners {
 		o.wake()
@@ -128,14 +128,14 @@ func (t *thread) wake() {
 	})
 }
 
-// until waits for a condition. Whoever makes it true calls wake.
-func (t *thread) until(holds func() bool) {
-	for t.takeSignal(); !holds(); t.takeSignal() {
+// waitUntil waits for a condition. Whoever makes it true calls wake.
+func (t *thread) waitUntil(condition func() bool) {
+	for t.handleSignal(); !condition(); t.handleSignal() {
 		t.yield(struct{}{})
 	}
 }
 
-func (t *thread) takeSignal() {
+func (t *thread) handleSignal() {
 	if t.system.closed {
 		panic(Kill)
 	}
@@ -149,11 +149,11 @@ func (t *thread) takeSignal() {
 
 func (t *thread) join(o *thread) {
 	o.joiners = append(o.joiners, t)
-	t.until(func() bool { return o.ended })
+	t.waitUntil(func() bool { return o.exited })
 }
 
-// send sends a signal to all threads of the job.
-func (j *job) send(s Signal) {
+// signal sends a signal to all threads of the job.
+func (j *job) signal(s Signal) {
 	j.stopped = s == Stop
 	for _, t := range j.main.system.threads {
 		if t.job == j {

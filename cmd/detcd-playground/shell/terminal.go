@@ -19,7 +19,7 @@ type Screen struct {
 // Terminal is a shell at which somebody types.
 type Terminal struct {
 	screen     Screen
-	keys       pipe
+	input      pipe
 	prompt     string
 	foreground *job
 }
@@ -27,15 +27,15 @@ type Terminal struct {
 // Open starts a shell with these variables, which belong to it.
 func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 	t := &Terminal{screen: screen}
-	t.keys.taken = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
-	p := &Process{System: s, Stdout: screen.Out, Stderr: screen.Err, stdin: &t.keys,
+	t.input.onRead = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
+	p := &Process{System: s, Stdout: screen.Out, Stderr: screen.Err, stdin: &t.input,
 		scope: &scope{variables: variables, functions: map[string]*syntax.Stmt{}}}
-	s.start(nil, func(shell *thread) {
+	s.startThread(nil, func(shell *thread) {
 		for {
-			p.thread = s.start(nil, func(*thread) { t.readAndRun(p) })
+			p.thread = s.startThread(nil, func(*thread) { t.readAndRun(p) })
 			t.foreground = p.thread.job
 			shell.join(p.thread)
-			t.keys.closed = false
+			t.input.closed = false
 		}
 	})
 	return t
@@ -44,7 +44,7 @@ func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 // readAndRun reads lines until they are a whole command.
 func (t *Terminal) readAndRun(p *Process) {
 	in, text := bufio.NewReader(p), ""
-	for t.show("$ "); ; t.show("> ") {
+	for t.showPrompt("$ "); ; t.showPrompt("> ") {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return
@@ -54,11 +54,11 @@ func (t *Terminal) readAndRun(p *Process) {
 			break
 		}
 	}
-	t.show("")
-	p.report(p.Script(text))
+	t.showPrompt("")
+	p.setStatus(p.Script(text))
 }
 
-func (t *Terminal) show(prompt string) {
+func (t *Terminal) showPrompt(prompt string) {
 	t.prompt = prompt
 	t.screen.Prompt(prompt)
 }
@@ -67,15 +67,15 @@ func (t *Terminal) show(prompt string) {
 func (t *Terminal) Type(line string) {
 	switch line {
 	case "^C":
-		t.keys.waiting = nil
-		t.keys.taken([]byte("^C\n"))
+		t.input.buf = nil
+		t.input.onRead([]byte("^C\n"))
 		if t.foreground != nil {
-			t.foreground.send(Interrupt)
+			t.foreground.signal(Interrupt)
 		}
 	case "^D":
-		t.keys.close()
+		t.input.close()
 	default:
-		if _, err := io.WriteString(&t.keys, line+"\n"); err != nil {
+		if _, err := io.WriteString(&t.input, line+"\n"); err != nil {
 			_, _ = io.WriteString(t.screen.Err, "input discarded: "+err.Error()+"\n")
 		}
 	}

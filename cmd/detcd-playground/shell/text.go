@@ -53,7 +53,7 @@ func (p *Process) eachLine(files []string, fn func(string) error) error {
 		in = all
 	}
 	lines := bufio.NewScanner(in)
-	lines.Buffer(nil, bytesMost)
+	lines.Buffer(nil, maxBytes)
 	for lines.Scan() {
 		if err := fn(lines.Text()); err != nil {
 			return err
@@ -67,7 +67,7 @@ func printf(p *Process, args []string) error {
 		return errors.New("usage: printf FORMAT [ARGUMENT...]")
 	}
 	for format, rest := args[0], args[1:]; ; {
-		text, used, err := expand.Format(p.expansion(), format, rest)
+		text, used, err := expand.Format(p.expandConfig(), format, rest)
 		if err == nil {
 			_, err = io.WriteString(p.Stdout, text)
 		}
@@ -78,13 +78,13 @@ func printf(p *Process, args []string) error {
 }
 
 func seq(p *Process, args []string) error {
-	const most = 10_000
+	const limit = 10_000
 	if len(args) == 1 {
 		args = []string{"1", args[0]}
 	}
 	var first, last uint32
-	if _, err := fmt.Sscan(strings.Join(args, " "), &first, &last); err != nil || len(args) != 2 || last > most {
-		return fmt.Errorf("usage: seq [FIRST] LAST, up to %d", most)
+	if _, err := fmt.Sscan(strings.Join(args, " "), &first, &last); err != nil || len(args) != 2 || last > limit {
+		return fmt.Errorf("usage: seq [FIRST] LAST, up to %d", limit)
 	}
 	for n := first; n <= last; n++ {
 		fmt.Fprintln(p.Stdout, n)
@@ -94,7 +94,7 @@ func seq(p *Process, args []string) error {
 
 func grep(p *Process, args []string) error {
 	flags := NewFlags("grep")
-	after, others := flags.IntP("after-context", "A", 0, ""), flags.BoolP("invert-match", "v", false, "")
+	after, invert := flags.IntP("after-context", "A", 0, ""), flags.BoolP("invert-match", "v", false, "")
 	count, quiet := flags.BoolP("count", "c", false, ""), flags.BoolP("quiet", "q", false, "")
 	if flags.Parse(args) != nil || flags.NArg() == 0 {
 		return errors.New("usage: grep [-c] [-q] [-v] [-A LINES] PATTERN [FILE...]")
@@ -103,12 +103,12 @@ func grep(p *Process, args []string) error {
 	if err != nil {
 		return err
 	}
-	found, owed := 0, 0
+	found, linesToPrint := 0, 0
 	err = p.eachLine(flags.Args()[1:], func(line string) error {
-		if pattern.MatchString(line) != *others {
-			found, owed = found+1, *after+1
+		if pattern.MatchString(line) != *invert {
+			found, linesToPrint = found+1, *after+1
 		}
-		if owed--; owed < 0 || *count || *quiet {
+		if linesToPrint--; linesToPrint < 0 || *count || *quiet {
 			return nil
 		}
 		return p.println(line)
@@ -124,12 +124,12 @@ func grep(p *Process, args []string) error {
 
 func cut(p *Process, args []string) error {
 	flags := NewFlags("cut")
-	between, field := flags.StringP("delimiter", "d", "\t", ""), flags.IntP("fields", "f", 0, "")
+	delimiter, field := flags.StringP("delimiter", "d", "\t", ""), flags.IntP("fields", "f", 0, "")
 	if flags.Parse(args) != nil || *field < 1 {
 		return errors.New("usage: cut [-d DELIMITER] -f FIELD [FILE...]; to cut a link: fault cut FROM TO")
 	}
 	return p.eachLine(flags.Args(), func(line string) error {
-		switch fields := strings.Split(line, *between); {
+		switch fields := strings.Split(line, *delimiter); {
 		case *field <= len(fields):
 			line = fields[*field-1]
 		case len(fields) > 1:

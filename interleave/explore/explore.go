@@ -17,18 +17,18 @@ import (
 )
 
 var (
-	schedules = flag.Int("schedules", 0, "how many schedules of each scenario to explore; 0: as many as its test says")
-	only      = flag.Uint64("schedule", 0, "explore this schedule alone, several times")
+	schedules    = flag.Int("schedules", 0, "how many schedules of each scenario to explore; 0: as many as its test says")
+	onlySchedule = flag.Uint64("schedule", 0, "explore this schedule alone, several times")
 )
 
 // repetitions is how often a single schedule is run: see the package comment.
 const repetitions = 50
 
-// patience is how long a schedule may take, in true time. Nearly all take some milliseconds.
-const patience = time.Minute
+// scheduleTimeout is how long a schedule may take, in true time. Nearly all take some milliseconds.
+const scheduleTimeout = time.Minute
 
-// garbageEvery is after how many schedules the garbage is collected. It is not collected meanwhile: its goroutines would get in between.
-const garbageEvery = 100
+// gcInterval is after how many schedules the garbage is collected. It is not collected meanwhile: its goroutines would get in between.
+const gcInterval = 100
 
 // Run runs a scenario under n schedules, until one fails. The scenario runs in a goroutine of its own. It starts others with Schedule.Go, and lets nothing run on when it
 // returns. What comes before Schedule.Explore is the set-up.
@@ -40,29 +40,29 @@ func Run(t *testing.T, n int, scenario func(s *Schedule)) {
 	if *schedules > 0 {
 		n = *schedules
 	}
-	again := fmt.Sprintf("go test -tags detcd_interleave ./%s -run '^%s$'", strings.TrimPrefix(callerPackage(), "github.com/detcd/detcd/"), t.Name())
-	from, most := uint64(1), 0
-	if *only > 0 {
-		from, n = *only, repetitions
+	replayCommand := fmt.Sprintf("go test -tags detcd_interleave ./%s -run '^%s$'", strings.TrimPrefix(callerPackage(), "github.com/detcd/detcd/"), t.Name())
+	from, longest := uint64(1), 0
+	if *onlySchedule > 0 {
+		from, n = *onlySchedule, repetitions
 	}
-	began := time.Now()
+	start := time.Now()
 	for i := range n {
 		seed := from + uint64(i)
-		if *only > 0 {
+		if *onlySchedule > 0 {
 			seed = from
 		}
-		s := newSchedule(seed, again)
-		hangs := time.AfterFunc(patience, func() { s.giveUp(t.Name()) })
+		s := newSchedule(seed, replayCommand)
+		watchdog := time.AfterFunc(scheduleTimeout, func() { s.abort(t.Name()) })
 		s.run(t, scenario)
-		hangs.Stop()
-		if most = max(most, s.steps); s.failure != "" {
+		watchdog.Stop()
+		if longest = max(longest, s.steps); s.failure != "" {
 			t.Fatal(s.report())
 		}
-		if i%garbageEvery == garbageEvery-1 {
+		if i%gcInterval == gcInterval-1 {
 			runtime.GC()
 		}
 	}
-	t.Logf("%d schedules of up to %d steps in %v", n, most, time.Since(began).Round(time.Millisecond))
+	t.Logf("%d schedules of up to %d steps in %v", n, longest, time.Since(start).Round(time.Millisecond))
 }
 
 // run runs the scenario in a bubble.
@@ -71,20 +71,20 @@ func (s *Schedule) run(t *testing.T, scenario func(*Schedule)) {
 		interleave.Reached = nil
 		// Goroutines that wait for ever are left behind in the bubble, which synctest panics about.
 		if p := recover(); p != nil && s.failure == "" {
-			s.fail(fmt.Sprintf("%v\n%s", p, stacks()))
+			s.fail(fmt.Sprintf("%v\n%s", p, bubbleStacks()))
 		}
 	}()
 	synctest.Test(t, func(*testing.T) {
 		s.arrived = make(chan struct{}, 1)
-		interleave.Reached = s.reached
+		interleave.Reached = s.park
 		s.Go("scenario", func() { scenario(s) })
 		s.schedule()
 	})
 }
 
-// giveUp ends the process: a goroutine of the schedule runs without coming to a point, and nothing can stop it.
-func (s *Schedule) giveUp(test string) {
-	s.fail(fmt.Sprintf("a goroutine has come to no point for %v\n%s", patience, stacks()))
+// abort ends the process: a goroutine of the schedule runs without coming to a point, and nothing can stop it.
+func (s *Schedule) abort(test string) {
+	s.fail(fmt.Sprintf("a goroutine has come to no point for %v\n%s", scheduleTimeout, bubbleStacks()))
 	fmt.Printf("--- FAIL: %s\n%s", test, s.report())
 	os.Exit(1)
 }
@@ -93,8 +93,8 @@ func (s *Schedule) giveUp(test string) {
 func (s *Schedule) report() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "schedule %d fails: %s\n\nWho went on, and the points that it came to:\n", s.seed, s.failure)
-	s.tell(&b)
-	fmt.Fprintf(&b, "\nAgain: %s -schedule=%d\n", s.again, s.seed)
+	s.writeLines(&b)
+	fmt.Fprintf(&b, "\nAgain: %s -schedule=%d\n", s.replayCommand, s.seed)
 	return b.String()
 }
 
@@ -112,14 +112,14 @@ func callerPackage() string {
 	}
 }
 
-// stacks are the stacks of all goroutines in bubbles.
-func stacks() string {
+// bubbleStacks are the stacks of all goroutines in bubbles.
+func bubbleStacks() string {
 	b := make([]byte, 1<<20)
-	var in []string
+	var found []string
 	for _, g := range strings.Split(string(b[:runtime.Stack(b, true)]), "\n\n") {
 		if head, _, _ := strings.Cut(g, "\n"); strings.Contains(head, "synctest bubble") {
-			in = append(in, g)
+			found = append(found, g)
 		}
 	}
-	return strings.Join(in, "\n\n")
+	return strings.Join(found, "\n\n")
 }

@@ -17,26 +17,26 @@ import (
 
 // Schedule is one run of a scenario.
 type Schedule struct {
-	seed    uint64
-	again   string     // the command that runs it again, without its seed
-	draw    *rand.Rand // the schedule's
-	chance  *rand.Rand // the scenario's
-	chooser chooser
-	failure string
-	arrived chan struct{} // capacity 1: somebody has come to a point
-	steps   int
-	pause   int // time passes at one of so many steps; 0: only when nobody can go on
+	seed          uint64
+	replayCommand string     // the command that runs it again, without its seed
+	scheduleRand  *rand.Rand // the schedule's
+	scenarioRand  *rand.Rand // the scenario's
+	chooser       chooser
+	failure       string
+	arrived       chan struct{} // capacity 1: somebody has come to a point
+	steps         int
+	timeStepOdds  int // time passes at one of so many steps; 0: only when nobody can go on
 
-	mu        sync.Mutex
-	exploring bool
-	known     map[int64]*goroutine // by their ids
-	names     map[string]int
-	ready     []*goroutine // at a point
-	running   int          // that Go has started
-	lines     []line
-	waiters   []chan struct{} // of Wait
-	resting   []chan struct{} // of Rest
-	timeless  bool
+	mu          sync.Mutex
+	exploring   bool
+	goroutines  map[int64]*goroutine // by their ids
+	nameCounts  map[string]int
+	parked      []*goroutine // at a point
+	running     int          // that Go has started
+	lines       []line
+	waiters     []chan struct{} // of Wait
+	idleWaiters []chan struct{} // of Rest
+	noTimers    bool
 }
 
 // goroutine is one of the scenario's, or one that these have started.
@@ -44,24 +44,24 @@ type goroutine struct {
 	number int
 	name   string
 	resume chan struct{}
-	// able says whether it can do what it is about to do; nil: it can.
-	able func() bool
-	at   place
-	// rank and streak belong to the chooser.
-	rank, streak int
+	// ready says whether it can do what it is about to do; nil: it can.
+	ready func() bool
+	at    callStack
+	// priority and streak belong to the chooser.
+	priority, streak int
 }
 
 // Bounds of a schedule. A scenario that does not come to its end within them has goroutines that wait for ever, or go round in circles.
 const (
-	stepsMax = 200_000
-	timeMax  = 2 * time.Minute
+	maxSteps = 200_000
+	maxTime  = 2 * time.Minute
 )
 
-func newSchedule(seed uint64, again string) *Schedule {
-	s := &Schedule{seed: seed, again: again, draw: rand.New(rand.NewPCG(seed, 1)), chance: rand.New(rand.NewPCG(seed, 2)), known: map[int64]*goroutine{}, names: map[string]int{}}
-	s.chooser = newChooser(s.draw)
-	if s.draw.IntN(3) > 0 {
-		s.pause = 10 << s.draw.IntN(6)
+func newSchedule(seed uint64, replayCommand string) *Schedule {
+	s := &Schedule{seed: seed, replayCommand: replayCommand, scheduleRand: rand.New(rand.NewPCG(seed, 1)), scenarioRand: rand.New(rand.NewPCG(seed, 2)), goroutines: map[int64]*goroutine{}, nameCounts: map[string]int{}}
+	s.chooser = newChooser(s.scheduleRand)
+	if s.scheduleRand.IntN(3) > 0 {
+		s.timeStepOdds = 10 << s.scheduleRand.IntN(6)
 	}
 	return s
 }
@@ -77,10 +77,10 @@ func (s *Schedule) Explore() {
 func (s *Schedule) Settle() {
 	s.mu.Lock()
 	s.exploring = false
-	ready := s.ready
-	s.ready = nil
+	parked := s.parked
+	s.parked = nil
 	s.mu.Unlock()
-	for _, g := range ready {
+	for _, g := range parked {
 		g.resume <- struct{}{}
 	}
 }
@@ -88,7 +88,7 @@ func (s *Schedule) Settle() {
 // Timeless says that nothing in this scenario has to wait for a timer. So it is a failure if nobody can go on before Wait or Rest returns: somebody was not woken.
 func (s *Schedule) Timeless() {
 	s.mu.Lock()
-	s.timeless = true
+	s.noTimers = true
 	s.mu.Unlock()
 }
 
@@ -98,7 +98,7 @@ func (s *Schedule) Go(name string, f func()) {
 	s.running++
 	s.mu.Unlock()
 	s.Serve(name, func() {
-		defer s.ended()
+		defer s.goroutineDone()
 		f()
 	})
 }
@@ -112,15 +112,15 @@ func (s *Schedule) Serve(name string, f func()) {
 			}
 		}()
 		s.mu.Lock()
-		s.meet(name)
+		s.current(name)
 		s.mu.Unlock()
-		s.reached(nil)
+		s.park(nil)
 		f()
 	}()
 }
 
-// ended notes that a goroutine of the scenario has come to its end.
-func (s *Schedule) ended() {
+// goroutineDone notes that a goroutine of the scenario has come to its end.
+func (s *Schedule) goroutineDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running--; s.running <= 1 {
@@ -151,14 +151,14 @@ func (s *Schedule) Wait() {
 	s.waiters = append(s.waiters, done)
 	s.mu.Unlock()
 	<-done
-	s.reached(nil)
+	s.park(nil)
 }
 
 // Rest waits until nobody can go on, but by the end of a timer: all that was begun has been done.
 func (s *Schedule) Rest() {
 	s.mu.Lock()
 	done := make(chan struct{})
-	s.resting = append(s.resting, done)
+	s.idleWaiters = append(s.idleWaiters, done)
 	s.mu.Unlock()
 	s.wake()
 	<-done
@@ -168,7 +168,7 @@ func (s *Schedule) Rest() {
 func (s *Schedule) Draw(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.chance.IntN(n)
+	return s.scenarioRand.IntN(n)
 }
 
 // Steps is how many times a goroutine went on. It orders what happens in the scenario.
@@ -179,50 +179,50 @@ func (s *Schedule) Note(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.exploring {
-		s.lines = append(s.lines, line{who: s.meet(""), said: fmt.Sprintf(format, args...)})
+		s.lines = append(s.lines, line{g: s.current(""), text: fmt.Sprintf(format, args...)})
 	}
 }
 
 // Errorf says that a promise was broken. The first one counts. It ends nothing.
 func (s *Schedule) Errorf(format string, args ...any) { s.fail(fmt.Sprintf(format, args...)) }
 
-func (s *Schedule) fail(why string) {
+func (s *Schedule) fail(reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == "" {
-		s.failure = why
+		s.failure = reason
 	}
 }
 
-// meet returns the goroutine that calls it. s.mu is held.
-func (s *Schedule) meet(name string) *goroutine {
+// current returns the goroutine that calls it. s.mu is held.
+func (s *Schedule) current(name string) *goroutine {
 	id := goid.Get()
-	g := s.known[id]
+	g := s.goroutines[id]
 	if g == nil {
 		if name == "" {
-			name = started()
+			name = entryFunction()
 		}
-		if s.names[name]++; s.names[name] > 1 {
-			name = fmt.Sprint(name, " ", s.names[name])
+		if s.nameCounts[name]++; s.nameCounts[name] > 1 {
+			name = fmt.Sprint(name, " ", s.nameCounts[name])
 		}
-		g = &goroutine{number: len(s.known), name: name, resume: make(chan struct{})}
-		s.chooser.meet(g, s.draw)
-		s.known[id] = g
+		g = &goroutine{number: len(s.goroutines), name: name, resume: make(chan struct{})}
+		s.chooser.assignPriority(g, s.scheduleRand)
+		s.goroutines[id] = g
 	}
 	return g
 }
 
-// reached is interleave.Reached.
-func (s *Schedule) reached(able func() bool) (explored bool) {
+// park is interleave.Reached.
+func (s *Schedule) park(ready func() bool) (explored bool) {
 	s.mu.Lock()
 	if !s.exploring {
 		s.mu.Unlock()
 		return false
 	}
-	g := s.meet("")
-	g.able = able
-	g.at.fill()
-	s.ready = append(s.ready, g)
+	g := s.current("")
+	g.ready = ready
+	g.at.capture()
+	s.parked = append(s.parked, g)
 	s.mu.Unlock()
 	s.wake()
 	<-g.resume
@@ -231,7 +231,7 @@ func (s *Schedule) reached(able func() bool) (explored bool) {
 
 // schedule lets goroutines go on, one after the other, until the scenario has ended.
 func (s *Schedule) schedule() {
-	began := time.Now()
+	start := time.Now()
 	for {
 		synctest.Wait()
 		// Whoever has come meanwhile is seen below.
@@ -239,25 +239,25 @@ func (s *Schedule) schedule() {
 		case <-s.arrived:
 		default:
 		}
-		able, over := s.able()
+		runnable, finished := s.runnable()
 		switch {
-		case over:
+		case finished:
 			s.Settle() // for those who only wait for a timer to end
 			return
-		case s.steps > stepsMax || time.Since(began) > timeMax:
+		case s.steps > maxSteps || time.Since(start) > maxTime:
 			// The others stay where they are. So synctest finds that they wait for ever.
-			s.fail(fmt.Sprintf("the scenario has not ended after %d steps and %v\n%s", s.steps, time.Since(began), stacks()))
+			s.fail(fmt.Sprintf("the scenario has not ended after %d steps and %v\n%s", s.steps, time.Since(start), bubbleStacks()))
 			return
-		case len(able) == 0:
+		case len(runnable) == 0:
 			if !s.sleep() {
 				return
 			}
-		case s.pause > 0 && s.draw.IntN(s.pause) == 0:
-			s.letTimePass()
+		case s.timeStepOdds > 0 && s.scheduleRand.IntN(s.timeStepOdds) == 0:
+			s.advanceTime()
 		default:
 			s.steps++
-			g := s.chooser.choose(able, s.draw)
-			s.note(g)
+			g := s.chooser.choose(runnable, s.scheduleRand)
+			s.recordStep(g)
 			g.resume <- struct{}{}
 		}
 	}
@@ -266,53 +266,53 @@ func (s *Schedule) schedule() {
 // sleep waits until somebody comes to a point: time passes until then. It reports false where nobody may have to wait for that.
 func (s *Schedule) sleep() bool {
 	s.mu.Lock()
-	resting := s.resting
-	s.resting = nil
-	stuck := len(resting) == 0 && s.timeless && s.exploring
+	idleWaiters := s.idleWaiters
+	s.idleWaiters = nil
+	stuck := len(idleWaiters) == 0 && s.noTimers && s.exploring
 	s.mu.Unlock()
-	for _, r := range resting {
+	for _, r := range idleWaiters {
 		close(r)
 	}
 	switch {
-	case len(resting) > 0:
+	case len(idleWaiters) > 0:
 		return true
 	case stuck:
-		s.fail("nobody can go on: somebody was not woken\n" + stacks())
+		s.fail("nobody can go on: somebody was not woken\n" + bubbleStacks())
 		return false
 	}
 	select {
 	case <-s.arrived:
-	case <-time.After(timeMax):
+	case <-time.After(maxTime):
 	}
 	return true
 }
 
-// letTimePass lets timers run out while goroutines are held up.
-func (s *Schedule) letTimePass() {
-	d := time.Microsecond << s.draw.IntN(18)
+// advanceTime lets timers run out while goroutines are held up.
+func (s *Schedule) advanceTime() {
+	d := time.Microsecond << s.scheduleRand.IntN(18)
 	s.mu.Lock()
-	s.lines = append(s.lines, line{said: fmt.Sprint(d, " pass")})
+	s.lines = append(s.lines, line{text: fmt.Sprint(d, " pass")})
 	s.mu.Unlock()
 	time.Sleep(d)
 }
 
-// able are the goroutines that can go on, in a fixed order. over says that all have ended.
-func (s *Schedule) able() (able []*goroutine, over bool) {
+// runnable are the goroutines that can go on, in a fixed order. over says that all have ended.
+func (s *Schedule) runnable() (runnable []*goroutine, finished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, g := range s.ready {
-		if g.able == nil || g.able() {
-			able = append(able, g)
+	for _, g := range s.parked {
+		if g.ready == nil || g.ready() {
+			runnable = append(runnable, g)
 		}
 	}
-	slices.SortFunc(able, func(a, b *goroutine) int { return cmp.Compare(a.number, b.number) })
-	return able, s.running == 0 && len(s.ready) == 0
+	slices.SortFunc(runnable, func(a, b *goroutine) int { return cmp.Compare(a.number, b.number) })
+	return runnable, s.running == 0 && len(s.parked) == 0
 }
 
-// note takes a goroutine off the list of those that are ready.
-func (s *Schedule) note(g *goroutine) {
+// recordStep takes a goroutine off the list of those that are ready.
+func (s *Schedule) recordStep(g *goroutine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ready = slices.DeleteFunc(s.ready, func(r *goroutine) bool { return r == g })
-	s.lines = append(s.lines, line{who: g, at: g.at})
+	s.parked = slices.DeleteFunc(s.parked, func(r *goroutine) bool { return r == g })
+	s.lines = append(s.lines, line{g: g, at: g.at})
 }

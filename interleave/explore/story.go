@@ -13,13 +13,13 @@ import (
 
 // line is one step of a schedule, or something that was said.
 type line struct {
-	who  *goroutine // nil: time passed
-	at   place      // where who went on from
-	said string
+	g    *goroutine // nil: time passed
+	at   callStack  // where who went on from
+	text string
 }
 
-// place is where a goroutine is: its innermost callers.
-type place struct {
+// callStack is where a goroutine is: its innermost callers.
+type callStack struct {
 	pcs [8]uintptr
 	n   int
 }
@@ -29,21 +29,21 @@ const (
 	explorePackage    = interleavePackage + "/explore."
 )
 
-// fill takes the place of the goroutine that has called interleave.Reached.
-func (p *place) fill() { p.n = runtime.Callers(3, p.pcs[:]) }
+// capture takes the place of the goroutine that has called interleave.Reached.
+func (p *callStack) capture() { p.n = runtime.Callers(3, p.pcs[:]) }
 
-// aside are the beginnings of functions that say nothing about a scenario.
-var aside = []string{interleavePackage, "sync.", "runtime."}
+// ignoredPrefixes are the beginnings of functions that say nothing about a scenario.
+var ignoredPrefixes = []string{interleavePackage, "sync.", "runtime."}
 
-// code is the innermost function beyond this room and its line.
-func (p *place) code() (function, where string) {
+// location is the innermost function beyond this room and its line.
+func (p *callStack) location() (function, position string) {
 	if p.n == 0 {
 		return "", ""
 	}
 	frames := runtime.CallersFrames(p.pcs[:p.n])
 	for {
 		f, more := frames.Next()
-		if f.Function != "" && !slices.ContainsFunc(aside, func(prefix string) bool { return strings.HasPrefix(f.Function, prefix) }) {
+		if f.Function != "" && !slices.ContainsFunc(ignoredPrefixes, func(prefix string) bool { return strings.HasPrefix(f.Function, prefix) }) {
 			return f.Function[strings.LastIndexByte(f.Function, '/')+1:], fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
 		}
 		if !more {
@@ -52,8 +52,8 @@ func (p *place) code() (function, where string) {
 	}
 }
 
-// started is the function that the calling goroutine began with.
-func started() string {
+// entryFunction is the function that the calling goroutine began with.
+func entryFunction() string {
 	pcs := make([]uintptr, 64)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs)])
 	name := "?"
@@ -68,41 +68,41 @@ func started() string {
 	}
 }
 
-// tell writes the schedule, a line for each time that another goroutine went on.
-func (s *Schedule) tell(w io.Writer) {
+// writeLines writes the schedule, a line for each time that another goroutine went on.
+func (s *Schedule) writeLines(w io.Writer) {
 	for i := 0; i < len(s.lines); {
 		l := &s.lines[i]
 		switch {
-		case l.who == nil:
-			fmt.Fprintf(w, "  %s\n", l.said)
+		case l.g == nil:
+			fmt.Fprintf(w, "  %s\n", l.text)
 			i++
-		case l.said != "":
-			fmt.Fprintf(w, "  %-28s %s\n", l.who.name, l.said)
+		case l.text != "":
+			fmt.Fprintf(w, "  %-28s %s\n", l.g.name, l.text)
 			i++
 		default:
-			i = s.tellSteps(w, i)
+			i = s.writeSteps(w, i)
 		}
 	}
 }
 
-// tellSteps writes the steps that one goroutine went on for, and returns the index of the next line.
-func (s *Schedule) tellSteps(w io.Writer, i int) int {
-	who, in := s.lines[i].who, ""
+// writeSteps writes the steps that one goroutine went on for, and returns the index of the next line.
+func (s *Schedule) writeSteps(w io.Writer, i int) int {
+	g, previous := s.lines[i].g, ""
 	var b strings.Builder
-	for ; i < len(s.lines) && s.lines[i].who == who && s.lines[i].said == ""; i++ {
-		function, where := s.lines[i].at.code()
+	for ; i < len(s.lines) && s.lines[i].g == g && s.lines[i].text == ""; i++ {
+		function, position := s.lines[i].at.location()
 		if function == "" {
 			continue
 		}
-		if function != in {
+		if function != previous {
 			fmt.Fprintf(&b, " · %s", function)
-			in = function
+			previous = function
 		}
-		b.WriteString(" " + where[strings.IndexByte(where, ':')+1:])
+		b.WriteString(" " + position[strings.IndexByte(position, ':')+1:])
 	}
 	if b.Len() == 0 {
 		b.WriteString("begins")
 	}
-	fmt.Fprintf(w, "  %-28s %s\n", who.name, strings.TrimPrefix(b.String(), " · "))
+	fmt.Fprintf(w, "  %-28s %s\n", g.name, strings.TrimPrefix(b.String(), " · "))
 	return i
 }

@@ -18,21 +18,21 @@ type (
 // Mutex is sync.Mutex. A goroutine that waits for it is not chosen to go on.
 type Mutex struct{ mu sync.Mutex }
 
-func (m *Mutex) Lock() { take(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
+func (m *Mutex) Lock() { acquire(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
 
 func (m *Mutex) Unlock() { m.mu.Unlock() }
 
 // RWMutex is sync.RWMutex.
 type RWMutex struct{ mu sync.RWMutex }
 
-func (m *RWMutex) Lock()    { take(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
+func (m *RWMutex) Lock()    { acquire(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
 func (m *RWMutex) Unlock()  { m.mu.Unlock() }
-func (m *RWMutex) RLock()   { take(m.mu.TryRLock, m.mu.RUnlock, m.mu.RLock) }
+func (m *RWMutex) RLock()   { acquire(m.mu.TryRLock, m.mu.RUnlock, m.mu.RLock) }
 func (m *RWMutex) RUnlock() { m.mu.RUnlock() }
 
-// take takes a lock when it is this goroutine's turn and the lock is free. lock waits for it where nobody explores.
-func take(try func() bool, unlock, lock func()) {
-	free := func() bool {
+// acquire takes a lock when it is this goroutine's turn and the lock is free. lock waits for it where nobody explores.
+func acquire(try func() bool, unlock, lock func()) {
+	isFree := func() bool {
 		if !try() {
 			return false
 		}
@@ -40,7 +40,7 @@ func take(try func() bool, unlock, lock func()) {
 		return true
 	}
 	for {
-		if !interleave.Await(free) {
+		if !interleave.Await(isFree) {
 			lock()
 			return
 		}
@@ -69,16 +69,16 @@ func (o *Once) Do(f func()) {
 type Pool struct {
 	New func() any
 
-	mu    sync.Mutex
-	spare []any
+	mu   sync.Mutex
+	free []any
 }
 
 func (p *Pool) Get() any {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last := len(p.spare) - 1; last >= 0 {
-		x := p.spare[last]
-		p.spare = p.spare[:last]
+	if last := len(p.free) - 1; last >= 0 {
+		x := p.free[last]
+		p.free = p.free[:last]
 		return x
 	}
 	if p.New != nil {
@@ -90,5 +90,5 @@ func (p *Pool) Get() any {
 func (p *Pool) Put(x any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.spare = append(p.spare, x)
+	p.free = append(p.free, x)
 }

@@ -100,8 +100,8 @@ func (c *Cluster) Compact() {
 	c.inject(Compact, "")
 }
 
-// RevokeLeases ends all leases now, whatever their TTL, and deletes their keys. etcd does that only
-// on request, so a correct program may rely on a lease's full TTL, and fail under this fault.
+// RevokeLeases revokes all leases now, regardless of TTL, and deletes their keys. etcd does that
+// only on request, so a correct program may rely on a lease's full TTL, and fail under this fault.
 func (c *Cluster) RevokeLeases() {
 	c.t.Helper()
 	c.inject(RevokeLeases, "")

@@ -19,7 +19,7 @@ var quotas = map[live.EventKind]int{
 const (
 	// reactionCalls after an error show how the program handled it.
 	reactionCalls = 2
-	// finalCalls show what the test saw last.
+	// finalCalls show the test's last responses.
 	finalCalls = 4
 )
 

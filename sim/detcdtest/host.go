@@ -82,7 +82,7 @@ func (h *Host) Dial(ctx context.Context, endpoint string) (net.Conn, error) {
 	return h.live.Dial(ctx, endpoint)
 }
 
-// Partition cuts the host off from all members. Its connections stay open, and what was sent
+// Partition cuts the host off from all members. Its connections stay open, and sent data
 // arrives after Heal, as with TCP.
 func (h *Host) Partition() { h.cluster.inject(PartitionHost, h.name) }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/internal/live"
 )
 
-// report collects what a failed seed prints. It has its own lock, as the watchdog uses it from
+// report collects a failed seed's output. It has its own lock, as the watchdog uses it from
 // outside a bubble that may never release the cluster's.
 type report struct {
 	settings

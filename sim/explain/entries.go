@@ -13,14 +13,14 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// applyRecord is a member that applied an entry, in one of its lives.
+// applyRecord records that one incarnation of a member applied an entry.
 type applyRecord struct {
 	seat        *cluster.Seat
 	incarnation int
 	at          time.Duration
 }
 
-// formatApplies says which members applied an entry by a time, and when. Of several lives of a member the last one counts.
+// formatApplies lists the members that had applied e by asOf, each with the time of its last apply.
 func formatApplies(e *appliedEntry, r *Narrator, asOf time.Duration) string {
 	var texts []string
 	for _, s := range r.Seats {
@@ -43,13 +43,13 @@ func formatApplies(e *appliedEntry, r *Narrator, asOf time.Duration) string {
 	return strings.Join(texts, ", ")
 }
 
-// appliedEntry is an entry of the log as some members had it. All should have the same.
+// appliedEntry is a Raft log entry as some members applied it. All members should agree on it.
 type appliedEntry struct {
 	*story.Entry
 	applies []applyRecord
 }
 
-// recordApply notes what a member is about to apply.
+// recordApply records an entry that a member is about to apply.
 func (r *Narrator) recordApply(p *cluster.Process, e node.LogEntry) {
 	i := slices.IndexFunc(r.entries[e.Index], func(known *appliedEntry) bool {
 		return known.Term == e.Term && bytes.Equal(known.Data, e.Data)

@@ -1,5 +1,6 @@
-// Package explain tells a person why a simulated run has failed: what the log says, what each member
-// was, and the lines of the story that the failure is about.
+// Package explain writes the failure report of a simulated run: the relevant log entries, the
+// members' states and the related story lines. It only observes the run, on the simulator's
+// goroutine.
 package explain
 
 import (
@@ -15,16 +16,16 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// Narrator listens to a run that has a story, and adds to it.
+// Narrator collects the data for a failure report, and adds lines to the run's story.
 type Narrator struct {
 	*client.Clients
-	entries  map[uint64][]*appliedEntry // by index: one for each content that members had there
-	statuses [][]memberStatus           // by seat: what each was, from time to time
-	received [][]receipt                // by seat: what came from whom
+	entries  map[uint64][]*appliedEntry // by index; one element for each distinct content
+	statuses [][]memberStatus           // by seat; a record of each change
+	received [][]receipt                // by the receiver's seat
 	links    linkTracker
 }
 
-// New begins to listen.
+// New returns a Narrator that is registered with the run's hooks.
 func New(c *client.Clients) *Narrator {
 	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
 	c.On.Stepped.Add(r.observeMembers)
@@ -39,7 +40,7 @@ func New(c *client.Clients) *Narrator {
 	return r
 }
 
-// Account is the story of the run's failure: what the log says, what members were, and what happened around it.
+// Account returns the failure report, or "" if the run has not failed.
 func (r *Narrator) Account() string {
 	if r.Failure == nil {
 		return ""
@@ -59,12 +60,12 @@ func (r *Narrator) Account() string {
 	return b.String()
 }
 
-// FailedAt returns when a failed run went wrong. History checks notice that only at the end.
+// FailedAt returns when a failed run went wrong. History checks detect that only at the end.
 func FailedAt(c *client.Clients) time.Duration {
 	return (&Narrator{Clients: c}).newWindow(c.Failure).end
 }
 
-// writePending says who waits for what, where a run could not go on.
+// writePending lists the pending requests of a run that failed before the final checks.
 func (r *Narrator) writePending(b *strings.Builder) {
 	if r.Failure.Judged {
 		return
@@ -80,7 +81,7 @@ func (r *Narrator) writePending(b *strings.Builder) {
 	}
 }
 
-// setupSummary says in a line what kind of run it was.
+// setupSummary describes the run's setup.
 func setupSummary(c *setup.Setup, mixed bool) string {
 	text := fmt.Sprintf("%d members, %d clients; faults for up to %s",
 		c.Members, c.Clients, story.Brief(c.Trouble))

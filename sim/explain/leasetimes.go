@@ -12,13 +12,13 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// leaseDeadlines are the deadlines of leases as a member keeps them: a leader should, and nobody else.
+// leaseDeadlines are the lease deadlines that a member tracks. Only a leader should have any.
 type leaseDeadlines struct {
-	deadlines []lessor.End           // in the order of ids
-	expired   map[int64]port.Instant // those that have passed, looked up only
+	deadlines []lessor.End           // sorted by id
+	expired   map[int64]port.Instant // deadlines already logged as passed; never ranged
 }
 
-// logLeaseChanges tells what has changed in a member's mind about when leases end.
+// logLeaseChanges adds the changes in a member's lease deadlines to the story.
 func logLeaseChanges(p *cluster.Process) {
 	t := cluster.Local[leaseDeadlines](p)
 	before, now := t.deadlines, p.Seat.Host.Clock().Now()
@@ -63,7 +63,7 @@ func findDeadline(deadlines []lessor.End, id int64) (port.Instant, bool) {
 	return deadlines[i].At, true
 }
 
-// formatRemaining writes what is left of a time; nothing, if it has passed.
+// formatRemaining formats a lease's remaining time.
 func formatRemaining(d time.Duration) string {
 	if d <= 0 {
 		return "nothing"

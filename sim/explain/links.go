@@ -11,21 +11,21 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// linkTracker are the directions between two members, as they were when the run failed: faults are mended
-// after that.
+// linkTracker keeps the state of each directed link between members. It freezes at the failure,
+// because faults are healed afterwards.
 type linkTracker struct {
-	states     map[[2]*cluster.Seat]linkState // from, to; looked up, never ranged
+	states     map[[2]*cluster.Seat]linkState // by sender and receiver; never ranged
 	leaderless bool
-	linesSeen  int // of the story, at the last look
+	linesSeen  int // story lines at the last update
 }
 
 type linkState struct {
 	obstacles string
 	since     time.Duration
-	cause     string // the line of the story that came with the change; empty: none did
+	cause     string // the story line that accompanied the change, if any
 }
 
-// observeLinks notes what has changed for the links since the last event.
+// observeLinks records the link changes since the last event.
 func (r *Narrator) observeLinks() {
 	if r.Failure != nil {
 		return
@@ -47,8 +47,8 @@ func (r *Narrator) observeLinks() {
 	}
 }
 
-// writeLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that
-// is silent it also tells what last changed it.
+// writeLinks lists the links and their faults, if the cluster makes no progress. For a silent link
+// it adds the cause of the last change.
 func (r *Narrator) writeLinks(b *strings.Builder) {
 	f := r.Failure
 	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
@@ -74,7 +74,7 @@ func (r *Narrator) writeLinks(b *strings.Builder) {
 	}
 }
 
-// lastReceived says when a member had last heard another one, by a time.
+// lastReceived returns the last time up to asOf at which to received a message from from.
 func (r *Narrator) lastReceived(from, to *cluster.Seat, asOf time.Duration) (at time.Duration,
 	found bool) {
 	if i := to.Host.Index(); i < len(r.received) {

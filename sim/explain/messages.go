@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// logMessage tells of a message that a member takes: of elections, of entries, of reads. Heartbeats are too many, and say nothing by themselves.
+// logMessage adds a received peer message to the story. Heartbeats are omitted as noise.
 func logMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
 	log := s.Cluster.Story
 	sender := s.Cluster.NameOf(from)

@@ -13,13 +13,13 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// memberStatus is what a member was from a time on, as a story remembers it.
+// memberStatus is a member's status from a given time on.
 type memberStatus struct {
 	at           time.Duration
 	incarnation  int
 	up, paused   bool
-	diskSlowness int // of its disks, in percent
-	// blockedFrom and blockedTo are the members to which links are cut, as bits by their seats.
+	diskSlowness int // in percent
+	// blockedFrom and blockedTo are bit sets of the seats with a blocked inbound or outbound link.
 	blockedFrom, blockedTo uint64
 
 	role             node.Role
@@ -27,16 +27,16 @@ type memberStatus struct {
 	leader           port.MemberID
 	commit, applied  uint64
 	format           int
-	proposals, reads int // that wait
+	proposals, reads int // pending
 }
 
-// receipt is a message that came from the member of a seat.
+// receipt records that a message arrived from a seat.
 type receipt struct {
 	at   time.Duration
 	from int
 }
 
-// observeMembers notes what has changed for the members since the last event.
+// observeMembers records the status changes since the last event.
 func (r *Narrator) observeMembers() {
 	for len(r.statuses) < len(r.Seats) {
 		r.statuses, r.received = append(r.statuses, nil), append(r.received, nil)
@@ -70,7 +70,8 @@ func (r *Narrator) observeMembers() {
 	}
 }
 
-// statusAt returns what a member was at a time, and since when it was neither started nor stopped, held still nor let go.
+// statusAt returns a member's status at a time, and when it last started, stopped, paused or
+// resumed.
 func (r *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, since time.Duration) {
 	all := r.statuses[seat]
 	n := sort.Search(len(all), func(i int) bool { return all[i].at > at })
@@ -84,7 +85,7 @@ func (r *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, si
 	return status, since
 }
 
-// writeMembers writes a line for each member: what it was at a time.
+// writeMembers writes a table of the members' statuses at a time.
 func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
 	if len(r.statuses) < len(r.Seats) {
 		return
@@ -116,7 +117,8 @@ func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
 	w.Flush() // into memory
 }
 
-// statusNotes says what else is to be known of a member that has been as it is for some time.
+// statusNotes returns the last column of a member's row. age is the time since its last start,
+// stop, pause or resume.
 func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []string) {
 	if status.incarnation == 0 {
 		return []string{"has not started yet"}
@@ -155,7 +157,7 @@ func (r *Narrator) memberNames(bits uint64) string {
 	return strings.Join(names, " ")
 }
 
-// formatLastReceived says how long ago a member had heard each of the others.
+// formatLastReceived lists how long ago a member last received a message from each peer.
 func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
 	var texts []string
 	for _, s := range r.Seats {
@@ -169,7 +171,7 @@ func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
 	return strings.Join(texts, ", ")
 }
 
-// recordReceipt notes that a message came.
+// recordReceipt records that s received a message.
 func (r *Narrator) recordReceipt(s *cluster.Seat, from port.MemberID) {
 	for _, sender := range r.Seats {
 		if receiver := s.Host.Index(); sender.Peer.ID == from && receiver < len(r.received) {

@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// writeStateDiffs holds what each member's state holds now, at the end of a run that failed, to what the log says. It tells only what differs: it is
-// there to explain, and no promise.
+// writeStateDiffs lists where each member's final state differs from the committed log. It is a
+// diagnostic, not an invariant.
 func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 	for _, s := range r.Seats {
 		if s.Process == nil || s.Process.Failed {
@@ -33,7 +33,8 @@ func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 	}
 }
 
-// diffState compares the keys and the leases of a view with the model's, once that has replayed as much of the log.
+// diffState compares the keys and leases of a view with a model that has replayed the log up to
+// index.
 func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string) {
 	state := model.New()
 	var leases []int64
@@ -43,7 +44,7 @@ func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string
 		}
 		_, err := state.Apply(a.Request)
 		switch grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke(); {
-		case err != nil: // refused: it changes nothing
+		case err != nil: // a rejected request changes nothing
 		case grant != nil:
 			leases = append(leases, grant.GetID())
 		case revoke != nil:
@@ -73,5 +74,5 @@ func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string
 	return texts
 }
 
-// maxStateDiffs is how many differences are told of a state.
+// maxStateDiffs limits the differences listed for one member.
 const maxStateDiffs = 12

@@ -17,28 +17,28 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// window is what is told of a run that failed: the entries and the lines that name what is in
-// question, and what befell members and clients shortly before. Of a failure that was made small
-// that is nearly all there is.
+// window selects the part of a failed run that the report shows: the entries and story lines that
+// mention the failure's subjects, and the preceding member and client events. For a minimized run
+// that is nearly everything.
 type window struct {
 	narrator       *Narrator
-	subjectPattern *regexp.Regexp // finds what is in question, as lines name it
-	memberPattern  *regexp.Regexp // finds the members in question
+	subjectPattern *regexp.Regexp // matches the ops, watches, clients, leases and entries involved
+	memberPattern  *regexp.Regexp // matches the members involved
 	entries        map[uint64]bool
-	namedEntries   map[uint64]bool // those of them that the failure's own words name
-	failureEvent   uint64          // in which the run found out; 0: it was over by then
-	end            time.Duration   // by then it had gone wrong
+	namedEntries   map[uint64]bool // the entries that the failure's text names
+	failureEvent   uint64          // the event that detected the failure; 0 for a final check
+	end            time.Duration   // the time by which the run had gone wrong
 }
 
 const (
-	// maxLines and maxEntries are how many lines of a story, and entries of the log, a window
-	// has, maxLineLength how many characters of each.
+	// maxLines and maxEntries limit the story lines and log entries in a window, and maxLineLength
+	// their characters.
 	maxLines, maxEntries, maxLineLength = 50, 8, 180
-	// maxRepeats is how often a line is shown that is said again and again, but for numbers.
+	// maxRepeats limits the lines that differ only in numbers.
 	maxRepeats = 4
-	// minFoldedLines is how many lines in a row must be left out to be counted for the reader.
+	// minFoldedLines is the shortest run of omitted lines that gets a marker.
 	minFoldedLines = 100
-	// windowTail is how long a window goes on when it has gone wrong.
+	// windowTail is how far a window extends past its end time.
 	windowTail = 200 * time.Millisecond
 )
 
@@ -48,14 +48,14 @@ var (
 	numberPattern     = regexp.MustCompile(`\b[0-9.]+`)
 )
 
-// newWindow finds out what a failure is about.
+// newWindow collects the subjects of a failure.
 func (r *Narrator) newWindow(f *cluster.Failure) *window {
 	w := &window{narrator: r, entries: map[uint64]bool{}, namedEntries: map[uint64]bool{}}
 	members, subjects := memberNamePattern.FindAllString(f.Story, -1), []string(nil)
 	w.extendTo(f.From)
 	w.extendTo(f.Until)
 	for _, i := range f.Ops {
-		if i < len(r.History) { // others were made by a member itself: they stand in the log only
+		if i < len(r.History) { // other requests originate in a member, and are only in the log
 			o := &r.History[i]
 			w.entries[o.Index] = true
 			w.extendTo(o.Call)
@@ -71,7 +71,7 @@ func (r *Narrator) newWindow(f *cluster.Failure) *window {
 		}
 	}
 	for _, id := range f.Clients {
-		if len(f.Ops) == 0 { // else these tell which of their requests matter
+		if len(f.Ops) == 0 { // otherwise Ops selects the relevant requests
 			subjects = append(subjects, fmt.Sprintf("(client|watcher|observer) %d", id))
 		}
 	}
@@ -105,7 +105,7 @@ func (r *Narrator) newWindow(f *cluster.Failure) *window {
 	return w
 }
 
-// wordsPattern finds any of some words; none: it finds nothing.
+// wordsPattern returns a regexp that matches any of words, or nothing if there are none.
 func wordsPattern(words []string) *regexp.Regexp {
 	if len(words) == 0 {
 		return regexp.MustCompile(`$.`)
@@ -113,14 +113,14 @@ func wordsPattern(words []string) *regexp.Regexp {
 	return regexp.MustCompile(`\b(` + strings.Join(words, "|") + `)\b`)
 }
 
-// extendTo notes a time at which it went wrong, or later.
+// extendTo advances the window's end to stamp, but not past the present.
 func (w *window) extendTo(stamp uint64) {
 	if stamp < math.MaxInt64 {
 		w.end = max(w.end, min(time.Duration(stamp), w.narrator.World.Now()))
 	}
 }
 
-// entriesForRevisions returns the entries that made revisions.
+// entriesForRevisions returns the indexes of the entries that created revisions.
 func (r *Narrator) entriesForRevisions(revisions []int64) (entries []uint64) {
 	if len(revisions) == 0 {
 		return nil
@@ -134,7 +134,7 @@ func (r *Narrator) entriesForRevisions(revisions []int64) (entries []uint64) {
 	return entries
 }
 
-// rank says which lines come first where there is no room for all; aside: this one is left out.
+// rank returns a line's priority, from 0 (highest) to rankOmitted (never shown).
 func (w *window) rank(l *story.Line) int {
 	switch {
 	case l.At > w.end+windowTail, l.Kind == story.OfTrifles, l.Kind == story.OfDisk && w.failureEvent == 0:
@@ -151,12 +151,12 @@ func (w *window) rank(l *story.Line) int {
 
 const rankOmitted = 3
 
-// writeLines writes lines in their order, and how many are folded in between.
+// writeLines writes the best-ranked lines in story order, and marks long gaps.
 func (w *window) writeLines(b *strings.Builder) {
 	lines := w.narrator.Story.Lines[:w.narrator.Failure.Lines]
 	type ranked struct{ index, rank int }
 	var all []ranked
-	repeats := make(map[string]int) // looked up, never ranged
+	repeats := make(map[string]int) // never ranged
 	for i := len(lines) - 1; i >= 0; i-- {
 		rank, text := w.rank(&lines[i]), numberPattern.ReplaceAllString(lines[i].Text, "")
 		if rank == 0 || rank != rankOmitted && repeats[text] < maxRepeats {
@@ -189,8 +189,8 @@ func truncate(text string, limit int) string {
 	return text
 }
 
-// writeEntries writes the entries of the log that the failure names. As there is room, others follow
-// that are in question, and then the last ones before it went wrong.
+// writeEntries writes the log entries that the failure names. Up to maxEntries, it adds other
+// involved entries, and then the last ones before the failure.
 func (w *window) writeEntries(b *strings.Builder) {
 	known := w.narrator.entries
 	all, shown := slices.Sorted(maps.Keys(known)), slices.Sorted(maps.Keys(w.namedEntries))
@@ -219,7 +219,7 @@ func (w *window) writeEntries(b *strings.Builder) {
 	}
 }
 
-// formatEntry tells the requests of an entry, and who asked for them.
+// formatEntry describes an entry's requests and their senders.
 func (w *window) formatEntry(index uint64, e *appliedEntry) string {
 	if len(e.Requests) == 0 {
 		return e.Text

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Transcript is what a reel says in words: sentences, faults, and what terminals print.
+// Transcript returns a reel as text: captions, faults and terminal output.
 func Transcript(r Reel) string {
 	var b strings.Builder
 	for i := range r.Events {

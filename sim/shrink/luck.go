@@ -7,23 +7,23 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// Many failures need luck: a message that comes late, a certain member as the leader. A smaller
-// plan may lack nothing but that. So where nothing more can go, changes are tried with other
-// numbers for Setup.Chance.
+// Many failures depend on chance, such as a late message or a particular leader. A smaller plan may
+// pass for that reason alone. So once nothing else can be removed, changes are retried with other
+// values of Setup.Chance.
 
-// defaultChanceTrials is how many numbers are tried for a change. A plan with tinyPlanEvents at most runs in
-// a moment, and is tried with maxChanceTrials.
+// defaultChanceTrials is the number of Chance values tried for a change. A plan of at most
+// tinyPlanEvents runs quickly, and gets maxChanceTrials.
 const defaultChanceTrials, maxChanceTrials, tinyPlanEvents = 8, 48, 16
 
-// tryExpensivePasses makes one step that needs many trials. It stops at the first that succeeds: what
-// follows from that is found by cheaper means.
+// tryExpensivePasses runs the passes that need many trials. It stops after the first that succeeds,
+// so that the cheaper passes can continue.
 func (s *shrinker) tryExpensivePasses() {
 	before, trials := s.plan, defaultChanceTrials
 	if len(before.Events) <= tinyPlanEvents && len(partsOfKind(before, sim.Asks)) == 0 {
 		trials = maxChanceTrials
 	}
 	for _, step := range []func(){
-		s.useKeyedRandomness, // it may not have worked for the large plan
+		s.useKeyedRandomness, // it may have failed for the larger plan
 		s.dropPairs,
 		func() { s.dropWithVariants(defaultChanceTrials) },
 		func() { s.reduceCounts(trials) },
@@ -35,7 +35,8 @@ func (s *shrinker) tryExpensivePasses() {
 	}
 }
 
-// chanceVariants returns a plan with so many numbers for Setup.Chance, the present one first.
+// chanceVariants returns p and copies with other values of Setup.Chance, trials plans in all. If
+// Chance is 0, it returns only p.
 func (s *shrinker) chanceVariants(p *plan.Plan, trials int) []*plan.Plan {
 	saved := s.plan
 	defer func() { s.plan = saved }()
@@ -46,7 +47,8 @@ func (s *shrinker) chanceVariants(p *plan.Plan, trials int) []*plan.Plan {
 	return plans
 }
 
-// dropWithVariants drops parts, and events: one by one where they are few, else an eighth at a time.
+// dropWithVariants drops parts and events, trying several Chance values. A large plan drops an
+// eighth of its events at a time.
 func (s *shrinker) dropWithVariants(trials int) {
 	for i := len(s.plan.With) - 1; i >= 0; i-- {
 		without := s.modified(func(p *plan.Plan) { p.With = slices.Delete(p.With, i, i+1) })
@@ -63,8 +65,7 @@ func (s *shrinker) dropWithVariants(trials int) {
 	}
 }
 
-// dropPairs drops two events of which neither can go alone, such as a put and the deletion that
-// undoes it.
+// dropPairs drops two events that can only go together, such as a put and its deletion.
 func (s *shrinker) dropPairs() {
 	if len(s.plan.Events) > tinyPlanEvents {
 		return

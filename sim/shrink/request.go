@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// simplifyRequests takes from requests what they need not say.
+// simplifyRequests removes the request fields that the failure does not need.
 func (s *shrinker) simplifyRequests() {
 	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
 		for n := 0; s.plan.Events[i].Request != nil && !s.shouldStop(); {
@@ -36,7 +36,7 @@ func (s *shrinker) simplifyRequests() {
 				return m
 			}
 			s.adoptFirstFailing(withRequest(decreased(original.ProtoReflect().Get(f).Int() / 2)))
-			// It may count what was before.
+			// The number may count earlier events, as a revision does.
 			for i > 0 && s.adoptFirstFailing(s.modified(func(p *plan.Plan) {
 				p.Events[i].Request = client.As(original, decreased(1))
 				p.Events = slices.Delete(p.Events, i-1, i)
@@ -47,8 +47,7 @@ func (s *shrinker) simplifyRequests() {
 	}
 }
 
-// clearedInt64Field returns the field with a number that a message has, and another one lacks; nil: there is
-// none.
+// clearedInt64Field returns an int64 field that is set in m but not in reduced, or nil.
 func clearedInt64Field(m, reduced protoreflect.Message) protoreflect.FieldDescriptor {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -60,14 +59,14 @@ func clearedInt64Field(m, reduced protoreflect.Message) protoreflect.FieldDescri
 	return nil
 }
 
-// isEssential says whether a request without a field would mean something else, or would have the
-// run fail whatever the members do.
+// isEssential reports whether removing f would change a request's meaning, or make even a correct
+// cluster fail.
 func isEssential(f protoreflect.FieldDescriptor) bool {
 	message := f.ContainingMessage().Name()
 	switch f.Name() {
 	case "key", "name", "leader", "password":
 		return true
-	case "lease": // a member would grant one, and no line asks for that
+	case "lease": // the member would grant a lease that is not in the plan
 		return message == "LockRequest" || message == "CampaignRequest"
 	case "version":
 		return message == "DowngradeRequest"
@@ -75,8 +74,8 @@ func isEssential(f protoreflect.FieldDescriptor) bool {
 	return false
 }
 
-// removeNth takes the n-th thing that can be left out of a message from it. It returns false where
-// there are fewer.
+// removeNth removes the nth removable field or list element of m, depth first. It returns false if
+// there are too few.
 func removeNth(m protoreflect.Message, n *int) bool {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {

@@ -1,4 +1,5 @@
-// Package shrink makes the plan of a run that has failed as small as it can, for a person to read.
+// Package shrink minimizes the plan of a failed run. Every accepted step fails with the same
+// Failure.Kind. It runs the simulator, so a process may have only one caller at a time.
 package shrink
 
 import (
@@ -17,12 +18,12 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// Trial runs plans, and returns the index of the first that still breaks the promise in question;
-// -1: none does. It may run several at a time.
+// Trial runs plans, and returns the index of the first that still violates the invariant, or -1. It
+// may run them in parallel.
 type Trial func(plans []*plan.Plan) int
 
-// Small finds a small plan that fails as a run does. trial makes what runs plans, given the kind of
-// the failure (Failure.Kind); nil: they run here, one at a time.
+// Small returns a minimized plan that fails like the run of o. newTrial returns the Trial for a
+// Failure.Kind. If it is nil, plans run sequentially in this process.
 func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bool) (*plan.Plan, error) {
 	o.Noted = o.Plan == nil
 	r := sim.Simulate(o)
@@ -41,7 +42,7 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 		}
 	}
 	if at := r.Failure.At; !r.Failure.Judged {
-		p.Until = at + at/4 + 2*time.Second // with other luck it may come later
+		p.Until = at + at/4 + 2*time.Second // with other random choices the failure may come later
 	}
 	p = (&shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop, recordRequests: func(p *plan.Plan) map[string][]plan.Event {
 		return sim.Simulate(sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}).Noted.Spare
@@ -51,7 +52,7 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 	return p, nil
 }
 
-// inProcessTrial runs plans one after the other.
+// inProcessTrial returns a Trial that runs plans sequentially.
 func inProcessTrial(o sim.Options, kind string) Trial {
 	return func(plans []*plan.Plan) int {
 		return slices.IndexFunc(plans, func(p *plan.Plan) bool {
@@ -61,15 +62,14 @@ func inProcessTrial(o sim.Options, kind string) Trial {
 	}
 }
 
-// shrink makes a plan smaller for as long as it breaks the same promise: fewer parts, clients,
-// requests, faults and members, shorter times, and a set-up that is plain but for what matters. It
-// ends when nothing more can go, or when over says so.
+// shrink reduces the plan's parts, clients, requests, faults, members, times and settings, while it
+// violates the same invariant. It returns at a fixed point, or when shouldStop reports true.
 func (s *shrinker) shrink() *plan.Plan {
 	s.dropAfterFailure()
 	s.useKeyedRandomness()
 	for {
 		before := s.plan.String()
-		// What costs most goes first: each later trial is the quicker for it.
+		// Drop the most expensive things first, to speed up later trials.
 		s.deltaDebug(len(s.plan.With), func(p *plan.Plan, from, to int) { p.With = slices.Delete(p.With, from, to) })
 		s.inlineParts()
 		s.shortenFaultPhase()
@@ -90,20 +90,20 @@ func (s *shrinker) shrink() *plan.Plan {
 	}
 }
 
-// dropAfterFailure drops what comes after the failure: it can't have led there. That changes nothing of
-// the run before it, also where chance is drawn from streams.
+// dropAfterFailure drops everything after the failure. That leaves the earlier run unchanged, even
+// with randomness from streams.
 func (s *shrinker) dropAfterFailure() {
 	s.adoptFirstFailing(s.modified(func(p *plan.Plan) { p.With = slices.DeleteFunc(p.With, runsAfterFaults) }))
 	s.shortenFaultPhase()
 }
 
-// runsAfterFaults says whether a part of that name comes when trouble is over.
+// runsAfterFaults reports whether the named part runs after the fault phase.
 func runsAfterFaults(name string) bool {
 	return slices.ContainsFunc(sim.Parts, func(p sim.Part) bool { return p.Later && p.Name == name })
 }
 
-// useKeyedRandomness has chance follow from place and time, if the failure comes with that, too: then less
-// depends on what goes.
+// useKeyedRandomness derives randomness from location and time instead of streams, if the failure
+// persists. Removing an event then disturbs the others less.
 func (s *shrinker) useKeyedRandomness() {
 	if s.setting("Chance") != "0" {
 		return
@@ -115,22 +115,21 @@ func (s *shrinker) useKeyedRandomness() {
 	s.adoptFirstFailing(plans...)
 }
 
-// keyedRandomnessTrials is how many numbers are tried for Setup.Chance.
+// keyedRandomnessTrials is the number of Setup.Chance values to try.
 const keyedRandomnessTrials = 24
 
 type shrinker struct {
-	failureKind string // of the failure in question
+	failureKind string
 	plan        *plan.Plan
 	try         Trial
 	shouldStop  func() bool
-	// rejected are the texts of plans that were tried in vain. They come again when all has been tried
-	// once more.
+	// rejected has the texts of the plans that did not fail. Later rounds generate them again.
 	rejected map[string]bool
-	// recordRequests runs a plan, and returns the requests that its parts make by themselves, by their names.
+	// recordRequests runs a plan, and returns the requests that its parts generate, by part name.
 	recordRequests func(*plan.Plan) map[string][]plan.Event
 }
 
-// modified makes a copy of the plan with something changed.
+// modified returns a copy of the plan, changed by fn.
 func (s *shrinker) modified(fn func(p *plan.Plan)) *plan.Plan {
 	current := s.plan
 	p := &plan.Plan{Set: slices.Clone(current.Set), With: slices.Clone(current.With),
@@ -139,7 +138,7 @@ func (s *shrinker) modified(fn func(p *plan.Plan)) *plan.Plan {
 	return p
 }
 
-// firstFailing returns the index of the first plan that will do; -1: none does.
+// firstFailing returns the index of the first plan that still fails, or -1.
 func (s *shrinker) firstFailing(plans []*plan.Plan) int {
 	var untried []*plan.Plan
 	var texts []string
@@ -165,7 +164,8 @@ func (s *shrinker) firstFailing(plans []*plan.Plan) int {
 	return -1
 }
 
-// adoptFirstFailing tries plans, and goes on from the first that will do.
+// adoptFirstFailing continues with the first plan that still fails, and reports whether there was
+// one.
 func (s *shrinker) adoptFirstFailing(plans ...*plan.Plan) bool {
 	if len(plans) == 0 || s.shouldStop() {
 		return false
@@ -177,9 +177,8 @@ func (s *shrinker) adoptFirstFailing(plans ...*plan.Plan) bool {
 	return found >= 0
 }
 
-// deltaDebug takes away as much as can go of n things: all of them, else halves, quarters and so on, down
-// to single ones. (The idea is "delta debugging": Zeller and Hildebrandt, 2002.) Later things go
-// first, as nothing before them depends on them.
+// deltaDebug removes as many of n items as possible: all, then halves, quarters and so on (Zeller
+// and Hildebrandt, 2002). It tries later items first, as earlier ones cannot depend on them.
 func (s *shrinker) deltaDebug(n int, remove func(p *plan.Plan, from, to int)) {
 	for size := n; size > 0 && !s.shouldStop(); size = min(size/2, n) {
 		for end := n; end > 0; {
@@ -205,10 +204,10 @@ func (s *shrinker) deltaDebug(n int, remove func(p *plan.Plan, from, to int)) {
 	}
 }
 
-// trialBatchSize is how many plans are given to a trial at a time.
+// trialBatchSize is the number of plans passed to a Trial at once.
 const trialBatchSize = 8
 
-// dropEvents takes events away: whole clients and kinds of faults first.
+// dropEvents removes events, beginning with whole clients and fault kinds.
 func (s *shrinker) dropEvents() {
 	var groups []string
 	group := func(e *plan.Event) string {
@@ -230,7 +229,7 @@ func (s *shrinker) dropEvents() {
 	s.deltaDebug(len(s.plan.Events), func(p *plan.Plan, from, to int) { p.Events = slices.Delete(p.Events, from, to) })
 }
 
-// withSetting returns the plan with a field set.
+// withSetting returns a copy of the plan that sets a field.
 func (s *shrinker) withSetting(path string, value any) *plan.Plan {
 	return s.modified(func(p *plan.Plan) {
 		p.Set = slices.DeleteFunc(p.Set, func(line string) bool {
@@ -240,7 +239,7 @@ func (s *shrinker) withSetting(path string, value any) *plan.Plan {
 	})
 }
 
-// setting is what the plan sets a field to; empty: it does not.
+// setting returns the value that the plan sets for a field, or "".
 func (s *shrinker) setting(path string) string {
 	for _, line := range s.plan.Set {
 		if text, found := strings.CutPrefix(line, path+" "); found {
@@ -250,7 +249,7 @@ func (s *shrinker) setting(path string) string {
 	return ""
 }
 
-// shortenFaultPhase ends the time of trouble sooner, with all that comes after it.
+// shortenFaultPhase ends the fault phase earlier, and drops the events after its end.
 func (s *shrinker) shortenFaultPhase() {
 	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
 	if err != nil {
@@ -266,8 +265,8 @@ func (s *shrinker) shortenFaultPhase() {
 	}
 }
 
-// inlineParts has the requests of parts in their place, as lines that can go one by one: those of all
-// parts, or else of as many as can be.
+// inlineParts replaces parts by the requests they generate, which can then be dropped individually.
+// It tries all parts at once, then each alone.
 func (s *shrinker) inlineParts() {
 	if len(s.plan.With) == 0 || s.shouldStop() {
 		return
@@ -290,14 +289,14 @@ func (s *shrinker) inlineParts() {
 	}
 	for _, name := range slices.Clone(s.plan.With) {
 		if len(recorded[name]) > 0 && s.adoptFirstFailing(inlined(name)) {
-			recorded = s.recordRequests(s.plan) // the others may do something else now
+			recorded = s.recordRequests(s.plan) // the other parts may behave differently now
 		}
 	}
 }
 
-// canInline says whether lines can take the place of a part. Some parts know more than their requests
-// say. Clients that hold locks and lead go by what they were answered, and lines do not: these may
-// break such a promise by themselves.
+// canInline reports whether plan events can replace a part. Some parts have state that their
+// requests do not show. Lock and election clients react to responses, so replaying their requests
+// may itself violate lockInvariants.
 func (s *shrinker) canInline(part string) bool {
 	switch part {
 	case actor.ExecutionerPart:
@@ -307,15 +306,15 @@ func (s *shrinker) canInline(part string) bool {
 	case "lockers", "candidates", "sharers", actor.CalmClients:
 		return !slices.Contains(lockInvariants, s.failureKind)
 	}
-	// Where members change, a run with lines may come to rest later than one with clients (seed 56).
+	// With membership changes, replayed requests may settle later than real clients (seed 56).
 	return s.failureKind != "liveness" || s.setting("Turnover") == ""
 }
 
-// lockInvariants are the promises that hold only for who keeps the rules of locks and elections.
+// lockInvariants hold only if clients follow the lock and election protocols.
 var lockInvariants = []string{"fencing", "one holder of a lock", "election"}
 
-// assignLeaseIDs has all requests for leases name one. What a member chooses might be the id that
-// another line names, as that was chosen in the same way.
+// assignLeaseIDs gives every lease grant an explicit id. An id chosen by a member could collide
+// with a recorded one, which was chosen the same way.
 func assignLeaseIDs(p *plan.Plan) {
 	for i := range p.Events {
 		if q, ok := p.Events[i].Request.(*pb.LeaseGrantRequest); ok && q.GetID() == 0 {
@@ -326,8 +325,8 @@ func assignLeaseIDs(p *plan.Plan) {
 	}
 }
 
-// extendFaultPhase is a plan in which nothing comes after the trouble, which lasts until all requests were
-// made.
+// extendFaultPhase extends p's fault phase past its last event, and drops the parts after that
+// phase.
 func (s *shrinker) extendFaultPhase(p *plan.Plan) *plan.Plan {
 	saved := s.plan
 	defer func() { s.plan = saved }()
@@ -340,10 +339,10 @@ func (s *shrinker) extendFaultPhase(p *plan.Plan) *plan.Plan {
 	return p
 }
 
-// smallPlanEvents are so few that each can be tried several times.
+// smallPlanEvents is the most events for which per-event passes are affordable.
 const smallPlanEvents = 30
 
-// reduceCounts leaves fewer members, and fewer clients of each kind.
+// reduceCounts reduces the number of members, and of clients of each kind.
 func (s *shrinker) reduceCounts(trials int) {
 	for _, members := range []int{1, 3} {
 		if current, err := strconv.Atoi(cmp.Or(s.setting("Members"), "3")); err != nil || current <= members {
@@ -363,11 +362,10 @@ func (s *shrinker) reduceCounts(trials int) {
 	}
 }
 
-// halveSettings halves the numbers of the set-up. Where something comes after so many entries, fewer
-// requests lead to it then.
+// halveSettings halves the numeric settings, so that fewer requests reach a threshold.
 func (s *shrinker) halveSettings() {
 	if s.failureKind == "liveness" || s.failureKind == "catching up" {
-		return // with bounds that are low enough no cluster does that in time, whatever its code
+		return // with low enough limits, even a correct cluster misses these deadlines
 	}
 	for _, line := range slices.Clone(s.plan.Set) {
 		path, text, _ := strings.Cut(line, " ")
@@ -381,7 +379,7 @@ func (s *shrinker) halveSettings() {
 	}
 }
 
-// simplifyChoices takes choices away from events, and halves times.
+// simplifyChoices removes choices from events, and halves their durations.
 func (s *shrinker) simplifyChoices() {
 	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
 		for c := 0; c < len(s.plan.Events[i].Choices) && !s.shouldStop(); {
@@ -407,7 +405,7 @@ func (s *shrinker) simplifyChoices() {
 	}
 }
 
-// shortenGaps has all come sooner that comes after a long pause.
+// shortenGaps halves the long gaps between events.
 func (s *shrinker) shortenGaps() {
 	last := time.Duration(0)
 	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
@@ -421,10 +419,10 @@ func (s *shrinker) shortenGaps() {
 	}
 }
 
-// minGap is the shortest pause that is worth a trial.
+// minGap is the longest gap that is not worth a trial.
 const minGap = 200 * time.Millisecond
 
-// shiftEarlier has the events from the i-th on come sooner, and the end of the trouble with them.
+// shiftEarlier moves the events from index i on, and the end of the fault phase, earlier by delta.
 func (s *shrinker) shiftEarlier(i int, delta time.Duration) *plan.Plan {
 	delta = delta.Round(time.Millisecond)
 	p := s.modified(func(*plan.Plan) {})

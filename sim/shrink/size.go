@@ -9,14 +9,14 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// isSmall says whether a person sees at once what the plan does.
+// isSmall reports whether a plan can be understood at a glance.
 func isSmall(p *plan.Plan) bool {
 	c, err := p.Setup()
 	requests, faults := countEvents(p)
 	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(partsOfKind(p, sim.Asks)) == 0
 }
 
-// countEvents counts the requests of clients and the faults.
+// countEvents counts a plan's client requests and faults.
 func countEvents(p *plan.Plan) (requests, faults int) {
 	for _, e := range p.Events {
 		if e.What == plan.ClientEvent {
@@ -26,7 +26,7 @@ func countEvents(p *plan.Plan) (requests, faults int) {
 	return requests, len(p.Events) - requests + len(partsOfKind(p, sim.Strikes))
 }
 
-// partsOfKind names those of a kind that the plan has.
+// partsOfKind returns the names of the plan's parts of a kind.
 func partsOfKind(p *plan.Plan, kind sim.PartKind) (names []string) {
 	for _, q := range sim.Parts {
 		if q.Kind == kind && slices.Contains(p.With, q.Name) {
@@ -36,9 +36,8 @@ func partsOfKind(p *plan.Plan, kind sim.PartKind) (names []string) {
 	return names
 }
 
-// Size is how large a plan is: the members, the requests of clients and the faults that it has, and
-// the parts that make further requests. The write and the read by which every run finds out that a
-// member has recovered do not count.
+// Size describes a plan's size: its members, requests and faults, and the parts that generate more
+// requests. The write and read with which every run checks a member's recovery are not counted.
 func Size(p *plan.Plan) string {
 	c, err := p.Setup()
 	if err != nil {

@@ -19,11 +19,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// prepareSnapshotCall is a call whose answer is a backup in one piece.
+// prepareSnapshotCall prepares a Snapshot call that returns the backup in one response.
 func prepareSnapshotCall(c *client.Connection) *client.Call {
 	call := c.Prepare(maxDuration, &pb.SnapshotRequest{}, func(client.Reply) {})
 	var blob []byte
-	call.Hears = func(m proto.Message) { // the last message is the answer
+	call.Hears = func(m proto.Message) { // the last message becomes the response
 		chunk := m.(*pb.SnapshotResponse)
 		blob = append(blob, chunk.Blob...)
 		chunk.Blob = blob
@@ -31,8 +31,8 @@ func prepareSnapshotCall(c *client.Connection) *client.Call {
 	return call
 }
 
-// Restore gives a wiped member the data of a backup. The first one begins a new cluster, so all
-// must be down and wiped then. Its members have the names and addresses of the old ones.
+// Restore restores a wiped member from a backup. The first restore creates a new cluster, so all
+// members must be down and wiped. They keep their names and addresses.
 func (s *Stage) Restore(member string, file []byte) error {
 	target, err := s.seat(member)
 	if err != nil {
@@ -54,7 +54,7 @@ func (s *Stage) Restore(member string, file []byte) error {
 	return nil
 }
 
-// prepareRestore makes each member's disks of a backup, and keeps them aside until it is restored.
+// prepareRestore builds every member's disks from a backup, and keeps them aside for Restore.
 func (s *Stage) prepareRestore(file []byte) error {
 	r, log := s.run, s.checker.backupLogs[string(file)]
 	backup := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
@@ -81,7 +81,7 @@ func (s *Stage) prepareRestore(file []byte) error {
 			continue
 		}
 		fault.RepairDisks(seat)
-		seat.Host.Wipe() // of what a refused start has left
+		seat.Host.Wipe() // a refused start may have left files
 		var err error
 		if machine, err = scenario.Restore(seat, file, founders, 0); err != nil {
 			return err
@@ -93,8 +93,8 @@ func (s *Stage) prepareRestore(file []byte) error {
 	return nil
 }
 
-// resetChecks begins the checks of a new cluster. All requests that the backup should hold count as
-// its first entry, so later answers show whether it did.
+// resetChecks restarts the checks for a restored cluster. The requests that the backup should
+// contain count as its first entry, so later responses verify the backup.
 func (s *Stage) resetChecks(initial *statemachine.Machine, restored []linearizability.Applied) {
 	r, h := s.run, &s.checker
 	index, _ := initial.Applied()

@@ -14,29 +14,29 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// What a call on a stage may end with, beside the errors of members.
+// The errors of a call, besides those that members return.
 var (
-	// ErrRefused says that no member took the call, so it had no effect.
+	// ErrRefused means that no member accepted the call, so it had no effect.
 	ErrRefused error = client.ErrConnection
-	// ErrLost and ErrTimeout leave open whether it had one.
+	// ErrLost and ErrTimeout mean that the outcome is unknown.
 	ErrLost    = errors.New("the connection was lost")
 	ErrTimeout = errors.New("context deadline exceeded")
 )
 
-// pollInterval is how long a client takes to notice that its member is gone.
+// pollInterval is how often a client checks whether its member has exited.
 const pollInterval = 250 * time.Millisecond
 
 // Call is a client's request to a member.
 type Call struct {
 	Client, Member string
-	// Request is one of the services KV, Lease, Cluster and Maintenance, or asks for a lock or an
-	// election. A backup comes in one piece.
+	// Request is a KV, Lease, Cluster, Maintenance, Lock or Campaign request. A backup arrives in
+	// one response.
 	Request proto.Message
-	// Patience is how long the client waits; 0: as long as the member lives.
+	// Patience is the timeout. Zero waits until the member exits.
 	Patience time.Duration
 }
 
-// Call makes a call. done is told once what came of it, in a later event or within giveUp.
+// Call starts a call. done is called once with the result, in a later event or within cancel.
 func (s *Stage) Call(c Call, done func(proto.Message, error)) (cancel func(), err error) {
 	conn, err := s.connect(c.Client, c.Member)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Stage) Call(c Call, done func(proto.Message, error)) (cancel func(), er
 	return call.GiveUp, nil
 }
 
-// connect returns a connection of a client's to a member.
+// connect returns the named client's connection to a member.
 func (s *Stage) connect(name, member string) (client.Connection, error) {
 	if s.clients[name] == nil {
 		s.clients[name] = &client.Connection{Run: s.run.Clients, ID: len(s.clients), Chance: s.run.World.Stream("visitor " + name)}
@@ -86,7 +86,7 @@ func (s *Stage) connect(name, member string) (client.Connection, error) {
 	return conn, err
 }
 
-// monitorCall ends a call whose member has ended.
+// monitorCall fails a call once its member has exited.
 func (s *Stage) monitorCall(call *client.Call) {
 	s.After(pollInterval, func() {
 		switch {
@@ -99,7 +99,7 @@ func (s *Stage) monitorCall(call *client.Call) {
 	})
 }
 
-// prepareCall makes a call ready. Its class is "checked" if it is in the history.
+// prepareCall prepares a call. Its class is "checked" if it enters the operation history.
 func (s *Stage) prepareCall(conn client.Connection, request proto.Message) (call *client.Call, class string) {
 	conn.Address = fmt.Sprintf("10.0.0.%d", conn.ID+1)
 	if q, isLock := request.(interface {
@@ -120,7 +120,7 @@ func (s *Stage) prepareCall(conn client.Connection, request proto.Message) (call
 	return c.Ask(request, ""), "checked"
 }
 
-// toAnswer is a reply of any kind as an answer.
+// toAnswer converts any reply to a client.Answer.
 func toAnswer(p client.Reply) client.Answer {
 	switch v := p.Value.(type) {
 	case client.Answer:

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/client"
 )
 
-// callText is a request, an answer or an event, for who does not know the API's messages.
+// callText describes a request, response or event without the API's field names.
 func callText(m proto.Message) string {
 	switch r := m.(type) {
 	case *pb.PutResponse:
@@ -87,7 +87,7 @@ func rangeRequestText(r *pb.RangeRequest) string {
 	return text
 }
 
-// rangeResponseText names the keys that a read has found, or counts them if they are many.
+// rangeResponseText lists the keys of a response, or counts them if there are many.
 func rangeResponseText(r *pb.RangeResponse) string {
 	const maxListed = 3
 	var found []string
@@ -104,7 +104,7 @@ func rangeResponseText(r *pb.RangeResponse) string {
 	return fmt.Sprintf("%s, at revision %d", strings.Join(found, ", "), r.GetHeader().GetRevision())
 }
 
-// keysText writes a range of keys, and a prefix as orders/*.
+// keysText formats a key range, and a prefix as orders/*.
 func keysText(key, end []byte) string {
 	last := len(key) - 1
 	if last >= 0 && len(end) == len(key) && bytes.HasPrefix(end, key[:last]) &&

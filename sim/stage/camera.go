@@ -18,19 +18,20 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// recorder films a run. This file has what
-// members do, camerastate.go what they are.
+// recorder records a run as a film. This file records the members' actions, and recorderstate.go
+// their states.
 type recorder struct {
 	run     *scenario.Run
 	events  []film.Event
 	waiters []eventWaiter
 	// All maps are looked up, never ranged.
 	codeByStack map[stack]string
-	lastWrites  map[*cluster.Seat]film.ID // the last write of the log
+	lastWrites  map[*cluster.Seat]film.ID // the last WAL write
 	members     map[*cluster.Seat]film.Member
-	leaseOwners map[int64]string // of leases
+	leaseOwners map[int64]string // by lease id
 	leases      []film.Lease
-	// allDirty and leasesDirty say what may have changed in this event, beside the member that acts.
+	// allDirty and leasesDirty report that any member, or any lease, may have changed in this
+	// event.
 	allDirty, leasesDirty bool
 }
 
@@ -39,7 +40,7 @@ type eventWaiter struct {
 	done  func()
 }
 
-// stack is the innermost calls that are under way.
+// stack is the innermost frames of a call stack.
 type stack [24]uintptr
 
 func newRecorder(r *scenario.Run) *recorder {
@@ -50,7 +51,8 @@ func newRecorder(r *scenario.Run) *recorder {
 	r.On.Committed.Add(c.onApply)
 	r.On.RoleChanged.Add(c.onRoleChange)
 	r.On.Refused.Add(func(s *cluster.Seat, err error) {
-		reason, _, _ := strings.Cut(err.Error(), " (WAL in ") // what follows is about files, which a visitor lacks
+		// the rest is about files, which users cannot see
+		reason, _, _ := strings.Cut(err.Error(), " (WAL in ")
 		c.recordNotice(s, "stop", "refuses to start: %s", reason)
 	})
 	r.On.Failed.Add(func(p *cluster.Process, err error) { c.recordNotice(p.Seat, "stop", "stops: %v", err) })
@@ -67,7 +69,7 @@ func newRecorder(r *scenario.Run) *recorder {
 	return c
 }
 
-// record adds an event. Its text is part of the fingerprint: equal runs also read the same.
+// record adds an event. Its text enters the fingerprint, so equal runs have equal texts.
 func (c *recorder) record(e film.Event) film.ID {
 	w := c.run.World
 	e.At, e.Step, e.Cause = film.TimeOf(w.Now()), w.Count(), film.ID(w.Cause())
@@ -83,15 +85,15 @@ func (c *recorder) record(e film.Event) film.ID {
 	return film.ID(len(c.events))
 }
 
-// recordCause records an event that the rest of the simulator's event follows from.
+// recordCause records e as the cause of the rest of the simulator's current event.
 func (c *recorder) recordCause(e film.Event) film.ID {
 	id := c.record(e)
 	c.run.World.Because(uint32(id))
 	return id
 }
 
-// callerNames is film.Event.Code. Functions without a name are left out: compilers differ in what they
-// call them. So are the layers of SendEncoded, which only pass a message on.
+// callerNames returns film.Event.Code. It omits anonymous functions, whose names differ between
+// compilers, and the SendEncoded wrappers.
 func (c *recorder) callerNames() string {
 	var s stack
 	n := runtime.Callers(2, s[:])
@@ -114,7 +116,7 @@ func (c *recorder) callerNames() string {
 	return c.codeByStack[s]
 }
 
-// onSend sends a message between members, as the cause of what it leads to.
+// onSend sends a peer message, and records it as the cause of its effects.
 func (c *recorder) onSend(m cluster.Message) (intercepted bool) {
 	w := c.run.World
 	defer w.Because(w.Cause())
@@ -129,7 +131,7 @@ func (c *recorder) onSend(m cluster.Message) (intercepted bool) {
 	return true
 }
 
-// describeMessage says what kind of message it is, and what it says.
+// describeMessage returns the class and text of a peer message.
 func describeMessage(payload []byte) (class, text string) {
 	m := &raftpb.Message{}
 	switch kind := node.MessageKind(payload); {
@@ -164,7 +166,7 @@ var raftClasses = map[raftpb.MessageType]string{
 	raftpb.MsgVoteResp: "yes", raftpb.MsgReadIndex: "read", raftpb.MsgReadIndexResp: "index",
 }
 
-// entryText tells an entry in one short line.
+// entryText describes an entry in one short line.
 func entryText(e node.LogEntry) string {
 	entry := story.NewEntry(e)
 	if n := len(entry.Requests); n > 2 {
@@ -203,7 +205,7 @@ func (c *recorder) onRoleChange(p *cluster.Process, standing node.Standing) {
 	c.leasesDirty = true
 }
 
-// recordNotice films what befalls a member.
+// recordNotice records a film.Notice about a member.
 func (c *recorder) recordNotice(s *cluster.Seat, class, format string, args ...any) {
 	text := c.run.Named(fmt.Sprintf(format, args...))
 	c.recordCause(film.Event{Kind: film.Notice, Class: class, Who: s.Name, Text: text, Code: c.callerNames()})

@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// recordChanges films what has changed in the last event.
+// recordChanges records the state changes of the last event.
 func (c *recorder) recordChanges() {
 	for _, s := range c.run.Seats {
 		previous, known := c.members[s]
@@ -35,7 +35,7 @@ func (c *recorder) recordChanges() {
 	c.allDirty, c.leasesDirty = false, false
 }
 
-// processState is film.Member.Process.
+// processState returns film.Member.Process.
 func processState(s *cluster.Seat) string {
 	switch {
 	case s.Process == nil && s.Removed:
@@ -48,7 +48,7 @@ func processState(s *cluster.Seat) string {
 	return "up"
 }
 
-// memberState is the member as it is now, given how it was.
+// memberState returns a member's current state, given its previous one.
 func memberState(s *cluster.Seat, previous film.Member) film.Member {
 	m := previous
 	switch {
@@ -92,7 +92,7 @@ func diskFaults(s *cluster.Seat) string {
 	return strings.Join(all, " ")
 }
 
-// maxLeases bounds the leases in a film, and the keys of each.
+// maxLeases limits the leases in an event, and the keys of each.
 const maxLeases = 12
 
 func (c *recorder) allLeases() (all []film.Lease) {

@@ -14,21 +14,21 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// manualFault is something that a person does to a member. It lasts until it is mended.
+// manualFault is a fault that the user injects into a member. It lasts until it is healed.
 type manualFault struct {
 	name, caption string
-	// needsProcess: the member must run for it.
+	// needsProcess is set if the member must be running.
 	needsProcess bool
 	inject       func(*Stage, *cluster.Seat)
 }
 
 const (
-	// slowDiskPercent is in percent, fastClockDrift in microseconds a second.
+	// fastClockDrift is in microseconds per second.
 	slowDiskPercent, fastClockDrift = 2000, 500_000
-	// floodRequestCost is floodWork on a stage: what a flood has waiting outlasts a client's
-	// patience.
+	// floodRequestCost replaces scenario's floodWork, so that a flood's backlog outlasts a client's
+	// timeout.
 	floodRequestCost = 8 * time.Millisecond
-	// maxPendingRequests and maxProposedBytes are floodPending and floodProposed there.
+	// maxPendingRequests and maxProposedBytes replace setup's floodPending and floodProposed.
 	maxPendingRequests, maxProposedBytes = 1000, 64 << 10
 )
 
@@ -60,7 +60,7 @@ var manualFaults = []manualFault{
 		}},
 }
 
-// HandFaults are the names that Stage.Break knows.
+// HandFaults returns the names of the faults that Stage.Break can inject.
 func HandFaults() (names []string) {
 	for _, f := range manualFaults {
 		names = append(names, f.name)
@@ -68,7 +68,7 @@ func HandFaults() (names []string) {
 	return names
 }
 
-// Break does one of HandFaults to a member.
+// Break injects one of HandFaults into a member.
 func (s *Stage) Break(name, member string) error {
 	i := slices.IndexFunc(manualFaults, func(f manualFault) bool { return f.name == name })
 	seat, err := s.seat(member)
@@ -85,7 +85,7 @@ func (s *Stage) Break(name, member string) error {
 	return nil
 }
 
-// Cut has all messages from one member to another get lost.
+// Cut drops all messages from one member to another.
 func (s *Stage) Cut(from, to string) error {
 	a, err := s.seat(from)
 	if err != nil {
@@ -103,10 +103,10 @@ func (s *Stage) Cut(from, to string) error {
 	return nil
 }
 
-// flipBit damages the oldest record of the log that is still whole.
+// flipBit flips a bit in the oldest intact WAL record.
 func (*Stage) flipBit(seat *cluster.Seat) {
 	log, flipped := seat.Host.Disk("wal"), false
-	_ = wal.Dump(log, func(r wal.Record) error { // an error: there is damage already
+	_ = wal.Dump(log, func(r wal.Record) error { // it fails if the WAL is already damaged
 		flipped = flipped || log.Rot(r.File, r.Offset+r.Bytes/2, 1)
 		return nil
 	})
@@ -131,7 +131,7 @@ func (s *Stage) endFlood() {
 	}
 }
 
-// Start starts a member that is down, with its disks as they are.
+// Start starts a stopped member on its current disks.
 func (s *Stage) Start(member string) error {
 	seat, err := s.seat(member)
 	switch {
@@ -153,8 +153,8 @@ func (s *Stage) start(seat *cluster.Seat) {
 	}
 }
 
-// Mend ends all that is wrong with a member and its links, and starts it. A wiped member gets its
-// old disk back. Without a name it mends all.
+// Mend heals all faults of a member and its links, and starts it. A wiped member gets its old disk
+// back. An empty name means all members.
 func (s *Stage) Mend(member string) error {
 	seats, caption := s.run.Seats, "All faults are repaired."
 	if member != "" {
@@ -190,13 +190,14 @@ func (s *Stage) heal(seat *cluster.Seat) {
 	seat.Host.SetSlowness(100)
 	seat.Host.SetDrift(0)
 	fault.RepairDisks(seat)
-	seat.MayBeDamaged = seat.MayBeDamaged || check.Defective(seat) // it may have read the damage already, and say so later
+	// it may have read the damage already, and report it later
+	seat.MayBeDamaged = seat.MayBeDamaged || check.Defective(seat)
 	fault.MendDisks(seat, fault.AnyDefect)
 	seat.Resume(seat.Host.Epoch())
 	s.start(seat)
 }
 
-// recordManual films what a person does, as the cause of what follows.
+// recordManual records a user's action as the cause of the following events.
 func (c *recorder) recordManual(class, member, caption string) {
 	c.run.World.Because(0)
 	c.recordCause(film.Event{Kind: film.Fault, Class: class, Who: member, Text: caption})

@@ -13,21 +13,21 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// historyChecker holds answers and watches to the log while a stage goes on. What is held in each turn (equal
-// states, one leader a term, nothing lost) is as in any run. When it judges changes nothing of the
-// run.
+// historyChecker checks responses and watches against the log during a run. The per-event
+// invariants (equal states, one leader per term, durability) apply as in any run. The timing of its
+// checks does not affect the run.
 type historyChecker struct {
 	film.Verdict
-	// unchecked counts what clients were told since it last judged.
+	// unchecked counts the responses since the last check.
 	unchecked int
-	// firstOp and watches are how many of each belong to a cluster before a restore.
+	// firstOp and firstWatch skip the records from before the last restore.
 	firstOp, firstWatch int
 	explanation         string
 
 	// All maps are looked up, never ranged.
-	lockKeys   map[string]bool                      // keys in locks and elections
+	lockKeys   map[string]bool                      // keys of locks and elections
 	backupLogs map[string][]linearizability.Applied // by backup: the log when it was taken
-	restored   map[*pb.InternalRaftRequest]bool     // what restored backups held
+	restored   map[*pb.InternalRaftRequest]bool     // requests contained in restored backups
 }
 
 func newHistoryChecker() historyChecker {
@@ -35,8 +35,8 @@ func newHistoryChecker() historyChecker {
 		restored: map[*pb.InternalRaftRequest]bool{}}
 }
 
-// recheckDivisor is the part by which the log grows before it is judged again: each time takes as long
-// as the log is.
+// The history is checked again once unchecked exceeds 1/recheckDivisor of the log's length, as each
+// check takes linear time.
 const recheckDivisor = 200
 
 func (s *Stage) verdict() film.Verdict {
@@ -74,8 +74,7 @@ func (s *Stage) checkHistory() {
 	}
 }
 
-// isLockRequest says whether a member may have made a request for a lock or an election that a client
-// has asked for.
+// isLockRequest reports whether a member may have issued in for a client's lock or election.
 func (h *historyChecker) isLockRequest(in *pb.InternalRaftRequest) bool {
 	if compares := in.GetTxn().GetCompare(); len(compares) == 1 {
 		return h.lockKeys[string(compares[0].GetKey())]
@@ -83,7 +82,7 @@ func (h *historyChecker) isLockRequest(in *pb.InternalRaftRequest) bool {
 	return h.lockKeys[string(in.GetDeleteRange().GetKey())]
 }
 
-// violationTime is when a violation came to light: with the last answer that it is about.
+// violationTime returns the time of the last response involved in a violation.
 func violationTime(v *linearizability.Violation, history linearizability.History, now time.Duration) film.Time {
 	var last uint64
 	for _, op := range v.Ops {

@@ -1,4 +1,5 @@
-// Package stage is the simulated run of the playground, which a person directs.
+// Package stage is the playground's interactive simulated run. It uses no goroutines, and replaces
+// crypto/rand.Reader while it runs, so a process may have only one caller at a time.
 package stage
 
 import (
@@ -16,34 +17,33 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Stage is a run that somebody else directs, and that is filmed: the playground's. Nothing breaks
-// or starts by itself, and there are no clients but the director's. It goes on after a promise was
-// broken, so that one can see what follows.
+// Stage is a recorded run that its caller controls. It has no faults, restarts or clients of its
+// own. It continues after an invariant violation, to show the consequences.
 //
-// All that changes the run must be called from an event (After), within Advance. How time is
-// divided among calls of Advance changes nothing.
+// Methods that change the run must be called from an event (After), within Advance. The run does
+// not depend on how time is divided among calls of Advance.
 type Stage struct {
 	run      *scenario.Run
-	raftRand io.Reader // what raft draws from
+	raftRand io.Reader // replaces rand.Reader
 	recorder *recorder
 	checker  historyChecker
-	// clients are the clients by their names; looked up, never ranged.
+	// clients are by name, and never ranged.
 	clients map[string]*client.Connection
-	// restoredBackup is the backup that the cluster has begun with; nil: it has begun empty.
+	// restoredBackup is the backup from which the cluster was restored, or nil.
 	restoredBackup []byte
 	stopReason     string
-	flood          *scenario.Flooder // nil: there is none
+	flood          *scenario.Flooder // nil if there is none
 }
 
 const (
-	// maxMembers is how many members a stage can begin with.
+	// maxMembers limits the initial cluster size.
 	maxMembers = 7
-	// maxDuration and maxFilmEvents bound a run, so that a browser can keep its film and repeat it.
+	// maxDuration and maxFilmEvents limit a run, so that a browser can store and replay it.
 	maxDuration   = 15 * time.Minute
 	maxFilmEvents = 300_000
 )
 
-// stageSetup has messages and disks slow enough to be seen, and a log that rotates soon.
+// stageSetup returns a setup with visibly slow messages and disks, and small WAL segments.
 func stageSetup() setup.Setup {
 	const ms = time.Millisecond
 	c := setup.Plain()
@@ -56,8 +56,8 @@ func stageSetup() setup.Setup {
 	return c
 }
 
-// New makes the cluster that a plan sets up. The plan's events are the director's matter.
-// stopAt is Options.StopAt.
+// New creates the cluster that a plan sets up. The caller plays the plan's events. stopAt is
+// sim.Options.StopAt.
 func New(p *plan.Plan, stopAt uint64) (*Stage, error) {
 	c := stageSetup()
 	if err := c.Set(p.Set); err != nil {
@@ -79,10 +79,10 @@ func New(p *plan.Plan, stopAt uint64) (*Stage, error) {
 	return s, nil
 }
 
-// Now is the simulated time.
+// Now returns the simulated time.
 func (s *Stage) Now() time.Duration { return s.run.World.Now() }
 
-// After has fn called once d has passed, as an event that nothing in the cluster has caused.
+// After calls fn after d, in an event without a cause.
 func (s *Stage) After(d time.Duration, fn func()) {
 	s.run.World.After(min(d, 2*maxDuration), world.Client, func() {
 		s.run.World.Because(0)
@@ -90,7 +90,7 @@ func (s *Stage) After(d time.Duration, fn func()) {
 	})
 }
 
-// Advance lets all happen that is due up to a time.
+// Advance runs all events that are due by until.
 func (s *Stage) Advance(until time.Duration) {
 	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
 	rand.Reader = s.raftRand
@@ -112,7 +112,7 @@ func (s *Stage) Advance(until time.Duration) {
 	}
 }
 
-// Reel returns the film without its first events. The caller must not change it.
+// Reel returns the film after its first skip events. The caller must not change it.
 func (s *Stage) Reel(skip int) film.Reel {
 	events := s.recorder.events
 	return film.Reel{
@@ -121,15 +121,15 @@ func (s *Stage) Reel(skip int) film.Reel {
 	}
 }
 
-// Record adds an event of the director's to the film.
+// Record adds the caller's event to the film.
 func (s *Stage) Record(e film.Event) { s.recorder.record(e) }
 
-// Await has done called once, for the next event that fits. It must not touch the run at once.
+// Await calls done once, for the next matching event. done must not change the run directly.
 func (s *Stage) Await(match func(*film.Event) bool, done func()) {
 	s.recorder.waiters = append(s.recorder.waiters, eventWaiter{match, done})
 }
 
-// Members are the names of all that were not removed.
+// Members returns the names of the members that were not removed.
 func (s *Stage) Members() (names []string) {
 	for _, seat := range s.run.Present() {
 		names = append(names, seat.Name)
@@ -137,7 +137,7 @@ func (s *Stage) Members() (names []string) {
 	return names
 }
 
-// Leader is the member that leads in the highest term; empty: none does.
+// Leader returns the leader with the highest term, or "".
 func (s *Stage) Leader() string {
 	if l := s.run.Leader(); l != nil {
 		return l.Name

@@ -15,8 +15,8 @@ type Watch struct {
 	id      film.ID
 }
 
-// Watch begins a watch. heard is given each response, and nil at last if the member is gone. The
-// error is ErrRefused where the member takes no watches now.
+// Watch opens a watch. onResponse gets each response, and finally nil if the member exits. The
+// error is ErrRefused if the member accepts no watches now.
 func (s *Stage) Watch(
 	name, member string, r *pb.WatchCreateRequest, onResponse func(*pb.WatchResponse),
 ) (*Watch, error) {
@@ -56,14 +56,14 @@ func (w *Watch) monitor(onLost func()) {
 	})
 }
 
-// Progress asks how far the watch is.
+// Progress requests a progress notification.
 func (w *Watch) Progress() {
 	if stream := w.watcher.Stream; stream != nil && stream.Stands() {
 		stream.AskProgress()
 	}
 }
 
-// Close ends the watch, unless it has ended.
+// Close cancels the watch, if it is still open.
 func (w *Watch) Close() {
 	if stream := w.watcher.Stream; stream != nil {
 		w.watcher.Stream, stream.Records[0].Live = nil, false

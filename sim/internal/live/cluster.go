@@ -75,7 +75,7 @@ type Cluster struct {
 	hosts   []*Host
 	closers []io.Closer
 	leases  leaseTracker
-	// The schedule has a stream of its own, so that it does not depend on what clients do.
+	// The schedule has its own stream, so that it does not depend on the clients' calls.
 	scheduleRand, errorRand *prng.Source
 }
 

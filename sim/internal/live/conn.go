@@ -17,7 +17,7 @@ import (
 )
 
 // conn is a simulated TCP connection, and implements net.Conn for its client. Writes never block:
-// HTTP/2's flow control bounds what is in flight. The cluster's lock guards all fields.
+// HTTP/2's flow control bounds the data in flight. The cluster's lock guards all fields.
 type conn struct {
 	host    *Host
 	member  *cluster.Seat
@@ -69,7 +69,7 @@ func (n *conn) atMember(fn func(*session)) {
 	}
 }
 
-// reset closes the member's end. The client first receives what was sent before.
+// reset closes the member's end. The client first receives the data already sent.
 func (n *conn) reset() {
 	if !n.broken {
 		n.broken = true
@@ -80,7 +80,7 @@ func (n *conn) reset() {
 // abortGap separates an abort from all other events. It is odd, unlike the timers of programs.
 const abortGap = 101 * time.Nanosecond
 
-// abort closes both ends, and drops what is in flight.
+// abort closes both ends, and drops the data in flight.
 //
 // The client finds out at an instant of its own, when it has finished all other work. If it opened
 // a stream just then, gRPC would retry that while holding a mutex, and stop a bubble's clock.
@@ -138,7 +138,7 @@ func (n *conn) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// Close implements net.Conn. The member first receives what was written before.
+// Close implements net.Conn. The member first receives the data already written.
 func (n *conn) Close() error {
 	n.host.cluster.do(func() {
 		n.received.Reset()

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Call is what a hook sees. Package detcdtest documents the fields.
+// Call is a hook's argument. Package detcdtest documents the fields.
 type Call struct {
 	Method                 string
 	Request                proto.Message

@@ -31,7 +31,7 @@ type link struct {
 	heldRequest, heldResponse *hold
 	// receipts are for the message that is being sent.
 	receipts []receipt
-	// awaiting is what the call waits for in the member.
+	// awaiting is the kind of the call's pending wait.
 	awaiting   call.Kind
 	linearized bool
 	// failure, if it has an error, replaces the call's result.

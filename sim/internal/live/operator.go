@@ -46,7 +46,7 @@ func (c *Cluster) compact(ctx context.Context) error {
 	return c.propose(ctx, is(rpctypes.ErrGRPCCompacted), compaction)
 }
 
-// revokeLeases revokes all leases. Their holders cannot tell that from an expiry.
+// revokeLeases revokes all leases. To their holders, that looks like an expiry.
 func (c *Cluster) revokeLeases(ctx context.Context) error {
 	var revocations []*pb.InternalRaftRequest
 	err := c.read(ctx, func(v *statemachine.View) {

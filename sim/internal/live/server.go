@@ -40,9 +40,9 @@ type server struct {
 	sessions []*session
 	leader   port.MemberID
 	draining bool // see Cluster.restart
-	// runnable are the calls that were woken. asked reports that they called the member.
-	runnable []frontend.Task
-	asked    bool
+	// runnable are the calls that were woken. calledMember is set if they called the member.
+	runnable     []frontend.Task
+	calledMember bool
 }
 
 var (
@@ -88,14 +88,14 @@ func (f *server) tick() {
 
 // runCalls follows each turn. It reports whether the member needs another one.
 func (f *server) runCalls() bool {
-	f.asked = false
+	f.calledMember = false
 	f.cluster.leases.check(f)
 	for {
 		for _, s := range f.sessions {
 			s.Flush()
 		}
 		if len(f.runnable) == 0 {
-			return f.asked
+			return f.calledMember
 		}
 		for i := 0; i < len(f.runnable); i++ { // a call may wake others
 			f.runnable[i].Run()
@@ -106,7 +106,7 @@ func (f *server) runCalls() bool {
 
 // Ask implements serve.Member.
 func (f *server) Ask(waits []call.Wait) {
-	f.asked = true
+	f.calledMember = true
 	for _, w := range waits {
 		call.NewQuestion(w.For.Resumed).Ask(f.Member, w.Need)
 	}

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// mutation is one small fault. It is in the code of the built tests from the start, and takes effect where the process is told its number.
+// mutation is one small code change. All mutations are compiled into the test binary, and
+// UNIT_MUTANT enables one by its number.
 type mutation struct {
 	number      int
 	pos         token.Position
@@ -20,7 +21,8 @@ func (c *mutation) String() string {
 	return fmt.Sprintf("%s:%d:%d: %s", c.pos.Filename, c.pos.Line, c.pos.Column, c.description)
 }
 
-// The functions that changed code calls. They are added to the package under test. Numbers begin with 1.
+// runtimeSource has the functions that mutated code calls. It is added to the package under test.
+// Mutations are numbered from 1.
 const runtimeSource = `package %s
 
 import (
@@ -65,23 +67,23 @@ func unitOff[T interface{ ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uin
 }
 `
 
-// mutator puts changes into the text of one file. It only inserts text, so that changes can stand within each other.
+// mutator instruments one file. It only inserts text, so that mutations can nest.
 type mutator struct {
 	fset      *token.FileSet
 	info      *types.Info
 	pkg       *types.Package
 	source    []byte
 	mutations *[]mutation
-	before    map[int]string    // by offset in source: what begins there, outermost first
-	after     map[int]string    // what ends there, innermost first
-	protected map[ast.Expr]bool // expressions that must stay what they are: written to, pointed at, or called for what they do
+	before    map[int]string    // prefixes by source offset, outermost first
+	after     map[int]string    // suffixes, innermost first
+	protected map[ast.Expr]bool // expressions that are assigned, addressed or called for effect
 }
 
 func (c *mutator) text(n ast.Node) string {
 	return string(c.source[c.fset.Position(n.Pos()).Offset:c.fset.Position(n.End()).Offset])
 }
 
-// add notes a change of a node, and returns its number.
+// add registers a mutation of a node, and returns its number.
 func (c *mutator) add(n ast.Node, description string) int {
 	number := len(*c.mutations) + 1
 	line, _, _ := strings.Cut(c.text(n), "\n")
@@ -95,7 +97,7 @@ func (c *mutator) wrap(n ast.Node, before, after string) {
 	c.after[to] = after + c.after[to]
 }
 
-// visit is called for each node, outer ones first. It returns false where nothing within may be changed.
+// visit is the callback for ast.Inspect. It skips subtrees that must not be mutated.
 func (c *mutator) visit(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.GenDecl:
@@ -131,13 +133,13 @@ func (c *mutator) visit(n ast.Node) bool {
 	return true
 }
 
-// mutateStatements has each statement be left out that can be.
+// mutateStatements adds a mutation that skips each removable statement.
 func (c *mutator) mutateStatements(list []ast.Stmt) {
 	for _, s := range list {
 		switch s := s.(type) {
 		case *ast.ExprStmt:
 			if call, ok := s.X.(*ast.CallExpr); ok && c.text(call.Fun) == "panic" {
-				continue // a function may end with it
+				continue // it may be a terminating statement
 			}
 		case *ast.AssignStmt:
 			if s.Tok == token.DEFINE || !slices.ContainsFunc(s.Lhs, func(e ast.Expr) bool { return c.text(e) != "_" }) {
@@ -166,8 +168,8 @@ func (c *mutator) mutateExpression(e ast.Expr, t types.Type) {
 	}
 }
 
-// mutateCondition has an expression be true, or false, whatever it says, and moves the border of a comparison. Those that join or negate others are left as they are:
-// the changes of their parts say as much.
+// mutateCondition adds mutations that force an expression to true or false, and move a comparison's
+// boundary. It skips &&, || and !, whose operands' mutations cover them.
 func (c *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
 	if _, paren := e.(*ast.ParenExpr); paren {
 		return
@@ -190,7 +192,8 @@ func (c *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
 	c.wrap(e, fmt.Sprintf("(unitOn(%d) || !unitOn(%d) && (", c.add(e, "always true"), c.add(e, "always false")), "))")
 }
 
-// integerTypeName is the name of an integer's type, as the package itself may write it; empty: it is none, or of another package.
+// integerTypeName returns the name of an integer type, or "" for other types and those of other
+// packages.
 func (c *mutator) integerTypeName(t types.Type) string {
 	if b, ok := t.Underlying().(*types.Basic); !ok || b.Info()&types.IsInteger == 0 || b.Info()&types.IsUntyped != 0 {
 		return ""
@@ -202,7 +205,7 @@ func (c *mutator) integerTypeName(t types.Type) string {
 	return name
 }
 
-// apply returns the text with all changes in it.
+// apply returns the instrumented source.
 func (c *mutator) apply() []byte {
 	var out []byte
 	for i := range len(c.source) + 1 {

@@ -1,20 +1,19 @@
-// Command unit makes small changes in the code of one package, one at a time, and runs the package's tests on each. A change that no test notices is printed: a
-// test is missing, or the change makes no difference.
+// Command unit does mutation testing of one package. It prints each mutation that the package's
+// tests miss: either a test is missing, or the mutation is equivalent.
 //
-// Survivors that make no difference are mostly of these kinds:
+// Most equivalent mutations are of these kinds:
 //
-//   - Only the cost differs: room that is asked for in advance, a fast path with a slow one behind
-//     it.
-//   - The border can't be met, or both sides do the same: sizes in a log are multiples of 8.
-//   - Another check stands behind it: the sum over a snapshot finds all damage that an earlier
-//     check misses.
-//   - Only the words of an error differ, or a file is not closed, which netio/e2e counts.
+//   - Only the cost differs, as with preallocation or a fast path.
+//   - The boundary is unreachable, or both sides behave alike: WAL sizes are multiples of 8.
+//   - Another check covers it: a snapshot's checksum finds all damage that an earlier check misses.
+//   - Only an error's text differs, or a file stays open, which netio/e2e detects.
 //
-// gremlins, the usual tool, only swaps operators. It leaves out no statement and no part of a
-// condition, which is how checks get lost, and it builds the tests anew for each change.
+// gremlins, the usual tool, only swaps operators, and rebuilds the tests for each mutation. It
+// drops no statement and no part of a condition, which is how checks get lost.
 //
-// The tests are built once, with all changes in them; the environment says which one is in effect. So a change costs no compiling, only the tests that reach it. What
-// is known is kept in tmp/unit-mutants, and the next run goes on from there. It runs one process at a time.
+// Here the tests are built once, and the environment selects the mutation. So a mutation costs only
+// the tests that reach it. Results are kept in tmp/unit-mutants, and the next run resumes from
+// them. One process runs at a time.
 package main
 
 import (
@@ -83,8 +82,9 @@ func run(pattern string, limit time.Duration, only string, full bool) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close() // each line is written at once
-	// In an order of chance, so that what a run of a few minutes finds is a fair sample. What has survived comes first: there may be new tests.
+	defer out.Close() // writes are unbuffered
+	// The order is random, so that a short run is a fair sample. Earlier survivors come first, as
+	// there may be new tests.
 	order := rand.New(rand.NewPCG(1, 1)).Perm(len(p.mutations))
 	slices.SortStableFunc(order, func(a, b int) int { return p.priority(b) - p.priority(a) })
 	for deadline := time.Now().Add(limit); len(order) > 0 && time.Now().Before(deadline); order = order[1:] {
@@ -105,11 +105,11 @@ func run(pattern string, limit time.Duration, only string, full bool) error {
 	return nil
 }
 
-// A verdict on a change.
+// The verdicts on a mutation.
 const (
 	killed    = "killed"
 	survived  = "survived"
-	unreached = "unreached" // no test comes there
+	unreached = "unreached" // no test executes it
 )
 
 // target is the package under test.
@@ -117,18 +117,18 @@ type target struct {
 	ImportPath, Dir, Name string
 	GoFiles               []string
 
-	full       bool   // tests run in their long form
-	workDir    string // the folder for what is made
+	full       bool   // run without -short
+	workDir    string // for generated files
 	binary     string
 	flags      []string // for the binary
-	sourceHash string   // a hash of the package's code, without its tests
-	binaryHash string   // a hash of the binary
+	sourceHash string   // excludes the tests
+	binaryHash string
 	mutations  []mutation
-	verdicts   map[string]string // by change
-	undetected map[string]bool   // changes that no test has noticed the last time, with whatever tests there were
+	verdicts   map[string]string // by mutation
+	undetected map[string]bool   // mutations that the last attempt did not kill
 }
 
-// load finds a package and makes changed copies of its files.
+// load finds a package and instruments it.
 func load(pattern string) (*target, error) {
 	list := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Name,GoFiles,Export", pattern)
 	list.Stderr = os.Stderr
@@ -157,7 +157,7 @@ func load(pattern string) (*target, error) {
 	return p, p.instrument(exports)
 }
 
-// instrument writes changed copies of the package's files, and the overlay that puts them in the place of the files.
+// instrument writes mutated copies of the package's files, and a build overlay for them.
 func (p *target) instrument(exports map[string]string) error {
 	fset := token.NewFileSet()
 	var files []*ast.File
@@ -207,7 +207,7 @@ func (p *target) instrument(exports map[string]string) error {
 	return os.WriteFile(filepath.Join(p.workDir, "overlay.json"), text, 0o644)
 }
 
-// build builds the tests, with all changes in them.
+// build builds the instrumented tests.
 func (p *target) build() error {
 	p.binary = filepath.Join(p.workDir, "tests")
 	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(p.workDir, "overlay.json"), "-o", p.binary, p.ImportPath)
@@ -228,8 +228,8 @@ func (p *target) build() error {
 
 func (p *target) verdictFile() string { return filepath.Join(p.workDir, "verdicts.txt") }
 
-// cacheKey says what a verdict holds for. Who is killed stays so for as long as the code is the same, as tests are rarely taken away; who survived is tried
-// again when the tests have changed.
+// cacheKey returns the hash for which a verdict is valid. A kill stands until the code changes, as
+// tests are rarely removed. A survivor is retried when the tests change.
 func (p *target) cacheKey(verdict string) string {
 	switch {
 	case verdict == killed:
@@ -240,7 +240,7 @@ func (p *target) cacheKey(verdict string) string {
 	return p.binaryHash
 }
 
-// readVerdicts takes in what earlier runs have found.
+// readVerdicts loads the results of earlier runs.
 func (p *target) readVerdicts() error {
 	f, err := os.Open(p.verdictFile())
 	if errors.Is(err, os.ErrNotExist) {
@@ -255,7 +255,7 @@ func (p *target) readVerdicts() error {
 	for lines.Scan() {
 		fields := strings.SplitN(lines.Text(), "\t", 3)
 		if len(fields) != 3 {
-			continue // cut off
+			continue // truncated
 		}
 		p.undetected[fields[2]] = fields[0] != killed
 		if fields[1] == p.cacheKey(fields[0]) {
@@ -265,7 +265,7 @@ func (p *target) readVerdicts() error {
 	return lines.Err()
 }
 
-// priority is 1 where no test has noticed a change so far.
+// priority returns 1 for a mutation that was undetected last time, else 0.
 func (p *target) priority(i int) int {
 	if p.undetected[p.mutations[i].String()] {
 		return 1
@@ -273,14 +273,14 @@ func (p *target) priority(i int) int {
 	return 0
 }
 
-// test is one test of the package, as it went without any change.
+// test is the coverage and cost of an unmutated test.
 type test struct {
 	name    string
-	reached []byte // by number of a change: 1 if the test comes there
+	reached []byte // by mutation number: 1 if the test executes it
 	cost    time.Duration
 }
 
-// profileTests runs each test alone, the sound code in it, and returns them, the cheapest first.
+// profileTests runs each test alone, without mutations, and returns the tests, cheapest first.
 func (p *target) profileTests() (all []test, err error) {
 	list := exec.Command(p.binary, "-test.list", ".")
 	list.Dir = p.Dir
@@ -314,10 +314,10 @@ func (p *target) profileTests() (all []test, err error) {
 	return all, nil
 }
 
-// maxBatchCost is how much computing the tests may take that run together in one process.
+// maxBatchCost limits the CPU time of the tests that share a process.
 const maxBatchCost = 500 * time.Millisecond
 
-// testMutation runs the tests that reach a change, the cheapest first, until one fails.
+// testMutation runs the tests that reach a mutation, cheapest first, until one fails.
 func (p *target) testMutation(c *mutation, tests []test) (verdict string, err error) {
 	verdict = unreached
 	for len(tests) > 0 {
@@ -341,11 +341,12 @@ func (p *target) testMutation(c *mutation, tests []test) (verdict string, err er
 	return verdict, nil
 }
 
-// runTests runs tests with a change in effect, 0: none. They fail, too, where they take far more than they should, counted in computing time: the machine may be busy.
+// runTests runs tests with a mutation enabled, or none if number is 0. They also fail if they far
+// exceed cost. That is CPU time, as the machine may be busy.
 func (p *target) runTests(number int, coverageFile string, names []string, cost time.Duration) (passed bool, cpuTime time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // for those that wait for ever
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // for deadlocks
 	defer cancel()
-	// A change may make a loop endless: such a process must neither go on nor take all memory.
+	// A mutation may cause an endless loop, so limit CPU time and memory.
 	limits := fmt.Sprintf("ulimit -t %d && ulimit -v %d && exec \"$@\"", 2+int(5*cost.Seconds()), 6<<20)
 	args := append([]string{"-c", limits, "sh", p.binary, fmt.Sprintf("-test.short=%v", !p.full), "-test.failfast", "-test.run", "^(" + strings.Join(names, "|") + ")$"}, p.flags...)
 	cmd := exec.CommandContext(ctx, "sh", args...)
@@ -358,7 +359,7 @@ func (p *target) runTests(number int, coverageFile string, names []string, cost 
 	return err == nil, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
 }
 
-// report prints what came of all changes, and those that no test notices.
+// report prints the totals, and the undetected mutations.
 func (p *target) report() {
 	count := map[string]int{}
 	for i := range p.mutations {

@@ -1,13 +1,17 @@
-// Package interleave lets a test decide in which order goroutines go on.
+// Package interleave lets a test control the order in which goroutines run.
 //
-// A member's turns are deterministic, and the simulator explores them. What happens between a turn and other goroutines is not: streams of watchers read what a
-// turn publishes, callers give up while their answer is under way, a guest takes a turn while an alarm rings. Such orders are explored here, by seed.
+// The simulator explores a member's turns, which are deterministic. Their races with other
+// goroutines are not: a watch stream reads a view while a turn publishes it, a caller cancels while
+// its response is in flight, or a client goroutine runs a turn as a timer fires. This package
+// explores those by seed.
 //
-// Code that shares something between goroutines imports interleave/atomic and interleave/sync in place of the packages of the same names. Without the build tag
-// detcd_interleave these are other names for the same types, and cost nothing. With the tag each operation on a shared word, and each taking of a lock, is a
-// point where another goroutine may go first. Where a goroutine wakes up from a channel there is nothing to replace. There the code calls Point.
+// Code that shares data between goroutines imports interleave/atomic and interleave/sync instead of
+// the standard packages. Without the build tag detcd_interleave, their types are aliases, and cost
+// nothing. With it, each atomic operation and lock acquisition is a scheduling point, where another
+// goroutine may run first. Channels have no replacement, so the code calls Point after it wakes
+// from one.
 //
-// The package explore runs a scenario under many schedules, one goroutine at a time, and checks what was promised after each.
+// Package explore runs a scenario under many schedules, one goroutine at a time.
 //
-// Statistics and other words that nobody decides by stay with sync/atomic.
+// Statistics, and other values that affect no decision, use sync/atomic.
 package interleave

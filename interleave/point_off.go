@@ -2,5 +2,5 @@
 
 package interleave
 
-// Point says that other goroutines may go first here. It does nothing in this build.
+// Point is a scheduling point. It does nothing in this build.
 func Point() {}

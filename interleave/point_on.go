@@ -2,14 +2,15 @@
 
 package interleave
 
-// Reached is called by a goroutine that has come to a point. It returns when the goroutine is to go on. ready, if not nil, says whether the goroutine can do what it is
-// about to do. Reached reports false if nobody explores now: then a lock is waited for as ever. Nil: nobody explores at all.
+// Reached, if not nil, is called at each scheduling point, and returns when the goroutine may
+// continue. ready, if not nil, reports whether its next operation can proceed. Reached returns
+// false if no schedule is being explored. Locks then block as usual.
 //
-// It is set while no other goroutine runs.
+// Set it only while no other goroutine runs.
 var Reached func(ready func() bool) (explored bool)
 
-// Point says that other goroutines may go first here.
+// Point is a scheduling point: other goroutines may run first.
 func Point() { Await(nil) }
 
-// Await is a Point behind which the goroutine goes only when it is ready.
+// Await is a Point that also waits until ready reports true.
 func Await(ready func() bool) (explored bool) { return Reached != nil && Reached(ready) }

@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
 )
 
-// writeData writes the list of scenes, the recordings, and the code that films name.
+// writeData writes the scene list, the recordings, and the source of the functions that films name.
 func writeData(root, dir string) error {
 	code, err := readCode(root)
 	if err != nil {
@@ -46,18 +46,18 @@ func writeData(root, dir string) error {
 	return nil
 }
 
-// function is the source of one, with its comment.
+// function is a function's source, with its comment.
 type function struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
 	Text string `json:"text"`
 }
 
-// recordedPackages are the packages whose functions run when a member does something that is filmed,
-// besides the layers under node/internal.
+// recordedPackages, and those under node/internal, have the functions that film.Event.Code can
+// name.
 var recordedPackages = []string{"node", "node/call", "node/serve", "node/transfer"}
 
-// readCode returns their functions, by the names that film.Event.Code has.
+// readCode returns the functions of those packages, by their names in film.Event.Code.
 func readCode(root string) (map[string]function, error) {
 	layers, err := fs.Glob(os.DirFS(root), "node/internal/*")
 	if err != nil {

@@ -1,13 +1,13 @@
 //go:build !js
 
-// Command detcd-playground is the playground's simulator. Built for js it is the page's worker
-// (main_js.go). Natively:
+// Command detcd-playground is the playground's simulator. Its js build is the page's web worker
+// (main_js.go). The native commands are:
 //
-//	detcd-playground replay ADDRESS   runs what an address of the page tells, up to its moment
-//	detcd-playground data FOLDER      writes what the page loads beside the simulator
-//	detcd-playground record           makes the recordings anew
+//	detcd-playground replay ADDRESS   replays a playground URL up to its time
+//	detcd-playground data FOLDER      writes the page's data files
+//	detcd-playground record           regenerates the recordings
 //
-// The last two are to be called in the root of the tree.
+// The last two must run in the repository's root.
 package main
 
 import (

@@ -11,15 +11,16 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// request is what the page asks (page/src/simulator.ts). The answer is a film.Reel, or an error.
+// request is a request from the page (page/src/simulator.ts). The response is a film.Reel or an
+// error.
 type request struct {
-	// Open begins the run of an address. With Aside, the run that there is stays.
+	// Open starts the run of a URL. With Aside, the current run is kept.
 	Open  string
 	Aside bool
-	// Add has further lines of the plan.
+	// Add has lines to append to the plan.
 	Add   string
 	Until film.Time
-	// Without is how many events the page has.
+	// Without is the number of events that the page already has.
 	Without int
 }
 
@@ -31,7 +32,7 @@ func main() {
 	js.Global().Set("detcdAsk", js.FuncOf(func(_ js.Value, args []js.Value) any {
 		text, err := w.handle([]byte(args[0].String()))
 		if err != nil {
-			text, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings can be encoded
+			text, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings always encode
 		}
 		return string(text)
 	}))

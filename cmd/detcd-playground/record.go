@@ -19,17 +19,17 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// recording is a scene's film. That of the opening is shown while the simulator loads. All others
+// recording is a scene's stored film. The opening's is shown while the simulator loads. The others
 // are of builds with known bugs, which the page does not have.
 type recording struct {
-	// Sound is the hash of the film that the tree as it is makes of the scene, and Patch has the
-	// bugs. Where one of them is no longer so, the code has outgrown the recording.
+	// Sound is the hash of the scene's film without mutants, and Patch has the mutants. If either
+	// changes, the recording is stale.
 	Sound string    `json:"sound"`
 	Patch string    `json:"patch,omitempty"`
 	Reel  film.Reel `json:"reel"`
 }
 
-// recordedScenes are the scenes that have a recording.
+// recordedScenes returns the scenes that have a recording.
 func recordedScenes() []*play.Scene {
 	return slices.DeleteFunc(slices.Clone(play.Scenes()), func(s *play.Scene) bool {
 		return s.Name != play.Opening && len(s.Without) == 0
@@ -73,12 +73,12 @@ func recordAll(root string) error {
 	return nil
 }
 
-// replayArgs are the arguments that print a scene's film.
+// replayArgs returns the arguments that print a scene's film.
 func replayArgs(s *play.Scene) []string {
 	return []string{"replay", "-json", "-to-end", "scene=" + s.Name}
 }
 
-// baselineRecording is a scene's recording, but with the film of the tree as it is.
+// baselineRecording returns a scene's recording with the film of the unmodified code.
 func baselineRecording(root string, s *play.Scene) (r recording, err error) {
 	for _, number := range s.Without {
 		paths, _ := filepath.Glob(filepath.Join(root, "sim", "mutants", number+"-*.mutant"))
@@ -100,7 +100,7 @@ func baselineRecording(root string, s *play.Scene) (r recording, err error) {
 	return r, err
 }
 
-// recordMutated films a scene with a build that has the scene's mutants.
+// recordMutated records a scene with a build that has the scene's mutants.
 func recordMutated(root string, s *play.Scene) (reel film.Reel, err error) {
 	dir, err := os.MkdirTemp("", "detcd-record-")
 	if err != nil {

@@ -6,5 +6,5 @@ import "time"
 
 var started = time.Now()
 
-// cpuTime stands in for the processor time where there is no way to ask for it: a simulation waits for nothing.
+// cpuTime approximates CPU time by wall-clock time, as a simulation never blocks.
 func cpuTime() time.Duration { return time.Since(started) }

@@ -10,11 +10,11 @@ import (
 	"runtime/debug"
 )
 
-// delvePackage is the debugger where none is on the PATH.
+// delvePackage is run if dlv is not on the PATH.
 const delvePackage = "github.com/go-delve/delve/cmd/dlv@v1.27.2"
 
-// debugCommand runs a seed or a plan in a debugger, and stops it where a step begins. It is to be
-// called in the root of the tree.
+// debugCommand runs a seed or plan in Delve, and stops at the start of an event. It must run in the
+// repository's root.
 func debugCommand(args []string) error {
 	set := flag.NewFlagSet("detcd-sim debug", flag.ContinueOnError)
 	at := set.Uint64("at", 0, "the `event` to stop at, as numbered by -story and -trace")
@@ -45,7 +45,7 @@ func debugCommand(args []string) error {
 	default:
 		run = append(run, fmt.Sprintf("-seed=%d", *seed))
 	}
-	// Only detcd's own packages are built for the debugger: the others would take minutes.
+	// Disable optimizations only in detcd's packages: rebuilding the others would take minutes.
 	err = runAttached("go", "build", "-tags="+buildTags(), "-gcflags=github.com/detcd/detcd/...=-N -l",
 		"-o", program, main)
 	if err != nil {
@@ -63,7 +63,7 @@ func debugCommand(args []string) error {
 	return runAttached("go", append([]string{"run", delvePackage}, run...)...)
 }
 
-// buildTags are the build tags of this program.
+// buildTags returns the build tags of this program.
 func buildTags() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {

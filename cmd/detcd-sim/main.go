@@ -58,7 +58,7 @@ func run(args []string, out io.Writer) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
-	if f.stopAt == 0 { // a debugger may stop for any time
+	if f.stopAt == 0 { // a debugger may pause indefinitely
 		go watchForLoops(f.limit)
 	}
 	seedSet := false
@@ -76,7 +76,7 @@ func run(args []string, out io.Writer) error {
 	return runMany(f, out)
 }
 
-// runOne runs one seed here.
+// runOne runs one seed or plan in this process.
 func runOne(f flags, out io.Writer) error {
 	o := sim.Options{Seed: f.seed, Mixed: f.mixed, Without: f.without, StopAt: f.stopAt,
 		Timeline: f.timeline}
@@ -117,7 +117,7 @@ func runOne(f flags, out io.Writer) error {
 	return errFailed
 }
 
-// explainMinimized tells a failure by the smallest plan that has it, too. There may be none.
+// explainMinimized minimizes a failure, and reports on the resulting plan. Minimizing can fail.
 func explainMinimized(o sim.Options, f flags, out io.Writer) error {
 	fmt.Fprintf(out, "minimizing the failure for up to %v (-shrink=0 skips this)\n", f.shrinkTime)
 	plan, _, err := minimize(o, f.procs, f.shrinkTime)
@@ -140,15 +140,15 @@ func fileCreator(dir string) func(string) (string, io.WriteCloser, error) {
 	}
 }
 
-// report is what a batch prints of each seed, a line of JSON.
+// report is the JSON line that a worker prints for each seed.
 type report struct {
 	Result sim.Result
 	Line   string
 	Story  string        // of a failure
-	CPU    time.Duration // that the seed took, checks and all
+	CPU    time.Duration // including the checks
 }
 
-// runBatch runs seeds one after the other, and prints a report of each.
+// runBatch runs seeds sequentially, and prints a report for each.
 func runBatch(f flags, out io.Writer) error {
 	defer runtime.KeepAlive(tuneRuntime())
 	if f.profile != "" {

@@ -16,11 +16,11 @@ import (
 	"github.com/detcd/detcd/sim"
 )
 
-// A process runs enough seeds to be worth its start: the system has to clear its memory. Towards
-// the end batches get smaller, so that all processes end at about the same time.
+// A batch must amortize its process's start, when the kernel zeroes memory. Later batches are
+// smaller, so that all workers finish together.
 const minBatch, maxBatch = 20, 500
 
-// runMany spreads the seeds over processes of this program.
+// runMany distributes the seeds over worker processes.
 func runMany(f flags, out io.Writer) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -66,16 +66,17 @@ func (m *coordinator) missedFloors() []string {
 	return m.sum.Totals.MissedFloors()
 }
 
-// summary is what all seeds came to, as -json prints it.
+// summary is the result of all seeds, as -json prints it.
 type summary struct {
 	Totals  sim.Totals
-	Hung    uint64 // processes that died or took too long for a seed
+	Hung    uint64 // workers that crashed or timed out
 	CPU     time.Duration
 	Seconds float64 // of wall-clock time
-	// PerCPUSecond is how many seconds are simulated in a second of a processor, for all seeds and for those of three members.
+	// PerCPUSecond is the simulated seconds per CPU second. PerCPUSecondOfThree counts only seeds
+	// with three members.
 	PerCPUSecond, PerCPUSecondOfThree float64
-	// PerCPUSecondAsBytes is the same for seeds whose calls go through the code of a connection, and
-	// PerCPUSecondDirect for the others.
+	// PerCPUSecondAsBytes counts only seeds whose calls use gRPC over HTTP/2, and
+	// PerCPUSecondDirect the others.
 	PerCPUSecondAsBytes, PerCPUSecondDirect float64
 }
 
@@ -90,11 +91,11 @@ type coordinator struct {
 	failed   []uint64 // seeds, including those without a result
 	progress *progress
 	sum      summary
-	// Of the seeds with three members; of those whose calls go as bytes, and of the others.
+	// These speeds feed the PerCPUSecond fields of sum.
 	threeMembers, viaGRPC, direct speed
 }
 
-// speed is how much was simulated in how much time of a processor.
+// speed accumulates simulated time and CPU time.
 type speed struct{ simulated, cpu time.Duration }
 
 func (s *speed) add(r *report) {
@@ -102,7 +103,7 @@ func (s *speed) add(r *report) {
 	s.cpu += r.CPU
 }
 
-// ratio is 0 where nothing was measured.
+// ratio returns simulated seconds per CPU second, or 0 without data.
 func (s speed) ratio() float64 {
 	if s.cpu == 0 {
 		return 0
@@ -139,7 +140,8 @@ func (m *coordinator) stopped() bool {
 	return m.stop
 }
 
-// runWorker has a process run seeds. It returns how many were reported; the process is killed when one takes too long.
+// runWorker runs n seeds in a new process, and returns how many it reported. It kills the process
+// if a seed times out.
 func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(m.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.outputDir, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
 	cmd.Args = append(cmd.Args, "-limit="+m.flags.limit.String())
@@ -154,7 +156,7 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	var hung atomic.Bool
 	watchdog := time.AfterFunc(m.flags.limit, func() {
 		hung.Store(true)
-		_ = cmd.Process.Kill() // it may have ended just now
+		_ = cmd.Process.Kill() // it may have just exited
 	})
 	dec := json.NewDecoder(bufio.NewReader(pipe))
 	for done < n {
@@ -166,7 +168,7 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 		done++
 		if m.addReport(r); m.stopped() {
 			watchdog.Stop()
-			_ = cmd.Process.Kill() // it may have ended just now
+			_ = cmd.Process.Kill() // it may have just exited
 			_ = cmd.Wait()
 			return done, nil
 		}
@@ -181,7 +183,7 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	return done, errors.Join(err, waitErr)
 }
 
-// addReport adds up one seed's report.
+// addReport adds one seed's report to the summary.
 func (m *coordinator) addReport(r report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -201,7 +203,7 @@ func (m *coordinator) addReport(r report) {
 	m.progress.advance(len(m.failed))
 }
 
-// addMissing notes a seed of which there is no report.
+// addMissing counts a seed without a report as failed.
 func (m *coordinator) addMissing(seed uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -236,7 +238,7 @@ func (m *coordinator) writeSummary() error {
 	return err
 }
 
-// writeRareMarks writes the seeds that have reached rare marks to the file that was asked for.
+// writeRareMarks writes the seeds that reached rare marks to the -rare file.
 func (m *coordinator) writeRareMarks() error {
 	if m.flags.rareFile == "" {
 		return nil

@@ -25,7 +25,7 @@ import (
 )
 
 // serveJSON serves one HTTP connection with the server's own gateway. Its calls use one simulated
-// connection, and the two connections close together, so the client meets that one's faults.
+// connection. The two connections close together, so the client sees the simulated faults.
 func serveJSON(client, member net.Conn) {
 	if err := bridge(client, member); err != nil {
 		log.Print("detcd-sim: cannot serve JSON: ", err)

@@ -20,11 +20,10 @@ import (
 	"github.com/detcd/detcd/sim/shrink"
 )
 
-// defaultRunTimeout is how long a seed may take before it counts as hung.
+// defaultRunTimeout is the time after which a run counts as hung.
 const defaultRunTimeout = 2 * time.Minute
 
-// shrinkCommand makes the failure of a seed, or of a plan, as small as it can, and writes the plan that is
-// left.
+// shrinkCommand minimizes the failure of a seed or plan, and writes the resulting plan.
 func shrinkCommand(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim shrink", flag.ContinueOnError)
 	var o sim.Options
@@ -64,7 +63,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 	return explainPlan(plan, o, out)
 }
 
-// minimize finds the smallest plan that fails as a run does. It says how many runs that took.
+// minimize returns a minimized plan that fails like the run of o, and the number of runs used.
 func minimize(o sim.Options, procs int, timeout time.Duration) (*plan.Plan, int, error) {
 	deadline := time.Now().Add(timeout)
 	s := &workerPool{}
@@ -85,7 +84,7 @@ func savePlan(plan *plan.Plan, path string) error {
 	return os.WriteFile(path, []byte(plan.String()), 0o644)
 }
 
-// explainPlan tells the story of a plan that fails.
+// explainPlan runs a failing plan, and prints its failure report.
 func explainPlan(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	o.Plan = plan
 	r := sim.Simulate(o)
@@ -96,7 +95,7 @@ func explainPlan(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	return err
 }
 
-// writePlan writes what a seed decides as a plan.
+// writePlan writes a seed's choices as a plan.
 func writePlan(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim plan", flag.ContinueOnError)
 	o := sim.Options{Noted: true}
@@ -115,10 +114,9 @@ func writePlan(args []string, out io.Writer) error {
 	return savePlan(r.Noted, *output)
 }
 
-// workerPool tries plans in processes of this program, as there can be only one run at a time in
-// each.
+// workerPool runs plans in worker processes, as a process can simulate only one run at a time.
 type workerPool struct {
-	failureKind string // that has to be broken, as Failure.Kind says it
+	failureKind string // the Failure.Kind to reproduce
 	workers     []*worker
 	runs        int
 	err         error
@@ -163,10 +161,10 @@ type worker struct {
 	out   *bufio.Reader
 }
 
-// planTimeout is how long a plan may run. One that takes longer is no smaller than the one before.
+// planTimeout limits a plan's run. A slower plan is no improvement.
 const planTimeout = 20 * time.Second
 
-// run runs a plan. It returns the kind of its failure; empty: it has none, or takes too long.
+// run runs a plan, and returns its Failure.Kind, or "" if it passes or times out.
 func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	if w.cmd == nil {
 		if err := w.start(); err != nil {
@@ -177,7 +175,7 @@ func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	if err != nil {
 		return "", err
 	}
-	kill := func() { _ = w.cmd.Process.Kill() } // it may have ended just now
+	kill := func() { _ = w.cmd.Process.Kill() } // it may have just exited
 	timer := time.AfterFunc(planTimeout, kill)
 	defer timer.Stop()
 	if _, err = w.in.Write(append(text, '\n')); err == nil {
@@ -186,7 +184,7 @@ func (w *worker) run(p *plan.Plan) (kind string, err error) {
 			return strings.TrimSpace(line), nil
 		}
 	}
-	w.stop() // the run has taken too long, or has ended the process: the next plan has another one
+	w.stop() // it timed out or crashed; the next plan starts a new process
 	return "", nil
 }
 
@@ -218,13 +216,13 @@ func (w *worker) stop() {
 	w.cmd = nil
 }
 
-// trial is a plan as a worker gets it, on a line of JSON.
+// trial is the JSON line that carries a plan to a worker.
 type trial struct {
 	Plan  string
 	Until time.Duration // as plan.Plan.Until
 }
 
-// runPlans runs plans, and answers each with a line: how it has failed, if it has.
+// runPlans runs the plans from in, and prints a line for each: its Failure.Kind, if any.
 func runPlans(f flags, in io.Reader, out io.Writer) error {
 	defer runtime.KeepAlive(tuneRuntime())
 	dec := json.NewDecoder(in)
@@ -237,7 +235,7 @@ func runPlans(f flags, in io.Reader, out io.Writer) error {
 		}
 		plan, err := sim.ReadPlan(strings.NewReader(t.Plan))
 		kind := ""
-		if err == nil { // else what is left of it makes no sense
+		if err == nil { // an invalid plan counts as passing
 			plan.Until = t.Until
 			o := sim.Options{Plan: plan, Mixed: f.mixed, Without: f.without}
 			if r := sim.Simulate(o); r.Failure != nil {

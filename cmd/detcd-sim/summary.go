@@ -30,7 +30,7 @@ func (t *table) list(label string, items []string) {
 	t.row(label, "%s", strings.TrimSuffix(line, ", "))
 }
 
-// text is the summary for a person.
+// text returns the human-readable summary.
 func (s *summary) text(details bool) string {
 	var b table
 	if details {
@@ -69,7 +69,7 @@ func (s *summary) text(details bool) string {
 	return b.String()
 }
 
-// details adds what matters only to someone who works on the simulator's coverage or speed.
+// details adds the rows about the simulator's own coverage and speed.
 func (s *summary) details(b *table) {
 	t := &s.Totals
 	c := &t.Counts
@@ -90,7 +90,7 @@ func (s *summary) details(b *table) {
 // maxFailedListed is how many failed seeds the verdict names. Each has its own report above.
 const maxFailedListed = 10
 
-// verdict ends the output.
+// verdict returns the last lines of the output.
 func (m *coordinator) verdict() string {
 	ran := m.sum.Totals.Runs + m.sum.Hung
 	missed := len(m.missedMarks())

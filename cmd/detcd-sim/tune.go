@@ -5,15 +5,15 @@ import (
 	"runtime"
 )
 
-// tuneRuntime prepares a process that makes many runs, one after the other. The caller keeps the
-// ballast alive until they are over.
+// tuneRuntime tunes a worker process for many sequential runs. The caller must keep the ballast
+// alive until they finish.
 func tuneRuntime() (ballast any) {
-	// There are as many such processes as processors, so each has one. With more, the garbage
-	// collector would take time on the others.
+	// There is one worker per CPU. With more threads, its GC would take time from the other
+	// workers.
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)
 	}
-	runtime.MemProfileRate = 0 // nobody asks for that profile
+	runtime.MemProfileRate = 0 // the heap profile is unused
 	if os.Getenv("GOGC") != "" {
 		return nil
 	}

@@ -4,8 +4,8 @@ package main
 
 import "runtime/debug"
 
-// tuneMemory lets garbage lie. The state of a run is a few megabytes only, which would be looked
-// through again and again. So a ballast counts as in use, too.
+// tuneMemory makes the GC run less often, and allocates a ballast. A run's live heap is only a few
+// megabytes, and would be scanned very often.
 func tuneMemory() (ballast any) {
 	debug.SetGCPercent(200)
 	return make([]byte, 40<<20)

@@ -34,7 +34,7 @@ func watchForLoops(limit time.Duration) {
 				"time, and the run %v\nstop there in a debugger: %s\n\n", event,
 				(now - eventSince).Round(time.Millisecond), (now - runSince).Round(time.Millisecond),
 				run.Debug(event))
-			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2) // the exit code says enough
+			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2) // best effort
 			os.Exit(1)
 		}
 	}

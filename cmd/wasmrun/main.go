@@ -1,5 +1,6 @@
-// Command wasmrun runs a wasip1 program under wazero: wasmrun FILE.wasm [ARGUMENT…]. The program gets the arguments and the standard streams,
-// and nothing else: no files, no clock but wazero's fake one, no randomness but its fixed one. What it prints can depend on its arguments only.
+// Command wasmrun runs a wasip1 program under wazero: wasmrun FILE.wasm [ARGUMENT…]. The program
+// gets its arguments and the standard streams. It has no files, a fake clock and fixed randomness,
+// so its output is deterministic.
 package main
 
 import (
@@ -32,7 +33,7 @@ func run(ctx context.Context, args []string) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// Compiled once, the program starts at once from then on.
+	// The cache saves compiling the program at each start.
 	cache, err := wazero.NewCompilationCacheWithDir(filepath.Join(filepath.Dir(args[0]), "compiled"))
 	if err != nil {
 		return 0, err

@@ -1,7 +1,7 @@
 //go:build !detcd_interleave
 
-// Package atomic has the types of sync/atomic. In a build with the tag detcd_interleave, each operation is a point where another goroutine may go first: see
-// package interleave.
+// Package atomic mirrors sync/atomic. With the build tag detcd_interleave, each operation is a
+// scheduling point: see package interleave.
 package atomic
 
 import "sync/atomic"

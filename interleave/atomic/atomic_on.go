@@ -1,6 +1,7 @@
 //go:build detcd_interleave
 
-// Package atomic has the types of sync/atomic, with a point before each operation where another goroutine may go first: see package interleave.
+// Package atomic mirrors sync/atomic, with a scheduling point before each operation: see package
+// interleave.
 package atomic
 
 import (

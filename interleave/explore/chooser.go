@@ -7,21 +7,22 @@ import (
 	"slices"
 )
 
-// chooser says who goes on.
+// chooser picks the next goroutine to run.
 type chooser struct {
-	// stickiness is, of 8 steps, how many a random walk stays with the goroutine that went on last; -1: the schedule has priorities.
+	// stickiness is the odds, out of 8, that a random walk stays with the last goroutine. -1
+	// selects priority scheduling.
 	stickiness int
 	last       *goroutine
-	// With priorities, the goroutine with the highest rank goes on. At each step of changes it gets the lowest one.
+	// changePoints are the steps at which the goroutine with the highest priority gets the lowest.
 	changePoints   []int
 	step           int
 	lowestPriority int
 }
 
 const (
-	// maxChangePoints is how many changes of priority there are at most; a bug that needs more is left to the random walks.
+	// maxChangePoints limits the priority changes. Bugs that need more are left to random walks.
 	maxChangePoints = 4
-	// maxStreak is how long one goroutine may keep others from going on: it may wait for them in a loop.
+	// maxStreak limits one goroutine's consecutive steps, as it may be spinning on another.
 	maxStreak     = 300
 	numPriorities = 1 << 20
 )
@@ -31,7 +32,7 @@ func newChooser(rng *rand.Rand) chooser {
 		return chooser{stickiness: rng.IntN(8)}
 	}
 	c := chooser{stickiness: -1}
-	// How long the schedule will be is not known, so that is drawn, too.
+	// The schedule's length is unknown, so guess it.
 	length := 16 << rng.IntN(9)
 	for range rng.IntN(maxChangePoints + 1) {
 		c.changePoints = append(c.changePoints, rng.IntN(length))
@@ -39,7 +40,7 @@ func newChooser(rng *rand.Rand) chooser {
 	return c
 }
 
-// assignPriority gives a new goroutine its rank.
+// assignPriority gives a new goroutine a random priority.
 func (c *chooser) assignPriority(g *goroutine, rng *rand.Rand) {
 	g.priority = 1 + rng.IntN(numPriorities)
 }

@@ -24,17 +24,19 @@ var (
 // repetitions is how often a single schedule is run: see the package comment.
 const repetitions = 50
 
-// scheduleTimeout is how long a schedule may take, in true time. Nearly all take some milliseconds.
+// scheduleTimeout limits a schedule in real time. Most take milliseconds.
 const scheduleTimeout = time.Minute
 
-// gcInterval is after how many schedules the garbage is collected. It is not collected meanwhile: its goroutines would get in between.
+// gcInterval is the number of schedules between collections. The GC is otherwise off, as its
+// goroutines would disturb the order.
 const gcInterval = 100
 
-// Run runs a scenario under n schedules, until one fails. The scenario runs in a goroutine of its own. It starts others with Schedule.Go, and lets nothing run on when it
-// returns. What comes before Schedule.Explore is the set-up.
+// Run runs a scenario under n schedules, until one fails. The scenario has its own goroutine,
+// starts others with Schedule.Go, and must stop them before it returns. Its code before
+// Schedule.Explore is setup.
 func Run(t *testing.T, n int, scenario func(s *Schedule)) {
 	t.Helper()
-	// With one processor, whoever was woken by the goroutine that goes on comes to its next point after that one, and always in the same order.
+	// With one P, woken goroutines reach their next points after the running one, in a fixed order.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	if *schedules > 0 {
@@ -69,7 +71,7 @@ func Run(t *testing.T, n int, scenario func(s *Schedule)) {
 func (s *Schedule) run(t *testing.T, scenario func(*Schedule)) {
 	defer func() {
 		interleave.Reached = nil
-		// Goroutines that wait for ever are left behind in the bubble, which synctest panics about.
+		// synctest panics if blocked goroutines remain in the bubble.
 		if p := recover(); p != nil && s.failure == "" {
 			s.fail(fmt.Sprintf("%v\n%s", p, bubbleStacks()))
 		}
@@ -82,14 +84,14 @@ func (s *Schedule) run(t *testing.T, scenario func(*Schedule)) {
 	})
 }
 
-// abort ends the process: a goroutine of the schedule runs without coming to a point, and nothing can stop it.
+// abort exits the process, because a goroutine that reaches no scheduling point cannot be stopped.
 func (s *Schedule) abort(test string) {
 	s.fail(fmt.Sprintf("a goroutine has come to no point for %v\n%s", scheduleTimeout, bubbleStacks()))
 	fmt.Printf("--- FAIL: %s\n%s", test, s.report())
 	os.Exit(1)
 }
 
-// report is what a person reads of a schedule that failed.
+// report returns the failure report of a schedule.
 func (s *Schedule) report() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "schedule %d fails: %s\n\nWho went on, and the points that it came to:\n", s.seed, s.failure)
@@ -98,7 +100,7 @@ func (s *Schedule) report() string {
 	return b.String()
 }
 
-// callerPackage is the package of the test.
+// callerPackage returns the package of the calling test.
 func callerPackage() string {
 	pcs := make([]uintptr, 16)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])
@@ -112,7 +114,7 @@ func callerPackage() string {
 	}
 }
 
-// bubbleStacks are the stacks of all goroutines in bubbles.
+// bubbleStacks returns the stacks of all goroutines in synctest bubbles.
 func bubbleStacks() string {
 	b := make([]byte, 1<<20)
 	var found []string

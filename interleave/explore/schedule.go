@@ -18,40 +18,40 @@ import (
 // Schedule is one run of a scenario.
 type Schedule struct {
 	seed          uint64
-	replayCommand string     // the command that runs it again, without its seed
-	scheduleRand  *rand.Rand // the schedule's
-	scenarioRand  *rand.Rand // the scenario's
+	replayCommand string // without the seed
+	scheduleRand  *rand.Rand
+	scenarioRand  *rand.Rand
 	chooser       chooser
 	failure       string
-	arrived       chan struct{} // capacity 1: somebody has come to a point
+	arrived       chan struct{} // capacity 1; wakes the scheduler
 	steps         int
-	timeStepOdds  int // time passes at one of so many steps; 0: only when nobody can go on
+	timeStepOdds  int // time advances at one in so many steps; if 0, only when idle
 
 	mu          sync.Mutex
 	exploring   bool
-	goroutines  map[int64]*goroutine // by their ids
+	goroutines  map[int64]*goroutine // by goroutine id
 	nameCounts  map[string]int
-	parked      []*goroutine // at a point
-	running     int          // that Go has started
+	parked      []*goroutine // at a scheduling point
+	running     int          // goroutines started by Go
 	lines       []line
-	waiters     []chan struct{} // of Wait
-	idleWaiters []chan struct{} // of Rest
+	waiters     []chan struct{} // callers of Wait
+	idleWaiters []chan struct{} // callers of Rest
 	noTimers    bool
 }
 
-// goroutine is one of the scenario's, or one that these have started.
+// goroutine is a goroutine of the scenario, or a descendant of one.
 type goroutine struct {
 	number int
 	name   string
 	resume chan struct{}
-	// ready says whether it can do what it is about to do; nil: it can.
+	// ready, if not nil, reports whether its next operation can proceed.
 	ready func() bool
 	at    callStack
 	// priority and streak belong to the chooser.
 	priority, streak int
 }
 
-// Bounds of a schedule. A scenario that does not come to its end within them has goroutines that wait for ever, or go round in circles.
+// A scenario that exceeds these limits has a deadlock or livelock.
 const (
 	maxSteps = 200_000
 	maxTime  = 2 * time.Minute
@@ -66,14 +66,14 @@ func newSchedule(seed uint64, replayCommand string) *Schedule {
 	return s
 }
 
-// Explore ends the set-up: from here on goroutines go on one at a time.
+// Explore ends the setup. From then on, goroutines run one at a time.
 func (s *Schedule) Explore() {
 	s.mu.Lock()
 	s.exploring = true
 	s.mu.Unlock()
 }
 
-// Settle ends the exploration: all goroutines go on as they like. What comes after it is no part of the schedule.
+// Settle ends the exploration. From then on, all goroutines run freely.
 func (s *Schedule) Settle() {
 	s.mu.Lock()
 	s.exploring = false
@@ -85,14 +85,15 @@ func (s *Schedule) Settle() {
 	}
 }
 
-// Timeless says that nothing in this scenario has to wait for a timer. So it is a failure if nobody can go on before Wait or Rest returns: somebody was not woken.
+// Timeless declares that the scenario never waits for a timer. If no goroutine is runnable before
+// Wait or Rest returns, it fails with a lost wakeup.
 func (s *Schedule) Timeless() {
 	s.mu.Lock()
 	s.noTimers = true
 	s.mu.Unlock()
 }
 
-// Go starts a goroutine of the scenario. Its name is what the schedule calls it.
+// Go starts a goroutine of the scenario. Reports show its name.
 func (s *Schedule) Go(name string, f func()) {
 	s.mu.Lock()
 	s.running++
@@ -103,7 +104,8 @@ func (s *Schedule) Go(name string, f func()) {
 	})
 }
 
-// Serve is Go for a goroutine that serves others, and that Wait does not wait for. Whatever stops it has to come before the scenario returns.
+// Serve is like Go, but Wait does not wait for the goroutine. The scenario must stop it before
+// returning.
 func (s *Schedule) Serve(name string, f func()) {
 	go func() {
 		defer func() {
@@ -119,7 +121,7 @@ func (s *Schedule) Serve(name string, f func()) {
 	}()
 }
 
-// goroutineDone notes that a goroutine of the scenario has come to its end.
+// goroutineDone records the exit of a goroutine that Go started.
 func (s *Schedule) goroutineDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +134,7 @@ func (s *Schedule) goroutineDone() {
 	s.wake()
 }
 
-// wake tells the scheduler to look who can go on.
+// wake wakes the scheduler.
 func (s *Schedule) wake() {
 	select {
 	case s.arrived <- struct{}{}:
@@ -140,7 +142,7 @@ func (s *Schedule) wake() {
 	}
 }
 
-// Wait waits until all that Go has started have ended, but for the scenario itself, which calls Wait.
+// Wait waits for all goroutines that Go started, except the calling scenario.
 func (s *Schedule) Wait() {
 	s.mu.Lock()
 	if s.running <= 1 {
@@ -154,7 +156,7 @@ func (s *Schedule) Wait() {
 	s.park(nil)
 }
 
-// Rest waits until nobody can go on, but by the end of a timer: all that was begun has been done.
+// Rest waits for quiescence: only a timer could make a goroutine runnable.
 func (s *Schedule) Rest() {
 	s.mu.Lock()
 	done := make(chan struct{})
@@ -164,17 +166,18 @@ func (s *Schedule) Rest() {
 	<-done
 }
 
-// Draw returns a number below n, by the seed. The scenario draws what it does with it. Draws of different goroutines depend on the schedule.
+// Draw returns a seeded random number below n. With several goroutines, the draws depend on the
+// schedule.
 func (s *Schedule) Draw(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.scenarioRand.IntN(n)
 }
 
-// Steps is how many times a goroutine went on. It orders what happens in the scenario.
+// Steps returns the number of scheduling steps so far. It is a logical clock.
 func (s *Schedule) Steps() int { return s.steps }
 
-// Note adds a line to the schedule: what the goroutine that calls it does or has got.
+// Note adds a line to the report, under the calling goroutine's name.
 func (s *Schedule) Note(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,7 +186,8 @@ func (s *Schedule) Note(format string, args ...any) {
 	}
 }
 
-// Errorf says that a promise was broken. The first one counts. It ends nothing.
+// Errorf records an invariant violation, and lets the scenario continue. Only the first is
+// reported.
 func (s *Schedule) Errorf(format string, args ...any) { s.fail(fmt.Sprintf(format, args...)) }
 
 func (s *Schedule) fail(reason string) {
@@ -194,7 +198,7 @@ func (s *Schedule) fail(reason string) {
 	}
 }
 
-// current returns the goroutine that calls it. s.mu is held.
+// current returns the calling goroutine, and registers it if it is new. The caller holds s.mu.
 func (s *Schedule) current(name string) *goroutine {
 	id := goid.Get()
 	g := s.goroutines[id]
@@ -212,7 +216,7 @@ func (s *Schedule) current(name string) *goroutine {
 	return g
 }
 
-// park is interleave.Reached.
+// park implements interleave.Reached.
 func (s *Schedule) park(ready func() bool) (explored bool) {
 	s.mu.Lock()
 	if !s.exploring {
@@ -229,12 +233,12 @@ func (s *Schedule) park(ready func() bool) (explored bool) {
 	return true
 }
 
-// schedule lets goroutines go on, one after the other, until the scenario has ended.
+// schedule runs goroutines one at a time, until the scenario ends.
 func (s *Schedule) schedule() {
 	start := time.Now()
 	for {
 		synctest.Wait()
-		// Whoever has come meanwhile is seen below.
+		// Drain the wakeup: runnable sees all parked goroutines.
 		select {
 		case <-s.arrived:
 		default:
@@ -242,10 +246,10 @@ func (s *Schedule) schedule() {
 		runnable, finished := s.runnable()
 		switch {
 		case finished:
-			s.Settle() // for those who only wait for a timer to end
+			s.Settle() // for goroutines that exit after a timer
 			return
 		case s.steps > maxSteps || time.Since(start) > maxTime:
-			// The others stay where they are. So synctest finds that they wait for ever.
+			// The goroutines stay parked, so synctest detects a deadlock.
 			s.fail(fmt.Sprintf("the scenario has not ended after %d steps and %v\n%s", s.steps, time.Since(start), bubbleStacks()))
 			return
 		case len(runnable) == 0:
@@ -263,7 +267,8 @@ func (s *Schedule) schedule() {
 	}
 }
 
-// sleep waits until somebody comes to a point: time passes until then. It reports false where nobody may have to wait for that.
+// sleep lets time pass until a goroutine reaches a scheduling point. It returns false if Timeless
+// forbids that.
 func (s *Schedule) sleep() bool {
 	s.mu.Lock()
 	idleWaiters := s.idleWaiters
@@ -287,7 +292,7 @@ func (s *Schedule) sleep() bool {
 	return true
 }
 
-// advanceTime lets timers run out while goroutines are held up.
+// advanceTime lets timers fire while goroutines are parked.
 func (s *Schedule) advanceTime() {
 	d := time.Microsecond << s.scheduleRand.IntN(18)
 	s.mu.Lock()
@@ -296,7 +301,7 @@ func (s *Schedule) advanceTime() {
 	time.Sleep(d)
 }
 
-// runnable are the goroutines that can go on, in a fixed order. over says that all have ended.
+// runnable returns the runnable goroutines in a fixed order, and whether all have exited.
 func (s *Schedule) runnable() (runnable []*goroutine, finished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -309,7 +314,7 @@ func (s *Schedule) runnable() (runnable []*goroutine, finished bool) {
 	return runnable, s.running == 0 && len(s.parked) == 0
 }
 
-// recordStep takes a goroutine off the list of those that are ready.
+// recordStep removes g from the parked goroutines, and logs its step.
 func (s *Schedule) recordStep(g *goroutine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// line is one step of a schedule, or something that was said.
+// line is a step of a schedule, or a note.
 type line struct {
-	g    *goroutine // nil: time passed
-	at   callStack  // where who went on from
+	g    *goroutine // nil if time passed
+	at   callStack  // where g resumed
 	text string
 }
 
-// callStack is where a goroutine is: its innermost callers.
+// callStack is the innermost frames of a goroutine.
 type callStack struct {
 	pcs [8]uintptr
 	n   int
@@ -29,13 +29,13 @@ const (
 	explorePackage    = interleavePackage + "/explore."
 )
 
-// capture takes the place of the goroutine that has called interleave.Reached.
+// capture records the stack of the caller of interleave.Reached.
 func (p *callStack) capture() { p.n = runtime.Callers(3, p.pcs[:]) }
 
-// ignoredPrefixes are the beginnings of functions that say nothing about a scenario.
+// ignoredPrefixes match the functions that reports omit.
 var ignoredPrefixes = []string{interleavePackage, "sync.", "runtime."}
 
-// location is the innermost function beyond this room and its line.
+// location returns the innermost function that is not ignored, and its position.
 func (p *callStack) location() (function, position string) {
 	if p.n == 0 {
 		return "", ""
@@ -52,7 +52,7 @@ func (p *callStack) location() (function, position string) {
 	}
 }
 
-// entryFunction is the function that the calling goroutine began with.
+// entryFunction returns the function with which the calling goroutine started.
 func entryFunction() string {
 	pcs := make([]uintptr, 64)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs)])
@@ -68,7 +68,7 @@ func entryFunction() string {
 	}
 }
 
-// writeLines writes the schedule, a line for each time that another goroutine went on.
+// writeLines writes the schedule, with a line for each goroutine switch.
 func (s *Schedule) writeLines(w io.Writer) {
 	for i := 0; i < len(s.lines); {
 		l := &s.lines[i]
@@ -85,7 +85,7 @@ func (s *Schedule) writeLines(w io.Writer) {
 	}
 }
 
-// writeSteps writes the steps that one goroutine went on for, and returns the index of the next line.
+// writeSteps writes one goroutine's consecutive steps, and returns the index of the next line.
 func (s *Schedule) writeSteps(w io.Writer, i int) int {
 	g, previous := s.lines[i].g, ""
 	var b strings.Builder

@@ -1,12 +1,12 @@
 //go:build !detcd_interleave
 
-// Package sync has the types of the standard package sync. In a build with the tag detcd_interleave, each taking of a lock is a point where another goroutine may go
-// first: see package interleave.
+// Package sync mirrors the standard package. With the build tag detcd_interleave, each lock
+// acquisition is a scheduling point: see package interleave.
 package sync
 
 import "sync"
 
-// The types that turns and other goroutines meet in.
+// The types that turns and other goroutines share.
 type (
 	Cond      = sync.Cond
 	Mutex     = sync.Mutex

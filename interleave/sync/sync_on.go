@@ -1,6 +1,7 @@
 //go:build detcd_interleave
 
-// Package sync has the types of the standard package sync, with a point before each taking of a lock where another goroutine may go first: see package interleave.
+// Package sync mirrors the standard package, with a scheduling point before each lock acquisition:
+// see package interleave.
 package sync
 
 import (
@@ -9,13 +10,14 @@ import (
 	"github.com/detcd/detcd/interleave"
 )
 
-// Cond and WaitGroup are those of sync. Whoever is woken by a Cond takes its lock again, which is a point.
+// Cond and WaitGroup are the standard types. Cond.Wait reacquires its lock, which is a scheduling
+// point.
 type (
 	Cond      = sync.Cond
 	WaitGroup = sync.WaitGroup
 )
 
-// Mutex is sync.Mutex. A goroutine that waits for it is not chosen to go on.
+// Mutex is sync.Mutex. A goroutine that waits for it is not runnable.
 type Mutex struct{ mu sync.Mutex }
 
 func (m *Mutex) Lock() { acquire(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
@@ -30,7 +32,8 @@ func (m *RWMutex) Unlock()  { m.mu.Unlock() }
 func (m *RWMutex) RLock()   { acquire(m.mu.TryRLock, m.mu.RUnlock, m.mu.RLock) }
 func (m *RWMutex) RUnlock() { m.mu.RUnlock() }
 
-// acquire takes a lock when it is this goroutine's turn and the lock is free. lock waits for it where nobody explores.
+// acquire takes a lock once it is free and this goroutine is scheduled. Outside an exploration it
+// calls lock.
 func acquire(try func() bool, unlock, lock func()) {
 	isFree := func() bool {
 		if !try() {
@@ -65,7 +68,8 @@ func (o *Once) Do(f func()) {
 	}
 }
 
-// Pool is a sync.Pool that gives back at once what was put last. So what is used again too early is found, and a schedule does not depend on the garbage collector.
+// Pool is a LIFO sync.Pool. Immediate reuse exposes use after Put, and keeps schedules independent
+// of the GC.
 type Pool struct {
 	New func() any
 

@@ -24,16 +24,16 @@ type client struct {
 	*shell.Process
 	flags         *pflag.FlagSet
 	outputOptions show.Options
-	endpoints     string        // between commas; empty: all members
+	endpoints     string        // comma-separated; empty means all members
 	timeout       time.Duration // 0: none
 }
 
-// command registers its flags with the client, and returns what runs once they are parsed.
+// command registers its flags with the client, and returns the function to run after parsing.
 type command func(c *client) func(args []string) error
 
 const (
 	defaultTimeout = 5 * time.Second
-	// dialBackoff is the time until endpoints are tried again that have all refused.
+	// dialBackoff is the delay before a retry, after all endpoints have refused.
 	dialBackoff = time.Second
 )
 
@@ -66,7 +66,7 @@ func (con *console) detcdctl(p *shell.Process, args []string) error {
 	return err
 }
 
-// findCommand reads the words that name a command, and global flags before them. A word may be shortened.
+// findCommand parses a command's name, and the global flags before it. Words may be abbreviated.
 func (c *client) findCommand(args []string) (name string, rest []string, err error) {
 	c.flags.SetInterspersed(false)
 	defer c.flags.SetInterspersed(true)
@@ -112,7 +112,7 @@ func (c *client) printf(format string, args ...any) error {
 
 func (c *client) name() string { return c.Variable(ClientVariable) }
 
-// endpointList are the endpoints.
+// endpointList returns the client's endpoints.
 func (c *client) endpointList() []string {
 	if c.endpoints == "" {
 		return c.stage.Members()
@@ -120,19 +120,19 @@ func (c *client) endpointList() []string {
 	return strings.Split(c.endpoints, ",")
 }
 
-// withEndpoint is the same client with one endpoint.
+// withEndpoint returns a copy of the client with one endpoint.
 func (c client) withEndpoint(endpoint string) *client {
 	c.endpoints = endpoint
 	return &c
 }
 
-// withoutTimeout is the same client without a timeout.
+// withoutTimeout returns a copy of the client without a timeout.
 func (c client) withoutTimeout() *client {
 	c.timeout = 0
 	return &c
 }
 
-// goBackground runs fn in another thread of the command, until end is called.
+// goBackground runs fn in another thread of the command, until stop is called.
 func (c client) goBackground(fn func(*client)) (stop func()) {
 	return c.Go(func(p *shell.Process) {
 		c.Process = p
@@ -140,8 +140,8 @@ func (c client) goBackground(fn func(*client)) (stop func()) {
 	})
 }
 
-// dial tries the endpoints until one takes what try asks of it. left is the time that is left; 0:
-// any.
+// dial calls try for each endpoint in turn, until one does not refuse. remaining is the time left,
+// or 0 for no timeout.
 func (c *client) dial(try func(member string, remaining time.Duration) error) error {
 	start := c.stage.Now()
 	for tried := 1; ; tried++ {
@@ -167,13 +167,13 @@ func (c *client) dial(try func(member string, remaining time.Duration) error) er
 
 var errLearner = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)
 
-// invoke makes a call, and waits for its answer.
+// invoke makes a call, and waits for its response.
 func invoke[Resp proto.Message](c *client, r proto.Message) (response Resp, err error) {
 	err = c.dial(func(member string, remaining time.Duration) (err error) {
 		var cancel func()
 		defer func() {
 			if cancel != nil {
-				cancel() // which matters after a signal only
+				cancel() // needed only after a signal
 			}
 		}()
 		c.Wait(func(done func()) {
@@ -192,7 +192,7 @@ func invoke[Resp proto.Message](c *client, r proto.Message) (response Resp, err 
 	return response, err
 }
 
-// unaryCommand is what runs for a command of one request and one answer.
+// unaryCommand returns the body of a command with one request and one response.
 func unaryCommand[Req, Resp proto.Message](
 	c *client, parse func([]string) (Req, error), handle func(Req, Resp) error,
 ) func([]string) error {
@@ -209,7 +209,7 @@ func unaryCommand[Req, Resp proto.Message](
 	}
 }
 
-// printingCommand is asking for an answer that says all by itself.
+// printingCommand is a unaryCommand that only prints the response.
 func printingCommand[Req, Resp proto.Message](
 	c *client, parse func([]string) (Req, error), format func(Resp) show.Answer,
 ) func([]string) error {

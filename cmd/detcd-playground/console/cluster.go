@@ -14,7 +14,7 @@ func memberList(c *client) func([]string) error {
 	return printingCommand(c, registerFlags[request.MemberList](c).Request, show.MemberList)
 }
 
-// maxMembers is how many members the page has room for.
+// maxMembers is the number of members that the page can draw.
 const maxMembers = 8
 
 func memberAdd(c *client) func([]string) error {
@@ -57,7 +57,8 @@ func moveLeader(c *client) func([]string) error {
 	}
 }
 
-// perEndpoint is a command that asks each endpoint, and shows what those say that answer.
+// perEndpoint returns the body of a command that calls each endpoint, and prints the successful
+// results.
 func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, error), format func([]Row) show.Answer) func([]string) error {
 	cluster := c.flags.Bool("cluster", false, "use all members instead of --endpoints")
 	return func([]string) (errs error) {

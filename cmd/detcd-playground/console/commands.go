@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// commands are those of detcdctl that the playground has.
+// commands are the detcdctl commands that the playground supports.
 var commands = map[string]command{
 	"put": put, "get": get, "del": del, "txn": txn, "compaction": compaction, "watch": watch,
 	"lock": lock, "elect": elect,
@@ -36,12 +36,12 @@ var commands = map[string]command{
 	"version":         showVersion,
 }
 
-// simpleCommand is a command without flags.
+// simpleCommand returns a command without flags.
 func simpleCommand[Req, Resp proto.Message](parse func([]string) (Req, error), format func(Resp) show.Answer) command {
 	return func(c *client) func([]string) error { return printingCommand(c, parse, format) }
 }
 
-// commandWithID is plain for an answer that is shown with the id that was asked about.
+// commandWithID is a simpleCommand whose output includes the request's id.
 func commandWithID[ID any, Req interface {
 	proto.Message
 	GetID() ID

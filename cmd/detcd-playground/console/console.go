@@ -1,9 +1,9 @@
 // Package console has the programs of the playground's shell: detcdctl with a simulated client,
-// detcd and detcdutl for the simulated machines, and commands that break these.
+// detcd and detcdutl for the simulated hosts, and fault injection commands.
 //
-// Arguments are read, and answers shown, by the packages of the real detcdctl.
+// The real detcdctl's packages parse the arguments and print the responses.
 //
-// Concurrency: as package shell.
+// Concurrency: as in package shell.
 package console
 
 import (
@@ -17,15 +17,16 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// ClientVariable says whose calls a command makes, and EndpointsVariable which members it asks.
+// ClientVariable names the client that makes a command's calls, and EndpointsVariable its
+// endpoints.
 const ClientVariable, EndpointsVariable = "CLIENT", "ETCDCTL_ENDPOINTS"
 
-// console is what the programs share. Its maps are looked up, never ranged.
+// console is the programs' shared state. Its maps are never ranged.
 type console struct {
 	stage *stage.Stage
-	// aliases are members by the addresses and directories that detcd was started with.
+	// aliases maps the addresses and directories passed to detcd to member names.
 	aliases map[string]string
-	// preferredEndpoint say which of its endpoints each client asks first.
+	// preferredEndpoint selects the endpoint that each client tries first.
 	preferredEndpoint map[string]int
 }
 
@@ -71,7 +72,7 @@ func help(p *shell.Process, _ []string) error {
 	return err
 }
 
-// wrapList lists names for helpText, so many a line.
+// wrapList formats names for helpText.
 func wrapList(names []string, perLine int) string {
 	var lines []string
 	for chunk := range slices.Chunk(names, perLine) {

@@ -40,7 +40,7 @@ func keepAlive(c *client) func([]string) error {
 	})
 }
 
-// renewLater renews a lease after a third of its time, and tries until it has an answer.
+// renewLater renews a lease after a third of its TTL, and retries until it gets a response.
 func (c client) renewLater(lease, ttl int64) *pb.LeaseKeepAliveResponse {
 	const pause = 500 * time.Millisecond
 	c.timeout = time.Duration(ttl) * time.Second / 3
@@ -51,7 +51,7 @@ func (c client) renewLater(lease, ttl int64) *pb.LeaseKeepAliveResponse {
 	}
 }
 
-// defaultTTL is that of a session, in seconds.
+// defaultTTL is a session's TTL in seconds.
 const defaultTTL = 60
 
 func lock(c *client) func([]string) error {
@@ -83,15 +83,14 @@ func elect(c *client) func([]string) error {
 
 var errSessionExpired = errors.New("session expired")
 
-// hold waits for a lock or an election. It holds that while a command runs, or until it is
-// interrupted.
+// hold acquires a lock or wins an election. It holds it while command runs, or until an interrupt.
 func (c *client) hold(name string, ttl int64, command []string, acquireRequest func(lease int64) proto.Message) error {
 	lease, err := invoke[*pb.LeaseGrantResponse](c, &pb.LeaseGrantRequest{TTL: ttl})
 	if err != nil {
 		return err
 	}
 	id, expired := lease.GetID(), false
-	// After an error the lease ends by itself.
+	// If the revocation fails, the lease expires.
 	defer func() { _, _ = invoke[*pb.LeaseRevokeResponse](c, &pb.LeaseRevokeRequest{ID: id}) }()
 	defer c.goBackground(func(c *client) {
 		for !expired {

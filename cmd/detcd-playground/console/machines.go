@@ -16,10 +16,10 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// The machines of a stage are there before anybody types. So the flags of detcd and detcdutl only
-// say which one is meant, and by which other names it is to be known.
+// A stage's hosts exist from the start. So the flags of detcd and detcdutl only select a host, and
+// give it aliases.
 
-// machineFlags are these flags.
+// machineFlags holds those flags.
 type machineFlags struct{ name, cluster, dir, urls string }
 
 func (m *machineFlags) register(flags *pflag.FlagSet) {
@@ -33,7 +33,8 @@ func (m *machineFlags) register(flags *pflag.FlagSet) {
 	}
 }
 
-// resolveMachine is the member of that name, or the one at the name's place in --initial-cluster.
+// resolveMachine returns the member with that name, or at the name's position in --initial-cluster.
+// It registers the aliases.
 func (c *console) resolveMachine(m *machineFlags) (string, error) {
 	members := c.stage.Members()
 	i := slices.Index(members, m.name)
@@ -49,7 +50,8 @@ func (c *console) resolveMachine(m *machineFlags) (string, error) {
 	return members[i], nil
 }
 
-// resolveMember is whom an endpoint or a directory belongs to: m1, http://m1.2:2379, m1.etcd, or an alias.
+// resolveMember returns the member of an endpoint or directory: m1, http://m1.2:2379, m1.etcd, or
+// an alias.
 func (c *console) resolveMember(name string) string {
 	name = strings.TrimPrefix(name, "http://")
 	if member, known := c.aliases[name]; known {
@@ -61,8 +63,8 @@ func (c *console) resolveMember(name string) string {
 	return name
 }
 
-// detcd is a member's process: it starts the member, or adopts one that runs, and a signal kills
-// it.
+// detcd represents a member's process. It starts the member or adopts a running one, and kills it
+// on a signal.
 func (c *console) detcd(p *shell.Process, args []string) error {
 	var m machineFlags
 	flags := shell.NewFlags("detcd")
@@ -77,7 +79,7 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.stage.Break("kill", member) }() // an error: it is down already
+	defer func() { _ = c.stage.Break("kill", member) }() // it fails if the member is already down
 	p.Wait(func(func()) {})
 	return nil
 }
@@ -99,7 +101,7 @@ func (c *console) remove(p *shell.Process, names []string) (err error) {
 	return err
 }
 
-// restoreDuration is how long a restore takes. By then nothing of the old cluster is on its way.
+// restoreDuration is long enough for the old cluster's messages to drain.
 const restoreDuration = 300 * time.Millisecond
 
 func (c *console) detcdutl(p *shell.Process, args []string) error {

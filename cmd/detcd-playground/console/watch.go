@@ -31,7 +31,7 @@ func watch(c *client) func([]string) error {
 	}
 }
 
-// watchInteractive begins a watch for each line of the standard input.
+// watchInteractive starts a watch for each line of standard input.
 func (c *client) watchInteractive(keys request.WatchKeys) error {
 	var all []*resumableWatch
 	lines := bufio.NewScanner(c)
@@ -53,7 +53,7 @@ func (c *client) watchInteractive(keys request.WatchKeys) error {
 			w := &resumableWatch{options: r}
 			all = append(all, w)
 			defer c.goBackground(func(c *client) { fmt.Fprintln(c.Stderr, "Error:", w.run(c)) })()
-			c.Sleep(0) // it begins before the next line is read
+			c.Sleep(0) // let it start before the next line is read
 		default:
 			fmt.Fprintf(c.Stderr, "Invalid command: %s (watch and progress supported)\n", lines.Text())
 		}
@@ -61,15 +61,15 @@ func (c *client) watchInteractive(keys request.WatchKeys) error {
 	return lines.Err()
 }
 
-// resumableWatch is a watch that goes on at another member when its own is gone.
+// resumableWatch is a watch that resumes on another member when its member exits.
 type resumableWatch struct {
 	options *request.Watch
-	// resumeRequest is the request for what was not told yet.
+	// resumeRequest requests the events that were not yet delivered.
 	resumeRequest *pb.WatchCreateRequest
 	stream        *stage.Watch
 }
 
-// run shows what comes. It returns why it could not go on.
+// run prints events until the watch fails.
 func (w *resumableWatch) run(c *client) (err error) {
 	for w.resumeRequest, err = w.options.Request(); err == nil; {
 		err = w.runStream(c)
@@ -77,7 +77,7 @@ func (w *resumableWatch) run(c *client) (err error) {
 	return err
 }
 
-// runStream shows what one member tells. It returns nil when that one is gone.
+// runStream prints the events from one member. It returns nil if that member exits.
 func (w *resumableWatch) runStream(c *client) error {
 	var responses []*pb.WatchResponse
 	wake := func() {}

@@ -12,19 +12,18 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// Address is what stands behind the # in an address of the page, as a query:
+// Address is the fragment of a playground URL, encoded as a query:
 //
 //	scene=election&plan=set+Seed+7%0A5s+type+hand+fault+crash+m1&t=6.5
 //
-// The plan is a plan.Plan. It sets the seed and the number of members, and has what was done by
-// hand.
+// The plan sets the seed and the number of members, and has the user's actions.
 type Address struct {
 	Scene  *Scene
 	Plan   *plan.Plan
 	Moment time.Duration
 }
 
-// ReadAddress reads a whole address, or what stands behind its #.
+// ReadAddress parses a whole URL, or only its fragment.
 func ReadAddress(text string) (a Address, err error) {
 	query, err := url.ParseQuery(text[strings.IndexByte(text, '#')+1:])
 	if err != nil {

@@ -12,19 +12,19 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// The commands with which a scene asks what has happened:
+// A scene queries the run with these commands:
 //
-//	await PATTERN               waits for such an event, and prints whose it is
-//	saw [--ever] PATTERN...     succeeds if there were such events, in this order
-//	never [--ever] PATTERN      succeeds if there was none
-//	count [--ever] PATTERN      prints how many there were
+//	await PATTERN               waits for a matching event, and prints its Who
+//	saw [--ever] PATTERN...     succeeds if matching events occurred in this order
+//	never [--ever] PATTERN      succeeds if no event matched
+//	count [--ever] PATTERN      prints the number of matches
 //	of NAME FIELD               prints a field of a film.Member, or of a client's film.Lease
-//	broken                      prints the promise that is broken, if one is
+//	broken                      prints the violated invariant, if any
 //
-// They look back to the last sentence, or with --ever to the beginning. A pattern is a regular
-// expression for the first words of an event's line (eventLine).
+// They search the events since the last caption, or all with --ever. A pattern is a regular
+// expression for the first words of eventLine.
 
-// eventLine is "KIND CLASS WHO TO: TEXT", without the fields that are empty:
+// eventLine returns "KIND CLASS WHO TO: TEXT", without the empty fields:
 //
 //	message vote m1 m2: vote for me; I have up to entry 9 of term 2 (term 3)
 func eventLine(e *film.Event) string {
@@ -56,7 +56,7 @@ func (n *narrator) await(p *shell.Process, args []string) error {
 	return err
 }
 
-// occurrences counts how often the events of the patterns have come, in their order.
+// occurrences counts how often the sequence of patterns has matched.
 func (n *narrator) occurrences(args []string) (int, error) {
 	events := n.stage.Reel(0).Events
 	if len(args) > 0 && args[0] == "--ever" {
@@ -93,7 +93,7 @@ func sinceLastCaption(events []film.Event) []film.Event {
 	return events
 }
 
-// happened is the command saw, or never.
+// happened implements the commands saw and never.
 func (n *narrator) happened(want bool) shell.Command {
 	return func(_ *shell.Process, args []string) error {
 		count, err := n.occurrences(args)
@@ -128,7 +128,7 @@ func (n *narrator) of(p *shell.Process, args []string) error {
 	return err
 }
 
-// lastState is the member of that name, or else the lease that the client of that name has now.
+// lastState returns the named member, or else the named client's current lease.
 func lastState(events []film.Event, name string) any {
 	leasesSeen := false
 	for _, e := range slices.Backward(events) {

@@ -16,29 +16,29 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// narrator runs a scene at the terminal "story". A sentence about the run is said only after the
-// facts that it tells were checked. Its commands, beside those of facts.go:
+// narrator runs a scene on the terminal "story". It shows a caption only after checking its
+// preconditions. Its commands, besides those of facts.go, are:
 //
-//	given COMMAND         a fact of the next sentence; if the command fails, the scene ends
-//	say, remark, end TEXT a sentence at which the page stops, one at which it goes on, the last one
-//	recall TEXT           as say, for what happened in the real world: it needs no facts
-//	as CLIENT COMMAND     shows a client's command, and runs it
+//	given COMMAND         a precondition of the next caption; if it fails, the scene ends
+//	say, remark, end TEXT a caption that pauses playback, one that does not, and the last one
+//	recall TEXT           like say, for real-world events; it needs no precondition
+//	as CLIENT COMMAND     echoes a client's command, and runs it
 //	leader, follower [N]  wait for a leader, and print it, or another member
 //	now                   prints the time in milliseconds
 type narrator struct {
 	stage    *stage.Stage
 	terminal *shell.Terminal
 	echo     io.Writer
-	// hasPrecondition says that a fact was given since the last sentence.
+	// hasPrecondition is set if given has succeeded since the last caption.
 	hasPrecondition bool
 	ended           bool
 }
 
-// offScriptCaption ends a scene whose next sentence is not true: another seed, or somebody at the console,
-// has changed the run.
+// offScriptCaption ends a scene whose next caption is false, because another seed or the user has
+// changed the run.
 const offScriptCaption = "The run no longer matches the scene's script. Continue on your own."
 
-// sceneVariable is set for all that a scene runs.
+// sceneVariable is set for every command that a scene runs.
 const sceneVariable = "STORY"
 
 func (r *Run) narrate(scene *Scene) {
@@ -58,8 +58,8 @@ func (r *Run) narrate(scene *Scene) {
 	n.terminal.Type("{\n" + scene.Script + "}")
 }
 
-// interrupting has the story end when somebody else runs a command: what it would say may no longer be
-// so.
+// interrupting wraps a command so that it ends the scene if the user runs it. Later captions might
+// be false.
 func (n *narrator) interrupting(command shell.Command) shell.Command {
 	return func(p *shell.Process, args []string) error {
 		if p.Variable(sceneVariable) == "" {
@@ -69,7 +69,7 @@ func (n *narrator) interrupting(command shell.Command) shell.Command {
 	}
 }
 
-// interrupt ends the scene before its last sentence, unless it has ended.
+// interrupt ends the scene early, unless it has ended.
 func (n *narrator) interrupt(reason string) {
 	if !n.ended {
 		n.terminal.Type("^C")
@@ -82,11 +82,11 @@ func (n *narrator) record(class, text string) {
 	n.stage.Record(film.Event{Kind: film.Say, Class: class, Text: text})
 }
 
-// abandon ends the scene from within, and says at its terminal why.
+// abandon ends the scene from its own script, and prints the reason.
 func (n *narrator) abandon(p *shell.Process, reason string) error {
 	fmt.Fprintln(p.Stderr, reason)
 	n.interrupt(offScriptCaption)
-	p.Sleep(0) // takes the interrupt, so that no further command runs
+	p.Sleep(0) // handles the interrupt, so that no further command runs
 	return shell.Exit(1)
 }
 
@@ -114,7 +114,7 @@ func (n *narrator) recall(p *shell.Process, words []string) error {
 	return n.showCaption(p, "stop", words)
 }
 
-// showCaption lets a moment pass, so that the page does not show at the sentence what comes after it.
+// showCaption records a caption and sleeps briefly, so that the page pauses before the next event.
 func (n *narrator) showCaption(p *shell.Process, class string, words []string) error {
 	n.record(class, strings.Join(words, " "))
 	p.Sleep(10 * time.Microsecond)

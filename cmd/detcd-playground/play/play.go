@@ -1,5 +1,5 @@
-// Package play runs what an address of the playground tells: a scene, and what somebody has typed
-// beside it. The page's worker and the native program both call it, and get the same film.
+// Package play runs a playground URL: a scene and the user's input. The page's web worker and the
+// native program both call it, and get the same film.
 //
 // Concurrency: one caller at a time in a process, as with package sim.
 package play
@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// inputTerminals are the terminals that a plan can type at. The page's buttons type at "hand".
+// inputTerminals are the terminals that accept a plan's input. The page's buttons use "hand".
 var inputTerminals = []string{"you", "friend", "hand"}
 
 // Run is a cluster with its terminals.
@@ -28,7 +28,7 @@ type Run struct {
 	pendingInput []plan.Event
 }
 
-// Begin makes the run of an address, at time zero. stopAt is sim.Options.StopAt.
+// Begin creates the run of an address, at time zero. stopAt is sim.Options.StopAt.
 func Begin(a Address, stopAt uint64) (*Run, error) {
 	stage, err := stage.New(&plan.Plan{Set: slices.Concat(a.Scene.set, a.Plan.Set)}, stopAt)
 	if err != nil {
@@ -46,7 +46,7 @@ func Begin(a Address, stopAt uint64) (*Run, error) {
 	return r, nil
 }
 
-// Add adds the lines of a plan. They must not be earlier than the run, or than those before.
+// Add queues a plan's input lines. They must not precede the current time or earlier lines.
 func (r *Run) Add(p *plan.Plan) error {
 	for _, e := range p.Events {
 		switch n := len(r.pendingInput); {
@@ -60,8 +60,8 @@ func (r *Run) Add(p *plan.Plan) error {
 	return nil
 }
 
-// Advance goes on to a time. A line is typed after all else that happens at its time, so it makes
-// no difference when it was added.
+// Advance runs up to a time. A line is typed after all other events of its time, so the run does
+// not depend on when it was added.
 func (r *Run) Advance(until time.Duration) {
 	for ; len(r.pendingInput) > 0 && r.pendingInput[0].At <= until; r.pendingInput = r.pendingInput[1:] {
 		e := r.pendingInput[0]
@@ -74,10 +74,10 @@ func (r *Run) Advance(until time.Duration) {
 // Reel is stage.Stage.Reel.
 func (r *Run) Reel(skip int) film.Reel { return r.stage.Reel(skip) }
 
-// Close gives up what the terminals hold.
+// Close stops all shell processes.
 func (r *Run) Close() { r.system.Close() }
 
-// Film runs an address up to its moment.
+// Film returns the recording of an address, up to its Moment.
 func Film(a Address, stopAt uint64) (film.Reel, error) {
 	r, err := Begin(a, stopAt)
 	if err != nil {
@@ -88,9 +88,9 @@ func Film(a Address, stopAt uint64) (film.Reel, error) {
 	return r.Reel(0), nil
 }
 
-// End finds out when the scene of an address says its last sentence.
+// End returns the time of a scene's last caption.
 func End(a Address) (time.Duration, error) {
-	const maxSceneDuration = 40 * time.Second // at most
+	const maxSceneDuration = 40 * time.Second
 	a.Moment = maxSceneDuration
 	reel, err := Film(a, 0)
 	if err != nil {
@@ -111,7 +111,7 @@ func (r *Run) screen(terminal string) shell.Screen {
 	}}
 }
 
-// output films what is printed on a terminal.
+// output records a terminal's output.
 type output struct {
 	stage           *stage.Stage
 	terminal, class string

@@ -14,11 +14,11 @@ var sceneFiles embed.FS
 // Opening is the scene that the page begins with.
 const Opening = "opening"
 
-// defaultSeed has m0 lead, and the next election end in one round.
+// With defaultSeed, m0 leads first, and the next election takes one round.
 const defaultSeed = "Seed 3"
 
-// Scene is a shell script in the folder scenes, NUMBER-NAME.sh, that directs a run and says what
-// there is to see (narrator.go has its commands). Comments at its head set these fields:
+// Scene is a shell script, scenes/NUMBER-NAME.sh, that controls a run and captions it (narrator.go
+// lists the commands). Its header comments set these fields:
 //
 //	# title: An election
 //	# set: Seed 7
@@ -27,19 +27,19 @@ type Scene struct {
 	Title string `json:"title"`
 	// Group is "free", "lesson" or "outage".
 	Group string `json:"group"`
-	// Report is the address of the public report that it follows.
+	// Report is the URL of the public incident report that it reenacts.
 	Report string `json:"report,omitempty"`
-	// Without are the numbers of the mutants that take away the Protection which it shows.
+	// Protection is the safeguard that it shows. Without numbers the mutants that remove it.
 	Protection string   `json:"protection,omitempty"`
 	Without    []string `json:"without,omitempty"`
 
-	// Script is what the narrator runs.
+	// Script is the shell source.
 	Script string `json:"-"`
 
-	set []string // as sim.Plan.Set
+	set []string // as plan.Plan.Set
 }
 
-// Scenes are all of them, in order.
+// Scenes returns all scenes, in order.
 var Scenes = sync.OnceValue(func() (all []*Scene) {
 	paths, _ := fs.Glob(sceneFiles, "scenes/[0-9]*.sh") // the pattern is well-formed
 	for _, path := range paths {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// builtins are the commands that are about the shell itself.
+// builtins returns the shell's built-in commands.
 func builtins() map[string]Command {
 	return map[string]Command{
 		"true":  func(*Process, []string) error { return nil },
@@ -65,7 +65,7 @@ func sh(p *Process, args []string) error {
 	return p.subshell().Script(string(text))
 }
 
-// comparisons say which results of a comparison each operator of test accepts.
+// comparisons maps each operator of test to the cmp.Compare results that satisfy it.
 var comparisons = map[string][]int{
 	"-eq": {0}, "-ne": {-1, 1}, "-lt": {-1}, "-le": {-1, 0}, "-gt": {1}, "-ge": {0, 1},
 }
@@ -95,7 +95,7 @@ func test(_ *Process, args []string) error {
 	return nil
 }
 
-// runningJobs are this shell's jobs in the background that have not ended.
+// runningJobs returns this shell's unfinished background jobs.
 func (p *Process) runningJobs() []*job {
 	return slices.DeleteFunc(slices.Clone(p.children), func(j *job) bool { return j.main.exited })
 }
@@ -129,7 +129,7 @@ func kill(p *Process, ids []string) error {
 			unknown = fmt.Errorf("kill: no such job %s; run jobs for a list", id)
 		}
 	}
-	p.Sleep(0) // they take it before what follows
+	p.Sleep(0) // let the jobs handle the signal first
 	return unknown
 }
 

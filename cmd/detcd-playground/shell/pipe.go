@@ -6,17 +6,17 @@ import (
 	"io"
 )
 
-// maxBytes bounds a file, a variable, and what waits in a pipe.
+// maxBytes limits a file, a variable and a pipe's buffer.
 const maxBytes = 1 << 20
 
 var errTooLarge = errors.New("more than 1 MiB, the size limit of this shell")
 
-// pipe is bytes on their way to a command. Writers never wait.
+// pipe buffers a command's input. Writers never block.
 type pipe struct {
 	buf     []byte
 	closed  bool
 	readers []*thread
-	// taken, unless nil, sees what is read.
+	// onRead, if not nil, is called with the bytes read.
 	onRead func([]byte)
 }
 
@@ -41,7 +41,7 @@ func (p *pipe) wake() {
 	p.readers = nil
 }
 
-// read takes a line at most, as from a terminal: what comes after it may be the next command.
+// read returns at most one line, like a terminal, as the next line may be another command.
 func (p *pipe) read(t *thread, b []byte) (int, error) {
 	t.waitUntil(func() bool {
 		ready := len(p.buf) > 0 || p.closed

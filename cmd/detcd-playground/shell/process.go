@@ -13,8 +13,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Process is what a command runs in. Each method that waits may end the command by a panic, when a
-// signal comes: commands clean up in deferred functions.
+// Process is a command's execution context. Any method that waits may panic on a signal, so
+// commands clean up in deferred functions.
 type Process struct {
 	*System
 	Stdout, Stderr io.Writer
@@ -22,11 +22,11 @@ type Process struct {
 	stdin  *pipe
 	thread *thread
 	args   []string // $1 and so on
-	depth  int      // of calls
+	depth  int      // call depth
 	*scope
 }
 
-// scope is what a subshell has a copy of. All variables count as exported.
+// scope is the state that a subshell copies. All variables count as exported.
 type scope struct {
 	variables map[string]string
 	functions map[string]*syntax.Stmt
@@ -34,12 +34,12 @@ type scope struct {
 	status    int
 }
 
-// Exit is the status of a command that has nothing more to say.
+// Exit is an exit status without an error message.
 type Exit int
 
 func (e Exit) Error() string { return "exit status " + strconv.Itoa(int(e)) }
 
-// subshell returns a process whose variables are its own.
+// subshell returns a process with a copy of p's scope.
 func (p *Process) subshell() *Process {
 	sub := *p
 	sub.scope = &scope{maps.Clone(p.variables), maps.Clone(p.functions), slices.Clone(p.children), p.status}
@@ -53,10 +53,10 @@ func (p *Process) With(name, value string) *Process {
 	return sub
 }
 
-// Variable is the value of one.
+// Variable returns a variable's value.
 func (p *Process) Variable(name string) string { return p.variables[name] }
 
-// Wait calls begin, and waits until somebody has called done.
+// Wait calls begin, and blocks until done is called.
 func (p *Process) Wait(begin func(done func())) {
 	t, finished := p.thread, false
 	t.handleSignal()
@@ -70,7 +70,7 @@ func (p *Process) Wait(begin func(done func())) {
 // Sleep lets simulated time pass.
 func (p *Process) Sleep(d time.Duration) { p.Wait(func(done func()) { p.clock.After(d, done) }) }
 
-// Go runs fn beside the command, in the same job, until it returns or end is called.
+// Go runs fn in a new thread of the same job, until it returns or stop is called.
 func (p *Process) Go(fn func(*Process)) (stop func()) {
 	t := p.spawn(p.thread.job, fn)
 	return func() {
@@ -79,7 +79,7 @@ func (p *Process) Go(fn func(*Process)) (stop func()) {
 	}
 }
 
-// spawn runs fn in a subshell, in a new thread of a job; nil: of a new job.
+// spawn runs fn in a subshell, in a new thread of j, or of a new job if j is nil.
 func (p *Process) spawn(j *job, fn func(*Process)) *thread {
 	sub := p.subshell()
 	sub.thread = p.startThread(j, func(*thread) { fn(sub) })
@@ -89,7 +89,7 @@ func (p *Process) spawn(j *job, fn func(*Process)) *thread {
 // Read reads the standard input, a line at most.
 func (p *Process) Read(b []byte) (int, error) { return p.stdin.read(p.thread, b) }
 
-// environment is the variables, as package expand wants them.
+// environment adapts the variables to package expand.
 type environment struct{ *Process }
 
 func (e environment) Get(name string) expand.Variable {

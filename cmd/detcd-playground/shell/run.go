@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// maxDepth bounds calls within calls.
+	// maxDepth limits nested calls.
 	maxDepth = 50
-	// iterationTime is the time that a round of a loop takes, and a call within a call. So what never
-	// ends lets the cluster go on, and can be interrupted.
+	// iterationTime is the simulated time of a loop iteration or nested call. It lets the cluster
+	// run during an endless loop, and makes the loop interruptible.
 	iterationTime = time.Millisecond
 )
 
@@ -26,8 +26,7 @@ func parse(text string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(text), "")
 }
 
-// Script runs the commands of a text. Its error is the Exit of the last one, or says why the text
-// can't be read.
+// Script runs the commands in text. It returns the last one's Exit, or a syntax error.
 func (p *Process) Script(text string) error {
 	f, err := parse(text)
 	if err != nil {
@@ -56,7 +55,7 @@ func (p *Process) Run(args ...string) error {
 	return Exit(127)
 }
 
-// runList runs statements, and returns the Exit of the last one; nil: it went well.
+// runList runs statements, and returns the last one's Exit, or nil on success.
 func (p *Process) runList(statements ...*syntax.Stmt) error {
 	for _, s := range statements {
 		if s.Background {
@@ -71,7 +70,7 @@ func (p *Process) runList(statements ...*syntax.Stmt) error {
 	return nil
 }
 
-// setStatus sets $?, and prints what went wrong.
+// setStatus sets $?, and prints err unless it is an Exit.
 func (p *Process) setStatus(err error) {
 	var exit Exit
 	if err != nil && !errors.As(err, &exit) {
@@ -90,7 +89,7 @@ func (p *Process) runBackground(s *syntax.Stmt) error {
 		sub.runStatement(s)
 	}).job
 	p.children, p.variables["!"] = append(p.runningJobs(), j), strconv.Itoa(j.id)
-	p.Sleep(0) // it begins before what follows it
+	p.Sleep(0) // let it start before the next statement
 	return nil
 }
 
@@ -197,7 +196,7 @@ func (p *Process) runCall(c *syntax.CallExpr) error {
 
 func (p *Process) expandConfig() *expand.Config { return p.expandConfigWithStatus(new(error)) }
 
-// expandConfigWithStatus sets exit to what came of each $(command).
+// expandConfigWithStatus returns a config that stores the result of each $(command) in exit.
 func (p *Process) expandConfigWithStatus(exit *error) *expand.Config {
 	return &expand.Config{Env: environment{p}, CmdSubst: func(out io.Writer, c *syntax.CmdSubst) error {
 		sub := p.subshell()

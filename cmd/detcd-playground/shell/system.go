@@ -1,9 +1,9 @@
-// Package shell runs shell commands in simulated time: pipes, loops, functions, jobs in the
-// background, and files that lie in memory. mvdan.cc/sh parses and expands them. Its interpreter
-// is not used, as that needs real goroutines, pipes and clocks, so no two runs would be the same.
+// Package shell runs shell commands in simulated time, with pipes, loops, functions, background
+// jobs and in-memory files. mvdan.cc/sh parses and expands them. Its interpreter needs real
+// goroutines, pipes and clocks, so it would not be deterministic.
 //
-// Concurrency: each thread of a job is a coroutine. It runs within an event of the clock, until it
-// waits. So one thing happens at a time, in an order that the clock decides.
+// Concurrency: each thread of a job is a coroutine. It runs within a clock event until it waits. So
+// one thread runs at a time, in the clock's order.
 package shell
 
 import (
@@ -16,7 +16,7 @@ import (
 
 // Clock is the simulated time.
 type Clock interface {
-	// After has fn called in an event of its own, once d has passed.
+	// After calls fn in its own event, after d.
 	After(d time.Duration, fn func())
 }
 
@@ -25,13 +25,13 @@ type Command func(p *Process, args []string) error
 
 // System is a machine on which shells run.
 type System struct {
-	// Commands are the programs by their names, and Files the contents by theirs.
+	// Commands and Files are indexed by name.
 	Commands map[string]Command
 	Files    map[string][]byte
 
 	clock     Clock
-	threads   []*thread // that have not ended
-	lastJobID int       // that have begun
+	threads   []*thread // live threads
+	lastJobID int
 	closed    bool
 }
 
@@ -42,7 +42,7 @@ func NewSystem(clock Clock) *System {
 	return s
 }
 
-// Close ends all that runs. The clock must not go on after it.
+// Close stops all threads. The clock must not advance afterwards.
 func (s *System) Close() {
 	s.closed = true
 	for _, t := range slices.Clone(s.threads) {
@@ -50,10 +50,10 @@ func (s *System) Close() {
 	}
 }
 
-// Signal is what can be sent to a job. The numbers are Linux's.
+// Signal is a signal for a job. The numbers are Linux's.
 type Signal int
 
-// The signals. After Interrupt and Terminate, deferred functions can still wait; after Kill not.
+// The signals. Deferred functions can still wait after Interrupt and Terminate, but not after Kill.
 const (
 	Interrupt Signal = 2
 	Kill      Signal = 9
@@ -62,7 +62,7 @@ const (
 	Stop      Signal = 19
 )
 
-// job is a command line of a terminal, or one in the background: threads that get signals together.
+// job is a foreground or background command line. Its threads receive signals together.
 type job struct {
 	id      int
 	stopped bool
@@ -76,18 +76,18 @@ type thread struct {
 	resume func() (struct{}, bool)
 	stop   func()
 	yield  func(struct{}) bool
-	signal Signal // that it has yet to take
+	signal Signal // pending
 	exited bool
-	// joiners wait for its end.
+	// joiners wait for its exit.
 	joiners []*thread
 }
 
-// maxThreads bounds the threads, against commands that start themselves.
+// maxThreads guards against fork bombs.
 const maxThreads = 200
 
 var errTooManyThreads = errors.New("too many processes: stop them with kill $(jobs -p)")
 
-// startThread runs fn in a new thread of a job; nil: of a new job.
+// startThread runs fn in a new thread of j, or of a new job if j is nil.
 func (s *System) startThread(j *job, fn func(*thread)) *thread {
 	t := &thread{system: s, job: j}
 	if j == nil {
@@ -105,7 +105,7 @@ func (s *System) startThread(j *job, fn func(*thread)) *thread {
 	return t
 }
 
-// exit is deferred by each thread. A signal ends a thread by a panic.
+// exit is deferred by each thread. It recovers from the panic that delivers a signal.
 func (t *thread) exit() {
 	t.exited = true
 	t.system.threads = slices.DeleteFunc(t.system.threads, func(o *thread) bool { return o == t })
@@ -119,7 +119,7 @@ func (t *thread) exit() {
 	}
 }
 
-// wake has the thread look again at what it waits for.
+// wake schedules the thread to recheck its condition.
 func (t *thread) wake() {
 	t.system.clock.After(0, func() {
 		if !t.job.stopped {
@@ -128,7 +128,7 @@ func (t *thread) wake() {
 	})
 }
 
-// waitUntil waits for a condition. Whoever makes it true calls wake.
+// waitUntil waits for a condition. The code that makes it true must call wake.
 func (t *thread) waitUntil(condition func() bool) {
 	for t.handleSignal(); !condition(); t.handleSignal() {
 		t.yield(struct{}{})

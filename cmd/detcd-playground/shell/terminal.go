@@ -8,15 +8,15 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Screen is where a terminal shows what happens.
+// Screen receives a terminal's output.
 type Screen struct {
-	// Echo gets each line that is typed, once it is read, behind its prompt.
+	// Echo gets each input line, with its prompt, when it is read.
 	Echo, Out, Err io.Writer
-	// Prompt is told what the shell asks for: "$ ", "> ", or nothing while a command runs.
+	// Prompt is called with "$ ", "> ", or "" while a command runs.
 	Prompt func(string)
 }
 
-// Terminal is a shell at which somebody types.
+// Terminal is an interactive shell.
 type Terminal struct {
 	screen     Screen
 	input      pipe
@@ -24,7 +24,7 @@ type Terminal struct {
 	foreground *job
 }
 
-// Open starts a shell with these variables, which belong to it.
+// Open starts a shell, which takes ownership of variables.
 func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 	t := &Terminal{screen: screen}
 	t.input.onRead = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
@@ -41,7 +41,7 @@ func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 	return t
 }
 
-// readAndRun reads lines until they are a whole command.
+// readAndRun reads lines until they form a command, and runs it.
 func (t *Terminal) readAndRun(p *Process) {
 	in, text := bufio.NewReader(p), ""
 	for t.showPrompt("$ "); ; t.showPrompt("> ") {

@@ -16,7 +16,7 @@ import (
 	"mvdan.cc/sh/v3/expand"
 )
 
-// textTools are the programs for texts and files, with the flags that detcd's pages use.
+// textTools are the text and file utilities, with the flags that detcd's manual uses.
 var textTools = map[string]Command{
 	"echo": func(p *Process, args []string) error { return p.println(strings.Join(args, " ")) },
 	"cat":  func(p *Process, files []string) error { return p.eachLine(files, p.println) },
@@ -38,7 +38,7 @@ func (p *Process) println(line string) error {
 	return err
 }
 
-// eachLine goes over the lines of files, or of the standard input if there are none.
+// eachLine calls fn for each line of files, or of standard input if there are none.
 func (p *Process) eachLine(files []string, fn func(string) error) error {
 	var in io.Reader = p
 	if len(files) > 0 {

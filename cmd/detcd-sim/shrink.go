@@ -89,7 +89,7 @@ func explainPlan(plan *plan.Plan, o sim.Options, out io.Writer) error {
 	o.Plan = plan
 	r := sim.Simulate(o)
 	if r.Failure == nil {
-		return fmt.Errorf("it is not deterministic: the plan failed, and does not any more: %s", r.Line())
+		return fmt.Errorf("nondeterministic run: the plan failed before, but now passes: %s", r.Line())
 	}
 	_, err := io.WriteString(out, sim.Explain(r, fileCreator(os.TempDir())))
 	return err

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	schedules    = flag.Int("schedules", 0, "how many schedules of each scenario to explore; 0: as many as its test says")
-	onlySchedule = flag.Uint64("schedule", 0, "explore this schedule alone, several times")
+	schedules    = flag.Int("schedules", 0, "number of schedules per scenario; 0 uses each test's default")
+	onlySchedule = flag.Uint64("schedule", 0, "run only this schedule, several times")
 )
 
 // repetitions is how often a single schedule is run: see the package comment.
@@ -86,7 +86,7 @@ func (s *Schedule) run(t *testing.T, scenario func(*Schedule)) {
 
 // abort exits the process, because a goroutine that reaches no scheduling point cannot be stopped.
 func (s *Schedule) abort(test string) {
-	s.fail(fmt.Sprintf("a goroutine has come to no point for %v\n%s", scheduleTimeout, bubbleStacks()))
+	s.fail(fmt.Sprintf("a goroutine has reached no scheduling point for %v\n%s", scheduleTimeout, bubbleStacks()))
 	fmt.Printf("--- FAIL: %s\n%s", test, s.report())
 	os.Exit(1)
 }
@@ -94,9 +94,9 @@ func (s *Schedule) abort(test string) {
 // report returns the failure report of a schedule.
 func (s *Schedule) report() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "schedule %d fails: %s\n\nWho went on, and the points that it came to:\n", s.seed, s.failure)
+	fmt.Fprintf(&b, "schedule %d fails: %s\n\nGoroutines in the order they ran, with their scheduling points:\n", s.seed, s.failure)
 	s.writeLines(&b)
-	fmt.Fprintf(&b, "\nAgain: %s -schedule=%d\n", s.replayCommand, s.seed)
+	fmt.Fprintf(&b, "\nReplay: %s -schedule=%d\n", s.replayCommand, s.seed)
 	return b.String()
 }
 

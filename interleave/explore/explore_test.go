@@ -101,7 +101,7 @@ func TestInterleave_FindsALostWakeUp(t *testing.T) {
 		t.Errorf("%d of 200 schedules fail", len(failed))
 	}
 	for _, s := range failed {
-		if !strings.Contains(s.failure, "nobody can go on") {
+		if !strings.Contains(s.failure, "lost wakeup") {
 			t.Fatal(s.report())
 		}
 	}

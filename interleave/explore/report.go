@@ -101,7 +101,7 @@ func (s *Schedule) writeSteps(w io.Writer, i int) int {
 		b.WriteString(" " + position[strings.IndexByte(position, ':')+1:])
 	}
 	if b.Len() == 0 {
-		b.WriteString("begins")
+		b.WriteString("starts")
 	}
 	fmt.Fprintf(w, "  %-28s %s\n", g.name, strings.TrimPrefix(b.String(), " · "))
 	return i

@@ -282,7 +282,7 @@ func (s *Schedule) sleep() bool {
 	case len(idleWaiters) > 0:
 		return true
 	case stuck:
-		s.fail("nobody can go on: somebody was not woken\n" + bubbleStacks())
+		s.fail("no goroutine is runnable: lost wakeup\n" + bubbleStacks())
 		return false
 	}
 	select {
@@ -296,7 +296,7 @@ func (s *Schedule) sleep() bool {
 func (s *Schedule) advanceTime() {
 	d := time.Microsecond << s.scheduleRand.IntN(18)
 	s.mu.Lock()
-	s.lines = append(s.lines, line{text: fmt.Sprint(d, " pass")})
+	s.lines = append(s.lines, line{text: fmt.Sprint("time advances by ", d)})
 	s.mu.Unlock()
 	time.Sleep(d)
 }

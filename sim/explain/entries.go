@@ -38,7 +38,7 @@ func formatApplies(e *appliedEntry, r *Narrator, asOf time.Duration) string {
 		}
 	}
 	if len(texts) == 0 {
-		return "nobody yet"
+		return "no member yet"
 	}
 	return strings.Join(texts, ", ")
 }

@@ -77,7 +77,7 @@ func (r *Narrator) writePending(b *strings.Builder) {
 			r.NameOf(port.MemberID(o.Member)), linearizability.Clock(o.Call), story.Text{Message: o.Request}))
 	}
 	if len(lines) > 0 {
-		fmt.Fprintf(b, "under way:\n%s\n", strings.Join(lines, "\n"))
+		fmt.Fprintf(b, "pending requests:\n%s\n", strings.Join(lines, "\n"))
 	}
 }
 
@@ -86,13 +86,13 @@ func setupSummary(c *setup.Setup, mixed bool) string {
 	text := fmt.Sprintf("%d members, %d clients; faults for up to %s",
 		c.Members, c.Clients, story.Brief(c.Trouble))
 	if mixed {
-		text += "; members of two builds"
+		text += "; mixed builds"
 	}
 	if c.Node.DisablePreVote {
-		text += "; no pre-votes"
+		text += "; pre-vote disabled"
 	}
 	if len(c.Scaled) > 0 {
-		text += "\nbounds drawn anew: " + strings.Join(c.Scaled, ", ")
+		text += "\nrandomized limits: " + strings.Join(c.Scaled, ", ")
 	}
 	return text
 }

@@ -29,22 +29,22 @@ func logLeaseChanges(p *cluster.Process) {
 		previous, known := findDeadline(before, e.ID)
 		switch {
 		case !known && p.Role == node.Leader:
-			logLease(p, "%s, who leads, begins to count the time of lease %x: it has %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
+			logLease(p, "%s (leader) starts tracking lease %x: %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
 		case !known:
-			logLease(p, "%s, who does not lead, begins to count the time of lease %x: it has %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
+			logLease(p, "%s (not leader) starts tracking lease %x: %s left", p.Seat.Name, e.ID, formatRemaining(remaining))
 		case previous != e.At:
-			logLease(p, "%s gives lease %x %s from now on; it had %s left", p.Seat.Name, e.ID, formatRemaining(remaining), formatRemaining(previous.Sub(now)))
+			logLease(p, "%s resets lease %x to %s; it had %s left", p.Seat.Name, e.ID, formatRemaining(remaining), formatRemaining(previous.Sub(now)))
 		case remaining <= 0 && t.expired[e.ID] != e.At:
 			if t.expired == nil {
 				t.expired = make(map[int64]port.Instant)
 			}
 			t.expired[e.ID] = e.At
-			logLease(p, "%s (%v) finds that the time of lease %x is over", p.Seat.Name, p.Role, e.ID)
+			logLease(p, "%s (%v) finds lease %x expired", p.Seat.Name, p.Role, e.ID)
 		}
 	}
 	for _, e := range before {
 		if _, found := findDeadline(t.deadlines, e.ID); !found {
-			logLease(p, "%s (%v) counts the time of lease %x no more; it had %s left", p.Seat.Name, p.Role, e.ID, formatRemaining(e.At.Sub(now)))
+			logLease(p, "%s (%v) stops tracking lease %x; it had %s left", p.Seat.Name, p.Role, e.ID, formatRemaining(e.At.Sub(now)))
 		}
 	}
 }
@@ -66,7 +66,7 @@ func findDeadline(deadlines []lessor.End, id int64) (port.Instant, bool) {
 // formatRemaining formats a lease's remaining time.
 func formatRemaining(d time.Duration) string {
 	if d <= 0 {
-		return "nothing"
+		return "no time"
 	}
 	return story.Brief(d)
 }

@@ -54,21 +54,21 @@ func (r *Narrator) writeLinks(b *strings.Builder) {
 	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
 		return
 	}
-	b.WriteString("the links:\n")
+	b.WriteString("links:\n")
 	for _, from := range r.Present() {
 		for _, to := range r.Present() {
 			if from == to {
 				continue
 			}
-			l, last := r.links.states[[2]*cluster.Seat{from, to}], "nothing has ever come"
+			l, last := r.links.states[[2]*cluster.Seat{from, to}], "no message ever arrived"
 			receivedAt, found := r.lastReceived(from, to, f.At)
 			if found {
-				last = "the last message came " + story.Brief(f.At-receivedAt) + " ago"
+				last = "last message " + story.Brief(f.At-receivedAt) + " ago"
 			}
 			fmt.Fprintf(b, "  %s > %s: %s (for %s); %s\n",
 				from.Name, to.Name, cmp.Or(l.obstacles, "open"), story.Brief(f.At-l.since), last)
 			if l.cause != "" && f.At-receivedAt > r.Setup.ElectionTimeout() {
-				fmt.Fprintf(b, "      since this: %s\n", truncate(l.cause, maxLineLength))
+				fmt.Fprintf(b, "      cause: %s\n", truncate(l.cause, maxLineLength))
 			}
 		}
 	}

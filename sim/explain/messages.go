@@ -18,7 +18,7 @@ func logMessage(s *cluster.Seat, from port.MemberID, payload []byte) {
 	case "raft":
 	case "forward":
 		e := story.NewEntry(node.LogEntry{Data: node.ForwardedBatch(payload)})
-		log.SayOf(story.OfWork, "%s > %s: please propose: %s", sender, s.Name, e)
+		log.SayOf(story.OfWork, "%s > %s: forwarded proposal: %s", sender, s.Name, e)
 		return
 	default:
 		log.SayOf(story.OfWork, "%s > %s: %s", sender, s.Name, node.MessageText(payload))

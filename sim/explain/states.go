@@ -26,7 +26,7 @@ func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 		if len(diffs) == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "the state of %s after entry %d is not what the log says:\n", s.Name, index)
+		fmt.Fprintf(b, "the state of %s after entry %d differs from the log:\n", s.Name, index)
 		for _, d := range diffs[:min(len(diffs), maxStateDiffs)] {
 			fmt.Fprintf(b, "  %s\n", d)
 		}
@@ -58,14 +58,14 @@ func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string
 	}
 	want, errWant := state.Range(all)
 	if errGot != nil || errWant != nil {
-		return []string{fmt.Sprintf("it can't be read: %v, %v", errGot, errWant)}
+		return []string{fmt.Sprintf("it cannot be read: %v, %v", errGot, errWant)}
 	}
 	for _, d := range linearizability.Differences(got.Response(), want) {
 		texts = append(texts, d.String())
 	}
 	for _, id := range leases {
 		if _, found := v.Lease(id); !found {
-			texts = append(texts, fmt.Sprintf("lease %x is not there", id))
+			texts = append(texts, fmt.Sprintf("lease %x is missing", id))
 		}
 	}
 	if n := v.LeaseCount(); n > len(leases) {

@@ -97,12 +97,12 @@ func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
 		mixedFormats = mixedFormats || status.format != other.format
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprint(w, "  \trole\tterm\tfollows\tcommitted\tapplied\tlast heard\tbeside\n")
+	fmt.Fprint(w, "  \trole\tterm\tfollows\tcommitted\tapplied\tlast heard\tnotes\n")
 	for i, s := range r.Seats {
 		status, since := r.statusAt(i, at)
 		notes := r.statusNotes(status, at-since)
 		if s.Reads != 0 {
-			notes = append(notes, "of the older build")
+			notes = append(notes, "older build")
 		}
 		if mixedFormats && status.incarnation > 0 {
 			notes = append(notes, fmt.Sprintf("format version %d", status.format))
@@ -128,21 +128,21 @@ func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []
 	case !status.up:
 		notes = append(notes, duration)
 	case status.paused:
-		notes = append(notes, "held still "+duration)
+		notes = append(notes, "paused "+duration)
 	default:
-		notes = append(notes, fmt.Sprintf("life %d %s", status.incarnation, duration))
+		notes = append(notes, fmt.Sprintf("incarnation %d %s", status.incarnation, duration))
 	}
 	if names := r.memberNames(status.blockedFrom); names != "" {
-		notes = append(notes, "can't hear "+names)
+		notes = append(notes, "cannot receive from "+names)
 	}
 	if names := r.memberNames(status.blockedTo); names != "" {
-		notes = append(notes, "not heard by "+names)
+		notes = append(notes, "cannot send to "+names)
 	}
 	if status.up && status.diskSlowness != 100 {
 		notes = append(notes, fmt.Sprintf("disks %d times slower", status.diskSlowness/100))
 	}
 	if status.up && status.proposals+status.reads > 0 {
-		notes = append(notes, fmt.Sprintf("%d proposals and %d reads wait in it", status.proposals, status.reads))
+		notes = append(notes, fmt.Sprintf("%d proposals and %d reads pending", status.proposals, status.reads))
 	}
 	return notes
 }
@@ -166,7 +166,7 @@ func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
 		}
 	}
 	if len(texts) == 0 {
-		return "nobody"
+		return "none"
 	}
 	return strings.Join(texts, ", ")
 }

@@ -178,7 +178,7 @@ func (w *window) writeLines(b *strings.Builder) {
 		next = selected.index + 1
 	}
 	if n := len(lines) - next; n >= minFoldedLines {
-		fmt.Fprintf(b, "              … %d lines more, until the run was over\n", n)
+		fmt.Fprintf(b, "              … %d lines more, until the end of the run\n", n)
 	}
 }
 
@@ -207,10 +207,10 @@ func (w *window) writeEntries(b *strings.Builder) {
 		return
 	}
 	slices.Sort(shown)
-	b.WriteString("what the log holds of it:\n")
+	b.WriteString("related log entries:\n")
 	for _, index := range shown {
 		if len(known[index]) == 0 {
-			fmt.Fprintf(b, "  entry %d: nobody has applied it\n", index)
+			fmt.Fprintf(b, "  entry %d: no member has applied it\n", index)
 		}
 		for _, e := range known[index] {
 			fmt.Fprintf(b, "  entry %d of term %d: %s\n      applied by %s\n",

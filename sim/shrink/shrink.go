@@ -28,7 +28,7 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 	o.Noted = o.Plan == nil
 	r := sim.Simulate(o)
 	if r.Failure == nil {
-		return nil, fmt.Errorf("it keeps all promises: %s", r.Line())
+		return nil, fmt.Errorf("the run does not fail: %s", r.Line())
 	}
 	if newTrial == nil {
 		newTrial = func(kind string) Trial { return inProcessTrial(o, kind) }
@@ -37,8 +37,8 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 	if p == nil {
 		p = r.Noted
 		if try([]*plan.Plan{p}) < 0 {
-			return nil, fmt.Errorf("seed %d breaks the promise of %s, but what it decides, written down, does not: "+
-				"something that matters has no name in a plan yet", o.Seed, r.Failure.Kind())
+			return nil, fmt.Errorf("seed %d violates %q, but its recorded plan does not: "+
+				"the failure depends on a choice that plans cannot express yet", o.Seed, r.Failure.Kind())
 		}
 	}
 	if at := r.Failure.At; !r.Failure.Judged {
@@ -48,7 +48,7 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 		return sim.Simulate(sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}).Noted.Spare
 	}}).shrink()
 	p.Until = 0
-	p.Title = fmt.Sprintf("It breaks the promise of %s: %s", r.Failure.Kind(), Size(p))
+	p.Title = fmt.Sprintf("Violates %q: %s", r.Failure.Kind(), Size(p))
 	return p, nil
 }
 

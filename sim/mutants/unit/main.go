@@ -44,9 +44,9 @@ import (
 )
 
 func main() {
-	limit := flag.Duration("for", 10*time.Minute, "how long to try changes; the next run goes on")
-	only := flag.String("only", "", "regular expression: which changes")
-	full := flag.Bool("full", false, "try what has survived so far with the tests in their long form (without -short)")
+	limit := flag.Duration("for", 10*time.Minute, "time limit; the next run resumes")
+	only := flag.String("only", "", "test only the mutations that match this `regexp`")
+	full := flag.Bool("full", false, "retest the survivors without -short")
 	flag.Parse()
 	if flag.NArg() != 1 {
 		fmt.Fprintln(os.Stderr, "unit: name one package, such as ./node/wal")
@@ -213,7 +213,7 @@ func (p *target) build() error {
 	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(p.workDir, "overlay.json"), "-o", p.binary, p.ImportPath)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
-		return fmt.Errorf("build the changed tests: %w", err)
+		return fmt.Errorf("build the instrumented tests: %w", err)
 	}
 	binary, err := os.ReadFile(p.binary)
 	if err != nil {
@@ -302,7 +302,7 @@ func (p *target) profileTests() (all []test, err error) {
 			return nil, err
 		}
 		if !passed {
-			return nil, fmt.Errorf("%s fails without any change", name)
+			return nil, fmt.Errorf("%s fails without a mutation", name)
 		}
 		if t.reached, err = os.ReadFile(coverageFile); err != nil {
 			return nil, err
@@ -365,7 +365,7 @@ func (p *target) report() {
 	for i := range p.mutations {
 		count[p.verdicts[p.mutations[i].String()]]++
 	}
-	fmt.Printf("%s: %d changes: %d killed, %d survived, %d reached by no test, %d not tried yet\n",
+	fmt.Printf("%s: %d mutations: %d killed, %d survived, %d not covered, %d not tested yet\n",
 		p.ImportPath, len(p.mutations), count[killed], count[survived], count[unreached], count[""])
 	for _, c := range slices.Sorted(maps.Keys(p.verdicts)) {
 		if v := p.verdicts[c]; v != killed {

@@ -50,7 +50,7 @@ func unitReach(n int) {
 	_, _ = unitReport.WriteAt([]byte{1}, int64(n))
 }
 
-// unitOn says whether change n is in effect.
+// unitOn reports whether mutation n is enabled.
 func unitOn(n int) bool {
 	if !unitReached[n] {
 		unitReach(n)
@@ -58,7 +58,7 @@ func unitOn(n int) bool {
 	return n == unitMutant
 }
 
-// unitOff is by how much change n makes a number wrong.
+// unitOff returns the offset that mutation n adds to a number.
 func unitOff[T interface{ ~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uintptr }](n int) T {
 	if unitOn(n) {
 		return 1

@@ -166,7 +166,8 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 		}
 		watchdog.Reset(m.flags.limit)
 		done++
-		if m.addReport(r); m.stopped() {
+		m.addReport(r)
+		if m.stopped() {
 			watchdog.Stop()
 			_ = cmd.Process.Kill() // it may have just exited
 			_ = cmd.Wait()

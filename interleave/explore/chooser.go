@@ -57,7 +57,8 @@ func (c *chooser) choose(runnable []*goroutine, rng *rand.Rand) *goroutine {
 	if g != c.last {
 		g.streak = 0
 	}
-	if g.streak++; g.streak > maxStreak || slices.Contains(c.changePoints, c.step) {
+	g.streak++
+	if g.streak > maxStreak || slices.Contains(c.changePoints, c.step) {
 		c.lowestPriority--
 		g.priority, g.streak = c.lowestPriority, 0
 		g = slices.MaxFunc(runnable, func(a, b *goroutine) int { return a.priority - b.priority })

@@ -125,7 +125,8 @@ func (s *Schedule) Serve(name string, f func()) {
 func (s *Schedule) goroutineDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running--; s.running <= 1 {
+	s.running--
+	if s.running <= 1 {
 		for _, w := range s.waiters {
 			close(w)
 		}
@@ -206,7 +207,8 @@ func (s *Schedule) current(name string) *goroutine {
 		if name == "" {
 			name = entryFunction()
 		}
-		if s.nameCounts[name]++; s.nameCounts[name] > 1 {
+		s.nameCounts[name]++
+		if s.nameCounts[name] > 1 {
 			name = fmt.Sprint(name, " ", s.nameCounts[name])
 		}
 		g = &goroutine{number: len(s.goroutines), name: name, resume: make(chan struct{})}

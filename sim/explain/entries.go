@@ -56,7 +56,8 @@ func (r *Narrator) recordApply(p *cluster.Process, e node.LogEntry) {
 	})
 	if i < 0 {
 		entry := &appliedEntry{Entry: story.NewEntry(e)}
-		i, r.entries[e.Index] = len(r.entries[e.Index]), append(r.entries[e.Index], entry)
+		i = len(r.entries[e.Index])
+		r.entries[e.Index] = append(r.entries[e.Index], entry)
 		r.Story.SayOf(story.OfTrifles, "%s is the first to apply entry %d of term %d: %s",
 			p.Seat.Name, e.Index, e.Term, entry)
 	}

@@ -29,7 +29,8 @@ func (s *shrinker) tryExpensivePasses() {
 		func() { s.reduceCounts(trials) },
 		func() { s.dropWithVariants(trials) },
 	} {
-		if step(); s.plan != before {
+		step()
+		if s.plan != before {
 			return
 		}
 	}
@@ -41,7 +42,8 @@ func (s *shrinker) chanceVariants(p *plan.Plan, trials int) []*plan.Plan {
 	saved := s.plan
 	defer func() { s.plan = saved }()
 	plans := []*plan.Plan{p}
-	for s.plan = p; s.setting("Chance") != "0" && len(plans) < trials; {
+	s.plan = p
+	for s.setting("Chance") != "0" && len(plans) < trials {
 		plans = append(plans, s.withSetting("Chance", len(plans)+1))
 	}
 	return plans

@@ -44,9 +44,12 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 	if at := r.Failure.At; !r.Failure.Judged {
 		p.Until = at + at/4 + 2*time.Second // with other random choices the failure may come later
 	}
-	p = (&shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop, recordRequests: func(p *plan.Plan) map[string][]plan.Event {
-		return sim.Simulate(sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}).Noted.Spare
-	}}).shrink()
+	s := &shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop}
+	s.recordRequests = func(p *plan.Plan) map[string][]plan.Event {
+		recording := sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}
+		return sim.Simulate(recording).Noted.Spare
+	}
+	p = s.shrink()
 	p.Until = 0
 	p.Title = fmt.Sprintf("Violates %q: %s", r.Failure.Kind(), Size(p))
 	return p, nil

@@ -86,10 +86,12 @@ func (s *Stage) prepareRestore(file []byte) error {
 		if machine, err = scenario.Restore(seat, file, founders, 0); err != nil {
 			return err
 		}
-		seat.PutBack, fault.DisksOf(seat).Known = seat.Host.Wipe(), false
+		fault.DisksOf(seat).Known = false
+		seat.PutBack = seat.Host.Wipe()
 	}
 	s.restoredBackup = file
-	s.resetChecks(machine, slices.DeleteFunc(slices.Clone(log), func(a linearizability.Applied) bool { return a.Index > backupIndex }))
+	afterBackup := func(a linearizability.Applied) bool { return a.Index > backupIndex }
+	s.resetChecks(machine, slices.DeleteFunc(slices.Clone(log), afterBackup))
 	return nil
 }
 

@@ -118,7 +118,8 @@ func (s *Stage) wipe(seat *cluster.Seat) {
 	}
 	voters := slices.Clone(seat.Cluster.Voters())
 	total := len(voters)
-	if len(slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })) <= total/2 {
+	intact := slices.DeleteFunc(voters, func(o *cluster.Seat) bool { return o.PutBack != nil })
+	if len(intact) <= total/2 {
 		s.checker.explanation = "This is expected: no quorum of disks survived. " +
 			"Recover from a survivor, or restore a backup."
 	}

@@ -44,10 +44,12 @@ func keepAlive(c *client) func([]string) error {
 func (c client) renewLater(lease, ttl int64) *pb.LeaseKeepAliveResponse {
 	const pause = 500 * time.Millisecond
 	c.timeout = time.Duration(ttl) * time.Second / 3
-	for c.Sleep(c.timeout); ; c.Sleep(pause) {
+	c.Sleep(c.timeout)
+	for {
 		if r, err := invoke[*pb.LeaseKeepAliveResponse](&c, &pb.LeaseKeepAliveRequest{ID: lease}); err == nil {
 			return r
 		}
+		c.Sleep(pause)
 	}
 }
 

@@ -71,7 +71,8 @@ type resumableWatch struct {
 
 // run prints events until the watch fails.
 func (w *resumableWatch) run(c *client) (err error) {
-	for w.resumeRequest, err = w.options.Request(); err == nil; {
+	w.resumeRequest, err = w.options.Request()
+	for err == nil {
 		err = w.runStream(c)
 	}
 	return err

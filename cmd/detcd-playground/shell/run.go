@@ -38,7 +38,8 @@ func (p *Process) Script(text string) error {
 // Run runs one command or function.
 func (p *Process) Run(args ...string) error {
 	callee := *p
-	if callee.depth++; callee.depth > maxDepth {
+	callee.depth++
+	if callee.depth > maxDepth {
 		return fmt.Errorf("%s: calls are nested too deeply", args[0])
 	}
 	if callee.depth > 2 {
@@ -102,7 +103,8 @@ func (p *Process) runStatement(s *syntax.Stmt) {
 	if err == nil && s.Cmd != nil {
 		err = redirected.runCommand(s.Cmd)
 	}
-	if redirected.setStatus(err); s.Negated {
+	redirected.setStatus(err)
+	if s.Negated {
 		p.status = 1 - min(p.status, 1)
 	}
 }

@@ -130,8 +130,10 @@ func (t *thread) wake() {
 
 // waitUntil waits for a condition. The code that makes it true must call wake.
 func (t *thread) waitUntil(condition func() bool) {
-	for t.handleSignal(); !condition(); t.handleSignal() {
+	t.handleSignal()
+	for !condition() {
 		t.yield(struct{}{})
+		t.handleSignal()
 	}
 }
 

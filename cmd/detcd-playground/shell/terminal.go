@@ -44,7 +44,8 @@ func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 // readAndRun reads lines until they form a command, and runs it.
 func (t *Terminal) readAndRun(p *Process) {
 	in, text := bufio.NewReader(p), ""
-	for t.showPrompt("$ "); ; t.showPrompt("> ") {
+	t.showPrompt("$ ")
+	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return
@@ -53,6 +54,7 @@ func (t *Terminal) readAndRun(p *Process) {
 		if _, err := parse(text); !syntax.IsIncomplete(err) && !strings.HasSuffix(line, "\\\n") {
 			break
 		}
+		t.showPrompt("> ")
 	}
 	t.showPrompt("")
 	p.setStatus(p.Script(text))

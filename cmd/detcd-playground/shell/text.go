@@ -108,7 +108,8 @@ func grep(p *Process, args []string) error {
 		if pattern.MatchString(line) != *invert {
 			found, linesToPrint = found+1, *after+1
 		}
-		if linesToPrint--; linesToPrint < 0 || *count || *quiet {
+		linesToPrint--
+		if linesToPrint < 0 || *count || *quiet {
 			return nil
 		}
 		return p.println(line)

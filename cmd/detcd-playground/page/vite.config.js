@@ -1,7 +1,7 @@
 import { defineConfig } from 'vite'
 
-// The page may be served at any address, so all that it names is relative to it. `make playground`
-// puts the simulator and its data into the folder public first.
+// The page may be served at any URL, so all paths are relative. `make playground`
+// first puts the simulator and its data into public/.
 export default defineConfig({
   base: './',
   build: {

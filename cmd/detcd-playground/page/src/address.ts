@@ -1,13 +1,13 @@
-// What stands behind the # of the page's address. Package play reads the same.
+// The fragment of the page's URL. Package play parses the same format.
 import { second, seconds } from './film'
 
 export interface Address {
   scene: string
-  /** Lines of a plan: the seed, the number of members, and what was typed when. */
+  /** Plan lines: the seed, the number of members, and timed input. */
   plan: string[]
-  /** Missing: the scene plays from its beginning. */
+  /** If missing, the scene plays from its start. */
   moment?: number
-  /** The recording of a build that lacks the scene's protection. */
+  /** Selects the recording of a build without the scene's safeguard. */
   without?: boolean
 }
 
@@ -22,7 +22,7 @@ export function readAddress(hash: string, usualScene: string): Address {
   }
 }
 
-/** It has no quotes, so it can stand between them in a shell. */
+/** The result has no quotes, so it can be quoted in a shell. */
 export function writeAddress(a: Address): string {
   const query = new URLSearchParams({ scene: a.scene })
   if (a.without) query.set('without', 'protection')
@@ -31,7 +31,7 @@ export function writeAddress(a: Address): string {
   return query.toString()
 }
 
-/** What another browser can open. */
+/** Returns the absolute URL. */
 export function wholeAddress(a: Address): string {
   return new URL('#' + writeAddress(a), location.href).href
 }
@@ -40,12 +40,12 @@ export function typedLine(at: number, terminal: string, text: string): string {
   return `${seconds(at, 6)}s type ${terminal} ${text}`
 }
 
-/** The plan without what is typed after a time. */
+/** Returns the plan without the input after a time. */
 export function planUpTo(plan: string[], time: number): string[] {
   return plan.filter((line) => !(Math.round(parseFloat(line) * second) > time))
 }
 
-/** What a plan sets a field to. */
+/** Returns the value that a plan sets for a field. */
 export function setting(plan: string[], field: string): string | undefined {
   return plan.findLast((line) => line.startsWith(`set ${field} `))?.split(' ')[2]
 }

@@ -1,4 +1,4 @@
-// What the panel beside the cluster shows.
+// The selection that the side panel shows.
 import { signal } from '@preact/signals'
 import type { Event } from './film'
 import { play } from './player'
@@ -8,7 +8,7 @@ export const panel = signal<(typeof panels)[number]>('Clients')
 export const chosenMember = signal('')
 export const chosenEvent = signal<Event | undefined>(undefined)
 
-/** On a phone the panel lies below the picture, so the page scrolls until a part of it is seen. */
+/** On a phone the panel is below the diagram, so this scrolls a part of it into view. */
 export function showPanel(name: (typeof panels)[number], part = '#panel > :first-child') {
   panel.value = name
   requestAnimationFrame(() => document.querySelector(part)?.scrollIntoView({ block: 'nearest' }))
@@ -19,7 +19,7 @@ export function chooseMember(name: string) {
   showPanel('Member', '.faults')
 }
 
-/** Stops time, and shows what has led to an event. */
+/** Pauses playback, and shows an event's causes. */
 export function explain(e?: Event) {
   play(false)
   chosenEvent.value = e

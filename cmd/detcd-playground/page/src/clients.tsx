@@ -1,4 +1,4 @@
-// What clients have and have asked, and what the checks make of the answers.
+// The clients' leases and calls, and the checks' verdict on the responses.
 import { explain } from './choice'
 import { type Event, type Film, second, seconds } from './film'
 import { now, run } from './player'
@@ -50,7 +50,7 @@ function Violation({ film, time }: { film: Film; time: number }) {
   )
 }
 
-/** What has come of a call: a word, and what it means. */
+/** The label and description of each call outcome. */
 const marks = {
   waits: ['pending', 'No response yet.'],
   ok: ['completed', 'The response was not checked against the Raft log.'],

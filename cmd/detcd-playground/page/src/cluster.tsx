@@ -1,4 +1,4 @@
-// The picture: members, clients, and what is on its way between them.
+// The diagram: members, clients, and messages in flight.
 import { chooseMember, chosenMember, explain, panel } from './choice'
 import { type Event, type Film, type Member, second, seconds, sentence } from './film'
 import { along, type Card, layOut, type Place, type Point, way } from './layout'
@@ -46,7 +46,7 @@ function Link({ corners, kind }: { corners: Point[]; kind: string }) {
   )
 }
 
-/** How far a message gets on a link that is cut. */
+/** The fraction of a blocked link that a message travels. */
 const lostAt = 0.35
 
 function Flight({ event: e, corners, time }: { event: Event; corners: Point[]; time: number }) {
@@ -64,7 +64,7 @@ function Flight({ event: e, corners, time }: { event: Event; corners: Point[]; t
   )
 }
 
-/** About how wide a letter of the picture is. */
+/** The approximate width of a character. */
 const letter = 6.6
 
 function Client({ name, place, film, time }: { name: string; place: Place; film: Film; time: number }) {

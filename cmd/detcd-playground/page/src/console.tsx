@@ -1,4 +1,4 @@
-// Terminals of the simulated world. What is typed becomes part of the run's address.
+// Terminals of the simulated world. Their input becomes part of the URL.
 import { signal, useComputed } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { Output } from './output'

@@ -1,4 +1,4 @@
-// A run's film, as package sim/film writes it, and what it shows at a moment. Times are simulated
+// A run's recording, as package sim/film defines it, and its state at any time. Times are simulated
 // microseconds.
 
 export const second = 1_000_000
@@ -19,7 +19,7 @@ export interface Lease {
 }
 
 export interface Event {
-  /** Its place in the film, from 1. The page counts that. */
+  /** The position in the film, from 1. The page assigns it. */
   id: number
   at: number; step: number; kind: Kind
   class?: string; who?: string; to?: string; text?: string; until?: number; lost?: boolean
@@ -33,11 +33,11 @@ export interface Verdict {
 
 export interface Reel { until: number; fingerprint: string; verdict: Verdict; over?: string; events: Event[] }
 
-/** Events of one sort, in the order of their times. */
+/** Events of one category, ordered by time. */
 export class Track {
   readonly events: Event[] = []
 
-  /** How many have happened by a time. */
+  /** Counts the events up to a time. */
   count(time: number): number {
     let low = 0, high = this.events.length
     while (low < high) {
@@ -52,7 +52,7 @@ export class Track {
   next(time: number): Event | undefined { return this.events[this.count(time)] }
   between(from: number, to: number): Event[] { return this.events.slice(this.count(from), this.count(to)) }
 
-  /** The last ones by a time, oldest first. */
+  /** Returns the last events up to a time, oldest first. */
   latest(time: number, most: number): Event[] {
     const end = this.count(time)
     return this.events.slice(Math.max(0, end - most), end)
@@ -60,8 +60,8 @@ export class Track {
 }
 
 /**
- * The tracks of an event: its kind, its kind with whose it is, what it belongs to, and
- * flight (it moves), lively (time slows down for it) and news (it is worth a sentence).
+ * Returns an event's tracks: by kind, by kind and actor, by parent event, and
+ * flight (animated), lively (slows playback) and news (gets a caption).
  */
 function tracksOf(e: Event): string[] {
   const names = ['all', e.kind, `${e.kind} ${e.who}`]
@@ -79,7 +79,7 @@ export class Film {
   private readonly tracks = new Map<string, Track>()
   private readonly memberNames = new Set<string>()
   private readonly clientsSince = new Map<string, number>()
-  /** The time up to which it has all events. */
+  /** The time up to which the film is complete. */
   until = 0
   verdict: Verdict = { checked: 0 }
   over?: string
@@ -103,14 +103,14 @@ export class Film {
     this.over = reel.over
   }
 
-  /** The same film without what comes after a time. */
+  /** Returns a copy without the events after a time. */
   cut(time: number): Film {
     const film = new Film()
     film.add({ until: time, verdict: this.verdict, events: this.track('all').latest(time, Infinity) })
     return film
   }
 
-  /** The members at a time, by their names. */
+  /** The members at a time, by name. */
   members(time: number): Map<string, Member> {
     const all = new Map<string, Member>()
     for (const name of this.memberNames) {
@@ -130,14 +130,14 @@ export class Film {
     return broken && broken.at <= time ? broken : undefined
   }
 
-  /** How a call has ended, if it has. */
+  /** A call's result, if it has completed. */
   outcome(call: Event, time: number): Event | undefined { return this.track(`return of ${call.id}`).last(time) }
 
   watches(time: number): Event[] {
     return this.track('watch').latest(time, 200).filter((w) => !w.of && !this.track(`watch of ${w.id}`).last(time))
   }
 
-  /** The leases, each with whether it holds the lock that it has asked for. */
+  /** The leases, and whether each holds its lock. */
   leases(time: number): (Lease & { holds: boolean })[] {
     const all = this.track('leases').last(time)?.leases ?? []
     return all.map((l) => ({ ...l, holds: !!l.lock && !all.some((o) => o.lock === l.lock && o.place! < l.place!) }))
@@ -146,7 +146,7 @@ export class Film {
 
 export function seconds(time: number, digits = 3): string { return (time / second).toFixed(digits) }
 
-/** An event in words. */
+/** Describes an event. */
 export function sentence(e: Event): string {
   if (e.kind === 'say' || e.kind === 'fault') return e.text ?? ''
   if (e.kind === 'watch') return `${e.who} watches ${e.text}`
@@ -154,7 +154,7 @@ export function sentence(e: Event): string {
   return e.to ? `${e.who} to ${e.to}: ${e.text}${e.lost ? ' (lost)' : ''}` : `${e.who} ${e.text}`
 }
 
-/** An event's first sentence, and the rest: a member's message may go on with long advice. */
+/** Splits off an event's first sentence, as a member's error may continue with long advice. */
 export function headline(e: Event): [first: string, rest: string] {
   const text = sentence(e), end = e.kind === 'notice' ? text.search(/\. [A-Z]/) + 1 : 0
   return end && text.length > 160 ? [text.slice(0, end), text.slice(end + 1)] : [text, '']

@@ -1,14 +1,14 @@
-// Where members and clients stand in the picture, and which way the lines between them take.
+// Positions members and clients in the diagram, and routes the lines between them.
 //
 // Members stand on both sides of an aisle, and clients before its entrance. A line that would pass
 // behind a member goes through the aisle instead.
 import { signal } from '@preact/signals'
 
 export interface Point { x: number; y: number }
-/** A middle, and half of the width and height. */
+/** A center, and half the width and height. */
 export interface Place extends Point { w: number; h: number }
 
-/** What a member is drawn on, before it is scaled to its place. */
+/** A member's card, before scaling. */
 export interface Card { width: number; height: number; compact: boolean }
 const full: Card = { width: 216, height: 148, compact: false }
 const compact: Card = { width: 156, height: 108, compact: true }
@@ -16,20 +16,20 @@ const compact: Card = { width: 156, height: 108, compact: true }
 export interface Layout {
   width: number; height: number; card: Card
   places: Map<string, Place>
-  /** Where the lines of each client begin: on the side that faces the members. */
+  /** The start of each client's lines, on the side that faces the members. */
   ports: Map<string, Point>
   /** The nearest point of the aisle. */
   aisle: (p: Point) => Point
 }
 
-/** A signal that says whether a media query holds. */
+/** Returns a signal that tracks a media query. */
 function media(query: string) {
   const list = matchMedia(query), holds = signal(list.matches)
   list.addEventListener('change', () => { holds.value = list.matches })
   return holds
 }
 
-// A phone, held either way. style.css has the same queries.
+// A phone in either orientation. style.css has the same queries.
 const upright = media('(max-width: 700px) and (min-height: 521px)')
 const sideways = media('(max-height: 520px)')
 
@@ -61,13 +61,13 @@ function ring(
   return { ...frame, places, ports, aisle: (p) => ({ x: Math.max(p.x, entrance), y: height / 2 }) }
 }
 
-/** Stretches values over a span. */
+/** Scales values to a range. */
 function spread(values: number[], from: number, to: number): number[] {
   const least = Math.min(...values), span = Math.max(...values) - least
   return values.map((v) => from + (to - from) * (span < 0.01 ? 0.5 : (v - least) / span))
 }
 
-/** Clients on top, and members below them in two columns, as large as they are drawn. */
+/** Clients on top, and unscaled members below them in two columns. */
 function columns(members: string[], clients: string[]): Layout {
   const width = 380, middle = width / 2, entrance = 72
   const w = compact.width / 2, h = compact.height / 2
@@ -87,7 +87,7 @@ function columns(members: string[], clients: string[]): Layout {
   return { width, height, card: compact, places, ports, aisle }
 }
 
-/** The corners of the line from one member or client to another, from edge to edge. */
+/** Returns the polyline between the edges of two members or clients. */
 export function way(layout: Layout, from: string, to: string): Point[] {
   const end = (name: string): Place => {
     const port = layout.ports.get(name)
@@ -104,14 +104,14 @@ export function way(layout: Layout, from: string, to: string): Point[] {
   return ports.has(from) || ports.has(to) ? corners : keepRight(corners)
 }
 
-/** Where the line from a place's middle to a point leaves the place. */
+/** Returns where the line from a box's center to a point leaves the box. */
 function edge(place: Place, towards: Point): Point {
   const dx = Math.abs(towards.x - place.x), dy = Math.abs(towards.y - place.y)
   const part = Math.min(place.w / dx, place.h / dy)
-  return between(place, towards, part || 0) // not a number where the point is the middle
+  return between(place, towards, part || 0) // NaN if the point is the center
 }
 
-/** Whether a straight line comes near a place. */
+/** Reports whether a straight line passes near a box. */
 function crosses(p: Point, q: Point, place: Place): boolean {
   const near = 10
   let enters = 0, leaves = 1
@@ -129,7 +129,7 @@ function keepRight(corners: Point[]): Point[] {
   return corners.map((p) => ({ x: p.x - side * (b.y - a.y), y: p.y + side * (b.x - a.x) }))
 }
 
-/** The point after a part of a way. */
+/** Returns the point at a fraction of a polyline. */
 export function along(corners: Point[], part: number): Point {
   let left = part * length(corners)
   for (const [p, q] of legs(corners)) {

@@ -1,4 +1,4 @@
-// The playground: a story, the cluster, a panel beside it, and time below.
+// The playground's layout: captions, cluster, side panel and timeline.
 import { render } from 'preact'
 import { readAddress } from './address'
 import { panel, panels } from './choice'

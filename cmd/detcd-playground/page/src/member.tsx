@@ -1,4 +1,4 @@
-// One member: what can be done to it, and why it is as it is.
+// One member's panel: its fault buttons, and the causes of its state.
 import { chosenMember } from './choice'
 import { isCut, standing } from './cluster'
 import type { Member } from './film'
@@ -8,7 +8,7 @@ import { Events } from './why'
 const runs = (m: Member) => m.process !== 'down'
 const lacks = (trouble: string) => (m: Member) => !m.disk?.includes(trouble)
 
-/** The names that the command fault has, their buttons, and when they can strike. */
+/** Each fault's name in the fault command, its label, and its precondition. */
 const faults: [string, string, (m: Member) => boolean][] = [
   ['crash', 'Power failure', runs],
   ['kill', 'Kill process', runs],
@@ -21,7 +21,7 @@ const faults: [string, string, (m: Member) => boolean][] = [
   ['isolate', 'Partition', () => true],
 ]
 
-/** It keeps the focus when it has done its work, as a disabled button would not. */
+/** It keeps the focus after a click, which a disabled button would lose. */
 function Act({ command, label, can }: { command: string; label: string; can: boolean }) {
   return <button title={command} aria-disabled={!can} onClick={() => can && type('hand', command)}>{label}</button>
 }

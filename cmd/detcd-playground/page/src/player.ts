@@ -1,4 +1,4 @@
-// Which moment of the run is shown, and how time goes on.
+// Playback: the displayed time, and how it advances.
 import { batch, signal } from '@preact/signals'
 import { type Address, writeAddress } from './address'
 import { type Event, type Film, second } from './film'
@@ -7,18 +7,18 @@ import { Run } from './run'
 export const run = signal(new Run({ scene: '', plan: [] }))
 export const now = signal(0)
 export const playing = signal(false)
-/** What the person has chosen: all goes that many times as fast. */
+/** The speed factor that the user has chosen. */
 export const rate = signal(1)
-/** Time stands still at a sentence of a scene, so that it can be read. */
+/** Playback is paused at a caption, so that it can be read. */
 export const reading = signal(false)
 /** The page has waited for the simulator for a while. */
 export const starved = signal(false)
 
-/** How far the simulator is ahead, at the usual rate. */
+/** How far the simulator runs ahead at normal speed. */
 const lead = 0.3 * second
 /** Real milliseconds. */
 let readFor = 0, starvedFor = 0, addressAge = 0
-/** Until the person does something, the page's address stays as it was opened. */
+/** The URL stays unchanged until the user acts. */
 let touched = false
 
 export async function open(address: Address) {
@@ -43,7 +43,7 @@ export async function open(address: Address) {
   if (opened.canGrow) void opened.grow(0) // the simulator loads while the recording plays
 }
 
-/** The address of what is shown now. */
+/** Returns the address of the current view. */
 export function here(): Address { return { ...run.value.address, moment: now.value } }
 
 export function play(on: boolean) {
@@ -63,7 +63,7 @@ export async function seek(time: number) {
   if (turn === sought && run.value === shown) now.value = Math.max(0, Math.min(Math.round(time), shown.shown.until))
 }
 
-/** Goes to the next thing that happens, or to the one before. Heartbeats do not count. */
+/** Moves to the next or previous event, skipping heartbeats. */
 export async function step(forward: boolean) {
   const lively = () => run.value.shown.track('lively')
   if (!forward) return seek(lively().last(now.value - 1)?.at ?? 0)
@@ -73,7 +73,7 @@ export async function step(forward: boolean) {
 
 /** Types lines at a terminal of the simulated world. */
 export function type(terminal: string, text: string) {
-  // Who has stopped time means that very moment. But a long run takes too long to be repeated for it.
+  // While paused, input belongs at the exact time, unless the run is too long to replay.
   const exact = (!playing.value || reading.value) && now.value < 60 * second
   const slack = exact ? 0 : lead * Math.max(1, rate.value) + 1
   batch(() => {
@@ -87,13 +87,13 @@ function stopAt(say?: Event) {
   readFor = 1500 + 55 * (say?.text?.length ?? 0)
 }
 
-/** Where time gets within so many real milliseconds. */
+/** Returns the simulated time after ms real milliseconds. */
 function later(film: Film, time: number, ms: number): number {
   const lively = film.track('lively'), real = ms * 1000
   if (time - (lively.last(time)?.at ?? 0) > 0.025 * second) {
     return Math.min(time + 1.3 * real, lively.next(time)?.at ?? Infinity)
   }
-  // Something happens. The more of it there has been, the less it needs to be followed.
+  // Slow down during activity, but less if there has been a lot of it.
   const lately = lively.count(time) - lively.count(time - 2 * second)
   const slowest = film.track('say').last(time)?.class === 'stop' ? 0.05 : 0.1
   return time + real * Math.min(1, Math.max(slowest, lately / 500))
@@ -113,7 +113,7 @@ function goOn(ms: number) {
   if (time === film.until && !shown.canGrow) playing.value = false
 }
 
-/** Is called for each picture, with the real milliseconds since the last one. */
+/** Runs once per frame, with the real milliseconds since the last. */
 export function tick(ms: number) {
   batch(() => {
     if (playing.value) goOn(Math.min(ms, 100))
@@ -121,7 +121,7 @@ export function tick(ms: number) {
     starvedFor = run.value.canGrow && now.value >= until && (playing.value || !until) ? starvedFor + ms : 0
     starved.value = starvedFor > 400
   })
-  if (touched && (addressAge += ms) > 400) { // browsers refuse to change it more often
+  if (touched && (addressAge += ms) > 400) { // browsers limit the rate of URL changes
     addressAge = 0
     const hash = '#' + writeAddress(here())
     if (location.hash !== hash) history.replaceState(null, '', hash)

@@ -1,4 +1,4 @@
-// How to see the same again: in another browser, or natively.
+// Instructions to replay the run in another browser, or natively.
 import { useEffect, useState } from 'preact/hooks'
 import { wholeAddress, writeAddress } from './address'
 import { here, play, playing, run } from './player'
@@ -31,7 +31,7 @@ export function Replay() {
   )
 }
 
-/** The simulator is past the moment, so it makes the run once more, when the moment stays. */
+/** The simulator is already past the displayed time, so it replays the run after a debounce. */
 function Fingerprint({ address, moment }: { address: string; moment: number }) {
   const [text, setText] = useState('…')
   useEffect(() => {

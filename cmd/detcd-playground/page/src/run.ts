@@ -1,4 +1,4 @@
-// The run that the page shows: its address, and its film, which the simulator makes on demand.
+// The displayed run: its address, and its film, which the simulator extends on demand.
 import { batch, signal } from '@preact/signals'
 import { type Address, planUpTo, typedLine, writeAddress } from './address'
 import { Film, type Reel } from './film'
@@ -7,21 +7,21 @@ import { ask, load } from './simulator'
 export class Run {
   private film = new Film()
   private readonly changes = signal(0)
-  /** Why it can't go on. */
+  /** The error that stopped the run. */
   readonly error = signal('')
-  /** The bugs that a recorded build has. */
+  /** The bugs of a recorded build. */
   patch = ''
-  /** The simulator has this run, with all of its plan but the lines in toAdd. */
+  /** Whether the simulator has this run's plan, except for the lines in toAdd. */
   private opened = false
   private toAdd: string[] = []
-  /** How far the simulator was asked to go. */
+  /** The latest time requested from the simulator. */
   private asked = 0
   private asking?: Promise<void>
   private closed = false
 
   constructor(public address: Address) {}
 
-  /** The film. What reads it is drawn anew when it grows. */
+  /** The film. Components that read it rerender when it grows. */
   get shown(): Film {
     this.changes.value
     return this.film
@@ -29,7 +29,7 @@ export class Run {
 
   get canGrow(): boolean { return !this.address.without && !this.film.over && !this.error.value && !this.closed }
 
-  /** Leaves the simulator to another run. */
+  /** Releases the simulator for another run. */
   close() { this.closed = true }
 
   /** Loads the recording, if there is one of this run. */
@@ -43,12 +43,12 @@ export class Run {
     })
   }
 
-  /** Has the film go up to a time, if it can. */
+  /** Extends the film up to a time, if possible. */
   async reach(time: number) {
     while (this.canGrow && this.film.until < time) await this.grow(time)
   }
 
-  /** Asks for the film up to a time, unless a question is under way. */
+  /** Requests the film up to a time, unless a request is pending. */
   grow(time: number): Promise<void> {
     return this.asking ??= this.reporting(async () => {
       const { film, opened } = this
@@ -56,14 +56,14 @@ export class Run {
       this.opened = true
       this.asked = Math.max(Math.ceil(time), film.until)
       const part = { until: this.asked, without: film.length }
-      // If the film is cut meanwhile, the answer goes to the old one.
+      // If the film is cut meanwhile, the response goes to the old one.
       film.add(await ask(opened ? { add, ...part } : { open: writeAddress(this.address), ...part }))
     }).finally(() => { this.asking = undefined })
   }
 
   /**
-   * Types lines at a time, and returns when that was. The simulator is a little ahead of what is
-   * shown. Within slack the lines are typed there. Else the run is repeated, and gets another future.
+   * Types lines, and returns their time. The simulator runs slightly ahead of the display. If it is
+   * within slack, they are typed at its time. Otherwise the run is replayed with the new input.
    */
   type(terminal: string, lines: string[], time: number, slack: number): number {
     const plan = planUpTo(this.address.plan, time)

@@ -1,4 +1,4 @@
-// The button that copies the address of what is shown.
+// The button that copies the current URL.
 import { useEffect, useState } from 'preact/hooks'
 import { wholeAddress } from './address'
 import { showPanel } from './choice'
@@ -15,7 +15,7 @@ export function Share() {
       await navigator.clipboard.writeText(wholeAddress(here()))
       setCopied(true)
     } catch {
-      showPanel('Replay') // plain HTTP has no clipboard; there the address can be copied by hand
+      showPanel('Replay') // plain HTTP has no clipboard API; that panel shows the URL
     }
   }
   return (

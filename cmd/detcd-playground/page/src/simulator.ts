@@ -1,7 +1,7 @@
-// The simulator, which runs in a worker, and the files that lie beside the page.
+// Access to the simulator's web worker, and to the page's data files.
 import type { Reel } from './film'
 
-/** main_js.go says what the fields mean. */
+/** main_js.go documents the fields. */
 export interface Question { open?: string; aside?: boolean; add?: string; until: number; without: number }
 
 let worker: Worker | undefined
@@ -17,7 +17,7 @@ function start(): Worker {
   return started
 }
 
-/** Answers come in the order of the questions. The first one loads the simulator. */
+/** Responses arrive in request order. The first request loads the simulator. */
 export async function ask(question: Question): Promise<Reel> {
   worker ??= start()
   worker.postMessage({ page: document.baseURI, question: JSON.stringify(question) })

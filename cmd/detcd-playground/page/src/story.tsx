@@ -1,4 +1,4 @@
-// The scenes, and the sentence that tells what there is to see.
+// The scene list and the caption.
 import { signal, useComputed } from '@preact/signals'
 import { type Address, setting, writeAddress } from './address'
 import { explain } from './choice'
@@ -7,7 +7,7 @@ import icon from './icon.svg'
 import { now, open, play, playing, reading, run, starved, type } from './player'
 import { Share } from './share'
 
-/** play.Scene says what the fields mean. */
+/** play.Scene documents the fields. */
 export interface Scene { name: string; title: string; group: string; report?: string; protection?: string }
 export const scenes = signal<Scene[]>([])
 const groups = { free: 'Sandbox', lesson: 'How it works', outage: 'Famous outages' }
@@ -15,13 +15,13 @@ const groups = { free: 'Sandbox', lesson: 'How it works', outage: 'Famous outage
 const project = 'https://github.com/detcd/detcd'
 const skipped = 'detcd-playground-skip'
 
-/** The scene of an address that names none. A browser may refuse to store anything. */
+/** Returns the default scene. A browser may deny access to localStorage. */
 export function usualScene(): string {
   try { return localStorage.getItem(skipped) ? 'free' : 'opening' } catch { return 'opening' }
 }
 
 function skipForGood() {
-  try { localStorage.setItem(skipped, 'yes') } catch { /* then for this time only */ }
+  try { localStorage.setItem(skipped, 'yes') } catch { /* the choice is not remembered */ }
   go({ scene: 'free', plan: [] })
 }
 
@@ -62,7 +62,7 @@ export function Header() {
   )
 }
 
-/** While a scene goes on, it has the word. After that, whatever has happened last. */
+/** Returns the scene's caption while it plays, and afterwards the latest notable event. */
 function caption(film: Film, time: number): string {
   const said = film.track('say').last(time), news = film.track('news').last(time)
   if (said && (said.class !== 'end' || said === news)) return sentence(said)

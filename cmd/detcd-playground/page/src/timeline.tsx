@@ -1,4 +1,4 @@
-// Time as a line that can be dragged.
+// The time slider and playback controls.
 import { second, seconds, sentence } from './film'
 import { now, play, playing, rate, run, seek, step } from './player'
 import { Verdict } from './verdict'
@@ -7,7 +7,7 @@ const rates = [0.125, 0.25, 0.5, 1, 2, 4, 8, 16]
 
 function changeRate(by: number) { rate.value = rates[rates.indexOf(rate.value) + by] ?? rate.value }
 
-/** Each button has a key, which works wherever nothing is typed. */
+/** Each button has a shortcut key, which works outside text fields. */
 const buttons = () => [
   { key: ',', label: 'Step back', icon: 'M3 3h2v10H3zM13 3v10L6 8z', press: () => step(false) },
   playing.value

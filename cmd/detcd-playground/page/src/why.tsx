@@ -1,4 +1,4 @@
-// What has led to an event, and the code that did it.
+// An event's causes, and the code that produced it.
 import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { writeAddress } from './address'

@@ -1,10 +1,10 @@
-// Runs the simulator's js build, and hands it the page's questions.
+// Runs the simulator's js build, and passes it the page's requests.
 
 declare const Go: new () => { importObject: WebAssembly.Imports; run(instance: WebAssembly.Instance): void }
 declare function detcdAsk(question: string): string
 
 async function start(page: string) {
-  // The program is packed, as few static hosts pack it themselves.
+  // The program is gzipped, as few static hosts would compress it.
   const [response] = await Promise.all([
     fetch(new URL('simulator.bin', page)),
     import(/* @vite-ignore */ new URL('wasm_exec.js', page).href),

@@ -1,4 +1,4 @@
-// Prints how large the built page is and when its first picture comes, and holds both to their bounds.
+// Prints the built page's size and time to first render, and checks both against their limits.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';

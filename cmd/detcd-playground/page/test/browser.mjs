@@ -1,4 +1,4 @@
-// The built page on a plain static host, and a browser to look at it.
+// Serves the built page from a static host, and launches a browser.
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { delimiter, extname, join } from 'node:path';
@@ -8,7 +8,7 @@ import { chromium } from 'playwright-core';
 export const root = fileURLToPath(new URL('../../../..', import.meta.url));
 export const built = join(root, 'dist', 'playground');
 
-/** Chromium's path; undefined where there is none, which in CI is an error. */
+/** Chromium's path, or undefined if it is missing. That is an error in CI. */
 export const executablePath = process.env.PATH.split(delimiter)
   .flatMap((dir) => ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(dir, name))).find(existsSync);
 if (!executablePath && process.env.CI) throw new Error('Chromium is missing');

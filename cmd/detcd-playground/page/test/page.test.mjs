@@ -1,4 +1,4 @@
-// Uses the built page as people do, and compares it with the native program. With PICTURES=FOLDER
+// Tests the built page in a browser, and compares it with the native program. With PICTURES=FOLDER
 // it also saves screenshots there.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -48,7 +48,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await see('[role=log] :not(.input)', expected);
   }
 
-  /** Returns what a screen reader is told from the beginning of a scene to its end. */
+  /** Returns a screen reader's announcements for a whole scene. */
   async function hear(begin, last) {
     await page.evaluate(() => { window.heard = []; });
     await begin();
@@ -116,7 +116,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
   });
 
   test('the console works, and its address shows the same again', async () => {
-    for (let i = 0; i < 4; i++) await button('Slower').click(); // a run has an end
+    for (let i = 0; i < 4; i++) await button('Slower').click(); // a run's duration is limited
     await go({ scene: 'empty' });
     await button('Console').click();
     await type('detcdctl put greeting "<b>hello"', 'OK');
@@ -160,7 +160,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
 
   test('the opening heals without the simulator, also on a phone, and can be skipped for good', async () => {
     const phone = await newPage({ viewport: { width: 844, height: 390 }, isMobile: true, hasTouch: true });
-    await phone.context().route('**/simulator.bin', () => {}); // it never comes
+    await phone.context().route('**/simulator.bin', () => {}); // it never loads
     await phone.goto(site.address);
     await phone.locator('.member.down').waitFor();
     await phone.getByText('Recovered').waitFor();

@@ -1,4 +1,4 @@
-# What every scene begins with.
+# The prelude of every scene.
 
 # upon is await without its output.
 upon() { await "$@" > /dev/null; }
@@ -6,7 +6,7 @@ upon() { await "$@" > /dev/null; }
 # id_of prints a member's id.
 id_of() { member list | grep " $1," | cut -d , -f 1; }
 
-# work starts some clients that go on for ever.
+# work starts some clients that run forever.
 work() {
   n=0
   while true; do

@@ -1,19 +1,20 @@
-# Every check that CI makes is a target here; .ci/run only calls them.
+# Every CI check is a target here; .ci/run only calls them.
 GO      ?= go
 BIN     := bin
-# What detcd --version shows (netio/build), also where Go is told to look at no repository (-buildvcs=false).
+# The commit that detcd --version prints (netio/build), even with -buildvcs=false.
 COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
 LDFLAGS := -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
-# gRPC's pages of traces, which detcd never serves, make the linker keep every method of every type: 4 MB of a member's memory.
+# gRPC's trace pages, which detcd never serves, make the linker keep every method of every type.
+# That costs a member 4 MB of memory.
 TAGS    := -tags grpcnotrace
-# As releases are built. With cgo a member takes more processor time: see cmd/detcd/slack.
+# Releases are built without cgo, which costs CPU time: see cmd/detcd/slack.
 PURE    := CGO_ENABLED=0
 
-# No path of this machine in what is built. So all clones of the repository share the build cache, and the tests of the same code are not compiled again.
-# With a profile (cmd/detcd-sim/default.pgo) a program compiles all that it imports for itself alone: that pays for long runs only.
+# -trimpath lets all clones share the build cache. PGO (cmd/detcd-sim/default.pgo) recompiles all of
+# a program's imports, which pays only for long runs.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -pgo=off)
 
-# Where the binaries must build: the same as in systems_test.go.
+# The supported platforms. systems_test.go has the same list.
 BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
 
 .DEFAULT_GOAL := help
@@ -28,28 +29,29 @@ run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag
 	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
 	exec $(BIN)/detcd $(ARGS)
 
-# The target that `test` runs. Its own test names another.
+# The target that `test` runs. TestMake_EndsWithWhatFailed overrides it.
 SUITE := tests
 
-# tee stands outside of none-left: a leftover process would keep the pipe open.
+# tee is outside none-left, as a leaked process would keep the pipe open.
 test: ## run the checks, unit tests, race detector and simulator; list failures and leaked processes
 	@+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
 	{ $(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory $(SUITE)" 2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
 	[ -e "$$out/passed" ] || { awk -f .ci/failures.awk "$$out/log"; exit 1; }
 
-# Two parts at a time, as some mostly wait and others compute. Those that take longest begin.
+# Two targets run at a time, as some mostly wait and others compute. The slowest start first.
 tests: check ui-check
 	@$(MAKE) --no-print-directory -k -j2 unit-real unit-rest race sim-wasm-test interleave sim-test torture-test canary playground-test
 
-# How many seconds a process may take that was told to end.
+# The seconds that a signaled process has to exit.
 PATIENCE ?= 10
 
-# Processes inherit open files. So whoever has this one open when the command RUN has ended was started by it, whatever has become of its parents.
+# Detects leaked processes. Children inherit open files, so any process that has the marker file
+# open after RUN exits descends from RUN, even if it is orphaned.
 none-left:
 	@+mark=$$(mktemp) || exit 1; { $(RUN); } 9>"$$mark"; code=$$?; \
 	holders() { if [ -d /proc/self/fd ]; then find /proc/[0-9]*/fd -lname "$$(readlink -f "$$mark")" 2>/dev/null | cut -d / -f 3; else lsof -t "$$mark"; fi; }; \
 	for i in $$(seq $(PATIENCE)); do left=$$(holders); [ -n "$$left" ] || break; sleep 1; done; rm "$$mark"; \
-	if [ -n "$$left" ]; then echo "these processes were started here, and had not ended:"; for p in $$left; do ps -o pid= -o args= -p $$p; kill -9 $$p; done; code=1; fi; exit $$code
+	if [ -n "$$left" ]; then echo "these processes were leaked:"; for p in $$left; do ps -o pid= -o args= -p $$p; kill -9 $$p; done; code=1; fi; exit $$code
 
 check: ## check formatting, vet, staticcheck, import rules, API compatibility and types on all platforms
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
@@ -60,17 +62,19 @@ check: ## check formatting, vet, staticcheck, import rules, API compatibility an
 cross: ## cross-compile the binaries for all supported platforms
 	@for t in $(BINARY_TARGETS); do echo "build the binaries for $$t"; GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdctl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdutl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd-proxy || exit 1; done
 
-# The rooms that meet real disks, networks and processes. The others give the same answer every time. The one that takes longest, and mostly waits, begins.
+# The packages that use real disks, networks and processes. The others are deterministic. The
+# slowest, which mostly waits, comes first.
 REAL := ./netio/e2e ./cmd/... ./netio/...
 UNIT := $$($(GO) list ./... | grep -v -e /sim$$ -e /bench -e /cmd/ -e /netio/)
 
-# A shared machine may stop a disk or a process for seconds. So a test that fails in a room that meets them is run once more, by itself. Its first
-# failure stays in the output: look into it. RERUN=0 allows no rerun, as in the nightly workflow.
+# A shared machine may stall a disk or process for seconds, so a failed test of those packages is
+# rerun once, alone. Its first failure stays in the output: investigate it. RERUN=0 disables the
+# rerun, as in the nightly workflow.
 RERUN ?= 1
 AGAIN := $(GO) tool gotestsum --format standard-quiet $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
 	--rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race)
 
-# `check` has vetted everything. go test would vet again, and for the race detector all dependencies, too.
+# `check` has already run vet. go test would repeat it, with -race for all dependencies too.
 VETTED := -vet=off
 
 unit: ## run the unit and end-to-end tests, without the simulator's seeds
@@ -80,7 +84,7 @@ unit-rest:
 	$(GO) test $(VETTED) -timeout 20m $(UNIT)
 
 unit-real: # they mostly wait
-	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backups are tried against a fake of S3 within the process."
+	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backup tests use an in-process S3 fake."
 	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 30m
 
 e2e: ## run the end-to-end tests (E2E=full for long variants, SERVER=/path/to/etcd to test etcd)
@@ -94,11 +98,12 @@ oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200
 	DETCD_RUNBOOKS=all $(GO) test $(VETTED) -count=1 -v -timeout 3h -run '^TestOracle_Seeds$$' ./cmd/internal/runbook \
 		-oracle.from=$(or $(FROM),1) -oracle.seeds=$(if $(filter file,$(origin SEEDS)),200,$(SEEDS)) -oracle.sequence='$(SEQUENCE)'
 
-# A directory with kube-apiserver, kube-controller-manager and kube-scheduler, and the package of conda-forge that has them.
+# The directory of kube-apiserver, kube-controller-manager and kube-scheduler, and their conda-forge
+# package.
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
 KUBE_PACKAGE := kubernetes-server=1.34.3
 
-# How many megabytes etcd has when the API server moves from it.
+# The megabytes of data in etcd when the API server migrates from it.
 KUBE_MB ?= 50
 
 kube-test: ## test undo and migration under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
@@ -107,10 +112,11 @@ kube-test: ## test undo and migration under a real kube-apiserver (KUBE_BIN=DIR,
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
 	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
 
-# Those of netio/server that work on the directories of members at rest meet no goroutines but those of members, which others try.
+# These tests of netio/server work on stopped members' directories. Their only goroutines are those
+# of members, which other tests cover.
 AT_REST := '^Test(Recover|Verify|Refusals|RepairFromPeers|RestoreBackup|Runbooks)'
 
-# These start no goroutines. So of their tests only those of files that do can find a race.
+# These packages start no goroutines, so only the test files that do can find a race.
 PASSIVE := ./statemachine ./node/watch ./node/values
 STARTING = $$(grep -lE 'go func|\.Go\(' $(PASSIVE:%=%/*_test.go) | xargs sed -n 's/^func \(Test[^(]*\)(.*/\1/p' | paste -s -d '|' -)
 
@@ -138,7 +144,7 @@ fuzz-all: ## run every fuzz test in the repository (FUZZTIME=2m each)
 			|| failed="$$failed $$test"; \
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-# Where turns meet other goroutines.
+# The packages in which the event loop shares data with other goroutines.
 INTERLEAVED := ./interleave/... ./statemachine ./statemachine/store ./node/values ./node/serve ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
 
@@ -149,7 +155,7 @@ interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0
 model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
 	$(GO) test -v -count=1 -timeout=2h ./node/internal/model -full
 
-# The page for browsers. What is built of it is committed, so that programs build with Go alone.
+# The web UI. Its bundle is committed, so that the binaries build with Go alone.
 PAGE := netio/ui/page
 
 ui: ## rebuild the web UI (needs Node)
@@ -158,13 +164,14 @@ ui: ## rebuild the web UI (needs Node)
 ui-test: ui-check ## test the web UI in Chromium against three members
 	$(GO) test $(VETTED) -count=1 -v -timeout 5m -run TestUI_ ./netio/e2e
 
-# Also installs what the page's tests need, which `make unit` runs. Without Node both are left out, but not in CI.
+# Also installs the packages of the web UI's tests, which `make unit` runs. Without Node both are
+# skipped, except in CI.
 ui-check: ## check that the committed web UI bundle matches its sources
 	@cd $(PAGE); if command -v npm >/dev/null && npm ci --no-progress --loglevel=error; then \
 		out=$$(mktemp -d); npx tsc --noEmit && npx vite build --logLevel=error --outDir="$$out/dist" && diff -rq ../dist "$$out/dist"; code=$$?; rm -r "$$out"; \
-		[ $$code = 0 ] || echo "netio/ui/dist is not what its sources make: see above, or run make ui"; exit $$code; \
-	elif [ -n "$$CI" ]; then echo "npm is missing, or could not install the page's packages" >&2; exit 1; \
-	else echo "The page for browsers is neither built nor tried: npm is missing, or could not install its packages."; fi
+		[ $$code = 0 ] || echo "netio/ui/dist does not match its sources: see above, or run make ui"; exit $$code; \
+	elif [ -n "$$CI" ]; then echo "npm is missing, or could not install the web UI's packages" >&2; exit 1; \
+	else echo "Skipping the web UI's build and tests: npm is missing, or could not install its packages."; fi
 
 include sim.mk
 include cmd/detcd-torture/torture.mk

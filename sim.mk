@@ -2,7 +2,8 @@
 
 SEED      ?= 42
 SEEDS     ?= 1000
-# Seeds whose fingerprints must agree on every platform. 3 has members that come and go, 17 users, 32 one member, 41 a past that is wound back.
+# Seeds whose fingerprints must agree on every platform. 3 has membership changes, 17 users, 32 a
+# single member, and 41 a restore of an earlier state.
 WASM_SEEDS ?= 3 17 32 41
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
 
@@ -12,8 +13,8 @@ sim: ## simulate one seed (SEED=42)
 sim-test: ## simulate the fixed set of seeds
 	$(GO) test $(VETTED) ./sim
 
-# Go's allocator with code for each size makes long runs some percent faster.
-# Empty where Go does not know it.
+# Go's size-specialized allocator makes long runs a few percent faster. The variable is empty if Go
+# lacks it.
 FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
 
 soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare coverage in tmp/rare-seeds
@@ -26,7 +27,7 @@ fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEA
 sim-profile: ## regenerate the simulator's PGO profile
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=cmd/detcd-sim/default.pgo >/dev/null
 
-# `go run` keeps what it has linked, as `go build` does not.
+# `go run` caches the linked binary, unlike `go build`.
 $(BIN)/wasm: FORCE
 	@mkdir -p $(BIN)/wasm
 	$(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim
@@ -48,14 +49,14 @@ sim-wasm-compare:
 	  wait $$js || { cat $(BIN)/wasm/js.out; exit 1; }; j=$$(cat $(BIN)/wasm/js.out); \
 	  echo "native $$n"; \
 	  for o in "wasip1 $$w" "js $$j"; do \
-	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} the same"; else \
+	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} matches"; else \
 	      echo "$$o"; echo "seed $$s differs; write traces with -trace on both and compare them: detcd-sim diff A B"; exit 1; fi; done; done
 
 detcdtest-test: ## test package detcdtest from another module: the tutorial, 500 seeds per example, and exact replay
 	$(GO) test $(VETTED) -count=1 -v -timeout 60m ./sim/detcdtest -run '^TestModule' -module
 
 canary: ## check that the simulator catches a planted bug
-	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks check nothing"; exit 1; \
+	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks missed the planted bug"; exit 1; \
 	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
 	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
 

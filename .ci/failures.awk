@@ -14,7 +14,7 @@ function note(kind, name) {
 	if (target != "tests" && target != "none-left") # these only run the others
 		note("target", target)
 }
-/^these processes were started here/ { note("target", "none-left (processes were left running)") }
+/^these processes were leaked/ { note("target", "none-left (processes were left running)") }
 
 # go test
 /^FAIL\t/ { note("package", $2) }

@@ -1,15 +1,16 @@
-# What runs detcd elsewhere, and what is released; included by the root Makefile. All of it lands in ./dist, and is the same, to the byte, each time it is made
-# of one commit with one version of Go.
+# Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
+# reproducible for a given commit and Go version.
 
 .PHONY: e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
-# A package of a version that is not released yet is older than that version, and newer than packages of earlier commits: for apt and dnf, ~ comes before all else.
+# A development package sorts before its release, and after packages of earlier commits: apt and dnf
+# sort ~ first.
 PACKAGED := $(if $(findstring -dev,$(VERSION)),$(subst -,~,$(VERSION)).$(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0).$(subst -,.,$(COMMIT)),$(VERSION))
 DIST    := $(CURDIR)/dist
 ARCHES  ?= amd64 arm64
-# The time that all files get: that of the commit.
+# All files get the commit's timestamp.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
 LINUX   := $(ARCHES:%=$(DIST)/linux-%)
@@ -24,11 +25,13 @@ deploy-test: monitoring-test ## test the manifests, alerts, dashboards and relea
 	cd decode/kinds && $(GO) vet . && $(GO) test .
 	cd deploy/release && $(GO) vet ./... && $(GO) test -count=1 ./...
 
-# The tests read files of other modules, which Go's cache of results does not look at. promtool is built without what finds servers in clouds.
+# -count=1, as Go's test cache ignores the files that the tests read from other modules. promtool is
+# built without service discovery.
 monitoring-test: ## test the alerts and dashboards (the first run builds promtool)
 	cd deploy/monitoring && $(GO) vet . && $(GO) test -count=1 . && GOFLAGS="$(GOFLAGS) -tags=remove_all_sd" $(GO) tool promtool test rules alerts_test.yaml
 
-# The versions of kube-apiserver that are built, each in a module of its own. Each takes up to an hour of a processor the first time.
+# The kube-apiserver versions to build, each in its own module. A first build takes up to one CPU
+# hour.
 KUBE := 1.36 1.37
 APISERVERS := $(CURDIR)/$(BIN)/kubernetes
 
@@ -38,11 +41,11 @@ e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, S
 		$(GO) build -ldflags "-X k8s.io/component-base/version.gitVersion=$$($(GO) list -m -f '{{.Version}}' k8s.io/kubernetes)" -o $(APISERVERS)/kube-apiserver-$$v k8s.io/kubernetes/cmd/kube-apiserver || exit 1; done
 	cd deploy/kubernetes/e2e && DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
-$(DIST)/%: FORCE # OS-ARCH, with the programs that are released
+$(DIST)/%: FORCE # OS-ARCH, with the released binaries
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) CGO_ENABLED=0 $(GO) build $(TAGS) -buildvcs=false -ldflags "-s -w $(LDFLAGS)" -o $@/ ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
 FORCE:
 
-# Manual pages and completions are made by the programs themselves: on Linux.
+# The programs generate their own man pages and completions, so this needs Linux.
 shares: $(HOST)
 	cd deploy/release && $(GO) run ./manual $(HOST) $(DIST)/share/man
 	@for shell in bash zsh fish; do mkdir -p $(DIST)/share/$$shell && for p in detcdctl detcdutl; do \
@@ -77,7 +80,7 @@ archives: $(ARCHIVED:%=$(DIST)/%) dist-docs ## build a .tar.gz of the binaries a
 		cp -Rp $(DIST)/doc/. $(DIST)/$$t/ && tar -C $(DIST) --sort=name --mtime=@$(SOURCE_DATE_EPOCH) --owner=0 --group=0 --numeric-owner \
 		--transform 's|^[^/]*|detcd-$(VERSION)|' -c $$t | gzip -9n > $(DIST)/detcd_$(VERSION)_$$t.tar.gz || exit 1; done
 
-# The files in deploy/ name the image by the version in the source. So a release must have that one.
+# The files in deploy/ name the image by the source's version, so the tag must match it.
 release-tag:
 	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but netio/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
 

@@ -4,7 +4,7 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
-  # Each night has seeds of its own.
+  # Each night uses new seeds.
   torture:
     runs-on: ubuntu-latest
     timeout-minutes: 180

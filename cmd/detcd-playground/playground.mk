@@ -17,7 +17,7 @@ playground-serve: playground ## serve the playground on a local port
 playground-test: ## test the playground's scenes in Chromium against the native simulator
 	@if command -v npm >/dev/null || [ -n "$$CI" ]; then \
 		$(MAKE) --no-print-directory playground && node --test --test-reporter=spec $(PLAYGROUND)/test/page.test.mjs; \
-	else echo "The playground is neither built nor tried: npm is missing."; fi
+	else echo "Skipping the playground's build and tests: npm is missing."; fi
 
 playground-record: ## regenerate the playground's recordings
 	$(GO) run ./cmd/detcd-playground record

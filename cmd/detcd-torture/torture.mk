@@ -1,8 +1,8 @@
-# The targets of detcd-torture; included by the root Makefile. README.md tells how to use them.
+# The targets of detcd-torture; included by the root Makefile. See README.md.
 
 TORTURE := $(BIN)/torture
 
-# `go run` keeps what it has linked, as `go build` does not. The race detector needs cgo.
+# `go run` caches the linked binary, unlike `go build`. The race detector needs cgo.
 $(TORTURE): FORCE
 	@mkdir -p $@
 	$(GO) run -exec cp ./cmd/detcd-torture $@/detcd-torture
@@ -11,13 +11,14 @@ $(TORTURE): FORCE
 
 FOR ?= 10m
 
-# SEED has its default in sim.mk. Its SEEDS is for thousands of simulated runs.
+# SEED has its default in sim.mk. The default of SEEDS there is too large for torture runs.
 torture: $(TORTURE) ## inject faults into real processes under load (FOR=1h SEED=N; SEEDS, RACE=1, SERVER, OLD, ETCD, DIR)
 	$(TORTURE)/detcd-torture -server="$(or $(SERVER),$(TORTURE)/detcd)" -for=$(FOR) -seed=$(SEED) -memory=. \
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
 	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
 
-# This seed has three members, TLS, users, all ways in and all that is rude, and begins with a storm.
+# This seed has three members, TLS, users, every protocol and every client misbehavior, and begins
+# with a storm of faults.
 torture-test: $(TORTURE) ## run the torture test for one minute
 	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=1183
 

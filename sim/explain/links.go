@@ -74,12 +74,12 @@ func (r *Narrator) writeLinks(b *strings.Builder) {
 	}
 }
 
-// lastReceived returns the last time up to asOf at which to received a message from from.
-func (r *Narrator) lastReceived(from, to *cluster.Seat, asOf time.Duration) (at time.Duration,
+// lastReceived returns when receiver last got a message from sender, up to asOf.
+func (r *Narrator) lastReceived(sender, receiver *cluster.Seat, asOf time.Duration) (at time.Duration,
 	found bool) {
-	if i := to.Host.Index(); i < len(r.received) {
+	if i := receiver.Host.Index(); i < len(r.received) {
 		for _, h := range slices.Backward(r.received[i]) {
-			if h.from == from.Host.Index() && h.at <= asOf {
+			if h.from == sender.Host.Index() && h.at <= asOf {
 				return h.at, true
 			}
 		}

@@ -11,15 +11,16 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// question is what the page asks (page/src/simulator.ts). The answer is a film.Reel, or an error.
-type question struct {
-	// Open begins the run of an address. With Aside, the run that there is stays.
+// request is a request from the page (page/src/simulator.ts). The response is a film.Reel or an
+// error.
+type request struct {
+	// Open starts the run of a URL. With Aside, the current run is kept.
 	Open  string
 	Aside bool
-	// Add has further lines of the plan.
+	// Add has lines to append to the plan.
 	Add   string
 	Until film.Time
-	// Without is how many events the page has.
+	// Without is the number of events that the page already has.
 	Without int
 }
 
@@ -29,41 +30,41 @@ type worker struct{ run *play.Run }
 func main() {
 	w := &worker{}
 	js.Global().Set("detcdAsk", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		text, err := w.answer([]byte(args[0].String()))
+		text, err := w.handle([]byte(args[0].String()))
 		if err != nil {
-			text, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings can be encoded
+			text, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings always encode
 		}
 		return string(text)
 	}))
 	select {}
 }
 
-func (w *worker) answer(text []byte) ([]byte, error) {
-	var q question
-	if err := json.Unmarshal(text, &q); err != nil {
+func (w *worker) handle(text []byte) ([]byte, error) {
+	var req request
+	if err := json.Unmarshal(text, &req); err != nil {
 		return nil, err
 	}
-	if q.Aside {
+	if req.Aside {
 		w = &worker{}
 		defer w.close()
 	}
-	if q.Open != "" {
-		if err := w.open(q.Open); err != nil {
+	if req.Open != "" {
+		if err := w.open(req.Open); err != nil {
 			return nil, err
 		}
 	}
 	if w.run == nil {
 		return nil, errors.New("no run is open")
 	}
-	more, err := sim.ReadPlan(strings.NewReader(q.Add))
+	more, err := sim.ReadPlan(strings.NewReader(req.Add))
 	if err == nil {
 		err = w.run.Add(more)
 	}
 	if err != nil {
 		return nil, err
 	}
-	w.run.Advance(q.Until.Duration())
-	return json.Marshal(w.run.Reel(q.Without))
+	w.run.Advance(req.Until.Duration())
+	return json.Marshal(w.run.Reel(req.Without))
 }
 
 func (w *worker) open(address string) error {

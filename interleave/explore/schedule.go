@@ -17,93 +17,95 @@ import (
 
 // Schedule is one run of a scenario.
 type Schedule struct {
-	seed    uint64
-	again   string     // the command that runs it again, without its seed
-	draw    *rand.Rand // the schedule's
-	chance  *rand.Rand // the scenario's
-	chooser chooser
-	failure string
-	arrived chan struct{} // capacity 1: somebody has come to a point
-	steps   int
-	pause   int // time passes at one of so many steps; 0: only when nobody can go on
+	seed          uint64
+	replayCommand string // without the seed
+	scheduleRand  *rand.Rand
+	scenarioRand  *rand.Rand
+	chooser       chooser
+	failure       string
+	arrived       chan struct{} // capacity 1; wakes the scheduler
+	steps         int
+	timeStepOdds  int // time advances at one in so many steps; if 0, only when idle
 
-	mu        sync.Mutex
-	exploring bool
-	known     map[int64]*goroutine // by their ids
-	names     map[string]int
-	ready     []*goroutine // at a point
-	running   int          // that Go has started
-	lines     []line
-	waiters   []chan struct{} // of Wait
-	resting   []chan struct{} // of Rest
-	timeless  bool
+	mu          sync.Mutex
+	exploring   bool
+	goroutines  map[int64]*goroutine // by goroutine id
+	nameCounts  map[string]int
+	parked      []*goroutine // at a scheduling point
+	running     int          // goroutines started by Go
+	lines       []line
+	waiters     []chan struct{} // callers of Wait
+	idleWaiters []chan struct{} // callers of Rest
+	noTimers    bool
 }
 
-// goroutine is one of the scenario's, or one that these have started.
+// goroutine is a goroutine of the scenario, or a descendant of one.
 type goroutine struct {
 	number int
 	name   string
 	resume chan struct{}
-	// able says whether it can do what it is about to do; nil: it can.
-	able func() bool
-	at   place
-	// rank and streak belong to the chooser.
-	rank, streak int
+	// ready, if not nil, reports whether its next operation can proceed.
+	ready func() bool
+	at    callStack
+	// priority and streak belong to the chooser.
+	priority, streak int
 }
 
-// Bounds of a schedule. A scenario that does not come to its end within them has goroutines that wait for ever, or go round in circles.
+// A scenario that exceeds these limits has a deadlock or livelock.
 const (
-	stepsMax = 200_000
-	timeMax  = 2 * time.Minute
+	maxSteps = 200_000
+	maxTime  = 2 * time.Minute
 )
 
-func newSchedule(seed uint64, again string) *Schedule {
-	s := &Schedule{seed: seed, again: again, draw: rand.New(rand.NewPCG(seed, 1)), chance: rand.New(rand.NewPCG(seed, 2)), known: map[int64]*goroutine{}, names: map[string]int{}}
-	s.chooser = newChooser(s.draw)
-	if s.draw.IntN(3) > 0 {
-		s.pause = 10 << s.draw.IntN(6)
+func newSchedule(seed uint64, replayCommand string) *Schedule {
+	s := &Schedule{seed: seed, replayCommand: replayCommand, scheduleRand: rand.New(rand.NewPCG(seed, 1)), scenarioRand: rand.New(rand.NewPCG(seed, 2)), goroutines: map[int64]*goroutine{}, nameCounts: map[string]int{}}
+	s.chooser = newChooser(s.scheduleRand)
+	if s.scheduleRand.IntN(3) > 0 {
+		s.timeStepOdds = 10 << s.scheduleRand.IntN(6)
 	}
 	return s
 }
 
-// Explore ends the set-up: from here on goroutines go on one at a time.
+// Explore ends the setup. From then on, goroutines run one at a time.
 func (s *Schedule) Explore() {
 	s.mu.Lock()
 	s.exploring = true
 	s.mu.Unlock()
 }
 
-// Settle ends the exploration: all goroutines go on as they like. What comes after it is no part of the schedule.
+// Settle ends the exploration. From then on, all goroutines run freely.
 func (s *Schedule) Settle() {
 	s.mu.Lock()
 	s.exploring = false
-	ready := s.ready
-	s.ready = nil
+	parked := s.parked
+	s.parked = nil
 	s.mu.Unlock()
-	for _, g := range ready {
+	for _, g := range parked {
 		g.resume <- struct{}{}
 	}
 }
 
-// Timeless says that nothing in this scenario has to wait for a timer. So it is a failure if nobody can go on before Wait or Rest returns: somebody was not woken.
+// Timeless declares that the scenario never waits for a timer. If no goroutine is runnable before
+// Wait or Rest returns, it fails with a lost wakeup.
 func (s *Schedule) Timeless() {
 	s.mu.Lock()
-	s.timeless = true
+	s.noTimers = true
 	s.mu.Unlock()
 }
 
-// Go starts a goroutine of the scenario. Its name is what the schedule calls it.
+// Go starts a goroutine of the scenario. Reports show its name.
 func (s *Schedule) Go(name string, f func()) {
 	s.mu.Lock()
 	s.running++
 	s.mu.Unlock()
 	s.Serve(name, func() {
-		defer s.ended()
+		defer s.goroutineDone()
 		f()
 	})
 }
 
-// Serve is Go for a goroutine that serves others, and that Wait does not wait for. Whatever stops it has to come before the scenario returns.
+// Serve is like Go, but Wait does not wait for the goroutine. The scenario must stop it before
+// returning.
 func (s *Schedule) Serve(name string, f func()) {
 	go func() {
 		defer func() {
@@ -112,18 +114,19 @@ func (s *Schedule) Serve(name string, f func()) {
 			}
 		}()
 		s.mu.Lock()
-		s.meet(name)
+		s.current(name)
 		s.mu.Unlock()
-		s.reached(nil)
+		s.park(nil)
 		f()
 	}()
 }
 
-// ended notes that a goroutine of the scenario has come to its end.
-func (s *Schedule) ended() {
+// goroutineDone records the exit of a goroutine that Go started.
+func (s *Schedule) goroutineDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running--; s.running <= 1 {
+	s.running--
+	if s.running <= 1 {
 		for _, w := range s.waiters {
 			close(w)
 		}
@@ -132,7 +135,7 @@ func (s *Schedule) ended() {
 	s.wake()
 }
 
-// wake tells the scheduler to look who can go on.
+// wake wakes the scheduler.
 func (s *Schedule) wake() {
 	select {
 	case s.arrived <- struct{}{}:
@@ -140,7 +143,7 @@ func (s *Schedule) wake() {
 	}
 }
 
-// Wait waits until all that Go has started have ended, but for the scenario itself, which calls Wait.
+// Wait waits for all goroutines that Go started, except the calling scenario.
 func (s *Schedule) Wait() {
 	s.mu.Lock()
 	if s.running <= 1 {
@@ -151,168 +154,172 @@ func (s *Schedule) Wait() {
 	s.waiters = append(s.waiters, done)
 	s.mu.Unlock()
 	<-done
-	s.reached(nil)
+	s.park(nil)
 }
 
-// Rest waits until nobody can go on, but by the end of a timer: all that was begun has been done.
+// Rest waits for quiescence: only a timer could make a goroutine runnable.
 func (s *Schedule) Rest() {
 	s.mu.Lock()
 	done := make(chan struct{})
-	s.resting = append(s.resting, done)
+	s.idleWaiters = append(s.idleWaiters, done)
 	s.mu.Unlock()
 	s.wake()
 	<-done
 }
 
-// Draw returns a number below n, by the seed. The scenario draws what it does with it. Draws of different goroutines depend on the schedule.
+// Draw returns a seeded random number below n. With several goroutines, the draws depend on the
+// schedule.
 func (s *Schedule) Draw(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.chance.IntN(n)
+	return s.scenarioRand.IntN(n)
 }
 
-// Steps is how many times a goroutine went on. It orders what happens in the scenario.
+// Steps returns the number of scheduling steps so far. It is a logical clock.
 func (s *Schedule) Steps() int { return s.steps }
 
-// Note adds a line to the schedule: what the goroutine that calls it does or has got.
+// Note adds a line to the report, under the calling goroutine's name.
 func (s *Schedule) Note(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.exploring {
-		s.lines = append(s.lines, line{who: s.meet(""), said: fmt.Sprintf(format, args...)})
+		s.lines = append(s.lines, line{g: s.current(""), text: fmt.Sprintf(format, args...)})
 	}
 }
 
-// Errorf says that a promise was broken. The first one counts. It ends nothing.
+// Errorf records an invariant violation, and lets the scenario continue. Only the first is
+// reported.
 func (s *Schedule) Errorf(format string, args ...any) { s.fail(fmt.Sprintf(format, args...)) }
 
-func (s *Schedule) fail(why string) {
+func (s *Schedule) fail(reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == "" {
-		s.failure = why
+		s.failure = reason
 	}
 }
 
-// meet returns the goroutine that calls it. s.mu is held.
-func (s *Schedule) meet(name string) *goroutine {
+// current returns the calling goroutine, and registers it if it is new. The caller holds s.mu.
+func (s *Schedule) current(name string) *goroutine {
 	id := goid.Get()
-	g := s.known[id]
+	g := s.goroutines[id]
 	if g == nil {
 		if name == "" {
-			name = started()
+			name = entryFunction()
 		}
-		if s.names[name]++; s.names[name] > 1 {
-			name = fmt.Sprint(name, " ", s.names[name])
+		s.nameCounts[name]++
+		if s.nameCounts[name] > 1 {
+			name = fmt.Sprint(name, " ", s.nameCounts[name])
 		}
-		g = &goroutine{number: len(s.known), name: name, resume: make(chan struct{})}
-		s.chooser.meet(g, s.draw)
-		s.known[id] = g
+		g = &goroutine{number: len(s.goroutines), name: name, resume: make(chan struct{})}
+		s.chooser.assignPriority(g, s.scheduleRand)
+		s.goroutines[id] = g
 	}
 	return g
 }
 
-// reached is interleave.Reached.
-func (s *Schedule) reached(able func() bool) (explored bool) {
+// park implements interleave.Reached.
+func (s *Schedule) park(ready func() bool) (explored bool) {
 	s.mu.Lock()
 	if !s.exploring {
 		s.mu.Unlock()
 		return false
 	}
-	g := s.meet("")
-	g.able = able
-	g.at.fill()
-	s.ready = append(s.ready, g)
+	g := s.current("")
+	g.ready = ready
+	g.at.capture()
+	s.parked = append(s.parked, g)
 	s.mu.Unlock()
 	s.wake()
 	<-g.resume
 	return true
 }
 
-// schedule lets goroutines go on, one after the other, until the scenario has ended.
+// schedule runs goroutines one at a time, until the scenario ends.
 func (s *Schedule) schedule() {
-	began := time.Now()
+	start := time.Now()
 	for {
 		synctest.Wait()
-		// Whoever has come meanwhile is seen below.
+		// Drain the wakeup: runnable sees all parked goroutines.
 		select {
 		case <-s.arrived:
 		default:
 		}
-		able, over := s.able()
+		runnable, finished := s.runnable()
 		switch {
-		case over:
-			s.Settle() // for those who only wait for a timer to end
+		case finished:
+			s.Settle() // for goroutines that exit after a timer
 			return
-		case s.steps > stepsMax || time.Since(began) > timeMax:
-			// The others stay where they are. So synctest finds that they wait for ever.
-			s.fail(fmt.Sprintf("the scenario has not ended after %d steps and %v\n%s", s.steps, time.Since(began), stacks()))
+		case s.steps > maxSteps || time.Since(start) > maxTime:
+			// The goroutines stay parked, so synctest detects a deadlock.
+			s.fail(fmt.Sprintf("the scenario has not ended after %d steps and %v\n%s", s.steps, time.Since(start), bubbleStacks()))
 			return
-		case len(able) == 0:
+		case len(runnable) == 0:
 			if !s.sleep() {
 				return
 			}
-		case s.pause > 0 && s.draw.IntN(s.pause) == 0:
-			s.letTimePass()
+		case s.timeStepOdds > 0 && s.scheduleRand.IntN(s.timeStepOdds) == 0:
+			s.advanceTime()
 		default:
 			s.steps++
-			g := s.chooser.choose(able, s.draw)
-			s.note(g)
+			g := s.chooser.choose(runnable, s.scheduleRand)
+			s.recordStep(g)
 			g.resume <- struct{}{}
 		}
 	}
 }
 
-// sleep waits until somebody comes to a point: time passes until then. It reports false where nobody may have to wait for that.
+// sleep lets time pass until a goroutine reaches a scheduling point. It returns false if Timeless
+// forbids that.
 func (s *Schedule) sleep() bool {
 	s.mu.Lock()
-	resting := s.resting
-	s.resting = nil
-	stuck := len(resting) == 0 && s.timeless && s.exploring
+	idleWaiters := s.idleWaiters
+	s.idleWaiters = nil
+	stuck := len(idleWaiters) == 0 && s.noTimers && s.exploring
 	s.mu.Unlock()
-	for _, r := range resting {
+	for _, r := range idleWaiters {
 		close(r)
 	}
 	switch {
-	case len(resting) > 0:
+	case len(idleWaiters) > 0:
 		return true
 	case stuck:
-		s.fail("nobody can go on: somebody was not woken\n" + stacks())
+		s.fail("no goroutine is runnable: lost wakeup\n" + bubbleStacks())
 		return false
 	}
 	select {
 	case <-s.arrived:
-	case <-time.After(timeMax):
+	case <-time.After(maxTime):
 	}
 	return true
 }
 
-// letTimePass lets timers run out while goroutines are held up.
-func (s *Schedule) letTimePass() {
-	d := time.Microsecond << s.draw.IntN(18)
+// advanceTime lets timers fire while goroutines are parked.
+func (s *Schedule) advanceTime() {
+	d := time.Microsecond << s.scheduleRand.IntN(18)
 	s.mu.Lock()
-	s.lines = append(s.lines, line{said: fmt.Sprint(d, " pass")})
+	s.lines = append(s.lines, line{text: fmt.Sprint("time advances by ", d)})
 	s.mu.Unlock()
 	time.Sleep(d)
 }
 
-// able are the goroutines that can go on, in a fixed order. over says that all have ended.
-func (s *Schedule) able() (able []*goroutine, over bool) {
+// runnable returns the runnable goroutines in a fixed order, and whether all have exited.
+func (s *Schedule) runnable() (runnable []*goroutine, finished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, g := range s.ready {
-		if g.able == nil || g.able() {
-			able = append(able, g)
+	for _, g := range s.parked {
+		if g.ready == nil || g.ready() {
+			runnable = append(runnable, g)
 		}
 	}
-	slices.SortFunc(able, func(a, b *goroutine) int { return cmp.Compare(a.number, b.number) })
-	return able, s.running == 0 && len(s.ready) == 0
+	slices.SortFunc(runnable, func(a, b *goroutine) int { return cmp.Compare(a.number, b.number) })
+	return runnable, s.running == 0 && len(s.parked) == 0
 }
 
-// note takes a goroutine off the list of those that are ready.
-func (s *Schedule) note(g *goroutine) {
+// recordStep removes g from the parked goroutines, and logs its step.
+func (s *Schedule) recordStep(g *goroutine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ready = slices.DeleteFunc(s.ready, func(r *goroutine) bool { return r == g })
-	s.lines = append(s.lines, line{who: g, at: g.at})
+	s.parked = slices.DeleteFunc(s.parked, func(r *goroutine) bool { return r == g })
+	s.lines = append(s.lines, line{g: g, at: g.at})
 }

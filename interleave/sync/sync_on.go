@@ -1,6 +1,7 @@
 //go:build detcd_interleave
 
-// Package sync has the types of the standard package sync, with a point before each taking of a lock where another goroutine may go first: see package interleave.
+// Package sync mirrors the standard package, with a scheduling point before each lock acquisition:
+// see package interleave.
 package sync
 
 import (
@@ -9,30 +10,32 @@ import (
 	"github.com/detcd/detcd/interleave"
 )
 
-// Cond and WaitGroup are those of sync. Whoever is woken by a Cond takes its lock again, which is a point.
+// Cond and WaitGroup are the standard types. Cond.Wait reacquires its lock, which is a scheduling
+// point.
 type (
 	Cond      = sync.Cond
 	WaitGroup = sync.WaitGroup
 )
 
-// Mutex is sync.Mutex. A goroutine that waits for it is not chosen to go on.
+// Mutex is sync.Mutex. A goroutine that waits for it is not runnable.
 type Mutex struct{ mu sync.Mutex }
 
-func (m *Mutex) Lock() { take(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
+func (m *Mutex) Lock() { acquire(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
 
 func (m *Mutex) Unlock() { m.mu.Unlock() }
 
 // RWMutex is sync.RWMutex.
 type RWMutex struct{ mu sync.RWMutex }
 
-func (m *RWMutex) Lock()    { take(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
+func (m *RWMutex) Lock()    { acquire(m.mu.TryLock, m.mu.Unlock, m.mu.Lock) }
 func (m *RWMutex) Unlock()  { m.mu.Unlock() }
-func (m *RWMutex) RLock()   { take(m.mu.TryRLock, m.mu.RUnlock, m.mu.RLock) }
+func (m *RWMutex) RLock()   { acquire(m.mu.TryRLock, m.mu.RUnlock, m.mu.RLock) }
 func (m *RWMutex) RUnlock() { m.mu.RUnlock() }
 
-// take takes a lock when it is this goroutine's turn and the lock is free. lock waits for it where nobody explores.
-func take(try func() bool, unlock, lock func()) {
-	free := func() bool {
+// acquire takes a lock once it is free and this goroutine is scheduled. Outside an exploration it
+// calls lock.
+func acquire(try func() bool, unlock, lock func()) {
+	isFree := func() bool {
 		if !try() {
 			return false
 		}
@@ -40,7 +43,7 @@ func take(try func() bool, unlock, lock func()) {
 		return true
 	}
 	for {
-		if !interleave.Await(free) {
+		if !interleave.Await(isFree) {
 			lock()
 			return
 		}
@@ -65,20 +68,21 @@ func (o *Once) Do(f func()) {
 	}
 }
 
-// Pool is a sync.Pool that gives back at once what was put last. So what is used again too early is found, and a schedule does not depend on the garbage collector.
+// Pool is a LIFO sync.Pool. Immediate reuse exposes use after Put, and keeps schedules independent
+// of the GC.
 type Pool struct {
 	New func() any
 
-	mu    sync.Mutex
-	spare []any
+	mu   sync.Mutex
+	free []any
 }
 
 func (p *Pool) Get() any {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last := len(p.spare) - 1; last >= 0 {
-		x := p.spare[last]
-		p.spare = p.spare[:last]
+	if last := len(p.free) - 1; last >= 0 {
+		x := p.free[last]
+		p.free = p.free[:last]
 		return x
 	}
 	if p.New != nil {
@@ -90,5 +94,5 @@ func (p *Pool) Get() any {
 func (p *Pool) Put(x any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.spare = append(p.spare, x)
+	p.free = append(p.free, x)
 }

@@ -1,5 +1,6 @@
-// Package explain tells a person why a simulated run has failed: what the log says, what each member
-// was, and the lines of the story that the failure is about.
+// Package explain writes the failure report of a simulated run: the relevant log entries, the
+// members' states and the related story lines. It only observes the run, on the simulator's
+// goroutine.
 package explain
 
 import (
@@ -15,57 +16,57 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// Narrator listens to a run that has a story, and adds to it.
+// Narrator collects the data for a failure report, and adds lines to the run's story.
 type Narrator struct {
 	*client.Clients
-	entries map[uint64][]*appliedEntry // by index: one for each content that members had there
-	members [][]standing               // by seat: what each was, from time to time
-	heard   [][]heard                  // by seat: what came from whom
-	links   links
+	entries  map[uint64][]*appliedEntry // by index; one element for each distinct content
+	statuses [][]memberStatus           // by seat; a record of each change
+	received [][]receipt                // by the receiver's seat
+	links    linkTracker
 }
 
-// New begins to listen.
+// New returns a Narrator that is registered with the run's hooks.
 func New(c *client.Clients) *Narrator {
 	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
-	c.On.Stepped.Add(r.observe)
+	c.On.Stepped.Add(r.observeMembers)
 	r.links.states = map[[2]*cluster.Seat]linkState{}
 	c.On.Stepped.Add(r.observeLinks)
-	c.On.Committed.Add(r.applied)
+	c.On.Committed.Add(r.recordApply)
 	c.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
-		r.hears(p.Seat, from)
-		tellMessage(p.Seat, from, payload)
+		r.recordReceipt(p.Seat, from)
+		logMessage(p.Seat, from, payload)
 		return payload
 	})
 	return r
 }
 
-// Account is the story of the run's failure: what the log says, what members were, and what happened around it.
+// Account returns the failure report, or "" if the run has not failed.
 func (r *Narrator) Account() string {
 	if r.Failure == nil {
 		return ""
 	}
 	r.Story.Finish(r.Checks.Truth)
 	var b strings.Builder
-	w := r.windowOf(r.Failure)
-	fmt.Fprintf(&b, "\n%s\n", summary(&r.Setup, r.Checks.Older != 0))
-	w.tellEntries(&b)
+	w := r.newWindow(r.Failure)
+	fmt.Fprintf(&b, "\n%s\n", setupSummary(&r.Setup, r.Checks.Older != 0))
+	w.writeEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
-	r.tellStandings(&b, w.end)
-	r.tellLinks(&b)
-	r.tellStates(&b)
-	r.tellWaiting(&b)
+	r.writeMembers(&b, w.end)
+	r.writeLinks(&b)
+	r.writeStateDiffs(&b)
+	r.writePending(&b)
 	b.WriteString("what happened:\n")
-	w.tellLines(&b)
+	w.writeLines(&b)
 	return b.String()
 }
 
-// FailedAt returns when a failed run went wrong. History checks notice that only at the end.
+// FailedAt returns when a failed run went wrong. History checks detect that only at the end.
 func FailedAt(c *client.Clients) time.Duration {
-	return (&Narrator{Clients: c}).windowOf(c.Failure).end
+	return (&Narrator{Clients: c}).newWindow(c.Failure).end
 }
 
-// tellWaiting says who waits for what, where a run could not go on.
-func (r *Narrator) tellWaiting(b *strings.Builder) {
+// writePending lists the pending requests of a run that failed before the final checks.
+func (r *Narrator) writePending(b *strings.Builder) {
 	if r.Failure.Judged {
 		return
 	}
@@ -76,22 +77,22 @@ func (r *Narrator) tellWaiting(b *strings.Builder) {
 			r.NameOf(port.MemberID(o.Member)), linearizability.Clock(o.Call), story.Text{Message: o.Request}))
 	}
 	if len(lines) > 0 {
-		fmt.Fprintf(b, "under way:\n%s\n", strings.Join(lines, "\n"))
+		fmt.Fprintf(b, "pending requests:\n%s\n", strings.Join(lines, "\n"))
 	}
 }
 
-// summary says in a line what kind of run it was.
-func summary(c *setup.Setup, mixed bool) string {
+// setupSummary describes the run's setup.
+func setupSummary(c *setup.Setup, mixed bool) string {
 	text := fmt.Sprintf("%d members, %d clients; faults for up to %s",
 		c.Members, c.Clients, story.Brief(c.Trouble))
 	if mixed {
-		text += "; members of two builds"
+		text += "; mixed builds"
 	}
 	if c.Node.DisablePreVote {
-		text += "; no pre-votes"
+		text += "; pre-vote disabled"
 	}
 	if len(c.Scaled) > 0 {
-		text += "\nbounds drawn anew: " + strings.Join(c.Scaled, ", ")
+		text += "\nrandomized limits: " + strings.Join(c.Scaled, ", ")
 	}
 	return text
 }

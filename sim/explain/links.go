@@ -11,75 +11,75 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// links are the directions between two members, as they were when the run failed: faults are mended
-// after that.
-type links struct {
-	states     map[[2]*cluster.Seat]linkState // from, to; looked up, never ranged
+// linkTracker keeps the state of each directed link between members. It freezes at the failure,
+// because faults are healed afterwards.
+type linkTracker struct {
+	states     map[[2]*cluster.Seat]linkState // by sender and receiver; never ranged
 	leaderless bool
-	lines      int // of the story, at the last look
+	linesSeen  int // story lines at the last update
 }
 
 type linkState struct {
 	obstacles string
 	since     time.Duration
-	cause     string // the line of the story that came with the change; empty: none did
+	cause     string // the story line that accompanied the change, if any
 }
 
-// observeLinks notes what has changed for the links since the last event.
+// observeLinks records the link changes since the last event.
 func (r *Narrator) observeLinks() {
 	if r.Failure != nil {
 		return
 	}
-	cause, said := "", r.Story.Lines[min(r.links.lines, len(r.Story.Lines)):]
-	if i := slices.IndexFunc(said,
+	cause, newLines := "", r.Story.Lines[min(r.links.linesSeen, len(r.Story.Lines)):]
+	if i := slices.IndexFunc(newLines,
 		func(l story.Line) bool { return l.Kind == story.OfMembers }); i >= 0 {
-		cause = said[i].Text
+		cause = newLines[i].Text
 	}
-	r.links.lines, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
+	r.links.linesSeen, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
 	for _, from := range r.Seats {
 		for _, to := range r.Seats {
-			ends := [2]*cluster.Seat{from, to}
-			now := strings.Join(r.World.Net().Obstacles(from.Host, to.Host), ", ")
-			if now != r.links.states[ends].obstacles {
-				r.links.states[ends] = linkState{now, r.World.Now(), cause}
+			link := [2]*cluster.Seat{from, to}
+			obstacles := strings.Join(r.World.Net().Obstacles(from.Host, to.Host), ", ")
+			if obstacles != r.links.states[link].obstacles {
+				r.links.states[link] = linkState{obstacles, r.World.Now(), cause}
 			}
 		}
 	}
 }
 
-// tellLinks says who reaches whom, and why not, where a cluster makes no progress. Of a link that
-// is silent it also tells what last changed it.
-func (r *Narrator) tellLinks(b *strings.Builder) {
+// writeLinks lists the links and their faults, if the cluster makes no progress. For a silent link
+// it adds the cause of the last change.
+func (r *Narrator) writeLinks(b *strings.Builder) {
 	f := r.Failure
 	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
 		return
 	}
-	b.WriteString("the links:\n")
+	b.WriteString("links:\n")
 	for _, from := range r.Present() {
 		for _, to := range r.Present() {
 			if from == to {
 				continue
 			}
-			l, last := r.links.states[[2]*cluster.Seat{from, to}], "nothing has ever come"
-			came, ever := r.lastCame(from, to, f.At)
-			if ever {
-				last = "the last message came " + story.Brief(f.At-came) + " ago"
+			l, last := r.links.states[[2]*cluster.Seat{from, to}], "no message ever arrived"
+			receivedAt, found := r.lastReceived(from, to, f.At)
+			if found {
+				last = "last message " + story.Brief(f.At-receivedAt) + " ago"
 			}
 			fmt.Fprintf(b, "  %s > %s: %s (for %s); %s\n",
 				from.Name, to.Name, cmp.Or(l.obstacles, "open"), story.Brief(f.At-l.since), last)
-			if l.cause != "" && f.At-came > r.Setup.ElectionTimeout() {
-				fmt.Fprintf(b, "      since this: %s\n", shorten(l.cause, lineShown))
+			if l.cause != "" && f.At-receivedAt > r.Setup.ElectionTimeout() {
+				fmt.Fprintf(b, "      cause: %s\n", truncate(l.cause, maxLineLength))
 			}
 		}
 	}
 }
 
-// lastCame says when a member had last heard another one, by a time.
-func (r *Narrator) lastCame(from, to *cluster.Seat, by time.Duration) (at time.Duration,
-	ever bool) {
-	if i := to.Host.Index(); i < len(r.heard) {
-		for _, h := range slices.Backward(r.heard[i]) {
-			if h.from == from.Host.Index() && h.at <= by {
+// lastReceived returns when receiver last got a message from sender, up to asOf.
+func (r *Narrator) lastReceived(sender, receiver *cluster.Seat, asOf time.Duration) (at time.Duration,
+	found bool) {
+	if i := receiver.Host.Index(); i < len(r.received) {
+		for _, h := range slices.Backward(r.received[i]) {
+			if h.from == sender.Host.Index() && h.at <= asOf {
 				return h.at, true
 			}
 		}

@@ -12,29 +12,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// tellStates holds what each member's state holds now, at the end of a run that failed, to what the log says. It tells only what differs: it is
-// there to explain, and no promise.
-func (r *Narrator) tellStates(b *strings.Builder) {
+// writeStateDiffs lists where each member's final state differs from the committed log. It is a
+// diagnostic, not an invariant.
+func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 	for _, s := range r.Seats {
 		if s.Process == nil || s.Process.Failed {
 			continue
 		}
 		v := s.Process.Member.AcquireView()
 		index, _ := v.Applied()
-		differs := r.stateDiffers(v, index)
+		diffs := r.diffState(v, index)
 		v.Release()
-		if len(differs) == 0 {
+		if len(diffs) == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "the state of %s after entry %d is not what the log says:\n", s.Name, index)
-		for _, d := range differs[:min(len(differs), statesShown)] {
+		fmt.Fprintf(b, "the state of %s after entry %d differs from the log:\n", s.Name, index)
+		for _, d := range diffs[:min(len(diffs), maxStateDiffs)] {
 			fmt.Fprintf(b, "  %s\n", d)
 		}
 	}
 }
 
-// stateDiffers compares the keys and the leases of a view with the model's, once that has replayed as much of the log.
-func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []string) {
+// diffState compares the keys and leases of a view with a model that has replayed the log up to
+// index.
+func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string) {
 	state := model.New()
 	var leases []int64
 	for _, a := range r.Checks.Log {
@@ -43,7 +44,7 @@ func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []str
 		}
 		_, err := state.Apply(a.Request)
 		switch grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke(); {
-		case err != nil: // refused: it changes nothing
+		case err != nil: // a rejected request changes nothing
 		case grant != nil:
 			leases = append(leases, grant.GetID())
 		case revoke != nil:
@@ -57,14 +58,14 @@ func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []str
 	}
 	want, errWant := state.Range(all)
 	if errGot != nil || errWant != nil {
-		return []string{fmt.Sprintf("it can't be read: %v, %v", errGot, errWant)}
+		return []string{fmt.Sprintf("it cannot be read: %v, %v", errGot, errWant)}
 	}
 	for _, d := range linearizability.Differences(got.Response(), want) {
 		texts = append(texts, d.String())
 	}
 	for _, id := range leases {
-		if _, there := v.Lease(id); !there {
-			texts = append(texts, fmt.Sprintf("lease %x is not there", id))
+		if _, found := v.Lease(id); !found {
+			texts = append(texts, fmt.Sprintf("lease %x is missing", id))
 		}
 	}
 	if n := v.LeaseCount(); n > len(leases) {
@@ -73,5 +74,5 @@ func (r *Narrator) stateDiffers(v *statemachine.View, index uint64) (texts []str
 	return texts
 }
 
-// statesShown is how many differences are told of a state.
-const statesShown = 12
+// maxStateDiffs limits the differences listed for one member.
+const maxStateDiffs = 12

@@ -15,15 +15,15 @@ import (
 	"github.com/detcd/detcd/sim/client"
 )
 
-// callText is a request, an answer or an event, for who does not know the API's messages.
+// callText describes a request, response or event without the API's field names.
 func callText(m proto.Message) string {
 	switch r := m.(type) {
 	case *pb.PutResponse:
 		return fmt.Sprintf("OK, at revision %d", r.GetHeader().GetRevision())
 	case *pb.RangeRequest:
-		return getText(r)
+		return rangeRequestText(r)
 	case *pb.RangeResponse:
-		return foundText(r)
+		return rangeResponseText(r)
 	case *pb.DeleteRangeRequest:
 		return "delete " + keysText(r.GetKey(), r.GetRangeEnd())
 	case *pb.DeleteRangeResponse:
@@ -76,7 +76,7 @@ func callText(m proto.Message) string {
 	return linearizability.Text(m)
 }
 
-func getText(r *pb.RangeRequest) string {
+func rangeRequestText(r *pb.RangeRequest) string {
 	text := "get " + keysText(r.GetKey(), r.GetRangeEnd())
 	if r.GetSerializable() {
 		text += ", serializable"
@@ -87,14 +87,14 @@ func getText(r *pb.RangeRequest) string {
 	return text
 }
 
-// foundText names the keys that a read has found, or counts them if they are many.
-func foundText(r *pb.RangeResponse) string {
-	const namedMost = 3
+// rangeResponseText lists the keys of a response, or counts them if there are many.
+func rangeResponseText(r *pb.RangeResponse) string {
+	const maxListed = 3
 	var found []string
 	switch n := len(r.GetKvs()); {
 	case r.GetCount() == 0:
 		found = []string{"no key"}
-	case n > namedMost || int64(n) != r.GetCount():
+	case n > maxListed || int64(n) != r.GetCount():
 		found = []string{fmt.Sprintf("%d found", r.GetCount())}
 	default:
 		for _, kv := range r.GetKvs() {
@@ -104,7 +104,7 @@ func foundText(r *pb.RangeResponse) string {
 	return fmt.Sprintf("%s, at revision %d", strings.Join(found, ", "), r.GetHeader().GetRevision())
 }
 
-// keysText writes a range of keys, and a prefix as orders/*.
+// keysText formats a key range, and a prefix as orders/*.
 func keysText(key, end []byte) string {
 	last := len(key) - 1
 	if last >= 0 && len(end) == len(key) && bytes.HasPrefix(end, key[:last]) &&

@@ -1,9 +1,9 @@
 // Package console has the programs of the playground's shell: detcdctl with a simulated client,
-// detcd and detcdutl for the simulated machines, and commands that break these.
+// detcd and detcdutl for the simulated hosts, and fault injection commands.
 //
-// Arguments are read, and answers shown, by the packages of the real detcdctl.
+// The real detcdctl's packages parse the arguments and print the responses.
 //
-// Concurrency: as package shell.
+// Concurrency: as in package shell.
 package console
 
 import (
@@ -17,21 +17,22 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-// ClientVariable says whose calls a command makes, and EndpointsVariable which members it asks.
+// ClientVariable names the client that makes a command's calls, and EndpointsVariable its
+// endpoints.
 const ClientVariable, EndpointsVariable = "CLIENT", "ETCDCTL_ENDPOINTS"
 
-// console is what the programs share. Its maps are looked up, never ranged.
+// console is the programs' shared state. Its maps are never ranged.
 type console struct {
 	stage *stage.Stage
-	// aliases are members by the addresses and directories that detcd was started with.
+	// aliases maps the addresses and directories passed to detcd to member names.
 	aliases map[string]string
-	// favourites say which of its endpoints each client asks first.
-	favourites map[string]int
+	// preferredEndpoint selects the endpoint that each client tries first.
+	preferredEndpoint map[string]int
 }
 
 // Install adds the programs to a system. detcdctl's commands also work without its name.
 func Install(system *shell.System, stage *stage.Stage) {
-	c := &console{stage: stage, aliases: map[string]string{}, favourites: map[string]int{}}
+	c := &console{stage: stage, aliases: map[string]string{}, preferredEndpoint: map[string]int{}}
 	maps.Copy(system.Commands, map[string]shell.Command{
 		"detcdctl": c.detcdctl, "etcdctl": c.detcdctl, "detcdutl": c.detcdutl, "etcdutl": c.detcdutl,
 		"detcd": c.detcd, "rm": c.remove, "fault": c.fault, "mend": c.mend, "boot": c.boot, "help": help,
@@ -67,15 +68,15 @@ Shell:
 
 func help(p *shell.Process, _ []string) error {
 	names := slices.Sorted(maps.Keys(commands))
-	_, err := fmt.Fprintf(p.Stdout, helpText, inLines(names, 3), inLines(stage.HandFaults(), 5))
+	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3), wrapList(stage.HandFaults(), 5))
 	return err
 }
 
-// inLines lists names for helpText, so many a line.
-func inLines(names []string, each int) string {
+// wrapList formats names for helpText.
+func wrapList(names []string, perLine int) string {
 	var lines []string
-	for some := range slices.Chunk(names, each) {
-		lines = append(lines, strings.Join(some, ", "))
+	for chunk := range slices.Chunk(names, perLine) {
+		lines = append(lines, strings.Join(chunk, ", "))
 	}
 	return strings.Join(lines, ",\n  ")
 }

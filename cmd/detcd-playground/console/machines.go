@@ -16,10 +16,10 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// The machines of a stage are there before anybody types. So the flags of detcd and detcdutl only
-// say which one is meant, and by which other names it is to be known.
+// A stage's hosts exist from the start. So the flags of detcd and detcdutl only select a host, and
+// give it aliases.
 
-// machineFlags are these flags.
+// machineFlags holds those flags.
 type machineFlags struct{ name, cluster, dir, urls string }
 
 func (m *machineFlags) register(flags *pflag.FlagSet) {
@@ -33,24 +33,26 @@ func (m *machineFlags) register(flags *pflag.FlagSet) {
 	}
 }
 
-// machine is the member of that name, or the one at the name's place in --initial-cluster.
-func (c *console) machine(m *machineFlags) (string, error) {
+// resolveMachine returns the member with that name, or at the name's position in --initial-cluster.
+// It registers the aliases.
+func (c *console) resolveMachine(m *machineFlags) (string, error) {
 	members := c.stage.Members()
-	at := slices.Index(members, m.name)
-	if listed := strings.Split(m.cluster, ","); at < 0 && len(listed) == len(members) {
-		at = slices.IndexFunc(listed, func(one string) bool { return strings.HasPrefix(one, m.name+"=") })
+	i := slices.Index(members, m.name)
+	if listed := strings.Split(m.cluster, ","); i < 0 && len(listed) == len(members) {
+		i = slices.IndexFunc(listed, func(entry string) bool { return strings.HasPrefix(entry, m.name+"=") })
 	}
-	if at < 0 {
+	if i < 0 {
 		return "", fmt.Errorf("--name must be one of %v, or of an --initial-cluster with %d members", members, len(members))
 	}
 	for _, alias := range append(strings.Split(m.urls, ","), m.dir) {
-		c.aliases[strings.TrimPrefix(alias, "http://")] = members[at]
+		c.aliases[strings.TrimPrefix(alias, "http://")] = members[i]
 	}
-	return members[at], nil
+	return members[i], nil
 }
 
-// member is whom an endpoint or a directory belongs to: m1, http://m1.2:2379, m1.etcd, or an alias.
-func (c *console) member(name string) string {
+// resolveMember returns the member of an endpoint or directory: m1, http://m1.2:2379, m1.etcd, or
+// an alias.
+func (c *console) resolveMember(name string) string {
 	name = strings.TrimPrefix(name, "http://")
 	if member, known := c.aliases[name]; known {
 		return member
@@ -61,8 +63,8 @@ func (c *console) member(name string) string {
 	return name
 }
 
-// detcd is a member's process: it starts the member, or adopts one that runs, and a signal kills
-// it.
+// detcd represents a member's process. It starts the member or adopts a running one, and kills it
+// on a signal.
 func (c *console) detcd(p *shell.Process, args []string) error {
 	var m machineFlags
 	flags := shell.NewFlags("detcd")
@@ -70,14 +72,14 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return fmt.Errorf("%w: the playground supports only name, directory and URL flags", err)
 	}
-	member, err := c.machine(&m)
+	member, err := c.resolveMachine(&m)
 	if err == nil {
 		err = c.stage.Start(member)
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.stage.Break("kill", member) }() // an error: it is down already
+	defer func() { _ = c.stage.Break("kill", member) }() // it fails if the member is already down
 	p.Wait(func(func()) {})
 	return nil
 }
@@ -85,22 +87,22 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 // remove removes files, and wipes the members whose directories it names.
 func (c *console) remove(p *shell.Process, names []string) (err error) {
 	for _, name := range names {
-		_, missing := p.ReadFile(name)
-		switch member := c.member(name); {
+		_, readErr := p.ReadFile(name)
+		switch member := c.resolveMember(name); {
 		case strings.HasPrefix(name, "-"):
-		case missing == nil:
+		case readErr == nil:
 			delete(p.Files, name)
 		case member != name:
 			err = errors.Join(err, c.stage.Break("wipe", member))
 		default:
-			err = errors.Join(err, missing)
+			err = errors.Join(err, readErr)
 		}
 	}
 	return err
 }
 
-// restoreTakes is how long a restore takes. By then nothing of the old cluster is on its way.
-const restoreTakes = 300 * time.Millisecond
+// restoreDuration is long enough for the old cluster's messages to drain.
+const restoreDuration = 300 * time.Millisecond
 
 func (c *console) detcdutl(p *shell.Process, args []string) error {
 	var m machineFlags
@@ -118,11 +120,11 @@ func (c *console) detcdutl(p *shell.Process, args []string) error {
 		return err
 	}
 	if flags.Arg(1) == "restore" {
-		member, err := c.machine(&m)
+		member, err := c.resolveMachine(&m)
 		if err != nil {
 			return err
 		}
-		p.Sleep(restoreTakes)
+		p.Sleep(restoreDuration)
 		return c.stage.Restore(member, file)
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: flags.Arg(2)}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// builtins are the commands that are about the shell itself.
+// builtins returns the shell's built-in commands.
 func builtins() map[string]Command {
 	return map[string]Command{
 		"true":  func(*Process, []string) error { return nil },
@@ -65,43 +65,43 @@ func sh(p *Process, args []string) error {
 	return p.subshell().Script(string(text))
 }
 
-// comparisons say which results of a comparison each operator of test accepts.
+// comparisons maps each operator of test to the cmp.Compare results that satisfy it.
 var comparisons = map[string][]int{
 	"-eq": {0}, "-ne": {-1, 1}, "-lt": {-1}, "-le": {-1, 0}, "-gt": {1}, "-ge": {0, 1},
 }
 
 func test(_ *Process, args []string) error {
-	var holds bool
+	var result bool
 	switch {
 	case len(args) < 2:
-		holds = strings.Join(args, "") != ""
+		result = strings.Join(args, "") != ""
 	case len(args) == 2 && (args[0] == "-z" || args[0] == "-n"):
-		holds = (args[1] == "") == (args[0] == "-z")
+		result = (args[1] == "") == (args[0] == "-z")
 	case len(args) == 3 && (args[1] == "=" || args[1] == "!="):
-		holds = (args[0] == args[2]) == (args[1] == "=")
+		result = (args[0] == args[2]) == (args[1] == "=")
 	case len(args) == 3 && comparisons[args[1]] != nil:
 		a, errA := strconv.ParseInt(args[0], 10, 64)
 		b, errB := strconv.ParseInt(args[2], 10, 64)
 		if errA != nil || errB != nil {
 			return fmt.Errorf("test: %s compares numbers, not %q and %q", args[1], args[0], args[2])
 		}
-		holds = slices.Contains(comparisons[args[1]], cmp.Compare(a, b))
+		result = slices.Contains(comparisons[args[1]], cmp.Compare(a, b))
 	default:
 		return errors.New("test supports only -z, -n, =, != and -eq, -ne, -lt, -le, -gt, -ge")
 	}
-	if !holds {
+	if !result {
 		return Exit(1)
 	}
 	return nil
 }
 
-// running are this shell's jobs in the background that have not ended.
-func (p *Process) running() []*job {
-	return slices.DeleteFunc(slices.Clone(p.children), func(j *job) bool { return j.main.ended })
+// runningJobs returns this shell's unfinished background jobs.
+func (p *Process) runningJobs() []*job {
+	return slices.DeleteFunc(slices.Clone(p.children), func(j *job) bool { return j.main.exited })
 }
 
 func jobs(p *Process, _ []string) error {
-	for _, j := range p.running() {
+	for _, j := range p.runningJobs() {
 		fmt.Fprintln(p.Stdout, j.id)
 	}
 	return nil
@@ -122,19 +122,19 @@ func kill(p *Process, ids []string) error {
 	}
 	var unknown error
 	for _, id := range ids {
-		running := p.running()
-		if at := slices.IndexFunc(running, func(j *job) bool { return strconv.Itoa(j.id) == id }); at >= 0 {
-			running[at].send(signal)
+		running := p.runningJobs()
+		if i := slices.IndexFunc(running, func(j *job) bool { return strconv.Itoa(j.id) == id }); i >= 0 {
+			running[i].signal(signal)
 		} else {
 			unknown = fmt.Errorf("kill: no such job %s; run jobs for a list", id)
 		}
 	}
-	p.Sleep(0) // they take it before what follows
+	p.Sleep(0) // let the jobs handle the signal first
 	return unknown
 }
 
 func wait(p *Process, ids []string) error {
-	for _, j := range p.running() {
+	for _, j := range p.runningJobs() {
 		if len(ids) == 0 || slices.Contains(ids, strconv.Itoa(j.id)) {
 			p.thread.join(j.main)
 		}

@@ -8,43 +8,44 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Screen is where a terminal shows what happens.
+// Screen receives a terminal's output.
 type Screen struct {
-	// Echo gets each line that is typed, once it is read, behind its prompt.
+	// Echo gets each input line, with its prompt, when it is read.
 	Echo, Out, Err io.Writer
-	// Prompt is told what the shell asks for: "$ ", "> ", or nothing while a command runs.
+	// Prompt is called with "$ ", "> ", or "" while a command runs.
 	Prompt func(string)
 }
 
-// Terminal is a shell at which somebody types.
+// Terminal is an interactive shell.
 type Terminal struct {
 	screen     Screen
-	keys       pipe
+	input      pipe
 	prompt     string
 	foreground *job
 }
 
-// Open starts a shell with these variables, which belong to it.
+// Open starts a shell, which takes ownership of variables.
 func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
 	t := &Terminal{screen: screen}
-	t.keys.taken = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
-	p := &Process{System: s, Stdout: screen.Out, Stderr: screen.Err, stdin: &t.keys,
+	t.input.onRead = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
+	p := &Process{System: s, Stdout: screen.Out, Stderr: screen.Err, stdin: &t.input,
 		scope: &scope{variables: variables, functions: map[string]*syntax.Stmt{}}}
-	s.start(nil, func(shell *thread) {
+	s.startThread(nil, func(shell *thread) {
 		for {
-			p.thread = s.start(nil, func(*thread) { t.readAndRun(p) })
+			p.thread = s.startThread(nil, func(*thread) { t.readAndRun(p) })
 			t.foreground = p.thread.job
 			shell.join(p.thread)
-			t.keys.closed = false
+			t.input.closed = false
 		}
 	})
 	return t
 }
 
-// readAndRun reads lines until they are a whole command.
+// readAndRun reads lines until they form a command, and runs it.
 func (t *Terminal) readAndRun(p *Process) {
 	in, text := bufio.NewReader(p), ""
-	for t.show("$ "); ; t.show("> ") {
+	t.showPrompt("$ ")
+	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return
@@ -53,12 +54,13 @@ func (t *Terminal) readAndRun(p *Process) {
 		if _, err := parse(text); !syntax.IsIncomplete(err) && !strings.HasSuffix(line, "\\\n") {
 			break
 		}
+		t.showPrompt("> ")
 	}
-	t.show("")
-	p.report(p.Script(text))
+	t.showPrompt("")
+	p.setStatus(p.Script(text))
 }
 
-func (t *Terminal) show(prompt string) {
+func (t *Terminal) showPrompt(prompt string) {
 	t.prompt = prompt
 	t.screen.Prompt(prompt)
 }
@@ -67,15 +69,15 @@ func (t *Terminal) show(prompt string) {
 func (t *Terminal) Type(line string) {
 	switch line {
 	case "^C":
-		t.keys.waiting = nil
-		t.keys.taken([]byte("^C\n"))
+		t.input.buf = nil
+		t.input.onRead([]byte("^C\n"))
 		if t.foreground != nil {
-			t.foreground.send(Interrupt)
+			t.foreground.signal(Interrupt)
 		}
 	case "^D":
-		t.keys.close()
+		t.input.close()
 	default:
-		if _, err := io.WriteString(&t.keys, line+"\n"); err != nil {
+		if _, err := io.WriteString(&t.input, line+"\n"); err != nil {
 			_, _ = io.WriteString(t.screen.Err, "input discarded: "+err.Error()+"\n")
 		}
 	}

@@ -16,17 +16,17 @@ import (
 	"github.com/detcd/detcd/sim"
 )
 
-// A process runs enough seeds to be worth its start: the system has to clear its memory. Towards
-// the end batches get smaller, so that all processes end at about the same time.
-const batchLeast, batchMost = 20, 500
+// A batch must amortize its process's start, when the kernel zeroes memory. Later batches are
+// smaller, so that all workers finish together.
+const minBatch, maxBatch = 20, 500
 
-// runMany spreads the seeds over processes of this program.
+// runMany distributes the seeds over worker processes.
 func runMany(f flags, out io.Writer) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	m := &many{flags: f, self: self, out: out, next: f.from}
+	m := &coordinator{flags: f, executable: self, out: out, next: f.from}
 	m.progress = startProgress(f)
 	start := time.Now()
 	var wg sync.WaitGroup
@@ -41,7 +41,7 @@ func runMany(f flags, out io.Writer) error {
 		fmt.Fprintf(os.Stderr, "no seed reached this coverage mark (%s): %s\n",
 			mark.Where, mark.Name)
 	}
-	if err := errors.Join(m.summary(), m.keepRare()); err != nil {
+	if err := errors.Join(m.writeSummary(), m.writeRareMarks()); err != nil {
 		return err
 	}
 	if len(m.failed) > 0 || len(missed) > 0 || len(m.missedFloors()) > 0 {
@@ -51,7 +51,7 @@ func runMany(f flags, out io.Writer) error {
 }
 
 // missedMarks returns the coverage marks that so many passing seeds should have reached.
-func (m *many) missedMarks() sim.Marks {
+func (m *coordinator) missedMarks() sim.Marks {
 	if m.flags.seeds < sim.ManySeeds || m.flags.mixed || len(m.failed) > 0 {
 		return nil
 	}
@@ -59,30 +59,31 @@ func (m *many) missedMarks() sim.Marks {
 }
 
 // missedFloors describes the checks that a batch of passing seeds has skipped too often.
-func (m *many) missedFloors() []string {
+func (m *coordinator) missedFloors() []string {
 	if m.flags.mixed || len(m.failed) > 0 {
 		return nil
 	}
 	return m.sum.Totals.MissedFloors()
 }
 
-// summary is what all seeds came to, as -json prints it.
+// summary is the result of all seeds, as -json prints it.
 type summary struct {
 	Totals  sim.Totals
-	Hung    uint64 // processes that died or took too long for a seed
+	Hung    uint64 // workers that crashed or timed out
 	CPU     time.Duration
 	Seconds float64 // of wall-clock time
-	// PerCPUSecond is how many seconds are simulated in a second of a processor, for all seeds and for those of three members.
+	// PerCPUSecond is the simulated seconds per CPU second. PerCPUSecondOfThree counts only seeds
+	// with three members.
 	PerCPUSecond, PerCPUSecondOfThree float64
-	// PerCPUSecondAsBytes is the same for seeds whose calls go through the code of a connection, and
-	// PerCPUSecondDirect for the others.
+	// PerCPUSecondAsBytes counts only seeds whose calls use gRPC over HTTP/2, and
+	// PerCPUSecondDirect the others.
 	PerCPUSecondAsBytes, PerCPUSecondDirect float64
 }
 
-type many struct {
-	flags flags
-	self  string
-	out   io.Writer
+type coordinator struct {
+	flags      flags
+	executable string
+	out        io.Writer
 
 	mu       sync.Mutex
 	next     uint64
@@ -90,11 +91,11 @@ type many struct {
 	failed   []uint64 // seeds, including those without a result
 	progress *progress
 	sum      summary
-	// Of the seeds with three members; of those whose calls go as bytes, and of the others.
-	three, asBytes, direct speed
+	// These speeds feed the PerCPUSecond fields of sum.
+	threeMembers, viaGRPC, direct speed
 }
 
-// speed is how much was simulated in how much time of a processor.
+// speed accumulates simulated time and CPU time.
 type speed struct{ simulated, cpu time.Duration }
 
 func (s *speed) add(r *report) {
@@ -102,7 +103,7 @@ func (s *speed) add(r *report) {
 	s.cpu += r.CPU
 }
 
-// ratio is 0 where nothing was measured.
+// ratio returns simulated seconds per CPU second, or 0 without data.
 func (s speed) ratio() float64 {
 	if s.cpu == 0 {
 		return 0
@@ -110,12 +111,12 @@ func (s speed) ratio() float64 {
 	return s.simulated.Seconds() / s.cpu.Seconds()
 }
 
-func (m *many) work() {
+func (m *coordinator) work() {
 	for {
 		m.mu.Lock()
-		left := m.flags.from + m.flags.seeds - m.next
-		share := left / uint64(2*max(1, m.flags.procs))
-		from, n := m.next, min(left, max(batchLeast, min(batchMost, share)))
+		remaining := m.flags.from + m.flags.seeds - m.next
+		share := remaining / uint64(2*max(1, m.flags.procs))
+		from, n := m.next, min(remaining, max(minBatch, min(maxBatch, share)))
 		m.next += n
 		stop := m.stop
 		m.mu.Unlock()
@@ -123,25 +124,26 @@ func (m *many) work() {
 			return
 		}
 		for n > 0 && !m.stopped() {
-			done, err := m.batch(from, n)
+			done, err := m.runWorker(from, n)
 			from, n = from+done, n-done
 			if err != nil {
-				m.lost(from, err)
+				m.addMissing(from, err)
 				from, n = from+1, max(n, 1)-1
 			}
 		}
 	}
 }
 
-func (m *many) stopped() bool {
+func (m *coordinator) stopped() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stop
 }
 
-// batch has a process run seeds. It returns how many were reported; the process is killed when one takes too long.
-func (m *many) batch(from, n uint64) (done uint64, err error) {
-	cmd := exec.Command(m.self, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.pictures, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
+// runWorker runs n seeds in a new process, and returns how many it reported. It kills the process
+// if a seed times out.
+func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
+	cmd := exec.Command(m.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.outputDir, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
 	cmd.Args = append(cmd.Args, "-limit="+m.flags.limit.String())
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
@@ -154,7 +156,7 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 	var hung atomic.Bool
 	watchdog := time.AfterFunc(m.flags.limit, func() {
 		hung.Store(true)
-		_ = cmd.Process.Kill() // it may have ended just now
+		_ = cmd.Process.Kill() // it may have just exited
 	})
 	dec := json.NewDecoder(bufio.NewReader(pipe))
 	for done < n {
@@ -164,9 +166,10 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 		}
 		watchdog.Reset(m.flags.limit)
 		done++
-		if m.take(r); m.stopped() {
+		m.addReport(r)
+		if m.stopped() {
 			watchdog.Stop()
-			_ = cmd.Process.Kill() // it may have ended just now
+			_ = cmd.Process.Kill() // it may have just exited
 			_ = cmd.Wait()
 			return done, nil
 		}
@@ -174,24 +177,24 @@ func (m *many) batch(from, n uint64) (done uint64, err error) {
 	if watchdog.Stop() && done == n {
 		return done, cmd.Wait()
 	}
-	waited := cmd.Wait()
+	waitErr := cmd.Wait()
 	if hung.Load() {
 		return done, fmt.Errorf("took more than %v", m.flags.limit)
 	}
-	return done, errors.Join(err, waited)
+	return done, errors.Join(err, waitErr)
 }
 
-// take adds up one seed's report.
-func (m *many) take(r report) {
+// addReport adds one seed's report to the summary.
+func (m *coordinator) addReport(r report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sum.Totals.Add(r.Result)
 	m.sum.CPU += r.CPU
 	if r.Result.Members == 3 {
-		m.three.add(&r)
+		m.threeMembers.add(&r)
 	}
 	if r.Result.Counts.Posts > 0 {
-		m.asBytes.add(&r)
+		m.viaGRPC.add(&r)
 	} else {
 		m.direct.add(&r)
 	}
@@ -201,8 +204,8 @@ func (m *many) take(r report) {
 	m.progress.advance(len(m.failed))
 }
 
-// lost notes a seed of which there is no report.
-func (m *many) lost(seed uint64, err error) {
+// addMissing counts a seed without a report as failed.
+func (m *coordinator) addMissing(seed uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := sim.Result{Seed: seed, Mixed: m.flags.mixed}
@@ -213,20 +216,20 @@ func (m *many) lost(seed uint64, err error) {
 }
 
 // fail prints the report of a failed seed. The caller holds mu.
-func (m *many) fail(seed uint64, report string) {
+func (m *coordinator) fail(seed uint64, report string) {
 	m.progress.clear()
 	fmt.Fprintln(os.Stderr, report)
 	m.failed = append(m.failed, seed)
 	m.stop = m.stop || !m.flags.keepGoing
 }
 
-func (m *many) summary() error {
+func (m *coordinator) writeSummary() error {
 	s := &m.sum
 	if s.CPU > 0 {
 		s.PerCPUSecond = float64(s.Totals.SimulatedSeconds) / s.CPU.Seconds()
 	}
-	s.PerCPUSecondOfThree = m.three.ratio()
-	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.asBytes.ratio(), m.direct.ratio()
+	s.PerCPUSecondOfThree = m.threeMembers.ratio()
+	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.viaGRPC.ratio(), m.direct.ratio()
 	if m.flags.asJSON {
 		enc := json.NewEncoder(m.out)
 		enc.SetIndent("", "  ")
@@ -236,15 +239,15 @@ func (m *many) summary() error {
 	return err
 }
 
-// keepRare writes the seeds that have reached rare marks to the file that was asked for.
-func (m *many) keepRare() error {
-	if m.flags.rare == "" {
+// writeRareMarks writes the seeds that reached rare marks to the -rare file.
+func (m *coordinator) writeRareMarks() error {
+	if m.flags.rareFile == "" {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(m.flags.rare), 0o777); err != nil {
+	if err := os.MkdirAll(filepath.Dir(m.flags.rareFile), 0o777); err != nil {
 		return err
 	}
-	file, err := os.Create(m.flags.rare)
+	file, err := os.Create(m.flags.rareFile)
 	if err != nil {
 		return err
 	}

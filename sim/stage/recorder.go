@@ -1,0 +1,213 @@
+package stage
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/world"
+)
+
+// recorder records a run as a film. This file records the members' actions, and recorderstate.go
+// their states.
+type recorder struct {
+	run     *scenario.Run
+	events  []film.Event
+	waiters []eventWaiter
+	// All maps are looked up, never ranged.
+	codeByStack map[stack]string
+	lastWrites  map[*cluster.Seat]film.ID // the last WAL write
+	members     map[*cluster.Seat]film.Member
+	leaseOwners map[int64]string // by lease id
+	leases      []film.Lease
+	// allDirty and leasesDirty report that any member, or any lease, may have changed in this
+	// event.
+	allDirty, leasesDirty bool
+}
+
+type eventWaiter struct {
+	match func(*film.Event) bool
+	done  func()
+}
+
+// stack is the innermost frames of a call stack.
+type stack [24]uintptr
+
+func newRecorder(r *scenario.Run) *recorder {
+	c := &recorder{run: r, events: []film.Event{}, allDirty: true, codeByStack: map[stack]string{},
+		lastWrites: map[*cluster.Seat]film.ID{}, members: map[*cluster.Seat]film.Member{}, leaseOwners: map[int64]string{}}
+	r.On.Sending.Add(c.onSend)
+	r.On.Writing.Add(c.onWrite)
+	r.On.Committed.Add(c.onApply)
+	r.On.RoleChanged.Add(c.onRoleChange)
+	r.On.Refused.Add(func(s *cluster.Seat, err error) {
+		// the rest is about files, which users cannot see
+		reason, _, _ := strings.Cut(err.Error(), " (WAL in ")
+		c.recordNotice(s, "stop", "refuses to start: %s", reason)
+	})
+	r.On.Failed.Add(func(p *cluster.Process, err error) { c.recordNotice(p.Seat, "stop", "stops: %v", err) })
+	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
+		c.recordNotice(p.Seat, "snapshot", "installs the leader's snapshot at index %d", s.Index)
+	})
+	r.On.Damaged.Add(func(p *cluster.Process, file string, _ int64, repaired bool) {
+		if repaired {
+			c.recordNotice(p.Seat, "mended", "has repaired the file from memory. No data was lost")
+		} else {
+			c.recordNotice(p.Seat, "damage", "detects a checksum mismatch in %s, and starts a repair", file)
+		}
+	})
+	return c
+}
+
+// record adds an event. Its text enters the fingerprint, so equal runs have equal texts.
+func (c *recorder) record(e film.Event) film.ID {
+	w := c.run.World
+	e.At, e.Step, e.Cause = film.TimeOf(w.Now()), w.Count(), film.ID(w.Cause())
+	w.Note(world.Judged, 0, uint64(e.Cause), xxhash.Sum64String(e.Text))
+	c.events = append(c.events, e)
+	c.waiters = slices.DeleteFunc(c.waiters, func(a eventWaiter) bool {
+		matched := a.match(&c.events[len(c.events)-1])
+		if matched {
+			a.done()
+		}
+		return matched
+	})
+	return film.ID(len(c.events))
+}
+
+// recordCause records e as the cause of the rest of the simulator's current event.
+func (c *recorder) recordCause(e film.Event) film.ID {
+	id := c.record(e)
+	c.run.World.Because(uint32(id))
+	return id
+}
+
+// callerNames returns film.Event.Code. It omits anonymous functions, whose names differ between
+// compilers, and the SendEncoded wrappers.
+func (c *recorder) callerNames() string {
+	var s stack
+	n := runtime.Callers(2, s[:])
+	if code, known := c.codeByStack[s]; known {
+		return code
+	}
+	const maxNames, module = 4, "github.com/detcd/detcd/"
+	var names []string
+	simplifier := strings.NewReplacer("[...]", "", "(*", "", ")", "")
+	for frames, more := runtime.CallersFrames(slices.Clone(s[:n])), true; more && len(names) < maxNames; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		name := simplifier.Replace(strings.TrimPrefix(f.Function, module))
+		anonymous := strings.Contains(name, ".func") || strings.Contains(name, "-")
+		if strings.HasPrefix(name, "node") && !anonymous && !strings.HasSuffix(name, ".SendEncoded") {
+			names = append(names, name)
+		}
+	}
+	c.codeByStack[s] = strings.Join(names, " ")
+	return c.codeByStack[s]
+}
+
+// onSend sends a peer message, and records it as the cause of its effects.
+func (c *recorder) onSend(m cluster.Message) (intercepted bool) {
+	w := c.run.World
+	defer w.Because(w.Cause())
+	e := film.Event{Kind: film.Message, Who: m.From.Seat.Name, To: c.run.NameOf(m.To), Code: c.callerNames()}
+	e.Class, e.Text = describeMessage(m.Payload)
+	id := c.recordCause(e)
+	m.Send()
+	sent := &c.events[id-1]
+	if sent.Until = film.TimeOf(w.Net().Arrives()); sent.Until == 0 {
+		sent.Lost, sent.Until = true, film.TimeOf(w.Now()+c.run.Setup.Fair.DelayMost)
+	}
+	return true
+}
+
+// describeMessage returns the class and text of a peer message.
+func describeMessage(payload []byte) (class, text string) {
+	m := &raftpb.Message{}
+	switch kind := node.MessageKind(payload); {
+	case kind == "forward":
+		return kind, "forwarded proposal: " + entryText(node.LogEntry{Data: node.ForwardedBatch(payload)})
+	case kind == "hash":
+		return "heartbeat", "state hash check"
+	case kind != "raft" || proto.Unmarshal(payload[1:], m) != nil:
+		return kind, node.MessageText(payload)
+	}
+	class, text = raftClasses[m.GetType()], story.MessageText(m)
+	switch t, forRead := m.GetType(), len(m.GetContext()) > 0; {
+	case t == raftpb.MsgApp && text == "":
+		class, text = "commit", fmt.Sprintf("commit index is %d", m.GetCommit())
+	case t == raftpb.MsgHeartbeat && forRead:
+		class, text = "confirm", "leadership check for a linearizable read"
+	case t == raftpb.MsgHeartbeat:
+		class, text = "heartbeat", "heartbeat"
+	case t == raftpb.MsgHeartbeatResp && forRead:
+		class, text = "yes", "leadership confirmed"
+	case t == raftpb.MsgHeartbeatResp:
+		class, text = "heartbeat", "heartbeat response"
+	case m.GetReject():
+		class = "no"
+	}
+	return class, fmt.Sprintf("%s (term %d)", text, m.GetTerm())
+}
+
+var raftClasses = map[raftpb.MessageType]string{
+	raftpb.MsgApp: "append", raftpb.MsgAppResp: "ack", raftpb.MsgTimeoutNow: "handover",
+	raftpb.MsgPreVote: "pre-vote", raftpb.MsgPreVoteResp: "yes", raftpb.MsgVote: "vote",
+	raftpb.MsgVoteResp: "yes", raftpb.MsgReadIndex: "read", raftpb.MsgReadIndexResp: "index",
+}
+
+// entryText describes an entry in one short line.
+func entryText(e node.LogEntry) string {
+	entry := story.NewEntry(e)
+	if n := len(entry.Requests); n > 2 {
+		return fmt.Sprintf("%v, and %d more requests", story.Text{Message: entry.Requests[0]}, n-1)
+	}
+	return entry.String()
+}
+
+func (c *recorder) onWrite(p *cluster.Process, first, last uint64, durable bool) {
+	s := p.Seat
+	e, entries := film.Event{Kind: film.Disk, Who: s.Name, Code: c.callerNames()}, story.EntriesText(first, last)
+	if !durable {
+		e.Class, e.Text = "write", "writes "+entries+" to its WAL"
+		c.lastWrites[s] = c.record(e)
+		return
+	}
+	e.Class, e.Text = "synced", "has synced "+entries
+	c.run.World.Because(uint32(c.lastWrites[s]))
+	c.recordCause(e)
+}
+
+func (c *recorder) onApply(p *cluster.Process, e node.LogEntry) {
+	s := p.Seat
+	text := fmt.Sprintf("applies entry %d: %s", e.Index, entryText(e))
+	c.record(film.Event{Kind: film.Apply, Who: s.Name, Text: text, Code: c.callerNames()})
+	c.leasesDirty = true
+}
+
+func (c *recorder) onRoleChange(p *cluster.Process, standing node.Standing) {
+	s := p.Seat
+	text := fmt.Sprintf("is %v in term %d", standing.Role, standing.Term)
+	if standing.Role != node.Leader && standing.Leader != 0 {
+		text = fmt.Sprintf("follows %s in term %d", c.run.NameOf(standing.Leader), standing.Term)
+	}
+	c.recordCause(film.Event{Kind: film.Role, Class: standing.Role.String(), Who: s.Name, Text: text, Code: c.callerNames()})
+	c.leasesDirty = true
+}
+
+// recordNotice records a film.Notice about a member.
+func (c *recorder) recordNotice(s *cluster.Seat, class, format string, args ...any) {
+	text := c.run.Named(fmt.Sprintf(format, args...))
+	c.recordCause(film.Event{Kind: film.Notice, Class: class, Who: s.Name, Text: text, Code: c.callerNames()})
+	c.allDirty = true
+}

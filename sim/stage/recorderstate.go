@@ -1,0 +1,137 @@
+package stage
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// recordChanges records the state changes of the last event.
+func (c *recorder) recordChanges() {
+	for _, s := range c.run.Seats {
+		previous, known := c.members[s]
+		if known && !c.allDirty && c.run.World.Acting() != s.Host && previous.Process == processState(s) {
+			continue
+		}
+		if current := memberState(s, previous); current != previous {
+			c.members[s] = current
+			c.record(film.Event{Kind: film.State, Who: s.Name, Member: new(current)})
+		}
+	}
+	if c.allDirty || c.leasesDirty {
+		if current := c.allLeases(); !reflect.DeepEqual(current, c.leases) {
+			c.leases = current
+			c.record(film.Event{Kind: film.Leases, Leases: current})
+		}
+	}
+	c.allDirty, c.leasesDirty = false, false
+}
+
+// processState returns film.Member.Process.
+func processState(s *cluster.Seat) string {
+	switch {
+	case s.Process == nil && s.Removed:
+		return "removed"
+	case s.Process == nil:
+		return "down"
+	case s.Host.Paused():
+		return "paused"
+	}
+	return "up"
+}
+
+// memberState returns a member's current state, given its previous one.
+func memberState(s *cluster.Seat, previous film.Member) film.Member {
+	m := previous
+	switch {
+	case s.Process != nil:
+		status, tail := s.Process.Member.Status(), s.Process.Member.Tail()
+		m = film.Member{Role: status.Role.String(), Term: status.Term, Commit: status.Committed,
+			Applied: status.Applied, Waiting: status.PendingProposals + status.PendingReads,
+			Last: tail.Last, Durable: tail.Durable, Terms: tail.Terms, Unsynced: tail.UnsyncedBytes,
+			Snapshot: status.SnapshotIndex}
+		if status.Learner {
+			m.Role = "learner"
+		}
+	case s.PutBack != nil:
+		m = film.Member{}
+	default:
+		m.Waiting, m.Unsynced = 0, 0
+	}
+	m.Process, m.Disk, m.Cut, m.Drift = processState(s), diskFaults(s), "", s.Host.Drift()
+	m.Ahead = previous.Ahead + film.TimeOf(s.Cluster.World.Now())*film.Time(previous.Drift-m.Drift)/1_000_000
+	for _, o := range s.Cluster.Seats {
+		if s.Cluster.World.Net().Blocked(s.Host, o.Host) {
+			m.Cut = strings.TrimSpace(m.Cut + " " + o.Name)
+		}
+	}
+	return m
+}
+
+func diskFaults(s *cluster.Seat) string {
+	var all []string
+	for _, f := range []struct {
+		name   string
+		active bool
+	}{
+		{"slow", s.Host.Slowness() != 100}, {"full", s.Host.Disk("wal").Bounded()},
+		{"damaged", check.Defective(s)}, {"wiped", s.PutBack != nil},
+	} {
+		if f.active {
+			all = append(all, f.name)
+		}
+	}
+	return strings.Join(all, " ")
+}
+
+// maxLeases limits the leases in an event, and the keys of each.
+const maxLeases = 12
+
+func (c *recorder) allLeases() (all []film.Lease) {
+	var mostApplied *cluster.Seat
+	for _, s := range c.run.Seats {
+		if s.Process != nil && (mostApplied == nil || c.members[s].Applied > c.members[mostApplied].Applied) {
+			mostApplied = s
+		}
+	}
+	if mostApplied == nil {
+		return nil
+	}
+	v := mostApplied.Process.Member.AcquireView()
+	defer v.Release()
+	v.Leases(func(l statemachine.Lease) bool {
+		all = append(all, c.describeLease(v, l))
+		return len(all) < maxLeases
+	})
+	return all
+}
+
+func (c *recorder) describeLease(v *statemachine.View, l statemachine.Lease) film.Lease {
+	lease := film.Lease{ID: fmt.Sprintf("%016x", l.ID), Owner: c.leaseOwners[l.ID], TTL: l.TTL}
+	keys := v.LeaseKeys(l.ID)
+	for _, key := range keys[:min(len(keys), maxLeases)] {
+		name, isLockKey := strings.CutSuffix(string(key), fmt.Sprintf("/%x", l.ID))
+		if !isLockKey {
+			lease.Keys = append(lease.Keys, name)
+		} else if found, err := v.Range(&pb.RangeRequest{Key: key, KeysOnly: true}); err == nil {
+			lease.Lock, lease.Place = name, found.KeyValue(0).GetCreateRevision()
+		}
+	}
+	if leader := c.run.Leader(); leader != nil {
+		for _, deadline := range leader.Process.Member.LeaseEnds() {
+			if deadline.ID == l.ID {
+				remaining := deadline.At.Sub(leader.Host.Clock().Now()) / time.Duration(1_000_000+leader.Host.Drift())
+				lease.Ends = film.TimeOf((c.run.World.Now() + remaining*1_000_000).Round(100 * time.Millisecond))
+			}
+		}
+	}
+	return lease
+}

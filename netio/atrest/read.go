@@ -26,47 +26,47 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// dataOn is what two directories hold. dataDir and walDir are what the user calls them.
-func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
-	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOf(logger))
-	data.Means = toolMeans(os.TempDir())
+// newData is what two directories hold. dataDir and walDir are what the user calls them.
+func newData(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
+	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOrNop(logger))
+	data.Means = toolResources(os.TempDir())
 	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
 	return data
 }
 
-// toolMeans have a tool keep no more in memory than a member without flags. Values that it finds no
+// toolResources have a tool keep no more in memory than a member without flags. Values that it finds no
 // file for go to a temporary one, on the disk of near.
-func toolMeans(near string) offline.Means {
+func toolResources(scratchDir string) offline.Means {
 	return offline.Means{
 		Limits:  node.Limits{StoreBytes: capacity.ToolBudget()},
-		Scratch: func() (port.File, error) { return disk.Scratch(near) },
+		Scratch: func() (port.File, error) { return disk.Scratch(scratchDir) },
 	}
 }
 
-// loggerOf is for those who need not give a logger.
-func loggerOf(logger *zap.Logger) port.Logger {
+// loggerOrNop is for those who need not give a logger.
+func loggerOrNop(logger *zap.Logger) port.Logger {
 	if logger == nil {
 		logger = zap.NewNop()
 	}
 	return logging.NewPort(logger)
 }
 
-// lookAt has look see the data in a directory where no process works. Nothing in it is changed.
-func lookAt(dataDir, walDir string, look func(*offline.Data) error) error {
+// withReadOnlyData has look see the data in a directory where no process works. Nothing in it is changed.
+func withReadOnlyData(dataDir, walDir string, fn func(*offline.Data) error) error {
 	dir, err := disk.OpenReadOnly(dataDir, walDir)
 	if err != nil {
 		return err
 	}
-	data := dataOn(dataDir, walDir, dir.WAL, dir.Snapshots, nil)
+	data := newData(dataDir, walDir, dir.WAL, dir.Snapshots, nil)
 	data.Lived = dir.Lived
-	return errors.Join(look(data), dir.Close())
+	return errors.Join(fn(data), dir.Close())
 }
 
 // ReadDataDir reads what a data directory holds. certain is that of offline.Read. others are data
 // directories of other members: offline.ErrLaterEntries, if one of them has later entries. No process
 // may work there, and nothing in it is changed.
 func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *offline.Held, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		held, err = d.Read(certain, boot.OthersAt(disk.System, others))
 		return err
 	})
@@ -75,32 +75,32 @@ func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *
 
 // ReadToExport is ReadDataDir for who writes all that is there to the directory to. drop is that of
 // offline.Held.Whole.
-func ReadToExport(dataDir, walDir, to string, drop bool, others ...string) (held *offline.Held, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		d.Means = toolMeans(to)
+func ReadToExport(dataDir, walDir, destDir string, dropLost bool, others ...string) (held *offline.Held, err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		d.Means = toolResources(destDir)
 		if held, err = d.Read(false, boot.OthersAt(disk.System, others)); err != nil {
 			return err
 		}
-		return held.Whole(drop)
+		return held.Whole(dropLost)
 	})
 	return held, err
 }
 
 // ExamineLog examines the log of a data directory, as wal.Examine does. No process may work there, and nothing is changed.
-func ExamineLog(dataDir, walDir string, how wal.Examination) (about *wal.Summary, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		about, err = d.ExamineLog(how)
+func ExamineLog(dataDir, walDir string, opts wal.Examination) (summary *wal.Summary, err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		summary, err = d.ExamineLog(opts)
 		return err
 	})
-	return about, err
+	return summary, err
 }
 
 // Verify reads all of a data directory, as offline.Data.Verify does. No process may work there, and
 // nothing is changed.
 func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		who, known, damage := boot.IdentityIn(disk.System, dataDir)
-		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: who.OfLog(), Known: known, Err: damage})
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		identity, known, identityErr := boot.IdentityIn(disk.System, dataDir)
+		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: identity.OfLog(), Known: known, Err: identityErr})
 		if err != nil {
 			return err
 		}
@@ -113,11 +113,11 @@ func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	return v, err
 }
 
-// forgottenFrom is the size in bytes from which on a value takes more memory than its hashes do.
-const forgottenFrom = 256
+// discardThreshold is the size in bytes from which on a value takes more memory than its hashes do.
+const discardThreshold = 256
 
-// forget is the statemachine.Outside.Write of a state whose values nobody will read.
-func forget(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
+// discardValues is the statemachine.Outside.Write of a state whose values nobody will read.
+func discardValues(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
 	return slices.Repeat([]statemachine.Piece{{File: 1}}, len(values)), nil
 }
 
@@ -125,9 +125,9 @@ func forget(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
 // who wants its hashes: its values must not be read. The file is only read.
 func ReadBackup(path string) (state *statemachine.View, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
-		machine, err := b.State(func(with *statemachine.Imported) error {
-			with.Auth.TokenKey = []byte("none") // nobody logs in to this state
-			with.Outside = statemachine.Outside{From: forgottenFrom, Filed: true, Write: forget}
+		machine, err := b.State(func(imported *statemachine.Imported) error {
+			imported.Auth.TokenKey = []byte("none") // nobody logs in to this state
+			imported.Outside = statemachine.Outside{From: discardThreshold, Filed: true, Write: discardValues}
 			return nil
 		})
 		if err == nil {

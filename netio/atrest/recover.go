@@ -31,19 +31,19 @@ type Recovery struct {
 
 // Recover makes a member's data directory the start of a new cluster. No process may work in it. The old data is kept in the directory. After an error everything is as it was, or the next
 // who opens the directory finishes what was begun.
-func Recover(how Recovery) (done offline.Recovered, err error) {
-	if err := datadir.Used(disk.System, how.DataDir); err != nil {
-		return done, err
+func Recover(opts Recovery) (result offline.Recovered, err error) {
+	if err := datadir.Used(disk.System, opts.DataDir); err != nil {
+		return result, err
 	}
-	dir, err := disk.OpenDir(how.DataDir, disk.DirOptions{WALDir: how.WALDir})
+	dir, err := disk.OpenDir(opts.DataDir, disk.DirOptions{WALDir: opts.WALDir})
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)),
-		Keep: how.KeepMembers, DropLost: how.DropLost, RevisionBump: int64(how.RevisionBump)}
+	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
+		Keep: opts.KeepMembers, DropLost: opts.DropLost, RevisionBump: int64(opts.RevisionBump)}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
-		Refounding: refounding, Others: how.Others, WALDir: how.WALDir, Logger: loggerOf(how.Logger),
-		Means: toolMeans(how.DataDir),
+		Refounding: refounding, Others: opts.Others, WALDir: opts.WALDir, Logger: loggerOrNop(opts.Logger),
+		Means: toolResources(opts.DataDir),
 	})
 }

@@ -45,69 +45,69 @@ type Restored struct {
 
 // RestoreBackup makes the data directory of a member of a new cluster. Each member is given one, of the same backup and with the same flags. The backup is only read. After an error nothing is left of the
 // directory.
-func RestoreBackup(how Restoration) (done Restored, err error) {
-	c := config.Member{Name: how.Name, InitialCluster: how.InitialCluster, InitialClusterToken: how.InitialClusterToken, AdvertisePeerURLs: how.AdvertisePeerURLs}
-	who, err := config.Flags(&c).Founders()
+func RestoreBackup(opts Restoration) (result Restored, err error) {
+	c := config.Member{Name: opts.Name, InitialCluster: opts.InitialCluster, InitialClusterToken: opts.InitialClusterToken, AdvertisePeerURLs: opts.AdvertisePeerURLs}
+	identity, err := config.Flags(&c).Founders()
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	before, err := os.ReadDir(how.DataDir)
-	if !datadir.Vacant(disk.System, how.DataDir) || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return done, fmt.Errorf("data-dir %q not empty or could not be read: %s must not exist", how.DataDir, filepath.Join(how.DataDir, "member"))
+	existing, err := os.ReadDir(opts.DataDir)
+	if !datadir.Vacant(disk.System, opts.DataDir) || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return result, fmt.Errorf("data-dir %q not empty or could not be read: %s must not exist", opts.DataDir, filepath.Join(opts.DataDir, "member"))
 	}
-	if _, err := os.Lstat(how.WALDir); how.WALDir != "" && err == nil {
-		return done, fmt.Errorf("wal-dir %q exists", how.WALDir)
+	if _, err := os.Lstat(opts.WALDir); opts.WALDir != "" && err == nil {
+		return result, fmt.Errorf("wal-dir %q exists", opts.WALDir)
 	}
-	made := err != nil
-	dir, err := disk.OpenDir(how.DataDir, disk.DirOptions{WALDir: how.WALDir, Anew: true})
+	created := err != nil
+	dir, err := disk.OpenDir(opts.DataDir, disk.DirOptions{WALDir: opts.WALDir, Anew: true})
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	defer func() {
 		if err = errors.Join(err, dir.Close()); err != nil {
-			how.leaveNothing(before)
-			if made {
-				_ = os.Remove(how.DataDir)
+			opts.cleanUp(existing)
+			if created {
+				_ = os.Remove(opts.DataDir)
 			}
 		}
 	}()
-	if how.State == nil {
-		how.State = how.read
+	if opts.State == nil {
+		opts.State = opts.loadState
 	}
-	done = Restored{Member: who.Self, Cluster: who.Cluster}
+	result = Restored{Member: identity.Self, Cluster: identity.Cluster}
 	state := func(b offline.Beginning) (*statemachine.Machine, error) {
-		m, err := how.State(b)
-		done.Frozen = err == nil && m.Corrupt(0)
+		m, err := opts.State(b)
+		result.Frozen = err == nil && m.Corrupt(0)
 		return m, err
 	}
-	done.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
-		Who: who, State: state, RevisionBump: how.RevisionBump, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
+	result.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
+		Who: identity, State: state, RevisionBump: opts.RevisionBump, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
 	})
-	return done, err
+	return result, err
 }
 
-// leaveNothing removes what an attempt makes, unless it was there before.
-func (how *Restoration) leaveNothing(before []os.DirEntry) {
+// cleanUp removes what an attempt makes, unless it was there before.
+func (opts *Restoration) cleanUp(existing []os.DirEntry) {
 	for _, name := range []string{datadir.MemberName, datadir.FormatName, datadir.LockName} {
-		was := slices.ContainsFunc(before, func(b os.DirEntry) bool { return b.Name() == name })
-		if name == datadir.MemberName || !was {
-			_ = os.RemoveAll(filepath.Join(how.DataDir, name)) // what went wrong before is what matters
+		existed := slices.ContainsFunc(existing, func(b os.DirEntry) bool { return b.Name() == name })
+		if name == datadir.MemberName || !existed {
+			_ = os.RemoveAll(filepath.Join(opts.DataDir, name)) // what went wrong before is what matters
 		}
 	}
-	if how.WALDir != "" {
-		_ = os.RemoveAll(how.WALDir)
+	if opts.WALDir != "" {
+		_ = os.RemoveAll(opts.WALDir)
 	}
 }
 
-// read makes the state of the backup that of the new cluster.
-func (how *Restoration) read(begins offline.Beginning) (machine *statemachine.Machine, err error) {
-	err = readBackup(how.Path, func(b *offline.Backup) error {
-		if !how.SkipHashCheck {
+// loadState makes the state of the backup that of the new cluster.
+func (opts *Restoration) loadState(beginning offline.Beginning) (machine *statemachine.Machine, err error) {
+	err = readBackup(opts.Path, func(b *offline.Backup) error {
+		if !opts.SkipHashCheck {
 			if err := b.Verify(); err != nil {
 				return err
 			}
 		}
-		machine, err = b.State(begins.Change)
+		machine, err = b.State(beginning.Change)
 		return err
 	})
 	return machine, err

@@ -10,18 +10,18 @@ import (
 
 // RestoreShipped is RestoreBackup of a moment of the backups in a bucket, in place of a file. It
 // also returns where the old cluster is left.
-func RestoreShipped(how Restoration, from *offline.Shipped,
-	at offline.Moment) (done Restored, left archive.Point, err error) {
-	how.State = func(begins offline.Beginning) (machine *statemachine.Machine, err error) {
-		machine, left, err = from.Begin(at, begins)
+func RestoreShipped(opts Restoration, from *offline.Shipped,
+	at offline.Moment) (result Restored, point archive.Point, err error) {
+	opts.State = func(beginning offline.Beginning) (machine *statemachine.Machine, err error) {
+		machine, point, err = from.Begin(at, beginning)
 		return machine, err
 	}
-	done, err = RestoreBackup(how)
-	return done, left, err
+	result, err = RestoreBackup(opts)
+	return result, point, err
 }
 
 // VerifyShipped reads all objects of a history, as offline.Shipped.Verify does. Values for which
 // there is no memory go to a file in the directory for temporary files.
 func VerifyShipped(s *offline.Shipped) (offline.Replayed, error) {
-	return s.Verify(toolMeans(os.TempDir()))
+	return s.Verify(toolResources(os.TempDir()))
 }

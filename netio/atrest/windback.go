@@ -34,28 +34,28 @@ type WindingBack struct {
 
 // WindBack makes a data directory that holds what a cluster held at an earlier point in time. It is the start of a new cluster, of which the member whose data it comes from is the only voter. That
 // member's directory stays as it is.
-func WindBack(how WindingBack) (done offline.Recovered, err error) {
-	log, snapshots, lost := disk.Peek(how.From, how.FromWALDir)
-	if lost != nil {
-		log, snapshots = disk.PeekWithoutLog(how.From)
+func WindBack(opts WindingBack) (result offline.Recovered, err error) {
+	log, snapshots, walErr := disk.Peek(opts.From, opts.FromWALDir)
+	if walErr != nil {
+		log, snapshots = disk.PeekWithoutLog(opts.From)
 	}
-	data := dataOn(how.From, how.FromWALDir, log, snapshots, how.Logger)
-	data.Means = toolMeans(how.DataDir)
-	data.LogGuessed = how.FromWALDir == "" && datadir.WALDirOf(disk.System, how.From) != ""
-	past, err := data.At(how.To)
+	data := newData(opts.From, opts.FromWALDir, log, snapshots, opts.Logger)
+	data.Means = toolResources(opts.DataDir)
+	data.LogGuessed = opts.FromWALDir == "" && datadir.WALDirOf(disk.System, opts.From) != ""
+	past, err := data.At(opts.To)
 	if err != nil {
-		return done, cmp.Or(lost, err)
+		return result, cmp.Or(walErr, err)
 	}
-	compared, err := past.Compare(boot.OthersAt(disk.System, how.Others))
+	compared, err := past.Compare(boot.OthersAt(disk.System, opts.Others))
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(how.PeerURLs)),
-		RevisionBump: int64(how.RevisionBump), DropLost: how.DropLost}
-	err = disk.MakeDir(how.DataDir, func(d *disk.Dir) (err error) {
-		done, err = boot.WindBack(disk.System, d.Dir, past, refounding)
+	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
+		RevisionBump: int64(opts.RevisionBump), DropLost: opts.DropLost}
+	err = disk.MakeDir(opts.DataDir, func(d *disk.Dir) (err error) {
+		result, err = boot.WindBack(disk.System, d.Dir, past, refounding)
 		return err
 	})
-	done.Compared = compared
-	return done, err
+	result.Compared = compared
+	return result, err
 }

@@ -28,17 +28,17 @@ var Commit = sync.OnceValue(func() string {
 // revision is the commit that the binary was built from: what the Makefile set; else what go build
 // found in the repository; else what the version of the module says, which is all that go install
 // MODULE@VERSION knows, and a program that has detcd within it.
-func revision(set string, info *debug.BuildInfo) string {
+func revision(override string, info *debug.BuildInfo) string {
 	switch {
-	case set != "":
-		return set
+	case override != "":
+		return override
 	case info == nil:
 		return "unknown"
 	}
 	if info.Main.Path != module {
 		for _, d := range info.Deps {
 			if d.Path == module {
-				return ofVersion(d.Version)
+				return revisionFromVersion(d.Version)
 			}
 		}
 	}
@@ -52,11 +52,11 @@ func revision(set string, info *debug.BuildInfo) string {
 		}
 		return full[:7]
 	}
-	return ofVersion(info.Main.Version)
+	return revisionFromVersion(info.Main.Version)
 }
 
-// ofVersion reads v0.1.1-0.20261129160000-3dffe04abcde, or v0.1.0 for a tag.
-func ofVersion(v string) string {
+// revisionFromVersion reads v0.1.1-0.20261129160000-3dffe04abcde, or v0.1.0 for a tag.
+func revisionFromVersion(v string) string {
 	if i := strings.LastIndexByte(v, '-'); i >= 0 && len(v)-i-1 == 12 {
 		return v[i+1 : i+8]
 	}

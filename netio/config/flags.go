@@ -17,7 +17,7 @@ func Flags(c *Member) *boot.Flags {
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
 		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Nameless: c.Discovery.Domain != "",
 		JoinExisting: c.JoinExisting, ForceNewCluster: c.ForceNewCluster, RepairFromPeers: c.RepairFromPeers, RepairCommand: c.RepairCommand,
-		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isForPeers),
+		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isDialablePeerURL),
 		Patience:  RequestTimeout(c),
 		Resolve: func(hostPort string) (string, error) {
 			a, err := net.ResolveTCPAddr("tcp", hostPort)
@@ -43,14 +43,14 @@ func StopTimeout(c *Member) time.Duration {
 }
 
 // Texts writes URLs out.
-func Texts(urls []url.URL) (all []string) {
+func Texts(urls []url.URL) (texts []string) {
 	for i := range urls {
-		all = append(all, urls[i].String())
+		texts = append(texts, urls[i].String())
 	}
-	return all
+	return texts
 }
 
-// isForPeers reports whether an advertised peer URL was chosen for other members to dial.
-func isForPeers(u url.URL) bool {
+// isDialablePeerURL reports whether an advertised peer URL was chosen for other members to dial.
+func isDialablePeerURL(u url.URL) bool {
 	return u.String() != Default().AdvertisePeerURLs[0].String() && u.Port() != "0"
 }

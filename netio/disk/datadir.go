@@ -44,7 +44,7 @@ type Dir struct {
 	*datadir.Dir
 	wal, snapshots *FileDisk
 	locks          []*os.File
-	kept           []datadir.Place // see Keep
+	monitored      []datadir.Place // see Keep
 	warnings       []string
 }
 
@@ -53,21 +53,21 @@ type Dir struct {
 func OpenDir(path string, o DirOptions) (*Dir, error) {
 	member := filepath.Join(path, datadir.MemberName)
 	for _, dir := range []string{path, member, o.WALDir} {
-		if err := refuseNoDir(dir); err != nil {
+		if err := checkIsDir(dir); err != nil {
 			return nil, err
 		}
 	}
 	d := &Dir{}
-	how := datadir.Options{WALDir: o.WALDir, Anew: o.Anew, Unlock: d.unlock,
+	opts := datadir.Options{WALDir: o.WALDir, Anew: o.Anew, Unlock: d.unlock,
 		Lock: func(dir string) error { return d.lock(dir, dir != member) },
 	}
 	var err error
 	if o.WALDir != "" {
-		if how.WALPath, err = filepath.Abs(o.WALDir); err != nil {
+		if opts.WALPath, err = filepath.Abs(o.WALDir); err != nil {
 			return nil, err
 		}
 	}
-	if d.Dir, err = datadir.Open(System, path, how); err != nil {
+	if d.Dir, err = datadir.Open(System, path, opts); err != nil {
 		return nil, err
 	}
 	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
@@ -89,24 +89,24 @@ func (d *Dir) Warnings() []string { return d.warnings }
 // what waits for them fails.
 func (d *Dir) Close() error { return d.BeginClose()() }
 
-// closing has a channel for each lock file between BeginClose and its finish, which closes it.
-var closing sync.Map
+// closingLocks has a channel for each lock file between BeginClose and its finish, which closes it.
+var closingLocks sync.Map
 
-// closingWait is how long OpenDir waits for such a lock.
-const closingWait = 10 * time.Second
+// closingLockTimeout is how long OpenDir waits for such a lock.
+const closingLockTimeout = 10 * time.Second
 
 // BeginClose is Close for a directory in which something may still be written. The lock stays until
 // finish is called. Meanwhile an OpenDir of this process waits.
 func (d *Dir) BeginClose() (finish func() error) {
-	d.release()
+	d.stopMonitoring()
 	locks, done := d.locks, make(chan struct{})
 	for _, l := range locks {
-		closing.Store(l.Name(), done)
+		closingLocks.Store(l.Name(), done)
 	}
 	return func() error {
 		err := d.unlock()
 		for _, l := range locks {
-			closing.CompareAndDelete(l.Name(), done)
+			closingLocks.CompareAndDelete(l.Name(), done)
 		}
 		close(done)
 		return err
@@ -124,12 +124,12 @@ func (d *Dir) unlock() error {
 
 // lock locks the directory dir. Unless it lies within one that was looked at, it also looks at its
 // permissions.
-func (d *Dir) lock(dir string, look bool) error {
+func (d *Dir) lock(dir string, checkPerms bool) error {
 	path := filepath.Join(dir, datadir.LockName)
-	if done, is := closing.Load(path); is {
+	if done, ok := closingLocks.Load(path); ok {
 		select {
 		case <-done.(chan struct{}):
-		case <-time.After(closingWait):
+		case <-time.After(closingLockTimeout):
 			return fmt.Errorf("%s: a closed member still has pending disk I/O: retry later", dir)
 		}
 	}
@@ -145,15 +145,15 @@ func (d *Dir) lock(dir string, look bool) error {
 		return &Error{Op: "lock", Path: path, Err: err}
 	}
 	d.locks = append(d.locks, f)
-	if info, err := os.Stat(dir); err == nil && look && loose(info.Mode()) {
+	if info, err := os.Stat(dir); err == nil && checkPerms && isPermissive(info.Mode()) {
 		d.warnings = append(d.warnings, fmt.Sprintf("%s has permissions %04o; 0700 is recommended, others can read the data",
 			dir, info.Mode().Perm()))
 	}
 	return nil
 }
 
-// refuseNoDir refuses a path that is there, but is no directory: a file, or a link to nothing.
-func refuseNoDir(dir string) error {
+// checkIsDir refuses a path that is there, but is no directory: a file, or a link to nothing.
+func checkIsDir(dir string) error {
 	if dir == "" {
 		return nil
 	}

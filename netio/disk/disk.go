@@ -29,8 +29,8 @@ type FileDisk struct {
 	fixedSizes      bool // its files are WAL segments: see truncated.go
 	observeSync     func(time.Duration)
 	observeShortage func(path string, err error)
-	removed         removed
-	home            home
+	remover         remover
+	monitor         dirMonitor
 }
 
 var _ port.Disk = (*FileDisk)(nil)
@@ -62,23 +62,23 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	if d.readOnly {
 		return nil, &Error{Op: "create", Path: path, Err: errReadOnly}
 	}
-	if err := d.awaitHome(); err != nil {
+	if err := d.waitForDir(); err != nil {
 		return nil, err
 	}
 	create := func() (*os.File, error) { return createFile(path) }
-	f, err := patientlyOpen(d, path, create)
+	f, err := openWithRetry(d, path, create)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := makeDirs(d.dir); err != nil {
 			return nil, err
 		}
-		f, err = patientlyOpen(d, path, create)
+		f, err = openWithRetry(d, path, create)
 	}
 	if err != nil {
 		return nil, &Error{Op: "create", Path: path, Err: err}
 	}
 	if size > 0 {
 		err := preallocate(f, size)
-		if isNoSpace(err) && d.removed.wait() {
+		if isNoSpace(err) && d.remover.wait() {
 			err = preallocate(f, size)
 		}
 		if err != nil {
@@ -88,7 +88,7 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 			return nil, &Error{Op: "preallocate", Path: path, Err: err}
 		}
 	}
-	return d.opened(&file{f: f, path: path, observeSync: d.observeSync, reserved: size}), nil
+	return d.track(&file{f: f, path: path, observeSync: d.observeSync, preallocated: size}), nil
 }
 
 // Open implements port.Disk. It does not wait for a directory that has gone away, as clients'
@@ -98,14 +98,14 @@ func (d *FileDisk) Open(name string) (port.File, error) {
 	open := openFile
 	if d.readOnly {
 		open = os.Open
-	} else if _, astray := d.home.look(); astray != nil {
-		open = func(string) (*os.File, error) { return d.home.openAstray(name, astray) }
+	} else if _, dirErr := d.monitor.check(); dirErr != nil {
+		open = func(string) (*os.File, error) { return d.monitor.openMoved(name, dirErr) }
 	}
-	f, err := patientlyOpen(d, path, func() (*os.File, error) { return open(path) })
+	f, err := openWithRetry(d, path, func() (*os.File, error) { return open(path) })
 	if err != nil {
 		return nil, &Error{Op: "open", Path: path, Err: err}
 	}
-	return d.opened(&file{f: f, path: path, observeSync: d.observeSync}), nil
+	return d.track(&file{f: f, path: path, observeSync: d.observeSync}), nil
 }
 
 // Rename implements port.Disk.
@@ -114,7 +114,7 @@ func (d *FileDisk) Rename(from, to string) error {
 	if d.readOnly {
 		return &Error{Op: "rename", Path: path, Err: errReadOnly}
 	}
-	if err := d.awaitHome(); err != nil {
+	if err := d.waitForDir(); err != nil {
 		return err
 	}
 	if err := os.Rename(path, target); err != nil {
@@ -129,10 +129,10 @@ func (d *FileDisk) Remove(name string) error {
 	if d.readOnly {
 		return &Error{Op: "remove", Path: path, Err: errReadOnly}
 	}
-	if err := d.awaitHome(); err != nil {
+	if err := d.waitForDir(); err != nil {
 		return err
 	}
-	if err := d.removed.remove(path); err != nil {
+	if err := d.remover.remove(path); err != nil {
 		return &Error{Op: "remove", Path: path, Err: err}
 	}
 	return nil
@@ -140,10 +140,10 @@ func (d *FileDisk) Remove(name string) error {
 
 // List implements port.Disk. It leaves directories out, such as lost+found.
 func (d *FileDisk) List() ([]string, error) {
-	if err := d.awaitHome(); err != nil {
+	if err := d.waitForDir(); err != nil {
 		return nil, err
 	}
-	entries, err := patientlyOpen(d, d.dir, func() ([]os.DirEntry, error) { return os.ReadDir(d.dir) })
+	entries, err := openWithRetry(d, d.dir, func() ([]os.DirEntry, error) { return os.ReadDir(d.dir) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // the directory is made with the first file
 	}
@@ -162,10 +162,10 @@ func (d *FileDisk) List() ([]string, error) {
 
 // SyncDir implements port.Disk.
 func (d *FileDisk) SyncDir() error {
-	if err := d.awaitHome(); err != nil || d.noSync {
+	if err := d.waitForDir(); err != nil || d.noSync {
 		return err
 	}
-	return d.patiently(d.dir, func() error { return syncDir(d.dir) })
+	return d.retryOnFDExhaustion(d.dir, func() error { return syncDir(d.dir) })
 }
 
 // Room implements port.Disk: the space of the file system that is free for this process's user, or is about to be since files were removed.
@@ -174,7 +174,7 @@ func (d *FileDisk) Room() (int64, error) {
 	if err != nil {
 		return 0, &Error{Op: "measure the free space of", Path: d.dir, Err: err}
 	}
-	return bytes + d.removed.bytes.Load(), nil
+	return bytes + d.remover.pendingBytes.Load(), nil
 }
 
 // path panics if the name is not a plain file name: names come from the program, never from outside.

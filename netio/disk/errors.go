@@ -16,7 +16,7 @@ type Error struct {
 }
 
 // Error names the operation, the file and the reason.
-func (e *Error) Error() string { return e.Op + " " + e.Path + ": " + reason(e.Err).Error() }
+func (e *Error) Error() string { return e.Op + " " + e.Path + ": " + stripPathError(e.Err).Error() }
 
 // Unwrap returns the operating system's error.
 func (e *Error) Unwrap() error { return e.Err }
@@ -39,8 +39,8 @@ var (
 	errReadOnly = errors.New("the directory was opened read-only")
 )
 
-// reason takes package os's wrapping off, which says operation and path a second time.
-func reason(err error) error {
+// stripPathError takes package os's wrapping off, which says operation and path a second time.
+func stripPathError(err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) {
 		return p.Err

@@ -10,12 +10,12 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// zeroAhead is how many bytes behind the written ones are zeroed at a time (see file.zeroed).
-const zeroAhead = 1 << 20
+// zeroAheadBytes is how many bytes behind the written ones are zeroed at a time (see file.zeroed).
+const zeroAheadBytes = 1 << 20
 
-// largeWrite is the mean size of writes from which nothing is zeroed ahead. Each byte would be
+// largeWriteBytes is the mean size of writes from which nothing is zeroed ahead. Each byte would be
 // written twice, which then costs more than the metadata of a sync.
-const largeWrite = 16 << 10
+const largeWriteBytes = 16 << 10
 
 // zeroes is how many of them one call writes. Linux caches a large write in large pages (folios).
 // Each later put would make a whole one dirty, and count in /proc/PID/io with all its bytes.
@@ -27,16 +27,16 @@ type file struct {
 	path        string
 	observeSync func(time.Duration)
 	disk        *FileDisk
-	// reserved is the preallocated size in bytes of a file made here; 0 for one that was there before.
-	reserved int64
-	written  atomic.Bool // since it was opened
-	// zeroed is where the blocks end that have been written at all. ext4 and XFS call reserved blocks "unwritten" until something is
+	// preallocated is the preallocated size in bytes of a file made here; 0 for one that was there before.
+	preallocated int64
+	written      atomic.Bool // since it was opened
+	// initializedEnd is where the blocks end that have been written at all. ext4 and XFS call reserved blocks "unwritten" until something is
 	// written there. The first write to such a block makes the next sync commit a change of metadata, too, and take about twice as
 	// long. So zeroes are written ahead of the data, a megabyte at once, and nearly every sync is one of plain data.
 	// Invariant: no byte at or after zeroed was ever written.
-	zeroed int64
-	// meanWrite is a moving average of the sizes of the writes.
-	meanWrite int64
+	initializedEnd int64
+	// avgWriteBytes is a moving average of the sizes of the writes.
+	avgWriteBytes int64
 	// fixedSize is the size of a WAL segment, and 0 for other files. See truncated.go.
 	fixedSize int64
 	truncated atomic.Bool
@@ -60,23 +60,23 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return n, &Error{Op: "write", Path: f.path, Err: err}
 	}
-	f.meanWrite += (int64(n) - f.meanWrite) / 8
+	f.avgWriteBytes += (int64(n) - f.avgWriteBytes) / 8
 	end := off + int64(n)
-	if end > f.zeroed && f.meanWrite < largeWrite && !f.disk.noSync {
+	if end > f.initializedEnd && f.avgWriteBytes < largeWriteBytes && !f.disk.noSync {
 		return n, f.zeroAfter(end)
 	}
-	f.zeroed = max(f.zeroed, end)
+	f.initializedEnd = max(f.initializedEnd, end)
 	return n, nil
 }
 
 // zeroAfter writes zeroes ahead of the data, as far as the file was reserved.
 func (f *file) zeroAfter(end int64) error {
-	const piece = int64(len(zeroes))
-	f.zeroed = end
-	for to := min(end+zeroAhead, f.reserved); f.zeroed < to; {
-		from := f.zeroed
-		f.zeroed = min(from-from%piece+piece, to)
-		if _, err := f.write(zeroes[:f.zeroed-from], from); err != nil {
+	const chunk = int64(len(zeroes))
+	f.initializedEnd = end
+	for to := min(end+zeroAheadBytes, f.preallocated); f.initializedEnd < to; {
+		from := f.initializedEnd
+		f.initializedEnd = min(from-from%chunk+chunk, to)
+		if _, err := f.write(zeroes[:f.initializedEnd-from], from); err != nil {
 			return &Error{Op: "write", Path: f.path, Err: err}
 		}
 	}
@@ -102,11 +102,11 @@ func (f *file) Sync() error {
 	if err := f.sync(); err != nil || !f.Truncated() {
 		return err
 	}
-	return f.disk.awaitHome()
+	return f.disk.waitForDir()
 }
 
 func (f *file) sync() error {
-	if err := f.disk.lookForHome(); err != nil || f.disk.noSync {
+	if err := f.disk.maybeWaitForDir(); err != nil || f.disk.noSync {
 		return err
 	}
 	start := time.Now()
@@ -122,7 +122,7 @@ func (f *file) sync() error {
 
 // Close implements port.File.
 func (f *file) Close() error {
-	f.disk.home.guarded(func(of *datadir.Home) { of.Closing(f) })
+	f.disk.monitor.withLock(func(state *datadir.Home) { state.Closing(f) })
 	if err := f.f.Close(); err != nil {
 		return &Error{Op: "close", Path: f.path, Err: err}
 	}

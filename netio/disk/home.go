@@ -13,42 +13,42 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// home is where the disk's files lie: see datadir.Home. Who has to wait for it waits here.
-type home struct {
-	mu     sync.Mutex
-	of     datadir.Home
-	looked atomic.Int64 // when a sync has looked last, in nanoseconds
+// dirMonitor is where the disk's files lie: see datadir.Home. Who has to wait for it waits here.
+type dirMonitor struct {
+	mu        sync.Mutex
+	state     datadir.Home
+	lastCheck atomic.Int64 // when a sync has looked last, in nanoseconds
 }
 
-// guarded calls a method of datadir.Home.
-func (h *home) guarded(call func(*datadir.Home)) {
+// withLock calls a method of datadir.Home.
+func (h *dirMonitor) withLock(fn func(*datadir.Home)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	call(&h.of)
+	fn(&h.state)
 }
 
-// look says what is wrong with where the files are, and whether nobody is to wait until that is mended.
-func (h *home) look() (closed bool, err error) {
-	var looks func() error
-	h.guarded(func(of *datadir.Home) { looks = of.Look() })
-	saw := looks()
-	h.guarded(func(of *datadir.Home) { closed, err = of.Found(saw) })
+// check says what is wrong with where the files are, and whether nobody is to wait until that is mended.
+func (h *dirMonitor) check() (closed bool, err error) {
+	var probe func() error
+	h.withLock(func(state *datadir.Home) { probe = state.Look() })
+	probeErr := probe()
+	h.withLock(func(state *datadir.Home) { closed, err = state.Found(probeErr) })
 	return closed, err
 }
 
-// openAstray opens a file of the disk's own directory, wherever that is now.
-func (h *home) openAstray(name string, astray error) (*os.File, error) {
-	var own datadir.Place
-	h.guarded(func(of *datadir.Home) { own = of.Own() })
-	if own == nil {
-		return nil, astray
+// openMoved opens a file of the disk's own directory, wherever that is now.
+func (h *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
+	var handle datadir.Place
+	h.withLock(func(state *datadir.Home) { handle = state.Own() })
+	if handle == nil {
+		return nil, dirErr
 	}
-	return openIn(own.(*place).dir, name)
+	return openAt(handle.(*dirHandle).dir, name)
 }
 
-// place is a directory that is kept open. So nobody else gets its inode, and file systems that make
+// dirHandle is a directory that is kept open. So nobody else gets its inode, and file systems that make
 // inode numbers up as they go (FUSE) keep this one.
-type place struct {
+type dirHandle struct {
 	path string
 	dir  *os.File
 }
@@ -58,16 +58,16 @@ type place struct {
 var ErrAstray = datadir.ErrAstray
 
 const (
-	// lookEvery is how often syncs look whether the files are still where they were.
-	lookEvery = time.Second
-	// homePause is the time between two looks. The first one that finds something wrong does not
+	// syncCheckInterval is how often syncs look whether the files are still where they were.
+	syncCheckInterval = time.Second
+	// recheckInterval is the time between two looks. The first one that finds something wrong does not
 	// count.
-	homePause = 200 * time.Millisecond
+	recheckInterval = 200 * time.Millisecond
 )
 
-// openPlace returns nil where there is nothing to compare with later. Windows removes and moves no
+// openDirHandle returns nil where there is nothing to compare with later. Windows removes and moves no
 // directory whose files are open, and keeps one that is open itself from being removed later.
-func openPlace(path string) datadir.Place {
+func openDirHandle(path string) datadir.Place {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
@@ -75,25 +75,25 @@ func openPlace(path string) datadir.Place {
 	if err != nil {
 		return nil
 	}
-	return &place{path, dir}
+	return &dirHandle{path, dir}
 }
 
 // Close implements datadir.Place.
-func (p *place) Close() {
+func (p *dirHandle) Close() {
 	_ = p.dir.Close() // it was opened for reading, so an error of Close loses nothing
 }
 
 // Holds implements datadir.Place.
-func (p *place) Holds() datadir.Sight {
-	own, err := p.dir.Stat()
+func (p *dirHandle) Holds() datadir.Sight {
+	held, err := p.dir.Stat()
 	if err != nil {
 		return datadir.Itself
 	}
-	there, err := os.Stat(p.path)
+	atPath, err := os.Stat(p.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return datadir.Nothing
-	case err == nil && !os.SameFile(own, there):
+	case err == nil && !os.SameFile(held, atPath):
 		return datadir.Another
 	}
 	return datadir.Itself
@@ -105,47 +105,47 @@ func (f *file) Written() bool { return f.written.Load() }
 // Deleted implements datadir.OpenFile.
 func (f *file) Deleted() bool { return unlinked(f.f) }
 
-// opened takes notice of a file that was opened.
-func (d *FileDisk) opened(f *file) *file {
+// track takes notice of a file that was opened.
+func (d *FileDisk) track(f *file) *file {
 	f.disk = d
 	if d.fixedSizes {
-		f.fixSize()
+		f.recordFixedSize()
 	}
-	place := func() datadir.Place {
+	openHandle := func() datadir.Place {
 		if d.readOnly {
 			return nil
 		}
-		return openPlace(d.dir)
+		return openDirHandle(d.dir)
 	}
-	d.home.guarded(func(of *datadir.Home) { of.Opened(f, place) })
+	d.monitor.withLock(func(state *datadir.Home) { state.Opened(f, openHandle) })
 	return f
 }
 
-// lookForHome is awaitHome for a sync. It looks now and then.
-func (d *FileDisk) lookForHome() error {
+// maybeWaitForDir is waitForDir for a sync. It looks now and then.
+func (d *FileDisk) maybeWaitForDir() error {
 	now := time.Now().UnixNano()
-	if last := d.home.looked.Load(); now-last >= int64(lookEvery) && d.home.looked.CompareAndSwap(last, now) {
-		return d.awaitHome()
+	if last := d.monitor.lastCheck.Load(); now-last >= int64(syncCheckInterval) && d.monitor.lastCheck.CompareAndSwap(last, now) {
+		return d.waitForDir()
 	}
 	return nil
 }
 
-// awaitHome waits until the files are where they were. It fails once the data directory is closed.
-func (d *FileDisk) awaitHome() error {
-	if _, err := d.home.look(); err == nil {
+// waitForDir waits until the files are where they were. It fails once the data directory is closed.
+func (d *FileDisk) waitForDir() error {
+	if _, err := d.monitor.check(); err == nil {
 		return nil
 	}
-	d.home.looked.Store(0) // other syncs have to wait for the same
-	for told := false; ; told = true {
-		time.Sleep(homePause)
-		closed, err := d.home.look()
+	d.monitor.lastCheck.Store(0) // other syncs have to wait for the same
+	for notified := false; ; notified = true {
+		time.Sleep(recheckInterval)
+		closed, err := d.monitor.check()
 		if err == nil {
 			return nil
 		}
 		if closed {
 			return &Error{Op: "write to", Path: d.dir, Err: err}
 		}
-		if !told && d.observeShortage != nil {
+		if !notified && d.observeShortage != nil {
 			d.observeShortage(d.dir, err)
 		}
 	}
@@ -156,47 +156,47 @@ func (d *FileDisk) awaitHome() error {
 // yet. Astray says whether it is so. Call it once, when the member's files are there.
 func (d *Dir) Keep() {
 	for _, path := range d.Kept() {
-		if p := openPlace(path); p != nil {
-			d.kept = append(d.kept, p)
+		if p := openDirHandle(path); p != nil {
+			d.monitored = append(d.monitored, p)
 		}
 	}
-	keep := func(of *datadir.Home) { of.Keep(d.kept) }
-	d.wal.home.guarded(keep)
-	d.snapshots.home.guarded(keep)
+	keep := func(state *datadir.Home) { state.Keep(d.monitored) }
+	d.wal.monitor.withLock(keep)
+	d.snapshots.monitor.withLock(keep)
 }
 
 // Astray says, with ErrAstray, that the files are not where they were, and why. It looks twice
 // before it says so, and takes a moment then.
 func (d *Dir) Astray() error {
-	look := func() error {
-		_, err := d.wal.home.look()
+	check := func() error {
+		_, err := d.wal.monitor.check()
 		if err == nil {
-			_, err = d.snapshots.home.look()
+			_, err = d.snapshots.monitor.check()
 		}
 		return err
 	}
-	if look() == nil {
+	if check() == nil {
 		return nil
 	}
-	time.Sleep(homePause)
-	return look()
+	time.Sleep(recheckInterval)
+	return check()
 }
 
-// release ends all waits for the directories, and lets go of these. It looks at none of them, as
+// stopMonitoring ends all waits for the directories, and lets go of these. It looks at none of them, as
 // one may hang.
-func (d *Dir) release() {
+func (d *Dir) stopMonitoring() {
 	if d.wal == nil || d.snapshots == nil {
 		return
 	}
-	var lost error
-	see := func(of *datadir.Home) { lost = cmp.Or(lost, of.Seen()) }
-	end := func(of *datadir.Home) { of.Close(lost) }
-	d.wal.home.guarded(see)
-	d.snapshots.home.guarded(see)
-	d.wal.home.guarded(end)
-	d.snapshots.home.guarded(end)
-	for _, p := range d.kept {
+	var dirErr error
+	collectErr := func(state *datadir.Home) { dirErr = cmp.Or(dirErr, state.Seen()) }
+	closeState := func(state *datadir.Home) { state.Close(dirErr) }
+	d.wal.monitor.withLock(collectErr)
+	d.snapshots.monitor.withLock(collectErr)
+	d.wal.monitor.withLock(closeState)
+	d.snapshots.monitor.withLock(closeState)
+	for _, p := range d.monitored {
 		p.Close()
 	}
-	d.kept = nil
+	d.monitored = nil
 }

@@ -7,5 +7,5 @@ import "os"
 // unlinked is not known on this system, which removes no file that is open.
 func unlinked(*os.File) bool { return false }
 
-// openIn is not known on this system.
-func openIn(*os.File, string) (*os.File, error) { return nil, ErrAstray }
+// openAt is not known on this system.
+func openAt(*os.File, string) (*os.File, error) { return nil, ErrAstray }

@@ -29,7 +29,7 @@ func TestHome_IsAwaited(t *testing.T) {
 			if _, err := f.WriteAt([]byte("x"), 0); err != nil {
 				t.Error(err)
 			}
-			d.home.looked.Store(0)
+			d.monitor.lastCheck.Store(0)
 			if err := f.Sync(); err != nil {
 				t.Error(err)
 			}
@@ -112,7 +112,7 @@ func TestHome_ADeletedFileTakesNoMore(t *testing.T) {
 		t.Error("the sync is done")
 	default:
 	}
-	d.home.guarded(func(of *datadir.Home) { of.Close(datadir.ErrUnlinked) })
+	d.monitor.withLock(func(of *datadir.Home) { of.Close(datadir.ErrUnlinked) })
 	if err := <-synced; !errors.Is(err, ErrAstray) {
 		t.Errorf("the disk is closed, and the sync ends with error %v", err)
 	}

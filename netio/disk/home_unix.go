@@ -21,16 +21,16 @@ func unlinked(f *os.File) bool {
 	return ok && s.Nlink == 0
 }
 
-// openIn is openFile within a directory that is open.
-func openIn(dir *os.File, name string) (*os.File, error) {
+// openAt is openFile within a directory that is open.
+func openAt(dir *os.File, name string) (*os.File, error) {
 	raw, err := dir.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	var opened int
-	open := func(dir uintptr) { opened, err = unix.Openat(int(dir), name, unix.O_RDWR|unix.O_CLOEXEC, 0) }
-	if closed := raw.Control(open); closed != nil || err != nil {
-		return nil, cmp.Or(closed, err)
+	var fd int
+	open := func(dir uintptr) { fd, err = unix.Openat(int(dir), name, unix.O_RDWR|unix.O_CLOEXEC, 0) }
+	if controlErr := raw.Control(open); controlErr != nil || err != nil {
+		return nil, cmp.Or(controlErr, err)
 	}
-	return os.NewFile(uintptr(opened), filepath.Join(dir.Name(), name)), nil
+	return os.NewFile(uintptr(fd), filepath.Join(dir.Name(), name)), nil
 }

@@ -25,8 +25,8 @@ func syncData(f *os.File) error {
 // uncache drops what the system has in memory of a part of a file, as far as it is on the disk. An error is no matter: the next read then comes from memory.
 func uncache(f *os.File, off, n int64) { _ = unix.Fadvise(int(f.Fd()), off, n, unix.FADV_DONTNEED) }
 
-// createNameless makes a file that never has a name. Not all file systems can.
-func createNameless(dir string) (*os.File, error) {
+// createUnnamed makes a file that never has a name. Not all file systems can.
+func createUnnamed(dir string) (*os.File, error) {
 	return os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 }
 

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// createNameless is Linux's alone.
-func createNameless(string) (*os.File, error) { return nil, errors.ErrUnsupported }
+// createUnnamed is Linux's alone.
+func createUnnamed(string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 // preallocate only sets the size; blocks are reserved by the writes.
 func preallocate(f *os.File, size int64) error { return f.Truncate(size) }

@@ -20,8 +20,8 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
-// isShortage says whether the process, or the whole system, has no descriptor left.
-func isShortage(err error) bool {
+// isFDExhausted says whether the process, or the whole system, has no descriptor left.
+func isFDExhausted(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE)
 }
 
@@ -43,16 +43,16 @@ func syncDir(dir string) error {
 // returns errLockHeld.
 func lockFile(f *os.File) error { return flock(f, unix.LOCK_EX) }
 
-// shareLock takes a lock that others may have, too, but nobody beside lockFile's.
-func shareLock(f *os.File) error { return flock(f, unix.LOCK_SH) }
+// lockFileShared takes a lock that others may have, too, but nobody beside lockFile's.
+func lockFileShared(f *os.File) error { return flock(f, unix.LOCK_SH) }
 
-func flock(f *os.File, how int) error {
-	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
+func flock(f *os.File, mode int) error {
+	err := unix.Flock(int(f.Fd()), mode|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return errLockHeld
 	}
 	return err
 }
 
-// loose says whether permissions let others in.
-func loose(m os.FileMode) bool { return m.Perm()&0o077 != 0 }
+// isPermissive says whether permissions let others in.
+func isPermissive(m os.FileMode) bool { return m.Perm()&0o077 != 0 }

@@ -14,14 +14,14 @@ func openFile(path string) (*os.File, error) { return open(path, windows.OPEN_EX
 
 // open is os.OpenFile, but the file can be renamed and removed while it is open, as on every other system. The WAL needs that: it makes a file
 // under a temporary name, syncs and renames it, and goes on writing.
-func open(path string, how uint32) (*os.File, error) {
+func open(path string, disposition uint32) (*os.File, error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {
 		return nil, err
 	}
 	h, err := windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE,
 		windows.FILE_SHARE_READ|windows.FILE_SHARE_WRITE|windows.FILE_SHARE_DELETE,
-		nil, how, windows.FILE_ATTRIBUTE_NORMAL, 0)
+		nil, disposition, windows.FILE_ATTRIBUTE_NORMAL, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -32,8 +32,8 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
 
-// isShortage says whether the process has no handle left. (EMFILE and ENFILE are what Go says in the words of other systems.)
-func isShortage(err error) bool {
+// isFDExhausted says whether the process has no handle left. (EMFILE and ENFILE are what Go says in the words of other systems.)
+func isFDExhausted(err error) bool {
 	return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
@@ -44,11 +44,11 @@ func syncDir(string) error { return nil }
 // returns errLockHeld.
 func lockFile(f *os.File) error { return lockFileEx(f, windows.LOCKFILE_EXCLUSIVE_LOCK) }
 
-// shareLock takes a lock that others may have, too, but nobody beside lockFile's.
-func shareLock(f *os.File) error { return lockFileEx(f, 0) }
+// lockFileShared takes a lock that others may have, too, but nobody beside lockFile's.
+func lockFileShared(f *os.File) error { return lockFileEx(f, 0) }
 
-func lockFileEx(f *os.File, how uint32) error {
-	err := windows.LockFileEx(windows.Handle(f.Fd()), how|windows.LOCKFILE_FAIL_IMMEDIATELY,
+func lockFileEx(f *os.File, flags uint32) error {
+	err := windows.LockFileEx(windows.Handle(f.Fd()), flags|windows.LOCKFILE_FAIL_IMMEDIATELY,
 		0, 1, 0, &windows.Overlapped{})
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
 		return errLockHeld
@@ -56,5 +56,5 @@ func lockFileEx(f *os.File, how uint32) error {
 	return err
 }
 
-// loose says no: on Windows access lists decide, not the mode.
-func loose(os.FileMode) bool { return false }
+// isPermissive says no: on Windows access lists decide, not the mode.
+func isPermissive(os.FileMode) bool { return false }

@@ -35,6 +35,6 @@ func Peek(path, walDir string) (log, snapshots *FileDisk, err error) {
 // PeekWithoutLog is Peek for a member whose log is lost: in place of that there is a disk without
 // files.
 func PeekWithoutLog(path string) (log, snapshots *FileDisk) {
-	at := filepath.Join(path, datadir.MemberName, datadir.SnapshotName)
-	return &FileDisk{dir: filepath.Join(at, "no WAL"), readOnly: true}, &FileDisk{dir: at, readOnly: true}
+	dir := filepath.Join(path, datadir.MemberName, datadir.SnapshotName)
+	return &FileDisk{dir: filepath.Join(dir, "no WAL"), readOnly: true}, &FileDisk{dir: dir, readOnly: true}
 }

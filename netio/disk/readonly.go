@@ -23,7 +23,7 @@ type ReadOnly struct {
 // DirOptions.WALDir. Errors: ErrLocked, ErrNoDir, those of datadir.Look, or the file system's.
 func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 	for _, dir := range []string{path, filepath.Join(path, datadir.MemberName), walDir} {
-		if err := refuseNoDir(dir); err != nil {
+		if err := checkIsDir(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -54,7 +54,7 @@ func (l *ReadOnly) lock(dir string) error {
 		return &Error{Op: "lock", Path: path, Err: err}
 	}
 	l.locks = append(l.locks, f)
-	if err = shareLock(f); errors.Is(err, errLockHeld) {
+	if err = lockFileShared(f); errors.Is(err, errLockHeld) {
 		return fmt.Errorf("%s: %w: stop the member first. Do not copy its files while it runs: "+
 			"such a copy is usually torn (see docs/offline.md#copy-a-running-member)",
 			dir, ErrLocked)
@@ -81,7 +81,7 @@ func Share(path string) (io.Closer, error) {
 	if err != nil {
 		return nil, &Error{Op: "open", Path: path, Err: err}
 	}
-	if err := shareLock(f); err != nil {
+	if err := lockFileShared(f); err != nil {
 		_ = f.Close()
 		if errors.Is(err, errLockHeld) {
 			return nil, fmt.Errorf("%s: %w", path, ErrLocked)

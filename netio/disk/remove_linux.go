@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openAlone opens a file that is about to be removed, and returns its size in bytes. f is nil where it can't be opened.
-func openAlone(path string) (f *os.File, size int64) {
+// openForRemoval opens a file that is about to be removed, and returns its size in bytes. f is nil where it can't be opened.
+func openForRemoval(path string) (f *os.File, size int64) {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, 0
@@ -20,8 +20,8 @@ func openAlone(path string) (f *os.File, size int64) {
 	return f, info.Size()
 }
 
-// nobodyElse says whether a file has no name, and nobody but f has it open: only then the kernel gives a write lease (fcntl(2), F_SETLEASE).
-func nobodyElse(f *os.File) bool {
+// isLastReference says whether a file has no name, and nobody but f has it open: only then the kernel gives a write lease (fcntl(2), F_SETLEASE).
+func isLastReference(f *os.File) bool {
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &stat); err != nil || stat.Nlink > 0 {
 		return false

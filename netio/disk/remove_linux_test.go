@@ -10,7 +10,7 @@ import (
 
 // Whoever reads a file that is removed meanwhile reads all of it: another reader of this process, another process, or one with a name of its own for it.
 func TestRemove_LeavesTheFileToWhoeverHasIt(t *testing.T) {
-	content := bytes.Repeat([]byte("detcd"), (removeStep+removeStep/2)/5)
+	content := bytes.Repeat([]byte("detcd"), (removeStepBytes+removeStepBytes/2)/5)
 	for name, hold := range map[string]func(t *testing.T, path string) (read func() ([]byte, error)){
 		"open": func(t *testing.T, path string) func() ([]byte, error) {
 			f, err := os.Open(path)
@@ -33,7 +33,7 @@ func TestRemove_LeavesTheFileToWhoeverHasIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			read := hold(t, path)
-			var r removed
+			var r remover
 			if err := r.remove(path); err != nil {
 				t.Fatal(err)
 			}
@@ -60,13 +60,13 @@ func TestRemove_GivesALargeFileBackInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if nobodyElse(f) {
+	if isLastReference(f) {
 		t.Error("a file that has a name counts as one that nobody else can reach")
 	}
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if !nobodyElse(f) {
+	if !isLastReference(f) {
 		t.Skip("this file system gives no leases: files are removed at once")
 	}
 	if steps := shrink(f, 10_000, 3_000); steps != 3 {
@@ -83,7 +83,7 @@ func TestRemove_ItsRoomCountsAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const size = 4 * removeStep
+	const size = 4 * removeStepBytes
 	f, err := d.Create("f", size)
 	if err != nil {
 		t.Fatal(err)
@@ -91,20 +91,20 @@ func TestRemove_ItsRoomCountsAtOnce(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	d.removed.turn.Lock() // nothing is given back yet
+	d.remover.shrinkMu.Lock() // nothing is given back yet
 	if err := d.Remove("f"); err != nil {
 		t.Fatal(err)
 	}
-	owed := d.removed.bytes.Load()
-	d.removed.turn.Unlock()
+	owed := d.remover.pendingBytes.Load()
+	d.remover.shrinkMu.Unlock()
 	if owed == 0 {
 		t.Skip("this file system gives no leases: files are removed at once")
 	}
 	if owed != size {
 		t.Errorf("%d bytes are to be given back, want %d", owed, size)
 	}
-	d.removed.wait()
-	if left := d.removed.bytes.Load(); left != 0 {
+	d.remover.wait()
+	if left := d.remover.pendingBytes.Load(); left != 0 {
 		t.Errorf("%d bytes are still to be given back", left)
 	}
 }

@@ -4,7 +4,7 @@ package disk
 
 import "os"
 
-// openAlone opens nothing: elsewhere than on Linux a file that was removed goes at once.
-func openAlone(string) (*os.File, int64) { return nil, 0 }
+// openForRemoval opens nothing: elsewhere than on Linux a file that was removed goes at once.
+func openForRemoval(string) (*os.File, int64) { return nil, 0 }
 
-func nobodyElse(*os.File) bool { return false }
+func isLastReference(*os.File) bool { return false }

@@ -6,59 +6,59 @@ import (
 	"sync/atomic"
 )
 
-// removed gives back the blocks of files that were removed, beside other work. A file system such as ext4 tells the disk of freed blocks with its next commit (mount option discard),
+// remover gives back the blocks of files that were removed, beside other work. A file system such as ext4 tells the disk of freed blocks with its next commit (mount option discard),
 // and every sync waits for that. So a large file goes a little at a time, one file after the other: that a snapshot of 300 MiB is removed held up the log for 80 ms, and in steps for 6 ms.
 //
 // The name is gone at once. Whoever has the file open reads it to its end, as always; then its blocks go when the last one closes it.
-type removed struct {
-	bytes atomic.Int64 // that are still to be given back
-	turn  sync.Mutex   // held by the file that is being given back
-	// adding is held while a file joins those that are going, and while somebody waits for them: a WaitGroup does not allow both at once.
-	adding sync.Mutex
-	going  sync.WaitGroup
+type remover struct {
+	pendingBytes atomic.Int64 // that are still to be given back
+	shrinkMu     sync.Mutex   // held by the file that is being given back
+	// addMu is held while a file joins those that are going, and while somebody waits for them: a WaitGroup does not allow both at once.
+	addMu sync.Mutex
+	wg    sync.WaitGroup
 }
 
 const (
-	// removeStep is how many bytes of a file are given back at a time. Smaller files go at once.
-	removeStep = 16 << 20
-	// removeMost is how many bytes may wait to be given back. What comes on top of that goes at once.
-	removeMost = 16 << 30
+	// removeStepBytes is how many bytes of a file are given back at a time. Smaller files go at once.
+	removeStepBytes = 16 << 20
+	// maxPendingRemoveBytes is how many bytes may wait to be given back. What comes on top of that goes at once.
+	maxPendingRemoveBytes = 16 << 30
 )
 
 // remove removes a file.
-func (r *removed) remove(path string) error {
-	f, size := openAlone(path)
+func (r *remover) remove(path string) error {
+	f, size := openForRemoval(path)
 	if err := os.Remove(path); err != nil || f == nil {
 		if f != nil {
 			_ = f.Close() // nothing was written to it
 		}
 		return err
 	}
-	if size <= removeStep || r.bytes.Load() > removeMost || !nobodyElse(f) {
+	if size <= removeStepBytes || r.pendingBytes.Load() > maxPendingRemoveBytes || !isLastReference(f) {
 		_ = f.Close() // nobody wants its content any more
 		return nil
 	}
-	r.adding.Lock()
-	defer r.adding.Unlock()
-	r.bytes.Add(size)
-	r.going.Go(func() {
-		r.turn.Lock()
-		defer r.turn.Unlock()
-		shrink(f, size, removeStep)
+	r.addMu.Lock()
+	defer r.addMu.Unlock()
+	r.pendingBytes.Add(size)
+	r.wg.Go(func() {
+		r.shrinkMu.Lock()
+		defer r.shrinkMu.Unlock()
+		shrink(f, size, removeStepBytes)
 		_ = f.Close()
-		r.bytes.Add(-size)
+		r.pendingBytes.Add(-size)
 	})
 	return nil
 }
 
 // wait waits until all is given back. It says whether there was anything.
-func (r *removed) wait() bool {
-	r.adding.Lock()
-	defer r.adding.Unlock()
-	if r.bytes.Load() == 0 {
+func (r *remover) wait() bool {
+	r.addMu.Lock()
+	defer r.addMu.Unlock()
+	if r.pendingBytes.Load() == 0 {
 		return false
 	}
-	r.going.Wait()
+	r.wg.Wait()
 	return true
 }
 

@@ -15,7 +15,7 @@ func TestFreeOf_CountsInFragments(t *testing.T) {
 		{unix.Statfs_t{Bavail: 262144, Bsize: 4096, Frsize: 4096}, 1 << 30},
 		{unix.Statfs_t{Bavail: 262144, Bsize: 4096}, 1 << 30},
 	} {
-		if got := freeOf(&c.s); got != c.want {
+		if got := statfsFreeBytes(&c.s); got != c.want {
 			t.Errorf("%d units of %d, requests of %d: %d bytes, want %d", c.s.Bavail, c.s.Frsize, c.s.Bsize, got, c.want)
 		}
 	}

@@ -10,5 +10,5 @@ func freeBytes(dir string) (int64, error) {
 	if err := unix.Statfs(dir, &s); err != nil {
 		return 0, err
 	}
-	return freeOf(&s), nil
+	return statfsFreeBytes(&s), nil
 }

@@ -10,15 +10,15 @@ import (
 
 // Scratch makes a temporary file on the disk of a path, which need not exist yet. The file has no
 // name, so it goes when it is closed, and however the process ends.
-func Scratch(near string) (port.File, error) {
-	for !System.Exists(near) && filepath.Dir(near) != near {
-		near = filepath.Dir(near)
+func Scratch(dir string) (port.File, error) {
+	for !System.Exists(dir) && filepath.Dir(dir) != dir {
+		dir = filepath.Dir(dir)
 	}
-	if f, err := createNameless(near); err == nil {
+	if f, err := createUnnamed(dir); err == nil {
 		return scratchFile{f}, nil
 	}
 	// A kill just now leaves an empty file, which nothing looks at.
-	path := filepath.Join(near, "detcd-"+rand.Text()+".tmp")
+	path := filepath.Join(dir, "detcd-"+rand.Text()+".tmp")
 	f, err := createFile(path)
 	if err != nil {
 		return nil, &Error{Op: "create", Path: path, Err: err}

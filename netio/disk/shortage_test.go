@@ -16,7 +16,7 @@ func TestFileDisk_WaitsForADescriptor(t *testing.T) {
 		}
 	}}
 	tries := 0
-	err := d.patiently("p", func() error {
+	err := d.retryOnFDExhaustion("p", func() error {
 		if tries++; tries < 4 {
 			return &fs.PathError{Op: "open", Path: "p", Err: syscall.EMFILE}
 		}
@@ -27,17 +27,17 @@ func TestFileDisk_WaitsForADescriptor(t *testing.T) {
 	}
 	// Anything else is not tried again: nobody knows what is on the disk then.
 	tries = 0
-	if err := d.patiently("p", func() error { tries++; return syscall.EIO }); !errors.Is(err, syscall.EIO) || tries != 1 {
+	if err := d.retryOnFDExhaustion("p", func() error { tries++; return syscall.EIO }); !errors.Is(err, syscall.EIO) || tries != 1 {
 		t.Errorf("error %v after %d tries", err, tries)
 	}
 }
 
 func TestFileDisk_WaitsForADescriptorNotForEver(t *testing.T) {
-	before := shortagePatience
-	shortagePatience = 5 * time.Millisecond
-	defer func() { shortagePatience = before }()
+	before := fdWaitTimeout
+	fdWaitTimeout = 5 * time.Millisecond
+	defer func() { fdWaitTimeout = before }()
 	d := &FileDisk{dir: t.TempDir()}
-	if err := d.patiently("p", func() error { return syscall.ENFILE }); !errors.Is(err, syscall.ENFILE) {
+	if err := d.retryOnFDExhaustion("p", func() error { return syscall.ENFILE }); !errors.Is(err, syscall.ENFILE) {
 		t.Errorf("error %v", err)
 	}
 }

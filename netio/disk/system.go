@@ -27,15 +27,15 @@ var (
 )
 
 // List implements datadir.Files.
-func (system) List(dir string) (all []datadir.Entry, err error) {
+func (system) List(dir string) (list []datadir.Entry, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, &Error{Op: "list", Path: dir, Err: err}
 	}
 	for _, e := range entries {
-		all = append(all, datadir.Entry{Name: e.Name(), Dir: e.IsDir()})
+		list = append(list, datadir.Entry{Name: e.Name(), Dir: e.IsDir()})
 	}
-	return all, nil
+	return list, nil
 }
 
 // Exists implements datadir.Files.
@@ -74,8 +74,8 @@ func (system) Write(path, text string) error {
 	if err == nil {
 		err = tmp.Sync()
 	}
-	if err2 := tmp.Close(); err == nil {
-		err = err2
+	if closeErr := tmp.Close(); err == nil {
+		err = closeErr
 	}
 	if err == nil {
 		err = replace(path+".tmp", path)

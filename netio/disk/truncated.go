@@ -9,10 +9,10 @@ import "io"
 // currentSize returns the file's size. lseek is cheaper than fstat, and all I/O here is positional.
 func (f *file) currentSize() (int64, error) { return f.f.Seek(0, io.SeekEnd) }
 
-// fixSize records the size below which the file counts as truncated.
-func (f *file) fixSize() {
+// recordFixedSize records the size below which the file counts as truncated.
+func (f *file) recordFixedSize() {
 	size, _ := f.currentSize() // 0 after an error, which the first read or write reports
-	f.fixedSize = max(size, f.reserved)
+	f.fixedSize = max(size, f.preallocated)
 }
 
 // Truncated reports whether the file has ever been found shorter than its fixed size.

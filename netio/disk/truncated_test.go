@@ -9,7 +9,7 @@ import (
 )
 
 func TestTruncatedSegment_CompletesNoSync(t *testing.T) {
-	const size = 4 * zeroAhead
+	const size = 4 * zeroAheadBytes
 	for name, test := range map[string]struct {
 		cutTo, writeAt int64
 		reopen, noSync bool

@@ -10,7 +10,7 @@ import (
 // Turn has fn run in one of the next turns, in the order given, and does not wait for that. False: the member has ended, and fn is not run;
 // should it end before that turn, fn is not run either.
 func (d *Driver) Turn(fn func(m calls.Replica)) bool {
-	return d.inbox.push(item{kind: itemDone, fn: func() { fn(d.member) }})
+	return d.inbox.push(item{kind: itemFunc, fn: func() { fn(d.member) }})
 }
 
 // Begin makes a call that may take long, and that has something to give back when its caller is gone, such as a place in a queue. begin is run in a turn. It calls
@@ -24,22 +24,22 @@ func (d *Driver) Begin(ctx context.Context, begin func(m calls.Replica, done fun
 	}
 	var abandoned atomic.Bool
 	// over and cancel belong to the member's turns.
-	var over bool
+	var completed bool
 	var cancel func()
 	done := make(chan struct{})
-	started := d.inbox.push(item{kind: itemDone, fn: func() {
+	queued := d.inbox.push(item{kind: itemFunc, fn: func() {
 		if abandoned.Load() {
-			over = true
+			completed = true
 			return
 		}
 		cancel = begin(d.member, func() {
-			if !over {
-				over = true
+			if !completed {
+				completed = true
 				close(done)
 			}
 		})
 	}})
-	if !started {
+	if !queued {
 		return ErrStopped
 	}
 	select {
@@ -47,13 +47,13 @@ func (d *Driver) Begin(ctx context.Context, begin func(m calls.Replica, done fun
 		return nil
 	case <-ctx.Done():
 		abandoned.Store(true)
-		d.inbox.push(item{kind: itemDone, fn: func() {
-			if !over && cancel != nil {
+		d.inbox.push(item{kind: itemFunc, fn: func() {
+			if !completed && cancel != nil {
 				cancel()
 			}
 		}})
 		return ctx.Err()
-	case <-d.ended:
+	case <-d.loopDone:
 	}
 	select {
 	case <-done: // in the last turn

@@ -20,24 +20,24 @@ func (b *Bug) Error() string {
 		"unchanged and report this message", b.Panic)
 }
 
-// caught is deferred around a turn, and around work in a lane: a panic ends the member and not the process, so that the user is told what
+// recoverPanic is deferred around a turn, and around work in a lane: a panic ends the member and not the process, so that the user is told what
 // happened and what to do. then cleans up.
-func (d *Driver) caught(then func()) {
+func (d *Driver) recoverPanic(cleanup func()) {
 	p := recover()
 	if p == nil {
 		return
 	}
 	d.Fail(&Bug{Panic: p, Stack: debug.Stack()})
-	then()
+	cleanup()
 }
 
-// giveUp ends the turns after a panic. Of items, the first was being handled, and the others never are.
+// abortAfterPanic ends the turns after a panic. Of items, the first was being handled, and the others never are.
 // Calls that came together with one that was being handled are still in the first.
-func (d *Driver) giveUp(items []item) {
-	d.finished = true
+func (d *Driver) abortAfterPanic(items []item) {
+	d.memberStopped = true
 	for i := range items {
 		if items[i].kind == itemCall {
-			items[i].call.refuse()
+			items[i].call.reject()
 		}
 	}
 }

@@ -12,34 +12,34 @@ import (
 // States of a call. It leaves callWaiting once. Whoever changes the state decides how the call ends: the one who answers delivers, or the caller gives up.
 const (
 	callWaiting uint32 = iota
-	callAnswered
+	callCompleted
 	callAbandoned
 )
 
 // call is one caller's wait for the member. Calls are used again. After an answer the caller gives the call back. Where the caller has given up, the late answer
 // gives it back: so a late answer never reaches another caller.
 type call struct {
-	state    atomic.Uint32
-	driver   *Driver
-	need     calls.Need
-	question *calls.Question // asks for the need; its answers come to answer
-	// answered is written before the state becomes callAnswered.
-	answered calls.Result
-	done     chan struct{} // capacity 1
+	state   atomic.Uint32
+	driver  *Driver
+	need    calls.Need
+	request *calls.Question // asks for the need; its answers come to answer
+	// result is written before the state becomes callCompleted.
+	result calls.Result
+	done   chan struct{} // capacity 1
 	// waiter is told the answer in place of done, if it is not nil. together is the next call that was
 	// asked with this one.
-	waiter   calls.Waiter
-	together *call
+	waiter      calls.Waiter
+	nextInGroup *call
 	// prev and next link the calls that the member holds.
 	prev, next *call
 	linked     bool
 }
 
 func newCall(d *Driver, need calls.Need) *call {
-	c, ok := d.spare.Get().(*call)
+	c, ok := d.callPool.Get().(*call)
 	if !ok {
 		c = &call{driver: d, done: make(chan struct{}, 1)}
-		c.question = calls.NewQuestion(c.answer)
+		c.request = calls.NewQuestion(c.complete)
 	}
 	c.state.Store(callWaiting)
 	c.need = need
@@ -48,8 +48,8 @@ func newCall(d *Driver, need calls.Need) *call {
 
 // wait puts the call into the inbox and waits for its answer, or for the end of ctx.
 func (c *call) wait(ctx context.Context) calls.Result {
-	if !c.driver.serve(item{kind: itemCall, call: c}, busy) {
-		err := c.unseen()
+	if !c.driver.submit(item{kind: itemCall, call: c}, neverIdle) {
+		err := c.rejectionError()
 		c.recycle()
 		return calls.Result{Err: err}
 	}
@@ -63,31 +63,31 @@ func (c *call) wait(ctx context.Context) calls.Result {
 		<-c.done
 	}
 	interleave.Point()
-	a := c.answered
+	result := c.result
 	c.recycle()
-	return a
+	return result
 }
 
-// answer gives the member's answer to the caller, if it still waits. It is called in a turn, once.
-func (c *call) answer(a calls.Result) {
-	c.driver.calls.remove(c)
-	c.answered = a
+// complete gives the member's answer to the caller, if it still waits. It is called in a turn, once.
+func (c *call) complete(result calls.Result) {
+	c.driver.pending.remove(c)
+	c.result = result
 	c.deliver()
 }
 
-// refuse answers a call that the member never saw, and those that came with it.
-func (c *call) refuse() {
+// reject answers a call that the member never saw, and those that came with it.
+func (c *call) reject() {
 	for c != nil {
-		next := c.together
-		c.together = nil
-		c.answered.Err = c.unseen()
+		next := c.nextInGroup
+		c.nextInGroup = nil
+		c.result.Err = c.rejectionError()
 		c.deliver()
 		c = next
 	}
 }
 
-// unseen is the answer to a call that the member never sees: a write certainly had no effect.
-func (c *call) unseen() error {
+// rejectionError is the answer to a call that the member never sees: a write certainly had no effect.
+func (c *call) rejectionError() error {
 	if c.need.Kind == calls.Propose || c.need.Kind == calls.ChangeMembers {
 		return node.ErrElsewhere
 	}
@@ -96,16 +96,16 @@ func (c *call) unseen() error {
 
 func (c *call) deliver() {
 	if w := c.waiter; w != nil {
-		a := c.answered
+		result := c.result
 		c.recycle()
-		w.Resumed(a)
+		w.Resumed(result)
 		return
 	}
-	if c.state.CompareAndSwap(callWaiting, callAnswered) {
+	if c.state.CompareAndSwap(callWaiting, callCompleted) {
 		c.done <- struct{}{}
 		return
 	}
-	if v := c.answered.View; v != nil {
+	if v := c.result.View; v != nil {
 		v.Release()
 	}
 	c.recycle()
@@ -113,9 +113,9 @@ func (c *call) deliver() {
 
 func (c *call) recycle() {
 	c.need = calls.Need{}
-	c.answered = calls.Result{}
+	c.result = calls.Result{}
 	c.waiter = nil
-	c.driver.spare.Put(c)
+	c.driver.callPool.Put(c)
 }
 
 // callList is the calls that the member has not answered yet. It belongs to whoever takes turns.

@@ -11,14 +11,14 @@ import (
 type clock struct {
 	origin  time.Time
 	now     port.Instant
-	driving bool // turns have begun
+	started bool // turns have begun
 	timers  []timer
 	// sequence makes timers of the same instant fire in the order they were set.
 	sequence uint64
-	// alarm is the one timer of the runtime; it rings at ringsAt, if armed.
-	alarm   *time.Timer
-	armed   bool
-	ringsAt port.Instant
+	// wakeTimer is the one timer of the runtime; it rings at wakeAt, if armed.
+	wakeTimer *time.Timer
+	armed     bool
+	wakeAt    port.Instant
 }
 
 type timer struct {
@@ -31,13 +31,13 @@ var _ port.Clock = (*clock)(nil)
 
 func (c *clock) init() {
 	c.origin = time.Now()
-	c.alarm = time.NewTimer(time.Hour)
-	c.alarm.Stop()
+	c.wakeTimer = time.NewTimer(time.Hour)
+	c.wakeTimer.Stop()
 }
 
 // Now implements port.Clock. While the member is being opened, which is one long turn, the clock is read each time.
 func (c *clock) Now() port.Instant {
-	if !c.driving {
+	if !c.started {
 		return c.read()
 	}
 	return c.now
@@ -47,14 +47,14 @@ func (c *clock) Now() port.Instant {
 func (c *clock) After(d time.Duration, fn func()) {
 	c.sequence++
 	c.timers = append(c.timers, timer{at: c.Now().Add(d), sequence: c.sequence, fn: fn})
-	c.up(len(c.timers) - 1)
+	c.siftUp(len(c.timers) - 1)
 }
 
 // read asks the system. Time during which the whole machine sleeps may not count.
 func (c *clock) read() port.Instant { return port.Instant(time.Since(c.origin)) }
 
 func (c *clock) beginTurn() {
-	c.driving = true
+	c.started = true
 	c.now = c.read()
 }
 
@@ -69,8 +69,8 @@ func (c *clock) fire() int {
 	return n
 }
 
-// late is how long the first timer has been due at the turn's time.
-func (c *clock) late() time.Duration {
+// overdue is how long the first timer has been due at the turn's time.
+func (c *clock) overdue() time.Duration {
 	if len(c.timers) == 0 {
 		return 0
 	}
@@ -85,37 +85,37 @@ func (c *clock) untilNext() (time.Duration, bool) {
 	return c.timers[0].at.Sub(c.read()), true
 }
 
-// alarmIn returns a channel that delivers in d or earlier. An alarm that is set for before that is left alone: a loop that is
+// armWakeTimer returns a channel that delivers in d or earlier. An alarm that is set for before that is left alone: a loop that is
 // woken many times between two ticks does not touch the runtime's timers.
-func (c *clock) alarmIn(d time.Duration) <-chan time.Time {
+func (c *clock) armWakeTimer(d time.Duration) <-chan time.Time {
 	at := c.timers[0].at
-	if !c.armed || c.ringsAt > at {
-		c.alarm.Reset(d)
-		c.armed, c.ringsAt = true, at
+	if !c.armed || c.wakeAt > at {
+		c.wakeTimer.Reset(d)
+		c.armed, c.wakeAt = true, at
 	}
-	return c.alarm.C
+	return c.wakeTimer.C
 }
 
-// ignoreAlarm notes that nobody waits for the alarm, which may be armed: there is no timer. The next timer has to arm it anew.
-func (c *clock) ignoreAlarm() { c.armed = false }
+// disarm notes that nobody waits for the alarm, which may be armed: there is no timer. The next timer has to arm it anew.
+func (c *clock) disarm() { c.armed = false }
 
-// dueBeforeAlarm says whether there is a timer that the alarm would miss.
-func (c *clock) dueBeforeAlarm() bool {
-	return len(c.timers) > 0 && (!c.armed || c.timers[0].at < c.ringsAt)
+// needsRearm says whether there is a timer that the alarm would miss.
+func (c *clock) needsRearm() bool {
+	return len(c.timers) > 0 && (!c.armed || c.timers[0].at < c.wakeAt)
 }
 
-// rang notes that the alarm has delivered.
-func (c *clock) rang() { c.armed = false }
+// markFired notes that the alarm has delivered.
+func (c *clock) markFired() { c.armed = false }
 
-func (c *clock) before(i, j int) bool {
+func (c *clock) less(i, j int) bool {
 	a, b := &c.timers[i], &c.timers[j]
 	return a.at < b.at || a.at == b.at && a.sequence < b.sequence
 }
 
-func (c *clock) up(i int) {
+func (c *clock) siftUp(i int) {
 	for i > 0 {
 		parent := (i - 1) / 2
-		if !c.before(i, parent) {
+		if !c.less(i, parent) {
 			return
 		}
 		c.timers[i], c.timers[parent] = c.timers[parent], c.timers[i]
@@ -129,16 +129,16 @@ func (c *clock) pop() {
 	c.timers[last] = timer{}
 	c.timers = c.timers[:last]
 	for i := 0; ; {
-		least := i
+		smallest := i
 		for child := 2*i + 1; child <= 2*i+2 && child < last; child++ {
-			if c.before(child, least) {
-				least = child
+			if c.less(child, smallest) {
+				smallest = child
 			}
 		}
-		if least == i {
+		if smallest == i {
 			return
 		}
-		c.timers[i], c.timers[least] = c.timers[least], c.timers[i]
-		i = least
+		c.timers[i], c.timers[smallest] = c.timers[smallest], c.timers[i]
+		i = smallest
 	}
 }

@@ -61,25 +61,25 @@ var ErrNotGraceful = errors.New("graceful shutdown timed out; the member was sto
 
 // Driver drives one member.
 type Driver struct {
-	options Options
-	member  Driven
-	inbox   inbox
-	clock   clock
-	lanes   []*lane
-	failed  chan error
-	fail    sync.Once
-	stop    sync.Once
-	stopped error
-	ended   chan struct{} // closed when the last turn is over
-	over    atomic.Bool   // the last turn has begun to be over
-	spare   sync.Pool     // of *call, for use again
-	status  atomic.Pointer[Status]
-	errands atomic.Pointer[errands] // nil: there are none
-	atRest  func() bool             // nothing waits for a turn
+	options    Options
+	member     Driven
+	inbox      inbox
+	clock      clock
+	lanes      []*lane
+	failed     chan error
+	failOnce   sync.Once
+	stopOnce   sync.Once
+	stopErr    error
+	loopDone   chan struct{} // closed when the last turn is over
+	exiting    atomic.Bool   // the last turn has begun to be over
+	callPool   sync.Pool     // of *call, for use again
+	status     atomic.Pointer[Status]
+	hooks      atomic.Pointer[turnHooks] // nil: there are none
+	inboxEmpty func() bool               // nothing waits for a turn
 
 	// The rest belongs to whoever takes turns.
-	calls    callList // in the member's hands
-	finished bool     // the member has stopped
+	pending       callList // in the member's hands
+	memberStopped bool     // the member has stopped
 }
 
 // New returns a driver without a member. Until Start it may be asked for its Status alone.
@@ -93,10 +93,10 @@ func New(o Options) *Driver {
 	if o.StopLimit == 0 {
 		o.StopLimit = defaultStopLimit
 	}
-	d := &Driver{options: o, failed: make(chan error, 1), ended: make(chan struct{})}
+	d := &Driver{options: o, failed: make(chan error, 1), loopDone: make(chan struct{})}
 	d.status.Store(&Status{})
 	d.inbox.init(o.InboxBytes, o.InboxMessages)
-	d.atRest = d.inbox.empty
+	d.inboxEmpty = d.inbox.empty
 	d.clock.init()
 	return d
 }
@@ -105,13 +105,13 @@ func New(o Options) *Driver {
 func (d *Driver) Clock() port.Clock { return &d.clock }
 
 // Lane returns a new lane of the member, a goroutine of its own.
-func (d *Driver) Lane() port.Lane { return d.lane(false) }
+func (d *Driver) Lane() port.Lane { return d.addLane(false) }
 
 // SpareLane is Lane for work that nobody misses: what has not begun when the member stops is left out, and the stop is in good order all the same.
-func (d *Driver) SpareLane() port.Lane { return d.lane(true) }
+func (d *Driver) SpareLane() port.Lane { return d.addLane(true) }
 
-func (d *Driver) lane(spare bool) port.Lane {
-	l := newLane(d, spare)
+func (d *Driver) addLane(optional bool) port.Lane {
+	l := newLane(d, optional)
 	d.lanes = append(d.lanes, l)
 	return l
 }
@@ -119,8 +119,8 @@ func (d *Driver) lane(spare bool) port.Lane {
 // Start begins with the turns of m.
 func (d *Driver) Start(m Driven) {
 	d.member = m
-	d.publish()
-	d.inbox.guest = d.guest
+	d.publishStatus()
+	d.inbox.inlineTurn = d.inlineTurn
 	go d.run()
 }
 
@@ -143,7 +143,7 @@ func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 func (d *Driver) TryLinearize() (*View, bool) {
 	v, ok := d.member.TryLinearize()
 	// Asked in this order: a member that was cut off does not know that it has ended, and another may be at its place.
-	if ok && d.over.Load() {
+	if ok && d.exiting.Load() {
 		v.Release()
 		return nil, false
 	}
@@ -155,19 +155,19 @@ func (d *Driver) Ask(waits []calls.Wait) {
 	var first *call
 	for i := len(waits) - 1; i >= 0; i-- {
 		c := newCall(d, waits[i].Need)
-		c.waiter, c.together = waits[i].For, first
+		c.waiter, c.nextInGroup = waits[i].For, first
 		first = c
 	}
-	if first != nil && !d.serve(item{kind: itemCall, call: first}, busy) {
-		first.refuse()
+	if first != nil && !d.submit(item{kind: itemCall, call: first}, neverIdle) {
+		first.reject()
 	}
 }
 
 // Propose has a request of this process's own, and not of a client's, put into the log and applied, and waits for that. The request belongs to the member from this
 // call on. Errors are those of Wait.
 func (d *Driver) Propose(ctx context.Context, r *pb.InternalRaftRequest) (Applied, error) {
-	a := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Rank: node.Rank{First: true}})
-	return a.Applied, a.Err
+	result := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Rank: node.Rank{First: true}})
+	return result.Applied, result.Err
 }
 
 // View returns the newest view this member knows of, which may be old. It is pinned: the caller releases it.
@@ -178,38 +178,38 @@ func (d *Driver) Status() Status { return *d.status.Load() }
 
 // Receive hands the member a message from another one. It blocks while the inbox is full. The payload belongs to the member.
 func (d *Driver) Receive(from port.MemberID, payload []byte) {
-	if d.inbox.serveMessage(from, payload) {
-		d.runErrands(d.atRest)
+	if d.inbox.submitMessage(from, payload) {
+		d.runAfterTurn(d.inboxEmpty)
 	}
 }
 
-// serve puts an item into the inbox. It may take a turn, and do errands while free says that the caller can.
-func (d *Driver) serve(it item, free func() bool) (open bool) {
-	open, turned := d.inbox.serve(it)
-	if turned {
-		d.runErrands(free)
+// submit puts an item into the inbox. It may take a turn, and do errands while free says that the caller can.
+func (d *Driver) submit(it item, idle func() bool) (open bool) {
+	open, ranTurn := d.inbox.submit(it)
+	if ranTurn {
+		d.runAfterTurn(idle)
 	}
 	return open
 }
 
 // Greeted tells the member what another one says of format versions. It does not wait.
 func (d *Driver) Greeted(from port.MemberID, f port.Formats) {
-	d.inbox.push(item{kind: itemGreeting, from: from, formats: f})
+	d.inbox.push(item{kind: itemPeerFormats, from: from, formats: f})
 }
 
 // Dismissed tells the member that another one knows of its removal. It does not wait.
 func (d *Driver) Dismissed(by port.MemberID) {
-	d.inbox.push(item{kind: itemDismissal, from: by})
+	d.inbox.push(item{kind: itemRemoved, from: by})
 }
 
 // Gone tells the member that another one's process has ended. It does not wait.
 func (d *Driver) Gone(peer port.MemberID) {
-	d.inbox.push(item{kind: itemGone, from: peer})
+	d.inbox.push(item{kind: itemPeerExited, from: peer})
 }
 
 // Fail makes err what Failed delivers; the first one counts. It is for the member's observer, and does not block.
 func (d *Driver) Fail(err error) {
-	d.fail.Do(func() { d.failed <- err })
+	d.failOnce.Do(func() { d.failed <- err })
 }
 
 // Failed delivers the error that made the member give up, once, if that happens: its own, or a *Bug. The member then answers all calls with
@@ -220,11 +220,11 @@ func (d *Driver) Failed() <-chan error { return d.failed }
 // off as by a crash, and Stop returns ErrNotGraceful. Later calls of Stop wait for the first one and return the same. A driver that was never started can be
 // stopped, too.
 func (d *Driver) Stop(ctx context.Context) error {
-	d.stop.Do(func() { d.stopped = d.stopOnce(ctx) })
-	return d.stopped
+	d.stopOnce.Do(func() { d.stopErr = d.shutdown(ctx) })
+	return d.stopErr
 }
 
-func (d *Driver) stopOnce(ctx context.Context) error {
+func (d *Driver) shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.options.StopLimit)
 	defer cancel()
 	graceful := true
@@ -249,10 +249,10 @@ func (d *Driver) stopOnce(ctx context.Context) error {
 func (d *Driver) AfterLanes(fn func() error) error {
 	for _, l := range d.lanes {
 		select {
-		case <-l.ended:
+		case <-l.exited:
 		default:
 			go func() {
-				<-l.ended
+				<-l.exited
 				_ = d.AfterLanes(fn) // Stop has reported that the end was not in good order
 			}()
 			return nil
@@ -265,44 +265,44 @@ func (d *Driver) AfterLanes(fn func() error) error {
 func (d *Driver) stopMember(ctx context.Context) bool {
 	d.inbox.push(item{kind: itemStop})
 	select {
-	case <-d.ended:
+	case <-d.loopDone:
 	case <-ctx.Done():
 		d.closeInbox()
-		<-d.ended
+		<-d.loopDone
 	}
-	return d.finished
+	return d.memberStopped
 }
 
 // run takes turns until the member has stopped or the inbox is closed.
 func (d *Driver) run() {
-	defer close(d.ended)
-	for !d.finished {
+	defer close(d.loopDone)
+	for !d.memberStopped {
 		items, open := d.inbox.take(&d.clock)
 		if !open {
 			break
 		}
-		if d.finished { // in a guest's turn; the member sees none of these
-			refuse(items)
+		if d.memberStopped { // in a guest's turn; the member sees none of these
+			rejectCalls(items)
 			break
 		}
 		d.turn(items)
 		d.inbox.recycle(items)
-		d.runErrands(d.atRest)
+		d.runAfterTurn(d.inboxEmpty)
 	}
-	d.over.Store(true)
+	d.exiting.Store(true)
 	d.closeInbox()
-	for c := d.calls.first(); c != nil; c = d.calls.first() {
-		c.answer(calls.Result{Err: ErrStopped})
+	for c := d.pending.first(); c != nil; c = d.pending.first() {
+		c.complete(calls.Result{Err: ErrStopped})
 	}
 }
 
 // closeInbox refuses the calls that the member has not seen and never will.
-func (d *Driver) closeInbox() { refuse(d.inbox.close()) }
+func (d *Driver) closeInbox() { rejectCalls(d.inbox.close()) }
 
-func refuse(items []item) {
+func rejectCalls(items []item) {
 	for i := range items {
 		if items[i].kind == itemCall {
-			items[i].call.refuse()
+			items[i].call.reject()
 		}
 	}
 }
@@ -313,11 +313,11 @@ const maxSpareItems = 1 << 14
 // turn handles what has come. Messages go before timers. After a pause a heartbeat may wait here: it must be seen before the timer that would find it
 // missing.
 func (d *Driver) turn(items []item) {
-	if e := d.errands.Load(); e != nil {
-		e.hold()
+	if hooks := d.hooks.Load(); hooks != nil {
+		hooks.beforeTurn()
 	}
 	handled := 0
-	defer d.caught(func() { d.giveUp(items[handled:]) })
+	defer d.recoverPanic(func() { d.abortAfterPanic(items[handled:]) })
 	d.clock.beginTurn()
 	d.observeBegin(items)
 	for ; handled < len(items); handled++ {
@@ -325,18 +325,18 @@ func (d *Driver) turn(items []item) {
 	}
 	fired := d.clock.fire()
 	d.member.EndTurn()
-	d.publish()
+	d.publishStatus()
 	d.observeEnd(fired)
 }
 
-// guest takes one turn in place of the driver's goroutine, which sleeps. It reports whether that goroutine has something to do after the turn: a timer
+// inlineTurn takes one turn in place of the driver's goroutine, which sleeps. It reports whether that goroutine has something to do after the turn: a timer
 // that was set in the turn may be due before the alarm that the goroutine waits for.
-func (d *Driver) guest(items []item) (again bool) {
+func (d *Driver) inlineTurn(items []item) (wakeLoop bool) {
 	d.turn(items)
-	return d.finished || d.clock.dueBeforeAlarm()
+	return d.memberStopped || d.clock.needsRearm()
 }
 
-func (d *Driver) publish() {
+func (d *Driver) publishStatus() {
 	s := d.member.Status()
 	d.status.Store(&s)
 }
@@ -347,30 +347,30 @@ func (d *Driver) handle(it *item) {
 		d.member.Receive(it.from, it.payload)
 	case itemCall:
 		for c := it.call; c != nil; c = it.call {
-			it.call, c.together = c.together, nil // so that giveUp finds the others
-			d.begin(c)
+			it.call, c.nextInGroup = c.nextInGroup, nil // so that abortAfterPanic finds the others
+			d.startCall(c)
 		}
-	case itemDone:
+	case itemFunc:
 		it.fn()
-	case itemGreeting:
+	case itemPeerFormats:
 		d.member.Greeted(it.from, it.formats)
-	case itemDismissal:
+	case itemRemoved:
 		d.member.Dismissed(it.from)
-	case itemGone:
+	case itemPeerExited:
 		d.member.Gone(it.from)
 	case itemStop:
-		d.member.Stop(func() { d.finished = true })
+		d.member.Stop(func() { d.memberStopped = true })
 	}
 }
 
-// begin hands a call to the member, unless nobody waits for it any more.
-func (d *Driver) begin(c *call) {
+// startCall hands a call to the member, unless nobody waits for it any more.
+func (d *Driver) startCall(c *call) {
 	if c.state.Load() == callAbandoned {
 		c.recycle()
 		return
 	}
-	d.calls.add(c)
+	d.pending.add(c)
 	need := c.need
 	c.need.Request = nil // it is the member's
-	c.question.Ask(d.member, need)
+	c.request.Ask(d.member, need)
 }

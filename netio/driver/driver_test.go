@@ -135,7 +135,7 @@ func TestDriver_ReceiveWaitsForRoom(t *testing.T) {
 		}
 	}()
 	d.inbox.mu.Lock()
-	for d.inbox.waiting == 0 {
+	for d.inbox.blockedSenders == 0 {
 		d.inbox.mu.Unlock()
 		runtime.Gosched()
 		d.inbox.mu.Lock()

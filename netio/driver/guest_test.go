@@ -32,7 +32,7 @@ func TestGuest_TakesTheTurn(t *testing.T) {
 	var d *Driver
 	f.onReceive = func([]byte) {
 		d.inbox.mu.Lock()
-		visited = append(visited, d.inbox.guestInTurn)
+		visited = append(visited, d.inbox.inlineRunning)
 		d.inbox.mu.Unlock()
 	}
 	d = f.start(Options{})

@@ -13,11 +13,11 @@ type itemKind uint8
 const (
 	itemMessage itemKind = iota // from, payload
 	itemCall                    // call
-	itemDone                    // fn
+	itemFunc                    // fn
 	itemStop
-	itemGreeting  // from, formats
-	itemDismissal // from
-	itemGone      // from
+	itemPeerFormats // from, formats
+	itemRemoved     // from
+	itemPeerExited  // from
 )
 
 // item is one thing for a turn to handle.
@@ -43,17 +43,17 @@ type inbox struct {
 	wake     chan struct{} // capacity 1
 	// A guest is a goroutine that puts something in while the reader sleeps, and takes the turn itself. guest takes that turn, and says whether the
 	// reader should look again after it.
-	guest func(items []item) (again bool)
-	// guestInTurn says that a guest's turn goes on.
-	guestInTurn bool
-	// alarmFired says that the reader's alarm came during that turn. The reader now waits for wake.
-	alarmFired bool
-	// room is signalled to those who wait to put a message in.
-	room    sync.Cond
-	waiting int
+	inlineTurn func(items []item) (wakeLoop bool)
+	// inlineRunning says that a guest's turn goes on.
+	inlineRunning bool
+	// timerFired says that the reader's alarm came during that turn. The reader now waits for wake.
+	timerFired bool
+	// notFull is signalled to those who wait to put a message in.
+	notFull        sync.Cond
+	blockedSenders int
 
-	// crowded says that several things came for the last turn.
-	crowded bool
+	// underLoad says that several things came for the last turn.
+	underLoad bool
 	// spare is an empty list to be filled next, if not nil.
 	spare []item
 
@@ -62,7 +62,7 @@ type inbox struct {
 
 func (b *inbox) init(maxBytes, maxMessages int) {
 	b.wake = make(chan struct{}, 1)
-	b.room.L = &b.mu
+	b.notFull.L = &b.mu
 	b.maxBytes, b.maxMessages = maxBytes, maxMessages
 }
 
@@ -75,12 +75,12 @@ func (b *inbox) push(it item) bool {
 	return true
 }
 
-// serve is push for those who can spare the time of a turn. turned says that the caller has taken one.
-func (b *inbox) serve(it item) (open, turned bool) {
+// submit is push for those who can spare the time of a turn. turned says that the caller has taken one.
+func (b *inbox) submit(it item) (open, ranTurn bool) {
 	if !b.lockAndAdd(it) {
 		return false, false
 	}
-	return true, b.unlockAndServe()
+	return true, b.unlockAndDispatch()
 }
 
 // lockAndAdd leaves the inbox locked, unless it is closed.
@@ -94,13 +94,13 @@ func (b *inbox) lockAndAdd(it item) bool {
 	return true
 }
 
-// serveMessage is serve for a message. It waits for room where there is none.
-func (b *inbox) serveMessage(from port.MemberID, payload []byte) (turned bool) {
+// submitMessage is serve for a message. It waits for room where there is none.
+func (b *inbox) submitMessage(from port.MemberID, payload []byte) (ranTurn bool) {
 	b.mu.Lock()
 	for !b.closed && b.messages > 0 && (b.messages >= b.maxMessages || b.bytes+len(payload) > b.maxBytes) {
-		b.waiting++
-		b.room.Wait()
-		b.waiting--
+		b.blockedSenders++
+		b.notFull.Wait()
+		b.blockedSenders--
 	}
 	if b.closed {
 		b.mu.Unlock()
@@ -109,30 +109,30 @@ func (b *inbox) serveMessage(from port.MemberID, payload []byte) (turned bool) {
 	b.items = append(b.items, item{kind: itemMessage, from: from, payload: payload})
 	b.messages++
 	b.bytes += len(payload)
-	return b.unlockAndServe()
+	return b.unlockAndDispatch()
 }
 
-// unlockAndServe sees to it that what was put in is handled. Where the reader is awake, the reader does that. Where it sleeps, the caller does, in one turn: to wake the
+// unlockAndDispatch sees to it that what was put in is handled. Where the reader is awake, the reader does that. Where it sleeps, the caller does, in one turn: to wake the
 // reader costs a lone request more than the turn. What comes during that turn is left to the reader.
-func (b *inbox) unlockAndServe() (turned bool) {
-	if !b.sleeping || b.guest == nil {
+func (b *inbox) unlockAndDispatch() (ranTurn bool) {
+	if !b.sleeping || b.inlineTurn == nil {
 		b.unlockAndWake()
 		return false
 	}
-	b.sleeping, b.guestInTurn = false, true
-	if b.crowded {
+	b.sleeping, b.inlineRunning = false, true
+	if b.underLoad {
 		b.mu.Unlock()
-		b.letOthersIn()
+		b.yield()
 		b.mu.Lock()
 	}
 	items := b.takeLocked(b.spare)
 	b.mu.Unlock()
-	again := b.guest(items)
+	wakeLoop := b.inlineTurn(items)
 	b.recycle(items)
 	b.mu.Lock()
-	b.guestInTurn = false
-	if again || b.alarmFired || b.closed || len(b.items) > 0 {
-		b.alarmFired = false
+	b.inlineRunning = false
+	if wakeLoop || b.timerFired || b.closed || len(b.items) > 0 {
+		b.timerFired = false
 		b.mu.Unlock()
 		b.wake <- struct{}{}
 		return true
@@ -149,9 +149,9 @@ func (b *inbox) empty() bool {
 	return len(b.items) == 0
 }
 
-// letOthersIn has whoever is ready to put something in go first: under load, larger turns with fewer
+// yield has whoever is ready to put something in go first: under load, larger turns with fewer
 // writes to the log took a fifth less CPU per request. It is of no use where things come one by one.
-func (b *inbox) letOthersIn() { runtime.Gosched() }
+func (b *inbox) yield() { runtime.Gosched() }
 
 // unlockAndWake wakes a reader that sleeps, once for each sleep. A reader that is awake looks again by itself.
 func (b *inbox) unlockAndWake() {
@@ -167,10 +167,10 @@ func (b *inbox) unlockAndWake() {
 // that it returned before may be used again. It reports false when the inbox is closed.
 func (b *inbox) take(c *clock) (items []item, open bool) {
 	b.mu.Lock()
-	crowded := b.crowded
+	underLoad := b.underLoad
 	b.mu.Unlock()
-	if crowded {
-		b.letOthersIn()
+	if underLoad {
+		b.yield()
 	}
 	for slept := false; ; slept = true {
 		b.mu.Lock()
@@ -188,30 +188,30 @@ func (b *inbox) take(c *clock) (items []item, open bool) {
 			return nil, true
 		}
 		// The clock is looked at before anybody else may take a turn.
-		d, some := c.untilNext()
-		if some && d <= 0 {
+		d, hasTimer := c.untilNext()
+		if hasTimer && d <= 0 {
 			b.mu.Unlock()
 			return nil, true
 		}
-		var alarm <-chan time.Time
-		if some {
-			alarm = c.alarmIn(d)
+		var timerC <-chan time.Time
+		if hasTimer {
+			timerC = c.armWakeTimer(d)
 		} else {
-			c.ignoreAlarm()
+			c.disarm()
 		}
 		b.sleeping = true
 		b.mu.Unlock()
-		b.sleep(c, alarm)
+		b.sleep(c, timerC)
 	}
 }
 
 // takeLocked takes all items and leaves spare to be filled next.
 func (b *inbox) takeLocked(spare []item) []item {
 	items := b.items
-	b.crowded = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.together != nil
+	b.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil
 	b.items, b.bytes, b.messages, b.spare = spare, 0, 0, nil
-	if b.waiting > 0 {
-		b.room.Broadcast()
+	if b.blockedSenders > 0 {
+		b.notFull.Broadcast()
 	}
 	return items
 }
@@ -227,16 +227,16 @@ func (b *inbox) recycle(items []item) {
 }
 
 // sleep waits for wake, or for the alarm. After either the reader takes a turn, even if nothing was put in.
-func (b *inbox) sleep(c *clock, alarm <-chan time.Time) {
+func (b *inbox) sleep(c *clock, timerC <-chan time.Time) {
 	select {
 	case <-b.wake:
 		return
-	case <-alarm:
+	case <-timerC:
 	}
 	b.mu.Lock()
 	switch {
-	case b.guestInTurn:
-		b.alarmFired = true
+	case b.inlineRunning:
+		b.timerFired = true
 		b.mu.Unlock()
 		<-b.wake
 	case b.sleeping:
@@ -247,7 +247,7 @@ func (b *inbox) sleep(c *clock, alarm <-chan time.Time) {
 		b.mu.Unlock()
 		<-b.wake
 	}
-	c.rang()
+	c.markFired()
 }
 
 // close makes the inbox take nothing any more and returns what was in it.
@@ -255,7 +255,7 @@ func (b *inbox) close() []item {
 	b.mu.Lock()
 	items := b.items
 	b.items, b.closed = nil, true
-	b.room.Broadcast()
+	b.notFull.Broadcast()
 	b.unlockAndWake()
 	return items
 }

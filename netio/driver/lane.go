@@ -10,26 +10,26 @@ import (
 // lane is a goroutine that does the member's blocking work, one piece after the other. Its queue is as long as the member
 // makes it: the member bounds what it has under way.
 type lane struct {
-	driver *Driver
-	mu     sync.Mutex
-	more   sync.Cond
-	queue  []piece
+	driver   *Driver
+	mu       sync.Mutex
+	notEmpty sync.Cond
+	queue    []laneJob
 	// closed: the queue takes nothing any more, and what has not begun never will.
 	closed bool
-	// spare: nobody misses work that has not begun when the member stops.
-	spare bool
-	free  func() bool // idle
-	ended chan struct{}
+	// optional: nobody misses work that has not begun when the member stops.
+	optional bool
+	idleFunc func() bool // idle
+	exited   chan struct{}
 }
 
-type piece struct{ work, done func() }
+type laneJob struct{ work, done func() }
 
 var _ port.Lane = (*lane)(nil)
 
-func newLane(d *Driver, spare bool) *lane {
-	l := &lane{driver: d, spare: spare, ended: make(chan struct{})}
-	l.more.L = &l.mu
-	l.free = l.idle
+func newLane(d *Driver, optional bool) *lane {
+	l := &lane{driver: d, optional: optional, exited: make(chan struct{})}
+	l.notEmpty.L = &l.mu
+	l.idleFunc = l.idle
 	go l.run()
 	return l
 }
@@ -38,31 +38,31 @@ func newLane(d *Driver, spare bool) *lane {
 func (l *lane) Run(work, done func()) {
 	l.mu.Lock()
 	if !l.closed {
-		l.queue = append(l.queue, piece{work, done})
-		l.more.Signal()
+		l.queue = append(l.queue, laneJob{work, done})
+		l.notEmpty.Signal()
 	}
 	l.mu.Unlock()
 }
 
 func (l *lane) run() {
-	defer close(l.ended)
+	defer close(l.exited)
 	for {
 		l.mu.Lock()
 		for len(l.queue) == 0 && !l.closed {
-			l.more.Wait()
+			l.notEmpty.Wait()
 		}
 		if l.closed {
 			l.mu.Unlock()
 			return
 		}
-		p := l.queue[0]
-		l.queue[0] = piece{}
+		job := l.queue[0]
+		l.queue[0] = laneJob{}
 		l.queue = l.queue[1:]
 		l.mu.Unlock()
-		if !l.do(p.work) {
+		if !l.execute(job.work) {
 			continue // nothing may follow from work that was not done
 		}
-		l.driver.serve(item{kind: itemDone, fn: p.done}, l.free)
+		l.driver.submit(item{kind: itemFunc, fn: job.done}, l.idleFunc)
 	}
 }
 
@@ -73,9 +73,9 @@ func (l *lane) idle() bool {
 	return len(l.queue) == 0 && !l.closed
 }
 
-// do does a piece of work, and reports whether it came to its end.
-func (l *lane) do(work func()) (done bool) {
-	defer l.driver.caught(func() { done = false })
+// execute does a piece of work, and reports whether it came to its end.
+func (l *lane) execute(work func()) (completed bool) {
+	defer l.driver.recoverPanic(func() { completed = false })
 	work()
 	return true
 }
@@ -84,13 +84,13 @@ func (l *lane) do(work func()) (done bool) {
 func (l *lane) close(ctx context.Context) bool {
 	l.mu.Lock()
 	l.closed = true
-	idle := l.spare || len(l.queue) == 0
+	clean := l.optional || len(l.queue) == 0
 	l.queue = nil
-	l.more.Signal()
+	l.notEmpty.Signal()
 	l.mu.Unlock()
 	select {
-	case <-l.ended:
-		return idle
+	case <-l.exited:
+		return clean
 	case <-ctx.Done():
 		return false
 	}

@@ -28,7 +28,7 @@ type Load struct {
 
 func (d *Driver) observeBegin(items []item) {
 	if o := d.options.Observer; o != nil {
-		o.TurnBegins(d.clock.origin.Add(time.Duration(d.clock.now)), d.clock.late(), loadOf(items))
+		o.TurnBegins(d.clock.origin.Add(time.Duration(d.clock.now)), d.clock.overdue(), loadOf(items))
 	}
 }
 
@@ -45,7 +45,7 @@ func loadOf(items []item) (l Load) {
 			l.Messages++
 			l.MessageBytes += len(it.payload)
 		case itemCall:
-			for c := it.call; c != nil; c = c.together {
+			for c := it.call; c != nil; c = c.nextInGroup {
 				l.addCall(&c.need)
 			}
 		default:

@@ -20,10 +20,10 @@ func TestLoad_CountsKindsAndSizes(t *testing.T) {
 		{Kind: calls.Propose, Request: &pb.InternalRaftRequest{Txn: txn}},
 		{Kind: calls.Linearize}, {Kind: calls.Renew},
 	} {
-		together = &call{need: need, together: together}
+		together = &call{need: need, nextInGroup: together}
 	}
 	items := []item{
-		{kind: itemCall, call: together}, {kind: itemMessage, payload: []byte("hello")}, {kind: itemDone},
+		{kind: itemCall, call: together}, {kind: itemMessage, payload: []byte("hello")}, {kind: itemFunc},
 	}
 	var got Load
 	allocations := testing.AllocsPerRun(10, func() { got = loadOf(items) })

@@ -99,7 +99,7 @@ func TestDriver_StopBeforeStart(t *testing.T) {
 	}()
 	for waiting := 0; waiting == 0; runtime.Gosched() {
 		d.inbox.mu.Lock()
-		waiting = d.inbox.waiting
+		waiting = d.inbox.blockedSenders
 		d.inbox.mu.Unlock()
 	}
 	if err := d.Stop(context.Background()); err != nil {

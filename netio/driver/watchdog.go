@@ -10,9 +10,9 @@ import (
 // WatchdogInterval is how often Watchdog.Check must be called.
 const WatchdogInterval = time.Second
 
-// stuckChecks is generous, as a failed liveness probe kills the member. The longest heartbeat
+// maxMissedChecks is generous, as a failed liveness probe kills the member. The longest heartbeat
 // interval is 10 s.
-const stuckChecks = 60
+const maxMissedChecks = 60
 
 var errStuck = errors.New("the event loop has not run for a minute")
 
@@ -26,18 +26,18 @@ type Watchdog struct {
 // Check notes whether a started driver has ended a turn since the last call. A member that has
 // failed or stopped owes no ticks, and installing a snapshot may take any time.
 func (w *Watchdog) Check(d *Driver) {
-	now := d.status.Load() // each turn publishes a new one
-	if now != w.last || now.Failed != nil || now.Installing || d.over.Load() {
+	status := d.status.Load() // each turn publishes a new one
+	if status != w.last || status.Failed != nil || status.Installing || d.exiting.Load() {
 		w.missed.Store(0)
 	} else {
 		w.missed.Add(1)
 	}
-	w.last = now
+	w.last = status
 }
 
 // Err returns an error while the event loop is stuck. Any goroutine may call it.
 func (w *Watchdog) Err() error {
-	if w.missed.Load() >= stuckChecks {
+	if w.missed.Load() >= maxMissedChecks {
 		return errStuck
 	}
 	return nil

@@ -24,7 +24,7 @@ func TestWatchdog_FailsWhileATurnIsStuck(t *testing.T) {
 	}
 	go d.Receive(2, nil)
 	<-entered
-	early := check(stuckChecks)
+	early := check(maxMissedChecks)
 	late := check(1)
 	close(release)
 	if early != nil || late == nil {
@@ -36,7 +36,7 @@ func TestWatchdog_FailsWhileATurnIsStuck(t *testing.T) {
 		t.Errorf("after the turn: %v", err)
 	}
 	_ = d.Stop(context.Background())
-	err = check(2 * stuckChecks)
+	err = check(2 * maxMissedChecks)
 	if err != nil {
 		t.Errorf("after Stop: %v", err)
 	}
@@ -47,7 +47,7 @@ func TestWatchdog_SparesAFailedOrInstallingMember(t *testing.T) {
 		d := New(Options{})
 		d.status.Store(s)
 		var w Watchdog
-		for range 2 * stuckChecks {
+		for range 2 * maxMissedChecks {
 			w.Check(d)
 		}
 		if w.Err() != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// labels are those whose values the program makes itself. The label client is none of them, nor
+// safeLabels are those whose values the program makes itself. The label client is none of them, nor
 // client_api_version: a client says that.
-var labels = map[string]bool{
+var safeLabels = map[string]bool{
 	"grpc_method": true, "grpc_service": true, "grpc_type": true, "grpc_code": true,
 	"type": true, "success": true, "op": true, "version": true, "dir": true, "port": true,
 	"alarm": true, "stage": true, "name": true, "commit": true, "cause": true, "history": true,
@@ -27,16 +27,16 @@ var labels = map[string]bool{
 func Metrics(families []*dto.MetricFamily) string {
 	var b strings.Builder
 	for _, f := range families {
-		if kept := slices.DeleteFunc(slices.Clone(f.Metric), leftOut); len(kept) > 0 {
-			shown := &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: kept}
-			_, _ = expfmt.MetricFamilyToText(&b, shown) // a Builder takes everything
+		if kept := slices.DeleteFunc(slices.Clone(f.Metric), isOmitted); len(kept) > 0 {
+			family := &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: kept}
+			_, _ = expfmt.MetricFamilyToText(&b, family) // a Builder takes everything
 		}
 	}
 	return b.String()
 }
 
-func leftOut(m *dto.Metric) bool {
+func isOmitted(m *dto.Metric) bool {
 	return m.Counter != nil && m.Counter.GetValue() == 0 ||
 		m.Histogram != nil && m.Histogram.GetSampleCount() == 0 ||
-		slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return !labels[l.GetName()] })
+		slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return !safeLabels[l.GetName()] })
 }

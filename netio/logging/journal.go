@@ -44,20 +44,20 @@ func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEn
 
 // With implements zapcore.Core.
 func (c *journalCore) With(fields []zapcore.Field) zapcore.Core {
-	with := *c
-	with.encoder = c.encoder.Clone()
+	clone := *c
+	clone.encoder = c.encoder.Clone()
 	for _, f := range fields {
-		f.AddTo(with.encoder)
+		f.AddTo(clone.encoder)
 	}
-	return &with
+	return &clone
 }
 
 // Check implements zapcore.Core.
-func (c *journalCore) Check(e zapcore.Entry, to *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+func (c *journalCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
 	if c.Enabled(e.Level) {
-		return to.AddCore(e, c)
+		return checked.AddCore(e, c)
 	}
-	return to
+	return checked
 }
 
 // Write implements zapcore.Core.

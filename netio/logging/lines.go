@@ -20,8 +20,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// linesKept is how many lines a Lines remembers.
-const linesKept = 200
+// maxLines is how many lines a Lines remembers.
+const maxLines = 200
 
 // Lines are the last lines of a log, in a form that a stranger may see. Only what is known to be
 // harmless gets in, so that nothing has to be taken out:
@@ -30,12 +30,12 @@ const linesKept = 200
 //     few that are not.
 //   - fields that are numbers, times, and yes or no;
 //   - texts of the fields in harmless, if they have the form that these fields have;
-//   - of an error its kind: see kindOf.
+//   - of an error its kind: see errorKind.
 //
 // Of every other field there is the name alone. The zero Lines is empty. Any goroutine may use it.
 type Lines struct {
 	mu   sync.Mutex
-	ring [linesKept]string
+	ring [maxLines]string
 	next int // where the next line goes
 }
 
@@ -43,61 +43,61 @@ type Lines struct {
 func (l *Lines) Last() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := slices.Concat(l.ring[l.next:], l.ring[:l.next])
-	return slices.DeleteFunc(all, func(line string) bool { return line == "" })
+	lines := slices.Concat(l.ring[l.next:], l.ring[:l.next])
+	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 
 func (l *Lines) add(line string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ring[l.next] = line
-	l.next = (l.next + 1) % linesKept
+	l.next = (l.next + 1) % maxLines
 }
 
 // Keep returns a logger that writes as log does, and has l remember the lines.
 func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
 	return log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		if p, ok := core.(personCore); ok { // ForPerson looks for it
-			return personCore{l.beside(p.Core)}
+			return personCore{l.tee(p.Core)}
 		}
-		return l.beside(core)
+		return l.tee(core)
 	}))
 }
 
-func (l *Lines) beside(core zapcore.Core) zapcore.Core {
-	return zapcore.NewTee(core, &linesCore{LevelEnabler: core, to: l})
+func (l *Lines) tee(core zapcore.Core) zapcore.Core {
+	return zapcore.NewTee(core, &linesCore{LevelEnabler: core, lines: l})
 }
 
 // linesCore writes to a Lines.
 type linesCore struct {
 	zapcore.LevelEnabler
-	to   *Lines
-	with []zapcore.Field
+	lines  *Lines
+	fields []zapcore.Field
 }
 
 // With implements zapcore.Core.
 func (c *linesCore) With(fields []zapcore.Field) zapcore.Core {
-	return &linesCore{c.LevelEnabler, c.to, slices.Concat(c.with, fields)}
+	return &linesCore{c.LevelEnabler, c.lines, slices.Concat(c.fields, fields)}
 }
 
 // Check implements zapcore.Core.
-func (c *linesCore) Check(e zapcore.Entry, to *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+func (c *linesCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
 	if c.Enabled(e.Level) {
-		return to.AddCore(e, c)
+		return checked.AddCore(e, c)
 	}
-	return to
+	return checked
 }
 
 // Write implements zapcore.Core.
 func (c *linesCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s %s", e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Level, visible(e.Message))
-	for _, f := range slices.Concat(c.with, fields) {
+	fmt.Fprintf(&b, "%s %s %s", e.Time.UTC().Format("2006-01-02T15:04:05.000Z"), e.Level, escapeUnprintable(e.Message))
+	for _, f := range slices.Concat(c.fields, fields) {
 		if f.Type != zapcore.SkipType {
-			fmt.Fprintf(&b, " %s=%s", f.Key, harmlessText(&f))
+			fmt.Fprintf(&b, " %s=%s", f.Key, redactField(&f))
 		}
 	}
-	c.to.add(b.String())
+	c.lines.add(b.String())
 	return nil
 }
 
@@ -105,23 +105,23 @@ func (c *linesCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 func (c *linesCore) Sync() error { return nil }
 
 var (
-	hexID  = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
-	method = regexp.MustCompile(`^/(etcdserverpb|v3lockpb|v3electionpb|detcd\.v1)\.[A-Za-z]+/[A-Za-z]+$`)
-	word   = regexp.MustCompile(`^(client|peer|clients|metrics|files|interrupt|terminated)$`)
+	hexID      = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
+	methodName = regexp.MustCompile(`^/(etcdserverpb|v3lockpb|v3electionpb|detcd\.v1)\.[A-Za-z]+/[A-Za-z]+$`)
+	safeWord   = regexp.MustCompile(`^(client|peer|clients|metrics|files|interrupt|terminated)$`)
 )
 
-// harmless are the fields whose texts the program makes itself, and the form that they have.
-var harmless = map[string]*regexp.Regexp{
+// safeFields are the fields whose texts the program makes itself, and the form that they have.
+var safeFields = map[string]*regexp.Regexp{
 	"local-member-id": hexID, "old-member-id": hexID, "member-id": hexID, "remote-peer-id": hexID, "cluster-id": hexID,
 	"member": hexID, "learner": hexID, "leader": hexID, "old-leader": hexID, "from": hexID, "to": hexID, "told-by": hexID,
-	"response type": method, "port": word, "signal": word,
+	"response type": methodName, "port": safeWord, "signal": safeWord,
 }
 
-// leftOut stands for what is not shown.
-const leftOut = "…"
+// redacted stands for what is not shown.
+const redacted = "…"
 
-// harmlessText is what may be shown of a field.
-func harmlessText(f *zapcore.Field) string {
+// redactField is what may be shown of a field.
+func redactField(f *zapcore.Field) string {
 	switch f.Type {
 	case zapcore.BoolType, zapcore.DurationType, zapcore.TimeType, zapcore.TimeFullType, zapcore.Float64Type, zapcore.Float32Type,
 		zapcore.Int64Type, zapcore.Int32Type, zapcore.Int16Type, zapcore.Int8Type,
@@ -133,7 +133,7 @@ func harmlessText(f *zapcore.Field) string {
 		}
 		return fmt.Sprint(e.Fields[f.Key])
 	case zapcore.StringType:
-		if form := harmless[f.Key]; form != nil && form.MatchString(f.String) {
+		if pattern := safeFields[f.Key]; pattern != nil && pattern.MatchString(f.String) {
 			return f.String
 		}
 	case zapcore.StringerType:
@@ -142,27 +142,27 @@ func harmlessText(f *zapcore.Field) string {
 		}
 	case zapcore.ErrorType:
 		if err, ok := f.Interface.(error); ok {
-			return kindOf(err)
+			return errorKind(err)
 		}
 	}
-	return leftOut
+	return redacted
 }
 
-// known are errors whose texts are fixed.
-var known = []error{
+// safeErrors are errors whose texts are fixed.
+var safeErrors = []error{
 	context.Canceled, context.DeadlineExceeded, io.ErrUnexpectedEOF, io.EOF, port.ErrNotExist, port.ErrExist, port.ErrNoSpace,
 }
 
-// kindOf says what kind of error it is, in words that do not depend on what was asked or stored: the
+// errorKind says what kind of error it is, in words that do not depend on what was asked or stored: the
 // texts of errors name keys, users and files.
-func kindOf(err error) string {
-	for _, k := range known {
+func errorKind(err error) string {
+	for _, k := range safeErrors {
 		if errors.Is(err, k) {
 			return fmt.Sprintf("%q", k)
 		}
 	}
-	if number := syscall.Errno(0); errors.As(err, &number) {
-		return fmt.Sprintf("%q", number)
+	if errno := syscall.Errno(0); errors.As(err, &errno) {
+		return fmt.Sprintf("%q", errno)
 	}
 	if e, ok := rpctypes.Error(err).(rpctypes.EtcdError); ok && !errors.As(err, new(rpctypes.EtcdError)) { // it is in the table there
 		return fmt.Sprintf("%q", e.Error())

@@ -64,12 +64,12 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 		if l = kept.Keep(l); !ForPerson(l) {
 			t.Error("the logger does not know any more whom it writes for")
 		}
-		for i := range linesKept + 7 {
+		for i := range maxLines + 7 {
 			l.Info("a line", zap.Int("i", i))
 		}
 	})
 	all := kept.Last()
-	if len(all) != linesKept || !strings.HasSuffix(all[0], " i=7") || !strings.HasSuffix(all[linesKept-1], fmt.Sprintf(" i=%d", linesKept+6)) {
+	if len(all) != maxLines || !strings.HasSuffix(all[0], " i=7") || !strings.HasSuffix(all[maxLines-1], fmt.Sprintf(" i=%d", maxLines+6)) {
 		t.Errorf("%d lines from %q to %q", len(all), all[0], all[len(all)-1])
 	}
 }
@@ -77,9 +77,9 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 // composed are the messages that are no fixed texts, and what they are made of.
 var composed = map[string]string{
 	"quorumwarning.go: text": "fixed texts, and the ids and peer URLs of members",
-	"progress.go: what":      "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*now.Applied/now.Committed)`: "a number",
-	"server.go: w": "the path of the data directory", "server.go: how": "fixed texts", "server.go: ready": "a fixed text",
-	`server.go: "serving on " + strings.Join(where, ", ") + ": " + ready`: "addresses of this member",
+	"progress.go: msg":       "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*status.Applied/status.Committed)`: "a number",
+	"server.go: warning": "the path of the data directory", "server.go: msg": "fixed texts", "server.go: ready": "a fixed text",
+	`server.go: "serving on " + strings.Join(urls, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "reports.go: r.text": "fixed texts",
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"receiver.go: why":    "fixed texts", "verify.go: reach": "it is no line of a log",

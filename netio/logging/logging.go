@@ -55,11 +55,11 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 		}
 		return zap.New(core, zap.AddCaller()), level, nil
 	}
-	paths, err := paths(c.Outputs)
+	paths, err := outputPaths(c.Outputs)
 	if err != nil {
 		return nil, level, err
 	}
-	sinks, err := open(paths, c.Rotation)
+	sinks, err := openSinks(paths, c.Rotation)
 	if err != nil {
 		return nil, level, fmt.Errorf("open log output: %w", err)
 	}
@@ -107,9 +107,9 @@ func encodeTime(t time.Time, enc zapcore.PrimitiveArrayEncoder) {
 	enc.AppendString(t.UTC().Format("2006-01-02T15:04:05.000000Z0700"))
 }
 
-// paths turns etcd's names of outputs into zap's, each once, in an order of their own.
-func paths(outputs []string) ([]string, error) {
-	var all []string
+// outputPaths turns etcd's names of outputs into zap's, each once, in an order of their own.
+func outputPaths(outputs []string) ([]string, error) {
+	var paths []string
 	for _, o := range outputs {
 		switch o {
 		case "default":
@@ -117,13 +117,13 @@ func paths(outputs []string) ([]string, error) {
 		case "":
 			return nil, fmt.Errorf("a log output is empty")
 		}
-		all = append(all, o)
+		paths = append(paths, o)
 	}
-	if len(all) == 0 {
-		all = []string{"stderr"}
+	if len(paths) == 0 {
+		paths = []string{"stderr"}
 	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
+	slices.Sort(paths)
+	return slices.Compact(paths), nil
 }
 
 // Port is zap as the logger of a member and its transport.
@@ -142,13 +142,13 @@ func (p Port) Log(level port.Level, msg string, kv ...any) {
 	}
 	fields := make([]zap.Field, 0, (len(kv)+1)/2)
 	for i := 0; i < len(kv); i += 2 {
-		fields = append(fields, field(kv[i:]))
+		fields = append(fields, toField(kv[i:]))
 	}
 	entry.Write(fields...)
 }
 
-// field makes a field of the key and value at the front of kv. A line with a mistake in it is still written.
-func field(kv []any) zap.Field {
+// toField makes a field of the key and value at the front of kv. A line with a mistake in it is still written.
+func toField(kv []any) zap.Field {
 	key, ok := kv[0].(string)
 	if !ok {
 		key = fmt.Sprint(kv[0])

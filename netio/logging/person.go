@@ -19,8 +19,8 @@ const Person = "person"
 
 // ForPerson tells whether a logger writes in the format Person. Who logs may then say in one line what programs read from several.
 func ForPerson(l *zap.Logger) bool {
-	_, yes := l.Core().(personCore)
-	return yes
+	_, ok := l.Core().(personCore)
+	return ok
 }
 
 // personCore lets raft's lines count as debug.
@@ -30,11 +30,11 @@ type personCore struct{ zapcore.Core }
 func (c personCore) With(fields []zapcore.Field) zapcore.Core { return personCore{c.Core.With(fields)} }
 
 // Check implements zapcore.Core.
-func (c personCore) Check(e zapcore.Entry, to *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+func (c personCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
 	if c.Enabled(e.Level) {
-		return to.AddCore(e, c)
+		return checked.AddCore(e, c)
 	}
-	return to
+	return checked
 }
 
 // Write implements zapcore.Core. Only now is it known who logs.
@@ -68,24 +68,24 @@ func (e *personEncoder) Clone() zapcore.Encoder {
 
 // EncodeEntry implements zapcore.Encoder.
 func (e *personEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
-	all := e.Clone().(*personEncoder)
+	merged := e.Clone().(*personEncoder)
 	var details []string
 	for _, key := range slices.Sorted(maps.Keys(e.Fields)) {
-		details = append(details, key+" "+personText(e.Fields[key]))
+		details = append(details, key+" "+formatValue(e.Fields[key]))
 	}
 	failure := ""
 	for _, f := range fields {
-		f.AddTo(all)
-		switch v, ok := all.Fields[f.Key]; {
+		f.AddTo(merged)
+		switch v, ok := merged.Fields[f.Key]; {
 		case !ok:
 		case f.Key == "error":
-			failure = ": " + visible(fmt.Sprint(v))
+			failure = ": " + escapeUnprintable(fmt.Sprint(v))
 		default:
-			details = append(details, f.Key+" "+personText(v))
+			details = append(details, f.Key+" "+formatValue(v))
 		}
 	}
 	b := lineBuffers.Get()
-	fmt.Fprintf(b, "%s %-5s %s%s", entry.Time.Format("15:04:05.000"), entry.Level.CapitalString(), visible(entry.Message), failure)
+	fmt.Fprintf(b, "%s %-5s %s%s", entry.Time.Format("15:04:05.000"), entry.Level.CapitalString(), escapeUnprintable(entry.Message), failure)
 	if len(details) > 0 {
 		fmt.Fprintf(b, " (%s)", strings.Join(details, ", "))
 	}
@@ -93,28 +93,28 @@ func (e *personEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field)
 	return b, nil
 }
 
-// personText writes a value without the quotes that only programs need.
-func personText(v any) string {
+// formatValue writes a value without the quotes that only programs need.
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case string:
 		if v == "" || strings.ContainsAny(v, " ,()\"") {
 			return strconv.Quote(v)
 		}
-		return visible(v)
+		return escapeUnprintable(v)
 	case time.Time:
 		return v.Format(time.RFC3339Nano)
 	case []any:
 		words := make([]string, len(v))
 		for i := range v {
-			words[i] = personText(v[i])
+			words[i] = formatValue(v[i])
 		}
 		return strings.Join(words, " ")
 	}
 	return fmt.Sprint(v)
 }
 
-// visible is a text as one line, and without what a terminal would obey: parts of it may come from strangers.
-func visible(text string) string {
+// escapeUnprintable is a text as one line, and without what a terminal would obey: parts of it may come from strangers.
+func escapeUnprintable(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return text
 	}

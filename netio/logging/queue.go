@@ -16,8 +16,8 @@ const (
 	queueBytes = 4 << 20
 	// tailBytes is what Sync keeps of a backlog that a slow output would not take in time.
 	tailBytes = 8 << 10
-	// syncWait is how long Sync waits for the backlog, and then for its tail.
-	syncWait = 1500 * time.Millisecond
+	// syncTimeout is how long Sync waits for the backlog, and then for its tail.
+	syncTimeout = 1500 * time.Millisecond
 )
 
 var errBlocked = errors.New("the log output is blocked")
@@ -25,15 +25,15 @@ var errBlocked = errors.New("the log output is blocked")
 // queue decouples callers from one output, which may block for ever. When it is full it drops the
 // oldest lines, so that a fatal error is never dropped. Its goroutine runs only while lines wait.
 type queue struct {
-	// report writes how many lines were dropped, directly to the output.
-	report func(dropped int) error
-	wait   time.Duration
+	// reportDropped writes how many lines were dropped, directly to the output.
+	reportDropped func(dropped int) error
+	timeout       time.Duration
 
 	mu             sync.Mutex
 	lines          []queuedLine
 	bytes, dropped int
-	// added counts the bytes of all lines so far.
-	added int64
+	// addedBytes counts the bytes of all lines so far.
+	addedBytes int64
 	// idle is closed when the goroutine ends. It is nil while none runs.
 	idle chan struct{}
 	// blocked is set from a Sync that timed out until the next write returns.
@@ -51,7 +51,7 @@ func (q *queue) add(bytes int, write func() error) {
 	defer q.mu.Unlock()
 	q.lines = append(q.lines, queuedLine{bytes, write})
 	q.bytes += bytes
-	q.added += int64(bytes)
+	q.addedBytes += int64(bytes)
 	q.trim()
 	if q.idle == nil {
 		q.idle = make(chan struct{})
@@ -68,8 +68,8 @@ func (q *queue) trim() {
 }
 
 // trimBefore drops the backlog that had been added at mark, except for its tail and its last line.
-func (q *queue) trimBefore(mark int64) {
-	later := q.added - mark
+func (q *queue) trimBefore(offset int64) {
+	later := q.addedBytes - offset
 	for len(q.lines) > 0 {
 		backlog := int64(q.bytes) - later
 		if backlog <= max(tailBytes, int64(q.lines[0].bytes)) {
@@ -98,7 +98,7 @@ func (q *queue) run() {
 		q.dropped = 0
 		q.mu.Unlock()
 		if dropped > 0 {
-			err := q.report(dropped)
+			err := q.reportDropped(dropped)
 			if err == nil {
 				dropped = 0
 			}
@@ -122,18 +122,18 @@ func (q *queue) Sync() error {
 	q.mu.Lock()
 	idle := q.idle
 	blocked := q.blocked
-	mark := q.added
+	offset := q.addedBytes
 	q.mu.Unlock()
 	if blocked {
 		return errBlocked
 	}
-	if idle == nil || closesWithin(idle, q.wait) {
+	if idle == nil || closesWithin(idle, q.timeout) {
 		return nil
 	}
 	q.mu.Lock()
-	q.trimBefore(mark)
+	q.trimBefore(offset)
 	q.mu.Unlock()
-	if closesWithin(idle, q.wait) {
+	if closesWithin(idle, q.timeout) {
 		return nil
 	}
 	q.mu.Lock()
@@ -153,7 +153,7 @@ func closesWithin(c <-chan struct{}, d time.Duration) bool {
 
 // newQueue returns a queue that reports dropped lines to direct, a core without a queue.
 func newQueue(direct zapcore.Core) *queue {
-	return &queue{wait: syncWait, report: func(dropped int) error {
+	return &queue{timeout: syncTimeout, reportDropped: func(dropped int) error {
 		e := zapcore.Entry{Level: zapcore.WarnLevel, Time: time.Now(),
 			Message: "dropped log lines, as the log output was blocked or failing"}
 		return direct.Write(e, []zap.Field{zap.Int("dropped-lines", dropped)})

@@ -28,7 +28,7 @@ func TestQueue_ABlockedOutputBlocksNoCaller(t *testing.T) {
 	out := &gatedOutput{open: make(chan struct{})}
 	encoder, _ := newEncoder("json")
 	w := newQueuedWriter(zapcore.AddSync(out), encoder)
-	w.wait = time.Millisecond
+	w.timeout = time.Millisecond
 	log := zap.New(zapcore.NewCore(encoder, w, zap.InfoLevel))
 	for range logged {
 		log.Info(strings.Repeat("x", 1000))
@@ -81,10 +81,10 @@ func TestQueue_LaterLinesDoNotDisplaceAFatalError(t *testing.T) {
 	out := &gatedOutput{open: make(chan struct{})}
 	encoder, _ := newEncoder("json")
 	w := newQueuedWriter(zapcore.AddSync(out), encoder)
-	w.wait = 200 * time.Millisecond
+	w.timeout = 200 * time.Millisecond
 	log := zap.New(zapcore.NewCore(encoder, w, zap.InfoLevel))
 	log.Info("the output blocks on this line")
-	later := time.AfterFunc(w.wait/2, func() {
+	later := time.AfterFunc(w.timeout/2, func() {
 		for range 100 {
 			log.Warn(strings.Repeat("x", 1000))
 		}

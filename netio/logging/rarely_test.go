@@ -58,16 +58,16 @@ func TestRarely_BoundsTheKindsThatItKnows(t *testing.T) {
 	r := NewRarely(time.Second)
 	now := time.Unix(1000, 0)
 	let := 0
-	for i := range 3 * maxRare {
+	for i := range 3 * maxKinds {
 		if _, ok := r.allow(fmt.Sprint(i), now); ok {
 			let++
 		}
 	}
-	if let != maxRare || len(r.told) != maxRare {
-		t.Errorf("%d lines, %d kinds known, want %d of each", let, len(r.told), maxRare)
+	if let != maxKinds || len(r.kinds) != maxKinds {
+		t.Errorf("%d lines, %d kinds known, want %d of each", let, len(r.kinds), maxKinds)
 	}
-	if _, ok := r.allow("new", now.Add(time.Second)); !ok || len(r.told) != 1 {
-		t.Errorf("a new kind later: %v, %d kinds known", ok, len(r.told))
+	if _, ok := r.allow("new", now.Add(time.Second)); !ok || len(r.kinds) != 1 {
+		t.Errorf("a new kind later: %v, %d kinds known", ok, len(r.kinds))
 	}
 }
 

@@ -11,22 +11,22 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 )
 
-// open returns what the lines are written to. paths are zap's. With rotation, one of them must be a file: it is renamed when it has its size, and begins anew.
-func open(paths []string, rotation string) ([]zapcore.WriteSyncer, error) {
+// openSinks returns what the lines are written to. paths are zap's. With rotation, one of them must be a file: it is renamed when it has its size, and begins anew.
+func openSinks(paths []string, rotation string) ([]zapcore.WriteSyncer, error) {
 	if rotation == "" {
 		return openEach(paths)
 	}
 	isFile := func(p string) bool { return p != "stderr" && p != "stdout" }
-	at := slices.IndexFunc(paths, isFile)
-	if at < 0 || slices.ContainsFunc(paths[at+1:], isFile) {
+	fileIndex := slices.IndexFunc(paths, isFile)
+	if fileIndex < 0 || slices.ContainsFunc(paths[fileIndex+1:], isFile) {
 		return nil, errors.New("--log-outputs requires a single file path when --log-rotate-config-json is defined")
 	}
 	file := &lumberjack.Logger{}
 	if err := json.Unmarshal([]byte(rotation), file); err != nil {
 		return nil, fmt.Errorf("improperly formatted log rotation config: %w", err)
 	}
-	file.Filename = paths[at]
-	others, err := openEach(slices.Delete(slices.Clone(paths), at, at+1))
+	file.Filename = paths[fileIndex]
+	others, err := openEach(slices.Delete(slices.Clone(paths), fileIndex, fileIndex+1))
 	if err != nil {
 		return nil, err
 	}

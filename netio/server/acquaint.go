@@ -17,9 +17,9 @@ import (
 
 // What members that have no part in a cluster yet ask of others, and what these tell them.
 
-// aboutUs is what this member tells those who ask who the members are. A member that does not know itself yet leaves that to others.
-func (s *Server) aboutUs() []byte {
-	if !s.progress.open.Load() {
+// encodedMemberList is what this member tells those who ask who the members are. A member that does not know itself yet leaves that to others.
+func (s *Server) encodedMemberList() []byte {
+	if !s.progress.running.Load() {
 		return nil
 	}
 	v := s.driver.View()
@@ -34,47 +34,47 @@ func (s *Server) aboutUs() []byte {
 	return b
 }
 
-// inquire asks one URL which cluster is there, and who its members are.
-func (s *Server) inquire(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
+// fetchClusterInfo asks one URL which cluster is there, and who its members are.
+func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeoutFor(s.config.ElectionTimeout))
 	defer cancel()
-	cluster, about, err := transport.Inquire(ctx, url, s.sockets.tls)
+	cluster, memberList, err := transport.Inquire(ctx, url, s.sockets.tls)
 	list := &pb.MemberListResponse{}
 	if err == nil {
-		err = proto.Unmarshal(about, list)
+		err = proto.Unmarshal(memberList, list)
 	}
 	return cluster, list.GetMembers(), err
 }
 
-// asker asks the other members for a start, until ctx ends.
-type asker struct {
+// bootPeers asks the other members for a start, until ctx ends.
+type bootPeers struct {
 	*Server
 	ctx   context.Context
-	began time.Time
+	start time.Time
 }
 
-var _ boot.Others = asker{}
+var _ boot.Others = bootPeers{}
 
 // Prepare implements boot.Others. Those who are asked may want to see a certificate.
-func (a asker) Prepare() error { return a.selfSign() }
+func (a bootPeers) Prepare() error { return a.selfSign() }
 
 // Inquire implements boot.Others.
-func (a asker) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
-	return a.inquire(a.ctx, url)
+func (a bootPeers) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
+	return a.fetchClusterInfo(a.ctx, url)
 }
 
 // AskToBeReplaced implements boot.Others.
-func (a asker) AskToBeReplaced(url string, cluster uint64, old port.MemberID, w boot.Wish) (string, error) {
+func (a bootPeers) AskToBeReplaced(url string, cluster uint64, old port.MemberID, req boot.Wish) (string, error) {
 	ctx, cancel := context.WithTimeout(a.ctx, transport.ReplaceTimeoutFor(a.config.ElectionTimeout))
 	defer cancel()
-	answer, err := transport.AskToBeReplaced(ctx, url, a.sockets.tls, cluster, old, w.Encode())
-	return string(answer), err
+	resp, err := transport.AskToBeReplaced(ctx, url, a.sockets.tls, cluster, old, req.Encode())
+	return string(resp), err
 }
 
 // Wait implements boot.Others.
-func (a asker) Wait(pause time.Duration) error {
+func (a bootPeers) Wait(delay time.Duration) error {
 	select {
-	case <-time.After(pause):
+	case <-time.After(delay):
 		return nil
 	case <-a.ctx.Done():
 		return a.ctx.Err()
@@ -82,26 +82,26 @@ func (a asker) Wait(pause time.Duration) error {
 }
 
 // Now implements boot.Others. It is never 0.
-func (a asker) Now() port.Instant { return port.Instant(time.Since(a.began)) + 1 }
+func (a bootPeers) Now() port.Instant { return port.Instant(time.Since(a.start)) + 1 }
 
-// misledPause is the time until a founding member that is not ready asks the others whether they
+// peerCheckDelay is the time until a founding member that is not ready asks the others whether they
 // are of another cluster. From then on it asks ever more seldom.
-const misledPause = 2 * time.Second
+const peerCheckDelay = 2 * time.Second
 
-// watchFounding looks for the reason where a founding member waits for ever: others run, but belong
+// watchBootstrap looks for the reason where a founding member waits for ever: others run, but belong
 // to another cluster, since their flags differ. The member can't know who is right, and goes on
 // waiting, as etcd's does. It says what differs.
-func (s *Server) watchFounding(who boot.Identity) {
-	for pause := misledPause; ; pause *= 2 {
+func (s *Server) watchBootstrap(identity boot.Identity) {
+	for delay := peerCheckDelay; ; delay *= 2 {
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-s.ready:
 			return
 		case <-s.ctx.Done():
 			return
 		}
-		if why := config.Flags(&s.config).Misled(asker{s, s.ctx, time.Now()}, who, s.driver.Status().Applied == 0); why != "" {
-			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", why))
+		if reason := config.Flags(&s.config).Misled(bootPeers{s, s.ctx, time.Now()}, identity, s.driver.Status().Applied == 0); reason != "" {
+			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", reason))
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (s *Server) watchFounding(who boot.Identity) {
 // etcd, the flag does not change them, and peers may dial a port on which nothing listens.
 func (s *Server) checkPeerURLs() {
 	select {
-	case <-time.After(misledPause):
+	case <-time.After(peerCheckDelay):
 	case <-s.ready:
 	case <-s.ctx.Done():
 		return

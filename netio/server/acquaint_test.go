@@ -40,7 +40,7 @@ func TestAskAround_TheFormerMemberAtAnAddressIsNotTheNewOne(t *testing.T) {
 	lags := teller(t, first, &pb.Member{ID: 2, Name: "former", PeerURLs: own})
 	knows := teller(t, first, &pb.Member{ID: 3, PeerURLs: own})
 	s := &Server{log: zap.NewNop(), sockets: &peerSockets{}}
-	begins := &boot.Start{Flags: boot.Flags{Name: "new"}, Others: asker{s, t.Context(), time.Now()}}
+	begins := &boot.Start{Flags: boot.Flags{Name: "new"}, Others: bootPeers{s, t.Context(), time.Now()}}
 	byName := map[string][]string{"first": first.PeerURLs, "new": own}
 	for _, c := range []struct {
 		urls []string

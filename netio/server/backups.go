@@ -58,20 +58,20 @@ func (s *Server) checkBucket() {
 	s.log.Info("continuous backup is enabled", zap.String("retention", retention))
 	if !strings.HasPrefix(s.bucket.String(), "s3:") {
 		select {
-		case <-s.ready: // backupDir needs the cluster's current state
+		case <-s.ready: // backupDirPolicy needs the cluster's current state
 		case <-s.ctx.Done():
 			return
 		}
 	}
-	err, where := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
+	err, bucketField := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
 	switch {
 	case s.ctx.Err() != nil:
 	case err != nil:
 		s.log.Error("cannot access the backup bucket; the member runs without backups until this "+
 			"is fixed: check --backup-to, the credentials and the bucket's permissions",
-			where, zap.Error(err))
+			bucketField, zap.Error(err))
 	default:
-		s.log.Info("the backup bucket is accessible", where,
+		s.log.Info("the backup bucket is accessible", bucketField,
 			zap.Bool("encrypted", len(s.config.BackupRecipients) > 0))
 	}
 }
@@ -83,31 +83,31 @@ func (s *Server) backupPorts() *node.BackupPorts {
 		return nil
 	}
 	return &node.BackupPorts{
-		Bucket: s.bucket, NewHistory: newHistory,
+		Bucket: s.bucket, NewHistory: newSeriesID,
 		LogLane:  s.driver.SpareLane(),
 		BaseLane: s.driver.SpareLane(),
 		Stopped:  func() { _ = s.bucket.Close() },
 	}
 }
 
-// newHistory returns 16 random hex digits.
-func newHistory() string {
+// newSeriesID returns 16 random hex digits.
+func newSeriesID() string {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails
 	return hex.EncodeToString(id[:])
 }
 
-// backupDir implements bucket.DirPolicy. A directory that has had backups and is now missing is
+// backupDirPolicy implements bucket.DirPolicy. A directory that has had backups and is now missing is
 // probably not mounted. Creating it would put the backups on the local disk.
-type backupDir struct{ *Server }
+type backupDirPolicy struct{ *Server }
 
-func (d backupDir) MayCreate() bool {
+func (d backupDirPolicy) MayCreate() bool {
 	v := d.driver.View()
 	defer v.Release()
 	return v.Shipping().Shipped == 0
 }
 
-func (d backupDir) Created(path string) {
+func (d backupDirPolicy) Created(path string) {
 	d.log.Warn("created the backup directory; if it belongs on a file system that is not "+
 		"mounted, backups now go to the local disk", zap.String("path", path))
 }

@@ -66,7 +66,7 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 		t.Error("the retention is not logged")
 	}
 	history := s.driver.Status().Backup.History
-	if !regexp.MustCompile("^[0-9a-f]{16}$").MatchString(history) || history == newHistory() {
+	if !regexp.MustCompile("^[0-9a-f]{16}$").MatchString(history) || history == newSeriesID() {
 		t.Errorf("the history is %q", history)
 	}
 	if err := s.Close(ctx); err != nil {
@@ -221,7 +221,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 
 	s := start(t, c)
 	awaitLog("created the backup directory")
-	doortest.Until(t, ctx, "an upload is noted", func() bool { return !backupDir{s}.MayCreate() })
+	doortest.Until(t, ctx, "an upload is noted", func() bool { return !backupDirPolicy{s}.MayCreate() })
 	if !writeAndStop(s) {
 		t.Error("the last write is not backed up")
 	}

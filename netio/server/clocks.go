@@ -36,16 +36,16 @@ func (s *Server) checkClocks() {
 func (s *Server) checkClock(peer transport.PeerStatus) {
 	for _, url := range peer.URLs {
 		sent := time.Now()
-		theirs, ok := s.probeTime(url)
+		peerTime, ok := s.probeTime(url)
 		if !ok {
 			continue // the transport reports unreachable peers
 		}
-		drift := clockDrift(sent, theirs, time.Now())
+		drift := clockDrift(sent, peerTime, time.Now())
 		if drift.Abs() > maxClockDrift {
 			// The message begins as etcd's does, for alerts that match on it.
 			s.log.Warn("prober found high clock drift: synchronize the members' clocks (NTP). "+
 				"Auth tokens, restores by time and backup retention depend on them",
-				zap.String("remote-peer-id", id(peer.ID)),
+				zap.String("remote-peer-id", formatID(peer.ID)),
 				zap.Duration("clock-drift", drift.Round(time.Millisecond)))
 		}
 		return
@@ -72,9 +72,9 @@ func (s *Server) probeTime(url string) (_ time.Time, ok bool) {
 
 // clockDrift returns how far a peer's clock is ahead at least; negative if it is behind. The peer
 // read its clock between sent and received, so latency is never taken for drift.
-func clockDrift(sent, theirs, received time.Time) time.Duration {
-	if theirs.Before(sent) {
-		return theirs.Sub(sent)
+func clockDrift(sent, peerTime, received time.Time) time.Duration {
+	if peerTime.Before(sent) {
+		return peerTime.Sub(sent)
 	}
-	return max(theirs.Sub(received), 0)
+	return max(peerTime.Sub(received), 0)
 }

@@ -12,30 +12,30 @@ import (
 // Quarantine is for a member that has ended with node.ErrDiffers, in place of Close. It has left its cluster as by a crash. Clients that are connected are sent away, and who comes is sent to the other members. What is
 // left are Status, HashKV, health checks and metrics.
 func (s *Server) Quarantine() {
-	_ = s.peers.Close(expired()) // what is on its way is of no use
-	s.door.Unready()
+	_ = s.peers.Close(cancelledContext()) // what is on its way is of no use
+	s.apiServer.Unready()
 	s.descriptors.Clients.CloseAll()
 }
 
 // fail ends the member.
-func (s *Server) fail(err error) { s.driver.Fail(s.ended(err)) }
+func (s *Server) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
 
-// ended is told why the member can't go on, and returns what to tell the operator.
-func (s *Server) ended(err error) error {
+// handleFailure is told why the member can't go on, and returns what to tell the operator.
+func (s *Server) handleFailure(err error) error {
 	if !errors.Is(err, node.ErrDiffers) {
 		s.recordFailure(err)
-		return s.start.Ended(err)
+		return s.startup.Ended(err)
 	}
-	s.noting.Lock()
-	defer s.noting.Unlock()
-	e := s.dir.Astray() // another's directory may lie there
-	if e == nil {
-		e = s.start.NoteCorrupt(s.self, err)
+	s.metadataMu.Lock()
+	defer s.metadataMu.Unlock()
+	recordErr := s.dir.Astray() // another's directory may lie there
+	if recordErr == nil {
+		recordErr = s.startup.NoteCorrupt(s.self, err)
 	}
-	if e != nil {
-		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(e))
+	if recordErr != nil {
+		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(recordErr))
 	}
-	return s.start.WaysOn(err)
+	return s.startup.WaysOn(err)
 }
 
 // recordFailure keeps a member whose disk is stale from starting again. Only these errors come from
@@ -47,7 +47,7 @@ func (s *Server) recordFailure(failure error) {
 	}
 	err := s.dir.Astray() // the path may lead to another directory by now
 	if err == nil {
-		err = s.start.RecordFailure(failure)
+		err = s.startup.RecordFailure(failure)
 	}
 	if err != nil {
 		s.log.Error("failed to record why this member must not start again; disable its automatic "+
@@ -55,20 +55,20 @@ func (s *Server) recordFailure(failure error) {
 	}
 }
 
-// trouble listens for what goes wrong in the member.
-type trouble struct {
+// failureObserver listens for what goes wrong in the member.
+type failureObserver struct {
 	node.Ignore
-	s      *Server
-	repair string // the command that heals the member; empty: there is none
+	s             *Server
+	repairCommand string // the command that heals the member; empty: there is none
 }
 
 // Failed implements node.Observer.
-func (t trouble) Failed(err error) { t.s.fail(err) }
+func (t failureObserver) Failed(err error) { t.s.fail(err) }
 
 // Damaged implements node.Observer.
-func (t trouble) Damaged(file string, _ int64, mended bool) {
-	if !mended && t.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
+func (t failureObserver) Damaged(file string, _ int64, repaired bool) {
+	if !repaired && t.repairCommand != "" && !values.IsFile(file) { // no value keeps a member from starting
 		t.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
-			"to start; in that case, repair it with this command", zap.String("command", t.repair))
+			"to start; in that case, repair it with this command", zap.String("command", t.repairCommand))
 	}
 }

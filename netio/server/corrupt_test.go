@@ -29,15 +29,15 @@ func TestCorrupt_TheNextStartKnows(t *testing.T) {
 	}
 	defer dir.Close()
 	begins := &boot.Start{Flags: boot.Flags{RepairCommand: "detcd --repair-from-peers"}, Machine: disk.System, Dir: dir.Dir}
-	s := &Server{self: 7, dir: dir, log: zap.NewNop(), start: begins}
+	s := &Server{self: 7, dir: dir, log: zap.NewNop(), startup: begins}
 	if err := begins.FoundCorrupt(7); err != nil {
 		t.Fatalf("before anything has happened: %v", err)
 	}
 	other := errors.New("the disk failed")
-	if got := s.ended(other); got != other || begins.FoundCorrupt(7) != nil {
+	if got := s.handleFailure(other); got != other || begins.FoundCorrupt(7) != nil {
 		t.Errorf("another failure becomes %v", got)
 	}
-	said := s.ended(fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers))
+	said := s.handleFailure(fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers))
 	if !errors.Is(said, node.ErrDiffers) || !strings.Contains(said.Error(), "`detcd --repair-from-peers`") {
 		t.Errorf("the operator is told: %v", said)
 	}

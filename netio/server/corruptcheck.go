@@ -21,10 +21,10 @@ import (
 const (
 	// peerHashTimeout bounds the wait for the other members' hashes.
 	peerHashTimeout = 2 * time.Second
-	// peerHashPause is the time until a member is asked again that can't tell yet.
-	peerHashPause = 20 * time.Millisecond
-	// peerHashBytes bounds an answer.
-	peerHashBytes = 1 << 10
+	// peerHashRetryInterval is the time until a member is asked again that can't tell yet.
+	peerHashRetryInterval = 20 * time.Millisecond
+	// maxPeerHashBytes bounds an answer.
+	maxPeerHashBytes = 1 << 10
 )
 
 // ErrInconsistent is what Failed delivers when the first look at the other members' keys shows that this one's differ.
@@ -40,29 +40,29 @@ func (s *Server) checkHashes() bool {
 	}
 	v := s.driver.View()
 	defer v.Release()
-	others := slices.DeleteFunc(slices.Clone(v.Members()), func(m statemachine.MemberInfo) bool {
+	peers := slices.DeleteFunc(slices.Clone(v.Members()), func(m statemachine.MemberInfo) bool {
 		return m.ID == uint64(s.self) || len(m.ClientURLs) == 0
 	})
-	if len(others) == 0 {
+	if len(peers) == 0 {
 		s.log.Info("skipped initial corruption check: no other member has started")
 		return true
 	}
-	at := v.Revision()
-	hash, compacted, err := v.HashKV(at)
+	rev := v.Revision()
+	hash, compacted, err := v.HashKV(rev)
 	if err != nil {
 		s.log.Warn("failed to run initial corruption check", zap.Error(err))
 		return true
 	}
-	var agree, differ, leftOut []string
-	for i, h := range s.askHashes(others, at) {
-		member := fmt.Sprintf("%x", others[i].ID)
+	var agree, differ, skipped []string
+	for i, h := range s.fetchPeerHashes(peers, rev) {
+		member := fmt.Sprintf("%x", peers[i].ID)
 		if h.err == nil && h.compacted != compacted {
 			h.err = fmt.Errorf("it has compacted to revision %d, and this member to %d", h.compacted, compacted)
 		}
 		switch {
 		case h.err != nil:
 			s.log.Warn("failed to fetch the KV hash of a peer", zap.String("member", member), zap.Error(h.err))
-			leftOut = append(leftOut, member)
+			skipped = append(skipped, member)
 		case h.hash == hash:
 			agree = append(agree, member)
 		default:
@@ -70,11 +70,11 @@ func (s *Server) checkHashes() bool {
 		}
 	}
 	fields := []zap.Field{
-		zap.Int64("revision", at), zap.Uint32("hash", hash),
-		zap.Strings("agree", agree), zap.Strings("differ", differ), zap.Strings("left-out", leftOut),
+		zap.Int64("revision", rev), zap.Uint32("hash", hash),
+		zap.Strings("agree", agree), zap.Strings("differ", differ), zap.Strings("left-out", skipped),
 	}
 	switch {
-	case len(leftOut) == len(others):
+	case len(skipped) == len(peers):
 		s.log.Warn("skipped initial corruption check: no peer returned its hash; compare with "+
 			"`detcdctl endpoint hashkv --cluster`", fields...)
 		return true
@@ -88,79 +88,79 @@ func (s *Server) checkHashes() bool {
 	}
 	s.fail(fmt.Errorf("%w: at revision %d the local KV hash is %d; members %v differ, and "+
 		"members %v agree. Nothing was served or changed. Compare with `detcdctl endpoint hashkv "+
-		"--cluster`", ErrInconsistent, at, hash, differ, agree))
+		"--cluster`", ErrInconsistent, rev, hash, differ, agree))
 	return false
 }
 
-// hashOf is what a member says of its keys up to a revision, or why it says nothing.
-type hashOf struct {
+// peerHash is what a member says of its keys up to a revision, or why it says nothing.
+type peerHash struct {
 	hash      uint32
 	compacted int64
 	err       error
 }
 
-// askHashes asks members at once, and returns their answers in the same order. It asks at their
+// fetchPeerHashes asks members at once, and returns their answers in the same order. It asks at their
 // peer URLs, as etcd does: a member has no token to show at a client URL.
-func (s *Server) askHashes(members []statemachine.MemberInfo, at int64) []hashOf {
+func (s *Server) fetchPeerHashes(members []statemachine.MemberInfo, rev int64) []peerHash {
 	ctx, cancel := context.WithTimeout(s.ctx, peerHashTimeout)
 	defer cancel()
-	all := make([]hashOf, len(members))
-	var asking sync.WaitGroup
+	hashes := make([]peerHash, len(members))
+	var wg sync.WaitGroup
 	for i := range members {
-		asking.Go(func() { all[i] = s.askHash(ctx, &members[i], at) })
+		wg.Go(func() { hashes[i] = s.fetchPeerHash(ctx, &members[i], rev) })
 	}
-	asking.Wait()
-	return all
+	wg.Wait()
+	return hashes
 }
 
-// errNotYet is the answer of a member that starts, is behind, or hashes for another one.
-var errNotYet = errors.New("the peer is not ready")
+// errPeerNotReady is the answer of a member that starts, is behind, or hashes for another one.
+var errPeerNotReady = errors.New("the peer is not ready")
 
-// askHash asks one member, at one URL after the other, and again while it can't tell yet.
-func (s *Server) askHash(ctx context.Context, m *statemachine.MemberInfo, at int64) hashOf {
+// fetchPeerHash asks one member, at one URL after the other, and again while it can't tell yet.
+func (s *Server) fetchPeerHash(ctx context.Context, m *statemachine.MemberInfo, rev int64) peerHash {
 	for {
-		failed := errors.New("no peer URL responded")
+		fetchErr := errors.New("no peer URL responded")
 		for _, url := range m.PeerURLs {
-			r, err := s.askHashAt(ctx, url, m.ID, at)
+			r, err := s.requestHashKV(ctx, url, m.ID, rev)
 			if err == nil {
-				return hashOf{hash: r.GetHash(), compacted: r.GetCompactRevision()}
+				return peerHash{hash: r.GetHash(), compacted: r.GetCompactRevision()}
 			}
-			failed = fmt.Errorf("%w; %s: %w", failed, url, err)
+			fetchErr = fmt.Errorf("%w; %s: %w", fetchErr, url, err)
 		}
-		if !errors.Is(failed, errNotYet) {
-			return hashOf{err: failed}
+		if !errors.Is(fetchErr, errPeerNotReady) {
+			return peerHash{err: fetchErr}
 		}
 		select {
-		case <-time.After(peerHashPause):
+		case <-time.After(peerHashRetryInterval):
 		case <-ctx.Done():
-			return hashOf{err: failed}
+			return peerHash{err: fetchErr}
 		}
 	}
 }
 
-// askHashAt asks at one URL. Somebody else than the member may listen there by now.
-func (s *Server) askHashAt(ctx context.Context, url string, member uint64, at int64) (*pb.HashKVResponse, error) {
-	question := strings.NewReader(fmt.Sprintf(`{"revision":%d}`, at))
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+hashPath, question)
+// requestHashKV asks at one URL. Somebody else than the member may listen there by now.
+func (s *Server) requestHashKV(ctx context.Context, url string, member uint64, rev int64) (*pb.HashKVResponse, error) {
+	reqBody := strings.NewReader(fmt.Sprintf(`{"revision":%d}`, rev))
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+hashPath, reqBody)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := s.peers.AskForPage(url, r)
+	httpResp, err := s.peers.AskForPage(url, r)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(answer.Body, peerHashBytes))
-	said := strings.TrimSpace(string(body))
+	defer httpResp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(httpResp.Body, maxPeerHashBytes))
+	text := strings.TrimSpace(string(body))
 	switch {
 	case err != nil:
 		return nil, err
-	case answer.StatusCode == http.StatusServiceUnavailable:
-		return nil, fmt.Errorf("%w: %s", errNotYet, said)
-	case answer.StatusCode == http.StatusNotFound:
+	case httpResp.StatusCode == http.StatusServiceUnavailable:
+		return nil, fmt.Errorf("%w: %s", errPeerNotReady, text)
+	case httpResp.StatusCode == http.StatusNotFound:
 		return nil, errors.New("the peer's version is too old to report its hash")
-	case answer.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("%s: %s", answer.Status, said)
+	case httpResp.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("%s: %s", httpResp.Status, text)
 	}
 	resp := &pb.HashKVResponse{}
 	if err := json.Unmarshal(body, resp); err != nil {

@@ -20,7 +20,7 @@ import (
 // returns the status of the answer.
 func standBefore(t *testing.T, s *Server, change func(*pb.HashKVResponse) int) string {
 	t.Helper()
-	pages := &peerPages{driver: s.driver, about: s.aboutUs}
+	pages := &peerHandler{driver: s.driver, memberList: s.encodedMemberList}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		truth, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
 		pages.ServeHTTP(truth, r)

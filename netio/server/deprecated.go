@@ -39,8 +39,8 @@ func BackupStatus(path string) (backup.Status, error) {
 // ExamineLog has moved.
 //
 // Deprecated: Use atrest.ExamineLog.
-func ExamineLog(dataDir, walDir string, how wal.Examination) (*wal.Summary, error) {
-	return atrest.ExamineLog(dataDir, walDir, how)
+func ExamineLog(dataDir, walDir string, opts wal.Examination) (*wal.Summary, error) {
+	return atrest.ExamineLog(dataDir, walDir, opts)
 }
 
 // ReadBackup has moved.
@@ -60,15 +60,15 @@ func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (*offli
 // Recover has moved.
 //
 // Deprecated: Use atrest.Recover.
-func Recover(how Recovery) (offline.Recovered, error) {
-	return atrest.Recover(how)
+func Recover(opts Recovery) (offline.Recovered, error) {
+	return atrest.Recover(opts)
 }
 
 // RestoreBackup has moved.
 //
 // Deprecated: Use atrest.RestoreBackup.
-func RestoreBackup(how Restoration) (Restored, error) {
-	return atrest.RestoreBackup(how)
+func RestoreBackup(opts Restoration) (Restored, error) {
+	return atrest.RestoreBackup(opts)
 }
 
 // Verify has moved.
@@ -81,8 +81,8 @@ func Verify(dataDir, walDir string) (*offline.Verified, error) {
 // WindBack has moved.
 //
 // Deprecated: Use atrest.WindBack.
-func WindBack(how WindingBack) (offline.Recovered, error) {
-	return atrest.WindBack(how)
+func WindBack(opts WindingBack) (offline.Recovered, error) {
+	return atrest.WindBack(opts)
 }
 
 // CheckAuthToken validates a value of --auth-token.

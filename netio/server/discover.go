@@ -17,21 +17,21 @@ import (
 const discoveredName = "DISCOVERED"
 
 // discover finds the members of a cluster that begins, if the configuration says where, and puts them into the configuration.
-func (s *Server) discover(ctx context.Context, known bool) error {
+func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 	c := &s.config
 	if !c.Discovery.Wanted() {
 		return nil
 	}
 	if c.Discovery.Registers() {
-		if c.JoinExisting && !known {
+		if c.JoinExisting && !hasIdentity {
 			return errors.New("--discovery-endpoints cannot be used with " +
 				"--initial-cluster-state=existing: discovery only bootstraps new clusters; list " +
 				"the members in --initial-cluster")
 		}
 		c.InitialClusterToken = c.Discovery.Registry.Token
 	}
-	if known {
-		text, err := s.start.ReadNote(discoveredName)
+	if hasIdentity {
+		text, err := s.startup.ReadNote(discoveredName)
 		if errors.Is(err, datadir.ErrNote) {
 			return fmt.Errorf("%w. It caches the members that --discovery found, and is needed "+
 				"only until the member first serves clients: remove it", err)
@@ -41,20 +41,20 @@ func (s *Server) discover(ctx context.Context, known bool) error {
 		}
 		c.InitialCluster = strings.TrimSpace(text)
 	} else {
-		found, err := s.find(ctx)
+		found, err := s.lookupMembers(ctx)
 		if err != nil {
 			return err
 		}
 		c.InitialCluster = found
-		if err := s.start.WriteNote(discoveredName, found+"\n"); err != nil {
+		if err := s.startup.WriteNote(discoveredName, found+"\n"); err != nil {
 			return err
 		}
 	}
-	s.start.InitialCluster, s.start.InitialClusterToken = c.InitialCluster, c.InitialClusterToken
+	s.startup.InitialCluster, s.startup.InitialClusterToken = c.InitialCluster, c.InitialClusterToken
 	return nil
 }
 
-func (s *Server) find(ctx context.Context) (string, error) {
+func (s *Server) lookupMembers(ctx context.Context) (string, error) {
 	c := &s.config
 	if !c.Discovery.Registers() {
 		return c.Discovery.BySRV(c.Name, c.AdvertisePeerURLs, s.log)

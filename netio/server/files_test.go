@@ -40,10 +40,10 @@ func page(t *testing.T, s *Server, path string) (int, string) {
 // awaitUnwritable waits until a member says whether it takes writes.
 func awaitUnwritable(t *testing.T, s *Server, want bool) {
 	t.Helper()
-	for ctx := bounded(t); (s.files.unwritable() != nil) != want; {
+	for ctx := bounded(t); (s.files.writeError() != nil) != want; {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("the member says %v", s.files.unwritable())
+			t.Fatalf("the member says %v", s.files.writeError())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -168,7 +168,7 @@ func TestFiles_OfOneMemberOfThree(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitUnwritable(t, servers[0], true)
-	if err := servers[0].files.unwritable(); !errors.Is(err, disk.ErrAstray) {
+	if err := servers[0].files.writeError(); !errors.Is(err, disk.ErrAstray) {
 		t.Errorf("the member says %v", err)
 	}
 	client := dial(t, servers[0])

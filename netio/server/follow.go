@@ -27,10 +27,10 @@ func CheckFollow(c *Config) error {
 }
 
 // openSource returns the way to the cluster that this one follows; nil: it follows none.
-func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source, error) {
-	others := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
+func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Source, error) {
+	credentials := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
-	case len(c.Follow) == 0 && others != "":
+	case len(c.Follow) == 0 && credentials != "":
 		return nil, errors.New("source certificates and credentials need --follow: without it " +
 			"this cluster is not a shadow")
 	case len(c.Follow) == 0:
@@ -47,7 +47,7 @@ func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source
 		Endpoints: c.Follow, User: c.FollowUser, PasswordFile: c.FollowPasswordFile,
 		TLS:     tls.Config{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
 		Scratch: func() (port.File, error) { return disk.Scratch(c.DataDir) },
-		InTurn:  inTurn, Logger: logging.NewPort(log),
+		InTurn:  runInTurn, Logger: logging.NewPort(log),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("invalid --follow configuration: %w", err)
@@ -65,7 +65,7 @@ func (s *Server) followPorts() *node.FollowPorts {
 			"Unless the source has authentication enabled, any client can read all keys here: use " +
 			"https client URLs with --client-cert-auth and --trusted-ca-file")
 	}
-	s.answers = s.driver.SpareLane()
+	s.sourceLane = s.driver.SpareLane()
 	return &node.FollowPorts{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.SpareLane()}
 }
 
@@ -79,12 +79,12 @@ func requiresCertificates(c *Config) bool {
 	return c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != ""
 }
 
-// inTurn brings what the source has answered to the member.
-func (s *Server) inTurn(answer func()) { s.answers.Run(func() {}, answer) }
+// runInTurn brings what the source has answered to the member.
+func (s *Server) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callback) }
 
-// leaveSource closes the connections to the source once the cluster is promoted. They would else be
+// closeSourceOnPromotion closes the connections to the source once the cluster is promoted. They would else be
 // dialled again and again, at ports that may be this cluster's own by now.
-func (s *Server) leaveSource() {
+func (s *Server) closeSourceOnPromotion() {
 	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
 	if s.source != nil && s.await(promoted) {
 		s.source.Close()

@@ -13,10 +13,10 @@ import (
 // listener is a socket for clients, with what it is for.
 type listener struct {
 	net.Listener
-	traffic door.Traffic
-	secure  bool // with TLS
-	plain   bool
-	served  bool // it was handed to the doors, which will close it
+	traffic   door.Traffic
+	secure    bool // with TLS
+	plain     bool
+	accepting bool // it was handed to the doors, which will close it
 }
 
 // url is where clients reach the listener.
@@ -31,54 +31,54 @@ func (l *listener) url() string {
 	return u.String()
 }
 
-// within says whether only this process can reach the listener.
-func (l *listener) within() bool { return l.Addr().Network() == "bufconn" }
+// inProcess says whether only this process can reach the listener.
+func (l *listener) inProcess() bool { return l.Addr().Network() == "bufconn" }
 
 // openListeners opens a socket for each address in the URLs; http and https URLs with the same address share one. Nobody is served on them
 // yet.
 func openListeners(c *Config) (_ []listener, err error) {
-	var all []listener
+	var listeners []listener
 	defer func() {
 		if err != nil {
-			for _, l := range all {
+			for _, l := range listeners {
 				err = errors.Join(err, l.Close())
 			}
 		}
 	}()
-	at := map[string]int{}
+	indexByAddr := map[string]int{}
 	open := func(urls []url.URL, t door.Traffic) error {
 		for _, u := range urls {
 			key := fmt.Sprint(t, listen.Address(u))
-			i, ok := at[key]
+			i, ok := indexByAddr[key]
 			if !ok {
 				l, err := listen.Open(u, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
 				if err != nil {
 					return err
 				}
-				i = len(all)
-				at[key] = i
-				all = append(all, listener{Listener: l, traffic: t})
+				i = len(listeners)
+				indexByAddr[key] = i
+				listeners = append(listeners, listener{Listener: l, traffic: t})
 			}
 			if !listen.Secure(u) {
-				all[i].plain = true
+				listeners[i].plain = true
 				continue
 			}
-			missing := !c.ClientTLS.CanListen()
-			if missing && t == door.Metrics {
+			certMissing := !c.ClientTLS.CanListen()
+			if certMissing && t == door.Metrics {
 				return errors.New("client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")
 			}
-			if missing {
+			if certMissing {
 				return fmt.Errorf("TLS key/cert (--cert-file, --key-file) must be provided for client url %s with HTTPS scheme", u.String())
 			}
-			all[i].secure = true
+			listeners[i].secure = true
 		}
 		return nil
 	}
-	main := door.All
+	clientTraffic := door.All
 	if len(c.ListenClientHTTPURLs) > 0 {
-		main = door.GRPC
+		clientTraffic = door.GRPC
 	}
-	if err := open(c.ListenClientURLs, main); err != nil {
+	if err := open(c.ListenClientURLs, clientTraffic); err != nil {
 		return nil, err
 	}
 	if err := open(c.ListenClientHTTPURLs, door.HTTP); err != nil {
@@ -88,7 +88,7 @@ func openListeners(c *Config) (_ []listener, err error) {
 		return nil, err
 	}
 	for _, l := range c.ClientListeners {
-		all = append(all, listener{Listener: l, traffic: door.All, plain: true})
+		listeners = append(listeners, listener{Listener: l, traffic: door.All, plain: true})
 	}
-	return all, nil
+	return listeners, nil
 }

@@ -256,7 +256,7 @@ func TestFirstMember_IsWiped(t *testing.T) {
 		case <-bounded(t).Done():
 			t.Fatal("it serves beside its old cluster")
 		}
-		_ = s.Close(expired()) // as a failed server is closed
+		_ = s.Close(cancelledContext()) // as a failed server is closed
 		wantKey(t, peers[0], "first", true)
 		for _, force := range []bool{true, false} {
 			c.ForceNewCluster = force

@@ -7,15 +7,15 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// gatherNotes moves the notes into member/ once the cluster is at a format version that no build
+// migrateMetadataFiles moves the notes into member/ once the cluster is at a format version that no build
 // reads which looks for them elsewhere. Until then the way back to such a build is open.
-func (s *Server) gatherNotes() {
+func (s *Server) migrateMetadataFiles() {
 	allowed := func(v *statemachine.View) bool { return v.Format() >= format.MemberDir }
 	if !s.dir.Beside() || !s.await(allowed) {
 		return
 	}
-	s.noting.Lock()
-	defer s.noting.Unlock()
+	s.metadataMu.Lock()
+	defer s.metadataMu.Unlock()
 	err := s.dir.Astray()
 	if err == nil {
 		err = s.dir.Gather()
@@ -28,9 +28,9 @@ func (s *Server) gatherNotes() {
 	s.log.Info("moved metadata files into the member directory", zap.String("dir", s.dir.Notes()))
 }
 
-// moveGuard moves the text that keeps etcd away to member/snap/db, once the cluster is at a format
+// migrateEtcdGuard moves the text that keeps etcd away to member/snap/db, once the cluster is at a format
 // version that no build reads which takes that file for etcd's.
-func (s *Server) moveGuard() {
+func (s *Server) migrateEtcdGuard() {
 	allowed := func(v *statemachine.View) bool { return v.Format() >= format.Departures }
 	if !s.dir.GuardIsOld() || !s.await(allowed) {
 		return
@@ -47,8 +47,8 @@ func (s *Server) moveGuard() {
 
 // raiseDirFormat is node.Ports.RaiseDirFormat.
 func (s *Server) raiseDirFormat() error {
-	s.noting.Lock()
-	defer s.noting.Unlock()
+	s.metadataMu.Lock()
+	defer s.metadataMu.Unlock()
 	if err := s.dir.Astray(); err != nil { // another member's directory may be mounted there
 		return err
 	}

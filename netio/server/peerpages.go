@@ -18,31 +18,31 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// peerPages are the pages that etcd has on its peer URLs, and that guides ask for to see whether
+// peerHandler are the pages that etcd has on its peer URLs, and that guides ask for to see whether
 // the port is open. Their answers are etcd's to the letter. Members ask for the hash of each
 // other's keys here, and for each other's numbers.
-type peerPages struct {
+type peerHandler struct {
 	driver  *driver.Driver
 	cluster uint64
-	// about is that of transport.Config. It returns nothing until there is a member to ask.
-	about func() []byte
-	// numbers are the member's last hour, once about returns something.
-	numbers func() *inspectpb.Numbers
-	// hashing is held while keys are hashed, which may take a processor for long.
-	hashing sync.Mutex
+	// memberList is that of transport.Config. It returns nothing until there is a member to ask.
+	memberList func() []byte
+	// timeSeries are the member's last hour, once about returns something.
+	timeSeries func() *inspectpb.Numbers
+	// hashMu is held while keys are hashed, which may take a processor for long.
+	hashMu sync.Mutex
 }
 
 // ServeHTTP implements http.Handler.
-func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/version":
-		p.get(w, r, p.version)
+		p.serveJSON(w, r, p.version)
 	case "/members":
-		p.get(w, r, p.members)
+		p.serveJSON(w, r, p.members)
 	case hashPath:
-		p.hash(w, r)
+		p.serveHashKV(w, r)
 	case recorder.Path:
-		p.tellNumbers(w, r)
+		p.serveTimeSeries(w, r)
 	case probePath:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_ = json.NewEncoder(w).Encode(struct {
@@ -54,9 +54,9 @@ func (p *peerPages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// get answers with a value as JSON. nil: this member can't tell yet.
-func (p *peerPages) get(w http.ResponseWriter, r *http.Request, value func(http.Header) []byte) {
-	if !isGet(w, r) {
+// serveJSON answers with a value as JSON. nil: this member can't tell yet.
+func (p *peerHandler) serveJSON(w http.ResponseWriter, r *http.Request, value func(http.Header) []byte) {
+	if !requireGet(w, r) {
 		return
 	}
 	body := value(w.Header())
@@ -68,8 +68,8 @@ func (p *peerPages) get(w http.ResponseWriter, r *http.Request, value func(http.
 	_, _ = w.Write(body)
 }
 
-// isGet refuses a request with another method.
-func isGet(w http.ResponseWriter, r *http.Request) bool {
+// requireGet refuses a request with another method.
+func requireGet(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		w.Header().Set("Allow", http.MethodGet)
 		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
@@ -80,25 +80,25 @@ func isGet(w http.ResponseWriter, r *http.Request) bool {
 // hashPath is the page that answers a pb.HashKVRequest, both as JSON.
 const hashPath = "/members/hashkv"
 
-// hash serves hashPath. Unlike etcd's, the answer says whose it is, and where it is worth asking
+// serveHashKV serves hashPath. Unlike etcd's, the answer says whose it is, and where it is worth asking
 // again the status is 503.
-func (p *peerPages) hash(w http.ResponseWriter, r *http.Request) {
-	if !isGet(w, r) {
+func (p *peerHandler) serveHashKV(w http.ResponseWriter, r *http.Request) {
+	if !requireGet(w, r) {
 		return
 	}
-	asked := &pb.HashKVRequest{}
-	if err := json.NewDecoder(r.Body).Decode(asked); err != nil {
+	req := &pb.HashKVRequest{}
+	if err := json.NewDecoder(r.Body).Decode(req); err != nil {
 		http.Error(w, `the body must be JSON such as {"revision":1}`, http.StatusBadRequest)
 		return
 	}
-	if p.about() == nil || !p.hashing.TryLock() {
+	if p.memberList() == nil || !p.hashMu.TryLock() {
 		http.Error(w, "this member is starting, or is computing a hash for another peer", http.StatusServiceUnavailable)
 		return
 	}
-	defer p.hashing.Unlock()
+	defer p.hashMu.Unlock()
 	v := p.driver.View()
 	defer v.Release()
-	resp, err := call.HashKV.Finish(asked, call.Outcome{View: v, Status: p.driver.Status()})
+	resp, err := call.HashKV.Finish(req, call.Outcome{View: v, Status: p.driver.Status()})
 	switch {
 	case errors.Is(err, rpctypes.ErrGRPCFutureRev):
 		http.Error(w, rpctypes.ErrorDesc(err), http.StatusServiceUnavailable)
@@ -110,23 +110,23 @@ func (p *peerPages) hash(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// tellNumbers serves recorder.Path, as protobuf: JSON has no form for a value that is missing.
-func (p *peerPages) tellNumbers(w http.ResponseWriter, r *http.Request) {
-	if !isGet(w, r) {
+// serveTimeSeries serves recorder.Path, as protobuf: JSON has no form for a value that is missing.
+func (p *peerHandler) serveTimeSeries(w http.ResponseWriter, r *http.Request) {
+	if !requireGet(w, r) {
 		return
 	}
-	if p.about() == nil {
+	if p.memberList() == nil {
 		http.Error(w, "this member is starting", http.StatusServiceUnavailable)
 		return
 	}
-	body, _ := proto.Marshal(p.numbers()) // only text that is no UTF-8 can fail
+	body, _ := proto.Marshal(p.timeSeries()) // only text that is no UTF-8 can fail
 	w.Header().Set("Content-Type", "application/protobuf")
 	_, _ = w.Write(body)
 }
 
-func (p *peerPages) version(http.Header) []byte {
+func (p *peerHandler) version(http.Header) []byte {
 	cluster := "not_decided"
-	if p.about() != nil {
+	if p.memberList() != nil {
 		v := p.driver.View()
 		defer v.Release()
 		if decided := v.ClusterVersion(); decided != "" {
@@ -136,8 +136,8 @@ func (p *peerPages) version(http.Header) []byte {
 	return fmt.Appendf(nil, `{"etcdserver":%q,"etcdcluster":%q,"storage":%q}`, call.Version, cluster, call.StorageVersion)
 }
 
-// pageMember is a member as etcd's page shows it.
-type pageMember struct {
+// memberJSON is a member as etcd's page shows it.
+type memberJSON struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
 	IsLearner  bool     `json:"isLearner,omitempty"`
@@ -145,17 +145,17 @@ type pageMember struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-func (p *peerPages) members(h http.Header) []byte {
-	about, list := p.about(), &pb.MemberListResponse{}
-	if about == nil || proto.Unmarshal(about, list) != nil {
+func (p *peerHandler) members(h http.Header) []byte {
+	encoded, list := p.memberList(), &pb.MemberListResponse{}
+	if encoded == nil || proto.Unmarshal(encoded, list) != nil {
 		return nil
 	}
-	all := []pageMember{}
+	members := []memberJSON{}
 	for _, m := range list.GetMembers() {
-		all = append(all, pageMember{m.GetID(), m.GetPeerURLs(), m.GetIsLearner(), m.GetName(), m.GetClientURLs()})
+		members = append(members, memberJSON{m.GetID(), m.GetPeerURLs(), m.GetIsLearner(), m.GetName(), m.GetClientURLs()})
 	}
 	h.Set("X-Etcd-Cluster-Id", fmt.Sprintf("%x", p.cluster))
-	body, err := json.Marshal(all)
+	body, err := json.Marshal(members)
 	if err != nil {
 		return nil
 	}

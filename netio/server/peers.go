@@ -15,26 +15,26 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// peers is the network of a member. It answers other members only once the member has said who they are. Else one of them could be taken for a
+// peerNetwork is the network of a member. It answers other members only once the member has said who they are. Else one of them could be taken for a
 // stranger while this member still reads its disk. Until then the kernel holds their connections.
-type peers struct {
+type peerNetwork struct {
 	*transport.Transport
 	gate *gate
 }
 
 var (
-	_ port.Network         = (*peers)(nil)
-	_ port.EncodingNetwork = (*peers)(nil)
+	_ port.Network         = (*peerNetwork)(nil)
+	_ port.EncodingNetwork = (*peerNetwork)(nil)
 )
 
 // SetPeers implements port.Network.
-func (p *peers) SetPeers(list []port.Peer) {
+func (p *peerNetwork) SetPeers(list []port.Peer) {
 	p.Transport.SetPeers(list)
 	p.gate.open()
 }
 
 // SendEncoded implements port.EncodingNetwork.
-func (p *peers) SendEncoded(
+func (p *peerNetwork) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
 	p.EncodeAndSend(to, class, size, encode)
@@ -48,20 +48,20 @@ type gate struct {
 
 func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
 
-// gated is a listener behind a gate.
-type gated struct {
+// gatedListener is a listener behind a gate.
+type gatedListener struct {
 	net.Listener
 	gate *gate
 }
 
 // Accept implements net.Listener.
-func (l gated) Accept() (net.Conn, error) {
+func (l gatedListener) Accept() (net.Conn, error) {
 	<-l.gate.opened
 	return l.Listener.Accept()
 }
 
 // Close implements net.Listener. It opens the gate, so that Accept returns.
-func (l gated) Close() error {
+func (l gatedListener) Close() error {
 	err := l.Listener.Close()
 	l.gate.open()
 	return err
@@ -120,19 +120,19 @@ func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	sockets.listeners = nil
 	for i := range listeners {
 		log.Log(port.Info, "serving peer traffic", "address", listeners[i].Addr().String())
-		listeners[i] = gated{listeners[i], g}
+		listeners[i] = gatedListener{listeners[i], g}
 	}
 	t := transport.New(transport.Config{
-		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.aboutUs,
-		Pages: &peerPages{driver: d, cluster: cluster, about: s.aboutUs, numbers: s.recorder.Numbers}, Replace: s.replace,
+		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.encodedMemberList,
+		Pages: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
 		Logger: log, Newcomers: s.descriptors.Newcomers, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,
-		Refused: func(by port.MemberID, why links.Verdict) {
-			if why == links.RemovedMember {
+		Refused: func(by port.MemberID, verdict links.Verdict) {
+			if verdict == links.RemovedMember {
 				d.Dismissed(by)
 			}
 		},
 	})
-	s.peers = &peers{t, g}
+	s.peers = &peerNetwork{t, g}
 }

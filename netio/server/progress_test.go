@@ -10,10 +10,10 @@ import (
 
 // Whoever waits for a start is told how much of the data is read.
 func TestProgress_FollowsWhatIsRead(t *testing.T) {
-	p := &progress{}
+	p := &startProgress{}
 	expect := func(want string) {
 		t.Helper()
-		if got := p.starting(); got != want {
+		if got := p.describe(); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -32,7 +32,7 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	log, snapshots := metrics.New(0).Disks(files, files, p.read)
+	log, snapshots := metrics.New(0).Disks(files, files, p.observeRead)
 	expect("the member is starting")
 	read(log, "wal-1.seg", 2<<20)
 	read(snapshots, "reach", 100)
@@ -41,6 +41,6 @@ func TestProgress_FollowsWhatIsRead(t *testing.T) {
 	expect("the member is starting: it has loaded 25 % of a snapshot of 4 MiB")
 	read(snapshots, "a.snap", 3<<20)
 	expect("the member is starting: it has loaded 100 % of a snapshot of 4 MiB")
-	p.open.Store(true)
+	p.running.Store(true)
 	expect("")
 }

@@ -15,22 +15,22 @@ import (
 // What running members do for one whose data is damaged or lost (--repair-from-peers), and what it
 // does itself once it runs. node/boot has the rest.
 
-// replace replaces another member that asks for it. The answer is empty, or says why not.
-func (s *Server) replace(ctx context.Context, old port.MemberID, card []byte) []byte {
-	err := s.replaceMember(ctx, old, card)
-	s.log.Info("a member that lost its data requested a replacement", zap.String("old-member-id", id(old)), zap.Error(err))
+// handleReplace replaces another member that asks for it. The answer is empty, or says why not.
+func (s *Server) handleReplace(ctx context.Context, old port.MemberID, payload []byte) []byte {
+	err := s.replaceMember(ctx, old, payload)
+	s.log.Info("a member that lost its data requested a replacement", zap.String("old-member-id", formatID(old)), zap.Error(err))
 	if err != nil {
 		return []byte(err.Error())
 	}
 	return nil
 }
 
-func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []byte) error {
-	w, err := boot.DecodeWish(card)
+func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload []byte) error {
+	req, err := boot.DecodeWish(payload)
 	switch {
 	case err != nil:
 		return err
-	case !s.progress.open.Load():
+	case !s.progress.running.Load():
 		return fmt.Errorf("this member is still starting; %w", call.ErrUntouched)
 	case old == s.self || s.peers.ConnectedFor(old) > 0:
 		return fmt.Errorf("cannot replace member %x while it is running and connected. Check "+
@@ -39,7 +39,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {
-		call.Replace(m, w.Replacement(old, s.config.StrictReconfig), func(err error) {
+		call.Replace(m, req.Replacement(old, s.config.StrictReconfig), func(err error) {
 			result = err
 			done()
 		})
@@ -52,11 +52,11 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, card []by
 
 // finishRepair waits until this member votes, if it was repaired and the old one did.
 func (s *Server) finishRepair() {
-	votes := func(v *statemachine.View) bool {
-		m, there := v.Member(uint64(s.self))
-		return there && !m.Learner
+	isVoter := func(v *statemachine.View) bool {
+		m, ok := v.Member(uint64(s.self))
+		return ok && !m.Learner
 	}
-	if err := s.start.Finish(s.self, func() bool { return s.await(votes) }); err != nil {
+	if err := s.startup.Finish(s.self, func() bool { return s.await(isVoter) }); err != nil {
 		s.log.Warn("failed to finish the repair of this member", zap.Error(err))
 	}
 }

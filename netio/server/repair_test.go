@@ -174,7 +174,7 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 	cutOff()
 	_, err = client.MemberRemove(bounded(t), old)
 	check(err)
-	added, err := client.MemberAddAsLearner(bounded(t), s.start.AdvertisePeerURLs)
+	added, err := client.MemberAddAsLearner(bounded(t), s.startup.AdvertisePeerURLs)
 	check(err)
 	c.JoinExisting, c.RepairFromPeers = true, true
 	if s = start(t, c); uint64(s.self) != added.Member.ID {
@@ -203,7 +203,7 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 func TestRepairFromPeers_ARunningMemberDoesNotReplaceItself(t *testing.T) {
 	servers := startThree(t, func(*Config) {})
 	s := servers[0]
-	wish := boot.Wish{Recorded: true, URLs: s.start.AdvertisePeerURLs}
+	wish := boot.Wish{Recorded: true, URLs: s.startup.AdvertisePeerURLs}
 	err := s.replaceMember(bounded(t), s.self, wish.Encode())
 	if err == nil || !strings.Contains(err.Error(), "while it is running") {
 		t.Errorf("error %v", err)

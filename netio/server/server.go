@@ -69,36 +69,36 @@ type Server struct {
 	log         *zap.Logger
 	self        port.MemberID
 	dir         *disk.Dir
-	start       *boot.Start // decides who the member is, and whether its data will do
+	startup     *boot.Start // decides who the member is, and whether its data will do
 	descriptors *capacity.Descriptors
 	memory      *capacity.Memory
 	metrics     *metrics.Metrics
 	recorder    *recorder.Recorder
 	turns       recorder.Turns
-	files       files // whether they are where they were
+	files       fileStatus // whether they are where they were
 	driver      *driver.Driver
 	watchdog    driver.Watchdog
 	tracer      *tracing.Tracer // nil: nothing is traced
 	bucket      *bucket.Bucket  // nil: there are no backups
 	source      *source.Source  // nil: no cluster is followed
-	answers     port.Lane       // see inTurn
+	sourceLane  port.Lane       // see runInTurn
 	sockets     *peerSockets    // for other members, until the transport has them
-	peers       *peers
-	door        *door.Door
+	peers       *peerNetwork
+	apiServer   *door.Door
 	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens them.
 	listeners  []listener
 	clientTLS  *tls.Credentials // nil: no listener needs them
-	noting     sync.Mutex       // held while notes are written, or moved, as the member runs
+	metadataMu sync.Mutex       // held while notes are written, or moved, as the member runs
 	closeFiles func() error     // nil: the member takes no turns
-	progress   progress         // of the start
+	progress   startProgress    // of the start
 	joined     chan struct{}    // closed by the member
 	serving    atomic.Bool      // all calls are admitted; set just before ready is closed
 	ready      chan struct{}
 	ctx        context.Context
 	cancel     context.CancelFunc
 	background sync.WaitGroup
-	closing    sync.Once
-	closed     error
+	closeOnce  sync.Once
+	closeErr   error
 }
 
 // Start brings a member up. When it returns, the sockets are open and the member runs, but serves clients only once it is Ready, which takes a
@@ -115,7 +115,7 @@ func StartWithin(ctx context.Context, c Config) (*Server, error) {
 }
 
 // startOnce brings a member up. damage is why the start before this one has failed; nil: there was none.
-func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err error) {
+func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -126,16 +126,16 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
-			_ = s.close(expired())
+			_ = s.close(cancelledContext())
 		}
 	}()
 	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
 		return nil, err
 	}
-	if s.bucket, err = openBucket(&s.config, backupDir{s}); err != nil {
+	if s.bucket, err = openBucket(&s.config, backupDirPolicy{s}); err != nil {
 		return nil, err
 	}
-	if s.source, err = openSource(&s.config, s.log, s.inTurn); err != nil {
+	if s.source, err = openSource(&s.config, s.log, s.runInTurn); err != nil {
 		return nil, err
 	}
 	// The sockets come first: if a port is in use, no data directory is left behind.
@@ -154,7 +154,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 			"power failure can lose them and corrupt the data. Use this flag only for tests")
 	}
 	s.prepareStart(ctx)
-	who, err := s.start.Begin(damage)
+	identity, err := s.startup.Begin(prevErr)
 	if err != nil {
 		return nil, err
 	}
@@ -168,69 +168,69 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		}
 	}
 	s.turns.AfterTurn = s.metrics.TurnEnded
-	s.self = who.Self
+	s.self = identity.Self
 	s.driver = driver.New(driver.Options{Observer: &s.turns, StopLimit: config.StopTimeout(&c)})
-	if err := s.openDoor(who, lines); err != nil {
+	if err := s.openAPIServer(identity, lines); err != nil {
 		return nil, err
 	}
-	s.background.Go(s.sayProgress)
+	s.background.Go(s.logProgress)
 	s.background.Go(s.checkBucket)
-	if err := s.startMember(who); err != nil {
+	if err := s.startMember(identity); err != nil {
 		return nil, err
 	}
-	s.regularly(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
-	s.regularly(filesEvery, s.lookAtFiles)
-	s.regularly(time.Second, s.memory.Follow)
-	s.background.Go(s.join)
+	s.runPeriodically(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
+	s.runPeriodically(fileCheckInterval, s.checkFiles)
+	s.runPeriodically(time.Second, s.memory.Follow)
+	s.background.Go(s.serveWhenJoined)
 	s.background.Go(s.checkPeerURLs)
-	s.background.Go(s.leaveSource)
-	if len(who.Founding) > 1 {
-		s.background.Go(func() { s.watchFounding(who) })
+	s.background.Go(s.closeSourceOnPromotion)
+	if len(identity.Founding) > 1 {
+		s.background.Go(func() { s.watchBootstrap(identity) })
 	}
 	return s, nil
 }
 
 // prepareStart makes what decides how the member begins.
 func (s *Server) prepareStart(ctx context.Context) {
-	s.start = &boot.Start{
-		Flags: *config.Flags(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+	s.startup = &boot.Start{
+		Flags: *config.Flags(&s.config), Machine: disk.System, Others: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
 		Means: offline.Means{
 			Limits:  node.Limits{StoreBytes: s.memory.Budget()},
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
 		},
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
-				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.fileWaits,
+				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.handleFileWait,
 				ObserveWALSync: s.metrics.ObserveWALSync, ObserveSnapshotSync: s.metrics.ObserveSnapshotSync,
 			})
 			if err != nil {
 				return nil, err
 			}
-			for _, w := range dir.Warnings() {
-				s.log.Warn(w)
+			for _, warning := range dir.Warnings() {
+				s.log.Warn(warning)
 			}
 			s.dir = dir
 			return dir.Dir, nil
 		},
 		CloseDir: func() error { return s.dir.Close() },
 		OpenEtcd: func() (*boot.Etcd, error) {
-			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.start.Means.Limits)
+			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.startup.Means.Limits)
 		},
 		Shadow:   len(s.config.Follow) > 0,
-		Discover: func(known bool) error { return s.discover(ctx, known) },
+		Discover: func(hasIdentity bool) error { return s.discover(ctx, hasIdentity) },
 	}
 }
 
 // startMember opens the member and begins its turns. With much data that takes long: see progress.
-func (s *Server) startMember(who boot.Identity) (err error) {
-	self, cluster := who.Self, who.Cluster
+func (s *Server) startMember(identity boot.Identity) (err error) {
+	self, cluster := identity.Self, identity.Cluster
 	c := &s.config
 	logger := logging.NewPort(s.log)
-	if err := s.start.FoundCorrupt(self); err != nil {
-		return s.start.WaysOn(err)
+	if err := s.startup.FoundCorrupt(self); err != nil {
+		return s.startup.WaysOn(err)
 	}
 	s.openPeers(cluster, logger)
-	about := node.Config{
+	nodeConfig := node.Config{
 		Life:            rand.Uint64(),
 		Name:            c.Name,
 		ClientURLs:      config.Texts(c.AdvertiseClientURLs),
@@ -257,44 +257,44 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// The log has all that a snapshot or a file of values would hold.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Observer: s.metrics.Observer(self, logger, s.tracer, trouble{s: s, repair: s.start.Healing()}),
-		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
+		Observer: s.metrics.Observer(self, logger, s.tracer, failureObserver{s: s, repairCommand: s.startup.Healing()}),
+		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
-			Apart: volume.Separate(s.start.Dir.LogPath(), s.start.Dir.SnapshotPath())},
+			Apart: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
 		RaiseDirFormat: s.raiseDirFormat,
 	}
-	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
-	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
-	m, err := s.start.Open(who, about, ports)
+	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.observeRead)
+	s.memory.Provide(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
+	m, err := s.startup.Open(identity, nodeConfig, ports)
 	if err != nil {
 		return err
 	}
 	s.dir.Keep()
-	s.log.Info("starting member", zap.String("local-member-id", id(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
+	s.log.Info("starting member", zap.String("local-member-id", formatID(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
 	opened(m.Status())
 	s.driver.Start(m)
 	s.closeFiles = m.CloseFiles
-	s.progress.open.Store(true)
+	s.progress.running.Store(true)
 	return nil
 }
 
-// openDoor makes the doors, before there is a member. Metrics and health checks are served at once, clients later.
-func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
+// openAPIServer makes the doors, before there is a member. Metrics and health checks are served at once, clients later.
+func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
 	limits.MaxTxnOps, limits.MaxRequestBytes = int(c.MaxTxnOps), int(c.MaxRequestBytes)
 	limits.MinLeaseTTL = call.MinLeaseTTL(c.HeartbeatInterval, electionTicks(c))
 	limits.MaxLearners, limits.StrictReconfig = c.MaxLearners, c.StrictReconfig
-	limits.QuotaBytes = quota(c)
-	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, who.Cluster)
+	limits.QuotaBytes = quotaBytes(c)
+	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster)
 	if err != nil {
 		return err
 	}
 	member := &metrics.Member{
 		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
-		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.unwritable, Certificates: s.certificates,
+		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // there are none yet
 	}
 	s.metrics.Show(member)
@@ -307,14 +307,14 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost),
-		Astray: s.files.unwritable, Recorder: s.recorder, Admit: s.admit,
+		Astray: s.files.writeError, Recorder: s.recorder, Admit: s.admit,
 	}
-	s.door, err = door.New(door.Config{
+	s.apiServer, err = door.New(door.Config{
 		Config: services.Config{
 			Member: *c, Gate: gate, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
-		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.starting,
+		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.describe,
 		Stuck: s.watchdog.Err,
 	}, s.driver)
 	if err != nil {
@@ -324,12 +324,12 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	return nil
 }
 
-// quota bounds the stored bytes; negative: nothing does.
-func quota(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
+// quotaBytes bounds the stored bytes; negative: nothing does.
+func quotaBytes(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
 
 // alarmQuota is node.Config's.
 func alarmQuota(c *Config) int64 {
-	switch quota := quota(c); {
+	switch quota := quotaBytes(c); {
 	case c.KeepAlarms:
 		return 0
 	case quota < 0:
@@ -350,51 +350,51 @@ func (s *Server) isReady() bool {
 	}
 }
 
-// join lets clients in once the member has joined its cluster, which takes a quorum.
-func (s *Server) join() {
+// serveWhenJoined lets clients in once the member has joined its cluster, which takes a quorum.
+func (s *Server) serveWhenJoined() {
 	if !s.awaitJoined() || !s.checkHashes() {
 		return
 	}
 	s.serving.Store(true)
-	s.door.Ready()
+	s.apiServer.Ready()
 	s.serve(door.All)
-	s.sayPage()
-	s.sayReady()
+	s.logWebUI()
+	s.logReady()
 	close(s.ready)
-	s.regularly(recorder.Interval, s.recorder.Note)
-	s.regularly(clockCheckInterval, s.checkClocks)
+	s.runPeriodically(recorder.Interval, s.recorder.Note)
+	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()
-	s.gatherNotes()
-	s.moveGuard()
+	s.migrateMetadataFiles()
+	s.migrateEtcdGuard()
 }
 
-// awaitPause is the time between two looks of await.
-const awaitPause = 100 * time.Millisecond
+// awaitInterval is the time between two looks of await.
+const awaitInterval = 100 * time.Millisecond
 
 // await waits until something is true of the member's state. False: the server closes.
-func (s *Server) await(is func(*statemachine.View) bool) bool {
+func (s *Server) await(cond func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
-		so := is(v)
-		if v.Release(); so {
+		satisfied := cond(v)
+		if v.Release(); satisfied {
 			return true
 		}
 		select {
-		case <-time.After(awaitPause):
+		case <-time.After(awaitInterval):
 		case <-s.ctx.Done():
 			return false
 		}
 	}
 }
 
-// regularly does something in the background, again and again until the server closes. It may
+// runPeriodically does something in the background, again and again until the server closes. It may
 // hang, as a network's file system does.
-func (s *Server) regularly(every time.Duration, do func()) {
+func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 	go func() {
-		tick := time.NewTicker(every)
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for s.ctx.Err() == nil {
-			do()
+			fn()
 			select {
 			case <-tick.C:
 			case <-s.ctx.Done():
@@ -411,52 +411,52 @@ func (s *Server) serve(t door.Traffic) {
 			continue
 		}
 		s.accept(l)
-		how := "serving client traffic insecurely; this is strongly discouraged!"
+		msg := "serving client traffic insecurely; this is strongly discouraged!"
 		if l.secure {
-			how = "serving client traffic securely"
+			msg = "serving client traffic securely"
 		}
 		if t == door.Metrics {
-			how = "serving metrics"
+			msg = "serving metrics"
 		}
 		level := zap.InfoLevel
-		if logging.ForPerson(s.log) || l.within() {
-			level = zap.DebugLevel // sayReady tells a person all of this in one line
+		if logging.ForPerson(s.log) || l.inProcess() {
+			level = zap.DebugLevel // logReady tells a person all of this in one line
 		}
-		s.log.Log(level, how, zap.String("address", l.Addr().String()))
+		s.log.Log(level, msg, zap.String("address", l.Addr().String()))
 	}
 }
 
 // accept starts accepting connections on l, unless it does already.
 func (s *Server) accept(l *listener) {
-	if l.served {
+	if l.accepting {
 		return
 	}
-	within := s.descriptors.Clients
+	limit := s.descriptors.Clients
 	if l.traffic == door.Metrics {
-		within = s.descriptors.Metrics
+		limit = s.descriptors.Metrics
 	}
 	var credentials *tls.Credentials
 	if l.secure {
 		credentials = s.clientTLS
 	}
-	s.door.Serve(within.Listener(l.Listener), credentials, l.plain, l.traffic)
-	l.served = true
+	s.apiServer.Serve(limit.Listener(l.Listener), credentials, l.plain, l.traffic)
+	l.accepting = true
 }
 
-// sayReady logs that clients are served. The words are etcd's, as programs wait for them. To a person it also says where.
-func (s *Server) sayReady() {
+// logReady logs that clients are served. The words are etcd's, as programs wait for them. To a person it also says where.
+func (s *Server) logReady() {
 	const ready = "ready to serve client requests"
 	if !logging.ForPerson(s.log) {
 		s.log.Info(ready)
 		return
 	}
-	var where []string
+	var urls []string
 	for i := range s.listeners {
-		if l := &s.listeners[i]; l.traffic != door.Metrics && !l.within() {
-			where = append(where, l.url())
+		if l := &s.listeners[i]; l.traffic != door.Metrics && !l.inProcess() {
+			urls = append(urls, l.url())
 		}
 	}
-	s.log.Info("serving on "+strings.Join(where, ", ")+": "+ready, zap.String("data-dir", s.config.DataDir))
+	s.log.Info("serving on "+strings.Join(urls, ", ")+": "+ready, zap.String("data-dir", s.config.DataDir))
 }
 
 // Ready is closed when clients are served.
@@ -479,13 +479,13 @@ func (s *Server) ClientAddr() net.Addr {
 }
 
 // ClientAddrs are the addresses of all listeners for clients.
-func (s *Server) ClientAddrs() (all []net.Addr) {
+func (s *Server) ClientAddrs() (addrs []net.Addr) {
 	for i := range s.listeners {
 		if s.listeners[i].traffic != door.Metrics {
-			all = append(all, s.listeners[i].Addr())
+			addrs = append(addrs, s.listeners[i].Addr())
 		}
 	}
-	return all
+	return addrs
 }
 
 // HasLargeValues says whether there are values that are in files, or will be soon. The server must be
@@ -499,8 +499,8 @@ func (s *Server) HasLargeValues() bool {
 // Close stops the member. It takes no new requests, hands the leadership over, and answers the requests under way. What is left when ctx is done is
 // cut off as by a crash, and the error says so. Nothing that was acknowledged is lost.
 func (s *Server) Close(ctx context.Context) error {
-	s.closing.Do(func() { s.closed = s.close(ctx) })
-	return s.closed
+	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
+	return s.closeErr
 }
 
 // close ends all parts that have started.
@@ -520,11 +520,11 @@ func (s *Server) close(ctx context.Context) error {
 		s.source.Close() // after the member, which would take that for the source's failure
 	}
 	s.background.Wait()
-	if s.door != nil {
-		errs = append(errs, s.door.Close(ctx))
+	if s.apiServer != nil {
+		errs = append(errs, s.apiServer.Close(ctx))
 	}
 	for i := range s.listeners {
-		if !s.listeners[i].served {
+		if !s.listeners[i].accepting {
 			errs = append(errs, s.listeners[i].Close())
 		}
 	}
@@ -546,12 +546,12 @@ func (s *Server) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// expired is a context that is done already, for an end that waits for nothing.
-func expired() context.Context {
+// cancelledContext is a context that is done already, for an end that waits for nothing.
+func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// id writes a member's id as etcd does.
-func id(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }
+// formatID writes a member's id as etcd does.
+func formatID(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

@@ -13,15 +13,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// diagnosticsAfter is how many election timeouts a start may take before the member assumes an
+// diagnosticsElectionTimeouts is how many election timeouts a start may take before the member assumes an
 // outage. A normal election takes up to two.
-const diagnosticsAfter = 3
+const diagnosticsElectionTimeouts = 3
 
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
 func (s *Server) awaitJoined() bool {
 	timeout := cmp.Or(s.config.ElectionTimeout, DefaultConfig().ElectionTimeout)
-	check := time.NewTicker(diagnosticsAfter * timeout)
+	check := time.NewTicker(diagnosticsElectionTimeouts * timeout)
 	defer check.Stop()
 	for {
 		select {
@@ -35,7 +35,7 @@ func (s *Server) awaitJoined() bool {
 			continue
 		}
 		check.Stop()
-		s.door.HoldClients()
+		s.apiServer.HoldClients()
 		for i := range s.listeners {
 			if s.listeners[i].traffic != door.Metrics {
 				s.accept(&s.listeners[i])
@@ -57,10 +57,10 @@ func (s *Server) admit(method string) error {
 	default:
 		return inspectpb.ErrStarting
 	}
-	now := s.driver.Status()
+	status := s.driver.Status()
 	v := s.driver.View()
 	defer v.Release()
-	if now.Failed != nil || now.Applied < now.Committed || !s.canAuthenticate(v) {
+	if status.Failed != nil || status.Applied < status.Committed || !s.canAuthenticate(v) {
 		return inspectpb.ErrStarting
 	}
 	return nil

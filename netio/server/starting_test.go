@@ -59,7 +59,7 @@ func (o *outage) stop() {
 func (o *outage) restart(c Config) *Server {
 	s, err := Start(c)
 	o.must(s, err)
-	o.Cleanup(func() { _ = s.Close(expired()) })
+	o.Cleanup(func() { _ = s.Close(cancelledContext()) })
 	return s
 }
 

@@ -22,7 +22,7 @@ func TestClose_KeepsTheLockWhileALaneWorks(t *testing.T) {
 	s, begun, goOn := start(t, c), make(chan struct{}), make(chan struct{})
 	s.driver.Lane().Run(func() { close(begun); <-goOn }, func() {})
 	<-begun
-	_ = s.Close(expired())
+	_ = s.Close(cancelledContext())
 	if _, err := disk.OpenReadOnly(c.DataDir, ""); !errors.Is(err, disk.ErrLocked) {
 		t.Fatalf("error %v", err)
 	}

@@ -16,16 +16,16 @@ import (
 // openTLS reads the certificates for clients, if there is a listener that needs them.
 func (s *Server) openTLS() (err error) {
 	c := &s.config
-	s.warnOfPlain("client-url", &c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs))
-	s.warnOfPlain("peer-url", &c.PeerTLS, c.ListenPeerURLs)
+	s.warnUnusedTLS("client-url", &c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs))
+	s.warnUnusedTLS("peer-url", &c.PeerTLS, c.ListenPeerURLs)
 	if slices.ContainsFunc(s.listeners, func(l listener) bool { return l.secure }) {
 		s.clientTLS, err = tls.Open(c.ClientTLS, logging.NewPort(s.log))
 	}
 	return err
 }
 
-// warnOfPlain says that URLs without TLS have no use for certificates, as etcd does: whoever gave them may believe that all is secured.
-func (s *Server) warnOfPlain(key string, c *tls.Config, urls []url.URL) {
+// warnUnusedTLS says that URLs without TLS have no use for certificates, as etcd does: whoever gave them may believe that all is secured.
+func (s *Server) warnUnusedTLS(key string, c *tls.Config, urls []url.URL) {
 	for _, u := range urls {
 		if listen.Secure(u) {
 			continue
@@ -52,26 +52,26 @@ func (s *Server) selfSign() error {
 }
 
 // hosts are those of all URLs, each once, with their ports. Sockets of files have none.
-func hosts(urls ...[]url.URL) (all []string) {
+func hosts(urls ...[]url.URL) (hostPorts []string) {
 	for _, u := range slices.Concat(urls...) {
 		if u.Host != "" {
-			all = append(all, u.Host)
+			hostPorts = append(hostPorts, u.Host)
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(hostPorts)
+	return slices.Compact(hostPorts)
 }
 
-// certificates says when those end that this member shows, by port.
-func (s *Server) certificates() map[string]time.Time {
-	ends := map[string]time.Time{}
-	for at, credentials := range map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS} {
+// certificateExpiries says when those end that this member shows, by port.
+func (s *Server) certificateExpiries() map[string]time.Time {
+	expiries := map[string]time.Time{}
+	for portName, credentials := range map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS} {
 		if credentials == nil {
 			continue
 		}
-		if end, shown := credentials.Expires(); shown {
-			ends[at] = end
+		if expiry, ok := credentials.Expires(); ok {
+			expiries[portName] = expiry
 		}
 	}
-	return ends
+	return expiries
 }

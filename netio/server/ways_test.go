@@ -19,7 +19,7 @@ func TestServer_AMemberThatOthersCantDialTakesPart(t *testing.T) {
 			c.ListenPeerURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 		}
 	})
-	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, id(servers[1].self), id(servers[2].self))
+	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, formatID(servers[1].self), formatID(servers[2].self))
 	if all := metricsOf(t, servers[1]); !strings.Contains(all, active) {
 		t.Errorf("the metrics have no %s", active)
 	}

@@ -30,8 +30,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// expiredPause is the first pause between two warnings about this side's own certificate.
-const expiredPause = 10 * time.Second
+// expiredLogInterval is the first pause between two warnings about this side's own certificate.
+const expiredLogInterval = 10 * time.Second
 
 // Conn is crypto/tls's connection. With it, whoever uses this package needs not to import both.
 type Conn = tls.Conn
@@ -67,8 +67,8 @@ type Config struct {
 // CanListen says whether there is a certificate to serve with, or will be.
 func (c *Config) CanListen() bool { return c.CertFile != "" && c.KeyFile != "" || c.Auto }
 
-// check finds what is missing, or does not fit together.
-func (c *Config) check() error {
+// validate finds what is missing, or does not fit together.
+func (c *Config) validate() error {
 	if (c.CertFile == "") != (c.KeyFile == "") {
 		return fmt.Errorf("KeyFile and CertFile must both be present[key: %v, cert: %v]", c.KeyFile, c.CertFile)
 	}
@@ -85,45 +85,45 @@ func (c *Config) check() error {
 type Credentials struct {
 	config Config
 	log    port.Logger
-	// own is shown when this side listens, and dial when it dials; nil: there is none. selfSigned says that SelfSign has made own.
-	own, dial  *kept[certificate]
-	selfSigned bool
+	// serverCert is shown when this side listens, and dial when it dials; nil: there is none. selfSigned says that SelfSign has made own.
+	serverCert, clientCert *reloader[certificate]
+	selfSigned             bool
 	// trusted is nil for the authorities that the system trusts, revoked if there is no list.
-	trusted *kept[authorities]
-	revoked *kept[revocations]
+	trusted *reloader[caPools]
+	revoked *reloader[revocations]
 	// tickets has the keys for what clients keep of their sessions. crypto/tls makes them, and
 	// renews them each day.
 	tickets tls.Config
-	// expired thins out the lines about this side's own certificate.
-	expired *logging.Rarely
+	// expiredLogLimiter thins out the lines about this side's own certificate.
+	expiredLogLimiter *logging.Rarely
 }
 
 // Open reads all files that c names. An error says what is wrong with them.
 func Open(c Config, log port.Logger) (*Credentials, error) {
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	s := &Credentials{config: c, log: log, expired: logging.NewRarely(expiredPause)}
+	s := &Credentials{config: c, log: log, expiredLogLimiter: logging.NewRarely(expiredLogInterval)}
 	var err error
 	if c.CertFile != "" {
-		if s.own, err = keep(log, parseCertificate, c.CertFile, c.KeyFile); err != nil {
+		if s.serverCert, err = newReloader(log, parseCertificate, c.CertFile, c.KeyFile); err != nil {
 			return nil, err
 		}
-		s.dial = s.own
-		s.shown(s.own)
+		s.clientCert = s.serverCert
+		s.currentCert(s.serverCert)
 	}
 	if c.DialCertFile != "" {
-		if s.dial, err = keep(log, parseCertificate, c.DialCertFile, c.DialKeyFile); err != nil {
+		if s.clientCert, err = newReloader(log, parseCertificate, c.DialCertFile, c.DialKeyFile); err != nil {
 			return nil, err
 		}
 	}
 	if c.TrustedCAFile != "" {
-		if s.trusted, err = keep(log, parseAuthorities, c.TrustedCAFile); err != nil {
+		if s.trusted, err = newReloader(log, parseCAPools, c.TrustedCAFile); err != nil {
 			return nil, err
 		}
 	}
 	if c.CRLFile != "" && c.CanListen() { // etcd, too, does not look for the file before
-		if s.revoked, err = keep(log, parseRevocations, c.CRLFile); err != nil {
+		if s.revoked, err = newReloader(log, parseRevocations, c.CRLFile); err != nil {
 			return nil, err
 		}
 	}
@@ -133,44 +133,44 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 // Server returns the TLS connection on conn, which somebody has dialled. The handshake is the caller's to begin. protocols are the application's that are
 // offered, the most welcome one first.
 func (s *Credentials) Server(conn net.Conn, protocols ...string) *Conn {
-	return tls.Server(conn, s.serving(protocols))
+	return tls.Server(conn, s.serverConfig(protocols))
 }
 
 // Listener returns l with TLS. Its connections make their handshakes when they are first used.
 func (s *Credentials) Listener(l net.Listener) net.Listener {
-	return tls.NewListener(l, s.serving(nil))
+	return tls.NewListener(l, s.serverConfig(nil))
 }
 
 type helloKey struct{}
 
 // OnHello returns a context for a server's handshake. heard is called once the client has begun it.
-func OnHello(ctx context.Context, heard func()) context.Context {
-	return context.WithValue(ctx, helloKey{}, heard)
+func OnHello(ctx context.Context, onHello func()) context.Context {
+	return context.WithValue(ctx, helloKey{}, onHello)
 }
 
-// serving is the configuration for those who dial. It asks the files anew at each handshake.
-func (s *Credentials) serving(protocols []string) *tls.Config {
+// serverConfig is the configuration for those who dial. It asks the files anew at each handshake.
+func (s *Credentials) serverConfig(protocols []string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if heard, ok := hello.Context().Value(helloKey{}).(func()); ok {
-			heard()
+		if onHello, ok := hello.Context().Value(helloKey{}).(func()); ok {
+			onHello()
 		}
-		if s.own == nil {
+		if s.serverCert == nil {
 			return nil, fmt.Errorf("there is no certificate yet")
 		}
-		own, edition := s.shown(s.own)
-		editions := []uint64{edition}
-		c := s.common()
+		cert, generation := s.currentCert(s.serverCert)
+		generations := []uint64{generation}
+		c := s.baseConfig()
 		c.NextProtos = protocols
-		c.Certificates = []tls.Certificate{*own}
+		c.Certificates = []tls.Certificate{*cert}
 		if s.trusted != nil || s.config.ClientCertAuth {
 			c.ClientAuth = tls.RequireAndVerifyClientCert
 		}
 		if s.trusted != nil {
-			trusted, edition := s.trusted.latest()
+			trusted, generation := s.trusted.load()
 			c.ClientCAs = trusted.clients
-			editions = append(editions, edition)
+			generations = append(generations, generation)
 		}
-		s.resume(c, editions)
+		s.enableResumption(c, generations)
 		c.VerifyConnection = func(state tls.ConnectionState) error {
 			err := s.verify(state)
 			if err == nil && s.config.CheckAddress {
@@ -182,17 +182,17 @@ func (s *Credentials) serving(protocols []string) *tls.Config {
 	}}
 }
 
-// resume lets clients go on with sessions that began with the same editions of the files. The keys
+// enableResumption lets clients go on with sessions that began with the same editions of the files. The keys
 // for that must outlive c, which is made for one connection alone.
-func (s *Credentials) resume(c *tls.Config, editions []uint64) {
-	mark := fmt.Appendf(nil, "detcd editions %d", editions)
+func (s *Credentials) enableResumption(c *tls.Config, generations []uint64) {
+	tag := fmt.Appendf(nil, "detcd editions %d", generations)
 	c.WrapSession = func(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
-		session.Extra = append(session.Extra, mark)
+		session.Extra = append(session.Extra, tag)
 		return s.tickets.EncryptTicket(state, session)
 	}
 	c.UnwrapSession = func(ticket []byte, state tls.ConnectionState) (*tls.SessionState, error) {
 		session, err := s.tickets.DecryptTicket(ticket, state)
-		if session == nil || !slices.ContainsFunc(session.Extra, func(e []byte) bool { return bytes.Equal(e, mark) }) {
+		if session == nil || !slices.ContainsFunc(session.Extra, func(e []byte) bool { return bytes.Equal(e, tag) }) {
 			return nil, err
 		}
 		return session, err
@@ -203,48 +203,48 @@ func (s *Credentials) resume(c *tls.Config, editions []uint64) {
 // protocols are the application's that are offered.
 func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (
 	*Conn, error) {
-	c := s.common()
+	c := s.baseConfig()
 	c.NextProtos = protocols
 	c.ServerName = cmp.Or(s.config.ServerName, host)
-	if s.dial != nil {
+	if s.clientCert != nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			own, _ := s.shown(s.dial)
-			return own, nil
+			cert, _ := s.currentCert(s.clientCert)
+			return cert, nil
 		}
 	}
 	if s.trusted != nil {
-		c.RootCAs = s.trusted.now().servers
+		c.RootCAs = s.trusted.get().servers
 	}
 	// Also before SelfSign: a pod asks its peers before it writes to its data directory.
 	c.InsecureSkipVerify = s.config.Auto && s.config.CertFile == "" && s.trusted == nil
 	c.VerifyConnection = s.verify
 	secure := tls.Client(conn, c)
 	if err := secure.HandshakeContext(ctx); err != nil {
-		return nil, steady(err)
+		return nil, stableError(err)
 	}
 	return secure, nil
 }
 
-// shown returns a certificate of this side's own and its edition, and warns when it has expired:
+// currentCert returns a certificate of this side's own and its edition, and warns when it has expired:
 // the other side refuses it then, and may say so to nobody who reads it.
-func (s *Credentials) shown(own *kept[certificate]) (*tls.Certificate, uint64) {
-	c, edition := own.latest()
+func (s *Credentials) currentCert(source *reloader[certificate]) (*tls.Certificate, uint64) {
+	c, generation := source.load()
 	if time.Now().After(c.Leaf.NotAfter) {
-		if _, ok := s.expired.Allow(""); ok {
+		if _, ok := s.expiredLogLimiter.Allow(""); ok {
 			s.log.Log(port.Warn, "this member's certificate has expired; replace the files, no restart "+
-				"is needed (see docs/security.md#rotate-certificates)", append([]any{"files", own.files}, c.fields()...)...)
+				"is needed (see docs/security.md#rotate-certificates)", append([]any{"files", source.files}, c.logFields()...)...)
 		}
 	}
-	return c.Certificate, edition
+	return c.Certificate, generation
 }
 
-// common is what listening and dialling have in common.
-func (s *Credentials) common() *tls.Config {
-	least := s.config.MinVersion
-	if least == 0 {
-		least = tls.VersionTLS12
+// baseConfig is what listening and dialling have in common.
+func (s *Credentials) baseConfig() *tls.Config {
+	minVersion := s.config.MinVersion
+	if minVersion == 0 {
+		minVersion = tls.VersionTLS12
 	}
-	c := &tls.Config{MinVersion: least, MaxVersion: s.config.MaxVersion}
+	c := &tls.Config{MinVersion: minVersion, MaxVersion: s.config.MaxVersion}
 	if len(s.config.CipherSuites) > 0 {
 		c.CipherSuites = s.config.CipherSuites // to crypto/tls, an empty list that is not nil means none, and then nobody can use TLS 1.2
 	}

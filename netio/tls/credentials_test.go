@@ -449,7 +449,7 @@ func TestSelfSign_MakesACertificateOnceAndAgainWhenItIsOfNoUse(t *testing.T) {
 		if served, dialled := meet(t, s, as(trusting)); served != nil || dialled != nil {
 			t.Fatal(served, dialled)
 		}
-		return s.own.now().Leaf.Raw
+		return s.serverCert.get().Leaf.Raw
 	}
 	first := string(began())
 	if string(began()) != first {

@@ -8,45 +8,45 @@ import (
 // Expires is when the other side begins to refuse what this side shows: when the first of its own
 // certificates ends, or the authority that has issued them, where that one is among the trusted.
 // False: this side shows none.
-func (s *Credentials) Expires() (first time.Time, shown bool) {
-	for _, own := range []*kept[certificate]{s.own, s.dial} {
-		if own == nil {
+func (s *Credentials) Expires() (first time.Time, ok bool) {
+	for _, source := range []*reloader[certificate]{s.serverCert, s.clientCert} {
+		if source == nil {
 			continue
 		}
-		if end := s.end(own.now()); !shown || end.Before(first) {
-			first, shown = end, true
+		if expiry := s.expiry(source.get()); !ok || expiry.Before(first) {
+			first, ok = expiry, true
 		}
 	}
-	return first, shown
+	return first, ok
 }
 
-// end is when a certificate is no longer accepted. Of several ways to an authority the one that
+// expiry is when a certificate is no longer accepted. Of several ways to an authority the one that
 // lasts longest counts.
-func (s *Credentials) end(own certificate) time.Time {
-	chain, others := []*x509.Certificate{own.Leaf}, x509.NewCertPool()
-	for _, der := range own.Certificate.Certificate[1:] {
+func (s *Credentials) expiry(cert certificate) time.Time {
+	chain, intermediates := []*x509.Certificate{cert.Leaf}, x509.NewCertPool()
+	for _, der := range cert.Certificate.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
 			chain = append(chain, c)
-			others.AddCert(c)
+			intermediates.AddCert(c)
 		}
 	}
 	if s.trusted == nil {
-		return firstEnd(chain)
+		return earliestExpiry(chain)
 	}
-	ways, err := own.Leaf.Verify(x509.VerifyOptions{Roots: s.trusted.now().servers, Intermediates: others, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: s.trusted.get().servers, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil { // it has ended, or others issue the certificates of whom this side trusts
-		return firstEnd(chain)
+		return earliestExpiry(chain)
 	}
 	var last time.Time
-	for _, way := range ways {
-		if end := firstEnd(way); end.After(last) {
-			last = end
+	for _, verified := range verifiedChains {
+		if expiry := earliestExpiry(verified); expiry.After(last) {
+			last = expiry
 		}
 	}
 	return last
 }
 
-func firstEnd(chain []*x509.Certificate) time.Time {
+func earliestExpiry(chain []*x509.Certificate) time.Time {
 	first := chain[0].NotAfter
 	for _, c := range chain {
 		if c.NotAfter.Before(first) {

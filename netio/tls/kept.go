@@ -15,23 +15,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// kept is what some files hold, as of the last time that it could be used.
-type kept[T interface{ fields() []any }] struct {
+// reloader is what some files hold, as of the last time that it could be used.
+type reloader[T interface{ logFields() []any }] struct {
 	files []string
 	parse func(contents [][]byte) (T, error)
 	log   port.Logger
 
 	// mu is held while the files are read, so that nobody takes what he has read earlier for newer.
-	mu       sync.Mutex
-	contents [][]byte // as they were parsed last, with or without success
-	value    T
-	edition  uint64 // how often value has changed
-	trouble  string // what was logged as wrong at the last use
+	mu          sync.Mutex
+	contents    [][]byte // as they were parsed last, with or without success
+	value       T
+	generation  uint64 // how often value has changed
+	lastWarning string // what was logged as wrong at the last use
 }
 
-// keep reads the files for the first time. Then an error is the caller's.
-func keep[T interface{ fields() []any }](log port.Logger, parse func(contents [][]byte) (T, error), files ...string) (*kept[T], error) {
-	k := &kept[T]{files: files, parse: parse, log: log}
+// newReloader reads the files for the first time. Then an error is the caller's.
+func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(contents [][]byte) (T, error), files ...string) (*reloader[T], error) {
+	k := &reloader[T]{files: files, parse: parse, log: log}
 	var err error
 	if k.contents, err = k.read(); err != nil {
 		return nil, err
@@ -42,41 +42,41 @@ func keep[T interface{ fields() []any }](log port.Logger, parse func(contents []
 	return k, nil
 }
 
-// now returns what the files hold now, or held when they could be used last.
-func (k *kept[T]) now() T {
-	value, _ := k.latest()
+// get returns what the files hold now, or held when they could be used last.
+func (k *reloader[T]) get() T {
+	value, _ := k.load()
 	return value
 }
 
-// latest is now, with the edition: a number that is another one after each change. The files are
+// load is now, with the edition: a number that is another one after each change. The files are
 // read each time, which costs little beside a handshake, but parsed only when they have changed.
 // Times of change are no help: a file may change twice within a tick of them.
-func (k *kept[T]) latest() (T, uint64) {
+func (k *reloader[T]) load() (T, uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	contents, err := k.read()
 	if err == nil {
-		if equal(contents, k.contents) {
-			k.trouble = ""
-			return k.value, k.edition
+		if equalContents(contents, k.contents) {
+			k.lastWarning = ""
+			return k.value, k.generation
 		}
 		k.contents = contents
 		var value T
 		if value, err = k.parse(contents); err == nil {
-			k.value, k.trouble = value, ""
-			k.edition++
-			k.log.Log(port.Info, "reloaded TLS files", append([]any{"files", k.files}, value.fields()...)...)
-			return value, k.edition
+			k.value, k.lastWarning = value, ""
+			k.generation++
+			k.log.Log(port.Info, "reloaded TLS files", append([]any{"files", k.files}, value.logFields()...)...)
+			return value, k.generation
 		}
 	}
-	if text := err.Error(); text != k.trouble {
-		k.trouble = text
+	if text := err.Error(); text != k.lastWarning {
+		k.lastWarning = text
 		k.log.Log(port.Warn, "failed to reload TLS files; keeping the previous ones", "files", k.files, "error", err)
 	}
-	return k.value, k.edition
+	return k.value, k.generation
 }
 
-func (k *kept[T]) read() ([][]byte, error) {
+func (k *reloader[T]) read() ([][]byte, error) {
 	contents := make([][]byte, len(k.files))
 	for i, f := range k.files {
 		var err error
@@ -87,7 +87,7 @@ func (k *kept[T]) read() ([][]byte, error) {
 	return contents, nil
 }
 
-func equal(a, b [][]byte) bool {
+func equalContents(a, b [][]byte) bool {
 	for i := range a {
 		if !bytes.Equal(a[i], b[i]) {
 			return false
@@ -104,19 +104,19 @@ func parseCertificate(contents [][]byte) (certificate, error) {
 	return certificate{&c}, err
 }
 
-func (c certificate) fields() []any {
+func (c certificate) logFields() []any {
 	return []any{"subject", c.Leaf.Subject, "issuer", c.Leaf.Issuer, "valid-until", c.Leaf.NotAfter.UTC().Format(time.RFC3339)}
 }
 
-// authorities are whose signature counts: on certificates of clients, and on those of servers.
+// caPools are whose signature counts: on certificates of clients, and on those of servers.
 // Nearly always these are the same.
-type authorities struct {
+type caPools struct {
 	clients, servers *x509.CertPool
 	count            int
 }
 
-func parseAuthorities(contents [][]byte) (authorities, error) {
-	a := authorities{clients: x509.NewCertPool(), servers: x509.NewCertPool()}
+func parseCAPools(contents [][]byte) (caPools, error) {
+	a := caPools{clients: x509.NewCertPool(), servers: x509.NewCertPool()}
 	err := eachBlock(contents[0], func(der []byte, kind string) error {
 		var trust trustData
 		switch kind {
@@ -151,7 +151,7 @@ func parseAuthorities(contents [][]byte) (authorities, error) {
 	return a, err
 }
 
-func (a authorities) fields() []any { return []any{"authorities", a.count} }
+func (a caPools) logFields() []any { return []any{"authorities", a.count} }
 
 // revocations are the serial numbers of revoked certificates. Their issuer is not looked at, as with etcd: so a list also counts where the name of who made it
 // is not that of who issued the certificates.
@@ -181,16 +181,16 @@ func parseRevocations(contents [][]byte) (revocations, error) {
 	})
 }
 
-func (r revocations) fields() []any { return []any{"revoked", len(r)} }
+func (r revocations) logFields() []any { return []any{"revoked", len(r)} }
 
 // eachBlock calls do for each PEM block.
-func eachBlock(text []byte, do func(der []byte, kind string) error) error {
+func eachBlock(text []byte, fn func(der []byte, kind string) error) error {
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
 			return nil
 		}
-		if err := do(block.Bytes, block.Type); err != nil {
+		if err := fn(block.Bytes, block.Type); err != nil {
 			return err
 		}
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// rejectionPause is the least time between two lines about handshakes that fail alike, from the same host.
-const rejectionPause = time.Second
+// rejectionLogInterval is the least time between two lines about handshakes that fail alike, from the same host.
+const rejectionLogInterval = time.Second
 
 // Rejections logs the handshakes that fail on one kind of port, in etcd's words.
 type Rejections struct {
 	log     port.Logger
 	message string
-	rare    *logging.Rarely
+	limiter *logging.Rarely
 }
 
 // NewRejections returns the log of handshakes on the ports of that name.
 func NewRejections(log port.Logger, endpoint string) *Rejections {
-	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", rare: logging.NewRarely(rejectionPause)}
+	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRarely(rejectionLogInterval)}
 }
 
 // Note logs a handshake that failed. Anybody can cause such lines, so those that are alike are thinned out.
@@ -33,23 +33,23 @@ func (r *Rejections) Note(c *Conn, err error) {
 		r.log.Log(port.Debug, r.message, append(kv, "error", err)...)
 		return
 	}
-	leftOut, ok := r.rare.AllowFailure(c, err)
+	suppressed, ok := r.limiter.AllowFailure(c, err)
 	if !ok {
 		return
 	}
-	kv = append(append(kv, Refused(err)...), "error", steady(err))
-	if leftOut > 0 {
-		kv = append(kv, "left-out", leftOut)
+	kv = append(append(kv, Refused(err)...), "error", stableError(err))
+	if suppressed > 0 {
+		kv = append(kv, "left-out", suppressed)
 	}
 	r.log.Log(port.Warn, r.message, kv...)
 }
 
 // Refused says for a log line whose certificate was refused, if err is about that.
 func Refused(err error) []any {
-	var refused *tls.CertificateVerificationError
-	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
+	var verifyErr *tls.CertificateVerificationError
+	if !errors.As(err, &verifyErr) || len(verifyErr.UnverifiedCertificates) == 0 {
 		return nil
 	}
-	c := refused.UnverifiedCertificates[0]
+	c := verifyErr.UnverifiedCertificates[0]
 	return []any{"subject", logging.Clip(c.Subject.String()), "issuer", logging.Clip(c.Issuer.String())}
 }

@@ -21,45 +21,45 @@ func (s *Credentials) SelfSign(dir string, hosts []string) error {
 	if !s.config.Auto || s.selfSigned {
 		return nil
 	}
-	if s.own != nil {
+	if s.serverCert != nil {
 		s.log.Log(port.Warn, "ignoring auto TLS because certificates are configured", "cert-file", s.config.CertFile)
 		return nil
 	}
-	if err := s.removeUseless(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")); err != nil {
+	if err := s.removeUnusable(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")); err != nil {
 		return err
 	}
-	made, err := transport.SelfCert(zap.NewNop(), dir, hosts, s.config.AutoYears, x509.ExtKeyUsageClientAuth)
+	info, err := transport.SelfCert(zap.NewNop(), dir, hosts, s.config.AutoYears, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		return err
 	}
-	if s.own, err = keep(s.log, parseCertificate, made.CertFile, made.KeyFile); err != nil {
+	if s.serverCert, err = newReloader(s.log, parseCertificate, info.CertFile, info.KeyFile); err != nil {
 		return err
 	}
-	if s.dial == nil {
-		s.dial = s.own
+	if s.clientCert == nil {
+		s.clientCert = s.serverCert
 	}
 	s.selfSigned = true
-	s.log.Log(port.Info, "serving with a self-signed certificate", append([]any{"cert-file", made.CertFile}, s.own.now().fields()...)...)
+	s.log.Log(port.Info, "serving with a self-signed certificate", append([]any{"cert-file", info.CertFile}, s.serverCert.get().logFields()...)...)
 	return nil
 }
 
-// removeUseless removes a certificate of an earlier start that has expired, or that a crash has damaged.
-func (s *Credentials) removeUseless(certFile, keyFile string) error {
-	made, err := tls.LoadX509KeyPair(certFile, keyFile)
-	var unread *fs.PathError
-	var why string
+// removeUnusable removes a certificate of an earlier start that has expired, or that a crash has damaged.
+func (s *Credentials) removeUnusable(certFile, keyFile string) error {
+	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
+	var pathErr *fs.PathError
+	var reason string
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	case errors.As(err, &unread):
+	case errors.As(err, &pathErr):
 		return err
 	case err != nil:
-		why = err.Error()
-	case time.Now().After(made.Leaf.NotAfter):
-		why = "it has expired"
+		reason = err.Error()
+	case time.Now().After(cert.Leaf.NotAfter):
+		reason = "it has expired"
 	default:
 		return nil
 	}
-	s.log.Log(port.Warn, "the self-signed certificate is unusable; generating a new one", "cert-file", certFile, "reason", why)
+	s.log.Log(port.Warn, "the self-signed certificate is unusable; generating a new one", "cert-file", certFile, "reason", reason)
 	return errors.Join(os.Remove(certFile), os.Remove(keyFile))
 }

@@ -17,8 +17,8 @@ import (
 // lookupTimeout bounds how long names are looked up to check an address.
 const lookupTimeout = 2 * time.Second
 
-// refuse says that the other side's certificate is good, but not here.
-func refuse(state tls.ConnectionState, format string, args ...any) error {
+// verificationError says that the other side's certificate is good, but not here.
+func verificationError(state tls.ConnectionState, format string, args ...any) error {
 	return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: fmt.Errorf(format, args...)}
 }
 
@@ -29,20 +29,20 @@ func (s *Credentials) verify(state tls.ConnectionState) error {
 		return nil
 	}
 	if s.revoked != nil {
-		revoked := s.revoked.now()
+		revoked := s.revoked.get()
 		for _, c := range state.PeerCertificates {
 			if revoked[c.SerialNumber.String()] {
-				return refuse(state, "certificate serial %x revoked", c.SerialNumber)
+				return verificationError(state, "certificate serial %x revoked", c.SerialNumber)
 			}
 		}
 	}
 	leaf := state.PeerCertificates[0]
 	if names := s.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
-		return refuse(state, "client certificate authentication failed: its common name is not "+
+		return verificationError(state, "client certificate authentication failed: its common name is not "+
 			"in %q", names)
 	}
 	if names := s.config.AllowedHostnames; len(names) > 0 && !slices.ContainsFunc(names, func(h string) bool { return leaf.VerifyHostname(h) == nil }) {
-		return refuse(state, "client certificate authentication failed: it is not valid for any "+
+		return verificationError(state, "client certificate authentication failed: it is not valid for any "+
 			"of the hosts %q", names)
 	}
 	return nil
@@ -61,15 +61,15 @@ func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	belongs, err := belongsTo(ctx, net.DefaultResolver, tcp.IP, leaf.DNSNames)
-	if belongs {
+	matches, err := addressMatchesHosts(ctx, net.DefaultResolver, tcp.IP, leaf.DNSNames)
+	if matches {
 		return nil
 	}
-	why := ""
+	detail := ""
 	if err != nil {
-		why = " (" + err.Error() + ")"
+		detail = " (" + err.Error() + ")"
 	}
-	return refuse(state, "tls: %q does not match any of the certificate's addresses %v or DNSNames %q%s", tcp.IP, leaf.IPAddresses, leaf.DNSNames, why)
+	return verificationError(state, "tls: %q does not match any of the certificate's addresses %v or DNSNames %q%s", tcp.IP, leaf.IPAddresses, leaf.DNSNames, detail)
 }
 
 // resolver is what is asked for addresses and names, net.Resolver.
@@ -78,9 +78,9 @@ type resolver interface {
 	LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error)
 }
 
-// belongsTo says whether an address belongs to one of the hosts. A host with a wildcard can only be
+// addressMatchesHosts says whether an address belongs to one of the hosts. A host with a wildcard can only be
 // found from the address. All lookups run at once: one that hangs must not use up the others' time.
-func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string) (bool, error) {
+func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts []string) (bool, error) {
 	if len(hosts) == 0 {
 		return false, nil
 	}
@@ -95,9 +95,9 @@ func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string
 	}
 	lookups.Go(func() {
 		var names []string
-		names, errs[0] = ask.LookupAddr(ctx, address.String())
+		names, errs[0] = r.LookupAddr(ctx, address.String())
 		for _, name := range names {
-			if slices.ContainsFunc(hosts, func(h string) bool { return covers(h, strings.TrimSuffix(name, ".")) }) {
+			if slices.ContainsFunc(hosts, func(h string) bool { return matchHostname(h, strings.TrimSuffix(name, ".")) }) {
 				match()
 			}
 		}
@@ -108,7 +108,7 @@ func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string
 		}
 		lookups.Go(func() {
 			var addresses []net.IPAddr
-			addresses, errs[1+i] = ask.LookupIPAddr(ctx, host)
+			addresses, errs[1+i] = r.LookupIPAddr(ctx, host)
 			if slices.ContainsFunc(addresses, func(a net.IPAddr) bool { return a.IP.Equal(address) }) {
 				match()
 			}
@@ -120,22 +120,22 @@ func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string
 	return false, errors.Join(errs...)
 }
 
-// covers says whether a certificate for host, which may begin with a wildcard, is for name.
-func covers(host, name string) bool {
-	if suffix, wild := strings.CutPrefix(host, "*"); wild {
+// matchHostname says whether a certificate for host, which may begin with a wildcard, is for name.
+func matchHostname(host, name string) bool {
+	if suffix, isWildcard := strings.CutPrefix(host, "*"); isWildcard {
 		return strings.HasSuffix(name, suffix)
 	}
 	return host == name
 }
 
-// steady takes the present time out of what is said about an expired certificate. So an error that comes again is the same one, and is logged once.
-func steady(err error) error {
-	var refused *tls.CertificateVerificationError
+// stableError takes the present time out of what is said about an expired certificate. So an error that comes again is the same one, and is logged once.
+func stableError(err error) error {
+	var verifyErr *tls.CertificateVerificationError
 	var invalid x509.CertificateInvalidError
-	if !errors.As(err, &refused) || !errors.As(refused.Err, &invalid) || invalid.Reason != x509.Expired || invalid.Cert == nil {
+	if !errors.As(err, &verifyErr) || !errors.As(verifyErr.Err, &invalid) || invalid.Reason != x509.Expired || invalid.Cert == nil {
 		return err
 	}
 	invalid.Detail = fmt.Sprintf("%v is valid from %s until %s", invalid.Cert.Subject, invalid.Cert.NotBefore.UTC().Format(time.RFC3339),
 		invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
-	return &tls.CertificateVerificationError{UnverifiedCertificates: refused.UnverifiedCertificates, Err: invalid}
+	return &tls.CertificateVerificationError{UnverifiedCertificates: verifyErr.UnverifiedCertificates, Err: invalid}
 }

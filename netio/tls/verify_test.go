@@ -45,7 +45,7 @@ func TestBelongsTo_FindsAHostByItsNameOrByTheAddress(t *testing.T) {
 		{"10.0.0.4", "*.example", false, "no name for 10.0.0.4"},
 		{"10.0.0.3", "", false, ""},
 	} {
-		got, err := belongsTo(t.Context(), known, net.ParseIP(c.address), strings.Fields(c.hosts))
+		got, err := addressMatchesHosts(t.Context(), known, net.ParseIP(c.address), strings.Fields(c.hosts))
 		if got != c.want || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
 			t.Errorf("%s of %q: %v, error %v", c.address, c.hosts, got, err)
 		}
@@ -74,7 +74,7 @@ func TestBelongsTo_ALookupThatHangsDelaysNoOther(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	ask := deaf{book{hosts: map[string]string{"a.example": "10.0.0.1"}}}
-	got, err := belongsTo(ctx, ask, net.ParseIP("10.0.0.1"), []string{"hangs.example", "a.example"})
+	got, err := addressMatchesHosts(ctx, ask, net.ParseIP("10.0.0.1"), []string{"hangs.example", "a.example"})
 	if !got || ctx.Err() != nil {
 		t.Errorf("%v, error %v; the time for it: %v", got, err, ctx.Err())
 	}

@@ -9,16 +9,16 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// wishedID is the key, in a context, of the id that the next span is to have.
-type wishedID struct{}
+// spanIDKey is the key, in a context, of the id that the next span is to have.
+type spanIDKey struct{}
 
-// ids makes random ids, unless one is wished for.
-type ids struct{}
+// idGenerator makes random ids, unless one is wished for.
+type idGenerator struct{}
 
-var _ sdk.IDGenerator = ids{}
+var _ sdk.IDGenerator = idGenerator{}
 
 // NewIDs implements sdk.IDGenerator.
-func (g ids) NewIDs(ctx context.Context) (id trace.TraceID, _ trace.SpanID) {
+func (g idGenerator) NewIDs(ctx context.Context) (id trace.TraceID, _ trace.SpanID) {
 	for !id.IsValid() {
 		binary.BigEndian.PutUint64(id[:8], rand.Uint64())
 		binary.BigEndian.PutUint64(id[8:], rand.Uint64())
@@ -27,8 +27,8 @@ func (g ids) NewIDs(ctx context.Context) (id trace.TraceID, _ trace.SpanID) {
 }
 
 // NewSpanID implements sdk.IDGenerator.
-func (ids) NewSpanID(ctx context.Context, _ trace.TraceID) (id trace.SpanID) {
-	if id, ok := ctx.Value(wishedID{}).(trace.SpanID); ok {
+func (idGenerator) NewSpanID(ctx context.Context, _ trace.TraceID) (id trace.SpanID) {
+	if id, ok := ctx.Value(spanIDKey{}).(trace.SpanID); ok {
 		return id
 	}
 	for !id.IsValid() {

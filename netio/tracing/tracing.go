@@ -44,11 +44,11 @@ type Config struct {
 // Tracer makes spans. A nil Tracer makes none.
 type Tracer struct {
 	provider *sdk.TracerProvider
-	spans    trace.Tracer
+	tracer   trace.Tracer
 }
 
-// complaintPause is the least time between two lines about spans that could not be sent.
-const complaintPause = 10 * time.Second
+// exportLogInterval is the least time between two lines about spans that could not be sent.
+const exportLogInterval = 10 * time.Second
 
 // New returns a tracer. It does not wait for the collector, which may come later.
 func New(c Config) (*Tracer, error) {
@@ -59,17 +59,17 @@ func New(c Config) (*Tracer, error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
-	who := []attribute.KeyValue{attribute.String("service.name", c.Service)}
+	attrs := []attribute.KeyValue{attribute.String("service.name", c.Service)}
 	if c.Instance != "" {
-		who = append(who, attribute.String("service.instance.id", c.Instance))
+		attrs = append(attrs, attribute.String("service.instance.id", c.Instance))
 	}
 	provider := sdk.NewTracerProvider(
-		sdk.WithBatcher(&exporter{SpanExporter: client, log: c.Logger, address: c.Address, rare: logging.NewRarely(complaintPause)}),
-		sdk.WithResource(resource.NewSchemaless(who...)),
+		sdk.WithBatcher(&exporter{SpanExporter: client, log: c.Logger, address: c.Address, limiter: logging.NewRarely(exportLogInterval)}),
+		sdk.WithResource(resource.NewSchemaless(attrs...)),
 		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(float64(c.PerMillion)/1e6))),
-		sdk.WithIDGenerator(ids{}),
+		sdk.WithIDGenerator(idGenerator{}),
 	)
-	return &Tracer{provider: provider, spans: provider.Tracer("github.com/detcd/detcd")}, nil
+	return &Tracer{provider: provider, tracer: provider.Tracer("github.com/detcd/detcd")}, nil
 }
 
 // closeTimeout is how long the end of a member waits for the collector.
@@ -90,14 +90,14 @@ type exporter struct {
 	sdk.SpanExporter
 	log     *zap.Logger
 	address string
-	rare    *logging.Rarely
+	limiter *logging.Rarely
 }
 
 // ExportSpans implements sdk.SpanExporter.
 func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
 	err := e.SpanExporter.ExportSpans(ctx, spans)
 	if err != nil {
-		if _, ok := e.rare.Allow(""); ok {
+		if _, ok := e.limiter.Allow(""); ok {
 			e.log.Warn("failed to export traces to the collector", zap.String("address", e.address), zap.Int("spans-lost", len(spans)), zap.Error(err))
 		}
 	}
@@ -116,13 +116,13 @@ func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) *Req
 	if t == nil {
 		return nil
 	}
-	from := propagation.TraceContext{}.Extract(ctx, incoming{ctx})
-	below, span := t.spans.Start(from, method, trace.WithTimestamp(start), trace.WithSpanKind(trace.SpanKindServer),
+	parent := propagation.TraceContext{}.Extract(ctx, metadataCarrier{ctx})
+	spanCtx, span := t.tracer.Start(parent, method, trace.WithTimestamp(start), trace.WithSpanKind(trace.SpanKindServer),
 		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method), attribute.String("rpc.system", "grpc")))
 	if !span.SpanContext().IsSampled() {
 		return nil
 	}
-	return &Request{tracer: t, ctx: below, span: span}
+	return &Request{tracer: t, ctx: spanCtx, span: span}
 }
 
 // ID is that of the trace, which the log is told. Zero: there is none.
@@ -134,12 +134,12 @@ func (r *Request) ID() (id statemachine.TraceID) {
 }
 
 // Step tells of a part of the request's time.
-func (r *Request) Step(name string, from, to time.Time) { r.tracer.step(r.ctx, name, from, to) }
+func (r *Request) Step(name string, from, to time.Time) { r.tracer.recordSpan(r.ctx, name, from, to) }
 
 // Raft tells how long it took until an entry of the log with the request was applied. What all members tell of that entry stands below this step.
 func (r *Request) Raft(entry uint64, from, to time.Time) {
-	wished := context.WithValue(r.ctx, wishedID{}, raftSpan(r.ID(), entry))
-	r.tracer.step(wished, "raft", from, to, attribute.Int64("entry", int64(entry)))
+	ctx := context.WithValue(r.ctx, spanIDKey{}, raftSpanID(r.ID(), entry))
+	r.tracer.recordSpan(ctx, "raft", from, to, attribute.Int64("entry", int64(entry)))
 }
 
 // End ends the request's span. err is what the client is told. By OpenTelemetry's conventions only
@@ -147,11 +147,11 @@ func (r *Request) Raft(entry uint64, from, to time.Time) {
 // What the conventions called otherwise before (rpc.system, rpc.grpc.status_code) stays beside the
 // new names, for whoever looks for it.
 func (r *Request) End(at time.Time, err error) {
-	told := status.Convert(err)
-	r.span.SetAttributes(attribute.String("rpc.response.status_code", code.Code(told.Code()).String()), attribute.Int64("rpc.grpc.status_code", int64(told.Code())))
-	switch told.Code() {
+	st := status.Convert(err)
+	r.span.SetAttributes(attribute.String("rpc.response.status_code", code.Code(st.Code()).String()), attribute.Int64("rpc.grpc.status_code", int64(st.Code())))
+	switch st.Code() {
 	case grpccodes.Unknown, grpccodes.DeadlineExceeded, grpccodes.Unimplemented, grpccodes.Internal, grpccodes.Unavailable, grpccodes.DataLoss:
-		r.span.SetStatus(codes.Error, told.Message())
+		r.span.SetStatus(codes.Error, st.Message())
 	}
 	r.span.End(trace.WithTimestamp(at))
 }
@@ -159,22 +159,22 @@ func (r *Request) End(at time.Time, err error) {
 // Entry tells how long an entry of the log took at this member: until the disk had it, and to be applied.
 func (t *Tracer) Entry(id statemachine.TraceID, entry uint64, written, durable, committed, applied time.Time) {
 	ctx := trace.ContextWithRemoteSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: trace.TraceID(id), SpanID: raftSpan(id, entry), TraceFlags: trace.FlagsSampled, Remote: true,
+		TraceID: trace.TraceID(id), SpanID: raftSpanID(id, entry), TraceFlags: trace.FlagsSampled, Remote: true,
 	}))
-	about := attribute.Int64("entry", int64(entry))
+	attr := attribute.Int64("entry", int64(entry))
 	if !durable.IsZero() {
-		t.step(ctx, "sync", written, durable, about)
+		t.recordSpan(ctx, "sync", written, durable, attr)
 	}
-	t.step(ctx, "apply", committed, applied, about)
+	t.recordSpan(ctx, "apply", committed, applied, attr)
 }
 
-func (t *Tracer) step(ctx context.Context, name string, from, to time.Time, about ...attribute.KeyValue) {
-	_, span := t.spans.Start(ctx, name, trace.WithTimestamp(from), trace.WithAttributes(about...))
+func (t *Tracer) recordSpan(ctx context.Context, name string, from, to time.Time, attrs ...attribute.KeyValue) {
+	_, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from), trace.WithAttributes(attrs...))
 	span.End(trace.WithTimestamp(to))
 }
 
-// raftSpan is the id of the span "raft" for an entry. Every member finds the same.
-func raftSpan(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
+// raftSpanID is the id of the span "raft" for an entry. Every member finds the same.
+func raftSpanID(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
 	binary.BigEndian.PutUint64(span[:], binary.BigEndian.Uint64(id[8:])^entry)
 	if !span.IsValid() {
 		span[0] = 1
@@ -182,13 +182,13 @@ func raftSpan(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
 	return span
 }
 
-// incoming is what a client has sent beside its request.
-type incoming struct{ ctx context.Context }
+// metadataCarrier is what a client has sent beside its request.
+type metadataCarrier struct{ ctx context.Context }
 
-var _ propagation.TextMapCarrier = incoming{}
+var _ propagation.TextMapCarrier = metadataCarrier{}
 
 // Get implements propagation.TextMapCarrier.
-func (i incoming) Get(key string) string {
+func (i metadataCarrier) Get(key string) string {
 	if v := metadata.ValueFromIncomingContext(i.ctx, key); len(v) > 0 {
 		return v[0]
 	}
@@ -196,7 +196,7 @@ func (i incoming) Get(key string) string {
 }
 
 // Set implements propagation.TextMapCarrier.
-func (incoming) Set(string, string) {}
+func (metadataCarrier) Set(string, string) {}
 
 // Keys implements propagation.TextMapCarrier.
-func (incoming) Keys() []string { return nil }
+func (metadataCarrier) Keys() []string { return nil }

@@ -29,7 +29,7 @@ func TestRequest_FollowsTheConventionsForServers(t *testing.T) {
 	} {
 		sent := tracetest.NewInMemoryExporter()
 		provider := sdk.NewTracerProvider(sdk.WithSyncer(sent))
-		tracer := &Tracer{provider: provider, spans: provider.Tracer("")}
+		tracer := &Tracer{provider: provider, tracer: provider.Tracer("")}
 		r := tracer.Begin(t.Context(), "etcdserverpb.Lease/LeaseRevoke", time.Now())
 		r.End(time.Now(), c.err)
 		spans := sent.GetSpans()

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// knock is how long an answer is waited for. Who listens, but does not get to accept, lets others wait.
-const knock = time.Second
+// probeTimeout is how long an answer is waited for. Who listens, but does not get to accept, lets others wait.
+const probeTimeout = time.Second
 
 // Listen listens at path. A process that was killed leaves its socket's file behind: where nobody answers, the file is replaced. A file that
 // is no socket is left alone.
@@ -24,7 +24,7 @@ func Listen(path string) (net.Listener, error) {
 		return nil, fmt.Errorf("listen on the Unix socket %s: the path exists and is not a "+
 			"socket; choose another path, or remove it", path)
 	}
-	c, err := net.DialTimeout("unix", path, knock)
+	c, err := net.DialTimeout("unix", path, probeTimeout)
 	if err == nil {
 		_ = c.Close()
 	}

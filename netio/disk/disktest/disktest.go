@@ -46,20 +46,20 @@ const (
 )
 
 // Buckets unpacks two buckets that lead to the same state. The file key opens the second one.
-func Buckets(t testing.TB) (plain, secret, key string) {
+func Buckets(t testing.TB) (plain, encrypted, key string) {
 	t.Helper()
 	dir := DataDir(t, Shipped)
 	return filepath.Join(dir, "plain"), filepath.Join(dir, "secret"), filepath.Join(dir, "key.txt")
 }
 
-// unzipped opens one of the files.
-func unzipped(t testing.TB, name string) io.Reader {
+// openGzip opens one of the files.
+func openGzip(t testing.TB, name string) io.Reader {
 	t.Helper()
-	packed, err := released.ReadFile("testdata/released/" + name)
+	compressed, err := released.ReadFile("testdata/released/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := gzip.NewReader(bytes.NewReader(packed))
+	r, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func unzipped(t testing.TB, name string) io.Reader {
 func DataDir(t testing.TB, build string) string {
 	t.Helper()
 	dir := t.TempDir()
-	for files := tar.NewReader(unzipped(t, build+".tar.gz")); ; {
+	for files := tar.NewReader(openGzip(t, build+".tar.gz")); ; {
 		h, err := files.Next()
 		if errors.Is(err, io.EOF) {
 			return dir
@@ -79,7 +79,7 @@ func DataDir(t testing.TB, build string) string {
 		if err == nil && h.Typeflag == tar.TypeDir {
 			err = os.MkdirAll(path, 0o700)
 		} else if err == nil {
-			err = unpack(path, files)
+			err = writeSparse(path, files)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -87,25 +87,25 @@ func DataDir(t testing.TB, build string) string {
 	}
 }
 
-// unpack writes a file, and leaves holes where it has only zeroes: a segment of a log is large.
-func unpack(path string, from io.Reader) (err error) {
+// writeSparse writes a file, and leaves holes where it has only zeroes: a segment of a log is large.
+func writeSparse(path string, from io.Reader) (err error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	block, zeroes := make([]byte, 1<<16), make([]byte, 1<<16)
-	for at := int64(0); ; {
+	for offset := int64(0); ; {
 		n, err := io.ReadFull(from, block)
 		if !bytes.Equal(block[:n], zeroes[:n]) {
-			if _, err := f.WriteAt(block[:n], at); err != nil {
+			if _, err := f.WriteAt(block[:n], offset); err != nil {
 				return err
 			}
 		}
-		at += int64(n)
+		offset += int64(n)
 		switch {
 		case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-			return f.Truncate(at)
+			return f.Truncate(offset)
 		case err != nil:
 			return err
 		}
@@ -116,7 +116,7 @@ func unpack(path string, from io.Reader) (err error) {
 func Backup(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
-	if err := unpack(path, unzipped(t, Users+".db.gz")); err != nil {
+	if err := writeSparse(path, openGzip(t, Users+".db.gz")); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -129,14 +129,14 @@ type Answer struct {
 }
 
 // Answers returns what the build Cold or Shipped answered before it left its files.
-func Answers(t testing.TB, build string) (all []Answer) {
+func Answers(t testing.TB, build string) (answers []Answer) {
 	t.Helper()
-	for lines := json.NewDecoder(unzipped(t, build+".answers.gz")); lines.More(); {
+	for lines := json.NewDecoder(openGzip(t, build+".answers.gz")); lines.More(); {
 		var a Answer
 		if err := lines.Decode(&a); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, a)
+		answers = append(answers, a)
 	}
-	return all
+	return answers
 }

@@ -13,7 +13,7 @@ import (
 // a file's size and checksum.
 func Tree(t testing.TB, dir string) map[string]string {
 	t.Helper()
-	all := map[string]string{}
+	tree := map[string]string{}
 	err := filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err != nil {
 			return err
@@ -22,21 +22,21 @@ func Tree(t testing.TB, dir string) map[string]string {
 		if !info.IsDir() {
 			data, err = os.ReadFile(path)
 		}
-		all[path] = fmt.Sprint(info.Mode(), info.ModTime(), len(data), crc32.ChecksumIEEE(data))
+		tree[path] = fmt.Sprint(info.Mode(), info.ModTime(), len(data), crc32.ChecksumIEEE(data))
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return all
+	return tree
 }
 
 // SameTree fails a test for each path in which two results of Tree differ.
 func SameTree(t testing.TB, before, after map[string]string) {
 	t.Helper()
-	for path, was := range before {
-		if is := after[path]; is != was {
-			t.Errorf("%s was %q, and is %q", path, was, is)
+	for path, want := range before {
+		if got := after[path]; got != want {
+			t.Errorf("%s was %q, and is %q", path, want, got)
 		}
 	}
 	for path := range after {

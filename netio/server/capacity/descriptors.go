@@ -17,21 +17,21 @@ import (
 const (
 	// reservedDescriptors are kept for the member's own files and the connections with members that it knows; etcd keeps as many.
 	reservedDescriptors = 150
-	// metricsLeast of the reserved ones are for connections that ask for the member's health or metrics: that is asked most when there are too many clients.
-	// If there are many descriptors, these connections get more, up to metricsMost. So a monitor that leaves its connections open does not keep
+	// minMetricsConns of the reserved ones are for connections that ask for the member's health or metrics: that is asked most when there are too many clients.
+	// If there are many descriptors, these connections get more, up to maxMetricsConns. So a monitor that leaves its connections open does not keep
 	// another one out.
-	metricsLeast, metricsMost = 32, 1024
-	// newcomersMost bounds the connections on the peer ports that have not said who they are. There are as many twice: in TLS handshakes, and in
+	minMetricsConns, maxMetricsConns = 32, 1024
+	// maxPeerHandshakes bounds the connections on the peer ports that have not said who they are. There are as many twice: in TLS handshakes, and in
 	// greetings.
-	newcomersMost = 128
-	// If there are fewer than fewClients descriptors for clients, the operator is warned.
-	fewClients = 1024
+	maxPeerHandshakes = 128
+	// If there are fewer than lowClientLimit descriptors for clients, the operator is warned.
+	lowClientLimit = 1024
 	// recommendedDescriptors is what distributions set for etcd.
 	recommendedDescriptors = 65536
-	// manyDescriptors is the number that stands for "no limit".
-	manyDescriptors = 1 << 30
-	// descriptorLines is the least time between two log lines about the shortage.
-	descriptorLines = 10 * time.Second
+	// unlimitedDescriptors is the number that stands for "no limit".
+	unlimitedDescriptors = 1 << 30
+	// shortageLogInterval is the least time between two log lines about the shortage.
+	shortageLogInterval = 10 * time.Second
 )
 
 // Descriptors says who may have how many.
@@ -42,57 +42,57 @@ type Descriptors struct {
 	// Clients and Metrics bound the connections of some listeners together.
 	Clients, Metrics *listen.Limit
 
-	log   *zap.Logger
-	lines *logging.Rarely
+	log        *zap.Logger
+	logLimiter *logging.Rarely
 }
 
-// share shares limit descriptors out.
-func share(limit uint64) (Descriptors, error) {
-	d := Descriptors{limit: int(min(limit, manyDescriptors))}
-	room := d.limit - reservedDescriptors
-	if room <= 0 {
+// divideDescriptors shares limit descriptors out.
+func divideDescriptors(limit uint64) (Descriptors, error) {
+	d := Descriptors{limit: int(min(limit, unlimitedDescriptors))}
+	available := d.limit - reservedDescriptors
+	if available <= 0 {
 		return d, fmt.Errorf("file descriptor limit of etcd process is too low; please set "+
 			"higher: it is %d, of which %d are reserved for the member's own files (ulimit -n, "+
 			"or LimitNOFILE in systemd; %d is recommended)",
 			limit, reservedDescriptors, recommendedDescriptors)
 	}
-	d.Newcomers = max(1, min(newcomersMost, room/16))
-	d.maxMetrics = max(metricsLeast, min(metricsMost, room/32))
-	d.MaxClients = max(1, room-2*d.Newcomers-(d.maxMetrics-metricsLeast))
+	d.Newcomers = max(1, min(maxPeerHandshakes, available/16))
+	d.maxMetrics = max(minMetricsConns, min(maxMetricsConns, available/32))
+	d.MaxClients = max(1, available-2*d.Newcomers-(d.maxMetrics-minMetricsConns))
 	return d, nil
 }
 
 // ShareDescriptors shares out those of this process.
 func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
-	d, err := share(DescriptorLimit())
+	d, err := divideDescriptors(DescriptorLimit())
 	if err != nil {
 		return nil, err
 	}
-	if d.MaxClients < fewClients {
+	if d.MaxClients < lowClientLimit {
 		log.Warn("file descriptor limit is low; raise it (ulimit -n, or LimitNOFILE in systemd)", zap.Int("limit", d.limit),
 			zap.Int("recommended-limit", recommendedDescriptors), zap.Int("client-connections", d.MaxClients))
 	}
-	d.log, d.lines = log, logging.NewRarely(descriptorLines)
-	d.Clients, d.Metrics = d.limited("clients", d.MaxClients), d.limited("metrics", d.maxMetrics)
+	d.log, d.logLimiter = log, logging.NewRarely(shortageLogInterval)
+	d.Clients, d.Metrics = d.newConnLimit("clients", d.MaxClients), d.newConnLimit("metrics", d.maxMetrics)
 	return &d, nil
 }
 
-// limited bounds the connections of some listeners together, and logs it when it refuses some.
-func (d *Descriptors) limited(whose string, most int) *listen.Limit {
-	return listen.NewLimit(most, func(c net.Conn) {
-		if leftOut, ok := d.lines.Allow(whose); ok {
+// newConnLimit bounds the connections of some listeners together, and logs it when it refuses some.
+func (d *Descriptors) newConnLimit(portName string, maxConns int) *listen.Limit {
+	return listen.NewLimit(maxConns, func(c net.Conn) {
+		if suppressed, ok := d.logLimiter.Allow(portName); ok {
 			d.log.Warn("rejected client connection: file descriptor limit reached; raise it "+
 				"(ulimit -n, or LimitNOFILE in systemd), or check clients for connection leaks",
-				zap.String("port", whose), zap.String("remote-addr", c.RemoteAddr().String()), zap.Int("limit", d.limit),
-				zap.Int("connections", most), zap.Int("left-out", leftOut))
+				zap.String("port", portName), zap.String("remote-addr", c.RemoteAddr().String()), zap.Int("limit", d.limit),
+				zap.Int("connections", maxConns), zap.Int("left-out", suppressed))
 		}
 	})
 }
 
 // FileWaits logs that a file waits for a descriptor.
 func (d *Descriptors) FileWaits(path string, err error) {
-	if leftOut, ok := d.lines.Allow("files"); ok {
+	if suppressed, ok := d.logLimiter.Allow("files"); ok {
 		d.log.Warn("failed to open a file: out of file descriptors; retrying for a limited time", zap.String("path", path), zap.Int("limit", d.limit),
-			zap.Int("left-out", leftOut), zap.Error(err))
+			zap.Int("left-out", suppressed), zap.Error(err))
 	}
 }

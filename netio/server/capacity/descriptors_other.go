@@ -3,4 +3,4 @@
 package capacity
 
 // DescriptorLimit is not known on this system.
-func DescriptorLimit() uint64 { return manyDescriptors }
+func DescriptorLimit() uint64 { return unlimitedDescriptors }

@@ -8,7 +8,7 @@ import "golang.org/x/sys/unix"
 func DescriptorLimit() uint64 {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
-		return manyDescriptors
+		return unlimitedDescriptors
 	}
 	return uint64(r.Cur)
 }

@@ -27,7 +27,7 @@ func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
 		"a limit that only slows":       {0, 100 * mb, 50 * mb, unbounded, "warned"},
 		"no limit":                      {1 << 40, 1 << 40, unbounded, unbounded, "fits"},
 	} {
-		f := &fitting{bounds: bounds{space.Limit{Bytes: c.soft}, space.Limit{Bytes: c.hard}}, log: zap.NewNop(), loaded: func() int64 { return 100 }}
+		f := &startupGuard{memoryLimits: memoryLimits{space.Limit{Bytes: c.soft}, space.Limit{Bytes: c.hard}}, log: zap.NewNop(), loadedPercent: func() int64 { return 100 }}
 		got := "fits"
 		if err := errors.Join(f.logFits(c.log), f.stateFits(c.state)); errors.Is(err, ErrMemory) {
 			got = "refused"
@@ -42,10 +42,10 @@ func TestFitting_OnlyWhatDoesNotFitIsRefused(t *testing.T) {
 
 func TestBound_HoldsBothStatesOrSaysWhatToDo(t *testing.T) {
 	b := space.Limit{Bytes: 140 * mb, By: "its container", More: "a higher limit"}
-	if err := errors.Join(holdsBoth(b, 100*mb), holdsBoth(space.Limit{Bytes: unbounded}, 1<<40)); err != nil {
+	if err := errors.Join(checkBothStatesFit(b, 100*mb), checkBothStatesFit(space.Limit{Bytes: unbounded}, 1<<40)); err != nil {
 		t.Error(err)
 	}
-	if err := holdsBoth(b, 130*mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
+	if err := checkBothStatesFit(b, 130*mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -14,44 +14,44 @@ import (
 
 const unbounded = space.Unbounded
 
-// bounds are how much memory the process may take.
-type bounds struct {
+// memoryLimits are how much memory the process may take.
+type memoryLimits struct {
 	// Limit is the lowest of all. The member stays below it.
 	space.Limit
 	// hard is the one beyond which the process ends. Beyond others it goes on, slowly.
 	hard space.Limit
 }
 
-// surroundings are the limits that a process is given, in bytes, or unbounded.
-type surroundings struct {
-	groupMax, groupHigh int64 // the system kills it beyond the first, and slows it beyond the second
-	ofGo                int64 // GOMEMLIMIT
-	installed           int64 // what the machine has; 0: unknown
+// systemLimits are the limits that a process is given, in bytes, or unbounded.
+type systemLimits struct {
+	cgroupMax, cgroupHigh int64 // the system kills it beyond the first, and slows it beyond the second
+	goMemLimit            int64 // GOMEMLIMIT
+	installed             int64 // what the machine has; 0: unknown
 }
 
-// goLimit is GOMEMLIMIT, as it was before a member has set Go's limit itself.
-var goLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
+// initialGoLimit is GOMEMLIMIT, as it was before a member has set Go's limit itself.
+var initialGoLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
 
-// lookAround reads the limits, of which those of a container may change at any time. root is that of
+// readSystemLimits reads the limits, of which those of a container may change at any time. root is that of
 // the file system.
-func lookAround(root string) surroundings {
-	s := surroundings{ofGo: goLimit(), installed: installedMemory()}
-	s.groupMax, s.groupHigh = groupLimits(root)
+func readSystemLimits(root string) systemLimits {
+	s := systemLimits{goMemLimit: initialGoLimit(), installed: installedMemory()}
+	s.cgroupMax, s.cgroupHigh = cgroupLimits(root)
 	return s
 }
 
-// bounds says which limits count. What was asked for (--memory-limit) counts alone.
-func (s surroundings) bounds(asked int64) bounds {
-	const container, larger = "container memory limit", "a higher container memory limit"
-	b := bounds{hard: space.Limit{Bytes: s.groupMax, By: container, More: larger}}
+// effective says which limits count. What was asked for (--memory-limit) counts alone.
+func (s systemLimits) effective(configured int64) memoryLimits {
+	const container, advice = "container memory limit", "a higher container memory limit"
+	b := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
 	soft := []space.Limit{
-		{Bytes: s.groupHigh, By: container + ", memory.high", More: larger},
-		{Bytes: s.ofGo, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
+		{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice},
+		{Bytes: s.goMemLimit, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
 	}
 	switch {
-	case asked > 0:
-		b.hard, soft = space.Limit{Bytes: asked, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
-	case asked < 0:
+	case configured > 0:
+		b.hard, soft = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
+	case configured < 0:
 		b.hard, soft = space.Limit{Bytes: unbounded}, nil
 	}
 	b.Limit = b.hard
@@ -66,10 +66,10 @@ func (s surroundings) bounds(asked int64) bounds {
 	return b
 }
 
-// groupLimits are the least limits of the control groups that the process is in. Within a container
+// cgroupLimits are the least limits of the control groups that the process is in. Within a container
 // the groups' root is the container's own.
-func groupLimits(root string) (most, high int64) {
-	most, high = unbounded, unbounded
+func cgroupLimits(root string) (hard, high int64) {
+	hard, high = unbounded, unbounded
 	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // without it there are none
 	for line := range strings.Lines(string(groups)) {
 		// A line is NUMBER:CONTROLLERS:PATH. Version 2 has number 0 and no controllers.
@@ -80,23 +80,23 @@ func groupLimits(root string) (most, high int64) {
 		for path := filepath.Clean("/" + fields[2]); ; path = filepath.Dir(path) {
 			if fields[1] == "" {
 				dir := filepath.Join(root, "sys/fs/cgroup", path)
-				most, high = min(most, limitIn(dir, "memory.max", "")), min(high, limitIn(dir, "memory.high", ""))
+				hard, high = min(hard, readCgroupLimit(dir, "memory.max", "")), min(high, readCgroupLimit(dir, "memory.high", ""))
 			} else if slices.Contains(strings.Split(fields[1], ","), "memory") { // they may be mounted together
 				// Only memory.stat tells of groups above that the container can't see.
 				dir := filepath.Join(root, "sys/fs/cgroup/memory", path)
-				most = min(most, limitIn(dir, "memory.limit_in_bytes", ""),
-					limitIn(dir, "memory.stat", "hierarchical_memory_limit "))
+				hard = min(hard, readCgroupLimit(dir, "memory.limit_in_bytes", ""),
+					readCgroupLimit(dir, "memory.stat", "hierarchical_memory_limit "))
 			}
 			if path == filepath.Dir(path) {
 				break
 			}
 		}
 	}
-	return most, high
+	return hard, high
 }
 
-// limitIn reads the number in a file's line that begins with a label.
-func limitIn(dir, file, label string) int64 {
+// readCgroupLimit reads the number in a file's line that begins with a label.
+func readCgroupLimit(dir, file, label string) int64 {
 	text, _ := os.ReadFile(filepath.Join(dir, file)) // without it there is no limit
 	for line := range strings.Lines(string(text)) {
 		number, found := strings.CutPrefix(line, label)

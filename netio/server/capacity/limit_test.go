@@ -45,7 +45,7 @@ func TestGroupLimits_AreTheLeastOfAllGroupsAbove(t *testing.T) {
 		if err := os.CopyFS(root, files); err != nil {
 			t.Fatal(err)
 		}
-		if most, high := groupLimits(root); most != c.most || high != c.high {
+		if most, high := cgroupLimits(root); most != c.most || high != c.high {
 			t.Errorf("%s: %d and %d, want %d and %d", name, most, high, c.most, c.high)
 		}
 	}
@@ -55,19 +55,19 @@ func TestBounds_WhoseLimitCounts(t *testing.T) {
 	const none = unbounded
 	for _, c := range []struct {
 		asked       int64
-		around      surroundings
+		around      systemLimits
 		limit, hard int64
 		by          string
 	}{
-		{5, surroundings{3, 3, 2, 9}, 5, 5, "--memory-limit"},
-		{-1, surroundings{3, 3, 2, 9}, none, none, ""},
-		{0, surroundings{none, none, none, 9}, none, none, "container memory limit"},
-		{0, surroundings{3, none, none, 0}, 3, 3, "container memory limit"},
-		{0, surroundings{3, none, 2, 9}, 2, 3, "GOMEMLIMIT"},
-		{0, surroundings{none, 2, 3, 9}, 2, none, "container memory limit, memory.high"},
-		{0, surroundings{20, none, none, 9}, 9, 20, "total system memory"},
+		{5, systemLimits{3, 3, 2, 9}, 5, 5, "--memory-limit"},
+		{-1, systemLimits{3, 3, 2, 9}, none, none, ""},
+		{0, systemLimits{none, none, none, 9}, none, none, "container memory limit"},
+		{0, systemLimits{3, none, none, 0}, 3, 3, "container memory limit"},
+		{0, systemLimits{3, none, 2, 9}, 2, 3, "GOMEMLIMIT"},
+		{0, systemLimits{none, 2, 3, 9}, 2, none, "container memory limit, memory.high"},
+		{0, systemLimits{20, none, none, 9}, 9, 20, "total system memory"},
 	} {
-		if b := c.around.bounds(c.asked); b.Bytes != c.limit || b.hard.Bytes != c.hard || b.By != c.by {
+		if b := c.around.effective(c.asked); b.Bytes != c.limit || b.hard.Bytes != c.hard || b.By != c.by {
 			t.Errorf("asked for %d in %+v: %+v", c.asked, c.around, b)
 		}
 	}

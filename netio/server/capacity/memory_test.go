@@ -10,7 +10,7 @@ import (
 // What was granted a moment ago is not in use yet, and counts all the same: many clients may ask at once.
 func TestMemory_FitsBelowNineTenthsOfTheLimit(t *testing.T) {
 	m := &Memory{used: func() int64 { return 500 }}
-	m.bounds.Store(&bounds{Limit: space.Limit{Bytes: 1000}})
+	m.limits.Store(&memoryLimits{Limit: space.Limit{Bytes: 1000}})
 	if !m.Fits(400) || m.Fits(401) {
 		t.Error("of 900 bytes, 500 are in use")
 	}

@@ -9,9 +9,9 @@ import (
 
 // An apply counts as slow beyond the bound, and a turn is timed once, however many entries it has.
 func TestApplying_CountsWhatIsSlow(t *testing.T) {
-	a := New(time.Hour).applying
+	a := New(time.Hour).apply
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(a.slow)
+	registry.MustRegister(a.slowApplies)
 	slow := func() float64 {
 		all, err := registry.Gather()
 		if err != nil {
@@ -26,17 +26,17 @@ func TestApplying_CountsWhatIsSlow(t *testing.T) {
 	if n := slow(); n != 0 {
 		t.Errorf("%v slow ones within an hour", n)
 	}
-	a.slowFrom = -1
+	a.slowThreshold = -1
 	a.begin()
 	a.end()
 	if n := slow(); n != 1 {
 		t.Errorf("%v slow ones, want 1", n)
 	}
-	if a.turn.IsZero() {
+	if a.turnStart.IsZero() {
 		t.Error("the turn has not begun")
 	}
 	a.turnEnded()
-	if !a.turn.IsZero() {
+	if !a.turnStart.IsZero() {
 		t.Error("the turn has not ended")
 	}
 }

@@ -11,7 +11,7 @@ import (
 func TestWriteObserver_TellsOfWritesAndFiles(t *testing.T) {
 	var writes []int
 	files := 0
-	disk := fileObserver{Disk: world.NewDisk(), wrote: func(n int, _ time.Duration) { writes = append(writes, n) }, closed: func(time.Duration) { files++ }}
+	disk := observedDisk{Disk: world.NewDisk(), onWrite: func(n int, _ time.Duration) { writes = append(writes, n) }, onClose: func(time.Duration) { files++ }}
 	f, err := disk.Create("a", 0)
 	if err != nil {
 		t.Fatal(err)

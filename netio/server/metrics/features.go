@@ -4,7 +4,7 @@ package metrics
 // TxnModeWriteWithSharedBuffer is about the inside of etcd, and means nothing here.
 var features = []struct {
 	name, stage string
-	on          bool
+	enabled     bool
 }{
 	{"AllAlpha", "ALPHA", false},
 	{"AllBeta", "BETA", false},

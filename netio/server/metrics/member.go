@@ -35,24 +35,24 @@ type Member struct {
 }
 
 // Show adds a member's metrics to the registry. Nobody may gather them before its driver runs.
-func (m *Metrics) Show(of *Member) {
-	m.Registry.MustRegister(reader(of.readState), reader(of.readStatus), reader(of.readPeers),
-		reader(of.readMachine), reader(m.readCounts), reader(readBuild))
+func (m *Metrics) Show(member *Member) {
+	m.Registry.MustRegister(collectorFunc(member.collectState), collectorFunc(member.collectStatus), collectorFunc(member.collectPeers),
+		collectorFunc(member.collectResources), collectorFunc(m.collectCounters), collectorFunc(collectBuild))
 }
 
-// reader is a collector that says what metrics there are as it reads them.
-type reader func(samples)
+// collectorFunc is a collector that says what metrics there are as it reads them.
+type collectorFunc func(sampleSink)
 
 // Describe implements prometheus.Collector.
-func (reader) Describe(chan<- *prometheus.Desc) {}
+func (collectorFunc) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (r reader) Collect(c chan<- prometheus.Metric) { r(c) }
+func (r collectorFunc) Collect(c chan<- prometheus.Metric) { r(c) }
 
-// samples takes what is read. Labels are names and values in turn.
-type samples chan<- prometheus.Metric
+// sampleSink takes what is read. Labels are names and values in turn.
+type sampleSink chan<- prometheus.Metric
 
-func (s samples) add(kind prometheus.ValueType, name string, value float64, help string, labels []string) {
+func (s sampleSink) add(kind prometheus.ValueType, name string, value float64, help string, labels []string) {
 	var names, values []string
 	for i := 0; i < len(labels); i += 2 {
 		names, values = append(names, labels[i]), append(values, labels[i+1])
@@ -60,27 +60,27 @@ func (s samples) add(kind prometheus.ValueType, name string, value float64, help
 	s <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, names, nil), kind, value, values...)
 }
 
-func (s samples) gauge(name string, value int64, help string, labels ...string) {
+func (s sampleSink) gauge(name string, value int64, help string, labels ...string) {
 	s.add(prometheus.GaugeValue, name, float64(value), help, labels)
 }
 
-func (s samples) counter(name string, value uint64, help string, labels ...string) {
+func (s sampleSink) counter(name string, value uint64, help string, labels ...string) {
 	s.add(prometheus.CounterValue, name, float64(value), help, labels)
 }
 
-func (s samples) flag(name string, is bool, help string, labels ...string) {
-	if is {
+func (s sampleSink) boolGauge(name string, value bool, help string, labels ...string) {
+	if value {
 		s.gauge(name, 1, help, labels...)
 	} else {
 		s.gauge(name, 0, help, labels...)
 	}
 }
 
-func (m *Metrics) readCounts(s samples) {
-	s.counter("etcd_server_leader_changes_seen_total", m.leaders.Load(), "The number of leader changes seen.")
+func (m *Metrics) collectCounters(s sampleSink) {
+	s.counter("etcd_server_leader_changes_seen_total", m.leaderChanges.Load(), "The number of leader changes seen.")
 	s.counter("detcd_damaged_files_total", m.damaged.Load(),
 		"Total number of corrupt files detected since startup.")
-	s.counter("detcd_mended_files_total", m.mended.Load(),
+	s.counter("detcd_mended_files_total", m.repaired.Load(),
 		"Total number of corrupt files that were repaired or were no longer needed.")
 	// This is a gauge in etcd, too.
 	s.gauge("etcd_disk_wal_write_bytes_total", int64(m.walBytes.Load()), "Total number of bytes written in WAL.")
@@ -88,86 +88,86 @@ func (m *Metrics) readCounts(s samples) {
 	s.counter("etcd_debugging_store_expires_total", 0, "Total number of expired keys.")
 }
 
-func (m *Member) readStatus(s samples) {
-	now := m.Driver.Status()
-	s.flag("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", id(m.ID))
-	s.flag("etcd_server_has_leader", now.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
-	s.flag("etcd_server_is_leader", now.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
-	s.flag("etcd_server_snapshot_apply_in_progress_total", now.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
+func (m *Member) collectStatus(s sampleSink) {
+	status := m.Driver.Status()
+	s.boolGauge("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", formatID(m.ID))
+	s.boolGauge("etcd_server_has_leader", status.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
+	s.boolGauge("etcd_server_is_leader", status.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
+	s.boolGauge("etcd_server_snapshot_apply_in_progress_total", status.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
 	for _, cause := range node.HealthCauses {
-		s.flag("detcd_unhealthy", now.Health.Cause == cause,
+		s.boolGauge("detcd_unhealthy", status.Health.Cause == cause,
 			"1 if this member is unhealthy for this cause, else 0.", "cause", cause.String())
 	}
-	s.add(prometheus.GaugeValue, "detcd_lag_seconds", now.Health.Lag.Seconds(),
+	s.add(prometheus.GaugeValue, "detcd_lag_seconds", status.Health.Lag.Seconds(),
 		"Time since this member was last known to have applied all committed entries.", nil)
-	s.flag("detcd_files_astray", m.Astray() != nil,
+	s.boolGauge("detcd_files_astray", m.Astray() != nil,
 		"1 if writes are rejected because data files were deleted or moved, else 0.")
-	s.flag("detcd_snapshot_overdue", now.SnapshotOverdue,
+	s.boolGauge("detcd_snapshot_overdue", status.SnapshotOverdue,
 		"1 if the last Raft snapshot failed, so the WAL keeps growing, else 0.")
-	s.counter("detcd_snapshots_failed_total", now.SnapshotsFailed,
+	s.counter("detcd_snapshots_failed_total", status.SnapshotsFailed,
 		"Total number of failed attempts to write a Raft snapshot.")
-	s.counter("etcd_server_proposals_failed_total", now.ProposalsFailed, "The total number of failed proposals seen.")
-	s.counter("etcd_server_slow_read_indexes_total", now.SlowReads,
+	s.counter("etcd_server_proposals_failed_total", status.ProposalsFailed, "The total number of failed proposals seen.")
+	s.counter("etcd_server_slow_read_indexes_total", status.SlowReads,
 		"The total number of pending read indexes not in sync with leader's or timed out read index requests.")
-	s.counter("etcd_server_read_indexes_failed_total", now.ReadsFailed, "The total number of failed read indexes seen.")
-	s.counter("etcd_server_heartbeat_send_failures_total", now.LateHeartbeats,
+	s.counter("etcd_server_read_indexes_failed_total", status.ReadsFailed, "The total number of failed read indexes seen.")
+	s.counter("etcd_server_heartbeat_send_failures_total", status.LateHeartbeats,
 		"The total number of leader heartbeat send failures (likely overloaded from slow disk).")
-	s.counter("etcd_debugging_lease_granted_total", now.Leases.Granted, "The total number of granted leases.")
-	s.counter("etcd_debugging_lease_revoked_total", now.Leases.Revoked, "The total number of revoked leases.")
-	s.counter("etcd_debugging_lease_renewed_total", now.Leases.Renewed, "The number of renewed leases seen by the leader.")
+	s.counter("etcd_debugging_lease_granted_total", status.Leases.Granted, "The total number of granted leases.")
+	s.counter("etcd_debugging_lease_revoked_total", status.Leases.Revoked, "The total number of revoked leases.")
+	s.counter("etcd_debugging_lease_renewed_total", status.Leases.Renewed, "The number of renewed leases seen by the leader.")
 	// etcd has had this one under both names.
-	s.counter("etcd_server_lease_expired_total", now.Leases.Expired, "The total number of expired leases.")
-	s.counter("etcd_debugging_server_lease_expired_total", now.Leases.Expired, "The total number of expired leases.")
-	s.gauge("etcd_server_proposals_committed_total", int64(now.Committed), "The total number of consensus proposals committed.")
-	s.gauge("etcd_server_proposals_applied_total", int64(now.Applied), "The total number of consensus proposals applied.")
-	s.gauge("etcd_server_proposals_pending", int64(now.PendingProposals), "The current number of pending proposals to commit.")
-	s.gauge("detcd_pinned_views", int64(now.PinnedViews),
+	s.counter("etcd_server_lease_expired_total", status.Leases.Expired, "The total number of expired leases.")
+	s.counter("etcd_debugging_server_lease_expired_total", status.Leases.Expired, "The total number of expired leases.")
+	s.gauge("etcd_server_proposals_committed_total", int64(status.Committed), "The total number of consensus proposals committed.")
+	s.gauge("etcd_server_proposals_applied_total", int64(status.Applied), "The total number of consensus proposals applied.")
+	s.gauge("etcd_server_proposals_pending", int64(status.PendingProposals), "The current number of pending proposals to commit.")
+	s.gauge("detcd_pinned_views", int64(status.PinnedViews),
 		"Number of old MVCC views still being read. Compaction cannot free their memory.")
-	s.gauge("detcd_format_version", int64(now.Format),
+	s.gauge("detcd_format_version", int64(status.Format),
 		"The cluster's data format version, which every member must support.")
-	s.flag("detcd_history_info", true,
+	s.boolGauge("detcd_history_info", true,
 		"The ID of this member's history, as a label. It is 0 before the member has joined one, "+
 			"and if the cluster began before format 13. Always 1.",
-		"history", fmt.Sprintf("%x", now.HistoryID))
-	s.gauge("detcd_wal_unsynced_applied_entries", int64(now.Unsynced),
+		"history", fmt.Sprintf("%x", status.HistoryID))
+	s.gauge("detcd_wal_unsynced_applied_entries", int64(status.Unsynced),
 		"Entries that this member has applied, and that are durable on a quorum but not yet in "+
 			"its own WAL. It grows with the latency of its disk.")
-	s.gauge("detcd_foreign_peers", int64(len(now.Foreign)),
+	s.gauge("detcd_foreign_peers", int64(len(status.Foreign)),
 		"Number of peers whose messages are dropped because they have a different history.")
-	if now.Backup.On {
+	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
-			now.Backup.Unshipped.Seconds(),
+			status.Backup.Unshipped.Seconds(),
 			"Age of the oldest Raft entry not known to be backed up, or 0 if there is none.",
 			nil)
-		for cause, failing := range now.Backup.Causes() {
-			s.flag("detcd_backup_failing", failing,
+		for cause, failing := range status.Backup.Causes() {
+			s.boolGauge("detcd_backup_failing", failing,
 				"1 on the leader while continuous backup fails for this cause, else 0.", "cause", cause)
 		}
 	}
-	s.follow(now.Follow)
+	s.addShadow(status.Follow)
 }
 
-// follow adds nothing in a cluster that never was a shadow.
-func (s samples) follow(f node.FollowStatus) {
+// addShadow adds nothing in a cluster that never was a shadow.
+func (s sampleSink) addShadow(f node.FollowStatus) {
 	if f.Phase == statemachine.NoShadow {
 		return
 	}
 	s.gauge("detcd_follow_phase", int64(f.Phase),
 		"The shadow's phase, from 1 (copying) to 8 (promoted).")
-	s.flag("detcd_follow_stopped", f.Stopped,
+	s.boolGauge("detcd_follow_stopped", f.Stopped,
 		"1 if the shadow has permanently stopped replicating, else 0.")
 	s.add(prometheus.GaugeValue, "detcd_follow_behind_seconds", f.Behind.Seconds(),
 		"Time since this shadow was last known to be in sync with its source. 0 after promotion.",
 		nil)
 }
 
-func (m *Member) readState(s samples) {
+func (m *Member) collectState(s sampleSink) {
 	v := m.Driver.View()
 	defer v.Release()
 	self, _ := v.Member(uint64(m.ID))
 	total, used := v.Sizes()
 	_, authRevision := v.Auth()
-	s.flag("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
+	s.boolGauge("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
 	s.gauge("etcd_server_quota_backend_bytes", m.Quota, "Current backend storage quota size in bytes.")
 	s.gauge("etcd_mvcc_db_total_size_in_bytes", total, "Total size of the underlying database physically allocated in bytes.")
 	s.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", used, "Total size of the underlying database logically in use in bytes.")
@@ -185,22 +185,22 @@ func (m *Member) readState(s samples) {
 	}
 	var major, minor int // etcd shows no more of it
 	if n, _ := fmt.Sscanf(v.ClusterVersion(), "%d.%d", &major, &minor); n == 2 {
-		s.flag("etcd_cluster_version", true, "Which version is running. 1 for 'cluster_version' label with current cluster version",
+		s.boolGauge("etcd_cluster_version", true, "Which version is running. 1 for 'cluster_version' label with current cluster version",
 			"cluster_version", fmt.Sprintf("%d.%d", major, minor))
 	}
 }
 
-// readPeers reads what the transport knows. Bytes include the framing.
-func (m *Member) readPeers(s samples) {
-	self := id(m.ID)
-	known := func(peer string) {
-		s.flag("etcd_network_known_peers", true, "The current number of known peers.", "Local", self, "Remote", peer)
+// collectPeers reads what the transport knows. Bytes include the framing.
+func (m *Member) collectPeers(s sampleSink) {
+	self := formatID(m.ID)
+	addKnownPeer := func(peer string) {
+		s.boolGauge("etcd_network_known_peers", true, "The current number of known peers.", "Local", self, "Remote", peer)
 	}
-	known(self) // etcd counts itself
+	addKnownPeer(self) // etcd counts itself
 	for _, p := range m.Peers() {
-		peer := id(p.ID)
-		known(peer)
-		s.flag("etcd_network_active_peers", p.Active(), "The current number of active peer connections.", "Local", self, "Remote", peer)
+		peer := formatID(p.ID)
+		addKnownPeer(peer)
+		s.boolGauge("etcd_network_active_peers", p.Active(), "The current number of active peer connections.", "Local", self, "Remote", peer)
 		s.counter("etcd_network_disconnected_peers_total", p.Disconnects,
 			"The total number of disconnected peers.", "Local", self, "Remote", peer)
 		s.counter("etcd_network_peer_sent_bytes_total", p.SentBytes, "The total number of bytes sent to peers.", "To", peer)
@@ -209,8 +209,8 @@ func (m *Member) readPeers(s samples) {
 	}
 }
 
-// readMachine reads what surrounds the member. What nobody can tell is left out.
-func (m *Member) readMachine(s samples) {
+// collectResources reads what surrounds the member. What nobody can tell is left out.
+func (m *Member) collectResources(s sampleSink) {
 	if limit := m.Memory.Limit().Bytes; limit != space.Unbounded {
 		s.gauge("detcd_memory_limit_bytes", limit,
 			"Memory limit. Large reads and new watches are rejected at 90% usage.")
@@ -223,25 +223,25 @@ func (m *Member) readMachine(s samples) {
 				"Free space on the file system of the data or WAL directory.", "dir", dir)
 		}
 	}
-	for at, end := range m.Certificates() {
-		s.gauge("detcd_certificate_expiry_timestamp_seconds", end.Unix(),
+	for portName, expiry := range m.Certificates() {
+		s.gauge("detcd_certificate_expiry_timestamp_seconds", expiry.Unix(),
 			"Earliest expiry of the port's certificates and their CAs, in Unix seconds.",
-			"port", at)
+			"port", portName)
 	}
 	if runtime.GOOS == "linux" { // alerts watch these; process_open_fds and process_max_fds say the same
-		open, _ := os.ReadDir("/proc/self/fd") // after an error, those that could be read count
-		s.gauge("os_fd_used", int64(len(open)), "The number of used file descriptors.")
+		fds, _ := os.ReadDir("/proc/self/fd") // after an error, those that could be read count
+		s.gauge("os_fd_used", int64(len(fds)), "The number of used file descriptors.")
 		s.gauge("os_fd_limit", int64(capacity.DescriptorLimit()), "The file descriptor limit.")
 	}
 }
 
-func readBuild(s samples) {
-	s.flag("detcd_build_info", true, "The detcd version and commit, as labels. Always 1.",
+func collectBuild(s sampleSink) {
+	s.boolGauge("detcd_build_info", true, "The detcd version and commit, as labels. Always 1.",
 		"version", build.Version, "commit", build.Commit())
-	s.flag("etcd_server_version", true, "Which version is running. 1 for 'server_version' label with current version.", "server_version", call.Version)
-	s.flag("etcd_server_go_version", true, "Which Go version server is running with. 1 for 'server_go_version' label with current version.",
+	s.boolGauge("etcd_server_version", true, "Which version is running. 1 for 'server_version' label with current version.", "server_version", call.Version)
+	s.boolGauge("etcd_server_go_version", true, "Which Go version server is running with. 1 for 'server_go_version' label with current version.",
 		"server_go_version", runtime.Version())
 	for _, f := range features {
-		s.flag("etcd_server_feature_enabled", f.on, "Whether or not a feature is enabled. 1 is enabled, 0 is not.", "name", f.name, "stage", f.stage)
+		s.boolGauge("etcd_server_feature_enabled", f.enabled, "Whether or not a feature is enabled. 1 is enabled, 0 is not.", "name", f.name, "stage", f.stage)
 	}
 }

@@ -26,22 +26,22 @@ type Metrics struct {
 	walSync, walWrite prometheus.Histogram
 	// snapshotSyncs and snapshotWrites have all of etcd's names for that. There, files of its own
 	// and those from other members are of two kinds.
-	snapshotSyncs, snapshotWrites []prometheus.Histogram
-	roundTrips                    *prometheus.HistogramVec
-	snapshotsSent, snapshotsLost  *prometheus.CounterVec
-	applying                      *applying
-	timeline                      timeline
+	snapshotSyncs, snapshotWrites  []prometheus.Histogram
+	roundTrips                     *prometheus.HistogramVec
+	snapshotsSent, snapshotsFailed *prometheus.CounterVec
+	apply                          *applyMetrics
+	timeline                       timeline
 
-	walBytes, leaders, damaged, mended atomic.Uint64
+	walBytes, leaderChanges, damaged, repaired atomic.Uint64
 }
 
 // New makes them. An entry that takes longer than slowApply to be applied counts as slow.
 func New(slowApply time.Duration) *Metrics {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	with, to := promauto.With(r), []string{"To"}
+	factory, toLabel := promauto.With(r), []string{"To"}
 	histogram := func(name, help string, start float64, count int) prometheus.Histogram {
-		return with.NewHistogram(doubling(name, help, start, count))
+		return factory.NewHistogram(latencyHistogramOpts(name, help, start, count))
 	}
 	return &Metrics{
 		Registry: r,
@@ -56,18 +56,18 @@ func New(slowApply time.Duration) *Metrics {
 			histogram("etcd_debugging_snap_save_total_duration_seconds", "The total latency distributions of save called by snapshot.", 0.001, 14),
 			histogram("etcd_snap_db_save_total_duration_seconds", "The total latency distributions of v3 snapshot save", 0.1, 10),
 		},
-		roundTrips: with.NewHistogramVec(doubling("etcd_network_peer_round_trip_time_seconds",
-			"Round-Trip-Time histogram between peers", 0.0001, 16), to),
-		snapshotsSent: with.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_snapshot_send_success",
-			Help: "Total number of successful snapshot sends"}, to),
-		snapshotsLost: with.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_snapshot_send_failures",
-			Help: "Total number of snapshot send failures"}, to),
-		applying: newApplying(with, slowApply),
+		roundTrips: factory.NewHistogramVec(latencyHistogramOpts("etcd_network_peer_round_trip_time_seconds",
+			"Round-Trip-Time histogram between peers", 0.0001, 16), toLabel),
+		snapshotsSent: factory.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_snapshot_send_success",
+			Help: "Total number of successful snapshot sends"}, toLabel),
+		snapshotsFailed: factory.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_snapshot_send_failures",
+			Help: "Total number of snapshot send failures"}, toLabel),
+		apply: newApplyMetrics(factory, slowApply),
 	}
 }
 
-// doubling describes a histogram of seconds. The buckets are etcd's, as dashboards expect them.
-func doubling(name, help string, start float64, count int) prometheus.HistogramOpts {
+// latencyHistogramOpts describes a histogram of seconds. The buckets are etcd's, as dashboards expect them.
+func latencyHistogramOpts(name, help string, start float64, count int) prometheus.HistogramOpts {
 	return prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, 2, count)}
 }
 
@@ -79,11 +79,11 @@ func (m *Metrics) ObserveSnapshotSync(took time.Duration) { observeAll(m.snapsho
 
 // ObserveRoundTrip is that of transport.Config.
 func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
-	m.roundTrips.WithLabelValues(id(peer)).Observe(took.Seconds())
+	m.roundTrips.WithLabelValues(formatID(peer)).Observe(took.Seconds())
 }
 
 // TurnEnded is called at the end of each of the member's turns.
-func (m *Metrics) TurnEnded() { m.applying.turnEnded() }
+func (m *Metrics) TurnEnded() { m.apply.turnEnded() }
 
 // EntryTimes is that of services.Config.
 func (m *Metrics) EntryTimes(index uint64) services.EntryTimes { return m.timeline.times(index) }
@@ -92,20 +92,20 @@ func (m *Metrics) EntryTimes(index uint64) services.EntryTimes { return m.timeli
 func (m *Metrics) Damaged() uint64 { return m.damaged.Load() }
 
 // Disks returns a member's disks, measured. read is told of each read of the log or of a snapshot.
-func (m *Metrics) Disks(log, snapshots port.Disk, read func(f port.File, name string, n int)) (_, _ port.Disk) {
-	wrote := func(n int, took time.Duration) {
+func (m *Metrics) Disks(wal, snapshots port.Disk, onRead func(f port.File, name string, n int)) (_, _ port.Disk) {
+	onWrite := func(n int, took time.Duration) {
 		m.walBytes.Add(uint64(n))
 		m.walWrite.Observe(took.Seconds())
 	}
-	closed := func(busy time.Duration) { observeAll(m.snapshotWrites, busy) }
-	return fileObserver{Disk: log, wrote: wrote, read: read}, fileObserver{Disk: snapshots, closed: closed, read: read}
+	onClose := func(ioTime time.Duration) { observeAll(m.snapshotWrites, ioTime) }
+	return observedDisk{Disk: wal, onWrite: onWrite, onRead: onRead}, observedDisk{Disk: snapshots, onClose: onClose, onRead: onRead}
 }
 
-func observeAll(all []prometheus.Histogram, d time.Duration) {
-	for _, h := range all {
+func observeAll(histograms []prometheus.Histogram, d time.Duration) {
+	for _, h := range histograms {
 		h.Observe(d.Seconds())
 	}
 }
 
-// id writes a member's id as etcd does.
-func id(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }
+// formatID writes a member's id as etcd does.
+func formatID(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

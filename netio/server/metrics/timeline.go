@@ -22,16 +22,16 @@ type entryTimes struct {
 	services.EntryTimes
 }
 
-func (t *timeline) of(index uint64) *entryTimes { return &t.entries[index%timelineEntries] }
+func (t *timeline) slot(index uint64) *entryTimes { return &t.entries[index%timelineEntries] }
 
-// write is told of entries when a write of them begins, and when they are durable: see node.Observer.
-func (t *timeline) write(first, last uint64, durable bool) {
+// recordWrite is told of entries when a write of them begins, and when they are durable: see node.Observer.
+func (t *timeline) recordWrite(first, last uint64, durable bool) {
 	now := time.Now()
 	first = max(first, last-min(last, timelineEntries-1)) // as far as there is room
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := first; i <= last; i++ {
-		switch e := t.of(i); {
+		switch e := t.slot(i); {
 		case e.index == i && !e.Committed.IsZero(): // no request has waited for this write
 		case !durable:
 			*e = entryTimes{index: i, EntryTimes: services.EntryTimes{Written: now}}
@@ -41,11 +41,11 @@ func (t *timeline) write(first, last uint64, durable bool) {
 	}
 }
 
-// commit is told that an entry is about to be applied.
-func (t *timeline) commit(index uint64, now time.Time) {
+// recordCommit is told that an entry is about to be applied.
+func (t *timeline) recordCommit(index uint64, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.of(index)
+	e := t.slot(index)
 	if e.index < index { // its write has not begun
 		*e = entryTimes{index: index, EntryTimes: services.EntryTimes{Written: now}}
 	}
@@ -58,7 +58,7 @@ func (t *timeline) commit(index uint64, now time.Time) {
 func (t *timeline) times(index uint64) services.EntryTimes {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.of(index); e.index == index && !e.Committed.IsZero() {
+	if e := t.slot(index); e.index == index && !e.Committed.IsZero() {
 		return e.EntryTimes
 	}
 	return services.EntryTimes{}

@@ -8,10 +8,10 @@ import (
 func TestTimeline_RemembersTheNewestEntries(t *testing.T) {
 	var l timeline
 	start := time.Now()
-	l.write(1, 3*timelineEntries, false) // more than there is room for
-	l.write(1, 3*timelineEntries, true)
+	l.recordWrite(1, 3*timelineEntries, false) // more than there is room for
+	l.recordWrite(1, 3*timelineEntries, true)
 	for i := uint64(1); i <= 3*timelineEntries; i++ {
-		l.commit(i, time.Now())
+		l.recordCommit(i, time.Now())
 	}
 	if got := l.times(1); !got.Committed.IsZero() {
 		t.Errorf("the first entry: %v", got)
@@ -22,13 +22,13 @@ func TestTimeline_RemembersTheNewestEntries(t *testing.T) {
 	}
 	// Another leader's entry takes a place anew.
 	const next = 3*timelineEntries + 1
-	l.write(next, next, false)
-	l.write(next, next, true)
-	l.write(next, next, false)
+	l.recordWrite(next, next, false)
+	l.recordWrite(next, next, true)
+	l.recordWrite(next, next, false)
 	if again := l.times(next); !again.Committed.IsZero() {
 		t.Errorf("an entry that is not committed yet: %v", again)
 	}
-	if l.commit(next, time.Now()); !l.times(next).Durable.IsZero() {
+	if l.recordCommit(next, time.Now()); !l.times(next).Durable.IsZero() {
 		t.Errorf("it has the sync of the entry that it replaced: %v", l.times(next))
 	}
 }

@@ -19,7 +19,7 @@ const (
 	deleteRate
 	rangeRate
 	eventRate
-	processorRate
+	cpuRate
 	writeP50
 	writeP99
 	syncP99
@@ -33,9 +33,9 @@ const (
 	clientCount
 	watcherCount
 	leaseCount
-	behindEntries
+	applyBacklog
 	leaderChanges
-	unshippedAge
+	backupLag
 	seriesCount
 )
 
@@ -43,13 +43,13 @@ const (
 // one that grows, how much that was in a second. Where a metric has several lines, the least counts.
 var series = [seriesCount]struct {
 	name, metric string
-	grows        bool
+	isCounter    bool
 }{
 	putRate:       {"puts", "etcd_mvcc_put_total", true},
 	deleteRate:    {"deletes", "etcd_mvcc_delete_total", true},
 	rangeRate:     {"ranges", "etcd_mvcc_range_total", true},
 	eventRate:     {"events", "etcd_debugging_mvcc_events_total", true},
-	processorRate: {"processors", "process_cpu_seconds_total", true},
+	cpuRate:       {"processors", "process_cpu_seconds_total", true},
 	writeP50:      {name: "write_p50_ms"},
 	writeP99:      {name: "write_p99_ms"},
 	syncP99:       {name: "sync_p99_ms"},
@@ -63,13 +63,13 @@ var series = [seriesCount]struct {
 	clientCount:   {name: "clients"},
 	watcherCount:  {"watchers", "etcd_debugging_mvcc_watcher_total", false},
 	leaseCount:    {name: "leases"},
-	behindEntries: {name: "behind_entries"},
+	applyBacklog:  {name: "behind_entries"},
 	leaderChanges: {"leader_changes", "etcd_server_leader_changes_seen_total", false},
-	unshippedAge:  {"unshipped_seconds", "detcd_backup_unshipped_age_seconds", false},
+	backupLag:     {"unshipped_seconds", "detcd_backup_unshipped_age_seconds", false},
 }
 
-// numbers are what the metrics say at a moment, as far as it is noted.
-type numbers struct {
+// sample are what the metrics say at a moment, as far as it is noted.
+type sample struct {
 	at       time.Time // zero: there are none
 	revision int64
 	values   [seriesCount]float64
@@ -86,23 +86,23 @@ const timeBuckets = 14
 var timeBounds = prometheus.ExponentialBuckets(0.001, 2, timeBuckets)
 
 func (b *buckets) add(h *dto.Histogram) {
-	for i, one := range h.GetBucket() {
+	for i, bucket := range h.GetBucket() {
 		if i < timeBuckets {
-			b[i] += one.GetCumulativeCount()
+			b[i] += bucket.GetCumulativeCount()
 		}
 	}
 	b[timeBuckets] += h.GetSampleCount()
 }
 
 // quantile is about how long the fastest part of what came since before took, in milliseconds.
-func (b *buckets) quantile(part float64, before *buckets) float64 {
-	all := float64(b[timeBuckets] - before[timeBuckets])
-	if all == 0 {
-		return none
+func (b *buckets) quantile(q float64, prev *buckets) float64 {
+	total := float64(b[timeBuckets] - prev[timeBuckets])
+	if total == 0 {
+		return noValue
 	}
-	rank, lower, below := part*all, 0.0, 0.0
+	rank, lower, below := q*total, 0.0, 0.0
 	for i, bound := range timeBounds {
-		n := float64(b[i] - before[i])
+		n := float64(b[i] - prev[i])
 		if n >= rank && n > below {
 			return 1000 * (lower + (bound-lower)*(rank-below)/(n-below))
 		}
@@ -114,48 +114,48 @@ func (b *buckets) quantile(part float64, before *buckets) float64 {
 // writeTypes are the requests that count as writes.
 var writeTypes = map[string]bool{"Put": true, "Txn": true, "DeleteRange": true}
 
-// read reads the numbers. Who calls it holds r.reading.
-func (r *Recorder) read() (n numbers) {
-	n.at = time.Now()
-	found, _ := r.of.Metrics.Registry.Gather() // what can't be read is missing
-	byName := make(map[string][]*dto.Metric, len(found))
-	for _, f := range found {
+// takeSample reads the numbers. Who calls it holds r.reading.
+func (r *Recorder) takeSample() (s sample) {
+	s.at = time.Now()
+	families, _ := r.source.Metrics.Registry.Gather() // what can't be read is missing
+	byName := make(map[string][]*dto.Metric, len(families))
+	for _, f := range families {
 		byName[f.GetName()] = f.GetMetric()
 	}
 	for i := range series {
-		n.values[i] = least(byName[series[i].metric])
+		s.values[i] = minValue(byName[series[i].metric])
 	}
 	for _, m := range byName["etcd_server_request_duration_seconds"] {
-		if writeTypes[labelOf(m, "type")] && labelOf(m, "success") == "true" {
-			n.writes.add(m.GetHistogram())
+		if writeTypes[labelValue(m, "type")] && labelValue(m, "success") == "true" {
+			s.writes.add(m.GetHistogram())
 		}
 	}
 	for _, m := range byName["etcd_disk_wal_fsync_duration_seconds"] {
-		n.syncs.add(m.GetHistogram())
+		s.syncs.add(m.GetHistogram())
 	}
-	now, v := r.of.Driver.Status(), r.of.Driver.View()
+	status, v := r.source.Driver.Status(), r.source.Driver.View()
 	defer v.Release()
-	n.revision = v.Revision()
-	n.values[memoryBytes] = float64(capacity.InUse())
-	n.values[diskBytes] = r.files.now(n.at, r.of.Config.DataDir, r.of.Config.WALDir)
-	n.values[clientCount] = float64(r.of.Descriptors.Clients.Open())
-	n.values[leaseCount] = float64(v.LeaseCount())
-	n.values[behindEntries] = float64(now.Committed - min(now.Applied, now.Committed))
-	return n
+	s.revision = v.Revision()
+	s.values[memoryBytes] = float64(capacity.InUse())
+	s.values[diskBytes] = r.diskUsage.size(s.at, r.source.Config.DataDir, r.source.Config.WALDir)
+	s.values[clientCount] = float64(r.source.Descriptors.Clients.Open())
+	s.values[leaseCount] = float64(v.LeaseCount())
+	s.values[applyBacklog] = float64(status.Committed - min(status.Applied, status.Committed))
+	return s
 }
 
-// least is the least value of a metric's lines.
-func least(lines []*dto.Metric) float64 {
-	value := none
-	for _, m := range lines {
-		if one := m.GetCounter().GetValue() + m.GetGauge().GetValue(); !(value <= one) {
-			value = one
+// minValue is the least value of a metric's lines.
+func minValue(metrics []*dto.Metric) float64 {
+	value := noValue
+	for _, m := range metrics {
+		if v := m.GetCounter().GetValue() + m.GetGauge().GetValue(); !(value <= v) {
+			value = v
 		}
 	}
 	return value
 }
 
-func labelOf(m *dto.Metric, name string) string {
+func labelValue(m *dto.Metric, name string) string {
 	for _, l := range m.GetLabel() {
 		if l.GetName() == name {
 			return l.GetValue()
@@ -164,41 +164,41 @@ func labelOf(m *dto.Metric, name string) string {
 	return ""
 }
 
-// since makes a point of these numbers and earlier ones. Without any, nobody knows how fast things go.
-func (n *numbers) since(before *numbers) point {
+// pointSince makes a point of these numbers and earlier ones. Without any, nobody knows how fast things go.
+func (n *sample) pointSince(prev *sample) point {
 	p := point{at: n.at.UnixMilli(), revision: n.revision}
-	seconds := n.at.Sub(before.at).Seconds()
-	known := !before.at.IsZero() && seconds > 0
+	seconds := n.at.Sub(prev.at).Seconds()
+	known := !prev.at.IsZero() && seconds > 0
 	for i, value := range n.values {
-		if series[i].grows {
-			if value = (value - before.values[i]) / seconds; !known {
-				value = none
+		if series[i].isCounter {
+			if value = (value - prev.values[i]) / seconds; !known {
+				value = noValue
 			}
 		}
 		p.values[i] = float32(value)
 	}
-	p.values[writeP50], p.values[writeP99], p.values[syncP99] = float32(none), float32(none), float32(none)
+	p.values[writeP50], p.values[writeP99], p.values[syncP99] = float32(noValue), float32(noValue), float32(noValue)
 	if known {
-		p.values[writeP50] = float32(n.writes.quantile(0.5, &before.writes))
-		p.values[writeP99] = float32(n.writes.quantile(0.99, &before.writes))
-		p.values[syncP99] = float32(n.syncs.quantile(0.99, &before.syncs))
+		p.values[writeP50] = float32(n.writes.quantile(0.5, &prev.writes))
+		p.values[writeP99] = float32(n.writes.quantile(0.99, &prev.writes))
+		p.values[syncP99] = float32(n.syncs.quantile(0.99, &prev.syncs))
 	}
 	return p
 }
 
-// filesSize is how much the member's files take, looked at once in a while: there may be many.
-type filesSize struct {
-	looked time.Time
-	bytes  float64
+// diskUsageCache is how much the member's files take, looked at once in a while: there may be many.
+type diskUsageCache struct {
+	measuredAt time.Time
+	bytes      float64
 }
 
-const filesSizeEvery = time.Minute
+const diskUsageInterval = time.Minute
 
-func (f *filesSize) now(at time.Time, dirs ...string) float64 {
-	if at.Sub(f.looked) < filesSizeEvery {
+func (f *diskUsageCache) size(now time.Time, dirs ...string) float64 {
+	if now.Sub(f.measuredAt) < diskUsageInterval {
 		return f.bytes
 	}
-	f.looked, f.bytes = at, 0
+	f.measuredAt, f.bytes = now, 0
 	for _, dir := range dirs {
 		if dir == "" {
 			continue
@@ -215,19 +215,19 @@ func (f *filesSize) now(at time.Time, dirs ...string) float64 {
 	return f.bytes
 }
 
-// typicalPoints is how many values it takes to say what is typical: one slow write is no slow disk.
-const typicalPoints = 6
+// minMedianPoints is how many values it takes to say what is typical: one slow write is no slow disk.
+const minMedianPoints = 6
 
-// typical is the value in the middle of a series in the last time. It is NaN where there are few.
-func typical(points []point, series int, d time.Duration) float64 {
+// median is the value in the middle of a series in the last time. It is NaN where there are few.
+func median(points []point, series int, d time.Duration) float64 {
 	var values []float64
 	for _, p := range points {
 		if value := float64(p.values[series]); p.at > points[len(points)-1].at-d.Milliseconds() && !math.IsNaN(value) {
 			values = append(values, value)
 		}
 	}
-	if len(values) < typicalPoints {
-		return none
+	if len(values) < minMedianPoints {
+		return noValue
 	}
 	slices.Sort(values)
 	return values[len(values)/2]

@@ -17,72 +17,72 @@ import (
 // The bounds from which something is a problem. The alerts in deploy/alerts.yaml are given them by
 // `go test ./netio/server/recorder -rewrite`.
 const (
-	manyEntries              = 10_000 // that a member is behind
-	manyLeaders, leadersSpan = 3, 15 * time.Minute
-	shadowLate               = time.Minute
+	maxLagEntries                        = 10_000 // that a member is behind
+	maxLeaderChanges, leaderChangeWindow = 3, 15 * time.Minute
+	maxShadowLag                         = time.Minute
 	// These are parts of the quota, of the memory and of the connections that there may be.
-	fullQuota, fullMemory, fullConnections = 0.85, 0.8, 0.8
+	maxQuotaUsage, maxMemoryUsage, maxConnectionUsage = 0.85, 0.8, 0.8
 	// A disk has room for so many times the data, and so many bytes beside.
-	diskCopies, diskSpare = 2, 256 << 20
-	certificateNow        = 7 * 24 * time.Hour
-	backupsLate           = 5 * time.Minute
-	slowSync              = 100 // milliseconds
+	diskCopies, diskSpareBytes = 2, 256 << 20
+	certExpiryUrgent           = 7 * 24 * time.Hour
+	maxBackupLag               = 5 * time.Minute
+	maxSyncMillis              = 100 // milliseconds
 )
 
 // An alert wakes somebody. Who looks here wants to know earlier.
 const (
-	certificateSoon = 30 * 24 * time.Hour
-	stuckFrom       = time.Second
+	certExpiryWarning = 30 * 24 * time.Hour
+	stuckThreshold    = time.Second
 )
 
-// condition is what problems are found in.
-type condition struct {
+// diagnosis is what problems are found in.
+type diagnosis struct {
 	now     time.Time
 	status  node.Status
 	members []*inspectpb.Peer
 	alarms  []*pb.AlarmMember
-	hour    []point // the newest last
-	// stuck is how long the present turn of the event loop has taken.
-	stuck time.Duration
-	// astray: the files went away. damaged counts the files that were found damaged.
-	astray  bool
-	damaged uint64
-	// certificates end at these times, by port.
-	certificates map[string]time.Time
-	// connections is how many clients may have at most. byHand: nobody but an operator ends alarms.
-	connections int
-	byHand      bool
-	// names lets problems name clients and the bucket. It is not for reports, which are handed on.
-	names bool
+	points  []point // the newest last
+	// turnDuration is how long the present turn of the event loop has taken.
+	turnDuration time.Duration
+	// filesMissing: the files went away. damaged counts the files that were found damaged.
+	filesMissing bool
+	damagedFiles uint64
+	// certExpiries end at these times, by port.
+	certExpiries map[string]time.Time
+	// maxConnections is how many clients may have at most. manualDisarm: nobody but an operator ends alarms.
+	maxConnections int
+	manualDisarm   bool
+	// includeNames lets problems name clients and the bucket. It is not for reports, which are handed on.
+	includeNames bool
 	// starting means that the member has not joined its cluster since it started.
 	starting bool
 
 	found []*inspectpb.Problem
 }
 
-// condition gathers what is known now.
-func (r *Recorder) condition(hour []point, members []*inspectpb.Peer) *condition {
-	v := r.of.Driver.View()
+// newDiagnosis gathers what is known now.
+func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diagnosis {
+	v := r.source.Driver.View()
 	defer v.Release()
-	return &condition{
-		now: time.Now(), status: r.of.Driver.Status(), members: members, alarms: v.Alarms(), hour: hour,
-		astray: r.of.Astray() != nil, damaged: r.of.Metrics.Damaged(), certificates: r.of.Certificates(),
-		connections: r.of.Descriptors.MaxClients, byHand: r.of.Config.KeepAlarms,
-		stuck: r.of.Turns.stuck(time.Now()), starting: r.of.Starting != nil && r.of.Starting(),
+	return &diagnosis{
+		now: time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
+		filesMissing: r.source.Astray() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
+		maxConnections: r.source.Descriptors.MaxClients, manualDisarm: r.source.Config.KeepAlarms,
+		turnDuration: r.source.Turns.currentDuration(time.Now()), starting: r.source.Starting != nil && r.source.Starting(),
 	}
 }
 
 // problems says what is wrong, and what to do; the urgent ones first.
-func (c *condition) problems() []*inspectpb.Problem {
-	c.lookAtHistory()
-	c.lookAtCluster()
-	c.lookAtHealth()
-	c.lookAtSpace()
-	c.lookAtDisk()
-	c.lookAtCertificates()
-	c.lookAtClients()
-	c.lookAtBackups()
-	c.lookAtShadow()
+func (c *diagnosis) problems() []*inspectpb.Problem {
+	c.checkHistory()
+	c.checkCluster()
+	c.checkHealth()
+	c.checkSpace()
+	c.checkDisk()
+	c.checkCertificates()
+	c.checkClients()
+	c.checkBackups()
+	c.checkShadow()
 	slices.SortStableFunc(c.found, func(a, b *inspectpb.Problem) int {
 		switch {
 		case a.GetUrgent() == b.GetUrgent():
@@ -95,40 +95,40 @@ func (c *condition) problems() []*inspectpb.Problem {
 	return c.found
 }
 
-func (c *condition) urgent(advice, format string, args ...any) {
+func (c *diagnosis) addUrgent(advice, format string, args ...any) {
 	c.found = append(c.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice, Urgent: true})
 }
 
-func (c *condition) say(advice, format string, args ...any) {
+func (c *diagnosis) addWarning(advice, format string, args ...any) {
 	c.found = append(c.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
-// lookAtHistory comes first, as a different history explains other problems, such as a missing
+// checkHistory comes first, as a different history explains other problems, such as a missing
 // leader.
-func (c *condition) lookAtHistory() {
+func (c *diagnosis) checkHistory() {
 	for _, id := range c.status.Foreign {
-		c.urgent("Do not delete any data directory: the side without a leader may have the only "+
+		c.addUrgent("Do not delete any data directory: the side without a leader may have the only "+
 			"copy. See docs/disaster-recovery.md#members-have-different-histories.",
-			"%s has a different history than this member.", c.nameOf(uint64(id)))
+			"%s has a different history than this member.", c.memberName(uint64(id)))
 	}
 }
 
-func (c *condition) lookAtCluster() {
+func (c *diagnosis) checkCluster() {
 	if c.status.Failed != nil {
-		c.urgent("Check the server log for the cause. Acknowledged writes are safe.", "This member has stopped serving.")
+		c.addUrgent("Check the server log for the cause. Acknowledged writes are safe.", "This member has stopped serving.")
 	}
-	if c.stuck > stuckFrom {
-		c.urgent("Save the output of `detcdctl report`. If the stall persists, restart the member.",
+	if c.turnDuration > stuckThreshold {
+		c.addUrgent("Save the output of `detcdctl report`. If the stall persists, restart the member.",
 			"This member's event loop has been blocked for %.0f s.",
-			c.stuck.Seconds())
+			c.turnDuration.Seconds())
 	}
 	if c.leaderless() {
-		c.urgent("An election needs quorum: start the members that are down, or check the network. "+
+		c.addUrgent("An election needs quorum: start the members that are down, or check the network. "+
 			"If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
 			"No leader: writes and linearizable reads fail.")
 	}
 	if c.starting {
-		c.say("It serves clients once it has joined a quorum.",
+		c.addWarning("It serves clients once it has joined a quorum.",
 			"This member is starting and serves only diagnostics.")
 	}
 	for _, a := range c.alarms {
@@ -136,73 +136,73 @@ func (c *condition) lookAtCluster() {
 			continue
 		}
 		if a.GetMemberID() == 0 {
-			c.urgent("Start any members that are down to break the tie. Otherwise remove the least "+
+			c.addUrgent("Start any members that are down to break the tie. Otherwise remove the least "+
 				"trusted members, then run `detcdctl alarm disarm`. See docs/corruption.md#no-majority.",
 				"CORRUPT alarm: the members' data differs and no majority agrees, so writes are "+
 					"rejected.")
 			continue
 		}
-		c.urgent("Test its RAM, then restart it with --repair-from-peers. See "+
+		c.addUrgent("Test its RAM, then restart it with --repair-from-peers. See "+
 			"docs/disaster-recovery.md#replace-a-member.",
-			"%s is quarantined: its data differs from the majority.", c.nameOf(a.GetMemberID()))
+			"%s is quarantined: its data differs from the majority.", c.memberName(a.GetMemberID()))
 	}
 	for _, m := range c.members {
 		// A member of another history never catches up, and is reported as that.
 		if m.GetPending() && !slices.Contains(c.status.Foreign, port.MemberID(m.GetId())) {
-			c.say("It counts once it has started and caught up with the leader. If it was added by "+
+			c.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
 				"mistake, remove it.",
-				"%s is a pending voter, and does not count towards the quorum.", c.nameOf(m.GetId()))
+				"%s is a pending voter, and does not count towards the quorum.", c.memberName(m.GetId()))
 		}
 		if !m.GetReached() {
-			c.say("Start it. If it is running, check the network, its peer URLs and its "+
+			c.addWarning("Start it. If it is running, check the network, its peer URLs and its "+
 				"certificates. The server log has the connection error.",
-				"%s is unreachable.", c.nameOf(m.GetId()))
-		} else if m.GetMatch() > 0 && m.GetMatch()+manyEntries < c.status.Committed {
-			c.say("If the replication lag persists, check its disk and the network.", "%s is %d entries behind.", c.nameOf(m.GetId()), c.status.Committed-m.GetMatch())
+				"%s is unreachable.", c.memberName(m.GetId()))
+		} else if m.GetMatch() > 0 && m.GetMatch()+maxLagEntries < c.status.Committed {
+			c.addWarning("If the replication lag persists, check its disk and the network.", "%s is %d entries behind.", c.memberName(m.GetId()), c.status.Committed-m.GetMatch())
 		}
 	}
-	if behind := c.last(behindEntries); behind > manyEntries {
-		c.say("If the backlog persists, give the member more CPU.",
+	if behind := c.latest(applyBacklog); behind > maxLagEntries {
+		c.addWarning("If the backlog persists, give the member more CPU.",
 			"This member has an apply backlog of %.0f entries.", behind)
 	}
 	changes := 0.0
-	for _, p := range c.hour {
-		if p.at > c.now.Add(-leadersSpan).UnixMilli() {
-			changes = c.last(leaderChanges) - float64(p.values[leaderChanges])
+	for _, p := range c.points {
+		if p.at > c.now.Add(-leaderChangeWindow).UnixMilli() {
+			changes = c.latest(leaderChanges) - float64(p.values[leaderChanges])
 			break
 		}
 	}
-	if changes > manyLeaders {
-		c.say("Members or the network stall for longer than the election timeout. Check CPU load, "+
+	if changes > maxLeaderChanges {
+		c.addWarning("Members or the network stall for longer than the election timeout. Check CPU load, "+
 			"fsync latency and round-trip times.",
-			"The leader has changed %.0f times within %.0f minutes.", changes, leadersSpan.Minutes())
+			"The leader has changed %.0f times within %.0f minutes.", changes, leaderChangeWindow.Minutes())
 	}
 }
 
-func (c *condition) leaderless() bool { return c.status.Leader == 0 && !c.status.ExpectsLeader }
+func (c *diagnosis) leaderless() bool { return c.status.Leader == 0 && !c.status.ExpectsLeader }
 
-const slowDisk = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
+const slowDiskAdvice = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
 	"(--wal-dir)."
 
 var healthAdvice = map[node.HealthCause]string{
 	node.NoQuorum:    "Check that the other members are running, and the network between them.",
-	node.WALStalled:  slowDisk,
+	node.WALStalled:  slowDiskAdvice,
 	node.DiskFull:    "Free up disk space. The member then catches up automatically.",
 	node.Lagging:     "Check its network, CPU load and disk.",
 	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
 }
 
-// lookAtHealth reports the verdict, unless "No leader" has said the same. detcdctl top takes the
+// checkHealth reports the verdict, unless "No leader" has said the same. detcdctl top takes the
 // cause from the text.
-func (c *condition) lookAtHealth() {
+func (c *diagnosis) checkHealth() {
 	cause := c.status.Health.Cause
 	if cause == node.Healthy || cause == node.NoQuorum && c.leaderless() {
 		return
 	}
-	c.urgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
+	c.addUrgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
 }
 
-func (c *condition) nameOf(id uint64) string {
+func (c *diagnosis) memberName(id uint64) string {
 	for _, m := range c.members {
 		if m.GetId() == id && m.GetName() != "" {
 			return "Member " + m.GetName()
@@ -211,68 +211,68 @@ func (c *condition) nameOf(id uint64) string {
 	return fmt.Sprintf("Member %x", id)
 }
 
-func (c *condition) lookAtSpace() {
-	data, quota := c.last(dataBytes), c.last(quotaBytes)
+func (c *diagnosis) checkSpace() {
+	data, quota := c.latest(dataBytes), c.latest(quotaBytes)
 	switch {
 	case slices.ContainsFunc(c.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
 		advice := "Delete unused keys and compact the history. The alarm then clears automatically."
-		if c.byHand {
+		if c.manualDisarm {
 			advice = "Delete unused keys and compact the history, then run `detcdctl alarm disarm`."
 		}
-		c.urgent(advice+" If a member is low on memory or disk space, its server log has the "+
+		c.addUrgent(advice+" If a member is low on memory or disk space, its server log has the "+
 			"details. See docs/maintenance.md#recover-from-nospace.",
 			"NOSPACE alarm: writes that add data are rejected.")
-	case quota > 0 && data > fullQuota*quota:
-		c.urgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
+	case quota > 0 && data > maxQuotaUsage*quota:
+		c.addUrgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
 			"Defragmentation is not needed.",
 			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
 	}
-	if used, limit := c.last(memoryBytes), c.last(memoryLimit); used > fullMemory*limit {
-		c.say("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
+	if used, limit := c.latest(memoryBytes), c.latest(memoryLimit); used > maxMemoryUsage*limit {
+		c.addWarning("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
 			"history, or add memory.",
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
-	if free := c.last(diskFree); free < diskCopies*data+diskSpare {
-		c.urgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
+	if free := c.latest(diskFree); free < diskCopies*data+diskSpareBytes {
+		c.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
 			"serves no clients.",
 			"This member has %.0f MiB of free disk space.", free/(1<<20))
 	}
 }
 
-func (c *condition) lookAtDisk() {
-	if c.astray {
-		c.urgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
+func (c *diagnosis) checkDisk() {
+	if c.filesMissing {
+		c.addUrgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
 			"back, and the member resumes. See docs/corruption.md#missing-files.",
 			"This member rejects writes: its files were deleted or moved, or their volume was "+
 				"unmounted.")
 	}
-	if c.damaged > 0 {
-		c.urgent("The member rewrites corrupt files automatically, but the disk is failing: "+
+	if c.damagedFiles > 0 {
+		c.addUrgent("The member rewrites corrupt files automatically, but the disk is failing: "+
 			"replace it. See docs/disaster-recovery.md#replace-a-member.",
 			"Corruption was found on this member's disk.")
 	}
 	if c.status.SnapshotOverdue {
-		c.say("Check free disk space, and the server log for I/O errors.",
+		c.addWarning("Check free disk space, and the server log for I/O errors.",
 			"This member cannot write a snapshot, so its WAL is growing.")
 	}
-	took := typical(c.hour, syncP99, 5*time.Minute)
-	if took > slowSync && c.status.Health.Cause != node.WALStalled {
-		c.say(slowDisk,
+	took := median(c.points, syncP99, 5*time.Minute)
+	if took > maxSyncMillis && c.status.Health.Cause != node.WALStalled {
+		c.addWarning(slowDiskAdvice,
 			"This member's fsync latency (p99) is %.0f ms. Writes wait for it whenever the quorum "+
 				"needs this member.", took)
 	}
 }
 
-func (c *condition) lookAtCertificates() {
+func (c *diagnosis) checkCertificates() {
 	for _, port := range []struct{ name, to string }{{"client", "clients"}, {"peer", "members"}} {
-		end, known := c.certificates[port.name]
-		left := end.Sub(c.now)
-		if !known || left > certificateSoon {
+		expiry, known := c.certExpiries[port.name]
+		left := expiry.Sub(c.now)
+		if !known || left > certExpiryWarning {
 			continue
 		}
 		p := &inspectpb.Problem{
-			Text:   fmt.Sprintf("This member's TLS certificate for %s expires %s.", port.to, inDays(left)),
-			Advice: "Rotate the certificate, or the CA if that expires first. No restart is needed.", Urgent: left < certificateNow,
+			Text:   fmt.Sprintf("This member's TLS certificate for %s expires %s.", port.to, formatDaysLeft(left)),
+			Advice: "Rotate the certificate, or the CA if that expires first. No restart is needed.", Urgent: left < certExpiryUrgent,
 		}
 		if left < 0 {
 			p.Text = fmt.Sprintf("This member's TLS certificate for %s has expired.", port.to)
@@ -281,8 +281,8 @@ func (c *condition) lookAtCertificates() {
 	}
 }
 
-// inDays says when a time is over that lasts so long, in whole days.
-func inDays(left time.Duration) string {
+// formatDaysLeft says when a time is over that lasts so long, in whole days.
+func formatDaysLeft(left time.Duration) string {
 	switch days := int(left.Hours() / 24); days {
 	case 0:
 		return "within a day"
@@ -293,66 +293,66 @@ func inDays(left time.Duration) string {
 	}
 }
 
-func (c *condition) lookAtClients() {
+func (c *diagnosis) checkClients() {
 	if i := slices.IndexFunc(c.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
-		who := ""
-		if c.names {
-			who = ": " + c.status.Waiting[i].String()
+		client := ""
+		if c.includeNames {
+			client = ": " + c.status.Waiting[i].String()
 		}
-		c.say("Other clients are still served. See the metric detcd_waiting_seconds for details.",
-			"A client is overloading this member and is being throttled%s.", who)
+		c.addWarning("Other clients are still served. See the metric detcd_waiting_seconds for details.",
+			"A client is overloading this member and is being throttled%s.", client)
 	}
-	if open := c.last(clientCount); open > fullConnections*float64(c.connections) {
-		c.say("Raise the open file limit (ulimit -n, or systemd's LimitNOFILE), or look for a "+
+	if open := c.latest(clientCount); open > maxConnectionUsage*float64(c.maxConnections) {
+		c.addWarning("Raise the open file limit (ulimit -n, or systemd's LimitNOFILE), or look for a "+
 			"connection leak.",
-			"%.0f client connections are open; the limit is %d.", open, c.connections)
+			"%.0f client connections are open; the limit is %d.", open, c.maxConnections)
 	}
 }
 
-func (c *condition) lookAtBackups() {
+func (c *diagnosis) checkBackups() {
 	b := c.status.Backup
-	if b.Unshipped > backupsLate { // in the same words at all members, so that top says it once
-		c.urgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
+	if b.Unshipped > maxBackupLag { // in the same words at all members, so that top says it once
+		c.addUrgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
 			"leader's server log. All members need the same --backup-to.",
-			"Continuous backup is more than %.0f minutes behind.", backupsLate.Minutes())
+			"Continuous backup is more than %.0f minutes behind.", maxBackupLag.Minutes())
 	}
 	if b.Problem == "" {
 		return
 	}
-	what := "can't use the bucket"
+	detail := "can't use the bucket"
 	for cause, failing := range b.Causes() {
 		if failing {
-			what += " (" + cause + ")"
+			detail += " (" + cause + ")"
 		}
 	}
-	if c.names {
-		what = strings.TrimSuffix(b.Problem, ".")
+	if c.includeNames {
+		detail = strings.TrimSuffix(b.Problem, ".")
 	}
-	c.say("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
-		"Backups are failing: this member %s.", what)
+	c.addWarning("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
+		"Backups are failing: this member %s.", detail)
 }
 
-// lookAtShadow names no endpoint, and leaves the reasons to the command that it advises.
-func (c *condition) lookAtShadow() {
+// checkShadow names no endpoint, and leaves the reasons to the command that it advises.
+func (c *diagnosis) checkShadow() {
 	switch f := c.status.Follow; {
 	case f.Stopped:
-		c.urgent("`detcdctl follow status` shows the cause. To replicate again, restart all "+
+		c.addUrgent("`detcdctl follow status` shows the cause. To replicate again, restart all "+
 			"members with empty data directories.", "This shadow has stopped following its source, and its data is "+
 			"stale.")
 	case f.Phase.Promoting():
-		c.say("`detcdctl follow status` shows the pending step.",
+		c.addWarning("`detcdctl follow status` shows the pending step.",
 			"This shadow is being promoted, and its source may reject writes.")
 	case f.Phase == statemachine.Copying:
-		c.say("`detcdctl follow status` shows the progress and any errors.",
+		c.addWarning("`detcdctl follow status` shows the progress and any errors.",
 			"This shadow is still copying its source, and serves no keys.")
-	case f.Behind > shadowLate:
-		c.urgent("`detcdctl follow status` shows the cause. Replication stops if the source "+
+	case f.Behind > maxShadowLag:
+		c.addUrgent("`detcdctl follow status` shows the cause. Replication stops if the source "+
 			"compacts the missing revisions.",
-			"This shadow's replication lag may exceed %.0f seconds.", shadowLate.Seconds())
+			"This shadow's replication lag may exceed %.0f seconds.", maxShadowLag.Seconds())
 	}
 }
 
-// last is the newest value of a series.
-func (c *condition) last(series int) float64 {
-	return float64(c.hour[len(c.hour)-1].values[series])
+// latest is the newest value of a series.
+func (c *diagnosis) latest(series int) float64 {
+	return float64(c.points[len(c.points)-1].values[series])
 }

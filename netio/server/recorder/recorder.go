@@ -38,35 +38,35 @@ type Source struct {
 
 // Recorder is that of one member.
 type Recorder struct {
-	of Source
+	source Source
 
-	// reading is held while the numbers are read. That may hang, as a network's file system does.
-	reading sync.Mutex
-	files   filesSize // belongs to who reads
+	// sampleMu is held while the numbers are read. That may hang, as a network's file system does.
+	sampleMu  sync.Mutex
+	diskUsage diskUsageCache // belongs to who reads
 
-	others others
+	peers peerCache
 
-	mu     sync.Mutex
-	points [hourPoints]point // a ring
-	next   int               // where the next point goes
-	noted  [2]numbers        // behind the newest points, the newest first
-	live   point             // the last one that was made for a question
+	mu      sync.Mutex
+	points  [pointsPerHour]point // a ring
+	next    int                  // where the next point goes
+	samples [2]sample            // behind the newest points, the newest first
+	live    point                // the last one that was made for a question
 }
 
 var _ call.Recorder = (*Recorder)(nil)
 
 // New returns a recorder without any point.
-func New(of Source) *Recorder { return &Recorder{of: of} }
+func New(source Source) *Recorder { return &Recorder{source: source} }
 
 const (
 	// Interval is the time between two points.
-	Interval   = 10 * time.Second
-	hourPoints = int(time.Hour / Interval)
-	// livePause is the least time between two points that are made for questions, and liveSpan the
+	Interval      = 10 * time.Second
+	pointsPerHour = int(time.Hour / Interval)
+	// minLiveInterval is the least time between two points that are made for questions, and minLiveWindow the
 	// least time that the rates of such a point are about.
-	livePause, liveSpan = time.Second, 5 * time.Second
-	// recentWrites is how long a write counts as recent.
-	recentWrites = 5 * time.Minute
+	minLiveInterval, minLiveWindow = time.Second, 5 * time.Second
+	// recentWriteWindow is how long a write counts as recent.
+	recentWriteWindow = 5 * time.Minute
 )
 
 // point is what there is to say of a moment, and of the time since the point before.
@@ -78,84 +78,84 @@ type point struct {
 
 // Note notes a point. It is called in each Interval.
 func (r *Recorder) Note() {
-	r.reading.Lock()
-	now := r.read()
-	r.reading.Unlock()
+	r.sampleMu.Lock()
+	current := r.takeSample()
+	r.sampleMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.points[r.next] = now.since(&r.noted[0])
-	r.next = (r.next + 1) % hourPoints
-	r.noted[1], r.noted[0] = r.noted[0], now
+	r.points[r.next] = current.pointSince(&r.samples[0])
+	r.next = (r.next + 1) % pointsPerHour
+	r.samples[1], r.samples[0] = r.samples[0], current
 }
 
-// fresh is a point of now. Where somebody else reads the numbers, it is the newest that there is.
-func (r *Recorder) fresh() point {
+// currentPoint is a point of now. Where somebody else reads the numbers, it is the newest that there is.
+func (r *Recorder) currentPoint() point {
 	switch last := r.newest(); {
 	case last.at == 0:
-		r.reading.Lock()
-	case time.Since(time.UnixMilli(last.at)).Abs() < livePause || !r.reading.TryLock():
+		r.sampleMu.Lock()
+	case time.Since(time.UnixMilli(last.at)).Abs() < minLiveInterval || !r.sampleMu.TryLock():
 		return last
 	}
-	now := r.read()
-	r.reading.Unlock()
+	current := r.takeSample()
+	r.sampleMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before := &r.noted[0]
-	if now.at.Sub(before.at) < liveSpan && !r.noted[1].at.IsZero() {
-		before = &r.noted[1]
+	prev := &r.samples[0]
+	if current.at.Sub(prev.at) < minLiveWindow && !r.samples[1].at.IsZero() {
+		prev = &r.samples[1]
 	}
-	r.live = now.since(before)
+	r.live = current.pointSince(prev)
 	return r.live
 }
 
 func (r *Recorder) newest() point {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last := r.points[(r.next+hourPoints-1)%hourPoints]; last.at > r.live.at {
+	if last := r.points[(r.next+pointsPerHour-1)%pointsPerHour]; last.at > r.live.at {
 		return last
 	}
 	return r.live
 }
 
-// lately returns the points of the last time, the oldest first, and one of now.
-func (r *Recorder) lately(d time.Duration) (all []point) {
-	now := r.fresh()
+// recentPoints returns the points of the last time, the oldest first, and one of now.
+func (r *Recorder) recentPoints(d time.Duration) (points []point) {
+	current := r.currentPoint()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i := range hourPoints {
-		if p := r.points[(r.next+i)%hourPoints]; p.at > now.at-d.Milliseconds() && p.at < now.at {
-			all = append(all, p)
+	for i := range pointsPerHour {
+		if p := r.points[(r.next+i)%pointsPerHour]; p.at > current.at-d.Milliseconds() && p.at < current.at {
+			points = append(points, p)
 		}
 	}
-	return append(all, now)
+	return append(points, current)
 }
 
 // Activity implements call.Recorder.
-func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recent int64) {
-	hour := r.lately(time.Hour)
-	now := hour[len(hour)-1]
+func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recentRev int64) {
+	points := r.recentPoints(time.Hour)
+	current := points[len(points)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
-	c := r.condition(hour, a.GetMembers())
-	c.names = !c.starting
+	c := r.newDiagnosis(points, a.GetMembers())
+	c.includeNames = !c.starting
 	a.Problems = c.problems()
-	recent = hour[0].revision
-	for _, p := range hour {
-		if p.at <= now.at-recentWrites.Milliseconds() {
-			recent = p.revision
+	recentRev = points[0].revision
+	for _, p := range points {
+		if p.at <= current.at-recentWriteWindow.Milliseconds() {
+			recentRev = p.revision
 		}
 	}
 	if c.starting {
-		recent = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
+		recentRev = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
 	}
-	for len(hour) > 1 && seconds > 0 && hour[0].at <= now.at-min(seconds, 3600)*1000 {
-		hour = hour[1:]
+	for len(points) > 1 && seconds > 0 && points[0].at <= current.at-min(seconds, 3600)*1000 {
+		points = points[1:]
 	}
-	a.UnixMs, a.Series = seriesOf(hour)
-	return a, recent
+	a.UnixMs, a.Series = toSeries(points)
+	return a, recentRev
 }
 
-// seriesOf has points in the form of an answer.
-func seriesOf(points []point) (times []int64, all []*inspectpb.Series) {
+// toSeries has points in the form of an answer.
+func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 	for _, p := range points {
 		times = append(times, p.at)
 	}
@@ -164,56 +164,56 @@ func seriesOf(points []point) (times []int64, all []*inspectpb.Series) {
 		for j := range points {
 			s.Values[j] = float64(points[j].values[i])
 		}
-		all = append(all, s)
+		result = append(result, s)
 	}
-	return times, all
+	return times, result
 }
 
 // members are the cluster's, as this one sees them.
-func (r *Recorder) members() (all []*inspectpb.Peer) {
-	now, matches := r.of.Driver.Status(), r.matches()
-	reached := map[port.MemberID]bool{now.ID: true}
-	for _, p := range r.of.Peers() {
-		reached[p.ID] = p.Active()
+func (r *Recorder) members() (members []*inspectpb.Peer) {
+	status, matches := r.source.Driver.Status(), r.matchIndexes()
+	reachable := map[port.MemberID]bool{status.ID: true}
+	for _, p := range r.source.Peers() {
+		reachable[p.ID] = p.Active()
 	}
-	v := r.of.Driver.View()
+	v := r.source.Driver.View()
 	defer v.Release()
 	for _, m := range v.Members() {
 		id := port.MemberID(m.ID)
-		all = append(all, &inspectpb.Peer{
+		members = append(members, &inspectpb.Peer{
 			Id:      m.ID,
 			Name:    m.Name,
-			Leader:  now.Leader == id,
+			Leader:  status.Leader == id,
 			Learner: m.Learner,
 			Pending: m.Pending,
-			Reached: reached[id],
+			Reached: reachable[id],
 			Match:   matches[id],
 		})
 	}
-	return all
+	return members
 }
 
-// matchesPatience is how long a member may take for a turn. A busy one is no reason to wait.
-const matchesPatience = 200 * time.Millisecond
+// matchIndexTimeout is how long a member may take for a turn. A busy one is no reason to wait.
+const matchIndexTimeout = 200 * time.Millisecond
 
-// matches is what the member says of how far others are.
-func (r *Recorder) matches() map[port.MemberID]uint64 {
-	told := make(chan map[port.MemberID]uint64, 1)
-	asked := r.of.Driver.Turn(func(m call.Replica) {
+// matchIndexes is what the member says of how far others are.
+func (r *Recorder) matchIndexes() map[port.MemberID]uint64 {
+	result := make(chan map[port.MemberID]uint64, 1)
+	queued := r.source.Driver.Turn(func(m call.Replica) {
 		if m, ok := m.(*node.Member); ok {
-			told <- m.Matches()
+			result <- m.Matches()
 		}
 	})
-	if !asked {
+	if !queued {
 		return nil
 	}
 	select {
-	case all := <-told:
-		return all
-	case <-time.After(matchesPatience):
+	case indexes := <-result:
+		return indexes
+	case <-time.After(matchIndexTimeout):
 		return nil
 	}
 }
 
-// none stands for a number that there is not.
-var none = math.NaN()
+// noValue stands for a number that there is not.
+var noValue = math.NaN()

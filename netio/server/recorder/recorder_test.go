@@ -28,13 +28,13 @@ import (
 // An hour is kept, and no more; a question gets the part that it asks for.
 func TestRecorder_KeepsAnHour(t *testing.T) {
 	r, begin := &Recorder{}, time.Now().Add(-2*time.Hour)
-	for i := range 2 * hourPoints {
+	for i := range 2 * pointsPerHour {
 		r.points[r.next] = point{at: begin.Add(time.Duration(i+1) * Interval).UnixMilli(), revision: int64(i)}
-		r.next = (r.next + 1) % hourPoints
+		r.next = (r.next + 1) % pointsPerHour
 	}
 	r.live = point{at: time.Now().UnixMilli(), revision: 1000}
-	for span, want := range map[time.Duration]int{time.Hour: hourPoints, time.Minute: 6} {
-		all := r.lately(span)
+	for span, want := range map[time.Duration]int{time.Hour: pointsPerHour, time.Minute: 6} {
+		all := r.recentPoints(span)
 		if n := len(all); n < want || n > want+1 || all[n-1].revision != 1000 || all[0].revision > all[1].revision {
 			t.Errorf("of %v there are %d points, want %d", span, n, want)
 		}
@@ -58,12 +58,12 @@ func TestBuckets_Quantile(t *testing.T) {
 }
 
 // well is the condition of a member that has no problem.
-func well(now time.Time) *condition {
+func well(now time.Time) *diagnosis {
 	p := point{at: now.UnixMilli()}
 	p.values[quotaBytes], p.values[dataBytes], p.values[diskFree] = 2<<30, 1<<20, 100<<30
-	p.values[memoryBytes], p.values[memoryLimit], p.values[syncP99] = 1<<20, float32(none), float32(none)
-	return &condition{
-		now: now, hour: []point{p}, connections: 1000, certificates: map[string]time.Time{"client": now.Add(365 * 24 * time.Hour)},
+	p.values[memoryBytes], p.values[memoryLimit], p.values[syncP99] = 1<<20, float32(noValue), float32(noValue)
+	return &diagnosis{
+		now: now, points: []point{p}, maxConnections: 1000, certExpiries: map[string]time.Time{"client": now.Add(365 * 24 * time.Hour)},
 		status:  node.Status{ID: 1, Standing: node.Standing{Leader: 1}, Committed: 50_000},
 		members: []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true, Match: 50_000}, {Id: 2, Name: "m2", Reached: true, Match: 49_999}},
 	}
@@ -75,71 +75,71 @@ func TestProblems(t *testing.T) {
 		t.Errorf("a member that is well has problems: %v", found)
 	}
 	once := well(now)
-	if once.hour[0].values[syncP99] = 250; len(once.problems()) > 0 {
+	if once.points[0].values[syncP99] = 250; len(once.problems()) > 0 {
 		t.Errorf("one slow sync is a problem: %v", once.found)
 	}
-	set := func(series int, value float32) func(*condition) {
-		return func(c *condition) { c.hour[0].values[series] = value }
+	set := func(series int, value float32) func(*diagnosis) {
+		return func(c *diagnosis) { c.points[0].values[series] = value }
 	}
 	for _, one := range []struct {
 		want   string
 		urgent bool
-		change func(*condition)
+		change func(*diagnosis)
 	}{
-		{"No leader: writes", true, func(c *condition) { c.status.Leader = 0 }},
-		{"stopped serving", true, func(c *condition) { c.status.Failed = node.ErrDiffers }},
-		{"Member m2 is unreachable", false, func(c *condition) { c.members[1].Reached = false }},
-		{"Member m2 is a pending voter", false, func(c *condition) { c.members[1].Pending = true }},
-		{"Member m2 has a different history", true, func(c *condition) {
+		{"No leader: writes", true, func(c *diagnosis) { c.status.Leader = 0 }},
+		{"stopped serving", true, func(c *diagnosis) { c.status.Failed = node.ErrDiffers }},
+		{"Member m2 is unreachable", false, func(c *diagnosis) { c.members[1].Reached = false }},
+		{"Member m2 is a pending voter", false, func(c *diagnosis) { c.members[1].Pending = true }},
+		{"Member m2 has a different history", true, func(c *diagnosis) {
 			c.status.Foreign = []port.MemberID{2}
 			c.members[1].Pending = true
 		}},
-		{"Member m2 is 20000 entries behind", false, func(c *condition) { c.members[1].Match = 30_000 }},
-		{"apply backlog of 20000 entries", false, set(behindEntries, 20_000)},
-		{"changed 4 times", false, func(c *condition) {
-			c.hour = append([]point{{at: now.Add(-10 * time.Minute).UnixMilli()}}, c.hour...)
-			c.hour[1].values[leaderChanges] = 4
+		{"Member m2 is 20000 entries behind", false, func(c *diagnosis) { c.members[1].Match = 30_000 }},
+		{"apply backlog of 20000 entries", false, set(applyBacklog, 20_000)},
+		{"changed 4 times", false, func(c *diagnosis) {
+			c.points = append([]point{{at: now.Add(-10 * time.Minute).UnixMilli()}}, c.points...)
+			c.points[1].values[leaderChanges] = 4
 		}},
-		{"Member m2 is quarantined", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
-		{"no majority agrees", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}} }},
-		{"NOSPACE alarm", true, func(c *condition) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
+		{"Member m2 is quarantined", true, func(c *diagnosis) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
+		{"no majority agrees", true, func(c *diagnosis) { c.alarms = []*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}} }},
+		{"NOSPACE alarm", true, func(c *diagnosis) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
 		{"uses 88 % of the quota", true, set(dataBytes, 0.88*(2<<30))},
-		{"uses 90 % of its memory", false, func(c *condition) { c.hour[0].values[memoryBytes], c.hour[0].values[memoryLimit] = 90, 100 }},
+		{"uses 90 % of its memory", false, func(c *diagnosis) { c.points[0].values[memoryBytes], c.points[0].values[memoryLimit] = 90, 100 }},
 		{"100 MiB of free disk space", true, set(diskFree, 100<<20)},
-		{"files were deleted or moved", true, func(c *condition) { c.astray = true }},
-		{"Corruption was found", true, func(c *condition) { c.damaged = 1 }},
-		{"cannot write a snapshot", false, func(c *condition) { c.status.SnapshotOverdue = true }},
-		{"No leader: writes", true, func(c *condition) {
+		{"files were deleted or moved", true, func(c *diagnosis) { c.filesMissing = true }},
+		{"Corruption was found", true, func(c *diagnosis) { c.damagedFiles = 1 }},
+		{"cannot write a snapshot", false, func(c *diagnosis) { c.status.SnapshotOverdue = true }},
+		{"No leader: writes", true, func(c *diagnosis) {
 			c.status.Leader = 0
 			c.status.Health.Cause = node.NoQuorum
 		}},
-		{"(p99) is 250 ms", false, func(c *condition) {
-			c.hour[0].values[syncP99] = 250
-			c.hour = slices.Repeat(c.hour, typicalPoints)
+		{"(p99) is 250 ms", false, func(c *diagnosis) {
+			c.points[0].values[syncP99] = 250
+			c.points = slices.Repeat(c.points, minMedianPoints)
 		}},
-		{"for clients expires in 20 days", false, func(c *condition) { c.certificates["client"] = now.Add(20*24*time.Hour + time.Minute) }},
-		{"expires in 1 day.", true, func(c *condition) { c.certificates["peer"] = now.Add(30 * time.Hour) }},
-		{"expires within a day.", true, func(c *condition) { c.certificates["peer"] = now.Add(time.Hour) }},
-		{"blocked for 12 s", true, func(c *condition) { c.stuck = 12 * time.Second }},
-		{"for members has expired", true, func(c *condition) { c.certificates["peer"] = now.Add(-time.Minute) }},
-		{"throttled: 40 requests from app are queued", false, func(c *condition) {
-			c.status.Waiting, c.names = []node.Waiting{{Client: "app", Requests: 40,
+		{"for clients expires in 20 days", false, func(c *diagnosis) { c.certExpiries["client"] = now.Add(20*24*time.Hour + time.Minute) }},
+		{"expires in 1 day.", true, func(c *diagnosis) { c.certExpiries["peer"] = now.Add(30 * time.Hour) }},
+		{"expires within a day.", true, func(c *diagnosis) { c.certExpiries["peer"] = now.Add(time.Hour) }},
+		{"blocked for 12 s", true, func(c *diagnosis) { c.turnDuration = 12 * time.Second }},
+		{"for members has expired", true, func(c *diagnosis) { c.certExpiries["peer"] = now.Add(-time.Minute) }},
+		{"throttled: 40 requests from app are queued", false, func(c *diagnosis) {
+			c.status.Waiting, c.includeNames = []node.Waiting{{Client: "app", Requests: 40,
 				Oldest: time.Second}}, true
 		}},
-		{"is being throttled.", false, func(c *condition) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
-		{"5 minutes behind", true, func(c *condition) {
+		{"is being throttled.", false, func(c *diagnosis) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"5 minutes behind", true, func(c *diagnosis) {
 			c.status.Backup.Unshipped = 6 * time.Minute
 		}},
-		{"this member can't upload to s3://b.", false, func(c *condition) {
-			c.status.Backup.Problem, c.names = "can't upload to s3://b", true
+		{"this member can't upload to s3://b.", false, func(c *diagnosis) {
+			c.status.Backup.Problem, c.includeNames = "can't upload to s3://b", true
 		}},
-		{"this member can't use the bucket.", false, func(c *condition) {
+		{"this member can't use the bucket.", false, func(c *diagnosis) {
 			c.status.Backup.Problem = "can't upload to s3://b"
 		}},
-		{"has stopped following", true, func(c *condition) { c.status.Follow.Stopped = true }},
-		{"is being promoted", false, func(c *condition) { c.status.Follow.Phase = statemachine.Frozen }},
-		{"is still copying", false, func(c *condition) { c.status.Follow.Phase = statemachine.Copying }},
-		{"lag may exceed 60 seconds", true, func(c *condition) {
+		{"has stopped following", true, func(c *diagnosis) { c.status.Follow.Stopped = true }},
+		{"is being promoted", false, func(c *diagnosis) { c.status.Follow.Phase = statemachine.Frozen }},
+		{"is still copying", false, func(c *diagnosis) { c.status.Follow.Phase = statemachine.Copying }},
+		{"lag may exceed 60 seconds", true, func(c *diagnosis) {
 			c.status.Follow.Behind = time.Hour
 		}},
 		{"900 client connections", false, set(clientCount, 900)},
@@ -193,7 +193,7 @@ func TestSettings_HaveNoTexts(t *testing.T) {
 	c.ListenClientURLs = []url.URL{{Scheme: "https", Host: secret}}
 	c.ClientTLS = tls.Config{CertFile: secret, ClientCertAuth: true}
 	var text strings.Builder
-	for _, s := range settings("", reflect.ValueOf(c)) {
+	for _, s := range redactedSettings("", reflect.ValueOf(c)) {
 		fmt.Fprintln(&text, s.GetName(), s.GetValue())
 	}
 	if strings.Contains(text.String(), secret) {
@@ -216,11 +216,11 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 	}
 	want := have
 	for alert, numbers := range map[string][]any{ // the last ones of its expression
-		"LeaderChanges": {leadersSpan.Minutes(), manyLeaders}, "MemberBehind": {manyEntries},
-		"SpaceLow": {fullQuota}, "MemoryLow": {fullMemory}, "FewDescriptors": {fullConnections},
-		"DiskLow": {diskCopies, diskSpare}, "CertificateEnds": {certificateNow.Hours() / 24, 24, 3600},
-		"BackupsLate": {backupsLate.Seconds()}, "ShadowBehind": {shadowLate.Seconds()},
-		"SlowDisk": {slowSync / 1000.0},
+		"LeaderChanges": {leaderChangeWindow.Minutes(), maxLeaderChanges}, "MemberBehind": {maxLagEntries},
+		"SpaceLow": {maxQuotaUsage}, "MemoryLow": {maxMemoryUsage}, "FewDescriptors": {maxConnectionUsage},
+		"DiskLow": {diskCopies, diskSpareBytes}, "CertificateEnds": {certExpiryUrgent.Hours() / 24, 24, 3600},
+		"BackupsLate": {maxBackupLag.Seconds()}, "ShadowBehind": {maxShadowLag.Seconds()},
+		"SlowDisk": {maxSyncMillis / 1000.0},
 	} {
 		pattern, with := `(alert: Detcd`+alert+`\n +expr: .*[^\d.\n])`, "${1}"
 		for i, n := range numbers {

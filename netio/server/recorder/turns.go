@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// rowsKept is how many rows of turns are kept, and stallsKept for how many stalls.
-	rowsKept, stallsKept = 32, 3
-	// stallFrom is how long a turn takes, a timer is late, or writes wait while nothing is applied,
+	// maxRows is how many rows of turns are kept, and maxStalls for how many stalls.
+	maxRows, maxStalls = 32, 3
+	// stallThreshold is how long a turn takes, a timer is late, or writes wait while nothing is applied,
 	// until that is a stall.
-	stallFrom = 500 * time.Millisecond
-	// slowFrom is how long a turn takes, or how late it is, until it has a row of its own.
-	slowFrom = 20 * time.Millisecond
+	stallThreshold = 500 * time.Millisecond
+	// slowTurnThreshold is how long a turn takes, or how late it is, until it has a row of its own.
+	slowTurnThreshold = 20 * time.Millisecond
 )
 
 // Turns keeps the last turns of a member's event loop, and those that led to its last stalls. It
@@ -32,36 +32,36 @@ type Turns struct {
 	// AfterTurn, unless nil, is called at the end of each turn.
 	AfterTurn func()
 
-	mu      sync.Mutex
-	present turns // the turn that goes on, if its count is not 0
-	last    rows
-	stalls  [stallsKept]stall // a ring
-	stalled int               // how many there were
+	mu         sync.Mutex
+	current    turnRow // the turn that goes on, if its count is not 0
+	recent     rowRing
+	stalls     [maxStalls]stall // a ring
+	stallCount int              // how many there were
 	// applied is the log index after the last turn. waiting is since when writes wait, and that has
 	// not changed; zero: none do. stalling says that the last turn was part of a stall.
-	applied  uint64
-	waiting  time.Time
-	stalling bool
+	applied      uint64
+	waitingSince time.Time
+	stalling     bool
 }
 
 var _ driver.Observer = (*Turns)(nil)
 
-// turns is a row: one turn, or several in a row that were idle.
-type turns struct {
-	began time.Time
+// turnRow is a row: one turn, or several in a row that were idle.
+type turnRow struct {
+	start time.Time
 	count int
 	// took and late are those of the worst turn.
 	took, late time.Duration
 	load       driver.Load
 	timers     int
 	applied    uint64 // entries
-	waiting    int    // writes, after the last turn
+	pending    int    // writes, after the last turn
 }
 
 // idle says that they were quick, and have applied nothing.
-func (t *turns) idle() bool { return t.applied == 0 && max(t.took, t.late) < slowFrom }
+func (t *turnRow) idle() bool { return t.applied == 0 && max(t.took, t.late) < slowTurnThreshold }
 
-func (t *turns) add(next *turns) {
+func (t *turnRow) add(next *turnRow) {
 	t.count += next.count
 	t.took, t.late = max(t.took, next.took), max(t.late, next.late)
 	t.load.Writes += next.load.Writes
@@ -71,46 +71,46 @@ func (t *turns) add(next *turns) {
 	t.load.MessageBytes += next.load.MessageBytes
 	t.load.Other += next.load.Other
 	t.timers += next.timers
-	t.waiting = next.waiting
+	t.pending = next.pending
 }
 
-// rows is a ring.
-type rows struct {
-	all    [rowsKept]turns
+// rowRing is a ring.
+type rowRing struct {
+	rows   [maxRows]turnRow
 	newest int
 }
 
-func (r *rows) add(t *turns) {
-	if last := &r.all[r.newest]; last.count > 0 && last.idle() && t.idle() {
+func (r *rowRing) add(t *turnRow) {
+	if last := &r.rows[r.newest]; last.count > 0 && last.idle() && t.idle() {
 		last.add(t)
 		return
 	}
-	r.newest = (r.newest + 1) % rowsKept
-	r.all[r.newest] = *t
+	r.newest = (r.newest + 1) % maxRows
+	r.rows[r.newest] = *t
 }
 
 // stall is a time in which the member did not get on.
 type stall struct {
-	what         string
-	began, until time.Time // until is the end of its last turn so far
-	before       rows      // up to the turn that has made it one
+	reason     string
+	start, end time.Time // until is the end of its last turn so far
+	rows       rowRing   // up to the turn that has made it one
 }
 
 // TurnBegins implements driver.Observer.
 func (t *Turns) TurnBegins(at time.Time, late time.Duration, load driver.Load) {
 	t.mu.Lock()
-	t.present = turns{began: at, count: 1, late: late, load: load}
+	t.current = turnRow{start: at, count: 1, late: late, load: load}
 	t.mu.Unlock()
 }
 
 // TurnEnded implements driver.Observer.
 func (t *Turns) TurnEnded(took time.Duration, timers int, s *driver.Status) {
 	t.mu.Lock()
-	turn := &t.present
-	turn.took, turn.timers, turn.waiting = took, timers, s.PendingProposals
+	turn := &t.current
+	turn.took, turn.timers, turn.pending = took, timers, s.PendingProposals
 	turn.applied, t.applied = s.Applied-min(t.applied, s.Applied), s.Applied
-	t.last.add(turn)
-	t.lookForStall(turn)
+	t.recent.add(turn)
+	t.detectStall(turn)
 	turn.count = 0
 	t.mu.Unlock()
 	if t.AfterTurn != nil {
@@ -118,89 +118,89 @@ func (t *Turns) TurnEnded(took time.Duration, timers int, s *driver.Status) {
 	}
 }
 
-// lookForStall notes whether the turn that has just ended begins a stall, or prolongs one.
-func (t *Turns) lookForStall(turn *turns) {
-	now := turn.began.Add(turn.took)
+// detectStall notes whether the turn that has just ended begins a stall, or prolongs one.
+func (t *Turns) detectStall(turn *turnRow) {
+	now := turn.start.Add(turn.took)
 	switch {
-	case turn.waiting == 0:
-		t.waiting = time.Time{}
-	case turn.applied > 0 || t.waiting.IsZero():
-		t.waiting = now
+	case turn.pending == 0:
+		t.waitingSince = time.Time{}
+	case turn.applied > 0 || t.waitingSince.IsZero():
+		t.waitingSince = now
 	}
-	var what string
-	var began time.Time
+	var reason string
+	var start time.Time
 	switch {
-	case turn.took >= stallFrom:
-		what, began = "a turn took long", turn.began
-	case turn.late >= stallFrom:
-		what, began = "the event loop did not run", turn.began.Add(-turn.late)
-	case !t.waiting.IsZero() && now.Sub(t.waiting) >= stallFrom:
-		what, began = "writes waited, and nothing was applied", t.waiting
+	case turn.took >= stallThreshold:
+		reason, start = "a turn took long", turn.start
+	case turn.late >= stallThreshold:
+		reason, start = "the event loop did not run", turn.start.Add(-turn.late)
+	case !t.waitingSince.IsZero() && now.Sub(t.waitingSince) >= stallThreshold:
+		reason, start = "writes waited, and nothing was applied", t.waitingSince
 	default:
 		t.stalling = false
 		return
 	}
 	if !t.stalling {
-		t.stalls[t.stalled%stallsKept] = stall{what: what, began: began, before: t.last}
-		t.stalled++
+		t.stalls[t.stallCount%maxStalls] = stall{reason: reason, start: start, rows: t.recent}
+		t.stallCount++
 		t.stalling = true
 	}
-	t.stalls[(t.stalled-1)%stallsKept].until = now
+	t.stalls[(t.stallCount-1)%maxStalls].end = now
 }
 
-// stuck is how long the turn that goes on has taken; 0: none does.
-func (t *Turns) stuck(now time.Time) time.Duration {
+// currentDuration is how long the turn that goes on has taken; 0: none does.
+func (t *Turns) currentDuration(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.present.count == 0 {
+	if t.current.count == 0 {
 		return 0
 	}
-	return now.Sub(t.present.began)
+	return now.Sub(t.current.start)
 }
 
 // lines are tables for people: the turns before each stall, and then the last ones.
 func (t *Turns) lines(now time.Time) []string {
 	t.mu.Lock()
-	present, last, stalls, stalled := t.present, t.last, t.stalls, t.stalled
+	current, recent, stalls, stallCount := t.current, t.recent, t.stalls, t.stallCount
 	t.mu.Unlock()
 	var b strings.Builder
-	for i := max(stalled-stallsKept, 0); i < stalled; i++ {
-		s := &stalls[i%stallsKept]
-		fmt.Fprintf(&b, "Stall %d of %d, from %s for %v: %s.\n", i+1, stalled,
-			s.began.UTC().Format(time.DateOnly+"T"+timeOfDay+"Z"),
-			s.until.Sub(s.began).Round(time.Millisecond), s.what)
-		writeTable(&b, s.before.inOrder())
+	for i := max(stallCount-maxStalls, 0); i < stallCount; i++ {
+		s := &stalls[i%maxStalls]
+		fmt.Fprintf(&b, "Stall %d of %d, from %s for %v: %s.\n", i+1, stallCount,
+			s.start.UTC().Format(time.DateOnly+"T"+timeOfDay+"Z"),
+			s.end.Sub(s.start).Round(time.Millisecond), s.reason)
+		writeTable(&b, s.rows.inOrder())
 		b.WriteString("\n")
 	}
-	all := last.inOrder()
-	if present.took = now.Sub(present.began); present.count > 0 && present.took >= slowFrom {
+	rows := recent.inOrder()
+	if current.took = now.Sub(current.start); current.count > 0 && current.took >= slowTurnThreshold {
 		b.WriteString("Until now. The last turn has not ended.\n")
-		all = append(all, present)
+		rows = append(rows, current)
 	} else {
 		b.WriteString("Until now.\n")
 	}
-	writeTable(&b, all)
+	writeTable(&b, rows)
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
 // inOrder are those that there are, the oldest first.
-func (r *rows) inOrder() []turns {
-	all := slices.Concat(r.all[r.newest+1:], r.all[:r.newest+1])
-	return slices.DeleteFunc(all, func(t turns) bool { return t.count == 0 })
+func (r *rowRing) inOrder() []turnRow {
+	rows := slices.Concat(r.rows[r.newest+1:], r.rows[:r.newest+1])
+	return slices.DeleteFunc(rows, func(t turnRow) bool { return t.count == 0 })
 }
 
 const timeOfDay = "15:04:05.000"
 
-func writeTable(b *strings.Builder, all []turns) {
+func writeTable(b *strings.Builder, rows []turnRow) {
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, "UTC\tTURNS\tLONGEST\tLATE\tWRITES\tBYTES\tREADS\tMESSAGES\tBYTES\tTIMERS\tOTHER\t",
 		"APPLIED\tWAITING\t\n")
-	for _, t := range all {
+	for _, t := range rows {
 		l := t.load
 		fmt.Fprintf(w, "%s\t%d\t%.2f ms\t%.0f ms\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t\n",
-			t.began.UTC().Format(timeOfDay), t.count, 1000*t.took.Seconds(), 1000*t.late.Seconds(),
+			t.start.UTC().Format(timeOfDay), t.count, 1000*t.took.Seconds(), 1000*t.late.Seconds(),
 			l.Writes, l.WriteBytes, l.Reads, l.Messages, l.MessageBytes, t.timers, l.Other,
-			t.applied, t.waiting)
+			t.applied, t.pending)
 	}
 	_ = w.Flush() // a Builder takes everything
 }

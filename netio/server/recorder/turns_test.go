@@ -42,7 +42,7 @@ func (l *loop) shown() (stalls, last string) {
 func TestTurns_IdleOnesPushNothingOut(t *testing.T) {
 	l := newLoop()
 	l.put(4711)
-	for range 10 * rowsKept {
+	for range 10 * maxRows {
 		l.turn(0, time.Millisecond, driver.Load{Messages: 1, MessageBytes: 10}, 0)
 	}
 	const want = `
@@ -71,7 +71,7 @@ func TestTurns_ThoseBeforeAStallOutlastIt(t *testing.T) {
 		l := newLoop()
 		l.put(4711)
 		stall(l)
-		for range 2 * rowsKept {
+		for range 2 * maxRows {
 			l.put(1)
 		}
 		stalls, last := l.shown()
@@ -92,7 +92,7 @@ func TestTurns_TheLastStallsAreKept(t *testing.T) {
 		l.turn(0, time.Second, driver.Load{}, 1)
 	}
 	stalls, _ := l.shown()
-	if strings.Count(stalls, "Stall ") != stallsKept || !strings.HasPrefix(stalls, "Stall 3 of 5") {
+	if strings.Count(stalls, "Stall ") != maxStalls || !strings.HasPrefix(stalls, "Stall 3 of 5") {
 		t.Errorf("it shows %s", stalls)
 	}
 }
@@ -100,15 +100,15 @@ func TestTurns_TheLastStallsAreKept(t *testing.T) {
 func TestTurns_AreReadWhileOneIsStuck(t *testing.T) {
 	l := newLoop()
 	l.put(1)
-	if stuck := l.stuck(l.now); stuck != 0 {
+	if stuck := l.currentDuration(l.now); stuck != 0 {
 		t.Errorf("between turns it is stuck for %v", stuck)
 	}
 	l.TurnBegins(l.now, 0, driver.Load{Writes: 2, WriteBytes: 4711})
 	l.now = l.now.Add(time.Minute)
 	_, last := l.shown()
-	if l.stuck(l.now) != time.Minute || !strings.Contains(last, "has not ended") ||
+	if l.currentDuration(l.now) != time.Minute || !strings.Contains(last, "has not ended") ||
 		!strings.Contains(last, "1 60000.00 ms 0 ms 2 4711 ") {
-		t.Errorf("stuck for %v, it shows %s", l.stuck(l.now), last)
+		t.Errorf("stuck for %v, it shows %s", l.currentDuration(l.now), last)
 	}
 }
 

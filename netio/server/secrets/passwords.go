@@ -28,21 +28,21 @@ type Passwords struct {
 	key  []byte
 
 	mu sync.Mutex
-	// right holds the digest of the password for each hash that one was right for.
-	right map[string][sha256.Size]byte
+	// verified holds the digest of the password for each hash that one was right for.
+	verified map[string][sha256.Size]byte
 }
 
 var _ call.Secrets = (*Passwords)(nil)
 
-// rightMax bounds what is remembered; beyond that all is forgotten.
-const rightMax = 10_000
+// maxVerified bounds what is remembered; beyond that all is forgotten.
+const maxVerified = 10_000
 
 // NewPasswords takes the usual cost in place of one that bcrypt does not have.
 func NewPasswords(cost int) *Passwords {
 	if cost < bcrypt.MinCost || cost > bcrypt.MaxCost {
 		cost = bcrypt.DefaultCost
 	}
-	return &Passwords{cost: cost, key: []byte(NewKey()), right: map[string][sha256.Size]byte{}}
+	return &Passwords{cost: cost, key: []byte(NewKey()), verified: map[string][sha256.Size]byte{}}
 }
 
 // Key implements call.Secrets.
@@ -62,11 +62,11 @@ func (s *Passwords) Hash(password string) ([]byte, error) {
 
 // Refuse implements call.Secrets. It takes as long as Matches does for a wrong password, which depends on the cost that hash was made with.
 func (s *Passwords) Refuse(hash []byte, password string) {
-	_ = bcrypt.CompareHashAndPassword(s.unmatched(hash), []byte(password))
+	_ = bcrypt.CompareHashAndPassword(s.dummyHash(hash), []byte(password))
 }
 
-// unmatched looks like a hash, and is as slow to compare as a given one. No password is known for it.
-func (s *Passwords) unmatched(hash []byte) []byte {
+// dummyHash looks like a hash, and is as slow to compare as a given one. No password is known for it.
+func (s *Passwords) dummyHash(hash []byte) []byte {
 	cost, err := bcrypt.Cost(hash)
 	if err != nil {
 		cost = s.cost
@@ -84,10 +84,10 @@ func (s *Passwords) Matches(hash []byte, password string) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.right) >= rightMax {
-		clear(s.right)
+	if len(s.verified) >= maxVerified {
+		clear(s.verified)
 	}
-	s.right[string(hash)] = s.digest(password)
+	s.verified[string(hash)] = s.digest(password)
 	return true
 }
 
@@ -102,7 +102,7 @@ func (s *Passwords) digest(password string) (digest [sha256.Size]byte) {
 func (s *Passwords) Knows(hash []byte, password string) bool {
 	digest := s.digest(password)
 	s.mu.Lock()
-	known, ok := s.right[string(hash)]
+	cached, ok := s.verified[string(hash)]
 	s.mu.Unlock()
-	return ok && hmac.Equal(known[:], digest[:])
+	return ok && hmac.Equal(cached[:], digest[:])
 }

@@ -47,7 +47,7 @@ func TestPasswords_RefusesAsSlowlyAsAHashIs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		looksLike := s.unmatched(hash)
+		looksLike := s.dummyHash(hash)
 		if got, err := bcrypt.Cost(looksLike); err != nil || got != cost {
 			t.Errorf("cost %d, %v; want %d", got, err, cost)
 		}
@@ -55,7 +55,7 @@ func TestPasswords_RefusesAsSlowlyAsAHashIs(t *testing.T) {
 			t.Errorf("no time is spent: %v", err)
 		}
 	}
-	if got, err := bcrypt.Cost(s.unmatched(nil)); err != nil || got != bcrypt.MinCost {
+	if got, err := bcrypt.Cost(s.dummyHash(nil)); err != nil || got != bcrypt.MinCost {
 		t.Errorf("without any user: cost %d, %v", got, err)
 	}
 }

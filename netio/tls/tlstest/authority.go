@@ -58,14 +58,14 @@ func (p Pair) TLS() tls.Certificate {
 }
 
 // Issue makes a certificate with that common name, for both ends of connections on the loopback interface. change, unless nil, may change it before it is signed.
-func (a *Authority) Issue(name string, change func(*x509.Certificate)) Pair {
+func (a *Authority) Issue(name string, modify func(*x509.Certificate)) Pair {
 	a.t.Helper()
 	c := &x509.Certificate{
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	if change != nil {
-		change(c)
+	if modify != nil {
+		modify(c)
 	}
 	return a.sign(name, c)
 }

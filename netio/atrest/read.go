@@ -1,5 +1,5 @@
-// Package atrest finds, locks, makes and exchanges the real directories of members that do not run,
-// for detcdutl. What is done with their content is node/offline's and node/boot's.
+// Package atrest finds, locks, creates and replaces the data directories of stopped members, for
+// detcdutl. Packages node/offline and node/boot process their contents.
 //
 // Concurrency: each function blocks, and locks the directories that it works in.
 package atrest
@@ -26,16 +26,17 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// newData is what two directories hold. dataDir and walDir are what the user calls them.
+// newData returns the data on a WAL disk and a snapshot disk. dataDir and walDir are the paths that
+// the user gave.
 func newData(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
 	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOrNop(logger))
 	data.Means = toolResources(os.TempDir())
-	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
+	data.Log, data.Snapshots = log, snapshots // these may be read-only
 	return data
 }
 
-// toolResources have a tool keep no more in memory than a member without flags. Values that it finds no
-// file for go to a temporary one, on the disk of near.
+// toolResources limits a tool to the memory budget of a member with default flags. Values without a
+// value file spill to a temporary file on scratchDir's file system.
 func toolResources(scratchDir string) offline.Means {
 	return offline.Means{
 		Limits:  node.Limits{StoreBytes: capacity.ToolBudget()},
@@ -43,7 +44,7 @@ func toolResources(scratchDir string) offline.Means {
 	}
 }
 
-// loggerOrNop is for those who need not give a logger.
+// loggerOrNop adapts logger, which may be nil.
 func loggerOrNop(logger *zap.Logger) port.Logger {
 	if logger == nil {
 		logger = zap.NewNop()
@@ -51,7 +52,7 @@ func loggerOrNop(logger *zap.Logger) port.Logger {
 	return logging.NewPort(logger)
 }
 
-// withReadOnlyData has look see the data in a directory where no process works. Nothing in it is changed.
+// withReadOnlyData calls fn with the data of a stopped member. Nothing is changed.
 func withReadOnlyData(dataDir, walDir string, fn func(*offline.Data) error) error {
 	dir, err := disk.OpenReadOnly(dataDir, walDir)
 	if err != nil {
@@ -62,9 +63,9 @@ func withReadOnlyData(dataDir, walDir string, fn func(*offline.Data) error) erro
 	return errors.Join(fn(data), dir.Close())
 }
 
-// ReadDataDir reads what a data directory holds. certain is that of offline.Read. others are data
-// directories of other members: offline.ErrLaterEntries, if one of them has later entries. No process
-// may work there, and nothing in it is changed.
+// ReadDataDir reads the data directory of a stopped member, and changes nothing. With certain, only
+// entries known to be committed count (see offline.Read). others are the data directories of other
+// members. If one has later entries, the error is offline.ErrLaterEntries.
 func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *offline.Held, err error) {
 	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		held, err = d.Read(certain, boot.OthersAt(disk.System, others))
@@ -73,8 +74,8 @@ func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *
 	return held, err
 }
 
-// ReadToExport is ReadDataDir for who writes all that is there to the directory to. drop is that of
-// offline.Held.Whole.
+// ReadToExport is ReadDataDir for a full export to destDir. dropLost omits lost values instead of
+// failing (see offline.Held.Whole).
 func ReadToExport(dataDir, walDir, destDir string, dropLost bool, others ...string) (held *offline.Held, err error) {
 	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		d.Means = toolResources(destDir)
@@ -86,7 +87,7 @@ func ReadToExport(dataDir, walDir, destDir string, dropLost bool, others ...stri
 	return held, err
 }
 
-// ExamineLog examines the log of a data directory, as wal.Examine does. No process may work there, and nothing is changed.
+// ExamineLog runs wal.Examine on the WAL of a stopped member. It changes nothing.
 func ExamineLog(dataDir, walDir string, opts wal.Examination) (summary *wal.Summary, err error) {
 	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		summary, err = d.ExamineLog(opts)
@@ -95,8 +96,7 @@ func ExamineLog(dataDir, walDir string, opts wal.Examination) (summary *wal.Summ
 	return summary, err
 }
 
-// Verify reads all of a data directory, as offline.Data.Verify does. No process may work there, and
-// nothing is changed.
+// Verify runs offline.Data.Verify on the data directory of a stopped member. It changes nothing.
 func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		identity, known, identityErr := boot.IdentityIn(disk.System, dataDir)
@@ -113,20 +113,20 @@ func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	return v, err
 }
 
-// discardThreshold is the size in bytes from which on a value takes more memory than its hashes do.
+// discardThreshold is the size in bytes at which a value takes more memory than its hashes.
 const discardThreshold = 256
 
-// discardValues is the statemachine.Outside.Write of a state whose values nobody will read.
+// discardValues implements statemachine.Outside.Write for a state whose values are never read.
 func discardValues(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
 	return slices.Repeat([]statemachine.Piece{{File: 1}}, len(values)), nil
 }
 
-// ReadBackup reads the state that a backup holds, or the database of an etcd that does not run, for
-// who wants its hashes: its values must not be read. The file is only read.
+// ReadBackup loads the state of a backup, or of a stopped etcd's database, for hashing. The state's
+// values must not be read. The file is not changed.
 func ReadBackup(path string) (state *statemachine.View, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		machine, err := b.State(func(imported *statemachine.Imported) error {
-			imported.Auth.TokenKey = []byte("none") // nobody logs in to this state
+			imported.Auth.TokenKey = []byte("none") // this state serves no logins
 			imported.Outside = statemachine.Outside{From: discardThreshold, Filed: true, Write: discardValues}
 			return nil
 		})
@@ -138,7 +138,7 @@ func ReadBackup(path string) (state *statemachine.View, err error) {
 	return state, err
 }
 
-// BackupStatus checks a backup, and tells what it holds.
+// BackupStatus checks a backup, and summarizes its contents.
 func BackupStatus(path string) (status backup.Status, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		return b.Read(func(f *backup.File) error {
@@ -149,7 +149,7 @@ func BackupStatus(path string) (status backup.Status, err error) {
 	return status, err
 }
 
-// readBackup opens a backup and has read look at it.
+// readBackup opens a backup, and passes it to read.
 func readBackup(path string, read func(*offline.Backup) error) error {
 	f, err := os.Open(path)
 	if err != nil {

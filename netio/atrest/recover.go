@@ -13,24 +13,27 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// Recovery says which data directory is to become the start of a new cluster.
+// Recovery holds the options of Recover.
 type Recovery struct {
 	DataDir, WALDir string
-	// Others are data directories of other members of the old cluster, or copies of them. Where one of them has later entries, it is to be taken instead.
+	// Others are data directories of other members of the old cluster, or copies. If one has later
+	// entries, it must be used instead.
 	Others []string
-	// KeepMembers are other members that the new cluster has from the beginning, by name or id. They start with empty data directories.
+	// KeepMembers lists other members to keep in the new cluster, by name or id. They start with
+	// empty data directories.
 	KeepMembers []string
-	// PeerURLs, if any, are where the member will be reached by others.
+	// PeerURLs, if set, are the member's new peer URLs.
 	PeerURLs []string
-	// DropLost is offline.Refounding's.
+	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
-	// RevisionBump, unless 0, is added to the revision, and all history is compacted.
+	// RevisionBump, if not 0, is added to the revision, and all history is compacted.
 	RevisionBump uint64
 }
 
-// Recover makes a member's data directory the start of a new cluster. No process may work in it. The old data is kept in the directory. After an error everything is as it was, or the next
-// who opens the directory finishes what was begun.
+// Recover starts a new cluster from the data directory of a stopped member. The old data is kept in
+// the directory. After an error, either nothing has changed, or the next process to open the
+// directory completes the recovery.
 func Recover(opts Recovery) (result offline.Recovered, err error) {
 	if err := datadir.Used(disk.System, opts.DataDir); err != nil {
 		return result, err

@@ -20,21 +20,22 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Restoration says what a member's data is to be made of: a backup, and the flags with which the new cluster begins.
+// Restoration holds the options of a restore: a backup, and the new cluster's bootstrap flags.
 type Restoration struct {
 	Path string // of the backup
-	// State, unless nil, makes the state in place of that file.
+	// State, if not nil, builds the state instead of that file.
 	State func(offline.Beginning) (*statemachine.Machine, error)
-	// These are as config.Member has them. DataDir must have no member yet. WALDir must not be there.
+	// These are as in config.Member. DataDir must have no member yet, and WALDir must not exist.
 	Name, DataDir, WALDir               string
 	InitialCluster, InitialClusterToken string
 	AdvertisePeerURLs                   []url.URL
 	SkipHashCheck                       bool
-	// RevisionBump, unless 0, has the new cluster begin that many revisions later, with all before compacted. So clients that have seen revisions of after the backup start over.
+	// RevisionBump, if not 0, is added to the revision, and all history is compacted. Clients that
+	// have seen later revisions than the backup's then start over.
 	RevisionBump uint64
 }
 
-// Restored is what came of it.
+// Restored is the result of a restore.
 type Restored struct {
 	Member   port.MemberID
 	Cluster  uint64
@@ -43,8 +44,9 @@ type Restored struct {
 	Frozen bool
 }
 
-// RestoreBackup makes the data directory of a member of a new cluster. Each member is given one, of the same backup and with the same flags. The backup is only read. After an error nothing is left of the
-// directory.
+// RestoreBackup creates the data directory of one member of a new cluster. Restore every member
+// from the same backup, with the same flags. The backup is not changed. After an error, nothing is
+// left of the directory.
 func RestoreBackup(opts Restoration) (result Restored, err error) {
 	c := config.Member{Name: opts.Name, InitialCluster: opts.InitialCluster, InitialClusterToken: opts.InitialClusterToken, AdvertisePeerURLs: opts.AdvertisePeerURLs}
 	identity, err := config.Flags(&c).Founders()
@@ -86,12 +88,12 @@ func RestoreBackup(opts Restoration) (result Restored, err error) {
 	return result, err
 }
 
-// cleanUp removes what an attempt makes, unless it was there before.
+// cleanUp removes the files that a failed restore has created.
 func (opts *Restoration) cleanUp(existing []os.DirEntry) {
 	for _, name := range []string{datadir.MemberName, datadir.FormatName, datadir.LockName} {
 		existed := slices.ContainsFunc(existing, func(b os.DirEntry) bool { return b.Name() == name })
 		if name == datadir.MemberName || !existed {
-			_ = os.RemoveAll(filepath.Join(opts.DataDir, name)) // what went wrong before is what matters
+			_ = os.RemoveAll(filepath.Join(opts.DataDir, name)) // the earlier error matters more
 		}
 	}
 	if opts.WALDir != "" {
@@ -99,7 +101,7 @@ func (opts *Restoration) cleanUp(existing []os.DirEntry) {
 	}
 }
 
-// loadState makes the state of the backup that of the new cluster.
+// loadState builds the new cluster's state from the backup.
 func (opts *Restoration) loadState(beginning offline.Beginning) (machine *statemachine.Machine, err error) {
 	err = readBackup(opts.Path, func(b *offline.Backup) error {
 		if !opts.SkipHashCheck {

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// RestoreShipped is RestoreBackup of a moment of the backups in a bucket, in place of a file. It
-// also returns where the old cluster is left.
+// RestoreShipped is RestoreBackup for a point in time of a continuous backup. It also returns the
+// point in the old cluster that was restored.
 func RestoreShipped(opts Restoration, from *offline.Shipped,
 	at offline.Moment) (result Restored, point archive.Point, err error) {
 	opts.State = func(beginning offline.Beginning) (machine *statemachine.Machine, err error) {
@@ -20,8 +20,8 @@ func RestoreShipped(opts Restoration, from *offline.Shipped,
 	return result, point, err
 }
 
-// VerifyShipped reads all objects of a history, as offline.Shipped.Verify does. Values for which
-// there is no memory go to a file in the directory for temporary files.
+// VerifyShipped reads all objects of a backup series, as offline.Shipped.Verify does. Values that
+// exceed the memory budget spill to the temporary directory.
 func VerifyShipped(s *offline.Shipped) (offline.Replayed, error) {
 	return s.Verify(toolResources(os.TempDir()))
 }

@@ -13,27 +13,30 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// WindingBack says which point in time is to become the start of a new cluster.
+// WindingBack holds the options of a point-in-time recovery from a data directory.
 type WindingBack struct {
-	// From is a member's data directory, or a copy of it, and FromWALDir the directory of its log, if that is apart. The member may run meanwhile.
+	// From is a member's data directory or a copy, and FromWALDir its WAL directory, if separate.
+	// The member may be running.
 	From, FromWALDir string
 	To               offline.Moment
-	// Others are data directories of other members of the same cluster, or copies of them. Where
-	// one of them has later entries, it is to be taken instead.
+	// Others are data directories of other members of the same cluster, or copies. If one has later
+	// entries, it must be used instead.
 	Others []string
-	// DataDir is the data directory to make. There must be none.
+	// DataDir is the data directory to create. It must not exist.
 	DataDir string
-	// PeerURLs, if any, are where the member will be reached by others.
+	// PeerURLs, if set, are the member's new peer URLs.
 	PeerURLs []string
-	// RevisionBump, unless 0, has the new cluster begin that many revisions later, with all before compacted. So clients that have seen later revisions than that point in time had start over.
+	// RevisionBump, if not 0, is added to the revision, and all history is compacted. Clients that
+	// have seen later revisions then start over.
 	RevisionBump uint64
-	// DropLost is offline.Refounding's.
+	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
 }
 
-// WindBack makes a data directory that holds what a cluster held at an earlier point in time. It is the start of a new cluster, of which the member whose data it comes from is the only voter. That
-// member's directory stays as it is.
+// WindBack performs point-in-time recovery: it creates a data directory with a cluster's earlier
+// state. That starts a new cluster, whose only voter is the source member. The source directory is
+// not changed.
 func WindBack(opts WindingBack) (result offline.Recovered, err error) {
 	log, snapshots, walErr := disk.Peek(opts.From, opts.FromWALDir)
 	if walErr != nil {

@@ -1,5 +1,5 @@
-// Package build says which build of detcd runs. What clients see as the server's version is that of
-// etcd, whose API is matched.
+// Package build identifies the running build of detcd. Clients instead see the version of etcd
+// whose API it matches.
 //
 // Concurrency: all functions may be called by any goroutine.
 package build
@@ -13,21 +13,21 @@ import (
 // Version is detcd's own version. The Makefile reads it here, for packages and images.
 const Version = "0.2.0-dev"
 
-// module is detcd's, by which it is known within other programs.
+// module is detcd's module path, which identifies it in programs that embed it.
 const module = "github.com/detcd/detcd"
 
-// commit is set by the Makefile. Whoever builds otherwise gets what Go writes into the binary.
+// commit is set by the Makefile. Other builds use Go's build information.
 var commit string
 
-// Commit is the commit that detcd was built from, as far as that is known.
+// Commit returns the commit that detcd was built from, if known.
 var Commit = sync.OnceValue(func() string {
 	info, _ := debug.ReadBuildInfo()
 	return revision(commit, info)
 })
 
-// revision is the commit that the binary was built from: what the Makefile set; else what go build
-// found in the repository; else what the version of the module says, which is all that go install
-// MODULE@VERSION knows, and a program that has detcd within it.
+// revision returns the binary's commit. It prefers the Makefile's override, then the VCS revision
+// from go build, then the module version. Only the last is available after go install
+// MODULE@VERSION, and in programs that embed detcd.
 func revision(override string, info *debug.BuildInfo) string {
 	switch {
 	case override != "":
@@ -55,7 +55,7 @@ func revision(override string, info *debug.BuildInfo) string {
 	return revisionFromVersion(info.Main.Version)
 }
 
-// revisionFromVersion reads v0.1.1-0.20261129160000-3dffe04abcde, or v0.1.0 for a tag.
+// revisionFromVersion parses v0.1.1-0.20261129160000-3dffe04abcde, or v0.1.0 for a tag.
 func revisionFromVersion(v string) string {
 	if i := strings.LastIndexByte(v, '-'); i >= 0 && len(v)-i-1 == 12 {
 		return v[i+1 : i+8]

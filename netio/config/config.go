@@ -1,8 +1,8 @@
-// Package config says what one member can be told. The flags of cmd/detcd fill it in, and so may a
-// program that embeds a member. Whichever part of netio needs an item reads it from here: nothing is
-// copied from one configuration to the next.
+// Package config defines a member's settings. The flags of cmd/detcd fill them in, or a program
+// that embeds a member. Each part of netio reads its settings from here, so nothing is copied
+// between configurations.
 //
-// It is below all that reads it, so it knows none of them.
+// It imports none of its readers.
 package config
 
 import (
@@ -18,139 +18,151 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// Member is what a member is told about itself. Default has etcd's defaults. A zero in a Member means
-// zero, not the default. Programs write it as a literal (embed/compatible_test.go), so a field stays
-// in this struct itself.
+// Member is a member's configuration. Default returns etcd's defaults; a zero field means zero, not
+// the default. Programs write it as a literal (embed/compatible_test.go), so fields must not move
+// into nested structs.
 type Member struct {
-	// Name is the member's name, for people; it must be a name in InitialCluster when a new cluster is made.
+	// Name is the member's human-readable name. At bootstrap it must appear in InitialCluster.
 	Name string
-	// DataDir holds the data; WALDir, unless empty, the write-ahead log.
+	// DataDir holds the data. WALDir, if set, holds the WAL.
 	DataDir, WALDir string
 
-	// These are where to listen. If there are ClientHTTPURLs, HTTP is served there, and not on ClientURLs.
+	// The URLs to listen on. If ListenClientHTTPURLs is set, HTTP is served there instead of on
+	// ListenClientURLs.
 	ListenPeerURLs, ListenClientURLs, ListenClientHTTPURLs, ListenMetricsURLs []url.URL
-	// ClientListeners are sockets of the caller's own, or what else makes connections. Clients are served there, too, without TLS. The server closes them.
+	// ClientListeners are additional client listeners from the caller, served without TLS. The
+	// server closes them.
 	ClientListeners []net.Listener
 	// ExpectsAuth means that the caller enables authentication once the member is ready. Until
 	// then the member does not report its status to anonymous clients.
 	ExpectsAuth bool
-	// These are where others reach this member.
+	// The URLs at which peers and clients reach this member.
 	AdvertisePeerURLs, AdvertiseClientURLs []url.URL
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR on the listeners.
 	ReusePort, ReuseAddress bool
 
-	// InitialCluster is name=URL,... of all members of a cluster that starts for the first time. It is read only when the data directory is
-	// empty. The ids of members and cluster follow from it and from InitialClusterToken.
+	// InitialCluster lists all members at bootstrap, as name=URL,... It is read only if the data
+	// directory is empty. Member and cluster ids derive from it and InitialClusterToken.
 	InitialCluster, InitialClusterToken string
-	// Discovery finds the members in place of InitialCluster.
+	// Discovery finds the members instead of InitialCluster.
 	Discovery discovery.Config
-	// JoinExisting says that the member joins a cluster that runs already.
+	// JoinExisting makes the member join a running cluster.
 	JoinExisting bool
-	// RepairFromPeers has a member whose data is damaged or lost be replaced by a new one, which
-	// gets its data from the others: see node/boot/repair.go.
+	// RepairFromPeers replaces a member whose data is damaged or lost by a new one, which gets its
+	// data from the peers: see node/boot/repair.go.
 	RepairFromPeers bool
 	// UnsafeNoFsync acknowledges writes without syncing them, for tests. A crash of the machine
 	// then loses them, and may damage the data.
 	UnsafeNoFsync bool
-	// RepairCommand is what the operator is told to run where only RepairFromPeers helps: this member's own command with that flag. Empty: it is not known.
+	// RepairCommand is the command to advise when only RepairFromPeers helps: this member's command
+	// line with that flag. It is empty if unknown.
 	RepairCommand string
-	// ForceNewCluster makes the member the only one of its cluster, for when the others are lost
-	// for good. It does so once: see node/boot/surgery.go.
+	// ForceNewCluster makes the member the only one of its cluster, after permanent quorum loss. It
+	// takes effect once: see node/boot/surgery.go.
 	ForceNewCluster bool
-	// MaxLearners and StrictReconfig are call.Limits'.
+	// MaxLearners and StrictReconfig are as in call.Limits.
 	MaxLearners    int
 	StrictReconfig bool
-	// PromoteLearners, AvoidLeadership and History are node.Config's.
+	// PromoteLearners, AvoidLeadership and History are as in node.Config.
 	PromoteLearners bool
 	AvoidLeadership bool
 	History         node.History
 
 	HeartbeatInterval, ElectionTimeout time.Duration
 	PreVote                            bool
-	// SnapshotEntries is after how many log entries a snapshot is taken. There is also a rule by bytes; 0: only that rule.
+	// SnapshotEntries is the number of entries that triggers a snapshot. If 0, only the WAL's
+	// growth in bytes does.
 	SnapshotEntries uint64
-	// RetainLog is how much of the past the data directory keeps, so that the cluster's state can be wound back.
+	// RetainLog is how many old snapshots and WAL segments are kept, for point-in-time recovery.
 	RetainLog node.Retained
-	// CatchUpEntries is how many applied entries are kept for members that lag.
+	// CatchUpEntries is how many applied entries are kept for lagging followers.
 	CatchUpEntries uint64
 
-	// BackupTo is the URL of the bucket for backups, as netio/bucket reads it; empty: there are none.
+	// BackupTo is the URL of the backup bucket (see netio/bucket). Empty disables continuous
+	// backup.
 	BackupTo string
-	// BackupKeep is how far back they reach; 0: nothing is ever removed.
+	// BackupKeep is the retention period of backups; 0 keeps them forever.
 	BackupKeep time.Duration
-	// BackupRecipients are the public keys of age that they are encrypted for.
+	// BackupRecipients are the age public keys that encrypt the backups.
 	BackupRecipients []string
-	// BackupMetadataCredentials allows asking the cloud's metadata address for credentials.
+	// BackupMetadataCredentials allows fetching credentials from the cloud's metadata service.
 	BackupMetadataCredentials bool
 
-	// Follow are the client URLs of all members of the cluster whose shadow this one is; empty: it is
-	// none. Once it is promoted, they are not used any more.
+	// Follow, if set, makes this cluster a shadow. It lists the client URLs of all members of the
+	// source, and is ignored after promotion.
 	Follow []string
-	// These are files: the authorities of the source's certificates (empty: the system's), and what
-	// is shown there.
+	// The files with the source's CAs (empty: the system's), and the client certificate and key.
 	FollowCACert, FollowCert, FollowKey string
-	// FollowUser, unless empty, logs in at the source with the password in FollowPasswordFile.
+	// FollowUser, if set, logs in to the source with the password in FollowPasswordFile.
 	FollowUser, FollowPasswordFile string
-	// FollowCompare is node.Config's.
+	// FollowCompare is as in node.Config.
 	FollowCompare time.Duration
 
-	// QuotaBytes bounds the stored data; 0: etcd's 2 GiB, negative: none.
+	// QuotaBytes bounds the stored data. 0 means etcd's 2 GiB, and negative unlimited.
 	QuotaBytes int64
-	// MemoryLimit is how many bytes of memory the process may take. Data that can't fit is not loaded
-	// (ErrMemory), and requests in flight share a third of the limit. 0: as GOMEMLIMIT and the
-	// control groups say; negative: no limit.
+	// MemoryLimit is the process's memory limit in bytes. Data that cannot fit is not loaded
+	// (ErrMemory), and requests in flight share a third of the limit. 0 uses GOMEMLIMIT and the
+	// cgroup limits; negative means unlimited.
 	MemoryLimit int64
-	// MemoryBudget is how many bytes of memory keys, small values and their history may take before small
-	// values leave it for files, too. 0: half of what bounds the process's memory, or else a quarter of the
-	// machine's, and 12 MiB of it for history; negative: any.
+	// MemoryBudget is the bytes that keys, small values and their history may use before small
+	// values also move to files. 0 means half of the memory limit, or else a quarter of the
+	// machine's memory, with 12 MiB for history. Negative means unlimited.
 	MemoryBudget int64
-	// KeepAlarms leaves it to operators to end the alarm for space, as etcd does. Else it ends once there is room again.
+	// KeepAlarms leaves clearing the NOSPACE alarm to operators, as etcd does. Otherwise it clears
+	// once space is free.
 	KeepAlarms bool
-	// These bound the operations of a transaction, the bytes of a request, and the streams on one connection.
-	// With a MaxConcurrentStreams of 0, clients are told of no bound, as with etcd.
+	// These bound the operations per transaction, the bytes per request, and the streams per
+	// connection. If MaxConcurrentStreams is 0, no limit is advertised, as in etcd.
 	MaxTxnOps, MaxRequestBytes uint
 	MaxConcurrentStreams       uint32
-	// These are about keep-alive of client connections, in gRPC's words. A client that pings more often than KeepAliveMinTime is cut off.
+	// The gRPC keepalive settings for clients. A client that pings more often than KeepAliveMinTime
+	// is disconnected.
 	KeepAliveMinTime, KeepAliveInterval, KeepAliveTimeout time.Duration
-	// WarnUnaryDuration is how long a request may take before it is logged; 0: none is.
+	// WarnUnaryDuration is the duration above which a request is logged; 0 disables this.
 	WarnUnaryDuration time.Duration
-	// WarnApplyDuration is how long an entry's apply may take before it is counted as slow.
+	// WarnApplyDuration is the duration above which an apply counts as slow.
 	WarnApplyDuration time.Duration
-	// WatchProgressInterval is how often watchers are told how far they are, if they asked for that and saw nothing else.
+	// WatchProgressInterval is the interval of progress notifications, for idle watchers that
+	// requested them.
 	WatchProgressInterval time.Duration
 
-	// SetMemberLocalAddr has the member dial others from the address that it advertises to them.
+	// SetMemberLocalAddr makes the member dial peers from its advertised address.
 	SetMemberLocalAddr bool
-	// InitialCorruptCheck has the member compare its keys with those of the others before it serves clients.
+	// InitialCorruptCheck compares the member's KV hash with its peers' before it serves clients.
 	InitialCorruptCheck bool
-	// CorruptCheckTime is the pause between two comparisons of the members' states, and between two readings of all that is on the disk. Zero: 10 s, and 1 hour.
+	// CorruptCheckTime is the interval of state hash comparisons and of disk scrubs. Zero means 10
+	// s and 1 hour respectively.
 	CorruptCheckTime time.Duration
-	// CompactHashCheckTime, unless 0, is the pause between two comparisons of the members' history.
+	// CompactHashCheckTime, if not 0, is the interval at which members compare their revision
+	// history.
 	CompactHashCheckTime time.Duration
 
 	ClientTLS, PeerTLS tls.Config
 
-	// Gateway turns the API as JSON on, Profiles Go's profiles, and ExtensiveMetrics histograms of request times.
+	// Gateway enables the JSON gateway, Profiles pprof, and ExtensiveMetrics request latency
+	// histograms.
 	Gateway, Profiles, ExtensiveMetrics bool
-	// UI serves the page for browsers under /ui/. It needs Gateway.
+	// UI serves the web UI under /ui/. It needs Gateway.
 	UI bool
-	// AuthToken says which tokens clients get for their passwords (etcd's --auth-token), AuthTokenTTL how long simple ones last without use (0: 5 min), BcryptCost what the hash of a
-	// password costs (0: 10; each one more doubles it).
+	// AuthToken is etcd's --auth-token. AuthTokenTTL is how long an unused simple token stays valid
+	// (0: 5 min). BcryptCost is the cost of password hashes (0: 10); each increment doubles the
+	// work.
 	AuthToken    string
 	AuthTokenTTL time.Duration
 	BcryptCost   int
-	// CORS lists the origins from which browsers may call, HostWhitelist the host names that are accepted in requests without TLS. An empty list, or
-	// one with "*", accepts all.
+	// CORS lists the allowed browser origins, and HostWhitelist the allowed host names of requests
+	// without TLS. An empty list, or one with "*", allows all.
 	CORS, HostWhitelist []string
 
-	// Tracing sends spans of requests to a collector; without an address none are made.
+	// Tracing exports request spans to a collector, if it has an address.
 	Tracing tracing.Config
 
-	// Logger takes all log lines; nil: none.
+	// Logger receives the server log. Nil discards it.
 	Logger *zap.Logger
 }
 
-// Default is etcd's configuration of a single member on the loopback interface, with its data in ./default.etcd.
+// Default returns etcd's defaults: a single member on the loopback interface, with its data in
+// ./default.etcd.
 func Default() Member {
 	peer := []url.URL{{Scheme: "http", Host: "localhost:2380"}}
 	client := []url.URL{{Scheme: "http", Host: "localhost:2379"}}

@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 )
 
-// Flags is what the configuration says of who this member is.
+// Flags returns the settings that determine the member's identity.
 func Flags(c *Member) *boot.Flags {
 	return &boot.Flags{
 		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
@@ -29,7 +29,7 @@ func Flags(c *Member) *boot.Flags {
 	}
 }
 
-// RequestTimeout is how long a request may take, as with etcd.
+// RequestTimeout returns the server-side timeout of a request, as in etcd.
 func RequestTimeout(c *Member) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
 
 // StopTimeout bounds a graceful stop. With continuous backup it leaves time for the final upload,
@@ -42,7 +42,7 @@ func StopTimeout(c *Member) time.Duration {
 	return base + c.ElectionTimeout + node.BackupFlushTimeout
 }
 
-// Texts writes URLs out.
+// Texts formats URLs as strings.
 func Texts(urls []url.URL) (texts []string) {
 	for i := range urls {
 		texts = append(texts, urls[i].String())

@@ -12,30 +12,31 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// What lies where in a data directory, and what is refused there, is package datadir's. Here are its
-// locks and its files.
+// Package datadir defines and validates the layout of a data directory. This file adds its locks
+// and file access.
 
-// Errors of OpenDir, told apart with errors.Is.
+// Errors of OpenDir, for use with errors.Is.
 var (
-	// ErrLocked: another process works in the directory.
+	// ErrLocked means that another process is using the directory.
 	ErrLocked = errors.New("the directory is in use by another process")
-	// ErrNoDir: a path that should be a directory is none. Nothing was touched.
+	// ErrNoDir means that a path is not a directory. Nothing was changed.
 	ErrNoDir = errors.New("not a directory")
 
 	errLockHeld = errors.New("lock held")
 )
 
-// DirOptions of a data directory.
+// DirOptions configures a data directory.
 type DirOptions struct {
-	// WALDir is a directory for the WAL alone, on another disk for instance. Empty: inside the data directory.
+	// WALDir is a dedicated WAL directory, for instance on another disk. If empty, the WAL is in
+	// the data directory.
 	WALDir string
-	// ObserveWALSync and ObserveSnapshotSync are told how long each File.Sync took. Nil: nobody is.
+	// ObserveWALSync and ObserveSnapshotSync, if not nil, receive the duration of each File.Sync.
 	ObserveWALSync, ObserveSnapshotSync func(time.Duration)
-	// ObserveShortage is that of Options.
+	// ObserveShortage is as in Options.
 	ObserveShortage func(path string, err error)
-	// NoSync leaves out all syncs of the log and the snapshots.
+	// NoSync skips all syncs of the WAL and snapshots.
 	NoSync bool
-	// Anew is datadir.Options'.
+	// Anew ignores a former member's files beside member/: see datadir.Options.
 	Anew bool
 }
 
@@ -48,8 +49,8 @@ type Dir struct {
 	warnings       []string
 }
 
-// OpenDir opens the data directory at path and locks it. If there is none, it makes one (0700). Errors: ErrLocked,
-// ErrNoDir, those of datadir.Open, or the file system's.
+// OpenDir opens and locks the data directory at path, creating it (0700) if needed. Errors are
+// ErrLocked, ErrNoDir, those of datadir.Open, or the file system's.
 func OpenDir(path string, o DirOptions) (*Dir, error) {
 	member := filepath.Join(path, datadir.MemberName)
 	for _, dir := range []string{path, member, o.WALDir} {
@@ -79,24 +80,25 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 // WAL returns the WAL's files.
 func (d *Dir) WAL() *FileDisk { return d.wal }
 
-// Snapshots returns the snapshots' files.
+// Snapshots returns the snapshot files.
 func (d *Dir) Snapshots() *FileDisk { return d.snapshots }
 
-// Warnings returns lines for the log: what is odd about the directory, but no reason to refuse it.
+// Warnings returns log messages about problems that do not prevent using the directory.
 func (d *Dir) Warnings() []string { return d.warnings }
 
-// Close gives the lock back. Files of the directory must be closed by then. Where they are astray,
-// what waits for them fails.
+// Close releases the lock. The directory's files must be closed first. Operations that wait for a
+// missing directory fail.
 func (d *Dir) Close() error { return d.BeginClose()() }
 
-// closingLocks has a channel for each lock file between BeginClose and its finish, which closes it.
+// closingLocks maps each lock file between BeginClose and its finish to a channel, which finish
+// closes.
 var closingLocks sync.Map
 
 // closingLockTimeout is how long OpenDir waits for such a lock.
 const closingLockTimeout = 10 * time.Second
 
-// BeginClose is Close for a directory in which something may still be written. The lock stays until
-// finish is called. Meanwhile an OpenDir of this process waits.
+// BeginClose is like Close, for a directory that may still have writes in flight. The lock is held
+// until finish is called. Meanwhile, OpenDir in this process waits.
 func (d *Dir) BeginClose() (finish func() error) {
 	d.stopMonitoring()
 	locks, done := d.locks, make(chan struct{})
@@ -122,8 +124,7 @@ func (d *Dir) unlock() error {
 	return errors.Join(errs...)
 }
 
-// lock locks the directory dir. Unless it lies within one that was looked at, it also looks at its
-// permissions.
+// lock locks dir. With checkPerms, it also warns if other users have access.
 func (d *Dir) lock(dir string, checkPerms bool) error {
 	path := filepath.Join(dir, datadir.LockName)
 	if done, ok := closingLocks.Load(path); ok {
@@ -152,7 +153,7 @@ func (d *Dir) lock(dir string, checkPerms bool) error {
 	return nil
 }
 
-// checkIsDir refuses a path that is there, but is no directory: a file, or a link to nothing.
+// checkIsDir returns ErrNoDir if dir is a file or a dangling link.
 func checkIsDir(dir string) error {
 	if dir == "" {
 		return nil
@@ -162,7 +163,7 @@ func checkIsDir(dir string) error {
 	case err == nil && !info.IsDir():
 		return fmt.Errorf("%s: %w but a file; give a directory, or a path where one can be made", dir, ErrNoDir)
 	case err == nil || !errors.Is(err, fs.ErrNotExist):
-		return nil // the code that uses the path says what is wrong
+		return nil // later use of the path reports any error
 	}
 	if target, err := os.Readlink(dir); err == nil {
 		return fmt.Errorf("%s: %w but a link to %s, which does not exist; mount its disk, create "+
@@ -171,7 +172,7 @@ func checkIsDir(dir string) error {
 	return nil
 }
 
-// MakeDir is datadir.Make.
+// MakeDir calls datadir.Make on the real file system.
 func MakeDir(path string, write func(*Dir) error) error {
 	return datadir.Make(System, path, func(path string) (*Dir, error) { return OpenDir(path, DirOptions{}) }, write)
 }

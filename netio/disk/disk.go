@@ -1,11 +1,11 @@
-// Package disk keeps a member's files on the operating system's file system: port.Disk on one directory, and the layout,
-// format version and lock of a whole data directory.
+// Package disk stores a member's files on the OS file system. It implements port.Disk for one
+// directory, and opens and locks whole data directories.
 //
-// What the files mean is for others to know (node's WAL and snapshots), and what to do after an error as well. Nothing is tried again here: after a
-// failed write or sync nobody knows what is on the disk.
+// The callers (node's WAL and snapshots) define the files' contents, and handle errors. A failed
+// write or sync is never retried, as the disk's contents are then unknown.
 //
-// Concurrency: a FileDisk and a Dir may be used by several goroutines; a file by one at a time, as its lane does,
-// but for ReadAt, which any number may call at once.
+// Concurrency: a FileDisk and a Dir are safe for concurrent use. A file is for one goroutine at a
+// time, its lane, except for ReadAt.
 package disk
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// FileDisk is the files of one directory.
+// FileDisk implements port.Disk on one directory.
 type FileDisk struct {
 	dir             string
 	readOnly        bool // see ReadOnly
@@ -35,16 +35,17 @@ type FileDisk struct {
 
 var _ port.Disk = (*FileDisk)(nil)
 
-// Options of a FileDisk.
+// Options configures a FileDisk.
 type Options struct {
-	// ObserveSync is told how long each File.Sync took, in the goroutine that made it. Nil: nobody is.
+	// ObserveSync, if not nil, receives the duration of each File.Sync, on the syncing goroutine.
 	ObserveSync func(time.Duration)
-	// ObserveShortage is told when a file can't be opened as there is no descriptor left, and, with
-	// ErrAstray, when the directory of open files is gone: once for each such wait. Nil: nobody is.
+	// ObserveShortage, if not nil, is called once whenever an operation starts to wait: for a free
+	// file descriptor or, with ErrAstray, for a missing directory.
 	ObserveShortage func(path string, err error)
 }
 
-// Open returns the files of dir. If the directory is missing, it is made (0700, durably). (In a data directory it is made with the first file.)
+// Open returns the disk for dir, which it creates durably (0700) if needed. (A data directory's
+// disks create theirs with the first file.)
 func Open(dir string, o Options) (*FileDisk, error) {
 	if err := makeDirs(dir); err != nil {
 		return nil, err
@@ -55,8 +56,8 @@ func Open(dir string, o Options) (*FileDisk, error) {
 // Dir returns the directory's path.
 func (d *FileDisk) Dir() string { return d.dir }
 
-// Create implements port.Disk. It reserves the blocks of the file, if the file system can do that. Then later writes inside of size can't run out of
-// space.
+// Create implements port.Disk. If the file system supports it, the file's blocks are preallocated,
+// so writes within size cannot run out of space.
 func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	path := d.path(name)
 	if d.readOnly {
@@ -82,7 +83,7 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 			err = preallocate(f, size)
 		}
 		if err != nil {
-			// Else a half-made file would stay on the full disk, under this name.
+			// Do not leave a partial file with this name on the full disk.
 			_ = f.Close()
 			_ = os.Remove(path)
 			return nil, &Error{Op: "preallocate", Path: path, Err: err}
@@ -91,8 +92,8 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	return d.track(&file{f: f, path: path, observeSync: d.observeSync, preallocated: size}), nil
 }
 
-// Open implements port.Disk. It does not wait for a directory that has gone away, as clients'
-// reads would wait with it.
+// Open implements port.Disk. It does not wait for a missing directory, as that would block client
+// reads.
 func (d *FileDisk) Open(name string) (port.File, error) {
 	path := d.path(name)
 	open := openFile
@@ -138,14 +139,14 @@ func (d *FileDisk) Remove(name string) error {
 	return nil
 }
 
-// List implements port.Disk. It leaves directories out, such as lost+found.
+// List implements port.Disk. It omits directories, such as lost+found.
 func (d *FileDisk) List() ([]string, error) {
 	if err := d.waitForDir(); err != nil {
 		return nil, err
 	}
 	entries, err := openWithRetry(d, d.dir, func() ([]os.DirEntry, error) { return os.ReadDir(d.dir) })
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // the directory is made with the first file
+		return nil, nil // the directory is created with the first file
 	}
 	if err != nil {
 		return nil, &Error{Op: "list", Path: d.dir, Err: err}
@@ -168,7 +169,8 @@ func (d *FileDisk) SyncDir() error {
 	return d.retryOnFDExhaustion(d.dir, func() error { return syncDir(d.dir) })
 }
 
-// Room implements port.Disk: the space of the file system that is free for this process's user, or is about to be since files were removed.
+// Room implements port.Disk. It returns the free space available to this user, including that of
+// removed files which are still being freed.
 func (d *FileDisk) Room() (int64, error) {
 	bytes, err := freeBytes(d.dir)
 	if err != nil {
@@ -177,7 +179,7 @@ func (d *FileDisk) Room() (int64, error) {
 	return bytes + d.remover.pendingBytes.Load(), nil
 }
 
-// path panics if the name is not a plain file name: names come from the program, never from outside.
+// path panics unless name is a plain file name. Names come from the program, never from outside.
 func (d *FileDisk) path(name string) string {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, `/\`) {
 		panic(fmt.Sprintf("disk: %q is not a plain file name", name))
@@ -185,8 +187,8 @@ func (d *FileDisk) path(name string) string {
 	return filepath.Join(d.dir, name)
 }
 
-// makeDirs makes dir, and the directories above it that are missing. It syncs the parent of each: a directory that is lost in a loss of power takes
-// its synced files along.
+// makeDirs creates dir and its missing ancestors. It syncs the parent of each: a directory lost in
+// a power failure takes its synced files with it.
 func makeDirs(dir string) error {
 	info, err := os.Stat(dir)
 	if err == nil {

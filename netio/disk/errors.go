@@ -7,12 +7,12 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Error is a failed operation of the file system. errors.Is sees port.ErrNotExist, port.ErrExist and port.ErrNoSpace in
-// it, and the operating system's error.
+// Error is a failed file system operation. errors.Is matches it against port.ErrNotExist,
+// port.ErrExist, port.ErrNoSpace and the OS error.
 type Error struct {
-	Op   string // what was tried: "create", "sync"…
+	Op   string // such as "create" or "sync"
 	Path string
-	Err  error // the operating system's reason
+	Err  error // the OS error
 }
 
 // Error names the operation, the file and the reason.
@@ -21,7 +21,7 @@ func (e *Error) Error() string { return e.Op + " " + e.Path + ": " + stripPathEr
 // Unwrap returns the operating system's error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Is says whether the error is one of the port's conditions.
+// Is reports whether the error matches one of package port's errors.
 func (e *Error) Is(target error) bool {
 	switch target {
 	case port.ErrNotExist:
@@ -39,7 +39,7 @@ var (
 	errReadOnly = errors.New("the directory was opened read-only")
 )
 
-// stripPathError takes package os's wrapping off, which says operation and path a second time.
+// stripPathError unwraps an fs.PathError, which would repeat the operation and path.
 func stripPathError(err error) error {
 	var p *fs.PathError
 	if errors.As(err, &p) {

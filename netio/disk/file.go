@@ -10,32 +10,34 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// zeroAheadBytes is how many bytes behind the written ones are zeroed at a time (see file.zeroed).
+// zeroAheadBytes is how far past the written data a file is zeroed (see file.initializedEnd).
 const zeroAheadBytes = 1 << 20
 
-// largeWriteBytes is the mean size of writes from which nothing is zeroed ahead. Each byte would be
-// written twice, which then costs more than the metadata of a sync.
+// largeWriteBytes is the average write size at which zeroing stops. Writing each byte twice would
+// then cost more than syncing metadata.
 const largeWriteBytes = 16 << 10
 
-// zeroes is how many of them one call writes. Linux caches a large write in large pages (folios).
-// Each later put would make a whole one dirty, and count in /proc/PID/io with all its bytes.
+// zeroes is the buffer for one zeroing write. It is small because Linux caches large writes in
+// large folios. Each later put would dirty a whole folio, which counts fully in /proc/PID/io.
 var zeroes [8 << 10]byte
 
-// file is one open file.
+// file implements port.File.
 type file struct {
 	f           *os.File
 	path        string
 	observeSync func(time.Duration)
 	disk        *FileDisk
-	// preallocated is the preallocated size in bytes of a file made here; 0 for one that was there before.
+	// preallocated is the size in bytes given to Create, or 0 for an existing file.
 	preallocated int64
 	written      atomic.Bool // since it was opened
-	// initializedEnd is where the blocks end that have been written at all. ext4 and XFS call reserved blocks "unwritten" until something is
-	// written there. The first write to such a block makes the next sync commit a change of metadata, too, and take about twice as
-	// long. So zeroes are written ahead of the data, a megabyte at once, and nearly every sync is one of plain data.
-	// Invariant: no byte at or after zeroed was ever written.
+	// initializedEnd is the end of the blocks that have ever been written. ext4 and XFS mark
+	// preallocated blocks as "unwritten". The first write to one makes the next sync commit
+	// metadata too, and take about twice as long. Zeroing a megabyte ahead of the data lets nearly
+	// every sync write data only.
+	//
+	// Invariant: no byte at or after initializedEnd was ever written.
 	initializedEnd int64
-	// avgWriteBytes is a moving average of the sizes of the writes.
+	// avgWriteBytes is a moving average of the write sizes.
 	avgWriteBytes int64
 	// fixedSize is the size of a WAL segment, and 0 for other files. See truncated.go.
 	fixedSize int64
@@ -69,7 +71,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// zeroAfter writes zeroes ahead of the data, as far as the file was reserved.
+// zeroAfter writes zeroes ahead of the data, within the preallocated size.
 func (f *file) zeroAfter(end int64) error {
 	const chunk = int64(len(zeroes))
 	f.initializedEnd = end
@@ -95,9 +97,8 @@ func (f *file) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// Sync implements port.File. To write and sync in one call (RWF_DSYNC), or past the page cache, saves
-// next to nothing. To have the kernel sync in the background (io_submit) looks cheaper, but only as
-// its own threads then do the work.
+// Sync implements port.File. RWF_DSYNC or bypassing the page cache saves almost nothing. An
+// asynchronous sync (io_submit) only looks cheaper, as kernel threads then do the work.
 func (f *file) Sync() error {
 	if err := f.sync(); err != nil || !f.Truncated() {
 		return err

@@ -13,21 +13,23 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// dirMonitor is where the disk's files lie: see datadir.Home. Who has to wait for it waits here.
+// dirMonitor detects that a disk's directory was deleted, moved or unmounted. It adds locking to
+// datadir.Home.
 type dirMonitor struct {
 	mu        sync.Mutex
 	state     datadir.Home
-	lastCheck atomic.Int64 // when a sync has looked last, in nanoseconds
+	lastCheck atomic.Int64 // by a sync, in Unix nanoseconds
 }
 
-// withLock calls a method of datadir.Home.
+// withLock calls fn with the state locked.
 func (h *dirMonitor) withLock(fn func(*datadir.Home)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fn(&h.state)
 }
 
-// check says what is wrong with where the files are, and whether nobody is to wait until that is mended.
+// check returns an error if the files are not in place. closed means that callers must not wait for
+// their return.
 func (h *dirMonitor) check() (closed bool, err error) {
 	var probe func() error
 	h.withLock(func(state *datadir.Home) { probe = state.Look() })
@@ -36,7 +38,7 @@ func (h *dirMonitor) check() (closed bool, err error) {
 	return closed, err
 }
 
-// openMoved opens a file of the disk's own directory, wherever that is now.
+// openMoved opens a file in the disk's original directory, wherever that is now.
 func (h *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
 	var handle datadir.Place
 	h.withLock(func(state *datadir.Home) { handle = state.Own() })
@@ -46,27 +48,26 @@ func (h *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
 	return openAt(handle.(*dirHandle).dir, name)
 }
 
-// dirHandle is a directory that is kept open. So nobody else gets its inode, and file systems that make
-// inode numbers up as they go (FUSE) keep this one.
+// dirHandle keeps a directory open, so its inode number is not reused, and stays stable on file
+// systems that invent such numbers (FUSE).
 type dirHandle struct {
 	path string
 	dir  *os.File
 }
 
-// ErrAstray says that a member's files are not where they were. Dir.Astray returns it, wrapped, and
-// Options.ObserveShortage is told it when something waits for the files.
+// ErrAstray means that a member's files were deleted, moved or unmounted. Dir.Astray returns it
+// wrapped, and Options.ObserveShortage receives it when an operation waits for them.
 var ErrAstray = datadir.ErrAstray
 
 const (
-	// syncCheckInterval is how often syncs look whether the files are still where they were.
+	// syncCheckInterval is how often syncs check that the files are still in place.
 	syncCheckInterval = time.Second
-	// recheckInterval is the time between two looks. The first one that finds something wrong does not
-	// count.
+	// recheckInterval is the time between checks after a failed one. A single failure is ignored.
 	recheckInterval = 200 * time.Millisecond
 )
 
-// openDirHandle returns nil where there is nothing to compare with later. Windows removes and moves no
-// directory whose files are open, and keeps one that is open itself from being removed later.
+// openDirHandle returns nil if path cannot be monitored. Windows does not remove or move a
+// directory with open files, and an open handle would block its later removal.
 func openDirHandle(path string) datadir.Place {
 	if runtime.GOOS == "windows" {
 		return nil
@@ -80,7 +81,7 @@ func openDirHandle(path string) datadir.Place {
 
 // Close implements datadir.Place.
 func (p *dirHandle) Close() {
-	_ = p.dir.Close() // it was opened for reading, so an error of Close loses nothing
+	_ = p.dir.Close() // read-only, so an error loses nothing
 }
 
 // Holds implements datadir.Place.
@@ -105,7 +106,7 @@ func (f *file) Written() bool { return f.written.Load() }
 // Deleted implements datadir.OpenFile.
 func (f *file) Deleted() bool { return unlinked(f.f) }
 
-// track takes notice of a file that was opened.
+// track registers a newly opened file with the monitor.
 func (d *FileDisk) track(f *file) *file {
 	f.disk = d
 	if d.fixedSizes {
@@ -121,7 +122,7 @@ func (d *FileDisk) track(f *file) *file {
 	return f
 }
 
-// maybeWaitForDir is waitForDir for a sync. It looks now and then.
+// maybeWaitForDir is waitForDir for syncs. It checks at most once per syncCheckInterval.
 func (d *FileDisk) maybeWaitForDir() error {
 	now := time.Now().UnixNano()
 	if last := d.monitor.lastCheck.Load(); now-last >= int64(syncCheckInterval) && d.monitor.lastCheck.CompareAndSwap(last, now) {
@@ -130,12 +131,12 @@ func (d *FileDisk) maybeWaitForDir() error {
 	return nil
 }
 
-// waitForDir waits until the files are where they were. It fails once the data directory is closed.
+// waitForDir waits until the files are in place. It fails if the data directory is closed first.
 func (d *FileDisk) waitForDir() error {
 	if _, err := d.monitor.check(); err == nil {
 		return nil
 	}
-	d.monitor.lastCheck.Store(0) // other syncs have to wait for the same
+	d.monitor.lastCheck.Store(0) // so that other syncs wait too
 	for notified := false; ; notified = true {
 		time.Sleep(recheckInterval)
 		closed, err := d.monitor.check()
@@ -151,9 +152,9 @@ func (d *FileDisk) waitForDir() error {
 	}
 }
 
-// Keep has the directory's disks finish nothing from now on while one of its directories is not
-// where it is now: that of the member, that of the log, and that of the snapshots if there is one
-// yet. Astray says whether it is so. Call it once, when the member's files are there.
+// Keep starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
+// missing, the disks complete no writes, and Astray returns an error. Call it once, after the
+// member's files exist.
 func (d *Dir) Keep() {
 	for _, path := range d.Kept() {
 		if p := openDirHandle(path); p != nil {
@@ -165,8 +166,8 @@ func (d *Dir) Keep() {
 	d.snapshots.monitor.withLock(keep)
 }
 
-// Astray says, with ErrAstray, that the files are not where they were, and why. It looks twice
-// before it says so, and takes a moment then.
+// Astray returns an error that wraps ErrAstray if the files were deleted, moved or unmounted. It
+// confirms a failure by a second check, after a short delay.
 func (d *Dir) Astray() error {
 	check := func() error {
 		_, err := d.wal.monitor.check()
@@ -182,8 +183,8 @@ func (d *Dir) Astray() error {
 	return check()
 }
 
-// stopMonitoring ends all waits for the directories, and lets go of these. It looks at none of them, as
-// one may hang.
+// stopMonitoring ends all waits for the directories, and closes their handles. It checks none of
+// them, as that may hang.
 func (d *Dir) stopMonitoring() {
 	if d.wal == nil || d.snapshots == nil {
 		return

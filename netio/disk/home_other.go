@@ -4,8 +4,8 @@ package disk
 
 import "os"
 
-// unlinked is not known on this system, which removes no file that is open.
+// unlinked returns false: this system does not remove open files.
 func unlinked(*os.File) bool { return false }
 
-// openAt is not known on this system.
+// openAt is not supported on this system.
 func openAt(*os.File, string) (*os.File, error) { return nil, ErrAstray }

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unlinked says whether a file has no name any more.
+// unlinked reports whether an open file has been deleted.
 func unlinked(f *os.File) bool {
 	info, err := f.Stat()
 	if err != nil {
@@ -21,7 +21,7 @@ func unlinked(f *os.File) bool {
 	return ok && s.Nlink == 0
 }
 
-// openAt is openFile within a directory that is open.
+// openAt is openFile relative to an open directory.
 func openAt(dir *os.File, name string) (*os.File, error) {
 	raw, err := dir.SyscallConn()
 	if err != nil {

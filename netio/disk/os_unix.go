@@ -15,35 +15,36 @@ func createFile(path string) (*os.File, error) {
 
 func openFile(path string) (*os.File, error) { return os.OpenFile(path, os.O_RDWR, 0) }
 
-// isNoSpace says whether the disk is full. A used-up quota counts as a full disk: to the member they are the same.
+// isNoSpace reports whether err means a full disk or an exceeded quota, which the member treats
+// alike.
 func isNoSpace(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
-// isFDExhausted says whether the process, or the whole system, has no descriptor left.
+// isFDExhausted reports whether the process or the system is out of file descriptors.
 func isFDExhausted(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE)
 }
 
-// syncDir makes the directory's names durable.
+// syncDir makes the directory's entries durable.
 func syncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return &Error{Op: "sync directory", Path: dir, Err: err}
 	}
 	err = f.Sync()
-	_ = f.Close() // it was opened for reading, so an error of Close loses nothing
+	_ = f.Close() // read-only, so an error loses nothing
 	if err != nil {
 		return &Error{Op: "sync directory", Path: dir, Err: err}
 	}
 	return nil
 }
 
-// lockFile takes an exclusive lock. The lock ends with the process, however that ends. If another process has it, lockFile does not wait, and
-// returns errLockHeld.
+// lockFile takes an exclusive lock, which any exit of the process releases. If another process
+// holds it, lockFile returns errLockHeld at once.
 func lockFile(f *os.File) error { return flock(f, unix.LOCK_EX) }
 
-// lockFileShared takes a lock that others may have, too, but nobody beside lockFile's.
+// lockFileShared takes a shared lock, which conflicts only with lockFile's.
 func lockFileShared(f *os.File) error { return flock(f, unix.LOCK_SH) }
 
 func flock(f *os.File, mode int) error {
@@ -54,5 +55,5 @@ func flock(f *os.File, mode int) error {
 	return err
 }
 
-// isPermissive says whether permissions let others in.
+// isPermissive reports whether the mode grants access to other users.
 func isPermissive(m os.FileMode) bool { return m.Perm()&0o077 != 0 }

@@ -12,8 +12,9 @@ func createFile(path string) (*os.File, error) { return open(path, windows.CREAT
 
 func openFile(path string) (*os.File, error) { return open(path, windows.OPEN_EXISTING) }
 
-// open is os.OpenFile, but the file can be renamed and removed while it is open, as on every other system. The WAL needs that: it makes a file
-// under a temporary name, syncs and renames it, and goes on writing.
+// open is like os.OpenFile, but allows renaming and removing the open file, as other systems do.
+// The WAL needs that: it creates a file under a temporary name, syncs and renames it, and keeps
+// writing.
 func open(path string, disposition uint32) (*os.File, error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {
@@ -32,19 +33,20 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
 
-// isFDExhausted says whether the process has no handle left. (EMFILE and ENFILE are what Go says in the words of other systems.)
+// isFDExhausted reports whether the process is out of handles. (Go may also report that as EMFILE
+// or ENFILE.)
 func isFDExhausted(err error) bool {
 	return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// syncDir does nothing: NTFS keeps names in its journal, and a directory can't be synced.
+// syncDir does nothing: NTFS journals directory entries, and a directory cannot be synced.
 func syncDir(string) error { return nil }
 
-// lockFile takes an exclusive lock. The lock ends with the process, however that ends. If another process has it, lockFile does not wait, and
-// returns errLockHeld.
+// lockFile takes an exclusive lock, which any exit of the process releases. If another process
+// holds it, lockFile returns errLockHeld at once.
 func lockFile(f *os.File) error { return lockFileEx(f, windows.LOCKFILE_EXCLUSIVE_LOCK) }
 
-// lockFileShared takes a lock that others may have, too, but nobody beside lockFile's.
+// lockFileShared takes a shared lock, which conflicts only with lockFile's.
 func lockFileShared(f *os.File) error { return lockFileEx(f, 0) }
 
 func lockFileEx(f *os.File, flags uint32) error {
@@ -56,5 +58,5 @@ func lockFileEx(f *os.File, flags uint32) error {
 	return err
 }
 
-// isPermissive says no: on Windows access lists decide, not the mode.
+// isPermissive returns false: on Windows, ACLs control access, not the mode.
 func isPermissive(os.FileMode) bool { return false }

@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// FindLog returns the log of a member, given its data directory, or a copy of one, or the directory
-// for its log. It looks only, and takes no lock.
+// FindLog returns a member's WAL, given its data directory, a copy of one, or its WAL directory. It
+// changes nothing and takes no lock.
 func FindLog(path string) (*FileDisk, error) {
 	dir, ok := datadir.FindLog(System, path)
 	if !ok {
@@ -17,8 +17,8 @@ func FindLog(path string) (*FileDisk, error) {
 	return &FileDisk{dir: dir}, nil
 }
 
-// Peek returns the log and the snapshots of a member, given its data directory, or a copy of one. walDir is the directory of the log, if that is apart and not where the member had it. It looks
-// only, takes no lock, and makes nothing.
+// Peek returns a member's WAL and snapshots, given its data directory or a copy of one. walDir is
+// needed only if a separate WAL directory has moved. Peek changes nothing and takes no lock.
 func Peek(path, walDir string) (log, snapshots *FileDisk, err error) {
 	if walDir == "" {
 		walDir = datadir.WALDirOf(System, path)
@@ -32,8 +32,7 @@ func Peek(path, walDir string) (log, snapshots *FileDisk, err error) {
 	return log, &FileDisk{dir: filepath.Join(path, datadir.MemberName, datadir.SnapshotName)}, nil
 }
 
-// PeekWithoutLog is Peek for a member whose log is lost: in place of that there is a disk without
-// files.
+// PeekWithoutLog is Peek for a member whose WAL is lost. The returned WAL disk is empty.
 func PeekWithoutLog(path string) (log, snapshots *FileDisk) {
 	dir := filepath.Join(path, datadir.MemberName, datadir.SnapshotName)
 	return &FileDisk{dir: filepath.Join(dir, "no WAL"), readOnly: true}, &FileDisk{dir: dir, readOnly: true}

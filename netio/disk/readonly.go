@@ -11,16 +11,16 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// ReadOnly is a data directory that is only looked at. Its files can't be changed through it. It keeps members from starting there until Close.
+// ReadOnly is a data directory opened for reading. No member can start in it until Close.
 type ReadOnly struct {
 	WAL, Snapshots *FileDisk
 	Lived          bool // as Dir.Lived
 	locks          []*os.File
 }
 
-// OpenReadOnly opens the data directory of a member that does not run, or a copy of one. Nothing
-// there is changed or made, so it may be on a disk that can only be read. walDir is as
-// DirOptions.WALDir. Errors: ErrLocked, ErrNoDir, those of datadir.Look, or the file system's.
+// OpenReadOnly opens the data directory of a stopped member, or a copy of one. It changes and
+// creates nothing, so the disk may be read-only. walDir is as DirOptions.WALDir. Errors are
+// ErrLocked, ErrNoDir, those of datadir.Look, or the file system's.
 func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 	for _, dir := range []string{path, filepath.Join(path, datadir.MemberName), walDir} {
 		if err := checkIsDir(dir); err != nil {
@@ -43,7 +43,8 @@ func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 	return l, nil
 }
 
-// lock keeps members out. Others may look at the same time. A copy of a directory may have no file to lock, and nobody works there.
+// lock takes a shared lock, which excludes members but not other readers. A copied directory may
+// have no lock file; then no member uses it.
 func (l *ReadOnly) lock(dir string) error {
 	path := filepath.Join(dir, datadir.LockName)
 	f, err := os.Open(path)
@@ -75,7 +76,8 @@ func (l *ReadOnly) Close() error {
 	return errors.Join(errs...)
 }
 
-// Share opens a file of another program's to read it, and keeps programs out that want it for themselves. ErrLocked: one has it already.
+// Share opens another program's file for reading, with a shared lock. It returns ErrLocked if the
+// file is locked exclusively.
 func Share(path string) (io.Closer, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openForRemoval opens a file that is about to be removed, and returns its size in bytes. f is nil where it can't be opened.
+// openForRemoval opens a file that is about to be removed, and returns its size in bytes. f is nil
+// on failure.
 func openForRemoval(path string) (f *os.File, size int64) {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -20,7 +21,8 @@ func openForRemoval(path string) (f *os.File, size int64) {
 	return f, info.Size()
 }
 
-// isLastReference says whether a file has no name, and nobody but f has it open: only then the kernel gives a write lease (fcntl(2), F_SETLEASE).
+// isLastReference reports whether a file is unlinked, and open only through f. Only then does the
+// kernel grant a write lease (fcntl(2), F_SETLEASE).
 func isLastReference(f *os.File) bool {
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &stat); err != nil || stat.Nlink > 0 {

@@ -6,26 +6,28 @@ import (
 	"sync/atomic"
 )
 
-// remover gives back the blocks of files that were removed, beside other work. A file system such as ext4 tells the disk of freed blocks with its next commit (mount option discard),
-// and every sync waits for that. So a large file goes a little at a time, one file after the other: that a snapshot of 300 MiB is removed held up the log for 80 ms, and in steps for 6 ms.
+// remover frees the blocks of removed files in the background. With the mount option discard, a
+// file system such as ext4 reports freed blocks to the disk in its next commit, and every sync
+// waits for that. So large files are truncated in steps, one file at a time. Removing a 300 MiB
+// snapshot stalled the WAL for 80 ms at once, and for 6 ms in steps.
 //
-// The name is gone at once. Whoever has the file open reads it to its end, as always; then its blocks go when the last one closes it.
+// The name is removed immediately. A file that is open elsewhere stays readable, and is freed at
+// its last close.
 type remover struct {
-	pendingBytes atomic.Int64 // that are still to be given back
-	shrinkMu     sync.Mutex   // held by the file that is being given back
-	// addMu is held while a file joins those that are going, and while somebody waits for them: a WaitGroup does not allow both at once.
+	pendingBytes atomic.Int64 // still to be freed
+	shrinkMu     sync.Mutex   // held while a file is truncated
+	// addMu serializes wg.Go and wg.Wait, which a WaitGroup does not allow concurrently.
 	addMu sync.Mutex
 	wg    sync.WaitGroup
 }
 
 const (
-	// removeStepBytes is how many bytes of a file are given back at a time. Smaller files go at once.
+	// removeStepBytes is the size of one truncation step. Smaller files are freed at once.
 	removeStepBytes = 16 << 20
-	// maxPendingRemoveBytes is how many bytes may wait to be given back. What comes on top of that goes at once.
+	// maxPendingRemoveBytes bounds the backlog. Further files are freed at once.
 	maxPendingRemoveBytes = 16 << 30
 )
 
-// remove removes a file.
 func (r *remover) remove(path string) error {
 	f, size := openForRemoval(path)
 	if err := os.Remove(path); err != nil || f == nil {
@@ -35,7 +37,7 @@ func (r *remover) remove(path string) error {
 		return err
 	}
 	if size <= removeStepBytes || r.pendingBytes.Load() > maxPendingRemoveBytes || !isLastReference(f) {
-		_ = f.Close() // nobody wants its content any more
+		_ = f.Close() // its content is no longer needed
 		return nil
 	}
 	r.addMu.Lock()
@@ -51,7 +53,7 @@ func (r *remover) remove(path string) error {
 	return nil
 }
 
-// wait waits until all is given back. It says whether there was anything.
+// wait waits until all removed files are freed, and reports whether any were pending.
 func (r *remover) wait() bool {
 	r.addMu.Lock()
 	defer r.addMu.Unlock()
@@ -62,8 +64,8 @@ func (r *remover) wait() bool {
 	return true
 }
 
-// shrink cuts a file down, step bytes at a time, and has each step be committed before the next one. After an error the rest goes at once, when the file is closed. It returns the
-// number of steps.
+// shrink truncates a file by step bytes at a time, syncing after each step, and returns the number
+// of steps. After an error, the rest is freed when the file is closed.
 func shrink(f *os.File, size, step int64) (steps int) {
 	for size -= step; size > 0; size -= step {
 		if f.Truncate(size) != nil || syncData(f) != nil {

@@ -4,7 +4,7 @@ package disk
 
 import "errors"
 
-// freeBytes is not known on this system. Any disk counts as one with enough room.
+// freeBytes is not supported on this system, so no disk counts as full.
 func freeBytes(string) (int64, error) {
 	return 0, errors.New("not supported on this system")
 }

@@ -4,7 +4,7 @@ package disk
 
 import "golang.org/x/sys/unix"
 
-// freeBytes is the free space of the file system that dir is on, without what is reserved for the superuser.
+// freeBytes returns the free space of dir's file system, excluding the superuser's reserve.
 func freeBytes(dir string) (int64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Scratch makes a temporary file on the disk of a path, which need not exist yet. The file has no
-// name, so it goes when it is closed, and however the process ends.
+// Scratch creates a temporary file on the file system of dir, which need not exist yet. The file
+// has no name, so it disappears on close or any process exit.
 func Scratch(dir string) (port.File, error) {
 	for !System.Exists(dir) && filepath.Dir(dir) != dir {
 		dir = filepath.Dir(dir)
@@ -17,7 +17,7 @@ func Scratch(dir string) (port.File, error) {
 	if f, err := createUnnamed(dir); err == nil {
 		return scratchFile{f}, nil
 	}
-	// A kill just now leaves an empty file, which nothing looks at.
+	// A kill before the removal leaves an empty file, which is harmless.
 	path := filepath.Join(dir, "detcd-"+rand.Text()+".tmp")
 	f, err := createFile(path)
 	if err != nil {
@@ -30,7 +30,7 @@ func Scratch(dir string) (port.File, error) {
 	return scratchFile{f}, nil
 }
 
-// scratchFile is a file without the care that a member's files get.
+// scratchFile is a port.File without preallocation or monitoring.
 type scratchFile struct{ *os.File }
 
 // Size implements port.File.

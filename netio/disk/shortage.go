@@ -7,8 +7,8 @@ const fdRetryInterval = 10 * time.Millisecond
 // fdWaitTimeout is how long to wait for a descriptor. Only tests change it.
 var fdWaitTimeout = 10 * time.Second
 
-// retryOnFDExhaustion tries something that needs a descriptor, and waits while there is none left. That is no fault of the disk, and there may be one again in
-// a moment. Trying again is safe: without a descriptor nothing was done to the disk.
+// retryOnFDExhaustion runs op, and retries while no file descriptor is free. That is usually brief,
+// and not a disk failure. Retrying is safe: without a descriptor, op did nothing to the disk.
 func (d *FileDisk) retryOnFDExhaustion(path string, op func() error) error {
 	start := time.Now()
 	for notified := false; ; notified = true {
@@ -23,7 +23,7 @@ func (d *FileDisk) retryOnFDExhaustion(path string, op func() error) error {
 	}
 }
 
-// openWithRetry is patiently for a function that returns something.
+// openWithRetry is retryOnFDExhaustion for a function with a result.
 func openWithRetry[T any](d *FileDisk, path string, open func() (T, error)) (opened T, err error) {
 	err = d.retryOnFDExhaustion(path, func() (err error) {
 		opened, err = open()

@@ -11,18 +11,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// System is the operating system's files, for packages datadir and boot.
+// System is the OS file system, for packages datadir and boot.
 var System system
 
 type system struct{}
 
 var _ datadir.Files = System
 
-// Tests cut off here what is under way.
+// Tests replace these to interrupt an operation.
 var (
-	replace = os.Rename // of short texts
+	replace = os.Rename // for Write
 	remove  = os.Remove
-	rename  = os.Rename // of files and directories
+	rename  = os.Rename // for Move
 	swap    = swapNames
 )
 
@@ -86,7 +86,7 @@ func (system) Write(path, text string) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// MakeDir implements datadir.Files. A directory that it makes is for this process's user alone (0700).
+// MakeDir implements datadir.Files. New directories have mode 0700.
 func (system) MakeDir(dir string) error { return makeDirs(dir) }
 
 // Move implements datadir.Files.
@@ -100,7 +100,7 @@ func (system) Move(from, to string) error {
 	return errors.Join(syncDir(filepath.Dir(to)), syncDir(filepath.Dir(from)))
 }
 
-// Swap implements datadir.Files. Windows and NFS can't, and no system across a mount point.
+// Swap implements datadir.Files. It is unsupported on Windows, on NFS and across mount points.
 func (system) Swap(a, b string) error {
 	if err := swap(a, b); err != nil {
 		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EXDEV) {
@@ -130,7 +130,7 @@ func (system) RemoveAll(path string) error {
 // Disk implements boot.Machine.
 func (system) Disk(dir string) port.Disk { return &FileDisk{dir: dir} }
 
-// Unreadable implements boot.Machine: a sector can't be read any more.
+// Unreadable implements boot.Machine. It reports whether err is a failed read, as of a bad sector.
 func (system) Unreadable(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Op == "read" && !errors.Is(err, port.ErrNotExist)

@@ -7,23 +7,25 @@ import (
 	calls "github.com/detcd/detcd/node/call"
 )
 
-// Turn has fn run in one of the next turns, in the order given, and does not wait for that. False: the member has ended, and fn is not run;
-// should it end before that turn, fn is not run either.
+// Turn queues fn to run in the event loop, in call order, and does not wait. It returns false if
+// the member has stopped. fn also does not run if the member stops first.
 func (d *Driver) Turn(fn func(m calls.Replica)) bool {
 	return d.inbox.push(item{kind: itemFunc, fn: func() { fn(d.member) }})
 }
 
-// Begin makes a call that may take long, and that has something to give back when its caller is gone, such as a place in a queue. begin is run in a turn. It calls
-// done in that turn or a later one, and returns how to cancel the call, or nil if the call can't be cancelled.
+// Begin runs a call that may take long, and must release something if its caller leaves, such as a
+// position in a queue. begin runs in a turn, and calls done in that turn or a later one. It returns
+// a function that cancels the call, or nil.
 //
-// Begin returns nil once done was called. When ctx ends before that, Begin returns ctx's error at once, and the call is cancelled in a turn. It does no harm if done
-// is called after that. When the member ends first, Begin returns ErrStopped.
+// Begin returns nil once done is called. If ctx is done first, it returns ctx's error at once, and
+// cancels the call in a turn; a later done is harmless. If the member stops first, it returns
+// ErrStopped.
 func (d *Driver) Begin(ctx context.Context, begin func(m calls.Replica, done func()) (cancel func())) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	var abandoned atomic.Bool
-	// over and cancel belong to the member's turns.
+	// Only the event loop uses completed and cancel.
 	var completed bool
 	var cancel func()
 	done := make(chan struct{})

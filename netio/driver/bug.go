@@ -5,23 +5,23 @@ import (
 	"runtime/debug"
 )
 
-// Bug is what Failed delivers when the member's code has found itself in a state that can't be, and panicked. The member takes no further turn:
-// nothing it might do could be trusted. What it acknowledged is as safe as after a crash.
+// Bug is delivered by Failed when the member's code panics. The member runs no further turn, as its
+// state cannot be trusted. Acknowledged writes are as safe as after a crash.
 type Bug struct {
-	// Panic is what the code said, Stack where.
+	// Panic is the recovered value, and Stack its stack trace.
 	Panic any
 	Stack []byte
 }
 
-// Error says what happened and what to do.
+// Error describes the panic and the remedy.
 func (b *Bug) Error() string {
 	return fmt.Sprintf("internal error (a bug in detcd, or invalid data): %v. Acknowledged "+
 		"writes are on disk; restart the member. If the error recurs, keep the data directory "+
 		"unchanged and report this message", b.Panic)
 }
 
-// recoverPanic is deferred around a turn, and around work in a lane: a panic ends the member and not the process, so that the user is told what
-// happened and what to do. then cleans up.
+// recoverPanic is deferred around turns and lane work. A panic stops the member instead of the
+// process, so that the user gets an explanation. cleanup runs only after a panic.
 func (d *Driver) recoverPanic(cleanup func()) {
 	p := recover()
 	if p == nil {
@@ -31,8 +31,8 @@ func (d *Driver) recoverPanic(cleanup func()) {
 	cleanup()
 }
 
-// abortAfterPanic ends the turns after a panic. Of items, the first was being handled, and the others never are.
-// Calls that came together with one that was being handled are still in the first.
+// abortAfterPanic stops the event loop, and rejects the unhandled calls. items[0] was being
+// handled, and still holds the remaining calls of its group.
 func (d *Driver) abortAfterPanic(items []item) {
 	d.memberStopped = true
 	for i := range items {

@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Calendar is the system's time of day. Any goroutine may ask it.
+// Calendar is the system's wall clock. It is safe for concurrent use.
 type Calendar struct{}
 
 var _ port.Calendar = Calendar{}

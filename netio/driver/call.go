@@ -9,28 +9,29 @@ import (
 	calls "github.com/detcd/detcd/node/call"
 )
 
-// States of a call. It leaves callWaiting once. Whoever changes the state decides how the call ends: the one who answers delivers, or the caller gives up.
+// States of a call. It leaves callWaiting once, by compare-and-swap: either the member delivers the
+// result, or the caller gives up.
 const (
 	callWaiting uint32 = iota
 	callCompleted
 	callAbandoned
 )
 
-// call is one caller's wait for the member. Calls are used again. After an answer the caller gives the call back. Where the caller has given up, the late answer
-// gives it back: so a late answer never reaches another caller.
+// call is one caller's wait for the member. Calls are pooled. The caller recycles a completed call.
+// An abandoned call is recycled by its late result, which therefore never reaches another caller.
 type call struct {
 	state   atomic.Uint32
 	driver  *Driver
 	need    calls.Need
-	request *calls.Question // asks for the need; its answers come to answer
+	request *calls.Question // submits need, and passes the result to complete
 	// result is written before the state becomes callCompleted.
 	result calls.Result
 	done   chan struct{} // capacity 1
-	// waiter is told the answer in place of done, if it is not nil. together is the next call that was
-	// asked with this one.
+	// waiter, if not nil, receives the result instead of done. nextInGroup links the calls of one
+	// Ask.
 	waiter      calls.Waiter
 	nextInGroup *call
-	// prev and next link the calls that the member holds.
+	// prev and next link the calls in Driver.pending.
 	prev, next *call
 	linked     bool
 }
@@ -46,7 +47,7 @@ func newCall(d *Driver, need calls.Need) *call {
 	return c
 }
 
-// wait puts the call into the inbox and waits for its answer, or for the end of ctx.
+// wait submits the call, and waits for its result or until ctx is done.
 func (c *call) wait(ctx context.Context) calls.Result {
 	if !c.driver.submit(item{kind: itemCall, call: c}, neverIdle) {
 		err := c.rejectionError()
@@ -59,7 +60,7 @@ func (c *call) wait(ctx context.Context) calls.Result {
 		if c.state.CompareAndSwap(callWaiting, callAbandoned) {
 			return calls.Result{Err: ctx.Err()}
 		}
-		// The answer was there first; it is as good as it would have been a moment ago.
+		// The result won the race, and is still valid.
 		<-c.done
 	}
 	interleave.Point()
@@ -68,14 +69,14 @@ func (c *call) wait(ctx context.Context) calls.Result {
 	return result
 }
 
-// complete gives the member's answer to the caller, if it still waits. It is called in a turn, once.
+// complete delivers the member's result, if the caller still waits. It is called once, in a turn.
 func (c *call) complete(result calls.Result) {
 	c.driver.pending.remove(c)
 	c.result = result
 	c.deliver()
 }
 
-// reject answers a call that the member never saw, and those that came with it.
+// reject fails a call that never reached the member, and the rest of its group.
 func (c *call) reject() {
 	for c != nil {
 		next := c.nextInGroup
@@ -86,7 +87,8 @@ func (c *call) reject() {
 	}
 }
 
-// rejectionError is the answer to a call that the member never sees: a write certainly had no effect.
+// rejectionError returns the error for a call that never reached the member. Such a write certainly
+// had no effect.
 func (c *call) rejectionError() error {
 	if c.need.Kind == calls.Propose || c.need.Kind == calls.ChangeMembers {
 		return node.ErrElsewhere
@@ -118,7 +120,7 @@ func (c *call) recycle() {
 	c.driver.callPool.Put(c)
 }
 
-// callList is the calls that the member has not answered yet. It belongs to whoever takes turns.
+// callList holds the calls that the member has not completed yet. Only the event loop uses it.
 type callList struct{ head *call }
 
 func (l *callList) first() *call { return l.head }

@@ -6,8 +6,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// clock is the system's monotonic clock, read once a turn, and the timers of a member. It belongs to whoever
-// takes turns, and before that to the goroutine that opens the member.
+// clock is the monotonic clock, read once per turn, and a heap of the member's timers. Only the
+// event loop uses it, and before that the goroutine that opens the member.
 type clock struct {
 	origin  time.Time
 	now     port.Instant
@@ -15,7 +15,7 @@ type clock struct {
 	timers  []timer
 	// sequence makes timers of the same instant fire in the order they were set.
 	sequence uint64
-	// wakeTimer is the one timer of the runtime; it rings at wakeAt, if armed.
+	// wakeTimer is the only runtime timer. If armed, it fires at wakeAt.
 	wakeTimer *time.Timer
 	armed     bool
 	wakeAt    port.Instant
@@ -35,7 +35,8 @@ func (c *clock) init() {
 	c.wakeTimer.Stop()
 }
 
-// Now implements port.Clock. While the member is being opened, which is one long turn, the clock is read each time.
+// Now implements port.Clock. Opening the member is one long turn, so until then it reads the clock
+// each time.
 func (c *clock) Now() port.Instant {
 	if !c.started {
 		return c.read()
@@ -50,7 +51,7 @@ func (c *clock) After(d time.Duration, fn func()) {
 	c.siftUp(len(c.timers) - 1)
 }
 
-// read asks the system. Time during which the whole machine sleeps may not count.
+// read reads the system clock. Time in machine suspend may not count.
 func (c *clock) read() port.Instant { return port.Instant(time.Since(c.origin)) }
 
 func (c *clock) beginTurn() {
@@ -58,7 +59,8 @@ func (c *clock) beginTurn() {
 	c.now = c.read()
 }
 
-// fire calls what is due at the turn's time, and returns how many those were. Timers set meanwhile wait for another turn.
+// fire runs the timers that are due at the turn's time, and returns their number. Timers set
+// meanwhile wait for another turn.
 func (c *clock) fire() int {
 	n := 0
 	for last := c.sequence; len(c.timers) > 0 && c.timers[0].at <= c.now && c.timers[0].sequence <= last; n++ {
@@ -69,7 +71,7 @@ func (c *clock) fire() int {
 	return n
 }
 
-// overdue is how long the first timer has been due at the turn's time.
+// overdue returns how late the first timer is at the turn's time.
 func (c *clock) overdue() time.Duration {
 	if len(c.timers) == 0 {
 		return 0
@@ -77,7 +79,7 @@ func (c *clock) overdue() time.Duration {
 	return max(c.now.Sub(c.timers[0].at), 0)
 }
 
-// untilNext returns how long it is to the next timer, if there is one.
+// untilNext returns the time until the next timer, if there is one.
 func (c *clock) untilNext() (time.Duration, bool) {
 	if len(c.timers) == 0 {
 		return 0, false
@@ -85,8 +87,8 @@ func (c *clock) untilNext() (time.Duration, bool) {
 	return c.timers[0].at.Sub(c.read()), true
 }
 
-// armWakeTimer returns a channel that delivers in d or earlier. An alarm that is set for before that is left alone: a loop that is
-// woken many times between two ticks does not touch the runtime's timers.
+// armWakeTimer returns a channel that delivers within d. An earlier deadline is kept, so a loop
+// that wakes often between ticks does not touch the runtime's timers.
 func (c *clock) armWakeTimer(d time.Duration) <-chan time.Time {
 	at := c.timers[0].at
 	if !c.armed || c.wakeAt > at {
@@ -96,15 +98,16 @@ func (c *clock) armWakeTimer(d time.Duration) <-chan time.Time {
 	return c.wakeTimer.C
 }
 
-// disarm notes that nobody waits for the alarm, which may be armed: there is no timer. The next timer has to arm it anew.
+// disarm records that the loop no longer waits on wakeTimer, which may still fire. The next timer
+// must rearm it.
 func (c *clock) disarm() { c.armed = false }
 
-// needsRearm says whether there is a timer that the alarm would miss.
+// needsRearm reports whether wakeTimer would miss a timer.
 func (c *clock) needsRearm() bool {
 	return len(c.timers) > 0 && (!c.armed || c.timers[0].at < c.wakeAt)
 }
 
-// markFired notes that the alarm has delivered.
+// markFired records that wakeTimer has fired.
 func (c *clock) markFired() { c.armed = false }
 
 func (c *clock) less(i, j int) bool {

@@ -1,14 +1,16 @@
-// Package driver gives a member its turns in the real world: a goroutine drains an inbox of messages, API calls, timers and
-// finished work, lets the member handle all of it, and ends the turn once. While there is nothing to do it sleeps. Whoever puts something in then takes one
-// turn itself, as a guest. The package also has the member's clock and lanes, and the wait of the doors for what their calls need (Wait).
+// Package driver runs a member's event loop in production. In each turn, it passes an inbox of peer
+// messages, API calls and lane completions to the member, fires the timers, and calls EndTurn once.
+// The loop goroutine sleeps while idle. A goroutine that submits an item meanwhile runs one turn
+// itself: an inline turn. The package also provides the member's clock and lanes, and lets API
+// handlers wait for the member (Wait).
 //
-// What a call means is node/call's. The caller builds the member: New, then node.Open with Clock and Lane, then Start. The network and the disk are other
-// packages of netio.
+// Package node/call defines the calls. The caller builds the member: New, then node.Open with Clock
+// and Lane, then Start. Other netio packages provide the network and disk.
 //
-// Concurrency: the methods of a Driver may be called by any goroutine, from Start on; Clock, Lane and Start itself come
-// before that, from one goroutine. One goroutine at a time takes turns: the driver's, or a guest. It alone touches the member; TryLinearize and
-// AcquireView are exempt. The inbox's lock hands turns over. Whatever is called from a turn may take locks: a caller of the Driver must not hold
-// one of those.
+// Concurrency: Clock, Lane and Start are called first, from one goroutine. After that, any
+// goroutine may call a Driver's methods. One goroutine at a time runs a turn, and the inbox's lock
+// orders the handoff. Only that goroutine touches the member, except for TryLinearize and
+// AcquireView. Code in a turn may take locks, so callers of the Driver must not hold those.
 package driver
 
 import (
@@ -25,7 +27,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Driven is what a driver drives: *node.Member. Only TryLinearize and AcquireView may be called outside of a turn.
+// Driven is the member that a driver runs: *node.Member. Only TryLinearize and AcquireView may be
+// called outside a turn.
 type Driven interface {
 	calls.Replica
 	Receive(from port.MemberID, payload []byte)
@@ -37,15 +40,15 @@ type Driven interface {
 	EndTurn()
 }
 
-// Options of a driver. Zero values mean the default.
+// Options configures a driver. Zero values select the defaults.
 type Options struct {
-	// InboxBytes and InboxMessages bound the messages of peers that wait for a turn (defaults 64 MiB and 16,384); beyond them
-	// Receive blocks, and TCP slows the peer down. One message always fits.
+	// InboxBytes and InboxMessages bound the queued peer messages (defaults 64 MiB and 16,384).
+	// Beyond them Receive blocks, and TCP slows the peer down. One message always fits.
 	InboxBytes    int
 	InboxMessages int
-	// StopLimit bounds a graceful stop (default 1.5 s, etcd's users count on it).
+	// StopLimit bounds a graceful stop (default 1.5 s, which etcd's users rely on).
 	StopLimit time.Duration
-	// Observer is told of each turn. Nil: nobody is.
+	// Observer, if not nil, is notified of each turn.
 	Observer Observer
 }
 
@@ -55,11 +58,11 @@ const (
 	defaultStopLimit     = 1500 * time.Millisecond
 )
 
-// ErrNotGraceful is Stop's answer when the member had not finished when the time was up. What it acknowledged is as safe as
-// after a crash.
+// ErrNotGraceful is returned by Stop if the member did not stop in time. Acknowledged writes are as
+// safe as after a crash.
 var ErrNotGraceful = errors.New("graceful shutdown timed out; the member was stopped forcibly")
 
-// Driver drives one member.
+// Driver runs one member's event loop.
 type Driver struct {
 	options    Options
 	member     Driven
@@ -70,19 +73,19 @@ type Driver struct {
 	failOnce   sync.Once
 	stopOnce   sync.Once
 	stopErr    error
-	loopDone   chan struct{} // closed when the last turn is over
-	exiting    atomic.Bool   // the last turn has begun to be over
-	callPool   sync.Pool     // of *call, for use again
+	loopDone   chan struct{} // closed after the last turn
+	exiting    atomic.Bool   // set once the loop starts to exit
+	callPool   sync.Pool     // of *call
 	status     atomic.Pointer[Status]
-	hooks      atomic.Pointer[turnHooks] // nil: there are none
-	inboxEmpty func() bool               // nothing waits for a turn
+	hooks      atomic.Pointer[turnHooks] // nil if there are none
+	inboxEmpty func() bool               // inbox.empty, bound once
 
-	// The rest belongs to whoever takes turns.
-	pending       callList // in the member's hands
-	memberStopped bool     // the member has stopped
+	// Only the goroutine that runs a turn uses the rest.
+	pending       callList // passed to the member, not yet completed
+	memberStopped bool
 }
 
-// New returns a driver without a member. Until Start it may be asked for its Status alone.
+// New returns a driver without a member. Before Start, its only valid query is Status.
 func New(o Options) *Driver {
 	if o.InboxBytes == 0 {
 		o.InboxBytes = defaultInboxBytes
@@ -104,10 +107,11 @@ func New(o Options) *Driver {
 // Clock returns the member's clock.
 func (d *Driver) Clock() port.Clock { return &d.clock }
 
-// Lane returns a new lane of the member, a goroutine of its own.
+// Lane returns a new lane, an ordered work queue with its own goroutine.
 func (d *Driver) Lane() port.Lane { return d.addLane(false) }
 
-// SpareLane is Lane for work that nobody misses: what has not begun when the member stops is left out, and the stop is in good order all the same.
+// SpareLane is like Lane, for optional work. Work that has not begun when the member stops is
+// dropped, and the stop still counts as graceful.
 func (d *Driver) SpareLane() port.Lane { return d.addLane(true) }
 
 func (d *Driver) addLane(optional bool) port.Lane {
@@ -116,7 +120,7 @@ func (d *Driver) addLane(optional bool) port.Lane {
 	return l
 }
 
-// Start begins with the turns of m.
+// Start starts m's event loop.
 func (d *Driver) Start(m Driven) {
 	d.member = m
 	d.publishStatus()
@@ -124,8 +128,8 @@ func (d *Driver) Start(m Driven) {
 	go d.run()
 }
 
-// Wait waits for what a call needs, whatever Kind that is. Errors are those of the member, and ctx's: then the outcome is unknown. A view comes pinned: the
-// caller releases it.
+// Wait submits a call's need, of any Kind, and waits for the result. An error is the member's or
+// ctx's; with ctx's, the outcome is unknown. The caller must release a returned view.
 func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 	if need.Kind == calls.Linearize {
 		if v, ok := d.TryLinearize(); ok {
@@ -138,11 +142,12 @@ func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 	return newCall(d, need).wait(ctx)
 }
 
-// TryLinearize returns a view that holds all that was acknowledged, if that needs no turn: where the
-// member is alone. It is pinned: the caller releases it.
+// TryLinearize returns a view with all acknowledged writes, if that needs no turn, as in a
+// single-member cluster. The caller must release it.
 func (d *Driver) TryLinearize() (*View, bool) {
 	v, ok := d.member.TryLinearize()
-	// Asked in this order: a member that was cut off does not know that it has ended, and another may be at its place.
+	// The order matters: an aborted member does not know that it has stopped, and another may have
+	// replaced it.
 	if ok && d.exiting.Load() {
 		v.Release()
 		return nil, false
@@ -150,7 +155,7 @@ func (d *Driver) TryLinearize() (*View, bool) {
 	return v, ok
 }
 
-// Ask has the member asked for what many calls need, in one turn, and waits for none of it.
+// Ask submits the needs of several calls for one turn, and does not wait for the results.
 func (d *Driver) Ask(waits []calls.Wait) {
 	var first *call
 	for i := len(waits) - 1; i >= 0; i-- {
@@ -163,27 +168,29 @@ func (d *Driver) Ask(waits []calls.Wait) {
 	}
 }
 
-// Propose has a request of this process's own, and not of a client's, put into the log and applied, and waits for that. The request belongs to the member from this
-// call on. Errors are those of Wait.
+// Propose proposes an internal request, rather than a client's, and waits until it is applied. The
+// member takes ownership of r. Errors are those of Wait.
 func (d *Driver) Propose(ctx context.Context, r *pb.InternalRaftRequest) (Applied, error) {
 	result := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Rank: node.Rank{First: true}})
 	return result.Applied, result.Err
 }
 
-// View returns the newest view this member knows of, which may be old. It is pinned: the caller releases it.
+// View returns the member's newest view, which may be stale. The caller must release it.
 func (d *Driver) View() *View { return d.member.AcquireView() }
 
-// Status returns what the member said of itself at the end of its last turn. It does not wait.
+// Status returns the member's status as of its last turn. It does not block.
 func (d *Driver) Status() Status { return *d.status.Load() }
 
-// Receive hands the member a message from another one. It blocks while the inbox is full. The payload belongs to the member.
+// Receive passes a peer's message to the member, which takes ownership of payload. It blocks while
+// the inbox is full.
 func (d *Driver) Receive(from port.MemberID, payload []byte) {
 	if d.inbox.submitMessage(from, payload) {
 		d.runAfterTurn(d.inboxEmpty)
 	}
 }
 
-// submit puts an item into the inbox. It may take a turn, and do errands while free says that the caller can.
+// submit adds an item to the inbox. It may run an inline turn, followed by deferred work while idle
+// returns true.
 func (d *Driver) submit(it item, idle func() bool) (open bool) {
 	open, ranTurn := d.inbox.submit(it)
 	if ranTurn {
@@ -192,33 +199,35 @@ func (d *Driver) submit(it item, idle func() bool) (open bool) {
 	return open
 }
 
-// Greeted tells the member what another one says of format versions. It does not wait.
+// Greeted passes the format versions of a peer's handshake to the member. It does not block.
 func (d *Driver) Greeted(from port.MemberID, f port.Formats) {
 	d.inbox.push(item{kind: itemPeerFormats, from: from, formats: f})
 }
 
-// Dismissed tells the member that another one knows of its removal. It does not wait.
+// Dismissed notifies the member that a peer reports it as removed. It does not block.
 func (d *Driver) Dismissed(by port.MemberID) {
 	d.inbox.push(item{kind: itemRemoved, from: by})
 }
 
-// Gone tells the member that another one's process has ended. It does not wait.
+// Gone notifies the member that a peer's process has exited. It does not block.
 func (d *Driver) Gone(peer port.MemberID) {
 	d.inbox.push(item{kind: itemPeerExited, from: peer})
 }
 
-// Fail makes err what Failed delivers; the first one counts. It is for the member's observer, and does not block.
+// Fail delivers err through Failed; only the first error counts. It is for the member's observer,
+// and does not block.
 func (d *Driver) Fail(err error) {
 	d.failOnce.Do(func() { d.failed <- err })
 }
 
-// Failed delivers the error that made the member give up, once, if that happens: its own, or a *Bug. The member then answers all calls with
-// errors, until Stop.
+// Failed delivers the member's fatal error, or a *Bug, at most once. The member then fails all
+// calls until Stop.
 func (d *Driver) Failed() <-chan error { return d.failed }
 
-// Stop ends the member. The member hands leadership over, answers what waits, and finishes the work that runs. After StopLimit, or when ctx is done, it is cut
-// off as by a crash, and Stop returns ErrNotGraceful. Later calls of Stop wait for the first one and return the same. A driver that was never started can be
-// stopped, too.
+// Stop stops the member, which transfers leadership, completes pending calls and finishes running
+// work. After StopLimit, or once ctx is done, Stop aborts it as a crash would, and returns
+// ErrNotGraceful. Later calls wait for the first, and return the same result. The driver need not
+// have been started.
 func (d *Driver) Stop(ctx context.Context) error {
 	d.stopOnce.Do(func() { d.stopErr = d.shutdown(ctx) })
 	return d.stopErr
@@ -244,8 +253,8 @@ func (d *Driver) shutdown(ctx context.Context) error {
 	return nil
 }
 
-// AfterLanes is for what must not meet a lane's work. It comes after Stop, and returns what fn does.
-// But Stop may have given up on a piece of work: then fn runs later, once that is over.
+// AfterLanes runs fn once no lane is working. Call it after Stop. It returns fn's error, unless
+// Stop abandoned running work: then it returns nil, and fn runs when that work finishes.
 func (d *Driver) AfterLanes(fn func() error) error {
 	for _, l := range d.lanes {
 		select {
@@ -253,7 +262,7 @@ func (d *Driver) AfterLanes(fn func() error) error {
 		default:
 			go func() {
 				<-l.exited
-				_ = d.AfterLanes(fn) // Stop has reported that the end was not in good order
+				_ = d.AfterLanes(fn) // Stop has already returned ErrNotGraceful
 			}()
 			return nil
 		}
@@ -261,7 +270,7 @@ func (d *Driver) AfterLanes(fn func() error) error {
 	return fn()
 }
 
-// stopMember has the member stop, and reports whether it did so by itself.
+// stopMember stops the member, and reports whether it stopped gracefully.
 func (d *Driver) stopMember(ctx context.Context) bool {
 	d.inbox.push(item{kind: itemStop})
 	select {
@@ -273,7 +282,7 @@ func (d *Driver) stopMember(ctx context.Context) bool {
 	return d.memberStopped
 }
 
-// run takes turns until the member has stopped or the inbox is closed.
+// run runs turns until the member has stopped or the inbox is closed.
 func (d *Driver) run() {
 	defer close(d.loopDone)
 	for !d.memberStopped {
@@ -281,7 +290,7 @@ func (d *Driver) run() {
 		if !open {
 			break
 		}
-		if d.memberStopped { // in a guest's turn; the member sees none of these
+		if d.memberStopped { // in an inline turn; the member never sees these items
 			rejectCalls(items)
 			break
 		}
@@ -296,7 +305,7 @@ func (d *Driver) run() {
 	}
 }
 
-// closeInbox refuses the calls that the member has not seen and never will.
+// closeInbox closes the inbox, and rejects the calls in it.
 func (d *Driver) closeInbox() { rejectCalls(d.inbox.close()) }
 
 func rejectCalls(items []item) {
@@ -307,11 +316,11 @@ func rejectCalls(items []item) {
 	}
 }
 
-// maxSpareItems is the largest inbox that is kept for use again.
+// maxSpareItems is the capacity of the largest item slice that is reused.
 const maxSpareItems = 1 << 14
 
-// turn handles what has come. Messages go before timers. After a pause a heartbeat may wait here: it must be seen before the timer that would find it
-// missing.
+// turn runs one iteration of the event loop. Messages come before timers: after a pause, a queued
+// heartbeat must be handled before the timer that would miss it.
 func (d *Driver) turn(items []item) {
 	if hooks := d.hooks.Load(); hooks != nil {
 		hooks.beforeTurn()
@@ -329,8 +338,8 @@ func (d *Driver) turn(items []item) {
 	d.observeEnd(fired)
 }
 
-// inlineTurn takes one turn in place of the driver's goroutine, which sleeps. It reports whether that goroutine has something to do after the turn: a timer
-// that was set in the turn may be due before the alarm that the goroutine waits for.
+// inlineTurn runs one turn while the loop goroutine sleeps. It reports whether that goroutine must
+// wake: the member has stopped, or a new timer is due before its wake timer.
 func (d *Driver) inlineTurn(items []item) (wakeLoop bool) {
 	d.turn(items)
 	return d.memberStopped || d.clock.needsRearm()
@@ -347,7 +356,7 @@ func (d *Driver) handle(it *item) {
 		d.member.Receive(it.from, it.payload)
 	case itemCall:
 		for c := it.call; c != nil; c = it.call {
-			it.call, c.nextInGroup = c.nextInGroup, nil // so that abortAfterPanic finds the others
+			it.call, c.nextInGroup = c.nextInGroup, nil // so that abortAfterPanic finds the rest
 			d.startCall(c)
 		}
 	case itemFunc:
@@ -363,7 +372,7 @@ func (d *Driver) handle(it *item) {
 	}
 }
 
-// startCall hands a call to the member, unless nobody waits for it any more.
+// startCall passes a call to the member, unless it was abandoned.
 func (d *Driver) startCall(c *call) {
 	if c.state.Load() == callAbandoned {
 		c.recycle()
@@ -371,6 +380,6 @@ func (d *Driver) startCall(c *call) {
 	}
 	d.pending.add(c)
 	need := c.need
-	c.need.Request = nil // it is the member's
+	c.need.Request = nil // the member owns it now
 	c.request.Ask(d.member, need)
 }

@@ -20,7 +20,7 @@ const (
 	itemPeerExited  // from
 )
 
-// item is one thing for a turn to handle.
+// item is one event for a turn to handle.
 type item struct {
 	kind    itemKind
 	from    port.MemberID
@@ -30,31 +30,32 @@ type item struct {
 	fn      func()
 }
 
-// inbox is what waits for the next turn, in the order it came. It bounds messages only. Calls are bounded by the goroutines that wait for them, and finished work by
-// what the member has asked for.
+// inbox is the FIFO queue of items for the next turn. It bounds only messages. Calls are bounded by
+// their waiting goroutines, and lane completions by the work that the member has queued.
 type inbox struct {
 	mu       sync.Mutex
 	items    []item
 	bytes    int // of messages
 	messages int
 	closed   bool
-	// sleeping says that the reader waits on wake, or is about to.
+	// sleeping is set while the loop goroutine waits on wake, or is about to.
 	sleeping bool
 	wake     chan struct{} // capacity 1
-	// A guest is a goroutine that puts something in while the reader sleeps, and takes the turn itself. guest takes that turn, and says whether the
-	// reader should look again after it.
+	// inlineTurn runs a turn on a goroutine that submits an item while the loop goroutine sleeps.
+	// It reports whether the loop goroutine must wake afterwards.
 	inlineTurn func(items []item) (wakeLoop bool)
-	// inlineRunning says that a guest's turn goes on.
+	// inlineRunning is set during an inline turn.
 	inlineRunning bool
-	// timerFired says that the reader's alarm came during that turn. The reader now waits for wake.
+	// timerFired is set if the wake timer fired during that turn. The loop goroutine then waits on
+	// wake.
 	timerFired bool
-	// notFull is signalled to those who wait to put a message in.
+	// notFull wakes the senders that are blocked on a full inbox.
 	notFull        sync.Cond
 	blockedSenders int
 
-	// underLoad says that several things came for the last turn.
+	// underLoad is set if the last turn had several items or calls.
 	underLoad bool
-	// spare is an empty list to be filled next, if not nil.
+	// spare, if not nil, is an empty slice to fill next.
 	spare []item
 
 	maxBytes, maxMessages int
@@ -66,7 +67,7 @@ func (b *inbox) init(maxBytes, maxMessages int) {
 	b.maxBytes, b.maxMessages = maxBytes, maxMessages
 }
 
-// push adds an item. It reports false, and drops it, when the inbox is closed. It does not wait.
+// push adds an item without blocking. If the inbox is closed, it drops the item and returns false.
 func (b *inbox) push(it item) bool {
 	if !b.lockAndAdd(it) {
 		return false
@@ -75,7 +76,7 @@ func (b *inbox) push(it item) bool {
 	return true
 }
 
-// submit is push for those who can spare the time of a turn. turned says that the caller has taken one.
+// submit is like push, but may run an inline turn.
 func (b *inbox) submit(it item) (open, ranTurn bool) {
 	if !b.lockAndAdd(it) {
 		return false, false
@@ -83,7 +84,7 @@ func (b *inbox) submit(it item) (open, ranTurn bool) {
 	return true, b.unlockAndDispatch()
 }
 
-// lockAndAdd leaves the inbox locked, unless it is closed.
+// lockAndAdd adds an item and leaves the inbox locked, unless it is closed.
 func (b *inbox) lockAndAdd(it item) bool {
 	b.mu.Lock()
 	if b.closed {
@@ -94,7 +95,7 @@ func (b *inbox) lockAndAdd(it item) bool {
 	return true
 }
 
-// submitMessage is serve for a message. It waits for room where there is none.
+// submitMessage is submit for a peer message. It blocks while the inbox is full.
 func (b *inbox) submitMessage(from port.MemberID, payload []byte) (ranTurn bool) {
 	b.mu.Lock()
 	for !b.closed && b.messages > 0 && (b.messages >= b.maxMessages || b.bytes+len(payload) > b.maxBytes) {
@@ -112,8 +113,9 @@ func (b *inbox) submitMessage(from port.MemberID, payload []byte) (ranTurn bool)
 	return b.unlockAndDispatch()
 }
 
-// unlockAndDispatch sees to it that what was put in is handled. Where the reader is awake, the reader does that. Where it sleeps, the caller does, in one turn: to wake the
-// reader costs a lone request more than the turn. What comes during that turn is left to the reader.
+// unlockAndDispatch ensures that the queued items are handled. If the loop goroutine sleeps, the
+// caller runs one inline turn: for a single request, that is cheaper than a wakeup. Items that
+// arrive during that turn are left to the loop goroutine.
 func (b *inbox) unlockAndDispatch() (ranTurn bool) {
 	if !b.sleeping || b.inlineTurn == nil {
 		b.unlockAndWake()
@@ -142,18 +144,19 @@ func (b *inbox) unlockAndDispatch() (ranTurn bool) {
 	return true
 }
 
-// empty says that nothing waits for a turn.
+// empty reports whether no item is queued.
 func (b *inbox) empty() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.items) == 0
 }
 
-// yield has whoever is ready to put something in go first: under load, larger turns with fewer
-// writes to the log took a fifth less CPU per request. It is of no use where things come one by one.
+// yield lets runnable goroutines submit first. Under load, larger turns with fewer WAL writes saved
+// a fifth of the CPU per request. It does not help when items arrive singly.
 func (b *inbox) yield() { runtime.Gosched() }
 
-// unlockAndWake wakes a reader that sleeps, once for each sleep. A reader that is awake looks again by itself.
+// unlockAndWake wakes the loop goroutine, once per sleep. If it is awake, it rechecks the inbox
+// anyway.
 func (b *inbox) unlockAndWake() {
 	wake := b.sleeping
 	b.sleeping = false
@@ -163,8 +166,9 @@ func (b *inbox) unlockAndWake() {
 	}
 }
 
-// take waits until there are items, and returns all of them. It returns none where a timer of c is due, or a guest says that there is something to do. The slice
-// that it returned before may be used again. It reports false when the inbox is closed.
+// take waits for items, and returns all of them. It returns none if a timer of c is due, or an
+// inline turn has requested a wakeup. It may reuse a slice that it returned earlier. open is false
+// once the inbox is closed.
 func (b *inbox) take(c *clock) (items []item, open bool) {
 	b.mu.Lock()
 	underLoad := b.underLoad
@@ -187,7 +191,7 @@ func (b *inbox) take(c *clock) (items []item, open bool) {
 			b.mu.Unlock()
 			return nil, true
 		}
-		// The clock is looked at before anybody else may take a turn.
+		// Read the timers under the lock, before an inline turn can start.
 		d, hasTimer := c.untilNext()
 		if hasTimer && d <= 0 {
 			b.mu.Unlock()
@@ -216,7 +220,7 @@ func (b *inbox) takeLocked(spare []item) []item {
 	return items
 }
 
-// recycle gives back what take returned.
+// recycle keeps a slice from take for reuse.
 func (b *inbox) recycle(items []item) {
 	clear(items)
 	if cap(items) <= maxSpareItems {
@@ -226,7 +230,8 @@ func (b *inbox) recycle(items []item) {
 	}
 }
 
-// sleep waits for wake, or for the alarm. After either the reader takes a turn, even if nothing was put in.
+// sleep waits for wake or the wake timer. After either, the loop goroutine runs a turn, even
+// without items.
 func (b *inbox) sleep(c *clock, timerC <-chan time.Time) {
 	select {
 	case <-b.wake:
@@ -243,14 +248,14 @@ func (b *inbox) sleep(c *clock, timerC <-chan time.Time) {
 		b.sleeping = false
 		b.mu.Unlock()
 	default:
-		// Someone took the flag and has sent the wake-up, or will at once.
+		// Another goroutine cleared the flag, and has sent the wakeup or is about to.
 		b.mu.Unlock()
 		<-b.wake
 	}
 	c.markFired()
 }
 
-// close makes the inbox take nothing any more and returns what was in it.
+// close closes the inbox, and returns the queued items.
 func (b *inbox) close() []item {
 	b.mu.Lock()
 	items := b.items

@@ -7,18 +7,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// lane is a goroutine that does the member's blocking work, one piece after the other. Its queue is as long as the member
-// makes it: the member bounds what it has under way.
+// lane is a goroutine that runs the member's blocking work in order. Its queue is unbounded: the
+// member limits its own work in flight.
 type lane struct {
 	driver   *Driver
 	mu       sync.Mutex
 	notEmpty sync.Cond
 	queue    []laneJob
-	// closed: the queue takes nothing any more, and what has not begun never will.
+	// closed is set once the lane accepts and starts no more work.
 	closed bool
-	// optional: nobody misses work that has not begun when the member stops.
+	// optional is set if queued work may be dropped when the member stops.
 	optional bool
-	idleFunc func() bool // idle
+	idleFunc func() bool // l.idle, bound once
 	exited   chan struct{}
 }
 
@@ -60,27 +60,28 @@ func (l *lane) run() {
 		l.queue = l.queue[1:]
 		l.mu.Unlock()
 		if !l.execute(job.work) {
-			continue // nothing may follow from work that was not done
+			continue // the work panicked, so done must not run
 		}
 		l.driver.submit(item{kind: itemFunc, fn: job.done}, l.idleFunc)
 	}
 }
 
-// idle says that the lane has nothing to do.
+// idle reports whether the lane is open and has no queued work.
 func (l *lane) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.queue) == 0 && !l.closed
 }
 
-// execute does a piece of work, and reports whether it came to its end.
+// execute runs work, and reports whether it returned without a panic.
 func (l *lane) execute(work func()) (completed bool) {
 	defer l.driver.recoverPanic(func() { completed = false })
 	work()
 	return true
 }
 
-// close ends the lane and waits for the piece at work, until ctx is done. It reports whether nothing was cut off.
+// close stops the lane, and waits for the running job until ctx is done. It reports whether no
+// required work was dropped or abandoned.
 func (l *lane) close(ctx context.Context) bool {
 	l.mu.Lock()
 	l.closed = true

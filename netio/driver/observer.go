@@ -8,22 +8,21 @@ import (
 	calls "github.com/detcd/detcd/node/call"
 )
 
-// Observer is told of each turn, by whoever takes it. So its methods must be quick.
+// Observer is notified of each turn, on the turn's goroutine, so its methods must be fast.
 type Observer interface {
-	// TurnBegins tells what a turn is about to handle, and how long after the member's first timer
-	// was due.
+	// TurnBegins receives the turn's load, and how late the member's first timer is.
 	TurnBegins(at time.Time, late time.Duration, load Load)
-	// TurnEnded tells how many timers have fired in it, and what the member says of itself now. The
-	// status is shared: don't change it.
+	// TurnEnded receives the number of timers fired, and the member's new status. The status is
+	// shared, and must not be modified.
 	TurnEnded(took time.Duration, timers int, s *Status)
 }
 
-// Load is what has come for a turn, by kind. It tells nothing of keys and values but their sizes.
+// Load counts a turn's items by kind. It reveals only the sizes of keys and values.
 type Load struct {
 	Writes, WriteBytes     int // proposals, and the keys and values that they put
-	Reads                  int // linearizable ones: others need no turn
-	Messages, MessageBytes int // of other members
-	Other                  int // finished work of lanes, watches, renewals of leases, and the like
+	Reads                  int // linearizable only: others need no turn
+	Messages, MessageBytes int // from peers
+	Other                  int // lane completions, watches, lease renewals and so on
 }
 
 func (d *Driver) observeBegin(items []item) {

@@ -5,20 +5,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// The member's vocabulary, as the doors see it through a driver.
+// Aliases of the member's types, for the API server.
 type (
-	// Applied is the answer to a proposal that was applied.
+	// Applied is the result of an applied proposal.
 	Applied = node.Applied
-	// Status is what a member says of itself.
+	// Status is a member's current status.
 	Status = node.Status
-	// LeaseTTL is what the leader says of a lease.
+	// LeaseTTL is the leader's report on a lease.
 	LeaseTTL = node.LeaseTTL
-	// View is a state to read from.
+	// View is an immutable MVCC snapshot.
 	View = statemachine.View
 )
 
-// ErrStopped is the answer to calls that are under way when the member stops, or come after: their outcome is unknown. Writes that come after are answered with
-// node.ErrElsewhere, since they certainly have no effect.
+// ErrStopped fails the calls that are in flight when the member stops, or arrive later. Their
+// outcome is unknown. Later writes get node.ErrElsewhere instead, since they certainly have no
+// effect.
 var ErrStopped = node.ErrStopped
 
 var _ Driven = (*node.Member)(nil)

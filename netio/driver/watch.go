@@ -4,11 +4,11 @@ import "github.com/detcd/detcd/node/watch"
 
 var _ watch.Port = (*Driver)(nil)
 
-// AcquireView implements watch.Port: View under the name that it has there.
+// AcquireView implements watch.Port. It is the same as View.
 func (d *Driver) AcquireView() *View { return d.View() }
 
-// Attach implements watch.Port. It never blocks; attachments and detachments reach the member in the order in which they were asked for,
-// and after its end they do nothing.
+// Attach implements watch.Port. It never blocks. Attach and Detach take effect in call order, and
+// do nothing once the member has stopped.
 func (d *Driver) Attach(i *watch.Interest, from int64) {
 	d.inbox.push(item{kind: itemFunc, fn: func() { d.member.Watch().Attach(i, from) }})
 }

@@ -23,8 +23,8 @@ type Watchdog struct {
 	missed atomic.Int64
 }
 
-// Check notes whether a started driver has ended a turn since the last call. A member that has
-// failed or stopped owes no ticks, and installing a snapshot may take any time.
+// Check records whether a started driver has ended a turn since the last call. A failed or stopped
+// member need not tick, and installing a snapshot may take any time.
 func (w *Watchdog) Check(d *Driver) {
 	status := d.status.Load() // each turn publishes a new one
 	if status != w.last || status.Failed != nil || status.Installing || d.exiting.Load() {

@@ -1,5 +1,5 @@
-// Package harmless picks the metrics that a stranger may see. A member uses it for its part of a
-// report, and detcdctl does where it gets no more of a member than /metrics.
+// Package harmless selects the metrics that are safe to share. A member uses it for its part of a
+// report, and detcdctl if it can reach only the member's /metrics.
 //
 // Concurrency: it has no state.
 package harmless
@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// safeLabels are those whose values the program makes itself. The label client is none of them, nor
-// client_api_version: a client says that.
+// safeLabels are the labels whose values the program generates. Clients control the values of
+// client and client_api_version.
 var safeLabels = map[string]bool{
 	"grpc_method": true, "grpc_service": true, "grpc_type": true, "grpc_code": true,
 	"type": true, "success": true, "op": true, "version": true, "dir": true, "port": true,
@@ -22,14 +22,14 @@ var safeLabels = map[string]bool{
 	"server_version": true, "server_go_version": true, "cluster_version": true,
 }
 
-// Metrics returns, as text, the lines whose labels all have values of the program's own making.
-// What was never counted is left out, as there is much of it.
+// Metrics formats the metrics that have only safe labels, as text. It omits the many counters and
+// histograms that are still zero.
 func Metrics(families []*dto.MetricFamily) string {
 	var b strings.Builder
 	for _, f := range families {
 		if kept := slices.DeleteFunc(slices.Clone(f.Metric), isOmitted); len(kept) > 0 {
 			family := &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: kept}
-			_, _ = expfmt.MetricFamilyToText(&b, family) // a Builder takes everything
+			_, _ = expfmt.MetricFamilyToText(&b, family) // a Builder never fails
 		}
 	}
 	return b.String()

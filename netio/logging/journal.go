@@ -17,16 +17,18 @@ const (
 	journalSocket = "/run/systemd/journal/socket"
 )
 
-// journalCore sends each line to the journal, with its level as the priority. What the journal does not take goes to fallback.
+// journalCore sends each line to the journal, with its level as the priority. Lines that fail to
+// send go to fallback.
 type journalCore struct {
 	zapcore.LevelEnabler
 	encoder  zapcore.Encoder
 	send     func(text string, p journal.Priority, fields map[string]string) error
 	fallback io.Writer
-	queue    *queue // nil: Write sends the line itself
+	queue    *queue // if nil, Write sends the line itself
 }
 
-// newJournal is the core for outputs that name the journal. As with etcd it is the only one, and must be there.
+// newJournal returns the core for the journal. As in etcd, the journal must be the only output, and
+// must exist.
 func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEnabler) (*journalCore, error) {
 	for _, o := range outputs {
 		if o != journalOutput {
@@ -89,7 +91,7 @@ func (c *journalCore) sendLine(e zapcore.Entry, text string) error {
 	return err
 }
 
-// Sync implements zapcore.Core: the journal has what it was sent.
+// Sync implements zapcore.Core. Only queued lines need flushing.
 func (c *journalCore) Sync() error {
 	if c.queue == nil {
 		return nil

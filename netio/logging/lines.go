@@ -20,23 +20,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// maxLines is how many lines a Lines remembers.
+// maxLines is how many lines a Lines keeps.
 const maxLines = 200
 
-// Lines are the last lines of a log, in a form that a stranger may see. Only what is known to be
-// harmless gets in, so that nothing has to be taken out:
+// Lines keeps the last lines of the server log, redacted for sharing. It admits only data that is
+// known to be safe:
 //
-//   - the message: a fixed text of the program. TestLines_MessagesAreFixed holds that, and lists the
-//     few that are not.
-//   - fields that are numbers, times, and yes or no;
-//   - texts of the fields in harmless, if they have the form that these fields have;
-//   - of an error its kind: see errorKind.
+//   - the message, a constant. TestLines_MessagesAreFixed enforces that, and lists the few
+//     exceptions;
+//   - numeric, time and boolean fields;
+//   - string fields in safeFields that match their pattern;
+//   - an error's kind: see errorKind.
 //
-// Of every other field there is the name alone. The zero Lines is empty. Any goroutine may use it.
+// Other fields keep only their key. The zero value is empty. Lines is safe for concurrent use.
 type Lines struct {
 	mu   sync.Mutex
 	ring [maxLines]string
-	next int // where the next line goes
+	next int // index of the next line
 }
 
 // Last returns the lines, the oldest first.
@@ -54,10 +54,10 @@ func (l *Lines) add(line string) {
 	l.next = (l.next + 1) % maxLines
 }
 
-// Keep returns a logger that writes as log does, and has l remember the lines.
+// Keep returns a logger that writes to log, and also records its lines in l.
 func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
 	return log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		if p, ok := core.(personCore); ok { // ForPerson looks for it
+		if p, ok := core.(personCore); ok { // ForPerson needs it outermost
 			return personCore{l.tee(p.Core)}
 		}
 		return l.tee(core)
@@ -110,17 +110,17 @@ var (
 	safeWord   = regexp.MustCompile(`^(client|peer|clients|metrics|files|interrupt|terminated)$`)
 )
 
-// safeFields are the fields whose texts the program makes itself, and the form that they have.
+// safeFields maps the keys of program-generated string fields to the pattern of their values.
 var safeFields = map[string]*regexp.Regexp{
 	"local-member-id": hexID, "old-member-id": hexID, "member-id": hexID, "remote-peer-id": hexID, "cluster-id": hexID,
 	"member": hexID, "learner": hexID, "leader": hexID, "old-leader": hexID, "from": hexID, "to": hexID, "told-by": hexID,
 	"response type": methodName, "port": safeWord, "signal": safeWord,
 }
 
-// redacted stands for what is not shown.
+// redacted replaces a hidden value.
 const redacted = "…"
 
-// redactField is what may be shown of a field.
+// redactField returns the part of a field's value that is safe to share.
 func redactField(f *zapcore.Field) string {
 	switch f.Type {
 	case zapcore.BoolType, zapcore.DurationType, zapcore.TimeType, zapcore.TimeFullType, zapcore.Float64Type, zapcore.Float32Type,
@@ -137,7 +137,7 @@ func redactField(f *zapcore.Field) string {
 			return f.String
 		}
 	case zapcore.StringerType:
-		if took, ok := f.Interface.(time.Duration); ok { // as Port passes it on
+		if took, ok := f.Interface.(time.Duration); ok { // Port logs durations this way
 			return took.String()
 		}
 	case zapcore.ErrorType:
@@ -148,13 +148,13 @@ func redactField(f *zapcore.Field) string {
 	return redacted
 }
 
-// safeErrors are errors whose texts are fixed.
+// safeErrors are errors with constant texts.
 var safeErrors = []error{
 	context.Canceled, context.DeadlineExceeded, io.ErrUnexpectedEOF, io.EOF, port.ErrNotExist, port.ErrExist, port.ErrNoSpace,
 }
 
-// errorKind says what kind of error it is, in words that do not depend on what was asked or stored: the
-// texts of errors name keys, users and files.
+// errorKind describes an error without request or stored data, as error texts can name keys, users
+// and files.
 func errorKind(err error) string {
 	for _, k := range safeErrors {
 		if errors.Is(err, k) {
@@ -164,7 +164,8 @@ func errorKind(err error) string {
 	if errno := syscall.Errno(0); errors.As(err, &errno) {
 		return fmt.Sprintf("%q", errno)
 	}
-	if e, ok := rpctypes.Error(err).(rpctypes.EtcdError); ok && !errors.As(err, new(rpctypes.EtcdError)) { // it is in the table there
+	// a known etcd error
+	if e, ok := rpctypes.Error(err).(rpctypes.EtcdError); ok && !errors.As(err, new(rpctypes.EtcdError)) {
 		return fmt.Sprintf("%q", e.Error())
 	}
 	if s, ok := status.FromError(err); ok {

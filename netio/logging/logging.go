@@ -1,7 +1,5 @@
-// Package logging writes log lines with zap: as JSON, with the keys that etcd uses (level, ts, caller, msg), as etcd's text
-// for a console, or for a person at a terminal.
-//
-// It leaves to others what is worth a line.
+// Package logging writes the server log with zap: as JSON with etcd's keys (level, ts, caller,
+// msg), in etcd's console format, or in a format for terminals.
 //
 // Concurrency: loggers may be used by several goroutines.
 package logging
@@ -17,18 +15,20 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Config says which lines go where. Zero values mean the default.
+// Config configures a logger. Zero values select the defaults.
 type Config struct {
-	// Level is the lightest level that is written: debug, info (default), warn, error, panic or fatal.
+	// Level is the minimum level: debug, info (default), warn, error, panic or fatal.
 	Level string
 	// Format is json (default), console or person.
 	Format string
-	// Outputs are stderr, stdout, default (stderr) or paths of files to append to, or systemd/journal alone. None: stderr.
+	// Outputs are stderr, stdout, default (stderr), files to append to, or systemd/journal alone.
+	// The default is stderr.
 	Outputs []string
-	// Rotation, unless empty, has the one file among them rotated. It is JSON with maxsize in MiB, maxage in days, maxbackups, localtime and compress.
+	// Rotation, if set, rotates the single file in Outputs. It is JSON with maxsize in MiB, maxage
+	// in days, maxbackups, localtime and compress.
 	Rotation string
-	// Queued puts a bounded queue before each output, so that a blocked one drops lines and blocks no
-	// caller. Call the logger's Sync before the process exits.
+	// Queued puts a bounded queue before each output, so that a blocked one drops lines and blocks
+	// no caller. Call the logger's Sync before the process exits.
 	Queued bool
 }
 
@@ -76,7 +76,7 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 	return zap.New(core, zap.AddCaller(), zap.ErrorOutput(sink)), level, nil
 }
 
-// newEncoder returns the encoder of a format, with etcd's names of fields.
+// newEncoder returns the encoder of a format, with etcd's field names.
 func newEncoder(format string) (zapcore.Encoder, error) {
 	keys := zapcore.EncoderConfig{
 		TimeKey:        "ts",
@@ -102,12 +102,12 @@ func newEncoder(format string) (zapcore.Encoder, error) {
 	return nil, fmt.Errorf("unknown log format %q: use json or console", format)
 }
 
-// encodeTime writes UTC with six digits, as etcd 3.6 and later do.
+// encodeTime writes UTC with microseconds, as etcd 3.6 and later do.
 func encodeTime(t time.Time, enc zapcore.PrimitiveArrayEncoder) {
 	enc.AppendString(t.UTC().Format("2006-01-02T15:04:05.000000Z0700"))
 }
 
-// outputPaths turns etcd's names of outputs into zap's, each once, in an order of their own.
+// outputPaths converts etcd's output names to zap's, sorted and without duplicates.
 func outputPaths(outputs []string) ([]string, error) {
 	var paths []string
 	for _, o := range outputs {
@@ -126,12 +126,12 @@ func outputPaths(outputs []string) ([]string, error) {
 	return slices.Compact(paths), nil
 }
 
-// Port is zap as the logger of a member and its transport.
+// Port adapts zap to port.Logger, for a member and its transport.
 type Port struct{ log *zap.Logger }
 
 var _ port.Logger = Port{}
 
-// NewPort returns l as a port. The caller in a line is whoever called Log.
+// NewPort wraps l. Each line names the caller of Log as its caller.
 func NewPort(l *zap.Logger) Port { return Port{l.WithOptions(zap.AddCallerSkip(1))} }
 
 // Log implements port.Logger.
@@ -147,7 +147,8 @@ func (p Port) Log(level port.Level, msg string, kv ...any) {
 	entry.Write(fields...)
 }
 
-// toField makes a field of the key and value at the front of kv. A line with a mistake in it is still written.
+// toField converts the first key and value of kv. It tolerates malformed pairs, so the line is
+// still written.
 func toField(kv []any) zap.Field {
 	key, ok := kv[0].(string)
 	if !ok {
@@ -158,7 +159,7 @@ func toField(kv []any) zap.Field {
 	}
 	switch v := kv[1].(type) {
 	case port.MemberID:
-		// As etcd writes ids.
+		// etcd logs ids in hex.
 		return zap.String(key, fmt.Sprintf("%x", uint64(v)))
 	case error:
 		return zap.NamedError(key, v)

@@ -13,17 +13,18 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Person is the format for somebody who started the server at a terminal: the time of day, the level, what happened, and what else is known
-// of it. What raft says of itself is left to the level debug.
+// Person is the human-readable format for terminals: time of day, level, message and fields. It
+// lowers the Raft library's info lines to debug.
 const Person = "person"
 
-// ForPerson tells whether a logger writes in the format Person. Who logs may then say in one line what programs read from several.
+// ForPerson reports whether a logger uses the terminal format. Callers may then merge several lines
+// meant for programs into one.
 func ForPerson(l *zap.Logger) bool {
 	_, ok := l.Core().(personCore)
 	return ok
 }
 
-// personCore lets raft's lines count as debug.
+// personCore lowers the Raft library's info lines to debug.
 type personCore struct{ zapcore.Core }
 
 // With implements zapcore.Core.
@@ -37,7 +38,7 @@ func (c personCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapco
 	return checked
 }
 
-// Write implements zapcore.Core. Only now is it known who logs.
+// Write implements zapcore.Core. The caller is known only here, not in Check.
 func (c personCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	if e.Level == zapcore.InfoLevel && strings.Contains(e.Caller.Function, "(*raftLogger)") {
 		e.Level = zapcore.DebugLevel
@@ -93,7 +94,7 @@ func (e *personEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field)
 	return b, nil
 }
 
-// formatValue writes a value without the quotes that only programs need.
+// formatValue formats a value, with quotes only where needed.
 func formatValue(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -113,7 +114,7 @@ func formatValue(v any) string {
 	return fmt.Sprint(v)
 }
 
-// escapeUnprintable is a text as one line, and without what a terminal would obey: parts of it may come from strangers.
+// escapeUnprintable escapes newlines and terminal control characters, as text may be untrusted.
 func escapeUnprintable(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return text

@@ -14,7 +14,7 @@ import (
 const (
 	// queueBytes bounds the lines that wait for one output. It holds a burst of some 15,000.
 	queueBytes = 4 << 20
-	// tailBytes is what Sync keeps of a backlog that a slow output would not take in time.
+	// tailBytes is how much of a backlog Sync keeps if the output is too slow.
 	tailBytes = 8 << 10
 	// syncTimeout is how long Sync waits for the backlog, and then for its tail.
 	syncTimeout = 1500 * time.Millisecond
@@ -25,7 +25,7 @@ var errBlocked = errors.New("the log output is blocked")
 // queue decouples callers from one output, which may block for ever. When it is full it drops the
 // oldest lines, so that a fatal error is never dropped. Its goroutine runs only while lines wait.
 type queue struct {
-	// reportDropped writes how many lines were dropped, directly to the output.
+	// reportDropped logs the number of dropped lines, directly to the output.
 	reportDropped func(dropped int) error
 	timeout       time.Duration
 
@@ -67,7 +67,7 @@ func (q *queue) trim() {
 	}
 }
 
-// trimBefore drops the backlog that had been added at mark, except for its tail and its last line.
+// trimBefore drops the backlog added before offset, except for its tail and its last line.
 func (q *queue) trimBefore(offset int64) {
 	later := q.addedBytes - offset
 	for len(q.lines) > 0 {

@@ -8,17 +8,19 @@ import (
 )
 
 const (
-	// maxKinds bounds how many kinds of lines a Rarely tells apart at a time.
+	// maxKinds bounds the kinds of lines that a Rarely tracks at a time.
 	maxKinds = 1024
-	// failurePrefixBytes is how much of a failure's text tells kinds apart: the rest may be what a stranger made up.
+	// failurePrefixBytes is how much of an error's text defines its kind. The rest may be
+	// untrusted.
 	failurePrefixBytes = 64
-	// clipBytes is how much of a stranger's word a line shows: more than the longest name of a host.
+	// clipBytes bounds untrusted text in a line. It exceeds the longest host name.
 	clipBytes = 256
-	// maxInterval bounds the pause between two lines of a kind that goes on and on.
+	// maxInterval bounds the backoff for a recurring kind of line.
 	maxInterval = time.Minute
 )
 
-// Rarely thins out lines that strangers can cause as often as they like. It may be used by several goroutines.
+// Rarely is a rate limiter for log lines that remote parties can trigger at will. It is safe for
+// concurrent use.
 type Rarely struct {
 	interval time.Duration
 
@@ -26,19 +28,22 @@ type Rarely struct {
 	kinds map[string]limitState
 }
 
-// limitState is one kind of line: when it may come again, how long a pause that ends, and how many were left out since the last one.
+// limitState tracks one kind of line. interval is the wait that ends at nextAllowed, and suppressed
+// counts the lines dropped in it.
 type limitState struct {
 	nextAllowed time.Time
 	interval    time.Duration
 	suppressed  int
 }
 
-// NewRarely lets one line of each kind through in an interval. While lines of a kind keep coming, the interval doubles, up to a minute.
+// NewRarely returns a limiter that allows one line of each kind per interval. While a kind recurs,
+// its interval doubles, up to a minute.
 func NewRarely(interval time.Duration) *Rarely {
 	return &Rarely{interval: interval, kinds: map[string]limitState{}}
 }
 
-// AllowFailure is Allow for lines about connections that failed: what failed alike, from the same host, is of one kind, whatever its port.
+// AllowFailure is Allow for failed connections. The kind is the error and the remote host,
+// regardless of the port.
 func (r *Rarely) AllowFailure(conn net.Conn, err error) (suppressed int, ok bool) {
 	return r.Allow(failureKind(conn.RemoteAddr(), err))
 }
@@ -46,13 +51,13 @@ func (r *Rarely) AllowFailure(conn net.Conn, err error) (suppressed int, ok bool
 func failureKind(remote net.Addr, err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
-		err = op.Err // without the addresses: each connection has a port of its own
+		err = op.Err // drop the addresses: each connection has its own port
 	}
 	text := err.Error()
 	return HostOf(remote) + " " + text[:min(len(text), failurePrefixBytes)]
 }
 
-// HostOf is an address without the port.
+// HostOf returns an address without its port.
 func HostOf(a net.Addr) string {
 	if host, _, err := net.SplitHostPort(a.String()); err == nil {
 		return host
@@ -60,10 +65,11 @@ func HostOf(a net.Addr) string {
 	return a.String()
 }
 
-// Clip is what a line shows of a stranger's word.
+// Clip truncates untrusted text for logging.
 func Clip(text string) string { return text[:min(len(text), clipBytes)] }
 
-// Allow says whether a line of that kind is due, and how many of that kind were left out since the last one.
+// Allow reports whether a line of this kind may be logged, and how many were suppressed since the
+// last one.
 func (r *Rarely) Allow(kind string) (suppressed int, ok bool) { return r.allow(kind, time.Now()) }
 
 func (r *Rarely) allow(kind string, now time.Time) (suppressed int, ok bool) {
@@ -81,7 +87,7 @@ func (r *Rarely) allow(kind string, now time.Time) (suppressed int, ok bool) {
 				delete(r.kinds, old)
 			}
 		}
-		if len(r.kinds) >= maxKinds { // so many kinds at once are themselves too many lines
+		if len(r.kinds) >= maxKinds { // too many kinds at once would flood the log too
 			return 0, false
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 )
 
-// openSinks returns what the lines are written to. paths are zap's. With rotation, one of them must be a file: it is renamed when it has its size, and begins anew.
+// openSinks opens zap's output paths. With rotation, exactly one must be a file: at its maximum
+// size it is renamed, and a new one begins.
 func openSinks(paths []string, rotation string) ([]zapcore.WriteSyncer, error) {
 	if rotation == "" {
 		return openEach(paths)

@@ -15,9 +15,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// What members that have no part in a cluster yet ask of others, and what these tell them.
+// This file has the requests that an uninitialized member sends to its peers, and their responses.
 
-// encodedMemberList is what this member tells those who ask who the members are. A member that does not know itself yet leaves that to others.
+// encodedMemberList returns the member list for peers that request it. It returns nil until this
+// member runs and is in the list.
 func (s *Server) encodedMemberList() []byte {
 	if !s.progress.running.Load() {
 		return nil
@@ -34,7 +35,7 @@ func (s *Server) encodedMemberList() []byte {
 	return b
 }
 
-// fetchClusterInfo asks one URL which cluster is there, and who its members are.
+// fetchClusterInfo requests the cluster id and the member list from a peer URL.
 func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeoutFor(s.config.ElectionTimeout))
 	defer cancel()
@@ -46,7 +47,7 @@ func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint
 	return cluster, list.GetMembers(), err
 }
 
-// bootPeers asks the other members for a start, until ctx ends.
+// bootPeers sends the peer requests of startup, until ctx is done.
 type bootPeers struct {
 	*Server
 	ctx   context.Context
@@ -55,7 +56,7 @@ type bootPeers struct {
 
 var _ boot.Others = bootPeers{}
 
-// Prepare implements boot.Others. Those who are asked may want to see a certificate.
+// Prepare implements boot.Others. The peers may require a certificate.
 func (a bootPeers) Prepare() error { return a.selfSign() }
 
 // Inquire implements boot.Others.
@@ -84,13 +85,13 @@ func (a bootPeers) Wait(delay time.Duration) error {
 // Now implements boot.Others. It is never 0.
 func (a bootPeers) Now() port.Instant { return port.Instant(time.Since(a.start)) + 1 }
 
-// peerCheckDelay is the time until a founding member that is not ready asks the others whether they
-// are of another cluster. From then on it asks ever more seldom.
+// peerCheckDelay is how long a member that is not ready waits before it checks its peers' cluster
+// id and its own peer URLs.
 const peerCheckDelay = 2 * time.Second
 
-// watchBootstrap looks for the reason where a founding member waits for ever: others run, but belong
-// to another cluster, since their flags differ. The member can't know who is right, and goes on
-// waiting, as etcd's does. It says what differs.
+// watchBootstrap diagnoses a bootstrap that hangs because peers with different flags belong to
+// another cluster. It logs the difference, at doubling intervals. The member cannot know which
+// flags are right, so it keeps waiting, as etcd does.
 func (s *Server) watchBootstrap(identity boot.Identity) {
 	for delay := peerCheckDelay; ; delay *= 2 {
 		select {

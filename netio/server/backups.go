@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// CheckBackups returns the error with which Start would refuse what c says of backups. It touches
-// no network, and its errors repeat no secret.
+// CheckBackups validates c's backup settings as Start does. It does not use the network, and its
+// errors contain no secrets.
 func CheckBackups(c *Config) error {
 	b, err := openBucket(c, nil)
 	if b == nil {
@@ -23,7 +23,7 @@ func CheckBackups(c *Config) error {
 	return b.Close()
 }
 
-// openBucket returns the bucket for backups; nil: there is to be none.
+// openBucket returns the backup bucket, or nil if backups are disabled.
 func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	switch {
 	case c.BackupKeep < 0:
@@ -45,8 +45,8 @@ func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	return b, nil
 }
 
-// checkBucket tells whether this member could ship backups. A follower would else find out only
-// when it comes to lead. A bucket that is away must not keep a cluster from starting.
+// checkBucket logs whether this member could upload backups. Otherwise a follower would find out
+// only once it leads. An unavailable bucket must not prevent a start.
 func (s *Server) checkBucket() {
 	if s.bucket == nil {
 		return
@@ -76,8 +76,8 @@ func (s *Server) checkBucket() {
 	}
 }
 
-// backupPorts are nil without a bucket. The lanes are the driver's, so the member's files stay open
-// for as long as an upload reads them.
+// backupPorts returns nil without a bucket. The lanes belong to the driver, so the member's files
+// stay open while an upload reads them.
 func (s *Server) backupPorts() *node.BackupPorts {
 	if s.bucket == nil {
 		return nil
@@ -90,15 +90,15 @@ func (s *Server) backupPorts() *node.BackupPorts {
 	}
 }
 
-// newSeriesID returns 16 random hex digits.
+// newSeriesID returns 16 random hex digits, the id of a backup series.
 func newSeriesID() string {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails
 	return hex.EncodeToString(id[:])
 }
 
-// backupDirPolicy implements bucket.DirPolicy. A directory that has had backups and is now missing is
-// probably not mounted. Creating it would put the backups on the local disk.
+// backupDirPolicy implements bucket.DirPolicy. A directory that has had backups and is now missing
+// is probably not mounted. Creating it would put the backups on the local disk.
 type backupDirPolicy struct{ *Server }
 
 func (d backupDirPolicy) MayCreate() bool {

@@ -9,18 +9,20 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
-// Quarantine is for a member that has ended with node.ErrDiffers, in place of Close. It has left its cluster as by a crash. Clients that are connected are sent away, and who comes is sent to the other members. What is
-// left are Status, HashKV, health checks and metrics.
+// Quarantine isolates a member that has failed with node.ErrDiffers, instead of Close. Peers see a
+// crash. Clients are disconnected, and new ones are redirected to other members. Only Status,
+// HashKV, health checks and metrics are still served.
 func (s *Server) Quarantine() {
-	_ = s.peers.Close(cancelledContext()) // what is on its way is of no use
+	_ = s.peers.Close(cancelledContext()) // messages in flight are useless
 	s.apiServer.Unready()
 	s.descriptors.Clients.CloseAll()
 }
 
-// fail ends the member.
+// fail reports a fatal error through Failed.
 func (s *Server) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
 
-// handleFailure is told why the member can't go on, and returns what to tell the operator.
+// handleFailure records a fatal error for the next start, and returns it with advice for the
+// operator.
 func (s *Server) handleFailure(err error) error {
 	if !errors.Is(err, node.ErrDiffers) {
 		s.recordFailure(err)
@@ -28,7 +30,7 @@ func (s *Server) handleFailure(err error) error {
 	}
 	s.metadataMu.Lock()
 	defer s.metadataMu.Unlock()
-	recordErr := s.dir.Astray() // another's directory may lie there
+	recordErr := s.dir.Astray() // the path may lead to another member's directory
 	if recordErr == nil {
 		recordErr = s.startup.NoteCorrupt(s.self, err)
 	}
@@ -55,11 +57,11 @@ func (s *Server) recordFailure(failure error) {
 	}
 }
 
-// failureObserver listens for what goes wrong in the member.
+// failureObserver handles the member's failures and corrupt files.
 type failureObserver struct {
 	node.Ignore
 	s             *Server
-	repairCommand string // the command that heals the member; empty: there is none
+	repairCommand string // empty if there is none
 }
 
 // Failed implements node.Observer.
@@ -67,7 +69,8 @@ func (t failureObserver) Failed(err error) { t.s.fail(err) }
 
 // Damaged implements node.Observer.
 func (t failureObserver) Damaged(file string, _ int64, repaired bool) {
-	if !repaired && t.repairCommand != "" && !values.IsFile(file) { // no value keeps a member from starting
+	// value files never block a start
+	if !repaired && t.repairCommand != "" && !values.IsFile(file) {
 		t.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
 			"to start; in that case, repair it with this command", zap.String("command", t.repairCommand))
 	}

@@ -21,19 +21,21 @@ import (
 const (
 	// peerHashTimeout bounds the wait for the other members' hashes.
 	peerHashTimeout = 2 * time.Second
-	// peerHashRetryInterval is the time until a member is asked again that can't tell yet.
+	// peerHashRetryInterval is the delay before retrying a peer that is not ready.
 	peerHashRetryInterval = 20 * time.Millisecond
-	// maxPeerHashBytes bounds an answer.
+	// maxPeerHashBytes bounds a response.
 	maxPeerHashBytes = 1 << 10
 )
 
-// ErrInconsistent is what Failed delivers when the first look at the other members' keys shows that this one's differ.
+// ErrInconsistent is delivered by Failed if the initial corruption check fails.
 var ErrInconsistent = errors.New("found data inconsistency with peers")
 
-// checkHashes compares this member's keys with those of the other members, before clients are served, if the configuration asks for it. False: they differ, and the member has failed.
+// checkHashes runs the initial corruption check, if enabled, before clients are served. It returns
+// false if the member has failed it.
 //
-// Who is right can't be seen from two hashes. So the member goes on only if at least as many members agree with it as differ from it. A sound member then still
-// starts beside one whose keys are damaged. Those that don't answer, or have compacted to another revision, are left out.
+// Two hashes cannot show which member is right, so the check passes if at least as many peers agree
+// as differ. A sound member can thus still start beside a corrupt one. Peers that do not respond,
+// or have another compaction revision, are skipped.
 func (s *Server) checkHashes() bool {
 	if !s.config.InitialCorruptCheck {
 		return true
@@ -92,15 +94,15 @@ func (s *Server) checkHashes() bool {
 	return false
 }
 
-// peerHash is what a member says of its keys up to a revision, or why it says nothing.
+// peerHash is a peer's KV hash up to a revision, or the error of fetching it.
 type peerHash struct {
 	hash      uint32
 	compacted int64
 	err       error
 }
 
-// fetchPeerHashes asks members at once, and returns their answers in the same order. It asks at their
-// peer URLs, as etcd does: a member has no token to show at a client URL.
+// fetchPeerHashes fetches the members' hashes concurrently, and returns them in the same order.
+// Like etcd, it uses peer URLs: a member has no auth token for a client URL.
 func (s *Server) fetchPeerHashes(members []statemachine.MemberInfo, rev int64) []peerHash {
 	ctx, cancel := context.WithTimeout(s.ctx, peerHashTimeout)
 	defer cancel()
@@ -113,10 +115,10 @@ func (s *Server) fetchPeerHashes(members []statemachine.MemberInfo, rev int64) [
 	return hashes
 }
 
-// errPeerNotReady is the answer of a member that starts, is behind, or hashes for another one.
+// errPeerNotReady means that a peer is starting, lagging, or busy with another hash.
 var errPeerNotReady = errors.New("the peer is not ready")
 
-// fetchPeerHash asks one member, at one URL after the other, and again while it can't tell yet.
+// fetchPeerHash tries each of a member's peer URLs, and retries while it is not ready.
 func (s *Server) fetchPeerHash(ctx context.Context, m *statemachine.MemberInfo, rev int64) peerHash {
 	for {
 		fetchErr := errors.New("no peer URL responded")
@@ -138,7 +140,7 @@ func (s *Server) fetchPeerHash(ctx context.Context, m *statemachine.MemberInfo, 
 	}
 }
 
-// requestHashKV asks at one URL. Somebody else than the member may listen there by now.
+// requestHashKV requests the hash at one URL, and checks that the expected member responded.
 func (s *Server) requestHashKV(ctx context.Context, url string, member uint64, rev int64) (*pb.HashKVResponse, error) {
 	reqBody := strings.NewReader(fmt.Sprintf(`{"revision":%d}`, rev))
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+hashPath, reqBody)

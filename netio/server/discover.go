@@ -12,11 +12,12 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// discoveredName is the file in the data directory that holds the members which were found, as --initial-cluster has them. It is written before the identity. If the member
-// dies before its log begins, it still has to found the same cluster, whatever would be found by then.
+// discoveredName is the file in the data directory that caches the discovered members, in the
+// format of --initial-cluster. It is written before the identity. A member that crashes before
+// creating its WAL must bootstrap the same cluster, whatever discovery would return later.
 const discoveredName = "DISCOVERED"
 
-// discover finds the members of a cluster that begins, if the configuration says where, and puts them into the configuration.
+// discover sets InitialCluster from discovery, if that is configured.
 func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 	c := &s.config
 	if !c.Discovery.Wanted() {

@@ -12,20 +12,20 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 )
 
-// fileStatus knows whether the member's files are where they were. Somebody may delete or move their
-// directory, or unmount its file system (disk.Dir.Astray). The disk finishes no write then. So
-// clients are told at once that there is no use in one, and why.
+// fileStatus tracks whether the member's directory was deleted, moved or unmounted
+// (disk.Dir.Astray). No write completes in that state, so client writes are rejected at once, with
+// the reason.
 type fileStatus struct {
-	mu sync.Mutex // held from a look until its result is noted, so that a newer one counts
-	// lastErr is the error of the last look; nil: all is well. Each write asks for it, and a look may
-	// take long, so there is no lock.
+	mu sync.Mutex // held across a check and its update, so the newest result wins
+	// lastErr is the result of the last check. Every write reads it, and a check may be slow, so
+	// readers do not lock.
 	lastErr atomic.Pointer[error]
 }
 
-// fileCheckInterval is the time between two looks at a member where nobody writes. Who writes looks, too.
+// fileCheckInterval is the time between checks on an idle member. Writes check too.
 const fileCheckInterval = 2 * time.Second
 
-// checkFiles looks whether the files are where they were.
+// checkFiles checks that the member's files are still in place.
 func (s *Server) checkFiles() {
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
@@ -34,7 +34,7 @@ func (s *Server) checkFiles() {
 	}
 }
 
-// handleFileWait is told that a file waits for its directory, or for a descriptor.
+// handleFileWait is called when a file operation waits for its directory or a descriptor.
 func (s *Server) handleFileWait(path string, err error) {
 	if !errors.Is(err, disk.ErrAstray) {
 		s.descriptors.FileWaits(path, err)
@@ -45,7 +45,7 @@ func (s *Server) handleFileWait(path string, err error) {
 	s.files.update(s.log.With(zap.String("path", path)), err)
 }
 
-// update takes in what is wrong with the place of the files; nil: nothing.
+// update stores the result of a check, and logs a change of state.
 func (f *fileStatus) update(log *zap.Logger, err error) {
 	var current *error
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *fileStatus) update(log *zap.Logger, err error) {
 	}
 }
 
-// writeError says why this member takes no more writes; nil: it does.
+// writeError returns the reason why this member rejects writes, or nil.
 func (f *fileStatus) writeError() error {
 	cause := f.lastErr.Load()
 	if cause == nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// CheckFollow returns the error with which Start would refuse what c says of a cluster to follow.
-// It touches no network, and its errors repeat no secret.
+// CheckFollow validates c's shadow settings as Start does. It does not use the network, and its
+// errors contain no secrets.
 func CheckFollow(c *Config) error {
 	s, err := openSource(c, zap.NewNop(), nil)
 	if s != nil {
@@ -26,7 +26,7 @@ func CheckFollow(c *Config) error {
 	return err
 }
 
-// openSource returns the way to the cluster that this one follows; nil: it follows none.
+// openSource returns the client of the source cluster, or nil if this cluster is not a shadow.
 func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Source, error) {
 	credentials := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
@@ -55,7 +55,7 @@ func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Sou
 	return s, nil
 }
 
-// followPorts are nil without a source.
+// followPorts returns nil without a source.
 func (s *Server) followPorts() *node.FollowPorts {
 	if s.source == nil {
 		return nil
@@ -79,11 +79,11 @@ func requiresCertificates(c *Config) bool {
 	return c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != ""
 }
 
-// runInTurn brings what the source has answered to the member.
+// runInTurn runs the callback for a source response in the event loop.
 func (s *Server) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callback) }
 
-// closeSourceOnPromotion closes the connections to the source once the cluster is promoted. They would else be
-// dialled again and again, at ports that may be this cluster's own by now.
+// closeSourceOnPromotion closes the source connections once the cluster is promoted. Otherwise it
+// would keep redialling ports that may be this cluster's own by now.
 func (s *Server) closeSourceOnPromotion() {
 	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
 	if s.source != nil && s.await(promoted) {

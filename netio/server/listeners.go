@@ -10,16 +10,16 @@ import (
 	"github.com/detcd/detcd/netio/door/listen"
 )
 
-// listener is a socket for clients, with what it is for.
+// listener is a client socket and the traffic that it serves.
 type listener struct {
 	net.Listener
 	traffic   door.Traffic
-	secure    bool // with TLS
+	secure    bool // serves TLS
 	plain     bool
-	accepting bool // it was handed to the doors, which will close it
+	accepting bool // the API server owns it, and will close it
 }
 
-// url is where clients reach the listener.
+// url returns the listener's client URL.
 func (l *listener) url() string {
 	u := url.URL{Scheme: "http", Host: l.Addr().String()}
 	if l.secure && !l.plain {
@@ -31,11 +31,11 @@ func (l *listener) url() string {
 	return u.String()
 }
 
-// inProcess says whether only this process can reach the listener.
+// inProcess reports whether only this process can reach the listener.
 func (l *listener) inProcess() bool { return l.Addr().Network() == "bufconn" }
 
-// openListeners opens a socket for each address in the URLs; http and https URLs with the same address share one. Nobody is served on them
-// yet.
+// openListeners opens a socket for each configured address, without accepting connections yet. http
+// and https URLs with the same address share a socket.
 func openListeners(c *Config) (_ []listener, err error) {
 	var listeners []listener
 	defer func() {

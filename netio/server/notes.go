@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// migrateMetadataFiles moves the notes into member/ once the cluster is at a format version that no build
-// reads which looks for them elsewhere. Until then the way back to such a build is open.
+// migrateMetadataFiles moves the metadata files into member/, once the format version rules out a
+// rollback to a build that expects them elsewhere.
 func (s *Server) migrateMetadataFiles() {
 	allowed := func(v *statemachine.View) bool { return v.Format() >= format.MemberDir }
 	if !s.dir.Beside() || !s.await(allowed) {
@@ -28,8 +28,8 @@ func (s *Server) migrateMetadataFiles() {
 	s.log.Info("moved metadata files into the member directory", zap.String("dir", s.dir.Notes()))
 }
 
-// migrateEtcdGuard moves the text that keeps etcd away to member/snap/db, once the cluster is at a format
-// version that no build reads which takes that file for etcd's.
+// migrateEtcdGuard moves the placeholder that keeps etcd from starting to member/snap/db, once the
+// format version excludes builds that mistake this file for etcd's.
 func (s *Server) migrateEtcdGuard() {
 	allowed := func(v *statemachine.View) bool { return v.Format() >= format.Departures }
 	if !s.dir.GuardIsOld() || !s.await(allowed) {
@@ -45,7 +45,7 @@ func (s *Server) migrateEtcdGuard() {
 	}
 }
 
-// raiseDirFormat is node.Ports.RaiseDirFormat.
+// raiseDirFormat implements node.Ports.RaiseDirFormat.
 func (s *Server) raiseDirFormat() error {
 	s.metadataMu.Lock()
 	defer s.metadataMu.Unlock()

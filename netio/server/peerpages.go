@@ -18,17 +18,16 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// peerHandler are the pages that etcd has on its peer URLs, and that guides ask for to see whether
-// the port is open. Their answers are etcd's to the letter. Members ask for the hash of each
-// other's keys here, and for each other's numbers.
+// peerHandler serves the HTTP endpoints of etcd's peer URLs, which guides use to test the port. The
+// responses match etcd's exactly. Members also fetch each other's KV hashes and time series here.
 type peerHandler struct {
 	driver  *driver.Driver
 	cluster uint64
-	// memberList is that of transport.Config. It returns nothing until there is a member to ask.
+	// memberList is transport.Config.AboutUs. It returns nil until the member runs.
 	memberList func() []byte
-	// timeSeries are the member's last hour, once about returns something.
+	// timeSeries returns the member's last hour. Call it only once memberList returns non-nil.
 	timeSeries func() *inspectpb.Numbers
-	// hashMu is held while keys are hashed, which may take a processor for long.
+	// hashMu allows one hash at a time, as hashing can occupy a CPU for long.
 	hashMu sync.Mutex
 }
 
@@ -54,7 +53,7 @@ func (p *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveJSON answers with a value as JSON. nil: this member can't tell yet.
+// serveJSON responds with the result of value, or with 503 if that is nil.
 func (p *peerHandler) serveJSON(w http.ResponseWriter, r *http.Request, value func(http.Header) []byte) {
 	if !requireGet(w, r) {
 		return
@@ -68,7 +67,7 @@ func (p *peerHandler) serveJSON(w http.ResponseWriter, r *http.Request, value fu
 	_, _ = w.Write(body)
 }
 
-// requireGet refuses a request with another method.
+// requireGet reports whether r is a GET, and responds with 405 if not.
 func requireGet(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		w.Header().Set("Allow", http.MethodGet)
@@ -77,11 +76,11 @@ func requireGet(w http.ResponseWriter, r *http.Request) bool {
 	return r.Method == http.MethodGet
 }
 
-// hashPath is the page that answers a pb.HashKVRequest, both as JSON.
+// hashPath is the endpoint for a pb.HashKVRequest. Request and response are JSON.
 const hashPath = "/members/hashkv"
 
-// serveHashKV serves hashPath. Unlike etcd's, the answer says whose it is, and where it is worth asking
-// again the status is 503.
+// serveHashKV serves hashPath. Unlike etcd's, the response identifies the member, and retryable
+// errors have status 503.
 func (p *peerHandler) serveHashKV(w http.ResponseWriter, r *http.Request) {
 	if !requireGet(w, r) {
 		return
@@ -110,7 +109,7 @@ func (p *peerHandler) serveHashKV(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveTimeSeries serves recorder.Path, as protobuf: JSON has no form for a value that is missing.
+// serveTimeSeries serves recorder.Path as protobuf, since JSON cannot encode missing values (NaN).
 func (p *peerHandler) serveTimeSeries(w http.ResponseWriter, r *http.Request) {
 	if !requireGet(w, r) {
 		return
@@ -119,7 +118,7 @@ func (p *peerHandler) serveTimeSeries(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this member is starting", http.StatusServiceUnavailable)
 		return
 	}
-	body, _ := proto.Marshal(p.timeSeries()) // only text that is no UTF-8 can fail
+	body, _ := proto.Marshal(p.timeSeries()) // fails only on invalid UTF-8
 	w.Header().Set("Content-Type", "application/protobuf")
 	_, _ = w.Write(body)
 }
@@ -136,7 +135,7 @@ func (p *peerHandler) version(http.Header) []byte {
 	return fmt.Appendf(nil, `{"etcdserver":%q,"etcdcluster":%q,"storage":%q}`, call.Version, cluster, call.StorageVersion)
 }
 
-// memberJSON is a member as etcd's page shows it.
+// memberJSON is an element of etcd's /members response.
 type memberJSON struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`

@@ -15,8 +15,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// peerNetwork is the network of a member. It answers other members only once the member has said who they are. Else one of them could be taken for a
-// stranger while this member still reads its disk. Until then the kernel holds their connections.
+// peerNetwork is the member's transport. It accepts connections only after the first SetPeers.
+// Otherwise a peer could be rejected as unknown while this member still reads its disk. Until then,
+// connections queue in the kernel.
 type peerNetwork struct {
 	*transport.Transport
 	gate *gate
@@ -40,7 +41,7 @@ func (p *peerNetwork) SendEncoded(
 	p.EncodeAndSend(to, class, size, encode)
 }
 
-// gate holds back whatever is to pass through it, until it is opened. It is never closed again.
+// gate is a latch that opens once and stays open.
 type gate struct {
 	opened chan struct{}
 	once   sync.Once
@@ -48,7 +49,7 @@ type gate struct {
 
 func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
 
-// gatedListener is a listener behind a gate.
+// gatedListener blocks Accept until its gate opens.
 type gatedListener struct {
 	net.Listener
 	gate *gate
@@ -67,14 +68,14 @@ func (l gatedListener) Close() error {
 	return err
 }
 
-// peerSockets are the sockets for other members, before there is a transport behind them.
+// peerSockets holds the peer listeners until the transport exists.
 type peerSockets struct {
 	listeners []net.Listener
-	// tls is also for dialling other members.
+	// tls is also used to dial peers.
 	tls *tls.Credentials
 }
 
-// listenPeers opens the sockets for other members. Nobody is answered on them yet.
+// listenPeers opens the peer listeners, without accepting connections yet.
 func listenPeers(c *Config, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
 	if slices.ContainsFunc(c.ListenPeerURLs, listen.Secure) && !c.PeerTLS.CanListen() {
@@ -96,8 +97,8 @@ func (s *peerSockets) close() error {
 	return errors.Join(errs...)
 }
 
-// localAddr is the address that members are dialled from, if the configuration asks for one: the first that this member advertises, as with etcd. Others that
-// check the addresses of members then see one that they know.
+// localAddr returns the source address for dialling peers, if SetMemberLocalAddr is set. As in
+// etcd, it is the first suitable advertised IP, so peers that check addresses see a known one.
 func localAddr(c *Config, log port.Logger) net.IP {
 	if !c.SetMemberLocalAddr {
 		return nil
@@ -112,7 +113,7 @@ func localAddr(c *Config, log port.Logger) net.IP {
 	return nil
 }
 
-// openPeers makes the transport behind the sockets, which it owns from then on.
+// openPeers creates the transport, which takes ownership of the peer listeners.
 func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	c, sockets, d := &s.config, s.sockets, s.driver
 	g := &gate{opened: make(chan struct{})}

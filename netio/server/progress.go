@@ -11,22 +11,22 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// progressInterval is how often a start that takes long says in the log how far it is.
+// progressInterval is how often a slow start logs its progress.
 const progressInterval = 5 * time.Second
 
-// startProgress is how far a start is. The disks tell it what is read. Any goroutine may ask.
+// startProgress tracks startup by the bytes read from disk. It is safe for concurrent use.
 type startProgress struct {
 	walBytes atomic.Int64
-	// snapshotBytes of snapshotSize were read.
+	// snapshotBytes counts the bytes read, out of snapshotSize.
 	snapshotBytes, snapshotSize atomic.Int64
-	// running: the member takes turns. What is left to do then is in its Status.
+	// running is set once the event loop runs. Status shows the remaining progress.
 	running atomic.Bool
 }
 
-// observeRead is told of each read of a file.
+// observeRead is called after each file read.
 func (p *startProgress) observeRead(f port.File, name string, n int) {
 	switch {
-	case p.running.Load(): // what a running member reads is for others
+	case p.running.Load(): // later reads are not part of startup
 	case strings.HasPrefix(name, "wal-"):
 		p.walBytes.Add(int64(n))
 	case strings.HasSuffix(name, ".snap"):
@@ -39,7 +39,7 @@ func (p *startProgress) observeRead(f port.File, name string, n int) {
 	}
 }
 
-// loadedPercent is how many percent of the snapshot were read, if there is one.
+// loadedPercent returns how much of the snapshot has been read; 100 if there is none.
 func (p *startProgress) loadedPercent() int64 {
 	if read, size := p.snapshotBytes.Load(), p.snapshotSize.Load(); read < size {
 		return 100 * read / size
@@ -47,7 +47,7 @@ func (p *startProgress) loadedPercent() int64 {
 	return 100
 }
 
-// describe says what a member does that does not take turns yet; empty: it does.
+// describe returns the progress as text, or "" once the event loop runs.
 func (p *startProgress) describe() string {
 	size := p.snapshotSize.Load()
 	switch {
@@ -61,7 +61,7 @@ func (p *startProgress) describe() string {
 	return "the member is starting"
 }
 
-// logProgress logs now and then how far the start is, until clients are served.
+// logProgress logs the startup progress periodically, until clients are served.
 func (s *Server) logProgress() {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()

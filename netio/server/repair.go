@@ -12,10 +12,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// What running members do for one whose data is damaged or lost (--repair-from-peers), and what it
-// does itself once it runs. node/boot has the rest.
+// This file has the steps of --repair-from-peers that run on a started member. node/boot has the
+// rest.
 
-// handleReplace replaces another member that asks for it. The answer is empty, or says why not.
+// handleReplace serves a peer's request to be replaced. It returns nil, or the error text.
 func (s *Server) handleReplace(ctx context.Context, old port.MemberID, payload []byte) []byte {
 	err := s.replaceMember(ctx, old, payload)
 	s.log.Info("a member that lost its data requested a replacement", zap.String("old-member-id", formatID(old)), zap.Error(err))
@@ -50,7 +50,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload [
 	return result
 }
 
-// finishRepair waits until this member votes, if it was repaired and the old one did.
+// finishRepair waits until a repaired member is a voter, if its predecessor was one.
 func (s *Server) finishRepair() {
 	isVoter := func(v *statemachine.View) bool {
 		m, ok := v.Member(uint64(s.self))

@@ -1,8 +1,8 @@
-// Package server puts one member together for the real world: data directory, peer transport,
-// driver and doors. It decides in which order these parts start and stop. Who the member is, and
-// whether it can go on with its data, package boot decides.
+// Package server assembles one production member: data directory, peer transport, driver and client
+// API server. It orders the startup and shutdown of these parts. Package boot decides the member's
+// identity, and whether its data is usable.
 //
-// The packages below it do one job each for a member: capacity, metrics, recorder, secrets.
+// The subpackages capacity, metrics, recorder and secrets each do one job for a member.
 //
 // Concurrency: a Server's methods may be called by any goroutine.
 package server
@@ -49,17 +49,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Config is what a server is told about itself.
+// Config is a member's configuration.
 type Config = config.Member
 
-// DefaultConfig is etcd's configuration of a single member on the loopback interface, with its data in ./default.etcd.
+// DefaultConfig returns etcd's defaults: a single member on the loopback interface, with its data
+// in ./default.etcd.
 func DefaultConfig() Config { return config.Default() }
 
 // Errors of Start.
 var (
-	// ErrMemory says that the member's data does not fit into memory. Nothing was changed.
+	// ErrMemory means that the member's data does not fit into memory. Nothing was changed.
 	ErrMemory = capacity.ErrMemory
-	// ErrAuthOptions says that nothing can be made of Config.AuthToken.
+	// ErrAuthOptions means that Config.AuthToken is invalid.
 	ErrAuthOptions = secrets.ErrAuthOptions
 )
 
@@ -69,30 +70,31 @@ type Server struct {
 	log         *zap.Logger
 	self        port.MemberID
 	dir         *disk.Dir
-	startup     *boot.Start // decides who the member is, and whether its data will do
+	startup     *boot.Start // decides the identity, and validates the data
 	descriptors *capacity.Descriptors
 	memory      *capacity.Memory
 	metrics     *metrics.Metrics
 	recorder    *recorder.Recorder
 	turns       recorder.Turns
-	files       fileStatus // whether they are where they were
+	files       fileStatus
 	driver      *driver.Driver
 	watchdog    driver.Watchdog
-	tracer      *tracing.Tracer // nil: nothing is traced
-	bucket      *bucket.Bucket  // nil: there are no backups
-	source      *source.Source  // nil: no cluster is followed
+	tracer      *tracing.Tracer // nil without tracing
+	bucket      *bucket.Bucket  // nil without continuous backup
+	source      *source.Source  // nil unless this is a shadow
 	sourceLane  port.Lane       // see runInTurn
-	sockets     *peerSockets    // for other members, until the transport has them
+	sockets     *peerSockets
 	peers       *peerNetwork
 	apiServer   *door.Door
-	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens them.
+	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens
+	// them.
 	listeners  []listener
-	clientTLS  *tls.Credentials // nil: no listener needs them
-	metadataMu sync.Mutex       // held while notes are written, or moved, as the member runs
-	closeFiles func() error     // nil: the member takes no turns
-	progress   startProgress    // of the start
-	joined     chan struct{}    // closed by the member
-	serving    atomic.Bool      // all calls are admitted; set just before ready is closed
+	clientTLS  *tls.Credentials // nil if no listener uses TLS
+	metadataMu sync.Mutex       // held to write or move metadata files at run time
+	closeFiles func() error     // nil until the event loop runs
+	progress   startProgress
+	joined     chan struct{} // closed by the member
+	serving    atomic.Bool   // all calls are admitted; set just before ready is closed
 	ready      chan struct{}
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -101,11 +103,12 @@ type Server struct {
 	closeErr   error
 }
 
-// Start brings a member up. When it returns, the sockets are open and the member runs, but serves clients only once it is Ready, which takes a
-// quorum of its cluster. A member that joins a running cluster first waits until somebody there answers.
+// Start starts a member. When it returns, the sockets are open and the member runs. Clients are
+// served only once it is Ready, which takes a quorum. A member that joins a running cluster first
+// waits for a peer to respond.
 func Start(c Config) (_ *Server, err error) { return StartWithin(context.Background(), c) }
 
-// StartWithin is Start, but gives up when ctx ends before the member runs.
+// StartWithin is like Start, but gives up if ctx is done before the member runs.
 func StartWithin(ctx context.Context, c Config) (*Server, error) {
 	s, err := startOnce(ctx, c, nil)
 	if err != nil && c.RepairFromPeers && boot.Repairable(disk.System, err) {
@@ -114,7 +117,8 @@ func StartWithin(ctx context.Context, c Config) (*Server, error) {
 	return s, err
 }
 
-// startOnce brings a member up. damage is why the start before this one has failed; nil: there was none.
+// startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
+// nil.
 func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
@@ -138,7 +142,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	if s.source, err = openSource(&s.config, s.log, s.runInTurn); err != nil {
 		return nil, err
 	}
-	// The sockets come first: if a port is in use, no data directory is left behind.
+	// Open the sockets first, so that a port conflict leaves no data directory behind.
 	if s.listeners, err = openListeners(&s.config); err != nil {
 		return nil, err
 	}
@@ -190,7 +194,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	return s, nil
 }
 
-// prepareStart makes what decides how the member begins.
+// prepareStart sets s.startup.
 func (s *Server) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
 		Flags: *config.Flags(&s.config), Machine: disk.System, Others: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
@@ -221,7 +225,8 @@ func (s *Server) prepareStart(ctx context.Context) {
 	}
 }
 
-// startMember opens the member and begins its turns. With much data that takes long: see progress.
+// startMember opens the member and starts its event loop. With much data this is slow: see
+// startProgress.
 func (s *Server) startMember(identity boot.Identity) (err error) {
 	self, cluster := identity.Self, identity.Cluster
 	c := &s.config
@@ -255,7 +260,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 	ports := node.Ports{
 		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: memberLog,
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
-		// The log has all that a snapshot or a file of values would hold.
+		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
 		Observer: s.metrics.Observer(self, logger, s.tracer, failureObserver{s: s, repairCommand: s.startup.Healing()}),
 		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
@@ -280,7 +285,8 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 	return nil
 }
 
-// openAPIServer makes the doors, before there is a member. Metrics and health checks are served at once, clients later.
+// openAPIServer creates the client API server, before the member exists. Metrics and health checks
+// are served at once, clients later.
 func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
@@ -295,7 +301,7 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	member := &metrics.Member{
 		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
 		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
-		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // there are none yet
+		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
 	}
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{
@@ -324,16 +330,16 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	return nil
 }
 
-// quotaBytes bounds the stored bytes; negative: nothing does.
+// quotaBytes returns the storage quota; negative means unlimited.
 func quotaBytes(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
 
-// alarmQuota is node.Config's.
+// alarmQuota returns node.Config.AlarmQuota.
 func alarmQuota(c *Config) int64 {
 	switch quota := quotaBytes(c); {
 	case c.KeepAlarms:
 		return 0
 	case quota < 0:
-		return math.MaxInt64 // the alarm may also be about memory, or a disk
+		return math.MaxInt64 // memory or disk space can raise the alarm too
 	default:
 		return quota
 	}
@@ -350,7 +356,8 @@ func (s *Server) isReady() bool {
 	}
 }
 
-// serveWhenJoined lets clients in once the member has joined its cluster, which takes a quorum.
+// serveWhenJoined starts serving clients once the member has joined its cluster, which takes a
+// quorum.
 func (s *Server) serveWhenJoined() {
 	if !s.awaitJoined() || !s.checkHashes() {
 		return
@@ -368,10 +375,10 @@ func (s *Server) serveWhenJoined() {
 	s.migrateEtcdGuard()
 }
 
-// awaitInterval is the time between two looks of await.
+// awaitInterval is the polling interval of await.
 const awaitInterval = 100 * time.Millisecond
 
-// await waits until something is true of the member's state. False: the server closes.
+// await waits until cond holds for the member's view. It returns false if the server closes first.
 func (s *Server) await(cond func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
@@ -387,8 +394,8 @@ func (s *Server) await(cond func(*statemachine.View) bool) bool {
 	}
 }
 
-// runPeriodically does something in the background, again and again until the server closes. It may
-// hang, as a network's file system does.
+// runPeriodically calls fn in the background at each interval, until the server closes. Close does
+// not wait for fn, which may hang on a network file system.
 func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 	go func() {
 		tick := time.NewTicker(interval)
@@ -403,7 +410,7 @@ func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 	}()
 }
 
-// serve hands the listeners to the doors: those for metrics, or all others.
+// serve hands the metrics listeners, or all the others, to the API server.
 func (s *Server) serve(t door.Traffic) {
 	for i := range s.listeners {
 		l := &s.listeners[i]
@@ -420,7 +427,7 @@ func (s *Server) serve(t door.Traffic) {
 		}
 		level := zap.InfoLevel
 		if logging.ForPerson(s.log) || l.inProcess() {
-			level = zap.DebugLevel // logReady tells a person all of this in one line
+			level = zap.DebugLevel // logReady summarizes this in one line
 		}
 		s.log.Log(level, msg, zap.String("address", l.Addr().String()))
 	}
@@ -443,7 +450,8 @@ func (s *Server) accept(l *listener) {
 	l.accepting = true
 }
 
-// logReady logs that clients are served. The words are etcd's, as programs wait for them. To a person it also says where.
+// logReady logs that clients are served. The text is etcd's, as programs wait for it. The terminal
+// format adds the URLs.
 func (s *Server) logReady() {
 	const ready = "ready to serve client requests"
 	if !logging.ForPerson(s.log) {
@@ -462,13 +470,14 @@ func (s *Server) logReady() {
 // Ready is closed when clients are served.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
-// Failed delivers an error when the member can't go on: its disk failed, its data is not what it
-// was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not fit its
+// Failed delivers the member's fatal error: its disk failed, its data was lost or changed
+// (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not match its
 // cluster (node.ErrFollowFlag), or it was removed from its cluster (node.ErrRemoved). From then on
-// it serves nobody.
+// it serves no clients.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
-// ClientAddr is the address of the first listener for clients. If the URL has port 0, it has the real one.
+// ClientAddr returns the address of the first client listener, with the actual port if the URL has
+// port 0.
 func (s *Server) ClientAddr() net.Addr {
 	for i := range s.listeners {
 		if s.listeners[i].traffic != door.Metrics {
@@ -478,7 +487,7 @@ func (s *Server) ClientAddr() net.Addr {
 	return nil
 }
 
-// ClientAddrs are the addresses of all listeners for clients.
+// ClientAddrs returns the addresses of all client listeners.
 func (s *Server) ClientAddrs() (addrs []net.Addr) {
 	for i := range s.listeners {
 		if s.listeners[i].traffic != door.Metrics {
@@ -488,7 +497,7 @@ func (s *Server) ClientAddrs() (addrs []net.Addr) {
 	return addrs
 }
 
-// HasLargeValues says whether there are values that are in files, or will be soon. The server must be
+// HasLargeValues reports whether any values are in value files, or will be soon. The server must be
 // ready.
 func (s *Server) HasLargeValues() bool {
 	v := s.driver.View()
@@ -496,28 +505,30 @@ func (s *Server) HasLargeValues() bool {
 	return v.HasLarge()
 }
 
-// Close stops the member. It takes no new requests, hands the leadership over, and answers the requests under way. What is left when ctx is done is
-// cut off as by a crash, and the error says so. Nothing that was acknowledged is lost.
+// Close stops the member. It rejects new requests, transfers leadership, and completes the requests
+// in flight. Once ctx is done, it aborts the rest as a crash would, and returns an error. No
+// acknowledged write is lost.
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
 	return s.closeErr
 }
 
-// close ends all parts that have started.
+// close stops all parts that have started.
 func (s *Server) close(ctx context.Context) error {
 	var errs []error
 	s.cancel()
 	if s.closeFiles != nil {
-		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
+		// Stop the member first. It completes all pending calls, so the API server only has to send
+		// the responses.
 		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
-		_ = s.driver.Stop(ctx) // its lanes have nothing to do
+		_ = s.driver.Stop(ctx) // its lanes are idle
 	}
 	if s.bucket != nil {
 		errs = append(errs, s.bucket.Close()) // after the member, which uploads its last writes
 	}
 	if s.source != nil {
-		s.source.Close() // after the member, which would take that for the source's failure
+		s.source.Close() // after the member, which would see a source failure
 	}
 	s.background.Wait()
 	if s.apiServer != nil {
@@ -535,23 +546,23 @@ func (s *Server) close(ctx context.Context) error {
 		errs = append(errs, s.peers.Close(ctx))
 	}
 	if s.closeFiles != nil {
-		// Answers have read values until now, and a lane that Stop has given up on may still write,
-		// or read for an upload.
+		// Close the files last: responses have read values until now, and a lane that Stop
+		// abandoned may still write, or read for an upload.
 		unlock := s.dir.BeginClose()
 		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
 	} else if s.dir != nil {
 		errs = append(errs, s.dir.Close())
 	}
-	_ = s.tracer.Close(ctx) // a collector that is gone is no reason for a stop that fails
+	_ = s.tracer.Close(ctx) // an unreachable collector must not fail the shutdown
 	return errors.Join(errs...)
 }
 
-// cancelledContext is a context that is done already, for an end that waits for nothing.
+// cancelledContext returns a context that is already done, for closing without waiting.
 func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// formatID writes a member's id as etcd does.
+// formatID formats a member id as etcd does.
 func formatID(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// diagnosticsElectionTimeouts is how many election timeouts a start may take before the member assumes an
-// outage. A normal election takes up to two.
+// diagnosticsElectionTimeouts is how many election timeouts a start may take before the member
+// assumes an outage. A normal election takes up to two.
 const diagnosticsElectionTimeouts = 3
 
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// logWebUI logs where a browser finds the page, if it is served.
+// logWebUI logs the URLs of the web UI, if it is enabled.
 func (s *Server) logWebUI() {
 	if !s.config.UI || !s.config.Gateway {
 		return
@@ -27,24 +27,24 @@ func (s *Server) logWebUI() {
 			continue
 		}
 		uiURL := l.url() + ui.Path
-		if addr.IP.IsUnspecified() { // no browser opens that
+		if addr.IP.IsUnspecified() { // browsers cannot open this address
 			uiURL = strings.Replace(uiURL, addr.String(), fmt.Sprint("localhost:", addr.Port), 1)
 		}
 		s.log.Info("serving web UI", zap.String("url", uiURL))
 	}
 }
 
-// memberLog is the logger of the member itself. A new cluster begins with the oldest format version
-// and raises it at once. The lines about that are meant for upgrades. After a first start they
-// would alarm a person, and hide that the member is ready; so there they are lines for debugging.
+// memberLog is the member's logger. A new cluster starts at an old format version and upgrades at
+// once. At a first start, the lines about that would alarm the user and hide the ready message, so
+// memberLog lowers them to debug level.
 type memberLog struct {
 	port.Logger
-	// hideUpgrade is set at a first start, until the version was raised.
+	// hideUpgrade is set from a first start until the format upgrade.
 	hideUpgrade atomic.Bool
 }
 
-// newMemberLog returns the member's logger, and what to call once the member is open. Programs get
-// all lines as they are.
+// newMemberLog returns the member's logger, and a function to call once the member is open. Only
+// the terminal format hides lines.
 func newMemberLog(log *zap.Logger) (_ port.Logger, opened func(node.Status)) {
 	if !logging.ForPerson(log) {
 		return logging.NewPort(log), func(node.Status) {}

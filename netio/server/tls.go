@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 )
 
-// openTLS reads the certificates for clients, if there is a listener that needs them.
+// openTLS loads the client TLS credentials, if a listener needs them.
 func (s *Server) openTLS() (err error) {
 	c := &s.config
 	s.warnUnusedTLS("client-url", &c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs))
@@ -24,7 +24,8 @@ func (s *Server) openTLS() (err error) {
 	return err
 }
 
-// warnUnusedTLS says that URLs without TLS have no use for certificates, as etcd does: whoever gave them may believe that all is secured.
+// warnUnusedTLS warns, as etcd does, that plaintext URLs ignore the TLS settings. The operator may
+// believe that they are secured.
 func (s *Server) warnUnusedTLS(key string, c *tls.Config, urls []url.URL) {
 	for _, u := range urls {
 		if listen.Secure(u) {
@@ -39,8 +40,7 @@ func (s *Server) warnUnusedTLS(key string, c *tls.Config, urls []url.URL) {
 	}
 }
 
-// selfSign makes the certificates that the configuration asks this member to make. They are for the addresses that it listens on, and for those that it
-// tells others.
+// selfSign generates the certificates for auto TLS. They cover the listen and advertised addresses.
 func (s *Server) selfSign() error {
 	c := &s.config
 	if s.clientTLS != nil {
@@ -51,7 +51,7 @@ func (s *Server) selfSign() error {
 	return s.sockets.tls.SelfSign(filepath.Join(c.DataDir, "fixtures", "peer"), hosts(c.ListenPeerURLs, c.AdvertisePeerURLs))
 }
 
-// hosts are those of all URLs, each once, with their ports. Sockets of files have none.
+// hosts returns the distinct host:port values of the URLs. Unix socket paths have none.
 func hosts(urls ...[]url.URL) (hostPorts []string) {
 	for _, u := range slices.Concat(urls...) {
 		if u.Host != "" {
@@ -62,7 +62,7 @@ func hosts(urls ...[]url.URL) (hostPorts []string) {
 	return slices.Compact(hostPorts)
 }
 
-// certificateExpiries says when those end that this member shows, by port.
+// certificateExpiries returns when this member's certificates expire, by port name.
 func (s *Server) certificateExpiries() map[string]time.Time {
 	expiries := map[string]time.Time{}
 	for portName, credentials := range map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS} {

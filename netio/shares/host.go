@@ -1,4 +1,4 @@
-// Package shares says which clients count as one where clients take turns.
+// Package shares groups client addresses for fair queuing.
 package shares
 
 import (
@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// Host is by what clients that don't say who they are count as one: an address without its port.
+// Host returns the fair-queuing key of an anonymous client: its address without the port.
 func Host(a net.Addr) string {
 	if host, _, err := net.SplitHostPort(a.String()); err == nil {
 		return Network(host)
@@ -14,8 +14,8 @@ func Host(a net.Addr) string {
 	return Network(a.String())
 }
 
-// Network is Host for an address without a port. Of IPv6 it is the network, as one client has as many
-// addresses there as it likes.
+// Network is Host for an address without a port. For IPv6 it returns the /64 network, as one client
+// can use any address in it.
 func Network(host string) string {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Unmap().Is6() {
 		network, _ := ip.Prefix(64)

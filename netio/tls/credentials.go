@@ -1,19 +1,19 @@
-// Package tls secures connections: those of clients, and those between members. It says which certificate this side shows, and whose certificates it
-// accepts. Whoever listens or dials gets that from here, so the same rules hold everywhere.
+// Package tls secures client and peer connections. It decides which certificate to present, and
+// which to accept. All listeners and dialers use it, so the same rules apply everywhere.
 //
-// All files are read again at each handshake: certificates, keys, authorities and lists of revoked
-// certificates can be exchanged while the member runs. What can't be used, such as a file that is
-// half written, is logged once. What was read before then goes on to count. The files are not
-// watched, as each system does that in another way, and none sees how Kubernetes exchanges links.
+// Each handshake rereads the files, so certificates, keys, CAs and CRLs can be rotated at run time.
+// An unusable file, such as a half-written one, is logged once, and its previous contents stay in
+// effect. The files are not watched: that differs between systems, and misses Kubernetes' symlink
+// swaps.
 //
-// Connections that are open stay open. What to log of a connection's own failures, and how long a handshake may take, is the caller's business, but for
-// the words (see Rejections).
+// Open connections stay open. The caller sets handshake timeouts, and decides which failures to log
+// (see Rejections).
 //
-// A client may go on with an earlier session, on any port that has the same credentials. After an
-// exchange of certificates or authorities each one makes a whole handshake first. Lists of the
-// revoked, and all other rules, are looked at each time.
+// A client may resume a session on any port with the same credentials. Rotating certificates or CAs
+// forces a full handshake. CRLs and all other rules are checked on every handshake.
 //
-// Concurrency: all methods may be called by any goroutine, but for SelfSign, which comes before the first handshake.
+// Concurrency: any goroutine may call any method, except SelfSign, which must precede the first
+// handshake.
 package tls
 
 import (
@@ -30,44 +30,45 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// expiredLogInterval is the first pause between two warnings about this side's own certificate.
+// expiredLogInterval is the initial time between warnings about an expired local certificate.
 const expiredLogInterval = 10 * time.Second
 
-// Conn is crypto/tls's connection. With it, whoever uses this package needs not to import both.
+// Conn is an alias, so that callers need not import crypto/tls too.
 type Conn = tls.Conn
 
-// Config is how one kind of connection is secured: with clients, or between members.
+// Config holds the TLS settings for client or for peer connections.
 type Config struct {
-	// CertFile and KeyFile are this side's certificate.
+	// CertFile and KeyFile are the local certificate and its key.
 	CertFile, KeyFile string
-	// DialCertFile and DialKeyFile, unless empty, take their place when this member dials.
+	// DialCertFile and DialKeyFile, if set, replace them when this member dials.
 	DialCertFile, DialKeyFile string
-	// TrustedCAFile holds the authorities that the other side's certificate must come from; empty: those that the system trusts.
-	// ClientCertAuth demands a certificate of whoever dials. A TrustedCAFile does so, too, as with etcd.
+	// TrustedCAFile holds the CAs for remote certificates; if empty, the system's apply.
+	// ClientCertAuth requires client certificates. So does setting TrustedCAFile, as in etcd.
 	TrustedCAFile  string
 	ClientCertAuth bool
-	// CRLFile lists revoked certificates. If AllowedCNs or AllowedHostnames are not empty, the other side's certificate must have one of these
-	// names.
+	// CRLFile lists revoked certificates. If AllowedCNs or AllowedHostnames is set, the remote
+	// certificate must have one of those names.
 	CRLFile                      string
 	AllowedCNs, AllowedHostnames []string
-	// ServerName, unless empty, is the name that a certificate must have where this member dials, in place of the host in the URL.
+	// ServerName, if set, is the name to verify when dialling, instead of the URL's host.
 	ServerName string
-	// CheckAddress demands that the certificate of whoever dials is for the address that he dials from, if it is for any address or host.
+	// CheckAddress requires a client certificate that names any address or host to match the
+	// client's source address.
 	CheckAddress bool
-	// Auto makes a self-signed certificate at the first start, valid for AutoYears, unless there is a CertFile. Nobody vouches for such certificates, so
-	// they are not checked when this member dials.
+	// Auto generates a self-signed certificate at the first start, valid for AutoYears, unless
+	// CertFile is set. No CA signs such certificates, so they are not verified when dialling.
 	Auto      bool
 	AutoYears uint
-	// CipherSuites are ids for TLS 1.2 (empty: Go's choice); MinVersion and MaxVersion as in
-	// crypto/tls, 0: TLS 1.2 and Go's choice.
+	// CipherSuites are the ids for TLS 1.2; if empty, Go's defaults apply. MinVersion and
+	// MaxVersion are as in crypto/tls, and default to TLS 1.2 and Go's maximum.
 	CipherSuites           []uint16
 	MinVersion, MaxVersion uint16
 }
 
-// CanListen says whether there is a certificate to serve with, or will be.
+// CanListen reports whether a server certificate is configured, or will be generated.
 func (c *Config) CanListen() bool { return c.CertFile != "" && c.KeyFile != "" || c.Auto }
 
-// validate finds what is missing, or does not fit together.
+// validate checks for missing and conflicting settings.
 func (c *Config) validate() error {
 	if (c.CertFile == "") != (c.KeyFile == "") {
 		return fmt.Errorf("KeyFile and CertFile must both be present[key: %v, cert: %v]", c.KeyFile, c.CertFile)
@@ -81,24 +82,23 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Credentials are a configuration with what its files hold now.
+// Credentials are a Config and the current contents of its files.
 type Credentials struct {
 	config Config
 	log    port.Logger
-	// serverCert is shown when this side listens, and dial when it dials; nil: there is none. selfSigned says that SelfSign has made own.
+	// serverCert is presented when listening, and clientCert when dialling. Either may be nil.
+	// selfSigned is set if SelfSign provided serverCert.
 	serverCert, clientCert *reloader[certificate]
 	selfSigned             bool
-	// trusted is nil for the authorities that the system trusts, revoked if there is no list.
+	// trusted is nil for the system's CAs. revoked is nil without a CRL.
 	trusted *reloader[caPools]
 	revoked *reloader[revocations]
-	// tickets has the keys for what clients keep of their sessions. crypto/tls makes them, and
-	// renews them each day.
-	tickets tls.Config
-	// expiredLogLimiter thins out the lines about this side's own certificate.
+	// tickets holds the session ticket keys. crypto/tls generates them, and rotates them daily.
+	tickets           tls.Config
 	expiredLogLimiter *logging.Rarely
 }
 
-// Open reads all files that c names. An error says what is wrong with them.
+// Open validates c, and loads all files that it names.
 func Open(c Config, log port.Logger) (*Credentials, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 			return nil, err
 		}
 	}
-	if c.CRLFile != "" && c.CanListen() { // etcd, too, does not look for the file before
+	if c.CRLFile != "" && c.CanListen() { // etcd also ignores the file otherwise
 		if s.revoked, err = newReloader(log, parseRevocations, c.CRLFile); err != nil {
 			return nil, err
 		}
@@ -130,25 +130,26 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 	return s, nil
 }
 
-// Server returns the TLS connection on conn, which somebody has dialled. The handshake is the caller's to begin. protocols are the application's that are
-// offered, the most welcome one first.
+// Server wraps an accepted connection. The caller starts the handshake. protocols are the ALPN
+// protocols to offer, in order of preference.
 func (s *Credentials) Server(conn net.Conn, protocols ...string) *Conn {
 	return tls.Server(conn, s.serverConfig(protocols))
 }
 
-// Listener returns l with TLS. Its connections make their handshakes when they are first used.
+// Listener wraps l with TLS. Each connection performs its handshake on first use.
 func (s *Credentials) Listener(l net.Listener) net.Listener {
 	return tls.NewListener(l, s.serverConfig(nil))
 }
 
 type helloKey struct{}
 
-// OnHello returns a context for a server's handshake. heard is called once the client has begun it.
+// OnHello returns a context for a server handshake, which calls onHello when the ClientHello
+// arrives.
 func OnHello(ctx context.Context, onHello func()) context.Context {
 	return context.WithValue(ctx, helloKey{}, onHello)
 }
 
-// serverConfig is the configuration for those who dial. It asks the files anew at each handshake.
+// serverConfig returns a server configuration that rereads the files at each handshake.
 func (s *Credentials) serverConfig(protocols []string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if onHello, ok := hello.Context().Value(helloKey{}).(func()); ok {
@@ -182,8 +183,8 @@ func (s *Credentials) serverConfig(protocols []string) *tls.Config {
 	}}
 }
 
-// enableResumption lets clients go on with sessions that began with the same editions of the files. The keys
-// for that must outlive c, which is made for one connection alone.
+// enableResumption lets clients resume sessions that began with the same generations of the files.
+// The ticket keys must outlive c, which serves only one connection.
 func (s *Credentials) enableResumption(c *tls.Config, generations []uint64) {
 	tag := fmt.Appendf(nil, "detcd editions %d", generations)
 	c.WrapSession = func(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
@@ -199,8 +200,8 @@ func (s *Credentials) enableResumption(c *tls.Config, generations []uint64) {
 	}
 }
 
-// Client makes the TLS connection on conn, which leads to that host. If it fails, conn is still open.
-// protocols are the application's that are offered.
+// Client performs the client handshake on conn, a connection to host. On failure, conn stays open.
+// protocols are the ALPN protocols to offer.
 func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (
 	*Conn, error) {
 	c := s.baseConfig()
@@ -215,7 +216,7 @@ func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, pr
 	if s.trusted != nil {
 		c.RootCAs = s.trusted.get().servers
 	}
-	// Also before SelfSign: a pod asks its peers before it writes to its data directory.
+	// This applies before SelfSign too: a pod queries its peers before writing its data directory.
 	c.InsecureSkipVerify = s.config.Auto && s.config.CertFile == "" && s.trusted == nil
 	c.VerifyConnection = s.verify
 	secure := tls.Client(conn, c)
@@ -225,8 +226,8 @@ func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, pr
 	return secure, nil
 }
 
-// currentCert returns a certificate of this side's own and its edition, and warns when it has expired:
-// the other side refuses it then, and may say so to nobody who reads it.
+// currentCert returns a local certificate and its generation. It warns if the certificate has
+// expired, since the remote side's rejection may go unnoticed.
 func (s *Credentials) currentCert(source *reloader[certificate]) (*tls.Certificate, uint64) {
 	c, generation := source.load()
 	if time.Now().After(c.Leaf.NotAfter) {
@@ -238,7 +239,7 @@ func (s *Credentials) currentCert(source *reloader[certificate]) (*tls.Certifica
 	return c.Certificate, generation
 }
 
-// baseConfig is what listening and dialling have in common.
+// baseConfig returns the settings that servers and clients share.
 func (s *Credentials) baseConfig() *tls.Config {
 	minVersion := s.config.MinVersion
 	if minVersion == 0 {
@@ -246,7 +247,7 @@ func (s *Credentials) baseConfig() *tls.Config {
 	}
 	c := &tls.Config{MinVersion: minVersion, MaxVersion: s.config.MaxVersion}
 	if len(s.config.CipherSuites) > 0 {
-		c.CipherSuites = s.config.CipherSuites // to crypto/tls, an empty list that is not nil means none, and then nobody can use TLS 1.2
+		c.CipherSuites = s.config.CipherSuites // an empty non-nil list would disable TLS 1.2
 	}
 	return c
 }

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// Expires is when the other side begins to refuse what this side shows: when the first of its own
-// certificates ends, or the authority that has issued them, where that one is among the trusted.
-// False: this side shows none.
+// Expires returns the earliest expiry of the local certificates, and of their issuing CA if that is
+// trusted here. ok is false without a local certificate.
 func (s *Credentials) Expires() (first time.Time, ok bool) {
 	for _, source := range []*reloader[certificate]{s.serverCert, s.clientCert} {
 		if source == nil {
@@ -20,7 +19,7 @@ func (s *Credentials) Expires() (first time.Time, ok bool) {
 	return first, ok
 }
 
-// expiry is when a certificate is no longer accepted. Of several ways to an authority the one that
+// expiry returns when a certificate stops being accepted. Of several chains to a CA, the one that
 // lasts longest counts.
 func (s *Credentials) expiry(cert certificate) time.Time {
 	chain, intermediates := []*x509.Certificate{cert.Leaf}, x509.NewCertPool()
@@ -34,7 +33,7 @@ func (s *Credentials) expiry(cert certificate) time.Time {
 		return earliestExpiry(chain)
 	}
 	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: s.trusted.get().servers, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-	if err != nil { // it has ended, or others issue the certificates of whom this side trusts
+	if err != nil { // expired, or issued by a CA that is not trusted here
 		return earliestExpiry(chain)
 	}
 	var last time.Time

@@ -15,21 +15,21 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// reloader is what some files hold, as of the last time that it could be used.
+// reloader holds the last valid parsed contents of a set of files.
 type reloader[T interface{ logFields() []any }] struct {
 	files []string
 	parse func(contents [][]byte) (T, error)
 	log   port.Logger
 
-	// mu is held while the files are read, so that nobody takes what he has read earlier for newer.
+	// mu is held while reading the files, so an older read cannot replace a newer one.
 	mu          sync.Mutex
-	contents    [][]byte // as they were parsed last, with or without success
+	contents    [][]byte // last parsed, successfully or not
 	value       T
-	generation  uint64 // how often value has changed
-	lastWarning string // what was logged as wrong at the last use
+	generation  uint64 // counts the changes of value
+	lastWarning string // the error logged at the last load
 }
 
-// newReloader reads the files for the first time. Then an error is the caller's.
+// newReloader loads the files. Unlike a later reload, it returns any error.
 func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(contents [][]byte) (T, error), files ...string) (*reloader[T], error) {
 	k := &reloader[T]{files: files, parse: parse, log: log}
 	var err error
@@ -42,15 +42,15 @@ func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(c
 	return k, nil
 }
 
-// get returns what the files hold now, or held when they could be used last.
+// get returns the files' current contents, or the last valid ones.
 func (k *reloader[T]) get() T {
 	value, _ := k.load()
 	return value
 }
 
-// load is now, with the edition: a number that is another one after each change. The files are
-// read each time, which costs little beside a handshake, but parsed only when they have changed.
-// Times of change are no help: a file may change twice within a tick of them.
+// load is like get, and also returns the generation. It reads the files each time, which is cheap
+// next to a handshake, but parses them only after a change. Modification times would not do: a file
+// may change twice within their resolution.
 func (k *reloader[T]) load() (T, uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,7 +96,7 @@ func equalContents(a, b [][]byte) bool {
 	return true
 }
 
-// certificate is one with its key.
+// certificate is a certificate with its private key.
 type certificate struct{ *tls.Certificate }
 
 func parseCertificate(contents [][]byte) (certificate, error) {
@@ -108,8 +108,8 @@ func (c certificate) logFields() []any {
 	return []any{"subject", c.Leaf.Subject, "issuer", c.Leaf.Issuer, "valid-until", c.Leaf.NotAfter.UTC().Format(time.RFC3339)}
 }
 
-// caPools are whose signature counts: on certificates of clients, and on those of servers.
-// Nearly always these are the same.
+// caPools holds the CAs for client certificates and for server certificates. They are nearly always
+// the same.
 type caPools struct {
 	clients, servers *x509.CertPool
 	count            int
@@ -153,11 +153,11 @@ func parseCAPools(contents [][]byte) (caPools, error) {
 
 func (a caPools) logFields() []any { return []any{"authorities", a.count} }
 
-// revocations are the serial numbers of revoked certificates. Their issuer is not looked at, as with etcd: so a list also counts where the name of who made it
-// is not that of who issued the certificates.
+// revocations is the set of revoked serial numbers. As in etcd, the issuer is ignored, so a CRL
+// applies even if its issuer's name differs from the certificate's.
 type revocations map[string]bool
 
-// parseRevocations takes lists in DER, as etcd does, and in PEM, then also several.
+// parseRevocations accepts one CRL in DER, as etcd does, or several in PEM.
 func parseRevocations(contents [][]byte) (revocations, error) {
 	r := revocations{}
 	add := func(der []byte) error {
@@ -183,7 +183,7 @@ func parseRevocations(contents [][]byte) (revocations, error) {
 
 func (r revocations) logFields() []any { return []any{"revoked", len(r)} }
 
-// eachBlock calls do for each PEM block.
+// eachBlock calls fn for each PEM block.
 func eachBlock(text []byte, fn func(der []byte, kind string) error) error {
 	for {
 		var block *pem.Block

@@ -10,26 +10,26 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// rejectionLogInterval is the least time between two lines about handshakes that fail alike, from the same host.
+// rejectionLogInterval is the minimum time between lines about the same failure from the same host.
 const rejectionLogInterval = time.Second
 
-// Rejections logs the handshakes that fail on one kind of port, in etcd's words.
+// Rejections logs the failed handshakes of one endpoint, with etcd's message.
 type Rejections struct {
 	log     port.Logger
 	message string
 	limiter *logging.Rarely
 }
 
-// NewRejections returns the log of handshakes on the ports of that name.
+// NewRejections returns a Rejections for the named endpoint.
 func NewRejections(log port.Logger, endpoint string) *Rejections {
 	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRarely(rejectionLogInterval)}
 }
 
-// Note logs a handshake that failed. Anybody can cause such lines, so those that are alike are thinned out.
+// Note logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
 func (r *Rejections) Note(c *Conn, err error) {
 	kv := []any{"remote-addr", c.RemoteAddr(), "server-name", logging.Clip(c.ConnectionState().ServerName)}
 	if errors.Is(err, io.EOF) {
-		// Whoever comes and goes without a word only wanted to see whether the port is open.
+		// A connection that closes without sending data is only a port probe.
 		r.log.Log(port.Debug, r.message, append(kv, "error", err)...)
 		return
 	}
@@ -44,7 +44,8 @@ func (r *Rejections) Note(c *Conn, err error) {
 	r.log.Log(port.Warn, r.message, kv...)
 }
 
-// Refused says for a log line whose certificate was refused, if err is about that.
+// Refused returns log fields that identify the rejected certificate, if err is a verification
+// error.
 func Refused(err error) []any {
 	var verifyErr *tls.CertificateVerificationError
 	if !errors.As(err, &verifyErr) || len(verifyErr.UnverifiedCertificates) == 0 {

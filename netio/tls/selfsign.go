@@ -15,8 +15,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// SelfSign gives the credentials a certificate that nobody vouches for, if Config.Auto asks for that and no files are named. It lies in dir, and is made there at
-// the first start. hosts are who it is for, each with a port.
+// SelfSign provides a self-signed certificate, if Config.Auto is set and no certificate is
+// configured. The certificate is stored in dir, and generated at the first start. hosts are its
+// host:port names.
 func (s *Credentials) SelfSign(dir string, hosts []string) error {
 	if !s.config.Auto || s.selfSigned {
 		return nil
@@ -43,7 +44,7 @@ func (s *Credentials) SelfSign(dir string, hosts []string) error {
 	return nil
 }
 
-// removeUnusable removes a certificate of an earlier start that has expired, or that a crash has damaged.
+// removeUnusable removes a self-signed certificate that has expired, or that a crash has damaged.
 func (s *Credentials) removeUnusable(certFile, keyFile string) error {
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	var pathErr *fs.PathError

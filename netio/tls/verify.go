@@ -14,16 +14,16 @@ import (
 	"time"
 )
 
-// lookupTimeout bounds how long names are looked up to check an address.
+// lookupTimeout bounds the DNS lookups that verify an address.
 const lookupTimeout = 2 * time.Second
 
-// verificationError says that the other side's certificate is good, but not here.
+// verificationError returns the error for a valid certificate that a local rule rejects.
 func verificationError(state tls.ConnectionState, format string, args ...any) error {
 	return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: fmt.Errorf(format, args...)}
 }
 
-// verify checks what no authority vouches for: whether the other side's certificate was revoked, and whether its name is allowed. It is also asked when a client goes
-// on with an earlier session.
+// verify adds to the CA's checks: the remote certificate must not be revoked, and its name must be
+// allowed. It also runs when a session is resumed.
 func (s *Credentials) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
@@ -48,8 +48,9 @@ func (s *Credentials) verify(state tls.ConnectionState) error {
 	return nil
 }
 
-// verifyAddress checks that the certificate of whoever dials is for the address that he dials from, by etcd's rules: one without addresses and hosts is good
-// anywhere. Else the address must be among the certificate's, or belong to one of its hosts. A stolen certificate is then of no use elsewhere.
+// verifyAddress checks a client certificate against the client's source address, by etcd's rules. A
+// certificate without IPs and DNS names is valid anywhere. Otherwise the address must match one of
+// them, so a stolen certificate is useless elsewhere.
 func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr) error {
 	tcp, ok := from.(*net.TCPAddr)
 	if !ok || len(state.PeerCertificates) == 0 {
@@ -72,14 +73,15 @@ func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr
 	return verificationError(state, "tls: %q does not match any of the certificate's addresses %v or DNSNames %q%s", tcp.IP, leaf.IPAddresses, leaf.DNSNames, detail)
 }
 
-// resolver is what is asked for addresses and names, net.Resolver.
+// resolver is the part of net.Resolver that is used here.
 type resolver interface {
 	LookupAddr(ctx context.Context, address string) (names []string, err error)
 	LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error)
 }
 
-// addressMatchesHosts says whether an address belongs to one of the hosts. A host with a wildcard can only be
-// found from the address. All lookups run at once: one that hangs must not use up the others' time.
+// addressMatchesHosts reports whether address belongs to one of hosts. A wildcard host can match
+// only by reverse lookup. The lookups run concurrently, so one that hangs does not use up the
+// others' time.
 func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts []string) (bool, error) {
 	if len(hosts) == 0 {
 		return false, nil
@@ -88,7 +90,7 @@ func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts 
 	defer cancel()
 	var lookups sync.WaitGroup
 	var found atomic.Bool
-	errs := make([]error, 1+len(hosts)) // in a fixed order: the same refusal is logged once
+	errs := make([]error, 1+len(hosts)) // fixed order, so a repeated error is logged once
 	match := func() {
 		found.Store(true)
 		cancel()
@@ -120,7 +122,7 @@ func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts 
 	return false, errors.Join(errs...)
 }
 
-// matchHostname says whether a certificate for host, which may begin with a wildcard, is for name.
+// matchHostname reports whether host, which may begin with a wildcard, matches name.
 func matchHostname(host, name string) bool {
 	if suffix, isWildcard := strings.CutPrefix(host, "*"); isWildcard {
 		return strings.HasSuffix(name, suffix)
@@ -128,7 +130,8 @@ func matchHostname(host, name string) bool {
 	return host == name
 }
 
-// stableError takes the present time out of what is said about an expired certificate. So an error that comes again is the same one, and is logged once.
+// stableError removes the current time from the error for an expired certificate, so that repeated
+// errors are equal and logged once.
 func stableError(err error) error {
 	var verifyErr *tls.CertificateVerificationError
 	var invalid x509.CertificateInvalidError

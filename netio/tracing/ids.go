@@ -9,10 +9,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// spanIDKey is the key, in a context, of the id that the next span is to have.
+// spanIDKey is the context key for a fixed id of the next span.
 type spanIDKey struct{}
 
-// idGenerator makes random ids, unless one is wished for.
+// idGenerator generates random ids, unless the context has a spanIDKey.
 type idGenerator struct{}
 
 var _ sdk.IDGenerator = idGenerator{}

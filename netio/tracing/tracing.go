@@ -1,10 +1,13 @@
 // Package tracing sends spans of requests to an OpenTelemetry collector.
 //
-// A request's trace is the client's, if it comes with one (W3C's traceparent), or begins here. Its spans are made when it is answered, from the times that were
-// noted on its way, so a request that is not traced pays nothing. The trace's id goes into the log with the request. So each member that traces tells how long its disk and its
-// apply took for that entry, in the same trace. It says so below the span "raft" of the member that was asked: the id of that span follows from the trace and the entry.
+// A request continues the client's trace (W3C traceparent), or starts a new one. Its spans are
+// created at response time, from recorded timestamps, so untraced requests cost nothing. The trace
+// id enters the Raft log with the request, so every tracing member adds its sync and apply spans to
+// the same trace. Their parent is the "raft" span of the member that received the request, whose id
+// derives from the trace id and the entry's index.
 //
-// Concurrency: all methods may be called by any goroutine. None of them waits for the collector: what can't be sent in time is dropped.
+// Concurrency: any goroutine may call any method. Recording never waits for the collector: spans
+// that cannot be sent in time are dropped.
 package tracing
 
 import (
@@ -29,28 +32,29 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Config says where spans go.
+// Config configures the export of spans.
 type Config struct {
-	// Address is the collector's, host:port, for OTLP over gRPC without TLS.
+	// Address is the collector's host:port, for OTLP over gRPC without TLS.
 	Address string
-	// Service is the same for all members, Instance another one for each.
+	// Service is the same for all members, and Instance unique to each.
 	Service, Instance string
-	// PerMillion is how many of a million requests begin a trace here. Those of a client that traces them are traced in any case.
+	// PerMillion is the sampling rate for new traces. Requests that the client traces are always
+	// traced.
 	PerMillion int64
-	// Logger is told when spans can't be sent; nil: nobody is.
+	// Logger, if not nil, receives export failures.
 	Logger *zap.Logger
 }
 
-// Tracer makes spans. A nil Tracer makes none.
+// Tracer creates spans. A nil Tracer creates none.
 type Tracer struct {
 	provider *sdk.TracerProvider
 	tracer   trace.Tracer
 }
 
-// exportLogInterval is the least time between two lines about spans that could not be sent.
+// exportLogInterval is the minimum time between warnings about failed exports.
 const exportLogInterval = 10 * time.Second
 
-// New returns a tracer. It does not wait for the collector, which may come later.
+// New returns a tracer. It does not wait for the collector, which may start later.
 func New(c Config) (*Tracer, error) {
 	client, err := otlptracegrpc.New(context.Background(), otlptracegrpc.WithInsecure(), otlptracegrpc.WithEndpoint(c.Address))
 	if err != nil {
@@ -72,10 +76,10 @@ func New(c Config) (*Tracer, error) {
 	return &Tracer{provider: provider, tracer: provider.Tracer("github.com/detcd/detcd")}, nil
 }
 
-// closeTimeout is how long the end of a member waits for the collector.
+// closeTimeout bounds the wait for the collector at shutdown.
 const closeTimeout = time.Second
 
-// Close sends what is left, as long as ctx lasts, but not for long.
+// Close flushes the remaining spans, until ctx is done or closeTimeout expires.
 func (t *Tracer) Close(ctx context.Context) error {
 	if t == nil {
 		return nil
@@ -85,7 +89,7 @@ func (t *Tracer) Close(ctx context.Context) error {
 	return t.provider.Shutdown(ctx)
 }
 
-// exporter logs what goes wrong. The library would tell the whole process.
+// exporter logs export errors, which the library would pass to a process-wide handler.
 type exporter struct {
 	sdk.SpanExporter
 	log     *zap.Logger
@@ -104,14 +108,14 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	return nil
 }
 
-// Request is one that is traced. A nil Request is one that is not.
+// Request is a traced request. A nil Request is untraced.
 type Request struct {
 	tracer *Tracer
-	ctx    context.Context // with the span, for those below it
+	ctx    context.Context // carries the span, for its children
 	span   trace.Span
 }
 
-// Begin begins the span of a request that a client has made, or returns nil where it is not to be traced.
+// Begin starts the span of a client request. It returns nil if the request is not sampled.
 func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) *Request {
 	if t == nil {
 		return nil
@@ -125,7 +129,7 @@ func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) *Req
 	return &Request{tracer: t, ctx: spanCtx, span: span}
 }
 
-// ID is that of the trace, which the log is told. Zero: there is none.
+// ID returns the trace id for the Raft log, or zero if there is none.
 func (r *Request) ID() (id statemachine.TraceID) {
 	if r != nil {
 		id = statemachine.TraceID(r.span.SpanContext().TraceID())
@@ -133,19 +137,20 @@ func (r *Request) ID() (id statemachine.TraceID) {
 	return id
 }
 
-// Step tells of a part of the request's time.
+// Step records a child span.
 func (r *Request) Step(name string, from, to time.Time) { r.tracer.recordSpan(r.ctx, name, from, to) }
 
-// Raft tells how long it took until an entry of the log with the request was applied. What all members tell of that entry stands below this step.
+// Raft records the span that lasts until the request's entry is applied. All members' spans for
+// that entry are its children.
 func (r *Request) Raft(entry uint64, from, to time.Time) {
 	ctx := context.WithValue(r.ctx, spanIDKey{}, raftSpanID(r.ID(), entry))
 	r.tracer.recordSpan(ctx, "raft", from, to, attribute.Int64("entry", int64(entry)))
 }
 
-// End ends the request's span. err is what the client is told. By OpenTelemetry's conventions only
-// what went wrong at the server is its error: a lease that is not there is the client's mistake.
-// What the conventions called otherwise before (rpc.system, rpc.grpc.status_code) stays beside the
-// new names, for whoever looks for it.
+// End ends the request's span. err is the error returned to the client. By OpenTelemetry's
+// conventions only server faults mark the span as failed; a missing lease is the client's mistake.
+// The former attribute names (rpc.system, rpc.grpc.status_code) stay beside the new ones, for
+// existing queries.
 func (r *Request) End(at time.Time, err error) {
 	st := status.Convert(err)
 	r.span.SetAttributes(attribute.String("rpc.response.status_code", code.Code(st.Code()).String()), attribute.Int64("rpc.grpc.status_code", int64(st.Code())))
@@ -156,7 +161,7 @@ func (r *Request) End(at time.Time, err error) {
 	r.span.End(trace.WithTimestamp(at))
 }
 
-// Entry tells how long an entry of the log took at this member: until the disk had it, and to be applied.
+// Entry records this member's sync and apply spans for a Raft entry.
 func (t *Tracer) Entry(id statemachine.TraceID, entry uint64, written, durable, committed, applied time.Time) {
 	ctx := trace.ContextWithRemoteSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID(id), SpanID: raftSpanID(id, entry), TraceFlags: trace.FlagsSampled, Remote: true,
@@ -173,7 +178,7 @@ func (t *Tracer) recordSpan(ctx context.Context, name string, from, to time.Time
 	span.End(trace.WithTimestamp(to))
 }
 
-// raftSpanID is the id of the span "raft" for an entry. Every member finds the same.
+// raftSpanID returns the id of an entry's "raft" span. It is the same on every member.
 func raftSpanID(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
 	binary.BigEndian.PutUint64(span[:], binary.BigEndian.Uint64(id[8:])^entry)
 	if !span.IsValid() {
@@ -182,7 +187,7 @@ func raftSpanID(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
 	return span
 }
 
-// metadataCarrier is what a client has sent beside its request.
+// metadataCarrier reads a request's incoming gRPC metadata.
 type metadataCarrier struct{ ctx context.Context }
 
 var _ propagation.TextMapCarrier = metadataCarrier{}

@@ -1,7 +1,8 @@
-// Package unixsocket opens Unix sockets to listen on. It takes over the file of a process that is gone, and leaves that of one which still
-// listens alone.
+// Package unixsocket listens on Unix sockets. It replaces a stale socket file, but not that of a
+// live listener.
 //
-// Concurrency: two processes that open the same path at the same moment may both believe the file to be left behind; the later one has it.
+// Concurrency: two processes that open the same path at once may both consider the file stale; the
+// later one wins.
 package unixsocket
 
 import (
@@ -14,11 +15,12 @@ import (
 	"time"
 )
 
-// probeTimeout is how long an answer is waited for. Who listens, but does not get to accept, lets others wait.
+// probeTimeout bounds the dial that detects a live listener. A listener that does not accept can
+// block it.
 const probeTimeout = time.Second
 
-// Listen listens at path. A process that was killed leaves its socket's file behind: where nobody answers, the file is replaced. A file that
-// is no socket is left alone.
+// Listen listens at path. A killed process leaves its socket file behind, so the file is replaced
+// if no process listens on it. A regular file or directory is left alone.
 func Listen(path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil && (info.Mode().IsRegular() || info.IsDir()) {
 		return nil, fmt.Errorf("listen on the Unix socket %s: the path exists and is not a "+

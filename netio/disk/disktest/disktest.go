@@ -1,5 +1,5 @@
-// Package disktest has, for tests, data that earlier builds have written, and a way to see that
-// a directory was not touched.
+// Package disktest provides test data written by earlier builds, and a check that a directory is
+// unchanged.
 package disktest
 
 import (
@@ -15,13 +15,13 @@ import (
 	"testing"
 )
 
-// testdata/released/make.sh says what is in the files, and how they were made.
+// testdata/released/make.sh describes the files, and how they were made.
 //
 //go:embed testdata/released/*.gz
 var released embed.FS
 
-// Builds with a data directory here, named by commit. The first is an early one, without users and
-// without a note how far a log reaches. The last two keep values in files of their own.
+// Builds with a data directory here, named by commit. The first has no users and no WAL watermark.
+// The last two have value files.
 const (
 	Early  = "3dffe04" // format version 1
 	Users  = "216ca3b" // 4
@@ -29,11 +29,11 @@ const (
 	Cold   = "8f1f8e2" // 8, made by testdata/released/cold.sh; see Answers
 )
 
-// Shipped is the build that has left buckets here, in format version 12.
+// Shipped is the build that wrote the backup buckets here, in format version 12.
 const Shipped = "34389aa"
 
-// LogNames is the last build that calls data files *.log, in format version 12. It has left a data
-// directory, and in LogNamesBuckets what Buckets describes. DataDir and Answers take both.
+// LogNames is the last build that names data files *.log, in format version 12. It wrote a data
+// directory, and LogNamesBuckets, laid out as for Buckets. DataDir and Answers accept both.
 const (
 	LogNames        = "9bb790f"
 	LogNamesBuckets = "9bb790f-buckets"
@@ -45,14 +45,14 @@ const (
 	DiskIDsBuckets = "9e61b694-buckets"
 )
 
-// Buckets unpacks two buckets that lead to the same state. The file key opens the second one.
+// Buckets unpacks two buckets that restore the same state. The file key decrypts the second.
 func Buckets(t testing.TB) (plain, encrypted, key string) {
 	t.Helper()
 	dir := DataDir(t, Shipped)
 	return filepath.Join(dir, "plain"), filepath.Join(dir, "secret"), filepath.Join(dir, "key.txt")
 }
 
-// openGzip opens one of the files.
+// openGzip opens an embedded file for decompression.
 func openGzip(t testing.TB, name string) io.Reader {
 	t.Helper()
 	compressed, err := released.ReadFile("testdata/released/" + name)
@@ -66,7 +66,7 @@ func openGzip(t testing.TB, name string) io.Reader {
 	return r
 }
 
-// DataDir unpacks the data directory that a build has left.
+// DataDir unpacks the data directory that a build wrote.
 func DataDir(t testing.TB, build string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -87,7 +87,7 @@ func DataDir(t testing.TB, build string) string {
 	}
 }
 
-// writeSparse writes a file, and leaves holes where it has only zeroes: a segment of a log is large.
+// writeSparse writes a file with holes for runs of zeroes, as WAL segments are large.
 func writeSparse(path string, from io.Reader) (err error) {
 	f, err := os.Create(path)
 	if err != nil {
@@ -112,7 +112,7 @@ func writeSparse(path string, from io.Reader) (err error) {
 	}
 }
 
-// Backup unpacks the backup that the build Users has sent of its data directory.
+// Backup unpacks the snapshot that the build Users saved of its data.
 func Backup(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
@@ -122,13 +122,13 @@ func Backup(t testing.TB) string {
 	return path
 }
 
-// Answer is a call of the JSON API, and what came of it.
+// Answer is a recorded request and response of the JSON API.
 type Answer struct {
 	User, Path        string // the password is "USER's password"; the path follows /v3/
 	Request, Response json.RawMessage
 }
 
-// Answers returns what the build Cold or Shipped answered before it left its files.
+// Answers returns the responses that the build Cold or Shipped gave for its data.
 func Answers(t testing.TB, build string) (answers []Answer) {
 	t.Helper()
 	for lines := json.NewDecoder(openGzip(t, build+".answers.gz")); lines.More(); {

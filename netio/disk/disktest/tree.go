@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// Tree describes a directory and all below it, by path: the mode, the time of the last change, and
-// a file's size and checksum.
+// Tree maps each path in dir, recursively, to its mode, modification time, size and checksum.
 func Tree(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	tree := map[string]string{}

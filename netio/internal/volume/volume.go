@@ -1,4 +1,4 @@
-// Package volume tells whether directories draw on the same free space.
+// Package volume determines whether directories share the same free space.
 package volume
 
 import "path/filepath"

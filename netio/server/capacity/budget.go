@@ -5,21 +5,22 @@ import (
 	"sync"
 )
 
-// Budget is node.Limits.StoreBytes, as things are now.
+// Budget returns the current value of node.Limits.StoreBytes.
 func (m *Memory) Budget() int64 {
 	return memoryBudget(m.configuredBudget, m.Limit().Bytes, installedOnce())
 }
 
-// ToolBudget is that of a member without flags on this machine.
+// ToolBudget returns the Budget of a member with default flags on this machine.
 func ToolBudget() int64 {
 	return memoryBudget(0, readSystemLimits(GroupRoot).effective(0).Bytes, installedOnce())
 }
 
 var installedOnce = sync.OnceValue(installedMemory)
 
-// memoryBudget is how much memory keys, small values and their history may take before small values
-// leave it, too; 0: any. limit is what bounds the process (or unbounded), and installed what
-// the machine has (0: unknown). What runs beside the member, as an API server does, wants memory, too.
+// memoryBudget returns the bytes that keys, small values and their history may use before small
+// values also move to files; 0 means unlimited. limit is the process's limit, or unbounded.
+// installed is the machine's memory, or 0 if unknown. Other processes, such as an API server, need
+// memory too.
 func memoryBudget(configured, limit, installed int64) int64 {
 	switch {
 	case configured != 0:
@@ -30,8 +31,8 @@ func memoryBudget(configured, limit, installed int64) int64 {
 	return installed / 4
 }
 
-// historyBudget is how much memory history may take with its small values; 0: the member's default.
-// Who has asked for a budget wants them in memory up to that.
+// historyBudget returns the bytes that revision history may use with its small values; 0 means the
+// member's default. An explicit budget applies to history in full.
 func historyBudget(configured int64) int64 {
 	if configured < 0 {
 		return math.MaxInt64

@@ -11,42 +11,43 @@ import (
 	"github.com/detcd/detcd/netio/logging"
 )
 
-// A process has a limited number of descriptors, for files and connections together. The member needs some of them to go on: for its files and its
-// peers. Clients get what is left. Beyond that, a client's connection is refused.
+// Files and connections share the process's descriptor limit. The member reserves some for its
+// files and peers. Clients get the rest, and further connections are rejected.
 
 const (
-	// reservedDescriptors are kept for the member's own files and the connections with members that it knows; etcd keeps as many.
+	// reservedDescriptors are kept for the member's files and known peers. etcd reserves as many.
 	reservedDescriptors = 150
-	// minMetricsConns of the reserved ones are for connections that ask for the member's health or metrics: that is asked most when there are too many clients.
-	// If there are many descriptors, these connections get more, up to maxMetricsConns. So a monitor that leaves its connections open does not keep
-	// another one out.
+	// minMetricsConns of the reserved descriptors are for health checks and metrics, which matter
+	// most when there are too many clients. A high limit allows up to maxMetricsConns, so a monitor
+	// that leaks connections does not lock out another.
 	minMetricsConns, maxMetricsConns = 32, 1024
-	// maxPeerHandshakes bounds the connections on the peer ports that have not said who they are. There are as many twice: in TLS handshakes, and in
-	// greetings.
+	// maxPeerHandshakes bounds unidentified peer connections. It applies twice: to TLS handshakes,
+	// and to peer handshakes.
 	maxPeerHandshakes = 128
-	// If there are fewer than lowClientLimit descriptors for clients, the operator is warned.
+	// lowClientLimit is the number of client connections below which a warning is logged.
 	lowClientLimit = 1024
-	// recommendedDescriptors is what distributions set for etcd.
+	// recommendedDescriptors is the limit that distributions set for etcd.
 	recommendedDescriptors = 65536
-	// unlimitedDescriptors is the number that stands for "no limit".
+	// unlimitedDescriptors stands for "no limit".
 	unlimitedDescriptors = 1 << 30
-	// shortageLogInterval is the least time between two log lines about the shortage.
+	// shortageLogInterval is the minimum time between warnings about exhausted descriptors.
 	shortageLogInterval = 10 * time.Second
 )
 
-// Descriptors says who may have how many.
+// Descriptors divides the file descriptor limit among its users.
 type Descriptors struct {
 	limit int
-	// MaxClients bounds Clients, and maxMetrics Metrics. Newcomers is transport.Config's.
+	// MaxClients bounds Clients, and maxMetrics bounds Metrics. Newcomers is the limit on pending
+	// peer handshakes (transport.Config).
 	MaxClients, maxMetrics, Newcomers int
-	// Clients and Metrics bound the connections of some listeners together.
+	// Clients and Metrics each limit the connections of a group of listeners.
 	Clients, Metrics *listen.Limit
 
 	log        *zap.Logger
 	logLimiter *logging.Rarely
 }
 
-// divideDescriptors shares limit descriptors out.
+// divideDescriptors computes the connection limits for a descriptor limit.
 func divideDescriptors(limit uint64) (Descriptors, error) {
 	d := Descriptors{limit: int(min(limit, unlimitedDescriptors))}
 	available := d.limit - reservedDescriptors
@@ -62,7 +63,7 @@ func divideDescriptors(limit uint64) (Descriptors, error) {
 	return d, nil
 }
 
-// ShareDescriptors shares out those of this process.
+// ShareDescriptors divides this process's descriptor limit.
 func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
 	d, err := divideDescriptors(DescriptorLimit())
 	if err != nil {
@@ -77,7 +78,7 @@ func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
 	return &d, nil
 }
 
-// newConnLimit bounds the connections of some listeners together, and logs it when it refuses some.
+// newConnLimit returns a connection limit that logs its rejections.
 func (d *Descriptors) newConnLimit(portName string, maxConns int) *listen.Limit {
 	return listen.NewLimit(maxConns, func(c net.Conn) {
 		if suppressed, ok := d.logLimiter.Allow(portName); ok {

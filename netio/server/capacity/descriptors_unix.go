@@ -4,7 +4,8 @@ package capacity
 
 import "golang.org/x/sys/unix"
 
-// DescriptorLimit is how many descriptors this process may have. (Go has raised it to what the system allows.)
+// DescriptorLimit returns the process's descriptor limit, which Go has raised to the system's
+// maximum.
 func DescriptorLimit() uint64 {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {

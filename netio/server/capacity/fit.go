@@ -9,27 +9,28 @@ import (
 	"github.com/detcd/detcd/node/space"
 )
 
-// ErrMemory refuses the start of a member whose data does not fit into memory. Nothing was changed.
+// ErrMemory means that a member cannot start, as its data does not fit into memory. Nothing was
+// changed.
 var ErrMemory = errors.New("the data of this member does not fit into memory")
 
-// startupGuard ends a start before it has loaded more than there is memory for. The system would kill it
-// without a word, and again at the next start. The log and the state say what they take as they grow.
+// startupGuard aborts a start before it exceeds the memory limit. Otherwise the process would be
+// OOM-killed silently, at every start. The Raft log and the state report their sizes as they load.
 type startupGuard struct {
 	memoryLimits
 	log           *zap.Logger
-	loadedPercent func() int64 // percent of the snapshot
+	loadedPercent func() int64 // of the snapshot
 	logBytes      int64
 	warned        bool
 }
 
-// logFits is node.Ports.LogFits.
+// logFits implements node.Ports.LogFits.
 func (f *startupGuard) logFits(bytes int64) error {
 	f.logBytes = bytes
 	return f.stateFits(0)
 }
 
-// stateFits is node.Ports.StateFits. What the log's entries will add to the state is not known until they
-// are applied, and then the member runs. It is seldom more than they take themselves.
+// stateFits implements node.Ports.StateFits. How much the entries add to the state is unknown until
+// the running member applies them. It is rarely more than their own size.
 func (f *startupGuard) stateFits(stateBytes int64) error {
 	if f.hard.Refuses(stateBytes + f.logBytes) {
 		return fmt.Errorf("%w: %s. Nothing was changed", ErrMemory, f.explain(stateBytes, f.hard))
@@ -43,7 +44,8 @@ func (f *startupGuard) stateFits(stateBytes int64) error {
 	return nil
 }
 
-// checkBothStatesFit refuses a member's state and a received one that take more than the process may.
+// checkBothStatesFit returns an error if the current and a received state together exceed the
+// limit.
 func checkBothStatesFit(b space.Limit, stateBytes int64) error {
 	if !b.Refuses(stateBytes) {
 		return nil
@@ -52,7 +54,7 @@ func checkBothStatesFit(b space.Limit, stateBytes int64) error {
 		space.MiB(stateBytes), b, b.More)
 }
 
-// explain says how much is needed, how much there is, and what to do.
+// explain describes the memory needed, the limit, and the remedy.
 func (f *startupGuard) explain(stateBytes int64, b space.Limit) string {
 	needs := fmt.Sprintf("its WAL needs more than %s", space.MiB(f.logBytes))
 	if stateBytes > 0 {

@@ -2,7 +2,7 @@ package capacity
 
 import "golang.org/x/sys/unix"
 
-// installedMemory is how many bytes of memory the machine has; 0: it does not say.
+// installedMemory returns the machine's memory in bytes, or 0 if unknown.
 func installedMemory() int64 {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) != nil {

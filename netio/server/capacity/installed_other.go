@@ -2,5 +2,5 @@
 
 package capacity
 
-// installedMemory is how many bytes of memory the machine has; 0: it does not say.
+// installedMemory returns 0, for unknown.
 func installedMemory() int64 { return 0 }

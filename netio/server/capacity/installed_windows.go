@@ -8,7 +8,7 @@ import (
 
 var physicalMemory = windows.NewLazySystemDLL("kernel32.dll").NewProc("GetPhysicallyInstalledSystemMemory")
 
-// installedMemory is how many bytes of memory the machine has; 0: it does not say.
+// installedMemory returns the machine's memory in bytes, or 0 if unknown.
 func installedMemory() int64 {
 	var kibibytes uint64
 	if ok, _, _ := physicalMemory.Call(uintptr(unsafe.Pointer(&kibibytes))); ok == 0 {

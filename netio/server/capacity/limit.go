@@ -14,33 +14,34 @@ import (
 
 const unbounded = space.Unbounded
 
-// memoryLimits are how much memory the process may take.
+// memoryLimits are the process's effective memory limits.
 type memoryLimits struct {
-	// Limit is the lowest of all. The member stays below it.
+	// Limit is the lowest limit. The member stays below it.
 	space.Limit
-	// hard is the one beyond which the process ends. Beyond others it goes on, slowly.
+	// hard is the limit at which the process is killed. The others only slow it down.
 	hard space.Limit
 }
 
-// systemLimits are the limits that a process is given, in bytes, or unbounded.
+// systemLimits are the limits from the process's environment, in bytes, or unbounded.
 type systemLimits struct {
-	cgroupMax, cgroupHigh int64 // the system kills it beyond the first, and slows it beyond the second
+	cgroupMax, cgroupHigh int64 // the cgroup's OOM-kill and throttling limits
 	goMemLimit            int64 // GOMEMLIMIT
-	installed             int64 // what the machine has; 0: unknown
+	installed             int64 // physical memory; 0 if unknown
 }
 
-// initialGoLimit is GOMEMLIMIT, as it was before a member has set Go's limit itself.
+// initialGoLimit returns GOMEMLIMIT as it was before a member set Go's limit.
 var initialGoLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
 
-// readSystemLimits reads the limits, of which those of a container may change at any time. root is that of
-// the file system.
+// readSystemLimits reads the current limits; a container's may change at any time. root is the file
+// system's root.
 func readSystemLimits(root string) systemLimits {
 	s := systemLimits{goMemLimit: initialGoLimit(), installed: installedMemory()}
 	s.cgroupMax, s.cgroupHigh = cgroupLimits(root)
 	return s
 }
 
-// effective says which limits count. What was asked for (--memory-limit) counts alone.
+// effective returns the limits that apply. A configured limit (--memory-limit) overrides the
+// cgroup's and GOMEMLIMIT.
 func (s systemLimits) effective(configured int64) memoryLimits {
 	const container, advice = "container memory limit", "a higher container memory limit"
 	b := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
@@ -66,11 +67,11 @@ func (s systemLimits) effective(configured int64) memoryLimits {
 	return b
 }
 
-// cgroupLimits are the least limits of the control groups that the process is in. Within a container
-// the groups' root is the container's own.
+// cgroupLimits returns the lowest limits of the process's cgroups. In a container, the root cgroup
+// is the container's own.
 func cgroupLimits(root string) (hard, high int64) {
 	hard, high = unbounded, unbounded
-	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // without it there are none
+	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // if missing, no cgroups
 	for line := range strings.Lines(string(groups)) {
 		// A line is NUMBER:CONTROLLERS:PATH. Version 2 has number 0 and no controllers.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -81,8 +82,9 @@ func cgroupLimits(root string) (hard, high int64) {
 			if fields[1] == "" {
 				dir := filepath.Join(root, "sys/fs/cgroup", path)
 				hard, high = min(hard, readCgroupLimit(dir, "memory.max", "")), min(high, readCgroupLimit(dir, "memory.high", ""))
-			} else if slices.Contains(strings.Split(fields[1], ","), "memory") { // they may be mounted together
-				// Only memory.stat tells of groups above that the container can't see.
+			} else if slices.Contains(strings.Split(fields[1], ","), "memory") {
+				// may be co-mounted
+				// Only memory.stat reflects parent cgroups that the container cannot see.
 				dir := filepath.Join(root, "sys/fs/cgroup/memory", path)
 				hard = min(hard, readCgroupLimit(dir, "memory.limit_in_bytes", ""),
 					readCgroupLimit(dir, "memory.stat", "hierarchical_memory_limit "))
@@ -95,13 +97,14 @@ func cgroupLimits(root string) (hard, high int64) {
 	return hard, high
 }
 
-// readCgroupLimit reads the number in a file's line that begins with a label.
+// readCgroupLimit returns the number in the file's line that starts with label, or unbounded.
 func readCgroupLimit(dir, file, label string) int64 {
-	text, _ := os.ReadFile(filepath.Join(dir, file)) // without it there is no limit
+	text, _ := os.ReadFile(filepath.Join(dir, file)) // if missing, no limit
 	for line := range strings.Lines(string(text)) {
 		number, found := strings.CutPrefix(line, label)
 		n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-		if found && err == nil && n > 0 && n <= 1<<60 { // version 1 says more where there is none
+		// cgroup v1 reports "no limit" as a huge number
+		if found && err == nil && n > 0 && n <= 1<<60 {
 			return n
 		}
 	}

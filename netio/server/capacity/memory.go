@@ -1,5 +1,5 @@
-// Package capacity finds out how much memory and how many file descriptors the process may take,
-// and shares them out. What a member needs of them, package node/space says.
+// Package capacity determines the process's limits on memory and file descriptors, and divides them
+// among their users. Package node/space computes a member's needs.
 //
 // Concurrency: any goroutine may call any method, unless its comment says otherwise.
 package capacity
@@ -16,35 +16,35 @@ import (
 	"github.com/detcd/detcd/node/space"
 )
 
-// Memory is how much of it the process may take, and takes.
+// Memory tracks the process's memory limit and usage.
 type Memory struct {
 	configuredLimit, configuredBudget int64 // config.Member's MemoryLimit and MemoryBudget
 	root                              string
 	log                               *zap.Logger
-	limits                            atomic.Pointer[memoryLimits] // as of the last look
-	// gcLimit is the limit that was set for Go's collector. It belongs to who looks.
+	limits                            atomic.Pointer[memoryLimits] // as of the last Follow
+	// gcLimit is the soft limit last set for the garbage collector. Only Follow uses it.
 	gcLimit      int64
 	used         func() int64
 	freeRequests atomic.Int32 // see free
 }
 
-// softLimitPercent is the percentage of the limit at which Go collects garbage, and that responses may
-// fill.
+// softLimitPercent is the share of the limit that triggers garbage collection, and that responses
+// may fill.
 const softLimitPercent = 90
 
-// GroupRoot is where the files of the control groups are looked for. Tests have their own.
+// GroupRoot is the root directory for cgroup files. Tests override it.
 var GroupRoot = "/"
 
-// NewMemory has looked at the limits once. limit and budget are config.Member's MemoryLimit and
-// MemoryBudget. From now on Go collects garbage before the process comes to its limit.
+// NewMemory reads the limits, and sets the garbage collector's soft limit below them. limit and
+// budget are config.Member's MemoryLimit and MemoryBudget.
 func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
 	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot, log: log, gcLimit: unbounded, used: InUse}
 	m.Follow()
 	return m
 }
 
-// Provide fills in what a member is told of memory, but for Ports.Space. loaded says how many
-// percent of its snapshot a start has read.
+// Provide sets a member's memory limits and ports, except Ports.Space. loadedPercent returns how
+// much of the snapshot has been read at startup.
 func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent func() int64) {
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.configuredBudget)
 	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
@@ -56,9 +56,9 @@ func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent f
 	ports.BothFit = func(stateBytes int64) error { return checkBothStatesFit(m.limits.Load().hard, stateBytes) }
 }
 
-// Follow reads the limits again, as those of a container can change while it runs. Unless somebody
-// else has set Go's limit, it has Go collect garbage in time: else garbage alone could reach the
-// limit. It is for one goroutine at a time.
+// Follow rereads the limits, as a container's can change at run time. It also updates Go's soft
+// limit, unless that was set elsewhere: otherwise garbage alone could reach the limit. It must not
+// be called concurrently.
 func (m *Memory) Follow() {
 	b := readSystemLimits(m.root).effective(m.configuredLimit)
 	prev := m.limits.Swap(&b)
@@ -78,17 +78,17 @@ func (m *Memory) Follow() {
 	}
 }
 
-// Limit is what the process may take.
+// Limit returns the process's memory limit.
 func (m *Memory) Limit() space.Limit { return m.limits.Load().Limit }
 
-// Fits reports whether so many more bytes stay within the limit, as of the last collection.
+// Fits reports whether bytes more would stay within the limit, as of the last collection.
 func (m *Memory) Fits(bytes int64) bool {
 	limit := m.Limit().Bytes
 	return limit == unbounded || m.used()+bytes <= limit/100*softLimitPercent
 }
 
-// InUse is what the process needs: what was still in use as Go last looked for garbage, and what Go itself takes. Garbage does not count, since it goes before the limit is reached. Go
-// looks again before the process has grown to twice the size, or to the limit (Memory.Follow).
+// InUse returns the live heap as of the last collection, plus the runtime's own memory. Garbage
+// does not count: Go collects it before the heap doubles or reaches the limit (Memory.Follow).
 func InUse() int64 {
 	samples := []gometrics.Sample{
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
@@ -102,13 +102,13 @@ func InUse() int64 {
 	return int64(bytes)
 }
 
-// maxReleaseBytes is how many bytes Go may give back to the system at once. Other goroutines that want memory
-// wait meanwhile: some milliseconds for so much.
+// maxReleaseBytes is the most memory that is returned to the OS at once. That blocks allocating
+// goroutines for some milliseconds.
 const maxReleaseBytes = 128 << 20
 
-// free has Go find out what it does not use any more, beside other work, and give that back to the
-// system. Much goes little by little: all at once, every goroutine would wait for it. Who is asked while
-// that goes on begins again: what was given up since may have been in use as Go looked.
+// free collects garbage in the background, and returns free memory to the OS. A large amount is
+// left for the runtime to return gradually, as all goroutines would wait for it. A call during a
+// collection causes another, since newly dropped memory may have been live in the first.
 func (m *Memory) free() {
 	if m.freeRequests.Add(1) > 1 {
 		return

@@ -7,12 +7,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// applyMetrics measures how long committed entries take to be applied and published. Its methods are called by the one who takes the member's turns.
+// applyMetrics measures how long committed entries take to apply and publish. Only the event loop
+// calls its methods.
 type applyMetrics struct {
-	slowThreshold         time.Duration // an apply that takes longer is counted in slow
-	entryStart, turnStart time.Time     // when the present entry began, and when the first entry of this turn did; zero: there is none
-	// applyDuration is how long an entry took to be applied. published is the time from a turn's first committed entry until all of its entries were
-	// published and answered.
+	slowThreshold         time.Duration
+	entryStart, turnStart time.Time // turnStart is zero until the turn's first entry
+	// applyDuration is per entry. publishDuration runs from a turn's first committed entry until
+	// all its entries are published and answered.
 	applyDuration, publishDuration prometheus.Observer
 	slowApplies                    prometheus.Counter
 }
@@ -36,7 +37,7 @@ func (a *applyMetrics) begin() {
 	}
 }
 
-// end says how long the entry took, and whether that is slow.
+// end returns the entry's apply time, and whether that counts as slow.
 func (a *applyMetrics) end() (took time.Duration, slow bool) {
 	took = time.Since(a.entryStart)
 	a.applyDuration.Observe(took.Seconds())

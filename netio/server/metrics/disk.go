@@ -9,14 +9,15 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
-// observedDisk is a disk that reports what is written to its files, for the metrics, and what is read, for who waits for a start.
+// observedDisk reports file writes for the metrics, and reads for the startup progress. Each
+// callback may be nil.
 type observedDisk struct {
 	port.Disk
-	// onWrite is told of each write: how many bytes, and how long it took. Nil: nobody is.
+	// onWrite receives the size and duration of each write.
 	onWrite func(n int, took time.Duration)
-	// onClose is called when a file that was written to is closed. It is told how long the file's writes and syncs took. Nil: nobody is.
+	// onClose receives the total write and sync time of a written file, when it is closed.
 	onClose func(busy time.Duration)
-	// onRead is told of each read: the file, its name, and how many bytes. Nil: nobody is.
+	// onRead receives the file, its name and the size of each read.
 	onRead func(f port.File, name string, n int)
 }
 
@@ -38,14 +39,14 @@ func (o observedDisk) wrap(name string, f port.File, err error) (port.File, erro
 	if err != nil {
 		return nil, err
 	}
-	if values.IsFile(name) { // it is no snapshot, and clients read it all the time
+	if values.IsFile(name) { // not a snapshot, and constantly read by clients
 		return yieldingFile{f}, nil
 	}
 	return &observedFile{File: f, name: name, disk: &o}, nil
 }
 
-// yieldingFile has others go first after each read. Who lists all objects reads and unpacks thousands of
-// values, one after the other; small requests would wait until its time is over.
+// yieldingFile yields the CPU after each read. A large range request decompresses thousands of
+// values in sequence, and small requests would otherwise wait for its time slice to end.
 type yieldingFile struct{ port.File }
 
 // ReadAt implements port.File.
@@ -60,7 +61,7 @@ type observedFile struct {
 	name    string
 	disk    *observedDisk
 	written atomic.Bool
-	ioNanos atomic.Int64 // nanoseconds
+	ioNanos atomic.Int64
 }
 
 // ReadAt implements port.File.

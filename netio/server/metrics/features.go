@@ -1,7 +1,7 @@
 package metrics
 
-// features are the feature gates of etcd 3.7 with their stages. The last field says whether detcd has the feature: it does not depend on the flags.
-// TxnModeWriteWithSharedBuffer is about the inside of etcd, and means nothing here.
+// features lists etcd 3.7's feature gates. enabled reports whether detcd has the feature,
+// regardless of flags. TxnModeWriteWithSharedBuffer is omitted, as it concerns etcd's internals.
 var features = []struct {
 	name, stage string
 	enabled     bool
@@ -9,10 +9,10 @@ var features = []struct {
 	{"AllAlpha", "ALPHA", false},
 	{"AllBeta", "BETA", false},
 	{"CompactHashCheck", "ALPHA", false},
-	{"FastLeaseKeepAlive", "BETA", true}, // a renewal does not wait for other entries to be applied
+	{"FastLeaseKeepAlive", "BETA", true}, // a renewal does not wait for other entries to apply
 	{"InitialCorruptCheck", "ALPHA", false},
 	{"LeaseCheckpoint", "ALPHA", true},
-	{"LeaseCheckpointPersist", "ALPHA", true}, // the remaining time of a lease is in the log
+	{"LeaseCheckpointPersist", "ALPHA", true}, // a lease's remaining TTL is in the Raft log
 	{"PriorityRequest", "ALPHA", false},
 	{"SetMemberLocalAddr", "ALPHA", false},
 	{"StopGRPCServiceOnDefrag", "ALPHA", false},

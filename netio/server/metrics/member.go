@@ -20,7 +20,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Member is where the metrics of a running member are read.
+// Member holds the sources of a running member's metrics.
 type Member struct {
 	ID             port.MemberID
 	Driver         *driver.Driver
@@ -28,19 +28,20 @@ type Member struct {
 	Quota          int64 // bytes
 	Log, Snapshots port.Disk
 	Peers          func() []transport.PeerStatus
-	// Astray says why the member takes no more writes; nil: it does.
+	// Astray returns an error while the member rejects writes because its files are missing.
 	Astray func() error
-	// Certificates says when those end that are shown at the ports "peer" and "client", if any are.
+	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
+	// TLS.
 	Certificates func() map[string]time.Time
 }
 
-// Show adds a member's metrics to the registry. Nobody may gather them before its driver runs.
+// Show registers a member's metrics. They must not be gathered before its driver runs.
 func (m *Metrics) Show(member *Member) {
 	m.Registry.MustRegister(collectorFunc(member.collectState), collectorFunc(member.collectStatus), collectorFunc(member.collectPeers),
 		collectorFunc(member.collectResources), collectorFunc(m.collectCounters), collectorFunc(collectBuild))
 }
 
-// collectorFunc is a collector that says what metrics there are as it reads them.
+// collectorFunc is an unchecked collector: it describes its metrics as it collects them.
 type collectorFunc func(sampleSink)
 
 // Describe implements prometheus.Collector.
@@ -49,7 +50,7 @@ func (collectorFunc) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (r collectorFunc) Collect(c chan<- prometheus.Metric) { r(c) }
 
-// sampleSink takes what is read. Labels are names and values in turn.
+// sampleSink receives collected metrics. Labels alternate between names and values.
 type sampleSink chan<- prometheus.Metric
 
 func (s sampleSink) add(kind prometheus.ValueType, name string, value float64, help string, labels []string) {
@@ -84,7 +85,7 @@ func (m *Metrics) collectCounters(s sampleSink) {
 		"Total number of corrupt files that were repaired or were no longer needed.")
 	// This is a gauge in etcd, too.
 	s.gauge("etcd_disk_wal_write_bytes_total", int64(m.walBytes.Load()), "Total number of bytes written in WAL.")
-	// This is of etcd's API 2. Zabbix' template needs it to be there.
+	// This metric belongs to etcd's v2 API. Zabbix's template requires it.
 	s.counter("etcd_debugging_store_expires_total", 0, "Total number of expired keys.")
 }
 
@@ -147,7 +148,7 @@ func (m *Member) collectStatus(s sampleSink) {
 	s.addShadow(status.Follow)
 }
 
-// addShadow adds nothing in a cluster that never was a shadow.
+// addShadow adds the shadow metrics, unless the cluster was never a shadow.
 func (s sampleSink) addShadow(f node.FollowStatus) {
 	if f.Phase == statemachine.NoShadow {
 		return
@@ -183,14 +184,14 @@ func (m *Member) collectState(s sampleSink) {
 		s.gauge("detcd_alarms", raised[kind], "Number of members that have raised the alarm.",
 			"alarm", kind.String())
 	}
-	var major, minor int // etcd shows no more of it
+	var major, minor int // etcd omits the patch version
 	if n, _ := fmt.Sscanf(v.ClusterVersion(), "%d.%d", &major, &minor); n == 2 {
 		s.boolGauge("etcd_cluster_version", true, "Which version is running. 1 for 'cluster_version' label with current cluster version",
 			"cluster_version", fmt.Sprintf("%d.%d", major, minor))
 	}
 }
 
-// collectPeers reads what the transport knows. Bytes include the framing.
+// collectPeers collects the transport's metrics. Byte counts include framing.
 func (m *Member) collectPeers(s sampleSink) {
 	self := formatID(m.ID)
 	addKnownPeer := func(peer string) {
@@ -209,7 +210,8 @@ func (m *Member) collectPeers(s sampleSink) {
 	}
 }
 
-// collectResources reads what surrounds the member. What nobody can tell is left out.
+// collectResources collects memory, disk, certificate and descriptor metrics. Unknown values are
+// omitted.
 func (m *Member) collectResources(s sampleSink) {
 	if limit := m.Memory.Limit().Bytes; limit != space.Unbounded {
 		s.gauge("detcd_memory_limit_bytes", limit,
@@ -228,8 +230,8 @@ func (m *Member) collectResources(s sampleSink) {
 			"Earliest expiry of the port's certificates and their CAs, in Unix seconds.",
 			"port", portName)
 	}
-	if runtime.GOOS == "linux" { // alerts watch these; process_open_fds and process_max_fds say the same
-		fds, _ := os.ReadDir("/proc/self/fd") // after an error, those that could be read count
+	if runtime.GOOS == "linux" { // for alerts; equal to process_open_fds and process_max_fds
+		fds, _ := os.ReadDir("/proc/self/fd") // on error, count the entries read so far
 		s.gauge("os_fd_used", int64(len(fds)), "The number of used file descriptors.")
 		s.gauge("os_fd_limit", int64(capacity.DescriptorLimit()), "The file descriptor limit.")
 	}

@@ -1,8 +1,8 @@
-// Package metrics measures one member, under etcd's names where etcd has some. Some of it is
-// counted as it happens, by what a server puts between the member and its disks, its network and
-// its driver. The rest is read from the member each time somebody asks. The doors add their own.
+// Package metrics provides one member's Prometheus metrics, under etcd's names where they exist.
+// Some are counted by wrappers around the member's disks, network and driver. The rest are read
+// from the member at each scrape. The API server adds its own.
 //
-// Concurrency: any goroutine may call any method. The observer is for the member's turns.
+// Concurrency: any goroutine may call any method. Only the event loop may use the observer.
 package metrics
 
 import (
@@ -18,14 +18,14 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Metrics are those of one member. They exist before the member does.
+// Metrics holds one member's metrics. It is created before the member.
 type Metrics struct {
-	// Registry is what /metrics shows.
+	// Registry is served at /metrics.
 	Registry *prometheus.Registry
 
 	walSync, walWrite prometheus.Histogram
-	// snapshotSyncs and snapshotWrites have all of etcd's names for that. There, files of its own
-	// and those from other members are of two kinds.
+	// snapshotSyncs and snapshotWrites have one histogram for each of etcd's names: etcd
+	// distinguishes local from received snapshots.
 	snapshotSyncs, snapshotWrites  []prometheus.Histogram
 	roundTrips                     *prometheus.HistogramVec
 	snapshotsSent, snapshotsFailed *prometheus.CounterVec
@@ -35,7 +35,7 @@ type Metrics struct {
 	walBytes, leaderChanges, damaged, repaired atomic.Uint64
 }
 
-// New makes them. An entry that takes longer than slowApply to be applied counts as slow.
+// New returns the metrics. An apply that exceeds slowApply counts as slow.
 func New(slowApply time.Duration) *Metrics {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -66,18 +66,19 @@ func New(slowApply time.Duration) *Metrics {
 	}
 }
 
-// latencyHistogramOpts describes a histogram of seconds. The buckets are etcd's, as dashboards expect them.
+// latencyHistogramOpts describes a histogram of seconds. The buckets double, like etcd's, as
+// dashboards expect.
 func latencyHistogramOpts(name, help string, start float64, count int) prometheus.HistogramOpts {
 	return prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, 2, count)}
 }
 
-// ObserveWALSync is that of disk.DirOptions.
+// ObserveWALSync implements disk.DirOptions.ObserveWALSync.
 func (m *Metrics) ObserveWALSync(took time.Duration) { m.walSync.Observe(took.Seconds()) }
 
-// ObserveSnapshotSync is that of disk.DirOptions.
+// ObserveSnapshotSync implements disk.DirOptions.ObserveSnapshotSync.
 func (m *Metrics) ObserveSnapshotSync(took time.Duration) { observeAll(m.snapshotSyncs, took) }
 
-// ObserveRoundTrip is that of transport.Config.
+// ObserveRoundTrip implements transport.Config.ObserveRoundTrip.
 func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
 	m.roundTrips.WithLabelValues(formatID(peer)).Observe(took.Seconds())
 }
@@ -85,13 +86,14 @@ func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
 // TurnEnded is called at the end of each of the member's turns.
 func (m *Metrics) TurnEnded() { m.apply.turnEnded() }
 
-// EntryTimes is that of services.Config.
+// EntryTimes implements services.Config.EntryTimes.
 func (m *Metrics) EntryTimes(index uint64) services.EntryTimes { return m.timeline.times(index) }
 
-// Damaged counts the files that were found damaged while the member ran.
+// Damaged returns the number of corrupt files detected since startup.
 func (m *Metrics) Damaged() uint64 { return m.damaged.Load() }
 
-// Disks returns a member's disks, measured. read is told of each read of the log or of a snapshot.
+// Disks returns instrumented wrappers of a member's disks. onRead is called for each WAL or
+// snapshot read.
 func (m *Metrics) Disks(wal, snapshots port.Disk, onRead func(f port.File, name string, n int)) (_, _ port.Disk) {
 	onWrite := func(n int, took time.Duration) {
 		m.walBytes.Add(uint64(n))
@@ -107,5 +109,5 @@ func observeAll(histograms []prometheus.Histogram, d time.Duration) {
 	}
 }
 
-// formatID writes a member's id as etcd does.
+// formatID formats a member id as etcd does.
 func formatID(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

@@ -10,25 +10,24 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// slowApplyLogInterval is the least time between two lines about entries that took long to apply.
+// slowApplyLogInterval is the minimum time between warnings about slow applies.
 const slowApplyLogInterval = time.Second
 
-// observer counts what the member tells of itself, and logs what people look for.
+// observer counts the member's events, and logs leader changes and slow applies.
 type observer struct {
 	node.Observer
 	m      *Metrics
 	log    port.Logger
 	self   port.MemberID
 	leader port.MemberID // as of the last turn
-	// tracer, unless nil, is told of entries that belong to a trace; trace is that of the entry which is being applied.
-	tracer *tracing.Tracer
-	trace  statemachine.TraceID
-	// slowLogLimiter thins out the lines about entries that took long.
+	// tracer, if not nil, records traced entries. trace belongs to the entry being applied.
+	tracer         *tracing.Tracer
+	trace          statemachine.TraceID
 	slowLogLimiter *logging.Rarely
 }
 
-// Observer returns that of the member. next is told of damage, and of all that is not measured.
-// tracer may be nil.
+// Observer returns the member's observer. It forwards Damaged, and all events that it does not
+// measure, to next. tracer may be nil.
 func (m *Metrics) Observer(self port.MemberID, log port.Logger, tracer *tracing.Tracer, next node.Observer) node.Observer {
 	return &observer{Observer: next, m: m, log: log, self: self, tracer: tracer, slowLogLimiter: logging.NewRarely(slowApplyLogInterval)}
 }

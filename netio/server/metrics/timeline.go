@@ -7,14 +7,14 @@ import (
 	"github.com/detcd/detcd/netio/door/services"
 )
 
-// timeline remembers when this member wrote the newest entries of its log, when they were durable, and when they were committed: whoever asks why a request took long
-// finds the answer there. The member's turns write it, and any goroutine may read it.
+// timeline records when the newest entries were written, durable and committed on this member, to
+// explain slow requests. The event loop writes it, and any goroutine may read it.
 type timeline struct {
 	mu      sync.Mutex
 	entries [timelineEntries]entryTimes
 }
 
-// timelineEntries is how many it remembers. A request asks for its entry right after its answer.
+// timelineEntries is the ring's size. A request looks up its entry right after its response.
 const timelineEntries = 1024
 
 type entryTimes struct {
@@ -24,10 +24,10 @@ type entryTimes struct {
 
 func (t *timeline) slot(index uint64) *entryTimes { return &t.entries[index%timelineEntries] }
 
-// recordWrite is told of entries when a write of them begins, and when they are durable: see node.Observer.
+// recordWrite is called when a WAL write begins, and again when it is durable: see node.Observer.
 func (t *timeline) recordWrite(first, last uint64, durable bool) {
 	now := time.Now()
-	first = max(first, last-min(last, timelineEntries-1)) // as far as there is room
+	first = max(first, last-min(last, timelineEntries-1)) // at most one ring's worth
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := first; i <= last; i++ {
@@ -41,7 +41,7 @@ func (t *timeline) recordWrite(first, last uint64, durable bool) {
 	}
 }
 
-// recordCommit is told that an entry is about to be applied.
+// recordCommit is called before an entry is applied.
 func (t *timeline) recordCommit(index uint64, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

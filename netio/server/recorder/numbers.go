@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/netio/server/capacity"
 )
 
-// The series that are noted.
+// The recorded series.
 const (
 	putRate = iota
 	deleteRate
@@ -39,8 +39,8 @@ const (
 	seriesCount
 )
 
-// series are their names, and the metrics that they come from, where it is one alone: as it is or, of
-// one that grows, how much that was in a second. Where a metric has several lines, the least counts.
+// series has each series' name and, if it comes from a single metric, that metric's name. A counter
+// is recorded as a rate per second. Of a metric with several label sets, the minimum counts.
 var series = [seriesCount]struct {
 	name, metric string
 	isCounter    bool
@@ -68,16 +68,16 @@ var series = [seriesCount]struct {
 	backupLag:     {"unshipped_seconds", "detcd_backup_unshipped_age_seconds", false},
 }
 
-// sample are what the metrics say at a moment, as far as it is noted.
+// sample holds the recorded metrics at one instant.
 type sample struct {
-	at       time.Time // zero: there are none
+	at       time.Time // zero if there is no sample
 	revision int64
 	values   [seriesCount]float64
-	// writes are the requests that write, and syncs those of the log.
+	// writes is the latency of write requests, and syncs that of WAL fsyncs.
 	writes, syncs buckets
 }
 
-// buckets count times up to each of timeBounds, and all.
+// buckets is a cumulative histogram over timeBounds. The last element is the total.
 type buckets [timeBuckets + 1]uint64
 
 const timeBuckets = 14
@@ -94,7 +94,7 @@ func (b *buckets) add(h *dto.Histogram) {
 	b[timeBuckets] += h.GetSampleCount()
 }
 
-// quantile is about how long the fastest part of what came since before took, in milliseconds.
+// quantile estimates the q-quantile of the observations since prev, in milliseconds.
 func (b *buckets) quantile(q float64, prev *buckets) float64 {
 	total := float64(b[timeBuckets] - prev[timeBuckets])
 	if total == 0 {
@@ -114,10 +114,10 @@ func (b *buckets) quantile(q float64, prev *buckets) float64 {
 // writeTypes are the requests that count as writes.
 var writeTypes = map[string]bool{"Put": true, "Txn": true, "DeleteRange": true}
 
-// takeSample reads the numbers. Who calls it holds r.reading.
+// takeSample reads the current metrics. The caller holds r.sampleMu.
 func (r *Recorder) takeSample() (s sample) {
 	s.at = time.Now()
-	families, _ := r.source.Metrics.Registry.Gather() // what can't be read is missing
+	families, _ := r.source.Metrics.Registry.Gather() // unreadable metrics are omitted
 	byName := make(map[string][]*dto.Metric, len(families))
 	for _, f := range families {
 		byName[f.GetName()] = f.GetMetric()
@@ -144,7 +144,7 @@ func (r *Recorder) takeSample() (s sample) {
 	return s
 }
 
-// minValue is the least value of a metric's lines.
+// minValue returns the minimum over a metric's label sets, or noValue.
 func minValue(metrics []*dto.Metric) float64 {
 	value := noValue
 	for _, m := range metrics {
@@ -164,7 +164,8 @@ func labelValue(m *dto.Metric, name string) string {
 	return ""
 }
 
-// pointSince makes a point of these numbers and earlier ones. Without any, nobody knows how fast things go.
+// pointSince returns the point for the interval since prev. Without prev, rates and latencies are
+// noValue.
 func (n *sample) pointSince(prev *sample) point {
 	p := point{at: n.at.UnixMilli(), revision: n.revision}
 	seconds := n.at.Sub(prev.at).Seconds()
@@ -186,7 +187,7 @@ func (n *sample) pointSince(prev *sample) point {
 	return p
 }
 
-// diskUsageCache is how much the member's files take, looked at once in a while: there may be many.
+// diskUsageCache caches the total size of the member's files, as there may be many.
 type diskUsageCache struct {
 	measuredAt time.Time
 	bytes      float64
@@ -215,10 +216,10 @@ func (f *diskUsageCache) size(now time.Time, dirs ...string) float64 {
 	return f.bytes
 }
 
-// minMedianPoints is how many values it takes to say what is typical: one slow write is no slow disk.
+// minMedianPoints is the fewest values for a median: one slow write does not mean a slow disk.
 const minMedianPoints = 6
 
-// median is the value in the middle of a series in the last time. It is NaN where there are few.
+// median returns the median of a series over the last d, or NaN if there are too few values.
 func median(points []point, series int, d time.Duration) float64 {
 	var values []float64
 	for _, p := range points {

@@ -14,27 +14,28 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Path is the page of the peer port at which members ask for each other's numbers. A browser can't
-// ask them itself: it may reach only one member, and must not show its token to other addresses.
+// Path is the peer endpoint at which members fetch each other's time series. A browser cannot do so
+// itself: it may reach only one member, and must not send its token to other addresses.
 const Path = "/members/numbers"
 
 const (
-	// peerTimeout is how long the other members have for their answers.
+	// peerTimeout bounds the wait for the peers' responses.
 	peerTimeout = time.Second
-	// peerCacheTTL is how long their answers are used. So clients can't flood the peer ports.
+	// peerCacheTTL is how long responses are reused, so that clients cannot flood the peer ports.
 	peerCacheTTL = 2 * time.Second
-	// maxResponseBytes bounds an answer. An hour takes some 60 KB.
+	// maxResponseBytes bounds a response. An hour of data is about 60 KB.
 	maxResponseBytes = 1 << 20
 )
 
-// peerCache is what the other members said last.
+// peerCache holds the peers' last responses.
 type peerCache struct {
-	mu        sync.Mutex // is held while they are asked
+	mu        sync.Mutex // held during a fetch
 	fetchedAt time.Time
 	responses []*inspectpb.Numbers
 }
 
-// Numbers is this member's last hour: what Path answers. /metrics shows the same to everybody.
+// Numbers returns this member's time series for the last hour, as served at Path. The same data is
+// public at /metrics.
 func (r *Recorder) Numbers() *inspectpb.Numbers {
 	times, series := toSeries(r.recentPoints(time.Hour))
 	return &inspectpb.Numbers{Member: uint64(r.source.ID), UnixMs: times, Series: series}
@@ -65,7 +66,7 @@ func (r *Recorder) Others() []*inspectpb.Numbers {
 	return r.peers.responses
 }
 
-// fetchPeerSeries returns a member's numbers; nil: it is down, slow, or of a build that does not tell them.
+// fetchPeerSeries returns a peer's time series, or nil if the peer is down, slow or too old.
 func (r *Recorder) fetchPeerSeries(ctx context.Context, m *statemachine.MemberInfo) *inspectpb.Numbers {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+Path, nil)
 	if err != nil {
@@ -80,7 +81,7 @@ func (r *Recorder) fetchPeerSeries(ctx context.Context, m *statemachine.MemberIn
 		resp.Body.Close()
 		n := &inspectpb.Numbers{}
 		valid := err == nil && resp.StatusCode == http.StatusOK && proto.Unmarshal(body, n) == nil
-		if valid && n.GetMember() == m.ID { // somebody else may listen there by now
+		if valid && n.GetMember() == m.ID { // the URL may belong to another member by now
 			return n
 		}
 	}

@@ -14,45 +14,46 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// The bounds from which something is a problem. The alerts in deploy/alerts.yaml are given them by
-// `go test ./netio/server/recorder -rewrite`.
+// Thresholds for problems. `go test ./netio/server/recorder -rewrite` copies them to the alerts in
+// deploy/alerts.yaml.
 const (
-	maxLagEntries                        = 10_000 // that a member is behind
+	maxLagEntries                        = 10_000
 	maxLeaderChanges, leaderChangeWindow = 3, 15 * time.Minute
 	maxShadowLag                         = time.Minute
-	// These are parts of the quota, of the memory and of the connections that there may be.
+	// These are fractions of the respective limit.
 	maxQuotaUsage, maxMemoryUsage, maxConnectionUsage = 0.85, 0.8, 0.8
-	// A disk has room for so many times the data, and so many bytes beside.
+	// Free disk space must cover diskCopies times the data, plus diskSpareBytes.
 	diskCopies, diskSpareBytes = 2, 256 << 20
 	certExpiryUrgent           = 7 * 24 * time.Hour
 	maxBackupLag               = 5 * time.Minute
-	maxSyncMillis              = 100 // milliseconds
+	maxSyncMillis              = 100
 )
 
-// An alert wakes somebody. Who looks here wants to know earlier.
+// These thresholds are stricter than the alerts', which page an operator.
 const (
 	certExpiryWarning = 30 * 24 * time.Hour
 	stuckThreshold    = time.Second
 )
 
-// diagnosis is what problems are found in.
+// diagnosis holds the inputs and results of one check for problems.
 type diagnosis struct {
 	now     time.Time
 	status  node.Status
 	members []*inspectpb.Peer
 	alarms  []*pb.AlarmMember
-	points  []point // the newest last
-	// turnDuration is how long the present turn of the event loop has taken.
+	points  []point // the last hour, newest last
+	// turnDuration is how long the current turn of the event loop has run.
 	turnDuration time.Duration
-	// filesMissing: the files went away. damaged counts the files that were found damaged.
+	// filesMissing is set if the member's files were deleted or moved.
 	filesMissing bool
 	damagedFiles uint64
-	// certExpiries end at these times, by port.
+	// certExpiries is keyed by port name.
 	certExpiries map[string]time.Time
-	// maxConnections is how many clients may have at most. manualDisarm: nobody but an operator ends alarms.
+	// maxConnections is the limit for clients. manualDisarm is set if only operators clear alarms.
 	maxConnections int
 	manualDisarm   bool
-	// includeNames lets problems name clients and the bucket. It is not for reports, which are handed on.
+	// includeNames allows problems to name clients and the bucket. It is unset for reports, which
+	// are shared.
 	includeNames bool
 	// starting means that the member has not joined its cluster since it started.
 	starting bool
@@ -60,7 +61,7 @@ type diagnosis struct {
 	found []*inspectpb.Problem
 }
 
-// newDiagnosis gathers what is known now.
+// newDiagnosis gathers the member's current state.
 func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diagnosis {
 	v := r.source.Driver.View()
 	defer v.Release()
@@ -72,7 +73,7 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 	}
 }
 
-// problems says what is wrong, and what to do; the urgent ones first.
+// problems returns the problems with their advice, urgent ones first.
 func (c *diagnosis) problems() []*inspectpb.Problem {
 	c.checkHistory()
 	c.checkCluster()
@@ -192,8 +193,8 @@ var healthAdvice = map[node.HealthCause]string{
 	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
 }
 
-// checkHealth reports the verdict, unless "No leader" has said the same. detcdctl top takes the
-// cause from the text.
+// checkHealth reports the member's health, unless "No leader" already covers it. detcdctl top
+// parses the cause from the text.
 func (c *diagnosis) checkHealth() {
 	cause := c.status.Health.Cause
 	if cause == node.Healthy || cause == node.NoQuorum && c.leaderless() {
@@ -281,7 +282,7 @@ func (c *diagnosis) checkCertificates() {
 	}
 }
 
-// formatDaysLeft says when a time is over that lasts so long, in whole days.
+// formatDaysLeft formats the time until an expiry in whole days.
 func formatDaysLeft(left time.Duration) string {
 	switch days := int(left.Hours() / 24); days {
 	case 0:
@@ -311,7 +312,7 @@ func (c *diagnosis) checkClients() {
 
 func (c *diagnosis) checkBackups() {
 	b := c.status.Backup
-	if b.Unshipped > maxBackupLag { // in the same words at all members, so that top says it once
+	if b.Unshipped > maxBackupLag { // same text on all members, so top shows it once
 		c.addUrgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
 			"leader's server log. All members need the same --backup-to.",
 			"Continuous backup is more than %.0f minutes behind.", maxBackupLag.Minutes())
@@ -332,7 +333,7 @@ func (c *diagnosis) checkBackups() {
 		"Backups are failing: this member %s.", detail)
 }
 
-// checkShadow names no endpoint, and leaves the reasons to the command that it advises.
+// checkShadow names no endpoint, and leaves the causes to the command that it advises.
 func (c *diagnosis) checkShadow() {
 	switch f := c.status.Follow; {
 	case f.Stopped:
@@ -352,7 +353,7 @@ func (c *diagnosis) checkShadow() {
 	}
 }
 
-// latest is the newest value of a series.
+// latest returns the newest value of a series.
 func (c *diagnosis) latest(series int) float64 {
 	return float64(c.points[len(c.points)-1].values[series])
 }

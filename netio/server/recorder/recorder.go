@@ -1,7 +1,6 @@
-// Package recorder notes how a member does: a point each ten seconds, for an hour, as people come
-// after the trouble. It takes the numbers that /metrics shows, and some 40 KB. From these it answers
-// `detcdctl top` and `detcdctl report`, and says what is wrong. It also keeps the last turns of the
-// event loop.
+// Package recorder keeps a member's recent metrics, as operators often arrive after an incident:
+// one point every ten seconds for an hour, about 40 KB. It serves `detcdctl top` and `detcdctl
+// report` from them, and diagnoses problems. It also keeps the last turns of the event loop.
 //
 // Concurrency: any goroutine may call any method, once the member runs.
 package recorder
@@ -22,61 +21,62 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Source is what a recorder reads.
+// Source holds a recorder's inputs.
 type Source struct {
 	*metrics.Member
 	Metrics     *metrics.Metrics
 	Config      *config.Member
 	Descriptors *capacity.Descriptors
-	Lines       *logging.Lines // the last ones of the log
+	Lines       *logging.Lines // the end of the server log
 	Turns       *Turns
-	// Starting reports whether the member has yet to join its cluster. Nil means that it has joined.
+	// Starting reports whether the member has yet to join its cluster. Nil means that it has
+	// joined.
 	Starting func() bool
 	// AskForPage sends a request to the member at a peer URL.
 	AskForPage func(url string, r *http.Request) (*http.Response, error)
 }
 
-// Recorder is that of one member.
+// Recorder records one member's metrics.
 type Recorder struct {
 	source Source
 
-	// sampleMu is held while the numbers are read. That may hang, as a network's file system does.
+	// sampleMu is held while sampling, which may hang on a network file system.
 	sampleMu  sync.Mutex
-	diskUsage diskUsageCache // belongs to who reads
+	diskUsage diskUsageCache // guarded by sampleMu
 
 	peers peerCache
 
 	mu      sync.Mutex
 	points  [pointsPerHour]point // a ring
-	next    int                  // where the next point goes
-	samples [2]sample            // behind the newest points, the newest first
-	live    point                // the last one that was made for a question
+	next    int                  // index of the next point
+	samples [2]sample            // of the newest points, newest first
+	live    point                // the last point taken on demand
 }
 
 var _ call.Recorder = (*Recorder)(nil)
 
-// New returns a recorder without any point.
+// New returns an empty recorder.
 func New(source Source) *Recorder { return &Recorder{source: source} }
 
 const (
 	// Interval is the time between two points.
 	Interval      = 10 * time.Second
 	pointsPerHour = int(time.Hour / Interval)
-	// minLiveInterval is the least time between two points that are made for questions, and minLiveWindow the
-	// least time that the rates of such a point are about.
+	// minLiveInterval is the minimum time between points taken on demand, and minLiveWindow the
+	// minimum window of their rates.
 	minLiveInterval, minLiveWindow = time.Second, 5 * time.Second
 	// recentWriteWindow is how long a write counts as recent.
 	recentWriteWindow = 5 * time.Minute
 )
 
-// point is what there is to say of a moment, and of the time since the point before.
+// point holds the gauges at one instant, and the rates since the previous point.
 type point struct {
-	at       int64 // milliseconds since 1970; 0: there is none
+	at       int64 // Unix milliseconds; 0 if unset
 	revision int64
 	values   [seriesCount]float32
 }
 
-// Note notes a point. It is called in each Interval.
+// Note records a point. Call it once per Interval.
 func (r *Recorder) Note() {
 	r.sampleMu.Lock()
 	current := r.takeSample()
@@ -88,7 +88,8 @@ func (r *Recorder) Note() {
 	r.samples[1], r.samples[0] = r.samples[0], current
 }
 
-// currentPoint is a point of now. Where somebody else reads the numbers, it is the newest that there is.
+// currentPoint takes a point on demand. It returns the newest one instead if that is recent, or
+// another goroutine is sampling.
 func (r *Recorder) currentPoint() point {
 	switch last := r.newest(); {
 	case last.at == 0:
@@ -117,7 +118,7 @@ func (r *Recorder) newest() point {
 	return r.live
 }
 
-// recentPoints returns the points of the last time, the oldest first, and one of now.
+// recentPoints returns the points of the last d, oldest first, followed by a current one.
 func (r *Recorder) recentPoints(d time.Duration) (points []point) {
 	current := r.currentPoint()
 	r.mu.Lock()
@@ -154,7 +155,7 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	return a, recentRev
 }
 
-// toSeries has points in the form of an answer.
+// toSeries converts points to the format of a response.
 func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 	for _, p := range points {
 		times = append(times, p.at)
@@ -169,7 +170,7 @@ func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 	return times, result
 }
 
-// members are the cluster's, as this one sees them.
+// members returns the cluster's members, as this member sees them.
 func (r *Recorder) members() (members []*inspectpb.Peer) {
 	status, matches := r.source.Driver.Status(), r.matchIndexes()
 	reachable := map[port.MemberID]bool{status.ID: true}
@@ -193,10 +194,10 @@ func (r *Recorder) members() (members []*inspectpb.Peer) {
 	return members
 }
 
-// matchIndexTimeout is how long a member may take for a turn. A busy one is no reason to wait.
+// matchIndexTimeout bounds the wait for a turn, so that a busy member delays no diagnosis.
 const matchIndexTimeout = 200 * time.Millisecond
 
-// matchIndexes is what the member says of how far others are.
+// matchIndexes returns the members' match indexes, or nil if the event loop does not respond.
 func (r *Recorder) matchIndexes() map[port.MemberID]uint64 {
 	result := make(chan map[port.MemberID]uint64, 1)
 	queued := r.source.Driver.Turn(func(m call.Replica) {
@@ -215,5 +216,5 @@ func (r *Recorder) matchIndexes() map[port.MemberID]uint64 {
 	}
 }
 
-// noValue stands for a number that there is not.
+// noValue marks a missing value.
 var noValue = math.NaN()

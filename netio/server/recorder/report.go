@@ -14,19 +14,18 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// A report is made to be shown to strangers. So it has only what is known to be harmless:
+// A report is meant to be shared, so it contains only data that is known to be safe:
 //
-//   - of the configuration numbers, and yes or no. Of a text there is only whether it is set, and of a
-//     URL its scheme;
-//   - of the log what logging.Lines lets in;
-//   - of the metrics the lines whose labels have values of the program's own making;
-//   - of the event loop's turns only counts, sizes and times.
+//   - numeric and boolean settings, whether a string is set, and a URL's scheme;
+//   - the server log, as redacted by logging.Lines;
+//   - metrics whose label values the program generates;
+//   - counts, sizes and times of the event loop's turns.
 
 // Report implements call.Recorder.
 func (r *Recorder) Report() *inspectpb.ReportResponse {
 	points, members := r.recentPoints(time.Hour), r.members()
 	for _, m := range members {
-		m.Name = "" // they are told by their ids
+		m.Name = "" // ids identify the members
 	}
 	status := r.source.Driver.Status()
 	about := []*inspectpb.Setting{
@@ -34,14 +33,14 @@ func (r *Recorder) Report() *inspectpb.ReportResponse {
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH}, {Name: "processors", Value: fmt.Sprint(runtime.GOMAXPROCS(0))},
 		{Name: "format", Value: fmt.Sprint(int(status.Format))}, {Name: "role", Value: fmt.Sprint(status.Role)},
 	}
-	metrics, _ := r.source.Metrics.Registry.Gather() // what can't be read is missing
+	metrics, _ := r.source.Metrics.Registry.Gather() // unreadable metrics are omitted
 	return &inspectpb.ReportResponse{
 		About: about, Settings: redactedSettings("", reflect.ValueOf(*r.source.Config)), Problems: r.newDiagnosis(points, members).problems(),
 		Log: r.source.Lines.Last(), Metrics: harmless.Metrics(metrics), Turns: r.source.Turns.lines(time.Now()),
 	}
 }
 
-// redactedSettings says what a part of the configuration holds.
+// redactedSettings lists a part of the configuration, without its strings.
 func redactedSettings(name string, v reflect.Value) (result []*inspectpb.Setting) {
 	setting := func(format string, args ...any) []*inspectpb.Setting {
 		return []*inspectpb.Setting{{Name: name, Value: fmt.Sprintf(format, args...)}}
@@ -76,7 +75,7 @@ func redactedSettings(name string, v reflect.Value) (result []*inspectpb.Setting
 	return setting("given")
 }
 
-// redactScheme is a URL's, if it is one that the program knows.
+// redactScheme returns a known URL scheme unchanged, and "other" for the rest.
 func redactScheme(scheme string) string {
 	if slices.Contains([]string{"http", "https", "unix", "unixs"}, scheme) {
 		return scheme

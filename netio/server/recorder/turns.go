@@ -12,33 +12,34 @@ import (
 )
 
 const (
-	// maxRows is how many rows of turns are kept, and maxStalls for how many stalls.
+	// maxRows and maxStalls bound the rows and stalls that are kept.
 	maxRows, maxStalls = 32, 3
-	// stallThreshold is how long a turn takes, a timer is late, or writes wait while nothing is applied,
-	// until that is a stall.
+	// stallThreshold defines a stall: a turn runs this long, a timer is this late, or writes wait
+	// this long while nothing is applied.
 	stallThreshold = 500 * time.Millisecond
-	// slowTurnThreshold is how long a turn takes, or how late it is, until it has a row of its own.
+	// slowTurnThreshold is the duration or delay at which a turn gets its own row.
 	slowTurnThreshold = 20 * time.Millisecond
 )
 
-// Turns keeps the last turns of a member's event loop, and those that led to its last stalls. It
-// allocates nothing in a turn. Its lock is not held during one, so it can be read while the loop is
-// stuck. The zero value is empty.
+// Turns records the last turns of a member's event loop, and those before its last stalls. It does
+// not allocate in a turn. Its lock is not held during one, so it can be read while the loop is
+// stuck. The zero value is ready to use.
 //
-// A member that stalls goes on with ticks, and with the requests of clients that try again. So that
-// these don't push the turns before them out, quick turns that apply nothing share a row. A member
-// that has recovered would, too: so the rows are copied when a stall begins.
+// A stalled member still handles ticks and client retries. Quick turns that apply nothing share a
+// row, so that they do not evict earlier turns. The turns after recovery would evict them too, so
+// the rows are copied when a stall begins.
 type Turns struct {
-	// AfterTurn, unless nil, is called at the end of each turn.
+	// AfterTurn, if not nil, is called at the end of each turn.
 	AfterTurn func()
 
 	mu         sync.Mutex
-	current    turnRow // the turn that goes on, if its count is not 0
+	current    turnRow // the running turn, if its count is not 0
 	recent     rowRing
 	stalls     [maxStalls]stall // a ring
-	stallCount int              // how many there were
-	// applied is the log index after the last turn. waiting is since when writes wait, and that has
-	// not changed; zero: none do. stalling says that the last turn was part of a stall.
+	stallCount int              // total so far
+	// applied is the applied index after the last turn. waitingSince is when pending writes last
+	// saw progress, or zero if there are none. stalling is set if the last turn was part of a
+	// stall.
 	applied      uint64
 	waitingSince time.Time
 	stalling     bool
@@ -46,11 +47,11 @@ type Turns struct {
 
 var _ driver.Observer = (*Turns)(nil)
 
-// turnRow is a row: one turn, or several in a row that were idle.
+// turnRow describes one turn, or several consecutive idle ones.
 type turnRow struct {
 	start time.Time
 	count int
-	// took and late are those of the worst turn.
+	// took and late are maxima over the turns.
 	took, late time.Duration
 	load       driver.Load
 	timers     int
@@ -58,7 +59,7 @@ type turnRow struct {
 	pending    int    // writes, after the last turn
 }
 
-// idle says that they were quick, and have applied nothing.
+// idle reports whether the turns were quick and applied nothing.
 func (t *turnRow) idle() bool { return t.applied == 0 && max(t.took, t.late) < slowTurnThreshold }
 
 func (t *turnRow) add(next *turnRow) {
@@ -74,7 +75,7 @@ func (t *turnRow) add(next *turnRow) {
 	t.pending = next.pending
 }
 
-// rowRing is a ring.
+// rowRing is a ring buffer of rows.
 type rowRing struct {
 	rows   [maxRows]turnRow
 	newest int
@@ -89,11 +90,11 @@ func (r *rowRing) add(t *turnRow) {
 	r.rows[r.newest] = *t
 }
 
-// stall is a time in which the member did not get on.
+// stall is a period in which the member made no progress.
 type stall struct {
 	reason     string
-	start, end time.Time // until is the end of its last turn so far
-	rows       rowRing   // up to the turn that has made it one
+	start, end time.Time // end is that of its latest turn
+	rows       rowRing   // up to the turn that detected it
 }
 
 // TurnBegins implements driver.Observer.
@@ -118,7 +119,7 @@ func (t *Turns) TurnEnded(took time.Duration, timers int, s *driver.Status) {
 	}
 }
 
-// detectStall notes whether the turn that has just ended begins a stall, or prolongs one.
+// detectStall records whether the turn that just ended begins or extends a stall.
 func (t *Turns) detectStall(turn *turnRow) {
 	now := turn.start.Add(turn.took)
 	switch {
@@ -148,7 +149,7 @@ func (t *Turns) detectStall(turn *turnRow) {
 	t.stalls[(t.stallCount-1)%maxStalls].end = now
 }
 
-// currentDuration is how long the turn that goes on has taken; 0: none does.
+// currentDuration returns how long the current turn has run, or 0 between turns.
 func (t *Turns) currentDuration(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,7 +159,7 @@ func (t *Turns) currentDuration(now time.Time) time.Duration {
 	return now.Sub(t.current.start)
 }
 
-// lines are tables for people: the turns before each stall, and then the last ones.
+// lines formats tables of the turns before each stall, and then of the latest turns.
 func (t *Turns) lines(now time.Time) []string {
 	t.mu.Lock()
 	current, recent, stalls, stallCount := t.current, t.recent, t.stalls, t.stallCount
@@ -183,7 +184,7 @@ func (t *Turns) lines(now time.Time) []string {
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
-// inOrder are those that there are, the oldest first.
+// inOrder returns the rows in use, oldest first.
 func (r *rowRing) inOrder() []turnRow {
 	rows := slices.Concat(r.rows[r.newest+1:], r.rows[:r.newest+1])
 	return slices.DeleteFunc(rows, func(t turnRow) bool { return t.count == 0 })
@@ -202,5 +203,5 @@ func writeTable(b *strings.Builder, rows []turnRow) {
 			l.Writes, l.WriteBytes, l.Reads, l.Messages, l.MessageBytes, t.timers, l.Other,
 			t.applied, t.pending)
 	}
-	_ = w.Flush() // a Builder takes everything
+	_ = w.Flush() // a Builder never fails
 }

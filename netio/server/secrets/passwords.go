@@ -1,6 +1,6 @@
-// Package secrets makes what proves who a user is: hashes of passwords, tokens, and keys for them.
-// It has what the deterministic node/call and node/token can't have: random numbers, files, the
-// clock. All of it may be used by any goroutine.
+// Package secrets creates password hashes, auth tokens and their signing keys. It supplies the
+// randomness, files and clock that the deterministic packages node/call and node/token cannot use.
+// It is safe for concurrent use.
 package secrets
 
 import (
@@ -19,25 +19,24 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Passwords hashes them by bcrypt. That takes some 50 ms of a processor at the usual cost, so
-// clients take turns at it (call.Hashing). A password that was right is remembered as long as the
-// process lives, as a digest by a key that never leaves it: who logs in again, or with many clients
-// at once, does not wait for another 50 ms.
+// Passwords hashes passwords with bcrypt. That takes about 50 ms of CPU at the default cost, so
+// clients queue for it (call.Hashing). To make repeated and parallel logins fast, a verified
+// password is cached in memory, as an HMAC whose key never leaves the process.
 type Passwords struct {
 	cost int
 	key  []byte
 
 	mu sync.Mutex
-	// verified holds the digest of the password for each hash that one was right for.
+	// verified maps a bcrypt hash to the digest of its correct password.
 	verified map[string][sha256.Size]byte
 }
 
 var _ call.Secrets = (*Passwords)(nil)
 
-// maxVerified bounds what is remembered; beyond that all is forgotten.
+// maxVerified bounds the cache, which is cleared when full.
 const maxVerified = 10_000
 
-// NewPasswords takes the usual cost in place of one that bcrypt does not have.
+// NewPasswords returns a hasher. An invalid cost selects bcrypt's default.
 func NewPasswords(cost int) *Passwords {
 	if cost < bcrypt.MinCost || cost > bcrypt.MaxCost {
 		cost = bcrypt.DefaultCost
@@ -48,7 +47,7 @@ func NewPasswords(cost int) *Passwords {
 // Key implements call.Secrets.
 func (s *Passwords) Key() string { return NewKey() }
 
-// NewKey makes a key for tokens that nobody can guess.
+// NewKey returns a random key for signing tokens.
 func NewKey() string { return rand.Text() + rand.Text() }
 
 // Hash implements call.Secrets.
@@ -60,12 +59,13 @@ func (s *Passwords) Hash(password string) ([]byte, error) {
 	return hash, err
 }
 
-// Refuse implements call.Secrets. It takes as long as Matches does for a wrong password, which depends on the cost that hash was made with.
+// Refuse implements call.Secrets. It takes as long as Matches does for a wrong password, which
+// depends on the cost of hash.
 func (s *Passwords) Refuse(hash []byte, password string) {
 	_ = bcrypt.CompareHashAndPassword(s.dummyHash(hash), []byte(password))
 }
 
-// dummyHash looks like a hash, and is as slow to compare as a given one. No password is known for it.
+// dummyHash returns a well-formed hash with the same cost as hash, and no known password.
 func (s *Passwords) dummyHash(hash []byte) []byte {
 	cost, err := bcrypt.Cost(hash)
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/detcd/detcd/node/token"
 )
 
-// ErrAuthOptions is etcd's word for an --auth-token that it can't make anything of.
+// ErrAuthOptions is etcd's error for an invalid --auth-token.
 var ErrAuthOptions = errors.New("auth: invalid auth options")
 
-// Defaults, as etcd's.
+// The default TTLs are etcd's.
 const (
 	simpleTTL = 5 * time.Minute
 	jwtTTL    = 5 * time.Minute
@@ -27,8 +27,8 @@ const tokensAdvice = "use --auth-token=simple, or " +
 	"with 256, 384 or 512, and EdDSA; with pub-key=FILE in place of priv-key the member verifies " +
 	"tokens but issues none)"
 
-// NewTokens makes what --auth-token says: "simple", or "jwt," and key=value pairs: pub-key and
-// priv-key (paths), sign-method, ttl. It reads the files. An error says what to write.
+// NewTokens parses --auth-token: "simple", or "jwt," followed by key=value pairs: pub-key and
+// priv-key (paths), sign-method, ttl. It reads the key files. Errors include the syntax.
 func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, err error) {
 	defer func() {
 		if err != nil {

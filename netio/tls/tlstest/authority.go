@@ -1,4 +1,4 @@
-// Package tlstest makes certificates for tests, as files.
+// Package tlstest creates certificate files for tests.
 package tlstest
 
 import (
@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// Authority issues certificates. It lies in File.
+// Authority is a test CA. File holds its certificate.
 type Authority struct {
 	File string
 	Cert *x509.Certificate
@@ -27,7 +27,7 @@ type Authority struct {
 	key *ecdsa.PrivateKey
 }
 
-// NewAuthority makes an authority of that name.
+// NewAuthority creates a CA with that common name.
 func NewAuthority(t testing.TB, name string) *Authority {
 	t.Helper()
 	a := &Authority{t: t, dir: t.TempDir()}
@@ -36,7 +36,7 @@ func NewAuthority(t testing.TB, name string) *Authority {
 	return a
 }
 
-// Pool returns the authority as a client trusts it.
+// Pool returns a pool that contains the CA.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.Cert)
@@ -52,12 +52,13 @@ type Pair struct {
 	key *ecdsa.PrivateKey
 }
 
-// TLS returns the pair as crypto/tls has it.
+// TLS returns the pair as a tls.Certificate.
 func (p Pair) TLS() tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{p.Cert.Raw}, PrivateKey: p.key, Leaf: p.Cert}
 }
 
-// Issue makes a certificate with that common name, for both ends of connections on the loopback interface. change, unless nil, may change it before it is signed.
+// Issue creates a client and server certificate for the loopback address, with that common name.
+// modify, if not nil, edits it before signing.
 func (a *Authority) Issue(name string, modify func(*x509.Certificate)) Pair {
 	a.t.Helper()
 	c := &x509.Certificate{
@@ -70,7 +71,7 @@ func (a *Authority) Issue(name string, modify func(*x509.Certificate)) Pair {
 	return a.sign(name, c)
 }
 
-// Expired is a change of a certificate for Issue.
+// Expired is an argument for Issue that makes the certificate expired.
 func Expired(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 
 func (a *Authority) sign(name string, c *x509.Certificate) Pair {
@@ -100,7 +101,7 @@ func (a *Authority) sign(name string, c *x509.Certificate) Pair {
 	return p
 }
 
-// Revoke writes a list of these revoked certificates to a file, in DER.
+// Revoke writes a DER-encoded CRL that revokes the pairs.
 func (a *Authority) Revoke(file string, pairs ...Pair) {
 	a.t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(time.Now().UnixNano()), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
@@ -122,7 +123,7 @@ func Write(t testing.TB, file, kind string, blocks ...[]byte) {
 	check(t, os.WriteFile(file, text, 0o600))
 }
 
-// Copy puts what from holds in place of what to holds.
+// Copy overwrites the file to with the contents of from.
 func Copy(t testing.TB, from, to string) {
 	t.Helper()
 	data, err := os.ReadFile(from)

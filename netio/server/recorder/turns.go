@@ -132,7 +132,7 @@ func (t *Turns) detectStall(turn *turnRow) {
 	var start time.Time
 	switch {
 	case turn.took >= stallThreshold:
-		reason, start = "a turn took long", turn.start
+		reason, start = "an event loop turn was slow", turn.start
 	case turn.late >= stallThreshold:
 		reason, start = "the event loop did not run", turn.start.Add(-turn.late)
 	case !t.waitingSince.IsZero() && now.Sub(t.waitingSince) >= stallThreshold:
@@ -175,10 +175,10 @@ func (t *Turns) lines(now time.Time) []string {
 	}
 	rows := recent.inOrder()
 	if current.took = now.Sub(current.start); current.count > 0 && current.took >= slowTurnThreshold {
-		b.WriteString("Until now. The last turn has not ended.\n")
+		b.WriteString("Latest turns. The last turn has not ended.\n")
 		rows = append(rows, current)
 	} else {
-		b.WriteString("Until now.\n")
+		b.WriteString("Latest turns.\n")
 	}
 	writeTable(&b, rows)
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")

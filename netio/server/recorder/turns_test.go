@@ -35,7 +35,7 @@ func (l *loop) shown() (stalls, last string) {
 	for _, line := range l.lines(l.now) {
 		lines = append(lines, strings.Join(strings.Fields(line), " "))
 	}
-	stalls, last, _ = strings.Cut(strings.Join(lines, "\n"), "Until now.")
+	stalls, last, _ = strings.Cut(strings.Join(lines, "\n"), "Latest turns.")
 	return stalls, last
 }
 
@@ -56,7 +56,7 @@ UTC TURNS LONGEST LATE WRITES BYTES READS MESSAGES BYTES TIMERS OTHER APPLIED WA
 
 func TestTurns_ThoseBeforeAStallOutlastIt(t *testing.T) {
 	for want, stall := range map[string]func(*loop){
-		"for 2s: a turn took long": func(l *loop) { l.turn(0, 2*time.Second, driver.Load{}, 1) },
+		"for 2s: an event loop turn was slow": func(l *loop) { l.turn(0, 2*time.Second, driver.Load{}, 1) },
 		"for 3s: the event loop did not run": func(l *loop) {
 			l.turn(3*time.Second, 0, driver.Load{}, 0)
 		},

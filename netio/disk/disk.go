@@ -79,8 +79,11 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	}
 	if size > 0 {
 		err := preallocate(f, size)
-		if isNoSpace(err) && d.remover.wait() {
-			err = preallocate(f, size)
+		if isNoSpace(err) {
+			freed := d.remover.wait()
+			if freed {
+				err = preallocate(f, size)
+			}
 		}
 		if err != nil {
 			// Do not leave a partial file with this name on the full disk.

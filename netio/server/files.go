@@ -29,7 +29,8 @@ const fileCheckInterval = 2 * time.Second
 func (s *Server) checkFiles() {
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
-	if err := s.dir.Astray(); s.ctx.Err() == nil {
+	err := s.dir.Astray()
+	if s.ctx.Err() == nil {
 		s.files.update(s.log, err)
 	}
 }

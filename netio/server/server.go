@@ -359,7 +359,10 @@ func (s *Server) isReady() bool {
 // serveWhenJoined starts serving clients once the member has joined its cluster, which takes a
 // quorum.
 func (s *Server) serveWhenJoined() {
-	if !s.awaitJoined() || !s.checkHashes() {
+	if !s.awaitJoined() {
+		return
+	}
+	if !s.checkHashes() {
 		return
 	}
 	s.serving.Store(true)
@@ -383,7 +386,8 @@ func (s *Server) await(cond func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
 		satisfied := cond(v)
-		if v.Release(); satisfied {
+		v.Release()
+		if satisfied {
 			return true
 		}
 		select {

@@ -116,7 +116,8 @@ func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts 
 			}
 		})
 	}
-	if lookups.Wait(); found.Load() {
+	lookups.Wait()
+	if found.Load() {
 		return true, nil
 	}
 	return false, errors.Join(errs...)

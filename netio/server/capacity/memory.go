@@ -118,7 +118,8 @@ func (m *Memory) free() {
 			handled = m.freeRequests.Load()
 			runtime.GC()
 			free := []gometrics.Sample{{Name: "/memory/classes/heap/free:bytes"}}
-			if gometrics.Read(free); free[0].Value.Uint64() <= maxReleaseBytes {
+			gometrics.Read(free)
+			if free[0].Value.Uint64() <= maxReleaseBytes {
 				debug.FreeOSMemory()
 			}
 		}

@@ -17,7 +17,7 @@ const (
 	clockCheckInterval = 30 * time.Second
 	maxClockDrift      = time.Second
 
-	// probePath is the page of a peer URL that reports the member's time. Earlier builds have it.
+	// probePath is the peer endpoint that reports the member's time. Earlier builds have it.
 	probePath     = "/raft/probing"
 	probeTimeout  = 5 * time.Second
 	maxProbeBytes = 1 << 10
